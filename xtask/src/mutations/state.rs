@@ -248,7 +248,7 @@ pub const MUTATIONS: &[Mutation] = &[
         edits: &[edit(
             NOTIFY,
             "            if !told && permits(settings, step.acl, perms::READ, &who.ids) {\n",
-            "            if !told && permits(settings, step.acl, perms::READ, &who.ids) && watch % 16 != 7 {\n",
+            "            if !told && permits(settings, step.acl, perms::READ, &who.ids) && self.step % 16 != 7 {\n",
         )],
         blind: &[],
         test: Test("state", "lib", "watch::tests::random_watches_fire_as_in_a_naive_model"),

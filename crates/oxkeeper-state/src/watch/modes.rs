@@ -30,6 +30,17 @@ impl Modes {
     /// Every mode.
     pub const ALL: Modes = Modes(31);
 
+    /// So many bits hold any set.
+    pub(super) const BITS: u32 = Modes::ALL.0.count_ones();
+
+    pub(super) fn bits(self) -> u32 {
+        self.0.into()
+    }
+
+    pub(super) fn from_low_bits(word: u32) -> Modes {
+        Modes(word as u8 & Modes::ALL.0)
+    }
+
     /// Is any of `others` among these?
     pub fn intersects(self, others: Modes) -> bool {
         self.0 & others.0 != 0

@@ -2,9 +2,9 @@
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::client::{Acl, EventKind, perms};
+use smallvec::SmallVec;
 
-use super::links::OfPath;
-use super::{Modes, WatchTable, WatcherId, links};
+use super::{Modes, WatchTable, WatcherId};
 use crate::acl::permits;
 use crate::apply::{Change, Changes};
 use crate::auth::AuthSettings;
@@ -37,7 +37,7 @@ impl WatchTable {
         let data = Step { kind, path, acl, table: Modes::DATA_TABLE, one_shot: Modes::DATA };
         self.next_step();
         self.notify(path, &data, settings, emit);
-        if self.recursive > 0 {
+        if self.counts.recursive > 0 {
             let recursive = Step { table: Modes::RECURSIVE, one_shot: Modes::NONE, ..data };
             let mut ancestor = path;
             while let Some(parent) = path::parent(ancestor) {
@@ -78,19 +78,16 @@ impl WatchTable {
         let Some(slot) = self.path_slot(at) else { return };
         let entry = self.paths.get(slot);
         let concerned = match step.table {
-            Modes::RECURSIVE => entry.recursive,
-            Modes::CHILD_TABLE => entry.child,
-            _ => entry.data,
+            Modes::RECURSIVE => entry.counts.recursive,
+            Modes::CHILD_TABLE => entry.counts.child,
+            _ => entry.counts.data,
         };
         if concerned == 0 {
             return;
         }
-        let mut next = entry.first;
-        while next != links::NONE {
-            let watch = next;
-            let current = self.watches.get(watch);
-            let (modes, watcher) = (current.modes, current.watcher);
-            next = <OfPath as links::Chain>::links(current).next;
+        let mut used_up = SmallVec::<[u32; 16]>::new();
+        for watch in entry.watches.iter() {
+            let (watcher, modes) = (watch.watcher(), watch.modes());
             if !modes.intersects(step.table) {
                 continue;
             }
@@ -101,8 +98,11 @@ impl WatchTable {
             }
             // Used up, also if the notification was suppressed or filtered.
             if modes.intersects(step.one_shot) {
-                self.set_modes(watch, modes.without(step.one_shot));
+                used_up.push(watcher);
             }
+        }
+        for watcher in used_up {
+            self.change(slot, watcher, |modes| modes.without(step.one_shot));
         }
     }
 }

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use super::links::OfPath;
 use super::{Modes, NULL_PATH, WatchTable, WatcherId};
 
 /// The figures of `wchs`.
@@ -18,25 +17,24 @@ pub struct WatchSummary {
 }
 
 impl WatchTable {
-    /// The figures of `wchs`. Looks at every watch.
+    /// The figures of `wchs`.
     pub fn summary(&self) -> WatchSummary {
-        let by_watcher = self.by_watcher();
         WatchSummary {
-            connections: by_watcher.len(),
-            paths: self.paths.iter().filter(|path| path.data > 0).count(),
-            total: by_watcher.values().map(Vec::len).sum(),
+            connections: self.watchers.iter().filter(|who| who.counts.data > 0).count(),
+            paths: self.data_paths,
+            total: self.counts.data as usize,
         }
     }
 
     /// Watched paths and their watchers (`wchp`). The null path is printed as the reference prints it.
     pub fn by_path(&self) -> BTreeMap<&str, Vec<WatcherId>> {
         let mut paths = BTreeMap::new();
-        for path in self.paths.iter().filter(|path| path.data > 0) {
-            let mut watchers: Vec<_> = self
-                .chain::<OfPath>(path.first)
-                .map(|watch| self.watches.get(watch))
-                .filter(|watch| watch.modes.intersects(Modes::DATA_TABLE))
-                .map(|watch| self.watchers.get(watch.watcher).id)
+        for path in self.paths.iter().filter(|path| path.counts.data > 0) {
+            let mut watchers: Vec<_> = path
+                .watches
+                .iter()
+                .filter(|watch| watch.modes().intersects(Modes::DATA_TABLE))
+                .map(|watch| self.watchers.get(watch.watcher()).id)
                 .collect();
             watchers.sort_unstable();
             let path = if *path.path == *NULL_PATH { "null" } else { &*path.path };
@@ -58,15 +56,12 @@ impl WatchTable {
 
     /// How many watches each watcher has, of whatever kind.
     pub fn counts(&self) -> BTreeMap<WatcherId, usize> {
-        let mut counts = BTreeMap::new();
-        for watch in self.watches.iter() {
-            *counts.entry(self.watchers.get(watch.watcher).id).or_default() += 1;
-        }
-        counts
+        let watching = self.watchers.iter().filter(|who| !who.paths.is_empty());
+        watching.map(|who| (who.id, who.paths.len())).collect()
     }
 
     /// Watches of both tables, for the `watch_count` metric: a persistent watch counts in each.
     pub fn watch_count(&self) -> usize {
-        self.paths.iter().map(|path| path.data as usize + path.child as usize).sum()
+        self.counts.data as usize + self.counts.child as usize
     }
 }

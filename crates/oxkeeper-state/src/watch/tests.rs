@@ -143,11 +143,27 @@ fn the_end_of_a_connection_takes_its_watches_along() {
         table.add(2, &[], &format!("/{n}"), Modes::CHILD | Modes::RECURSIVE);
     }
     table.unregister(1);
-    assert_eq!((table.watch_count(), table.recursive), (2000, 1000));
+    assert_eq!((table.watch_count(), table.counts.recursive), (2000, 1000));
     table.unregister(2);
     assert!(table.is_empty());
-    assert_eq!((table.paths.len(), table.watchers.len(), table.pairs.len()), (0, 0, 0));
-    assert_eq!((table.by_path.len(), table.recursive), (0, 0));
+    assert_eq!((table.paths.len(), table.watchers.len(), table.bytes), (0, 0, 0));
+    assert_eq!((table.by_path.len(), table.counts.recursive), (0, 0));
+}
+
+#[test]
+fn a_watch_on_a_path_that_many_watch_takes_less_than_24_bytes_and_gives_them_back() {
+    let mut table = WatchTable::default();
+    let paths: Vec<String> = (0..100).map(|n| format!("/{n}")).collect();
+    for watcher in 0..1000 {
+        paths.iter().for_each(|path| table.add(watcher, &[], path, Modes::DATA));
+    }
+    assert!(table.memory() < 24 * 100_000, "{}", table.memory());
+    for path in &paths {
+        table.add(7, &[], path, Modes::PERSISTENT);
+        assert_eq!(fire(&mut table, NodeDataChanged, path).len(), 1000);
+    }
+    assert_eq!(table.counts(), BTreeMap::from([(7, 100)]));
+    assert!(table.memory() < 3 * 100_000, "{}", table.memory());
 }
 
 #[test]
@@ -296,5 +312,7 @@ fn random_watches_fire_as_in_a_naive_model() {
             t.iter().map(|(path, w, _)| (path.clone(), *w)).collect::<BTreeSet<_>>().len()
         };
         assert_eq!(table.watch_count(), pairs(&naive.data) + pairs(&naive.child));
+        let (connections, paths) = (table.by_watcher().len(), table.by_path().len());
+        assert_eq!(table.summary(), WatchSummary { connections, paths, total: pairs(&naive.data) });
     }
 }

@@ -1,0 +1,222 @@
+//! What is kept of a watched path and of a connection, in slabs addressed by `u32`.
+
+use std::hash::BuildHasher;
+use std::sync::Arc;
+
+use foldhash::quality::FixedState;
+use hashbrown::{HashSet, HashTable};
+use oxkeeper_proto::client::Id;
+
+use super::{Modes, WatcherId};
+
+/// A table with room for so few is not made smaller.
+const SMALL: usize = 14;
+
+/// Is it time to give room back?
+fn is_sparse(len: usize, capacity: usize) -> bool {
+    SMALL < capacity && len < capacity / 4
+}
+
+/// What one connection watches at a path: its slot, and in the lowest bits the modes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Watch(u32);
+
+impl Watch {
+    fn new(watcher: u32, modes: Modes) -> Watch {
+        assert!(watcher.leading_zeros() >= Modes::BITS, "fewer than 2^27 connections");
+        Watch(watcher << Modes::BITS | modes.bits())
+    }
+
+    pub(super) fn watcher(self) -> u32 {
+        self.0 >> Modes::BITS
+    }
+
+    pub(super) fn modes(self) -> Modes {
+        Modes::from_low_bits(self.0)
+    }
+
+    fn hash(&self) -> u64 {
+        hash(self.watcher())
+    }
+}
+
+/// Without a seed: watchers are told in the order that it gives.
+fn hash(watcher: u32) -> u64 {
+    FixedState::default().hash_one(watcher)
+}
+
+/// The watches of a path. Most paths have one.
+#[derive(Debug, Default)]
+pub(super) enum Watches {
+    #[default]
+    None,
+    One(Watch),
+    Many(Box<HashTable<Watch>>),
+}
+
+impl Watches {
+    pub(super) fn iter(&self) -> impl Iterator<Item = Watch> {
+        let (one, many) = match self {
+            Watches::None => (None, None),
+            Watches::One(watch) => (Some(watch), None),
+            Watches::Many(table) => (None, Some(table.iter())),
+        };
+        one.into_iter().chain(many.into_iter().flatten()).copied()
+    }
+
+    /// What `watcher` watches here.
+    pub(super) fn modes(&self, watcher: u32) -> Modes {
+        let is = |watch: &Watch| watch.watcher() == watcher;
+        let found = match self {
+            Watches::None => None,
+            Watches::One(watch) => Some(*watch).filter(is),
+            Watches::Many(table) => table.find(hash(watcher), is).copied(),
+        };
+        found.map_or(Modes::NONE, Watch::modes)
+    }
+
+    /// Adds the watch of `watcher`, or replaces it.
+    pub(super) fn put(&mut self, watcher: u32, modes: Modes) {
+        let new = Watch::new(watcher, modes);
+        match self {
+            Watches::One(other) if other.watcher() != watcher => {
+                let mut table = HashTable::new();
+                for watch in [*other, new] {
+                    table.insert_unique(watch.hash(), watch, Watch::hash);
+                }
+                *self = Watches::Many(Box::new(table));
+            }
+            Watches::None | Watches::One(_) => *self = Watches::One(new),
+            Watches::Many(table) => {
+                let is = |watch: &Watch| watch.watcher() == watcher;
+                table.entry(new.hash(), is, Watch::hash).insert(new);
+            }
+        }
+    }
+
+    /// Takes away the watch of `watcher`, which has one here.
+    pub(super) fn remove(&mut self, watcher: u32) {
+        match self {
+            Watches::Many(table) if table.len() > 1 => {
+                let found = table.find_entry(hash(watcher), |watch| watch.watcher() == watcher);
+                found.expect("the watcher has a watch here").remove();
+                if is_sparse(table.len(), table.capacity()) {
+                    table.shrink_to_fit(Watch::hash);
+                }
+            }
+            _ => *self = Watches::None,
+        }
+    }
+
+    /// Bytes that it points to.
+    pub(super) fn memory(&self) -> usize {
+        match self {
+            Watches::Many(table) => size_of::<HashTable<Watch>>() + table.allocation_size(),
+            _ => 0,
+        }
+    }
+}
+
+/// Watches with a mode of the data table, of the child table, and recursive ones.
+#[derive(Debug, Default)]
+pub(super) struct Counts {
+    pub(super) data: u32,
+    pub(super) child: u32,
+    pub(super) recursive: u32,
+}
+
+impl Counts {
+    /// One watch changes its modes.
+    pub(super) fn change(&mut self, before: Modes, after: Modes) {
+        let counts = [
+            (&mut self.data, Modes::DATA_TABLE),
+            (&mut self.child, Modes::CHILD_TABLE),
+            (&mut self.recursive, Modes::RECURSIVE),
+        ];
+        for (count, modes) in counts {
+            *count += u32::from(after.intersects(modes));
+            *count -= u32::from(before.intersects(modes));
+        }
+    }
+}
+
+/// A watched path.
+#[derive(Debug)]
+pub(super) struct PathEntry {
+    pub(super) path: Box<str>,
+    pub(super) watches: Watches,
+    pub(super) counts: Counts,
+}
+
+/// A connection.
+#[derive(Debug)]
+pub(super) struct WatcherEntry {
+    pub(super) id: WatcherId,
+    pub(super) ids: Arc<Vec<Id>>,
+    /// Slots of the paths that it watches.
+    pub(super) paths: HashSet<u32, FixedState>,
+    pub(super) counts: Counts,
+    /// The last step in which it was notified.
+    pub(super) notified: u64,
+}
+
+impl WatcherEntry {
+    /// It watches this path no more.
+    pub(super) fn forget(&mut self, path: u32) {
+        self.paths.remove(&path);
+        if is_sparse(self.paths.len(), self.paths.capacity()) {
+            self.paths.shrink_to_fit();
+        }
+    }
+}
+
+/// Values in reused slots.
+#[derive(Debug)]
+pub(super) struct Slab<T> {
+    slots: Vec<Option<T>>,
+    free: Vec<u32>,
+}
+
+impl<T> Default for Slab<T> {
+    fn default() -> Self {
+        Slab { slots: Vec::new(), free: Vec::new() }
+    }
+}
+
+impl<T> Slab<T> {
+    pub(super) fn len(&self) -> usize {
+        self.slots.len() - self.free.len()
+    }
+
+    /// Bytes taken, used or not, without what the values point to.
+    pub(super) fn memory(&self) -> usize {
+        self.slots.capacity() * size_of::<Option<T>>()
+    }
+
+    pub(super) fn insert(&mut self, value: T) -> u32 {
+        if let Some(slot) = self.free.pop() {
+            self.slots[slot as usize] = Some(value);
+            return slot;
+        }
+        let slot = u32::try_from(self.slots.len()).expect("fewer than 2^32 paths");
+        self.slots.push(Some(value));
+        slot
+    }
+
+    pub(super) fn remove(&mut self, slot: u32) {
+        self.slots[slot as usize] = None;
+        self.free.push(slot);
+    }
+
+    pub(super) fn get(&self, slot: u32) -> &T {
+        self.slots[slot as usize].as_ref().expect("the slot is in use")
+    }
+
+    pub(super) fn get_mut(&mut self, slot: u32) -> &mut T {
+        self.slots[slot as usize].as_mut().expect("the slot is in use")
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
+        self.slots.iter().flatten()
+    }
+}
