@@ -227,6 +227,12 @@ impl Id {
     }
 }
 
+/// `world:anyone` with all permissions: the ACL of most znodes, which need no copy of it.
+pub static OPEN_UNSAFE: [Acl; 1] = [Acl {
+    perms: perms::ALL,
+    id: Id { scheme: CompactString::const_new("world"), id: CompactString::const_new("anyone") },
+}];
+
 impl Acl {
     /// An entry granting `perms` to (`scheme`, `id`).
     pub fn new(perms: i32, scheme: &str, id: &str) -> Acl {
@@ -235,7 +241,7 @@ impl Acl {
 
     /// `world:anyone` with all permissions.
     pub fn open_unsafe() -> Vec<Acl> {
-        vec![Acl::new(perms::ALL, "world", "anyone")]
+        OPEN_UNSAFE.to_vec()
     }
 }
 

@@ -9,8 +9,8 @@
 
 use std::borrow::Cow;
 
-use crate::client::Acl;
-use crate::jute::{Decode, DecodeError, Encode, Reader, put_int, put_string};
+use crate::client::{Acl, OPEN_UNSAFE};
+use crate::jute::{Decode, DecodeError, Encode, Reader, put_int, put_string, put_vec};
 use crate::{OpCode, Zxid, records};
 
 records! {
@@ -62,7 +62,7 @@ pub struct CreateTxn<'a> {
     /// Null and empty differ.
     pub data: Option<&'a [u8]>,
     /// Expanded list.
-    pub acl: Vec<Acl>,
+    pub acl: Cow<'a, [Acl]>,
     /// Owner by mode.
     pub mode: CreateMode,
     /// The parent's stored cversion after this create; -1 (very old logs): stored + 1.
@@ -140,6 +140,7 @@ impl<'a> Txn<'a> {
         }
     }
 
+    #[inline]
     fn decode_record(r: &mut Reader<'a>, kind: i32, nested: bool) -> Result<Txn<'a>, DecodeError> {
         let at = r.position();
         let bad = Err(DecodeError::BadValue { what: "transaction type", value: kind.into(), at });
@@ -221,10 +222,11 @@ impl<'a> Txn<'a> {
 }
 
 impl<'a> CreateTxn<'a> {
+    #[inline]
     fn decode(r: &mut Reader<'a>, op: OpCode) -> Result<CreateTxn<'a>, DecodeError> {
         let path = r.string()?;
         let data = r.buffer()?;
-        let acl = r.opt_vec()?.unwrap_or_default();
+        let acl = decode_acl(r)?;
         let (mode, parent_cversion) = match op {
             OpCode::CreateContainer => (CreateMode::Container, r.int()?),
             OpCode::CreateTtl => {
@@ -244,7 +246,7 @@ impl<'a> CreateTxn<'a> {
     fn encode(&self, out: &mut Vec<u8>) {
         put_string(out, &self.path);
         self.data.encode(out);
-        self.acl.encode(out);
+        put_vec(out, &self.acl);
         match self.mode {
             CreateMode::Container => self.parent_cversion.encode(out),
             CreateMode::Ttl { ttl_ms } => {
@@ -257,6 +259,17 @@ impl<'a> CreateTxn<'a> {
             }
         }
     }
+}
+
+/// The ACL of a create; null is empty.
+#[inline]
+fn decode_acl(r: &mut Reader<'_>) -> Result<Cow<'static, [Acl]>, DecodeError> {
+    const OPEN: &[u8; 27] = b"\0\0\0\x01\0\0\0\x1f\0\0\0\x05world\0\0\0\x06anyone";
+    if r.rest().first_chunk() == Some(OPEN) {
+        r.take(OPEN.len())?;
+        return Ok(Cow::Borrowed(&OPEN_UNSAFE));
+    }
+    Ok(r.opt_vec()?.unwrap_or_default().into())
 }
 
 /// What follows a closeSession header is a path list, a digest, both or neither
@@ -326,6 +339,18 @@ mod tests {
             roundtrip(Txn::CloseSession { paths: None }, digest);
             roundtrip(Txn::CloseSession { paths: Some(vec!["/abc".into()]) }, digest);
             roundtrip(Txn::CloseSession { paths: Some(vec![]) }, digest);
+        }
+    }
+
+    #[test]
+    fn only_the_open_acl_is_shared() {
+        let read = Acl::new(1, "world", "anyone");
+        for acl in [Acl::open_unsafe(), vec![read.clone()], vec![OPEN_UNSAFE[0].clone(), read]] {
+            let bytes = acl.to_bytes();
+            let mut r = Reader::new(&bytes);
+            let decoded = decode_acl(&mut r).unwrap();
+            assert_eq!((&*decoded, r.remaining()), (&acl[..], 0));
+            assert_eq!(matches!(decoded, Cow::Borrowed(_)), acl == OPEN_UNSAFE);
         }
     }
 

@@ -214,9 +214,12 @@ pub(crate) struct Tally {
 
 impl Tally {
     fn add(&self, activity: &Activity, path: &str, bytes: usize, of: fn(&Namespace) -> &Summary) {
-        let Some(name) = namespace(path) else { return };
-        let same = self.namespace.borrow().as_ref().is_some_and(|last| *last.name == *name);
-        if !same {
+        let is_in = |last: &Arc<Namespace>| {
+            let below = path.strip_prefix('/').and_then(|path| path.strip_prefix(&*last.name));
+            below.is_some_and(|below| below.is_empty() || below.starts_with('/'))
+        };
+        if !self.namespace.borrow().as_ref().is_some_and(is_in) {
+            let Some(name) = namespace(path) else { return };
             self.enter(of);
             *self.namespace.borrow_mut() = Some(activity.find(name));
         }

@@ -115,6 +115,8 @@ pub struct Client {
     pub peer: SocketAddr,
     heard_ms: AtomicU64,
     session: AtomicI64,
+    /// The session about which the leader was asked for it; 0: none.
+    pub(crate) revalidates: AtomicI64,
     timeout_ms: AtomicI32,
     inner: Mutex<Inner>,
     connection: Arc<dyn Connection>,
@@ -153,6 +155,7 @@ impl Client {
             peer,
             heard_ms: AtomicU64::new(now_ms),
             session: AtomicI64::new(0),
+            revalidates: AtomicI64::new(0),
             timeout_ms: AtomicI32::new(0),
             inner: Mutex::new(Inner {
                 phase: ConnectionPhase::New,
@@ -755,7 +758,7 @@ mod tests {
             op: OpCode::Create,
             path: "/a".into(),
             data: Some(&data),
-            acl: Acl::open_unsafe(),
+            acl: Acl::open_unsafe().into(),
             mode: CreateMode::Persistent,
             parent_cversion: -1,
         });

@@ -242,6 +242,8 @@ pub struct Replica {
     /// The connection that serves a session here.
     sessions: Map<SessionId, Arc<Client>>,
     in_flight: Map<SessionId, VecDeque<InFlight>>,
+    /// Some empty ones of these, kept for their memory.
+    spare_queues: Vec<VecDeque<InFlight>>,
     syncs: VecDeque<PendingSync>,
     /// Those who ask the leader whether a session lives, in the order in which they asked.
     revalidating: Map<SessionId, Vec<Revalidating>>,
@@ -340,6 +342,7 @@ impl Replica {
             clients: Map::default(),
             sessions: Map::default(),
             in_flight: Map::default(),
+            spare_queues: Vec::new(),
             syncs: VecDeque::new(),
             revalidating: Map::default(),
             next_session,

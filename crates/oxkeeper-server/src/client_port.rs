@@ -39,7 +39,8 @@ use crate::stream::{ReadHalf, Stream, WriteHalf};
 /// Bytes read at once.
 const READ_AT_ONCE: usize = 64 * 1024;
 /// Longer output buffers are given back as soon as they are empty, all others every [`REST_EVERY`].
-const KEPT: usize = 16 * 1024;
+/// So what a burst on thousands of connections needs is used by one after the other.
+const KEPT: usize = 256;
 /// How often connections give back what they do not need.
 const REST_EVERY: Duration = Duration::from_secs(5);
 /// Connections that do so without a pause.
@@ -218,7 +219,8 @@ impl ClientPort {
         tcp: TcpStream,
         door: &Door,
     ) -> String {
-        let stream = match self.enter(client, socket, tcp, door).await {
+        // Boxed, as all that happens once: else each task has room for it as long as it lives.
+        let stream = match Box::pin(self.enter(client, socket, tcp, door)).await {
             Ok(stream) => stream,
             Err(reason) => return reason,
         };
@@ -339,7 +341,8 @@ impl ClientPort {
     pub async fn rest(self: Arc<Self>) {
         loop {
             sleep(REST_EVERY).await;
-            for some in self.clients().chunks(REST_AT_ONCE) {
+            let clients: Vec<_> = self.connections.lock().clients.values().cloned().collect();
+            for some in clients.chunks(REST_AT_ONCE) {
                 some.iter().for_each(|client| client.rest());
                 yield_now().await;
             }
@@ -576,7 +579,7 @@ impl Task<'_> {
             }
             let answered = match progress.login {
                 Some(token) => {
-                    self.log_in(token).await;
+                    Box::pin(self.log_in(token)).await;
                     true
                 }
                 None => false,
@@ -693,7 +696,7 @@ impl Task<'_> {
                         self.client.peer,
                         self.port,
                     );
-                    self.answer_and_close(&answer).await;
+                    Box::pin(self.answer_and_close(&answer)).await;
                     return Ok(true);
                 }
             }

@@ -26,7 +26,7 @@ use crate::mailbox::{ForThread, Mailbox};
 pub struct DiskSettings {
     /// `fsync.warningthresholdms`.
     pub slow_sync: Duration,
-    /// Pause after each piece of a snapshot that nobody waits for: leaves disk and processor to the
+    /// Least pause after each piece of a snapshot that nobody waits for: leaves disk and processor to the
     /// writes that go on.
     pub snapshot_pace: Duration,
 }
@@ -370,7 +370,7 @@ impl Answers {
         let publish = move |complete| Job::Op(Op::Publish { history, complete });
         let work = move || {
             let begun = Instant::now();
-            let complete = write_paced(job, pace).unwrap_or_else(|error| fatal(&error));
+            let complete = write_paced(job, pace, &stats).unwrap_or_else(|error| fatal(&error));
             if complete.is_some() {
                 stats.snapshottime.record(begun.elapsed().as_millis() as u64);
             }
@@ -383,13 +383,27 @@ impl Answers {
     }
 }
 
+/// While the log is written, a snapshot pauses so many times as long as its last piece took: they share a disk, as a
+/// rule, and under many writes one snapshot follows the other.
+const YIELDS: u32 = 4;
+/// But no longer than this.
+const LONGEST_PAUSE: Duration = Duration::from_millis(10);
+
 fn write_paced(
     mut job: SnapshotJob<RealDisk>,
     pace: Duration,
+    stats: &DiskStats,
 ) -> Result<Option<Box<CompleteSnapshot<RealDisk>>>, StorageError> {
+    let logged = || stats.sync_processor_request_queued.load(Ordering::Relaxed);
+    let mut before = logged();
     loop {
+        let begun = Instant::now();
         match job.step(StepSize::USUAL)? {
-            SnapshotStep::More => std::thread::sleep(pace),
+            SnapshotStep::More => {
+                let busy = std::mem::replace(&mut before, logged()) != before;
+                let yielded = if busy { begun.elapsed() * YIELDS } else { Duration::ZERO };
+                std::thread::sleep(yielded.min(LONGEST_PAUSE).max(pace));
+            }
             SnapshotStep::Complete(complete) => return Ok(Some(complete)),
             SnapshotStep::Outdated => return Ok(None),
         }

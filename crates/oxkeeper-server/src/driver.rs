@@ -4,6 +4,7 @@
 //! first lets all connections be read that have something: batches form by themselves, and no timer is
 //! involved. While it sleeps, the log thread does a little work in its stead ([`StandIn`]).
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -17,6 +18,7 @@ use oxkeeper_replica::{Client, Input, Replica};
 use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership};
 use parking_lot::Mutex;
 use tokio::task::{block_in_place, yield_now};
+use tokio::time::sleep;
 
 use crate::client_listeners::ClientListeners;
 use crate::clock::Clock;
@@ -117,8 +119,9 @@ pub async fn run(mut driver: Driver, mailbox: Arc<Mailbox<Event>>) {
     let driver = Arc::new(Mutex::new(Some(driver)));
     mailbox.represent(Box::new(Representative { driver: driver.clone(), calm }));
     let (mut events, mut company) = (Vec::new(), false);
+    let mut alarm = pin!(sleep(Duration::ZERO));
     loop {
-        mailbox.wait(deadline).await;
+        mailbox.wait(deadline, alarm.as_mut()).await;
         if company {
             // Behind all connections that can be read now.
             yield_now().await;

@@ -15,8 +15,9 @@ mod opening;
 
 pub use opening::{Opening, Patience};
 
-/// Connections that may wait to be accepted, unless the configuration says otherwise.
-pub const DEFAULT_BACKLOG: i32 = 1024;
+/// Connections that may wait to be accepted, unless the configuration says otherwise: all clients of a lost server come
+/// at once, and who finds no room knocks again after a second. `net.core.somaxconn` bounds it.
+pub const DEFAULT_BACKLOG: i32 = 16_384;
 
 /// A port that could not be opened.
 #[derive(Debug, thiserror::Error)]

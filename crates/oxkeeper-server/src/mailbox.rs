@@ -9,12 +9,12 @@
 pub mod slot;
 
 use std::ops::DerefMut;
+use std::pin::Pin;
 use std::sync::OnceLock;
 use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::Notify;
-use tokio::time::timeout_at;
 
 use slot::{Slot, Then};
 
@@ -159,7 +159,9 @@ impl<T, R: Room<T>> Mailbox<T, R> {
 
 impl<T> Mailbox<T> {
     /// Waits for items, or until `deadline`. [`Self::collect`] is next; it may find nothing.
-    pub async fn wait(&self, deadline: Option<Instant>) {
+    ///
+    /// `alarm` is the same in each call: most have the deadline of the one before, and setting a timer is not free.
+    pub async fn wait(&self, deadline: Option<Instant>, mut alarm: Pin<&mut tokio::time::Sleep>) {
         self.room.lock().wait(deadline);
         loop {
             let deadline = match &*self.room.lock() {
@@ -170,8 +172,13 @@ impl<T> Mailbox<T> {
             match deadline {
                 None => woken.await,
                 Some(deadline) => {
-                    if timeout_at(deadline.into(), woken).await.is_err() {
-                        self.room.lock().passed();
+                    if alarm.deadline() != deadline.into() {
+                        alarm.as_mut().reset(deadline.into());
+                    }
+                    tokio::select! {
+                        biased;
+                        () = woken => {}
+                        () = alarm.as_mut() => self.room.lock().passed(),
                     }
                 }
             }
@@ -291,19 +298,20 @@ mod tests {
 
     #[tokio::test]
     async fn a_task_gets_everything_too_and_its_deadline_ends_the_wait() {
+        let mut alarm = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
         let mailbox = Arc::new(Mailbox::default());
         let sender = mailbox.clone();
         let thread = std::thread::spawn(move || (0..1000).for_each(|i| sender.push(i)));
         let (mut all, mut batch) = (Vec::new(), Vec::new());
         while all.len() < 1000 {
-            mailbox.wait(Some(Instant::now() + Duration::from_secs(10))).await;
+            mailbox.wait(Some(Instant::now() + Duration::from_secs(10)), alarm.as_mut()).await;
             mailbox.collect(&mut batch);
             assert!(!batch.is_empty(), "timed out");
             all.append(&mut batch);
         }
         thread.join().unwrap();
         assert_eq!(all, (0..1000).collect::<Vec<_>>());
-        mailbox.wait(Some(Instant::now() + Duration::from_millis(5))).await;
+        mailbox.wait(Some(Instant::now() + Duration::from_millis(5)), alarm).await;
         mailbox.collect(&mut batch);
         assert!(batch.is_empty());
     }

@@ -41,7 +41,7 @@ fn main() {
             op: OpCode::Create,
             path: path.to_owned().into(),
             data: Some(&data),
-            acl: Acl::open_unsafe(),
+            acl: Acl::open_unsafe().into(),
             mode: CreateMode::Persistent,
             parent_cversion: -1,
         })

@@ -110,7 +110,7 @@ fn create<'a>(path: Cow<'a, str>, data: &'a [u8], acl: &[Acl]) -> Txn<'a> {
         op,
         path,
         data: Some(data),
-        acl: acl.to_vec(),
+        acl: acl.to_vec().into(),
         mode,
         parent_cversion: -1,
     })

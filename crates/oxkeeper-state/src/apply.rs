@@ -9,6 +9,7 @@ use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_proto::txn::{CreateTxn, DIGEST_VERSION, Payload, Txn, TxnHeader};
 use oxkeeper_proto::{Acl, ErrorCode, OpCode, Stat, Zxid};
 
+use crate::digest::node_digest;
 use crate::state::State;
 use crate::tree::{NewNode, NodeId};
 
@@ -95,7 +96,7 @@ const NODE_EXISTS: Outcome = Outcome::Failed(ErrorCode::NodeExists as i32);
 
 /// Parent path ("" for the root) and name of the node at `path`, which is not the root.
 pub(crate) fn split_path(path: &str) -> Option<(&str, &str)> {
-    let (parent, name) = path.rsplit_once('/')?;
+    let (parent, name) = crate::path::cut_last(path)?;
     // "//a" is no child of the root.
     (!name.is_empty() && parent != "/").then_some((parent, name))
 }
@@ -186,7 +187,7 @@ impl State {
         self.register_owner(node, stat.ephemeral_owner);
         self.path_bytes += path.len() as u64;
         if self.options.digests {
-            self.digest = self.digest.wrapping_add(self.tree.digest(node, path));
+            self.digest = self.digest.wrapping_add(node_digest(path, create.data, &stat));
         }
         self.quota_created(path, parent_path, name, create.data.map_or(0, <[u8]>::len));
         self.report(context.changes, context.zxid, EventKind::NodeCreated, path, node);
@@ -284,15 +285,11 @@ impl State {
         let old_len = self.tree.data(node).map_or(0, <[u8]>::len) as i64;
         let old_digest = if self.options.digests { self.tree.digest(node, path) } else { 0 };
         self.tree.set_data(node, data);
-        self.tree.update_stat(node, |stat| {
+        self.change_stat_from(old_digest, node, path, |stat| {
             stat.version = version;
             stat.mzxid = zxid.0;
             stat.mtime = time_ms;
         });
-        if self.options.digests {
-            let new_digest = self.tree.digest_kept(node, path);
-            self.digest = self.digest.wrapping_sub(old_digest).wrapping_add(new_digest);
-        }
         self.quota_changed(path, data.map_or(0, <[u8]>::len) as i64 - old_len);
         self.report(context.changes, zxid, EventKind::NodeDataChanged, path, node);
         Outcome::DataSet(if context.want_reply { self.tree.stat(node) } else { Stat::default() })
@@ -319,12 +316,22 @@ impl State {
 
     /// Changes a stat, and the digest with it.
     fn change_stat(&mut self, node: NodeId, path: &str, change: impl FnOnce(&mut StatPersisted)) {
+        let old = if self.options.digests { self.tree.digest(node, path) } else { 0 };
+        self.change_stat_from(old, node, path, change);
+    }
+
+    /// The same for a node that counts `old` in the digest.
+    fn change_stat_from(
+        &mut self,
+        old: u64,
+        node: NodeId,
+        path: &str,
+        change: impl FnOnce(&mut StatPersisted),
+    ) {
         if !self.options.digests {
             return self.tree.update_stat(node, change);
         }
-        let old = self.tree.digest(node, path);
-        self.tree.update_stat(node, change);
-        let new = self.tree.digest_kept(node, path);
+        let new = self.tree.update_stat_digested(node, path, change);
         self.digest = self.digest.wrapping_sub(old).wrapping_add(new);
     }
 

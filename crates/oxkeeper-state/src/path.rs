@@ -12,18 +12,21 @@ pub fn is_valid(path: &str) -> bool {
     match path.strip_prefix('/') {
         None => false,
         Some("") => true,
+        Some(_) if is_plain(path.as_bytes()) => true,
         Some(rest) => {
             let mut names = rest.as_bytes().split(|byte| *byte == b'/');
-            names.all(|name| !matches!(name, b"" | b"." | b".."))
-                && (is_printable_ascii(rest) || rest.chars().all(is_valid_char))
+            names.all(|name| !matches!(name, b"" | b"." | b"..")) && rest.chars().all(is_valid_char)
         }
     }
 }
 
-/// Nearly all paths are.
-fn is_printable_ascii(text: &str) -> bool {
+/// Printable ASCII, and no name is empty or begins with a dot. Nearly all paths are.
+fn is_plain(path: &[u8]) -> bool {
+    let fits = |(before, byte): (&u8, &u8)| {
+        (0x20..0x7f).contains(byte) & !((*before == b'/') & matches!(byte, b'/' | b'.'))
+    };
     // Without an early end, so that many bytes are looked at together.
-    text.bytes().fold(true, |all, byte| all & (0x20..0x7f).contains(&byte))
+    path.iter().zip(&path[1..]).fold(!path.ends_with(b"/"), |all, pair| all & fits(pair))
 }
 
 fn is_valid_char(c: char) -> bool {
@@ -47,13 +50,20 @@ pub fn is_protected(path: &str) -> bool {
     PROTECTED.contains(&path)
 }
 
+/// What stands before the last slash, and behind it. Names are short: the searches of `str` take longer to begin.
+#[inline]
+pub(crate) fn cut_last(path: &str) -> Option<(&str, &str)> {
+    let slash = path.bytes().rposition(|byte| byte == b'/')?;
+    Some((&path[..slash], &path[slash + 1..]))
+}
+
 /// The part before the last slash, "/" for a top-level node, and the name behind it. `None` fails the
 /// weak check: no slash at all, or a NUL.
 pub fn split(path: &str) -> Option<(&str, &str)> {
     if has_nul(path) {
         return None;
     }
-    let (parent, name) = path.rsplit_once('/')?;
+    let (parent, name) = cut_last(path)?;
     Some((if parent.is_empty() { "/" } else { parent }, name))
 }
 

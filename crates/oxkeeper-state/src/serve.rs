@@ -221,8 +221,8 @@ impl Read<'_> {
         let node = self.readable(path, perms::READ)?;
         put_int(out, self.state.tree.child_count(node) as i32);
         let mut bytes = 0;
-        for (_, name) in self.state.tree.children(node) {
-            put_string(out, name);
+        for name in self.state.tree.child_names(node) {
+            put_buffer(out, Some(name));
             bytes += name.len();
         }
         self.context.reads.read(path, bytes);

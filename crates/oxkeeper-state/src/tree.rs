@@ -13,7 +13,10 @@
 mod blobs;
 mod index;
 mod node;
+mod segment;
 mod slab;
+
+use std::num::NonZero;
 
 use oxkeeper_proto::Stat;
 use oxkeeper_proto::Zxid;
@@ -21,10 +24,11 @@ use oxkeeper_proto::snapshot::StatPersisted;
 use smallvec::SmallVec;
 
 use crate::owner::{OwnerKind, OwnerRules};
+use crate::path::cut_last;
 use crate::{AclId, digest};
 use blobs::{Blob, Blobs};
 use index::{Index, KeyHash};
-use node::{CHANGED, NONE, Node, Origin, Origins, Record, fresh_stat};
+use node::{CHANGED, Digests, NONE, Node, Origin, Origins, Record, fresh_stat};
 use slab::Slab;
 
 /// A znode of a [`Tree`]. Valid until the next mutation of the tree; afterwards it may name another
@@ -116,18 +120,18 @@ impl Tree {
         if path.is_empty() || path == "/" {
             return Some(Tree::ROOT);
         }
-        if let Some((parent, name)) = path.rsplit_once('/')
-            && parent == self.last_parent.0
-        {
-            return self.child(self.last_parent.1, name);
-        }
-        let names = path.strip_prefix('/')?;
-        names.split('/').try_fold(Tree::ROOT, |node, name| self.child(node, name))
+        let (from, names) =
+            match path.strip_prefix(&self.last_parent.0).and_then(|rest| rest.strip_prefix('/')) {
+                Some(names) => (self.last_parent.1, names),
+                None => (Tree::ROOT, path.strip_prefix('/')?),
+            };
+        let mut names = names.as_bytes().split(|byte| *byte == b'/');
+        names.try_fold(from, |node, name| self.find(self.index.hash(node.0, name), node.0, name))
     }
 
     /// The same for a node that is to change.
     pub(crate) fn lookup_by_parent(&mut self, path: &str) -> Option<NodeId> {
-        match path.rsplit_once('/') {
+        match cut_last(path) {
             Some((parent, name)) if parent.len() > 1 => {
                 let parent = self.lookup_parent(parent)?;
                 self.child(parent, name)
@@ -165,13 +169,14 @@ impl Tree {
     pub(crate) fn bring_near<'a>(&self, paths: impl Iterator<Item = &'a str>) {
         let mut last = ("", Some(Tree::ROOT));
         let keys = paths.filter_map(|path| {
-            let (parent, name) = path.rsplit_once('/')?;
+            let (parent, name) = cut_last(path)?;
             if parent != last.0 {
                 last = (parent, self.lookup(parent));
             }
             Some(self.index.hash(last.1?.0, name.as_bytes()))
         });
         let keys: SmallVec<[KeyHash; 64]> = keys.collect();
+        self.index.touch(&keys);
         let found = keys.iter().filter_map(|key| self.index.guess(*key));
         let found: SmallVec<[u32; 64]> = found.collect();
         let nodes: SmallVec<[Node; 64]> = found.iter().map(|node| *self.nodes.get(*node)).collect();
@@ -268,13 +273,18 @@ impl Tree {
 
     /// The children and their names, in an order that only changes with the children.
     pub fn children(&self, node: NodeId) -> impl Iterator<Item = (NodeId, &str)> {
-        let first = self.record(self.node(node)).map_or(NONE, |record| record.first_child);
-        let mut next = first;
-        std::iter::from_fn(move || {
-            let child = (next != NONE).then_some(NodeId(next))?;
-            next = self.node(child).next;
-            Some((child, self.name(child)))
-        })
+        self.child_ids(node).map(|child| (child, self.name(child)))
+    }
+
+    /// The children's names as they are stored, in the same order.
+    pub(crate) fn child_names(&self, node: NodeId) -> impl Iterator<Item = &[u8]> {
+        self.child_ids(node).map(|child| self.blobs.name(self.node(child).blob))
+    }
+
+    fn child_ids(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+        let id = |slot| (slot != NONE).then_some(NodeId(slot));
+        let first = self.record(self.node(node)).and_then(|record| id(record.first_child));
+        std::iter::successors(first, move |child| id(self.node(*child).next))
     }
 
     /// Number of nodes below `node`, at any depth.
@@ -334,25 +344,15 @@ impl Tree {
             return 0;
         }
         match self.record(self.node(node)) {
-            Some(Record { stat, digest_prefix: Some(prefix), .. }) => digest::finish(*prefix, stat),
+            Some(Record { digests: Some(kept), .. }) => kept.whole.get().into(),
             _ => digest::node_digest(path, self.data(node), &self.persisted(node)),
         }
     }
 
     /// [`digest::prefix`] of the node's path and data.
     pub(crate) fn digest_prefix(&self, node: NodeId, path: &str) -> u32 {
-        let kept = self.record(self.node(node)).and_then(|record| record.digest_prefix);
-        kept.unwrap_or_else(|| digest::prefix(path, self.data(node)))
-    }
-
-    /// As [`Tree::digest`], and keeps what makes the next one cheap.
-    pub(crate) fn digest_kept(&mut self, node: NodeId, path: &str) -> u64 {
-        let kept = self.record(self.node(node)).map(|record| record.digest_prefix);
-        if kept == Some(None) && digest::counts(path) {
-            let prefix = digest::prefix(path, self.data(node));
-            self.record_mut(node).digest_prefix = Some(prefix);
-        }
-        self.digest(node, path)
+        let kept = self.record(self.node(node)).and_then(|record| record.digests);
+        kept.map_or_else(|| digest::prefix(path, self.data(node)), |kept| kept.prefix)
     }
 
     fn node(&self, node: NodeId) -> &Node {
@@ -436,7 +436,7 @@ impl Tree {
             (self.origins.retain(origin), czxid.counter())
         } else {
             let record =
-                Record { stat, acl: new.acl, first_child: NONE, children: 0, digest_prefix: None };
+                Record { stat, acl: new.acl, first_child: NONE, children: 0, digests: None };
             (CHANGED, self.records.insert(record))
         };
         Node { blob, parent, next: NONE, prev: NONE, origin, counter, ctime_low: ctime as u32 }
@@ -484,7 +484,7 @@ impl Tree {
         slot.blob = blob;
         if slot.origin == CHANGED {
             let record = slot.counter;
-            self.records.get_mut(record).digest_prefix = None;
+            self.records.get_mut(record).digests = None;
         }
     }
 
@@ -497,7 +497,28 @@ impl Tree {
 
     /// Changes the stored stat.
     pub(crate) fn update_stat(&mut self, node: NodeId, change: impl FnOnce(&mut StatPersisted)) {
-        change(&mut self.record_mut(node).stat);
+        let record = self.record_mut(node);
+        change(&mut record.stat);
+        record.digests = None;
+    }
+
+    /// The same; returns the node's [digest](Tree::digest) after it, and keeps what makes the next one cheap.
+    pub(crate) fn update_stat_digested(
+        &mut self,
+        node: NodeId,
+        path: &str,
+        change: impl FnOnce(&mut StatPersisted),
+    ) -> u64 {
+        if !digest::counts(path) {
+            self.update_stat(node, change);
+            return 0;
+        }
+        let prefix = self.digest_prefix(node, path);
+        let record = self.record_mut(node);
+        change(&mut record.stat);
+        let whole = digest::finish(prefix, &record.stat);
+        record.digests = NonZero::new(whole as u32).map(|whole| Digests { prefix, whole });
+        whole
     }
 
     /// The record of a node, made if it has none.
@@ -510,7 +531,7 @@ impl Tree {
                 acl: origin.acl,
                 first_child: NONE,
                 children: 0,
-                digest_prefix: None,
+                digests: None,
             };
             self.origins.release(slot.origin);
             slot.origin = CHANGED;

@@ -95,7 +95,7 @@ impl Model {
         }
         if exists {
             if create.op == OpCode::Create {
-                self.node(&create.path).unwrap().acl = create.acl.clone();
+                self.node(&create.path).unwrap().acl = create.acl.to_vec();
             }
             return;
         }
@@ -116,7 +116,7 @@ impl Model {
         };
         let data = create.data.map(<[u8]>::to_vec);
         self.nodes
-            .insert(create.path.to_string(), PlainNode { data, acl: create.acl.clone(), stat });
+            .insert(create.path.to_string(), PlainNode { data, acl: create.acl.to_vec(), stat });
     }
 
     fn delete(&mut self, path: &str, zxid: i64) {
@@ -259,7 +259,14 @@ impl Step {
             _ => return Txn::SetData { op: OpCode::Reconfig, path, data, version },
         };
         let acl = acl((self.number + 2) as u8 % 4);
-        Txn::Create(CreateTxn { op, path, data, acl, mode, parent_cversion: self.number })
+        Txn::Create(CreateTxn {
+            op,
+            path,
+            data,
+            acl: acl.into(),
+            mode,
+            parent_cversion: self.number,
+        })
     }
 }
 

@@ -26,7 +26,7 @@ fn ephemeral(path: &str) -> Txn<'_> {
         op: OpCode::Create,
         path: path.into(),
         data: None,
-        acl: acl(0),
+        acl: acl(0).into(),
         mode: CreateMode::Ephemeral,
         parent_cversion: -1,
     })
@@ -87,7 +87,7 @@ fn creating_an_existing_node_sets_its_acl_for_type_1_or_if_it_is_unknown() {
     assert_eq!(acl_of(&state), (9, Some(acl(0))));
     let other = |op| {
         let Txn::Create(create) = create(op, "/a", 1) else { unreachable!() };
-        Txn::Create(CreateTxn { acl: acl(3), ..create })
+        Txn::Create(CreateTxn { acl: acl(3).into(), ..create })
     };
     apply(&mut state, 3, other(OpCode::Create2));
     assert_eq!(acl_of(&state).1, Some(acl(0)));

@@ -78,7 +78,7 @@ fn prepare(state: &State, step: &Step) -> Txn<'static> {
                 op,
                 path: path.into(),
                 data: Some(&BYTES[..step.len]),
-                acl: acl(step.number),
+                acl: acl(step.number).into(),
                 mode,
                 parent_cversion: tree.persisted(parent).cversion + 1,
             })
@@ -226,7 +226,7 @@ fn reloaded(walk: &mut Walk, live: &State, log: &[Payload<'_>]) -> State {
 /// The first, second .. create below the root.
 fn node(number: i32, path: &'static str, mode: CreateMode) -> Txn<'static> {
     let (op, path, acl) = (OpCode::Create2, path.into(), acl(0));
-    Txn::Create(CreateTxn { op, path, data: None, acl, mode, parent_cversion: number })
+    Txn::Create(CreateTxn { op, path, data: None, acl: acl.into(), mode, parent_cversion: number })
 }
 
 /// A snapshot was named by a createSession whose session was not in its table yet: nothing replayed it, and

@@ -22,7 +22,7 @@ fn znode(n: u64, znodes: u64, production: bool) -> Znode {
     let group = n / 100 * 100;
     let path = match (n, production) {
         (1, _) => "/bench".to_owned(),
-        (_, false) => format!("/bench/node-{n:010}"),
+        (_, false) => format!("/bench/n{n:09}"),
         _ if group <= znodes / 10 => format!("/bench/one-of-a-tenth--{n:08x}"),
         _ if n == group => format!("/bench/parent-of-many--{n:08x}"),
         _ => format!("/bench/parent-of-many--{group:08x}/one-of-a-hundred-{n:08x}"),
@@ -65,7 +65,7 @@ fn log(disk: &RealDisk, znodes: impl Iterator<Item = Znode>) {
             op: OpCode::Create,
             path: path.into(),
             data: Some(data),
-            acl: Acl::open_unsafe(),
+            acl: Acl::open_unsafe().into(),
             mode: CreateMode::Persistent,
             parent_cversion: -1,
         };

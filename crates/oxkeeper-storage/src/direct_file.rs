@@ -2,11 +2,12 @@
 //! which saves about a third of the time. A snapshot leaves no heap of unwritten pages behind that the
 //! log's next write would have to wait for.
 //!
-//! Such writes must begin and end on block boundaries, in memory too. The part of the last block that
-//! is written already is kept here and written again with what follows.
+//! Such writes must begin and end on block boundaries, in memory too. The last write is kept here:
+//! the part of a block that is written already is written again with what follows.
 
 use std::fs::{File, OpenOptions};
 use std::io;
+use std::ops::RangeInclusive;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
@@ -15,7 +16,7 @@ use rustix::fs::OFlags;
 /// Alignment in file and memory that every disk accepts, in bytes.
 const BLOCK: usize = 4096;
 /// Longer writes gain nothing, and would keep a large buffer.
-const MOST: usize = 512 << 10;
+const MOST: usize = 1 << 20;
 
 /// A second handle of a file, for these writes only.
 #[derive(Debug)]
@@ -24,8 +25,9 @@ pub(crate) struct DirectFile {
     /// Has room for an aligned run of blocks that starts at `base`.
     buffer: Vec<u8>,
     base: usize,
-    /// End of the last write: the bytes of its last, incomplete block are at `base`.
-    end: Option<u64>,
+    /// Where the bytes of the last write lie in the file; `base` has them from the start of their first block.
+    /// The next write begins at their end, or before the zeros that they end with.
+    last: Option<RangeInclusive<u64>>,
     /// What [`DirectFile::zero`] writes, and room to align it.
     zeros: Vec<u8>,
 }
@@ -37,7 +39,7 @@ impl DirectFile {
         let flags = if durable { OFlags::DIRECT | OFlags::DSYNC } else { OFlags::DIRECT };
         let flags = flags.bits().cast_signed();
         let file = OpenOptions::new().write(true).custom_flags(flags).open(path).ok()?;
-        Some(DirectFile { file, buffer: Vec::new(), base: 0, end: None, zeros: Vec::new() })
+        Some(DirectFile { file, buffer: Vec::new(), base: 0, last: None, zeros: Vec::new() })
     }
 
     /// Writes `bytes` at `offset`, and zeros behind them to the end of their last block.
@@ -47,23 +49,26 @@ impl DirectFile {
         let used = in_block + bytes.len();
         let whole = used.next_multiple_of(BLOCK);
         if whole > MOST {
-            self.end = None;
+            self.last = None;
             return Ok(false);
+        }
+        let start = offset - in_block as u64;
+        let kept = self.last.take().filter(|last| last.contains(&offset));
+        if let Some(last) = &kept {
+            let from = self.base + (start - last.start() / BLOCK as u64 * BLOCK as u64) as usize;
+            self.buffer.copy_within(from..from + in_block, self.base);
         }
         self.reserve(whole);
         let blocks = &mut self.buffer[self.base..self.base + whole];
-        let start = offset - in_block as u64;
-        if self.end != Some(offset) {
+        if kept.is_none() {
             cached.read_exact_at(&mut blocks[..in_block], start)?;
         }
         blocks[in_block..used].copy_from_slice(bytes);
         blocks[used..].fill(0);
-        self.end = None;
         if !write_blocks(&self.file, blocks, start)? {
             return Ok(false);
         }
-        blocks.copy_within(used - used % BLOCK..used, 0);
-        self.end = Some(offset + bytes.len() as u64);
+        self.last = Some(offset..=offset + bytes.len() as u64);
         Ok(true)
     }
 
@@ -121,6 +126,24 @@ fn write_blocks(file: &File, blocks: &[u8], offset: u64) -> io::Result<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_write_into_the_zeros_of_the_one_before_reads_nothing() {
+        let program = std::env::current_exe().unwrap();
+        let dir = tempfile::tempdir_in(program.parent().unwrap()).unwrap();
+        let path = dir.path().join("log");
+        let unreadable = File::create(&path).unwrap();
+        let Some(mut direct) = DirectFile::open(&path, true) else { return };
+        let mut meant = Vec::new();
+        for (len, zeros) in [(100, 9000), (5000, 0), (3092, 4096), (70_000, 1), (1, 0)] {
+            let record = vec![len as u8 | 1; len];
+            let padded = [record.clone(), vec![0; zeros]].concat();
+            assert!(direct.write(&unreadable, &padded, meant.len() as u64).unwrap());
+            meant.extend(record);
+        }
+        meant.resize(meant.len().next_multiple_of(BLOCK), 0);
+        assert!(std::fs::read(&path).unwrap() == meant);
+    }
 
     #[test]
     fn direct_and_cached_writes_of_any_length_make_the_file_that_was_meant() {

@@ -46,6 +46,8 @@ impl Batch {
     /// The next records, and the error behind them; none: the log has ended.
     fn read<D: Disk>(reader: &mut LogReader<D>) -> Batch {
         let mut batch = Batch::default();
+        batch.payloads.reserve(BYTES + BYTES / 8);
+        batch.records.reserve(BYTES / 128);
         while batch.payloads.len() < BYTES {
             match reader.next_record() {
                 Ok(Some(record)) => batch.push(&record),

@@ -63,6 +63,8 @@ pub struct Unfinished {
 ///
 /// Safe on the log of a running server, also on its newest file, as long as the reader stops at a
 /// zxid that was synced before it started.
+// A replay lends it to another thread: it must not share a line of cache with what the first one writes.
+#[repr(align(128))]
 pub struct LogReader<D: Disk> {
     disk: D,
     from: Zxid,

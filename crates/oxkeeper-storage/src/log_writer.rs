@@ -9,7 +9,8 @@
 //!
 //! Zeros are written ahead of the records, in small steps: a sync then overwrites bytes that the
 //! file system has allocated already and needs no journal commit; and no append waits for the 64
-//! MiB that Apache reserves at once.
+//! MiB that Apache reserves at once. While batches are long there are none: they would double what the disk has
+//! to write, and every few batches would make the file longer all the same.
 
 use std::time::Duration;
 
@@ -30,6 +31,8 @@ use crate::snapshot_writer::CompleteSnapshot;
 /// Zeros are written ahead in steps of this size: a step costs less than half a millisecond more
 /// than a sync without one, 4 MiB at once ten.
 const STEP: u64 = 256 << 10;
+/// Batches that are usually as long as this get no zeros ahead, in bytes.
+const LONG: usize = 48 << 10;
 /// How far ahead [`TxnLog::prepare`] goes while nobody waits.
 const AHEAD: u64 = 4 << 20;
 /// Name of a file that is being prepared.
@@ -78,6 +81,8 @@ pub struct TxnLog<D: Disk> {
     /// Ends in `batch` of the parts that are written and synced one by one; the last part is open.
     parts: Vec<usize>,
     batch_records: usize,
+    /// Bytes of a batch lately: a moving average.
+    usual: usize,
     /// First zxid in `batch`; names a new file.
     batch_first: Zxid,
     appended: Zxid,
@@ -114,6 +119,7 @@ impl<D: Disk> TxnLog<D> {
             batch: Vec::new(),
             parts: Vec::new(),
             batch_records: 0,
+            usual: 0,
             batch_first: last,
             appended: last,
             synced: last,
@@ -292,6 +298,11 @@ impl<D: Disk> TxnLog<D> {
         u64::try_from(self.options.preallocate_kib).unwrap_or(0).saturating_mul(1024).min(STEP)
     }
 
+    /// Do zeros ahead save more than they cost?
+    fn zeros_pay(&self) -> bool {
+        self.step() > 0 && self.usual < LONG
+    }
+
     fn write_batch(&mut self) -> Result<Duration, DiskError> {
         let mut open = match self.file.take() {
             Some(open) => open,
@@ -300,12 +311,14 @@ impl<D: Disk> TxnLog<D> {
         let step = self.step();
         let mut took = Duration::ZERO;
         let (mut start, len) = (0, self.batch.len());
+        self.usual = (7 * self.usual + len.min(STEP as usize)) / 8;
+        let zeros_pay = self.zeros_pay();
         self.parts.push(len);
         for end in std::mem::take(&mut self.parts) {
             let new_position = open.position + (end - start) as u64;
             // The last part takes its zeros along in the same write.
             let mut bytes = start..end;
-            if end == len && step > 0 && new_position > open.zeroed {
+            if end == len && zeros_pay && new_position > open.zeroed {
                 let zeroed = new_position.next_multiple_of(step);
                 self.batch.resize(end + (zeroed - new_position) as usize, 0);
                 open.zeroed = zeroed;
@@ -355,9 +368,10 @@ impl<D: Disk> TxnLog<D> {
     fn prepare_step(&mut self) -> Result<bool, DiskError> {
         let step = self.step();
         let ahead = AHEAD.min(u64::try_from(self.options.preallocate_kib).unwrap_or(0) << 10);
+        let zeros_pay = self.zeros_pay();
         match &mut self.file {
             None if self.spare.is_none() => self.spare = Some(self.make_spare()?),
-            Some(open) if step > 0 && open.zeroed < open.position + ahead => {
+            Some(open) if zeros_pay && open.zeroed < open.position + ahead => {
                 let from = open.zeroed.max(open.position);
                 open.file.zero_durably(from, step as usize)?;
                 open.zeroed = from + step;

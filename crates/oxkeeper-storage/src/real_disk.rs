@@ -265,8 +265,7 @@ impl RealFile {
     }
 
     fn failed(&self, op: &'static str) -> impl FnOnce(io::Error) -> DiskError {
-        let path = self.path.clone();
-        move |error| DiskError::new(op, path, error)
+        move |error| DiskError::new(op, self.path.clone(), error)
     }
 
     /// False: not possible here, and nothing was done.

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use oxkeeper_proto::snapshot::{Database, DigestCheck};
 use oxkeeper_proto::txn::Payload;
 use oxkeeper_proto::{DecodeError, Zxid};
-use smallvec::SmallVec;
 
 use crate::disk::Disk;
 use crate::error::{LogProblem, StorageError};
@@ -21,7 +20,7 @@ use crate::seams::{Seam, Seams};
 use crate::tail;
 
 /// Transactions that the database learns of before the first of them is applied.
-const AT_ONCE: usize = 32;
+const AT_ONCE: usize = 64;
 
 /// A seam at which transactions may be missing.
 #[derive(Clone, Copy, Debug)]
@@ -85,29 +84,29 @@ impl<'a> Replay<'a> {
         database: &mut impl Database,
     ) -> Result<(), StorageError> {
         for_each_batch(reader, |batch| {
-            let mut first = 0;
-            while first < batch.len() {
-                let records: SmallVec<[_; AT_ONCE]> = batch.records(first).take(AT_ONCE).collect();
-                self.apply_some(disk, &records, database, first)?;
-                first += records.len();
+            let mut payloads = Vec::with_capacity(AT_ONCE);
+            for first in (0..batch.len()).step_by(AT_ONCE) {
+                payloads.clear();
+                let records = batch.records(first).take(AT_ONCE);
+                payloads.extend(records.map(|record| Payload::decode(record.payload)));
+                self.apply_some(disk, (&batch, first), &payloads, database)?;
             }
             self.remember(batch);
             Ok(())
         })
     }
 
-    /// Applies records that follow each other; the `first` is the number of the first one in its batch.
+    /// Applies the records of a batch from the `first` on, as many as there are decoded `payloads`.
     fn apply_some<D: Disk>(
         &mut self,
         disk: &D,
-        records: &[LogRecord<'_>],
+        (batch, first): (&Batch, usize),
+        payloads: &[Result<Payload<'_>, DecodeError>],
         database: &mut impl Database,
-        first: usize,
     ) -> Result<(), StorageError> {
-        let payloads: SmallVec<[_; AT_ONCE]> =
-            records.iter().map(|record| Payload::decode(record.payload)).collect();
         database.expect(&mut payloads.iter().flatten());
-        for ((record, payload), number) in records.iter().zip(payloads).zip(first..) {
+        for ((payload, record), number) in payloads.iter().zip(batch.records(first)).zip(first..) {
+            let record = &record;
             if !record.zxid.may_follow(self.last) {
                 return Err(hole(record, self.last, None));
             }
@@ -139,7 +138,7 @@ impl<'a> Replay<'a> {
     fn apply(
         &mut self,
         record: &LogRecord<'_>,
-        payload: Result<Payload<'_>, DecodeError>,
+        payload: &Result<Payload<'_>, DecodeError>,
         database: &mut impl Database,
     ) -> Result<DigestCheck, StorageError> {
         let problem = |problem| {
@@ -148,17 +147,17 @@ impl<'a> Replay<'a> {
         };
         match payload {
             Ok(payload) => database
-                .apply(&payload, record.payload)
+                .apply(payload, record.payload)
                 .map_err(|reason| problem(LogProblem::Apply(reason))),
-            Err(error) if is_lone_check(&error) && self.options.skip_lone_checks => {
+            Err(error) if is_lone_check(error) && self.options.skip_lone_checks => {
                 self.warnings.push(format!(
                     "Skipped transaction {} ({}, byte {}): a check outside of a multi.",
                     record.zxid, record.file, record.offset
                 ));
                 Ok(DigestCheck::NotCompared)
             }
-            Err(error) if is_lone_check(&error) => Err(problem(LogProblem::LoneCheck)),
-            Err(error) => Err(problem(LogProblem::Record(error))),
+            Err(error) if is_lone_check(error) => Err(problem(LogProblem::LoneCheck)),
+            Err(error) => Err(problem(LogProblem::Record(error.clone()))),
         }
     }
 

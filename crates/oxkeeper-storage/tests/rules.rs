@@ -333,6 +333,23 @@ fn preparing_writes_zeros_ahead_and_stops() {
 }
 
 #[test]
+fn long_batches_get_no_zeros_ahead_and_short_ones_behind_them_do() {
+    let disk = history(0, &[]);
+    let mut log = open_log(&disk, Zxid::ZERO);
+    let mut zeros_after = |zxids: std::ops::Range<i64>, len| {
+        for zxid in zxids.map(Zxid) {
+            log.append(zxid, &payload(zxid, len, 3)).unwrap();
+            log.sync().unwrap();
+        }
+        while log.prepare().unwrap() {}
+        disk.bytes(Place::Logs, "log.1").unwrap().len() as u64 - log.file_len()
+    };
+    assert!(zeros_after(1..21, 100_000) < 4096);
+    assert!(zeros_after(21..41, 100) >= 4 << 20);
+    assert_eq!(load_state(&disk).unwrap().1.last_zxid, Zxid(40));
+}
+
+#[test]
 fn readers_work_on_the_file_that_is_being_written() {
     let disk = history(0, &[]);
     let mut log = TxnLog::open(disk.clone(), LogOptions::default(), Zxid::ZERO).unwrap();

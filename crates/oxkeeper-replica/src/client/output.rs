@@ -15,12 +15,17 @@ pub const MUCH: usize = 1 << 20;
 /// have waited behind a write.
 const LIMIT: usize = 64 << 20;
 
+/// Most room that is made before it is needed.
+const MOST_USUAL: usize = 16 << 10;
+
 /// Encoded frames that nobody has taken yet.
 #[derive(Debug, Default)]
 pub(super) struct Outgoing {
     bytes: Vec<u8>,
     /// How much of it the statistics of sizes know of.
     measured: usize,
+    /// Bytes that were taken last: new room is made for as many.
+    usual: usize,
 }
 
 impl Outgoing {
@@ -54,6 +59,9 @@ impl Outgoing {
     /// Swaps the bytes into `into`, which must be empty.
     pub fn take(&mut self, into: &mut Vec<u8>) {
         debug_assert!(into.is_empty());
+        if !self.bytes.is_empty() {
+            self.usual = self.bytes.len().min(MOST_USUAL);
+        }
         std::mem::swap(&mut self.bytes, into);
         self.measured = 0;
     }
@@ -76,7 +84,7 @@ impl Outgoing {
 
     /// A reply, its body written by `body`.
     pub fn put_reply(&mut self, header: ReplyHeader, body: impl FnOnce(&mut Vec<u8>)) {
-        put_frame(&mut self.bytes, |out| {
+        put_frame(self.frames(), |out| {
             header.encode(out);
             body(out);
         });
@@ -84,11 +92,14 @@ impl Outgoing {
 
     /// A watch has fired.
     pub fn put_notification(&mut self, zxid: Zxid, kind: EventKind, path: &str) {
-        put_notification(&mut self.bytes, zxid, kind, path);
+        put_notification(self.frames(), zxid, kind, path);
     }
 
     /// For those who append whole frames themselves.
     pub fn frames(&mut self) -> &mut Vec<u8> {
+        if self.bytes.is_empty() {
+            self.bytes.reserve(self.usual);
+        }
         &mut self.bytes
     }
 

@@ -61,6 +61,7 @@ impl Batch<'_> {
     /// Takes the whole frames of `buf`, as far as they may be taken now.
     pub fn take(mut self, inner: &mut Inner, buf: &[u8]) -> Progress {
         let max_buffer = self.shared.settings.limits.max_buffer;
+        let received = inner.stats.received;
         let mut progress = Progress::default();
         while progress.close.is_none() {
             if let Some(paused) = self.must_pause(inner) {
@@ -85,8 +86,14 @@ impl Batch<'_> {
         progress.reads = self.reads;
         let meters = &self.shared.meters;
         meters.readlatency.record_many(0, self.reads);
+        let stats = &self.shared.stats;
+        if self.reads > 0 {
+            stats.sent.fetch_add(self.reads, Ordering::Relaxed);
+            stats.answered(0, self.reads);
+        }
         self.operations.enter(&self.shared.activity);
         if progress.consumed > 0 {
+            stats.received.fetch_add(inner.stats.received - received, Ordering::Relaxed);
             meters.bytes_received_count.fetch_add(progress.consumed as u64, Ordering::Relaxed);
         }
         if inner.is_closing() {
@@ -122,7 +129,6 @@ impl Batch<'_> {
 
     /// Handles one frame. `Err`: close at once, why.
     fn frame(&mut self, inner: &mut Inner, frame: &[u8]) -> Result<(), String> {
-        self.shared.stats.received.fetch_add(1, Ordering::Relaxed);
         inner.stats.received += 1;
         if inner.phase == ConnectionPhase::New {
             return self.connect(inner, frame);
@@ -242,12 +248,12 @@ impl Batch<'_> {
     }
 
     fn read(&mut self, inner: &mut Inner, header: RequestHeader, body: &[u8]) {
-        self.shared.add_outstanding(1);
         if inner.pending.is_empty() {
             self.reads += 1;
             inner.read(self.client, self.shared, self.state, header, body);
-            inner.answered(self.shared, self.state.last_zxid(), self.now_us, self.now_us);
+            inner.stats.answered(self.state.last_zxid(), self.now_ms(), 0);
         } else {
+            self.shared.add_outstanding(1);
             inner.pending.push(self.now_us, Pending::Read { header, body: body.into() });
         }
     }

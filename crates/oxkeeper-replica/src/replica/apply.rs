@@ -19,6 +19,10 @@ use crate::meters::Meters;
 const SLICE: usize = 64;
 /// So many are applied at once: what they need of the tree would hardly be read side by side.
 const FEW: usize = 4;
+/// So many empty queues of requests are kept,
+const SPARE_QUEUES: usize = 128;
+/// if they have room for no more than this.
+const SHORT_QUEUE: usize = 16;
 
 /// How long transactions took from their proposal to here. Neighbours most often took as long: they are
 /// recorded together.
@@ -225,7 +229,10 @@ impl Replica {
         }
         let found = queue.pop_front();
         if queue.is_empty() {
-            self.in_flight.remove(&header.client_id);
+            let queue = self.in_flight.remove(&header.client_id);
+            let wanted = self.spare_queues.len() < SPARE_QUEUES;
+            self.spare_queues
+                .extend(queue.filter(|queue| wanted && queue.capacity() <= SHORT_QUEUE));
         }
         found.map(|request| (request.client, request.kind))
     }

@@ -81,6 +81,7 @@ impl Replica {
                 self.refuse(&client);
             }
         } else {
+            client.revalidates.store(session, Ordering::Relaxed);
             let asks = Revalidating::Client { client, timeout_ms };
             self.revalidating.entry(session).or_default().push(asks);
             let data = RevalidateRequest { session, timeout_ms }.to_bytes();
@@ -161,7 +162,8 @@ impl Replica {
             self.sessions.remove(&session);
             self.keep_sign_of_life(client);
         }
-        for waiting in self.revalidating.values_mut() {
+        let asked = client.revalidates.load(Ordering::Relaxed);
+        if let Some(waiting) = self.revalidating.get_mut(&asked) {
             waiting.retain(|asks| match asks {
                 Revalidating::Client { client: other, .. } => other.id != client.id,
                 Revalidating::Observer(_) => true,
@@ -265,7 +267,12 @@ impl Replica {
     }
 
     fn remember(&mut self, session: SessionId, cxid: i32, client: Arc<Client>, kind: InFlightKind) {
-        self.in_flight.entry(session).or_default().push_back(InFlight { cxid, client, kind });
+        let spare = || self.spare_queues.pop().unwrap_or_default();
+        self.in_flight.entry(session).or_insert_with(spare).push_back(InFlight {
+            cxid,
+            client,
+            kind,
+        });
     }
 
     pub(super) fn fail(&mut self, now: Now, client: &Arc<Client>, xid: i32, code: ErrorCode) {

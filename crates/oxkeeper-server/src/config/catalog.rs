@@ -137,7 +137,7 @@ keys! {
     "secureClientPort" File Port "" "" Used "Where clients connect that speak TLS; needs `ssl.keyStore.location`";
     "secureClientPortAddress" File Host "0.0.0.0" "" Used "The address of that port";
     "client.portUnification" Property Switch "false" "" Used "`clientPort` takes TLS as well";
-    "clientPortListenBacklog" File Number "-1" "connections" Used "That may wait to be accepted; -1: as the system has it";
+    "clientPortListenBacklog" File Number "-1" "connections" Used "That may wait to be accepted; -1: 16384, if the system allows it";
     "tickTime" File Number "3000" "ms" Used "The unit of all limits below. 2000 is customary";
     "minSessionTimeout" File Number "-1" "ms" Used "Shortest session timeout that clients get; -1: 2 ticks";
     "maxSessionTimeout" File Number "-1" "ms" Used "Longest; -1: 20 ticks";

@@ -155,7 +155,7 @@ impl Attempt<'_> {
         self.model.create(self.zxid, &path, node, &mut self.changes);
         let op = create.op();
         let parent_cversion = parent.created + 1;
-        let txn = CreateTxn { op, path: path.into(), data, acl, mode, parent_cversion };
+        let txn = CreateTxn { op, path: path.into(), data, acl: acl.into(), mode, parent_cversion };
         Ok((Txn::Create(txn), body))
     }
 

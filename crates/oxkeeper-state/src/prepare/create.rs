@@ -4,7 +4,7 @@
 
 use std::borrow::Cow;
 
-use oxkeeper_proto::client::perms;
+use oxkeeper_proto::client::{OPEN_UNSAFE, perms};
 use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Txn};
 use oxkeeper_proto::{Acl, ErrorCode, OpCode};
@@ -13,7 +13,7 @@ use super::attempt::Attempt;
 use super::overlay::{AclRef, Record};
 use super::parse::Create;
 use crate::owner::MAX_TTL_MS;
-use crate::{OwnerKind, path};
+use crate::{OPEN_ACL, OwnerKind, path};
 
 /// What the flag of a create says.
 struct Flags {
@@ -66,7 +66,7 @@ impl Attempt<'_> {
         let parent_cversion = self.grow(parent_path, parent);
         self.insert(&path, create.data, &acl, mode);
         let Create { op, data, .. } = create;
-        Ok(Txn::Create(CreateTxn { op, path, data, acl, mode, parent_cversion }))
+        Ok(Txn::Create(CreateTxn { op, path, data, acl: acl.into(), mode, parent_cversion }))
     }
 
     /// What kind of node the operation makes.
@@ -118,7 +118,11 @@ impl Attempt<'_> {
             stat,
             children: 0,
             data_len: data.map_or(0, <[u8]>::len),
-            acl: AclRef::New(acl.into()),
+            acl: if acl == OPEN_UNSAFE {
+                AclRef::Stored(OPEN_ACL)
+            } else {
+                AclRef::New(acl.into())
+            },
             prefix: self.overlay.prefix(path, data),
         };
         self.overlay.put(zxid, path, None, Some(record));

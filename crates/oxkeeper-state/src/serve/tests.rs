@@ -48,7 +48,14 @@ impl World {
 
     fn create(&mut self, path: &str, data: Option<&[u8]>, acl: Vec<Acl>, mode: CreateMode) {
         let (op, path, parent_cversion) = (OpCode::Create, path.into(), -1);
-        self.apply(Txn::Create(CreateTxn { op, path, data, acl, mode, parent_cversion }));
+        self.apply(Txn::Create(CreateTxn {
+            op,
+            path,
+            data,
+            acl: acl.into(),
+            mode,
+            parent_cversion,
+        }));
     }
 
     fn make(&mut self, path: &str) {

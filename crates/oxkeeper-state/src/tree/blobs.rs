@@ -107,6 +107,7 @@ fn write(block: &mut [u8], name: &[u8], data: Option<&[u8]>) {
 }
 
 /// Splits a block into name and data.
+#[inline]
 fn parse(block: &[u8]) -> (&[u8], Option<&[u8]>) {
     let (start, len) = match block[1] as usize {
         LONG_NAME => (6, u32::from_le_bytes([block[2], block[3], block[4], block[5]]) as usize),
@@ -142,10 +143,12 @@ impl Blobs {
     }
 
     /// Name and data.
+    #[inline]
     pub(super) fn get(&self, blob: Blob) -> (&[u8], Option<&[u8]>) {
         parse(self.block(blob))
     }
 
+    #[inline]
     pub(super) fn name(&self, blob: Blob) -> &[u8] {
         self.get(blob).0
     }
@@ -155,7 +158,7 @@ impl Blobs {
         let name = self.name(blob);
         let len = block_len(name, data);
         let class = class_of(len);
-        if class.is_some() && class == self.class(blob) {
+        if class == self.class(blob) && (class.is_some() || len == self.block(blob).len()) {
             let name_end = len - data.map_or(0, <[u8]>::len);
             let block = self.block_mut(blob, len);
             block[0] = (block.len() - len) as u8 | if data.is_none() { NULL_DATA } else { 0 };
@@ -200,6 +203,7 @@ impl Blobs {
         (blob.0 & LARGE == 0).then(|| self.pages[(blob.0 >> BLOCK_BITS) as usize].class as usize)
     }
 
+    #[inline]
     fn block(&self, blob: Blob) -> &[u8] {
         if blob.0 & LARGE != 0 {
             return &self.large[(blob.0 & !LARGE) as usize];

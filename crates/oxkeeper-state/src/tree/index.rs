@@ -2,27 +2,30 @@
 //!
 //! A segment doubles alone, so no insert rehashes more than a thousandth of the tree. The segments'
 //! shares of the hash range grow geometrically from one to two: their doublings are spread evenly
-//! over the growth of the tree, and the memory per node hardly depends on the number of nodes.
+//! over the growth of the tree, and the memory per node hardly depends on the number of nodes. A small tree has one
+//! segment, which stays in a processor's cache.
 
 use std::hash::{BuildHasher, Hasher};
+use std::iter::Zip;
 use std::num::NonZero;
 use std::ops::Range;
+use std::vec::IntoIter;
 
 use foldhash::quality::FixedState;
-use hashbrown::HashTable;
+use smallvec::SmallVec;
+
+use super::segment::Segment;
 
 const SEGMENTS: usize = 1024;
-/// Bits of a key's hash that choose a segment; the lowest 32 are the hash within it.
-const CELL_BITS: u32 = 14;
-const CELL_SHIFT: u32 = 32;
+/// So many entries are kept in one segment.
+const SMALL: usize = 5120;
 
 /// The table. It stores slab indices only; the caller compares.
 #[derive(Debug)]
 pub(super) struct Index {
     hasher: FixedState,
-    segments: Vec<HashTable<u32>>,
-    /// Value of the segment bits to segment.
-    cells: Vec<u16>,
+    /// One, or [`SEGMENTS`].
+    segments: Vec<Segment>,
     /// Of each slab index, as long as a start lasts; else empty. A segment then grows, and other nodes are ruled
     /// out, without a look at the nodes.
     hashes: Vec<KeyHash>,
@@ -32,8 +35,6 @@ pub(super) struct Index {
     loaded: Option<usize>,
 }
 
-/// Inserts whose memory is waited for together.
-const TOGETHER: usize = 256;
 /// So many inserts are worth an order, and threads.
 const MANY: usize = 16 * SEGMENTS;
 
@@ -47,29 +48,18 @@ impl KeyHash {
     }
 }
 
-/// Both the lowest and the topmost bits of what the table gets must be good.
-fn spread(hash: u32) -> u64 {
-    u64::from(hash) << 32 | u64::from(hash)
-}
-
 impl Index {
     /// Bytes taken.
     pub(super) fn memory(&self) -> usize {
-        self.segments.iter().map(HashTable::allocation_size).sum()
+        self.segments.iter().map(Segment::memory).sum()
     }
 
     /// `seed` decides where entries lie, and never what is found: an attacker who does not know it
     /// cannot make names collide.
     pub(super) fn new(seed: u64) -> Self {
-        let cell_count = 1u32 << CELL_BITS;
-        let segment = |cell: u32| {
-            let part = f64::from(cell) / f64::from(cell_count);
-            (((1.0 + part).log2() * SEGMENTS as f64) as u16).min(SEGMENTS as u16 - 1)
-        };
         Index {
             hasher: FixedState::with_seed(seed),
-            segments: (0..SEGMENTS).map(|_| HashTable::new()).collect(),
-            cells: (0..cell_count).map(segment).collect(),
+            segments: vec![Segment::default()],
             hashes: Vec::new(),
             loaded: None,
         }
@@ -94,6 +84,9 @@ impl Index {
     pub(super) fn flush(&mut self, same: impl Fn(u32, u32) -> bool + Sync) -> Result<(), u32> {
         let Some(loaded) = &mut self.loaded else { return Ok(()) };
         let new = std::mem::replace(loaded, self.hashes.len()) as u32..self.hashes.len() as u32;
+        if self.segments.len() == 1 && SMALL < self.hashes.len() {
+            self.split(|_, _| unreachable!("a load knows all hashes"));
+        }
         let twice = if new.len() < MANY {
             new.filter_map(|index| {
                 let segment = self.segment(self.hashes[index as usize]);
@@ -126,7 +119,7 @@ impl Index {
         }
         let threads = std::thread::available_parallelism().map_or(1, NonZero::get);
         std::thread::scope(|scope| {
-            let fill_all = |some: &mut [(&mut HashTable<u32>, &[u32])]| {
+            let fill_all = |some: &mut [(&mut Segment, &[u32])]| {
                 let twice = some.iter_mut().map(|(segment, new)| fill(segment, hashes, new, same));
                 twice.reduce(Option::or).flatten()
             };
@@ -175,13 +168,24 @@ impl Index {
     }
 
     fn segment(&self, hash: KeyHash) -> usize {
-        let cell = (hash.0 >> CELL_SHIFT) as usize & ((1 << CELL_BITS) - 1);
-        self.cells[cell].into()
+        // For x from 0 to 1, in 24 bits: x + x (1 - x) / 3, which is nearly log2(1 + x).
+        let x = hash.0 >> 40;
+        let bent = x + ((x * ((1 << 24) - x)) >> 24) / 3;
+        ((bent * self.segments.len() as u64) >> 24) as usize
     }
 
+    #[inline]
     pub(super) fn find(&self, hash: KeyHash, is: impl Fn(u32) -> bool) -> Option<u32> {
-        let segment = &self.segments[self.segment(hash)];
-        segment.find(spread(hash.within_segment()), |index| is(*index)).copied()
+        self.segments[self.segment(hash)].find(hash.within_segment(), is)
+    }
+
+    /// Fetches what [`Index::find`] will read first. The second loop is so short that many of its waits overlap.
+    pub(super) fn touch(&self, hashes: &[KeyHash]) {
+        let starts = hashes
+            .iter()
+            .filter_map(|hash| self.segments[self.segment(*hash)].start(hash.within_segment()));
+        let starts: SmallVec<[&u32; 64]> = starts.collect();
+        std::hint::black_box(starts.iter().fold(0, |all, word| all ^ **word));
     }
 
     /// What [`Index::find`] will most likely find, without a look at the node.
@@ -189,12 +193,12 @@ impl Index {
         self.find(hash, |_| true)
     }
 
-    /// Adds an index that is not in the table; `keys` gives the hashes of many indices that are in it.
+    /// Adds an index that is not in the table; `hashes` gives the hashes of many indices that are in it.
     pub(super) fn insert(
         &mut self,
         hash: KeyHash,
         index: u32,
-        hashes: impl FnOnce(&Self, &[u32]) -> Vec<KeyHash>,
+        hashes: impl Fn(&Self, &[u32]) -> Vec<KeyHash>,
     ) {
         assert!(self.loaded.is_none(), "during a load, other inserts are used");
         if !self.hashes.is_empty() {
@@ -202,68 +206,80 @@ impl Index {
             self.hashes.resize(slots, hash);
             self.hashes[index as usize] = hash;
         }
-        let segment = self.segment(hash);
-        if self.segments[segment].len() == self.segments[segment].capacity() {
-            self.grow(segment, hashes);
+        if self.segments.len() == 1 && SMALL <= self.segments[0].len() {
+            self.split(&hashes);
         }
-        let hash = spread(hash.within_segment());
-        self.segments[segment].insert_unique(hash, index, |_| unreachable!("there is room"));
+        let segment = self.segment(hash);
+        if self.segments[segment].room() == 0 {
+            let mut larger = Segment::with_capacity((2 * self.segments[segment].len()).max(1));
+            for (hash, index) in self.take(segment, hashes) {
+                larger.insert(hash.within_segment(), index);
+            }
+            self.segments[segment] = larger;
+        }
+        self.segments[segment].insert(hash.within_segment(), index);
     }
 
-    /// Makes room in a segment. All hashes are made first: to wait for the memory of one znode after the other, as
-    /// a table does that asks for one hash at a time, was a quarter of the time of a replay.
-    fn grow(&mut self, segment: usize, hashes: impl FnOnce(&Self, &[u32]) -> Vec<KeyHash>) {
-        let old = std::mem::take(&mut self.segments[segment]);
-        // Half of it may be what removed entries have left.
-        let len = (old.len() + 1).max(old.num_buckets() / 2);
-        let indices: Vec<u32> = old.into_iter().collect();
+    /// Empties a segment. All hashes are made first, so that the waits for the memory of their znodes overlap.
+    fn take(
+        &mut self,
+        segment: usize,
+        hashes: impl Fn(&Self, &[u32]) -> Vec<KeyHash>,
+    ) -> Zip<IntoIter<KeyHash>, IntoIter<u32>> {
+        let indices = std::mem::take(&mut self.segments[segment]).indices();
         let hashes = match &self.hashes[..] {
             [] => hashes(self, &indices),
             known => indices.iter().map(|index| known[*index as usize]).collect(),
         };
-        let mut new = HashTable::with_capacity(len);
-        for (index, hash) in indices.iter().zip(hashes) {
-            let hash = spread(hash.within_segment());
-            new.insert_unique(hash, *index, |_| unreachable!("there is room"));
+        hashes.into_iter().zip(indices)
+    }
+
+    /// The one segment becomes many.
+    fn split(&mut self, hashes: impl Fn(&Self, &[u32]) -> Vec<KeyHash>) {
+        let entries = self.take(0, hashes);
+        self.segments.resize_with(SEGMENTS, Segment::default);
+        let mut lens = [0; SEGMENTS];
+        entries.clone().for_each(|(hash, _)| lens[self.segment(hash)] += 1);
+        self.segments = lens.into_iter().map(Segment::with_capacity).collect();
+        for (hash, index) in entries {
+            let segment = self.segment(hash);
+            self.segments[segment].insert(hash.within_segment(), index);
         }
-        self.segments[segment] = new;
     }
 
     pub(super) fn remove(&mut self, hash: KeyHash, index: u32) {
         let segment = self.segment(hash);
-        let hash = spread(hash.within_segment());
-        let entry = self.segments[segment].find_entry(hash, |other| *other == index);
-        entry.expect("every node is in the index").remove();
+        self.segments[segment].remove(hash.within_segment(), index);
     }
 }
 
 /// Adds indices to a segment, which gets its size at once. Returns one whose key another has.
 fn fill(
-    segment: &mut HashTable<u32>,
+    segment: &mut Segment,
     hashes: &[KeyHash],
     new: &[u32],
     same: impl Fn(u32, u32) -> bool,
 ) -> Option<u32> {
     let within = |index: u32| hashes[index as usize].within_segment();
-    segment.reserve(new.len(), |index| spread(within(*index)));
-    let find = |segment: &HashTable<u32>, new: u32| {
-        let is = |index: &u32| within(*index) == within(new) && same(*index, new);
-        segment.find(spread(within(new)), is).copied()
-    };
+    // In a round of their own, so that the waits for memory overlap.
+    let hashed =
+        |indices: &[u32]| -> Vec<_> { indices.iter().map(|it| (within(*it), *it)).collect() };
+    if segment.room() < new.len() {
+        let old = std::mem::take(segment).indices();
+        // Up to a quarter more, by chance: segments must not all be full at the same time.
+        let spare = within(new[0]) as usize % (new.len() / 4 + 1);
+        *segment = Segment::with_capacity(old.len() + old.len().max(new.len() + spare));
+        hashed(&old).into_iter().for_each(|(hash, index)| segment.insert(hash, index));
+    }
     let mut twice = None;
-    for some in new.chunks(TOGETHER) {
-        // The first round only brings the segment's memory near.
-        for index in some {
-            twice = twice.or(find(segment, *index));
-        }
-        for index in some {
-            twice = twice.or(find(segment, *index));
-            segment.insert_unique(spread(within(*index)), *index, |at| spread(within(*at)));
-        }
+    for (hash, index) in hashed(new) {
+        twice = twice.or(segment.find(hash, |other| within(other) == hash && same(other, index)));
+        segment.insert(hash, index);
     }
     twice
 }
 
+#[inline]
 fn hash(hasher: &FixedState, parent: u32, name: &[u8]) -> KeyHash {
     let mut hasher = hasher.build_hasher();
     hasher.write_u32(parent);

@@ -1,5 +1,7 @@
 //! What is kept per znode besides name and data.
 
+use std::num::NonZero;
+
 use hashbrown::HashTable;
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::snapshot::StatPersisted;
@@ -49,8 +51,17 @@ pub(super) struct Record {
     /// `NONE` if there is none.
     pub first_child: u32,
     pub children: u32,
-    /// [`crate::digest::prefix`] of path and data, once it was needed.
-    pub digest_prefix: Option<u32>,
+    /// Once they were needed.
+    pub digests: Option<Digests>,
+}
+
+/// Of a node as it is.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Digests {
+    /// [`crate::digest::prefix`] of path and data.
+    pub prefix: u32,
+    /// With the stat. One that is 0 is not kept, which saves every record eight bytes.
+    pub whole: NonZero<u32>,
 }
 
 /// The stat of a node that was created and never changed.

@@ -127,3 +127,36 @@ fn a_remembered_parent_is_found_only_as_long_as_it_is_there() {
     }
     assert_eq!((tree.lookup_parent("/a/b"), tree.lookup_by_parent("/a/b/c")), (None, None));
 }
+
+#[test]
+fn every_node_is_found_whether_the_tree_grows_large_in_a_load_a_replay_or_later() {
+    const ALL: i64 = 40_000;
+    for (loaded, flush_every, replayed) in
+        [(0, 1, 0), (100, 1, 30_000), (5119, 7, 5119), (30_000, 1000, 35_000), (ALL, ALL, ALL)]
+    {
+        let mut tree = Tree::new(loaded as u64);
+        tree.begin_load();
+        for n in 0..loaded {
+            tree.insert_loading(Tree::ROOT, &new_node(&n.to_string(), n, 1));
+            if n % flush_every == 0 {
+                tree.flush_load().unwrap();
+            }
+        }
+        tree.flush_load().unwrap();
+        tree.end_load();
+        for n in loaded..ALL {
+            if n == replayed {
+                tree.end_start();
+            }
+            tree.insert(Tree::ROOT, &new_node(&n.to_string(), n, 1)).unwrap();
+        }
+        for n in (0..ALL).step_by(3) {
+            tree.remove(tree.lookup(&format!("/{n}")).unwrap());
+        }
+        for n in 0..ALL {
+            let czxid = tree.lookup(&format!("/{n}")).map(|node| tree.persisted(node).czxid);
+            assert_eq!(czxid, (n % 3 != 0).then_some(n), "{loaded} loaded");
+        }
+        assert!(tree.index.memory() < 12 * ALL as usize, "{}", tree.index.memory());
+    }
+}

@@ -72,7 +72,7 @@ pub fn create<'a>(op: OpCode, path: &'a str, parent_cversion: i32) -> Txn<'a> {
         op,
         path: path.into(),
         data: Some(b"d"),
-        acl: Acl::open_unsafe(),
+        acl: Acl::open_unsafe().into(),
         mode: CreateMode::Persistent,
         parent_cversion,
     })

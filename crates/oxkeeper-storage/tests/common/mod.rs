@@ -152,7 +152,7 @@ pub fn digested(state: &mut State, zxid: Zxid, path: &str) -> Vec<u8> {
         op: OpCode::Create,
         path: path.into(),
         data: Some(b"x"),
-        acl: Acl::open_unsafe(),
+        acl: Acl::open_unsafe().into(),
         mode: CreateMode::Persistent,
         parent_cversion: -1,
     };

@@ -582,7 +582,7 @@ fn a_session_with_an_ephemeral_below_an_ephemeral_can_be_closed() {
             op: OpCode::Create,
             path: path.into(),
             data: None,
-            acl: vec![],
+            acl: vec![].into(),
             mode: CreateMode::Ephemeral,
             parent_cversion: 1,
         });
