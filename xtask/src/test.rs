@@ -20,8 +20,8 @@ const ENSEMBLE_SEEDS: &str = "0..49";
 #[derive(Args)]
 pub struct TestArgs {
     /// Run only these stages: install, fmt, clippy, deny, test, build, image, sim, explore, deploy, pod, blackbox, traps,
-    /// membership, security, admin, ops, zkcli, data-tools, differential, storage-faults, migration; or kerberos and
-    /// upgrade, which run only if they are named
+    /// membership, security, admin, ops, zkcli, data-tools, differential, storage-faults, migration, pairs; or kerberos
+    /// and upgrade, which run only if they are named
     stages: Vec<String>,
     /// Rounds of the fault campaigns; 50 is the full campaign
     #[arg(long, default_value_t = 3)]
@@ -74,7 +74,21 @@ pub fn run(args: &TestArgs) -> Outcome {
             stages.skip(name, "needs `build` and `install`");
         }
     }
+    pairs(&mut stages);
     stages.summary()
+}
+
+/// Prints how speed has changed since the last tag. It is not judged: machines are too noisy for that.
+fn pairs(stages: &mut Stages) {
+    match command("git", &["describe", "--tags", "--abbrev=0", "--match", "v[0-9]*"]).output() {
+        Ok(found) if found.status.success() => {
+            let tag = String::from_utf8_lossy(&found.stdout);
+            stages.run("pairs", || {
+                run_cargo(&["xtask", "compare", "--against", tag.trim(), "--pairs", "5"])
+            });
+        }
+        _ => stages.skip("pairs", "no release is tagged"),
+    }
 }
 
 fn black_box(stages: &mut Stages, args: &TestArgs) {

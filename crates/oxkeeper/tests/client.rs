@@ -594,3 +594,14 @@ fn what_clients_asked_for_is_sent_again() {
     let clean = succeeds(&["shell", "-server", &at, "ls", "/"], &[]);
     assert_eq!(clean.trim(), "zookeeper");
 }
+
+#[test]
+fn bench_lists_and_watches_on_what_answers_at_once() {
+    for load in ["list", "watch", "watch --persistent --idle-watches 3"] {
+        let words = format!("bench --bare --json -n 4 -d 1s --warmup 200ms -w {load}");
+        let report = succeeds(&words.split(' ').collect::<Vec<_>>(), &[]);
+        let report: serde_json::Value = serde_json::from_str(&report).unwrap();
+        assert!(report["operations"].as_u64().unwrap() > 8, "{report}");
+        assert_eq!(report["errors"], serde_json::json!({}));
+    }
+}

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::process::{Child, Command, Stdio};
+use std::thread;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::Deserialize;
 
@@ -10,9 +12,10 @@ use crate::tools::{Failure, Outcome, oxkeeper, shown};
 /// What a run reports; the other fields are not used here.
 #[derive(Debug, Deserialize)]
 pub struct Report {
-    /// Operations that succeeded.
-    pub operations: u64,
-    /// The same per second.
+    /// When the measured time began, in ms since 1970.
+    began_ms: f64,
+    duration_s: f64,
+    /// Operations that succeeded, per second.
     pub throughput: f64,
     latency: BTreeMap<String, Latency>,
     errors: BTreeMap<String, u64>,
@@ -30,6 +33,8 @@ pub struct Latency {
     pub p99_us: f64,
     /// 99.9 % are faster.
     pub p999_us: f64,
+    /// The slowest.
+    pub max_us: f64,
 }
 
 impl Report {
@@ -39,9 +44,12 @@ impl Report {
         most.copied().ok_or_else(|| Failure::from("the bench reports no operation"))
     }
 
-    /// Requests that failed.
-    pub fn errors(&self) -> u64 {
-        self.errors.values().sum()
+    /// Latencies of one kind of operation.
+    pub fn latency_of(&self, kind: &str) -> Outcome<Latency> {
+        self.latency
+            .get(kind)
+            .copied()
+            .ok_or_else(|| Failure(format!("the bench reports no {kind}")))
     }
 }
 
@@ -49,6 +57,7 @@ impl Report {
 #[derive(Clone, Debug)]
 pub struct Bench {
     words: Vec<String>,
+    warmup_s: u64,
 }
 
 impl Bench {
@@ -63,8 +72,8 @@ impl Bench {
     }
 
     fn of(workload: &str) -> Bench {
-        let words = ["bench", "--json", "--warmup", "0s"];
-        let mut bench = Bench { words: words.map(str::to_owned).to_vec() };
+        let words = ["bench", "--json"];
+        let mut bench = Bench { words: words.map(str::to_owned).to_vec(), warmup_s: 0 };
         let (option, name) =
             workload.strip_prefix("mix ").map_or(("--workload", workload), |mix| ("--mix", mix));
         bench.words.extend([option.to_owned(), name.to_owned()]);
@@ -85,18 +94,25 @@ impl Bench {
         self
     }
 
+    /// The first seconds are not measured.
+    #[must_use]
+    pub fn after(self, warmup_s: u64) -> Bench {
+        Bench { warmup_s, ..self }
+    }
+
     /// Starts it in the background.
     pub fn spawn(&self) -> Outcome<Running> {
         let mut command = Command::new(oxkeeper());
-        command.args(&self.words).stdin(Stdio::null()).stdout(Stdio::piped());
+        command.args(&self.words).args(["--warmup", &format!("{}s", self.warmup_s)]);
+        command.stdin(Stdio::null()).stdout(Stdio::piped());
         let shown = shown(&command);
         let child = command.spawn().map_err(|error| format!("cannot run `{shown}`: {error}"))?;
         Ok(Running { child, shown })
     }
 
-    /// Runs one that only makes its znodes and reports nothing.
-    pub fn prepare(self) -> Outcome {
-        let bench = self.with("--duration", "0s").flag("--keep");
+    /// Runs one that only makes its znodes, and removes them unless they are to be kept.
+    pub fn without_load(self) -> Outcome {
+        let bench = self.with("--duration", "0s");
         let mut running = bench.spawn()?;
         let status = running.child.wait()?;
         if status.success() {
@@ -104,6 +120,23 @@ impl Bench {
         } else {
             Err(Failure(format!("`{}`: {status}", running.shown)))
         }
+    }
+
+    /// Runs it, and reads a gauge meanwhile. Returns the readings of the measured time, each behind its time in seconds.
+    pub fn run_reading(
+        &self,
+        gauge: impl Fn() -> Outcome<f64>,
+    ) -> Outcome<(Report, Vec<(f64, f64)>)> {
+        let (mut running, mut readings) = (self.spawn()?, Vec::new());
+        while running.child.try_wait()?.is_none() {
+            let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+            readings.push((now.as_secs_f64(), gauge()?));
+            thread::sleep(Duration::from_millis(100));
+        }
+        let report = running.finish()?;
+        readings
+            .retain(|(at, _)| (0.0..report.duration_s).contains(&(at - report.began_ms / 1000.0)));
+        Ok((report, readings))
     }
 
     /// Runs it to its end.
@@ -119,6 +152,12 @@ pub struct Running {
 }
 
 impl Running {
+    /// Ends it now, as Ctrl-C does, and reads its report.
+    pub fn interrupt(self) -> Outcome<Report> {
+        Command::new("kill").args(["-INT", &self.child.id().to_string()]).status()?;
+        self.finish()
+    }
+
     /// Waits for its end and reads its report.
     pub fn finish(self) -> Outcome<Report> {
         let output = self.child.wait_with_output()?;
@@ -127,7 +166,11 @@ impl Running {
         }
         let text = String::from_utf8_lossy(&output.stdout);
         let line = text.lines().rev().find(|line| line.starts_with('{')).unwrap_or_default();
-        serde_json::from_str(line)
-            .map_err(|error| Failure(format!("`{}` printed {line:?}: {error}", self.shown)))
+        let report: Report = serde_json::from_str(line)
+            .map_err(|error| Failure(format!("`{}` printed {line:?}: {error}", self.shown)))?;
+        if !report.errors.is_empty() {
+            println!("  requests have failed: {:?}", report.errors);
+        }
+        Ok(report)
     }
 }

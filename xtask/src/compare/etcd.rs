@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::load::LOADS;
 use super::servers::Kind;
-use super::table::{Measure, Part, Samples};
+use super::table::Samples;
 use super::{Effort, Row};
 use crate::tools::{self, Failure, Outcome, root, shown, target_dir};
 
@@ -27,9 +27,7 @@ pub fn measure(row: Row, effort: &Effort, samples: &mut Samples) -> Outcome {
     let mut build = Command::new("go");
     build.args(["build", "-o"]).arg(&program).arg(".").current_dir(root().join("compat/etcd"));
     tools::run(&mut build)?;
-    let loads = LOADS.iter().enumerate().filter(|(_, load)| load.row == row);
-    for (index, load) in loads {
-        println!("  {}", load.words);
+    for load in LOADS.iter().filter(|load| load.row == row) {
         let mut command = Command::new(&program);
         command.args(["--mix", load.mix()]).arg("--connections").arg(load.connections.to_string());
         command.arg("--duration").arg(format!("{}s", effort.seconds));
@@ -39,13 +37,11 @@ pub fn measure(row: Row, effort: &Effort, samples: &mut Samples) -> Outcome {
             let told = String::from_utf8_lossy(&output.stderr);
             Failure(format!("`{}`: {error}: {text}{told}", shown(&command)))
         })?;
-        println!("    {:.0}/s", report.throughput);
-        let parts = [Part::Throughput, Part::P999, Part::Cpu];
-        for (part, value) in
-            parts.into_iter().zip([report.throughput, report.p999_ms, report.cpu_us])
-        {
-            samples.add(Kind::Etcd, Measure::Load(index, part), value);
-        }
+        load.enter(
+            Kind::Etcd,
+            (report.throughput, report.p999_ms * 1000.0, Some(report.cpu_us)),
+            samples,
+        );
     }
     Ok(())
 }

@@ -1,14 +1,20 @@
 //! What a load consists of, what it should reach, and how it is measured.
 
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
+use std::time::Instant;
+
 use super::bench::{Bench, Report};
 use super::servers::{Ensemble, Kind};
-use super::table::{Goal, Measure, Part, Samples};
+use super::table::{Goal, Measure, Samples, median};
 use super::{Effort, Row};
-use crate::tools::Outcome;
+use crate::tools::{Failure, Outcome, target_dir};
 
 /// A warming run that brings less than this is no gain.
 const GAIN: f64 = 1.03;
 const WARMING_SECONDS: u64 = 3;
+/// Of a run that finds the limit.
+const LIMIT_TIME: &str = "2s";
 
 /// A load on fresh servers.
 pub struct Load {
@@ -24,7 +30,8 @@ pub struct Load {
     pub connections: usize,
     outstanding: usize,
     size: usize,
-    /// Of Apache's throughput, latency (p99.9) and processor time per operation.
+    persistent: bool,
+    /// Of throughput, latency (p99.9) and processor time per operation.
     goals: [Goal; 3],
 }
 
@@ -38,6 +45,7 @@ const PIPELINES: Load = Load {
     connections: 64,
     outstanding: 8,
     size: 100,
+    persistent: false,
     goals: [Goal::None, Goal::Share(1.0 / 3.0, 0.2), Goal::None],
 };
 /// Many clients that wait for each answer.
@@ -54,7 +62,7 @@ pub const LOADS: &[Load] = &[
     Load {
         words: "write 100 B, 64 connections x 8",
         guarded: true,
-        goals: [Goal::TimesMore(5.5, 8.0), Goal::Share(1.0 / 3.0, 0.2), Goal::Share(0.18, 0.11)],
+        goals: [Goal::TimesMore(5.5, 8.0), Goal::Share(1.0 / 3.0, 0.2), Goal::AtMost(8.0, 5.0)],
         ..PIPELINES
     },
     Load {
@@ -87,7 +95,7 @@ pub const LOADS: &[Load] = &[
         words: "create and delete, 64 connections x 1",
         guarded: true,
         workload: "create-delete",
-        goals: [Goal::TimesMore(4.0, 6.0), Goal::Share(1.0 / 3.0, 0.2), Goal::Share(0.19, 0.11)],
+        goals: [Goal::TimesMore(4.0, 6.0), Goal::Share(1.0 / 3.0, 0.2), Goal::AtMost(20.0, 12.0)],
         ..CLIENTS
     },
     Load {
@@ -100,14 +108,22 @@ pub const LOADS: &[Load] = &[
         words: "sessions opened and closed, 64 at once",
         guarded: true,
         workload: "session",
-        goals: [Goal::TimesMore(4.0, 6.0), Goal::Share(1.0 / 3.0, 0.2), Goal::Share(0.155, 0.1)],
+        goals: [Goal::TimesMore(4.0, 6.0), Goal::Share(1.0 / 3.0, 0.2), Goal::AtMost(80.0, 50.0)],
         ..CLIENTS
     },
     Load {
-        words: "one znode's change told to 1000 watchers, each set again",
+        words: "1000 watchers, each set again",
         workload: "watch",
         connections: 1000,
-        goals: [Goal::TimesMore(2.5, 4.0), Goal::None, Goal::Share(0.25, 0.15)],
+        goals: [Goal::TimesMore(2.5, 4.0), Goal::None, Goal::AtMost(10.0, 10.0)],
+        ..CLIENTS
+    },
+    Load {
+        words: "1000 persistent watchers",
+        workload: "watch",
+        persistent: true,
+        connections: 1000,
+        goals: [Goal::OfLimit(0.9, 0.97), Goal::None, Goal::None],
         ..CLIENTS
     },
     Load {
@@ -129,9 +145,15 @@ pub const LOADS: &[Load] = &[
 ];
 
 impl Load {
-    /// What it should reach.
-    pub fn goal(&self, part: Part) -> Goal {
-        self.goals[part as usize]
+    /// Enters a run: operations a second, p99.9 in us, the servers' processor time for one in us.
+    pub fn enter(&self, kind: Kind, figures: (f64, f64, Option<f64>), samples: &mut Samples) {
+        let (words, [rate, tail, cost]) = (self.words, self.goals);
+        let (throughput, p999_us, cpu_us) = figures;
+        samples.add(kind, Measure::new(format!("**{words}**"), "/s", rate), throughput);
+        samples.add(kind, Measure::new(format!("{words}: p99.9"), "ms", tail), p999_us / 1000.0);
+        if let Some(cpu_us) = cpu_us {
+            samples.add(kind, Measure::new(format!("{words}: CPU"), "us", cost), cpu_us);
+        }
     }
 
     /// Which mix it is; empty if none.
@@ -147,81 +169,119 @@ impl Load {
     fn load(&self, bench: Bench) -> Bench {
         let bench = bench.with("--connections", self.connections);
         let bench = bench.with("--outstanding", self.outstanding);
+        let bench = if self.persistent { bench.flag("--persistent") } else { bench };
         // A mix has its own sizes.
         if self.row == Row::Mixes { bench } else { bench.with("--size", self.size) }
     }
 }
 
-/// All loads of a row.
-pub fn measure(row: Row, kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
-    for servers in [3, 1] {
-        let mut loads =
-            LOADS.iter().enumerate().filter(|(_, load)| load.row == row && load.servers == servers);
-        let Some(first) = loads.next() else { continue };
-        let mut ensemble = Ensemble::new(kind, servers)?.over_tls(effort.certificates.as_ref())?;
+/// The ensembles of those kinds that have one, all at the same time: so their runs can follow each other within seconds.
+fn started(kinds: &[Kind], servers: usize, effort: &Effort) -> Outcome<Vec<(Kind, Ensemble)>> {
+    let start = |kind: &Kind| {
+        let mut ensemble = Ensemble::new(*kind, servers)?.over_tls(effort.certificates.as_ref())?;
         ensemble.start()?;
-        for (index, load) in std::iter::once(first).chain(loads) {
-            println!("  {}", load.words);
-            let bench = load.bench(&ensemble);
-            warm(&bench, kind, effort)?;
-            let (report, cpu_us) = with_cpu(&ensemble, &bench.with("--duration", seconds(effort)))?;
-            print(&report);
-            let p999_ms = report.latency()?.p999_us / 1000.0;
-            let parts = [Part::Throughput, Part::P999, Part::Cpu];
-            for (part, value) in parts.into_iter().zip([report.throughput, p999_ms, cpu_us]) {
-                samples.add(kind, Measure::Load(index, part), value);
+        Ok((*kind, ensemble))
+    };
+    kinds.iter().filter(|kind| kind.has_servers()).map(start).collect()
+}
+
+/// Is the limit measured? It speaks no TLS.
+fn with_limit(kinds: &[Kind], effort: &Effort) -> bool {
+    kinds.contains(&Kind::Bare) && effort.certificates.is_none()
+}
+
+/// All loads of a row, each in all its rounds.
+pub fn measure(row: Row, kinds: &[Kind], effort: &Effort, samples: &mut Samples) -> Outcome {
+    let loads: Vec<_> = LOADS.iter().filter(|load| load.row == row).collect();
+    for loads in loads.chunk_by(|one, other| one.servers == other.servers) {
+        let mut ensembles = started(kinds, loads[0].servers, effort)?;
+        for load in loads {
+            for (kind, ensemble) in &ensembles {
+                warm(&load.bench(ensemble), *kind, effort)?;
+            }
+            for _ in 0..effort.rounds {
+                for (kind, ensemble) in &ensembles {
+                    let bench = load.bench(ensemble).after(1).with("--duration", seconds(effort));
+                    let (report, cpu_us) = with_cpu(ensemble, &bench)?;
+                    load.enter(
+                        *kind,
+                        (report.throughput, report.latency()?.p999_us, Some(cpu_us)),
+                        samples,
+                    );
+                }
+                // What a run leaves to do must not always hit the same kind.
+                ensembles.reverse();
+                if with_limit(kinds, effort) {
+                    let report = load
+                        .load(Bench::bare(load.workload))
+                        .with("--duration", LIMIT_TIME)
+                        .run()?;
+                    load.enter(
+                        Kind::Bare,
+                        (report.throughput, report.latency()?.p999_us, None),
+                        samples,
+                    );
+                }
             }
         }
     }
     Ok(())
 }
 
-/// What the loads of a row reach on a thread that answers at once.
-pub fn bare(row: Row, effort: &Effort, samples: &mut Samples) -> Outcome {
-    if effort.certificates.is_some() {
-        println!("  left out: it speaks no TLS");
-        return Ok(());
-    }
-    let run = |bench: Bench| -> Outcome<Report> {
-        let report = bench.with("--duration", seconds(effort)).run()?;
-        print(&report);
-        Ok(report)
-    };
-    for (index, load) in LOADS.iter().enumerate().filter(|(_, load)| load.row == row) {
-        println!("  {}", load.words);
-        let report = run(load.load(Bench::bare(load.workload)))?;
-        samples.add(Kind::Bare, Measure::Load(index, Part::Throughput), report.throughput);
-        let p999_ms = report.latency()?.p999_us / 1000.0;
-        samples.add(Kind::Bare, Measure::Load(index, Part::P999), p999_ms);
-    }
-    if row == Row::Single {
-        for (workload, measure) in SINGLE {
-            let p50_us = run(Bench::bare(workload).with("--connections", 1))?.latency()?.p50_us;
-            samples.add(Kind::Bare, measure, p50_us);
+/// One connection to the leader with one request at a time.
+pub fn single(kinds: &[Kind], effort: &Effort, samples: &mut Samples) -> Outcome {
+    let ensembles = started(kinds, 3, effort)?;
+    for (workload, goal) in [("write", Goal::Share(0.58, 0.45)), ("read", Goal::Share(0.7, 0.5))] {
+        let measure = Measure::new(format!("**one connection x 1: {workload} p50**"), "us", goal);
+        let mut benches = Vec::new();
+        for (kind, ensemble) in &ensembles {
+            // Many requests are needed to warm a JVM, so it is warmed with the full load on all servers.
+            let full = ensemble.bench(&ensemble.connect(), workload);
+            warm(&full.with("--connections", 64).with("--outstanding", 8), *kind, effort)?;
+            let leader = ensemble.servers[ensemble.leader()?].address();
+            benches.push((
+                *kind,
+                ensemble.bench(&leader, workload).with("--duration", seconds(effort)),
+            ));
+        }
+        if with_limit(kinds, effort) {
+            benches.push((Kind::Bare, Bench::bare(workload).with("--duration", LIMIT_TIME)));
+        }
+        for _ in 0..effort.rounds {
+            for (kind, bench) in &benches {
+                let report = bench.clone().with("--connections", 1).run()?;
+                samples.add(*kind, measure.clone(), report.latency()?.p50_us);
+            }
+            if with_limit(kinds, effort) && workload == "write" {
+                let measure =
+                    Measure::new("disk: 4 KiB overwritten and flushed, p50", "us", Goal::None);
+                samples.add(Kind::Bare, measure, flush_us(4096, 0)?);
+                let measure =
+                    Measure::new("disk: appended, flushed every 256 KiB", "MB/s", Goal::None);
+                samples.add(
+                    Kind::Bare,
+                    measure,
+                    f64::from(256 << 10) / flush_us(256 << 10, 256 << 10)?,
+                );
+            }
         }
     }
     Ok(())
 }
 
-const SINGLE: [(&str, Measure); 2] =
-    [("write", Measure::SingleWrite), ("read", Measure::SingleRead)];
-
-/// One connection to the leader with one request at a time.
-pub fn single(kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
-    let mut ensemble = Ensemble::new(kind, 3)?.over_tls(effort.certificates.as_ref())?;
-    ensemble.start()?;
-    let leader = ensemble.servers[ensemble.leader()?].address();
-    for (workload, measure) in SINGLE {
-        // Many requests are needed to warm a JVM, so it is warmed with the full load on all servers.
-        let full = ensemble.bench(&ensemble.connect(), workload);
-        warm(&full.with("--connections", 64).with("--outstanding", 8), kind, effort)?;
-        let bench =
-            ensemble.bench(&leader, workload).with("--connections", 1).with("--outstanding", 1);
-        let report = bench.with("--duration", seconds(effort)).run()?;
-        print(&report);
-        samples.add(kind, measure, report.latency()?.p50_us);
+/// How long the servers' disk takes for a write of `len` bytes, `stride` behind the one before, and its fdatasync.
+fn flush_us(len: usize, stride: u64) -> Outcome<f64> {
+    let path = target_dir().join("compare-flush");
+    let file = File::create(&path)?;
+    let (bytes, mut times) = (vec![1; len], Vec::new());
+    for number in 0..500 {
+        let start = Instant::now();
+        file.write_all_at(&bytes, number * stride)?;
+        file.sync_data()?;
+        times.push(start.elapsed().as_secs_f64() * 1e6);
     }
-    Ok(())
+    fs::remove_file(path)?;
+    median(&times).ok_or_else(|| Failure::from("nothing was flushed"))
 }
 
 fn seconds(effort: &Effort) -> String {
@@ -246,24 +306,13 @@ pub fn warm(bench: &Bench, kind: Kind, effort: &Effort) -> Outcome {
     Ok(())
 }
 
-/// Runs a load; returns its report and the servers' CPU time per operation in microseconds.
+/// Runs a load; returns its report and the servers' CPU time per operation in microseconds. What it costs them to make
+/// and remove the load's znodes and sessions does not count.
 pub fn with_cpu(ensemble: &Ensemble, bench: &Bench) -> Outcome<(Report, f64)> {
-    let before = ensemble.cpu_time()?;
-    let report = bench.run()?;
-    let used = ensemble.cpu_time()? - before;
-    let cpu_us = used.as_secs_f64() * 1e6 / (report.operations.max(1)) as f64;
+    let (report, readings) = bench.run_reading(|| Ok(ensemble.cpu_time()?.as_secs_f64()))?;
+    let [(begun, before), .., (ended, after)] = readings[..] else {
+        return Err(Failure::from("the load was too short to tell its processor time"));
+    };
+    let cpu_us = (after - before) / (ended - begun) * 1e6 / report.throughput;
     Ok((report, cpu_us))
-}
-
-/// One line of progress.
-pub fn print(report: &Report) {
-    if let Ok(latency) = report.latency() {
-        println!(
-            "  {:.0} operations/s, p50 {:.0} us, p99.9 {:.0} us, {} errors",
-            report.throughput,
-            latency.p50_us,
-            latency.p999_us,
-            report.errors()
-        );
-    }
 }

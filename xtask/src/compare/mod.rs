@@ -5,16 +5,17 @@
 
 mod against;
 mod bench;
+mod crowds;
 mod curve;
 mod etcd;
 mod load;
-mod memory;
 mod outage;
 mod probe;
 mod servers;
 mod snapshot;
 mod table;
 mod tls;
+mod trees;
 
 use std::fs;
 
@@ -39,6 +40,14 @@ pub enum Row {
     Single,
     /// A million znodes: resident memory, time to restart
     Memory,
+    /// The same with ten million; takes 16 GiB
+    Large,
+    /// An empty follower joins three million znodes under writes
+    Join,
+    /// A million children of one parent: listed, deleted
+    Children,
+    /// 10,000 to 20,000 connections: memory, a million watches, all back at once
+    Crowds,
     /// Longest gap in acknowledged writes when the leader is killed
     Failover,
     /// Cold start of three servers until the first write is acknowledged
@@ -50,7 +59,7 @@ pub enum Row {
 /// Measure Apache ZooKeeper 3.9.5 and Oxkeeper side by side
 #[derive(Args)]
 pub struct CompareArgs {
-    /// Rows to measure; all if none is named
+    /// Rows to measure; without it, those of the page in docs/
     #[arg(long, value_enum, value_delimiter = ',')]
     rows: Vec<Row>,
     /// Kinds to measure
@@ -89,6 +98,8 @@ struct Effort {
     warming_runs: usize,
     /// Znodes of the rows about memory and snapshots.
     znodes: u64,
+    /// Connections of the row about very many.
+    crowd: usize,
     /// Kills of a leader per round.
     kills: usize,
     /// With them the load is over TLS.
@@ -98,16 +109,27 @@ struct Effort {
 impl CompareArgs {
     fn effort(&self) -> Outcome<Effort> {
         let certificates = self.tls.then(Certificates::make).transpose()?;
-        let (rounds, seconds, warming_runs, znodes, kills) =
-            if self.quick { (1, 3, 3, 300_000, 1) } else { (self.rounds, 10, 10, 1_000_000, 3) };
-        Ok(Effort { rounds, seconds, warming_runs, znodes, kills, certificates })
+        let (rounds, seconds, warming_runs, znodes, crowd, kills) = if self.quick {
+            (1, 3, 3, 300_000, 1000, 1)
+        } else {
+            (self.rounds, 5, 10, 1_000_000, 10_000, 3)
+        };
+        Ok(Effort { rounds, seconds, warming_runs, znodes, crowd, kills, certificates })
     }
 
     fn rows(&self) -> Vec<Row> {
         match (self.rows.is_empty(), self.tls) {
             (false, _) => self.rows.clone(),
             (true, true) => vec![Row::Load, Row::Single],
-            (true, false) => Row::value_variants().to_vec(),
+            (true, false) => vec![
+                Row::Load,
+                Row::Clients,
+                Row::Single,
+                Row::Memory,
+                Row::Failover,
+                Row::ColdStart,
+                Row::Snapshot,
+            ],
         }
     }
 
@@ -136,13 +158,17 @@ pub fn run(args: &CompareArgs) -> Outcome {
     let mut samples = Samples::default();
     let mut failed = Vec::new();
     for row in args.rows() {
-        for round in 1..=effort.rounds {
+        let mut note = |outcome: Outcome| {
+            if let Err(failure) = outcome {
+                println!("  FAILED: {failure}");
+                failed.push(format!("{row:?}: {failure}"));
+            }
+        };
+        println!("{row:?}");
+        note(side_by_side(row, &args.kinds, &effort, &mut samples));
+        for _ in 0..effort.rounds {
             for kind in &args.kinds {
-                println!("{row:?}, round {round} of {}, {}", effort.rounds, kind.title());
-                if let Err(failure) = measure(row, *kind, &effort, &mut samples) {
-                    println!("  FAILED: {failure}");
-                    failed.push(format!("{row:?} of {}: {failure}", kind.title()));
-                }
+                note(alone(row, *kind, &effort, &mut samples));
             }
         }
     }
@@ -163,13 +189,26 @@ pub fn run(args: &CompareArgs) -> Outcome {
     Ok(())
 }
 
-fn measure(row: Row, kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
+/// What is measured on servers of all kinds that run at the same time, in all rounds.
+fn side_by_side(row: Row, kinds: &[Kind], effort: &Effort, samples: &mut Samples) -> Outcome {
     match row {
-        _ if kind == Kind::Bare => load::bare(row, effort, samples),
+        Row::Load | Row::Clients | Row::Mixes => load::measure(row, kinds, effort, samples),
+        Row::Single => load::single(kinds, effort, samples),
+        _ => Ok(()),
+    }
+}
+
+/// One round of what takes fresh servers.
+fn alone(row: Row, kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
+    match row {
         _ if kind == Kind::Etcd => etcd::measure(row, effort, samples),
-        Row::Load | Row::Clients | Row::Mixes => load::measure(row, kind, effort, samples),
-        Row::Single => load::single(kind, effort, samples),
-        Row::Memory => memory::measure(kind, effort, samples),
+        Row::Memory => trees::restart(kind, effort.znodes, trees::MILLION, samples),
+        Row::Large => trees::restart(kind, 10 * effort.znodes, trees::TEN_MILLION, samples),
+        _ if kind == Kind::Bare => Ok(()),
+        Row::Load | Row::Clients | Row::Mixes | Row::Single => Ok(()),
+        Row::Join => trees::join(kind, effort, samples),
+        Row::Children => trees::children(kind, effort, samples),
+        Row::Crowds => crowds::measure(kind, effort, samples),
         Row::Failover => outage::failover(kind, effort, samples),
         Row::ColdStart => outage::cold_start(kind, samples),
         Row::Snapshot => snapshot::measure(kind, effort, samples),
@@ -193,8 +232,9 @@ fn page(table: &str, effort: &Effort) -> String {
          This page is written by\n\n\
          ```sh\ncargo xtask compare{option}\n```\n\n\
          Machine: {machine}, which also carries the load. Medians of {rounds} rounds, in brackets the least and the \
-         most. A JVM (`-Xmx1000m`, as its own scripts set it) is warmed by runs of the same load until two in a row \
+         most. A JVM (`-Xmx1000m`, as its own scripts set it; 1.2 GiB for each million of a large tree) is warmed by runs of the same load until two in a row \
          bring no gain. CPU time is user and system time of all servers divided by operations. The limit is what the same \
-         load reaches on a thread that answers at once and does nothing: it is set by sockets and the load itself.\n\n{table}"
+         load reaches on a thread that answers at once and does nothing: it is set by sockets and the load itself. That of \
+         a restart is the time to read its files.\n\n{table}"
     )
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::bench::Bench;
 use super::servers::{Ensemble, Kind};
-use super::table::{Measure, Samples};
+use super::table::{Goal, Measure, Samples};
 use super::{Effort, load, probe};
 use crate::tools::Outcome;
 
@@ -25,8 +25,12 @@ pub fn failover(kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
         let leader = ensemble.leader()?;
         ensemble.servers[leader].kill();
         let report = running.finish()?;
-        println!("  longest gap {:.0} ms, {} errors", report.longest_gap_ms, report.errors());
-        samples.add(kind, Measure::Failover, report.longest_gap_ms);
+        let words = "**longest gap in acknowledged writes, leader killed -9**";
+        samples.add(
+            kind,
+            Measure::new(words, "ms", Goal::NeverAbove(120.0, 40.0)),
+            report.longest_gap_ms,
+        );
         ensemble.servers[leader].start()?;
         ensemble.wait_serving()?;
     }
@@ -43,7 +47,7 @@ pub fn cold_start(kind: Kind, samples: &mut Samples) -> Outcome {
     }
     let written = probe::first_write(&ports, COLD_START_LIMIT)?;
     let took_ms = (written - start).as_secs_f64() * 1000.0;
-    println!("  first write after {took_ms:.0} ms");
-    samples.add(kind, Measure::ColdStart, took_ms);
+    let words = "**cold start of 3 servers until the first write**";
+    samples.add(kind, Measure::new(words, "ms", Goal::AtMost(800.0, 300.0)), took_ms);
     Ok(())
 }

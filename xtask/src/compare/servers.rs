@@ -17,7 +17,7 @@ use crate::{earlier, install};
 
 /// Ports that the servers listen on.
 const PORTS: std::ops::Range<u16> = 23000..24000;
-const START_LIMIT: Duration = Duration::from_secs(90);
+const START_LIMIT: Duration = Duration::from_secs(600);
 
 /// What is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -47,13 +47,18 @@ impl Kind {
         }
     }
 
-    fn command(self, config: &Path) -> Command {
+    /// Is it a kind of server that has a zoo.cfg?
+    pub fn has_servers(self) -> bool {
+        !matches!(self, Kind::Bare | Kind::Etcd)
+    }
+
+    fn command(self, config: &Path, heap_mib: u64) -> Command {
         match self {
             Kind::Apache => {
                 let jars = install::apache_jars();
                 let logging = root().join("compat/apache");
                 let mut command = Command::new("java");
-                command.arg("-Xmx1000m").arg("-cp");
+                command.arg(format!("-Xmx{heap_mib}m")).arg("-cp");
                 command.arg(format!("{}:{}/*", logging.display(), jars.display()));
                 command.arg("org.apache.zookeeper.server.quorum.QuorumPeerMain").arg(config);
                 command
@@ -79,6 +84,8 @@ pub struct Server {
     pub port: u16,
     /// The same over TLS.
     secure_port: Option<u16>,
+    /// Of a JVM.
+    pub heap_mib: u64,
     child: Option<Child>,
 }
 
@@ -89,7 +96,7 @@ impl Server {
         fs::write(&config, &self.config)?;
         let log =
             File::options().create(true).append(true).open(self.directory.join("server.log"))?;
-        let mut command = self.kind.command(&config);
+        let mut command = self.kind.command(&config, self.heap_mib);
         command
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
@@ -166,10 +173,25 @@ impl Server {
 
     /// Resident memory in MiB.
     pub fn resident_mib(&self) -> Outcome<f64> {
+        self.status_mib("VmRSS:")
+    }
+
+    /// The most of it since [`Server::reset_peak`].
+    pub fn peak_mib(&self) -> Outcome<f64> {
+        self.status_mib("VmHWM:")
+    }
+
+    /// Forgets the most; returns what is resident now.
+    pub fn reset_peak(&self) -> Outcome<f64> {
+        fs::write(self.proc_file("clear_refs")?, "5")?;
+        self.resident_mib()
+    }
+
+    fn status_mib(&self, name: &str) -> Outcome<f64> {
         let status = fs::read_to_string(self.proc_file("status")?)?;
-        let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap_or_default();
+        let line = status.lines().find(|line| line.starts_with(name)).unwrap_or_default();
         let kib = line.split_whitespace().nth(1).and_then(|word| word.parse::<f64>().ok());
-        kib.map(|kib| kib / 1024.0).ok_or_else(|| self.failure("shows no VmRSS"))
+        kib.map(|kib| kib / 1024.0).ok_or_else(|| self.failure(&format!("shows no {name}")))
     }
 
     fn proc_file(&self, name: &str) -> Outcome<PathBuf> {
@@ -233,6 +255,7 @@ impl Ensemble {
                 config,
                 port: *client,
                 secure_port: None,
+                heap_mib: 1000,
                 child: None,
             });
         }

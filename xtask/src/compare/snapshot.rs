@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 
 use super::Effort;
 use super::bench::Bench;
-use super::memory::{self, ROOT};
 use super::servers::Kind;
-use super::table::{Measure, Samples, median};
+use super::table::{Goal, Measure, Samples, median};
+use super::trees::{self, Form};
 use crate::tools::{Failure, Outcome};
 
 /// A snapshot comes after 100 000 to 200 000 transactions: some windows lie between two of them.
@@ -30,14 +30,13 @@ const QUIET: Duration = Duration::from_millis(200);
 
 /// Measures one server over its own kept data.
 pub fn measure(kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
-    let mut ensemble = memory::filled(kind, effort)?;
+    let mut ensemble = trees::filled(kind, 1, effort.znodes, Form::Snapshot)?;
     let server = &mut ensemble.servers[0];
     server.set("snapCount", SNAP_COUNT);
     server.start()?;
     server.wait_serving()?;
     let watcher = Watcher::start(server.version_2());
-    let bench = Bench::new(&server.address(), "write").with("--root", ROOT).flag("--keep");
-    // The znodes are there: it makes none and writes to the first thousand.
+    let bench = Bench::new(&server.address(), "write").with("--root", "/written").flag("--keep");
     let bench = bench.with("--znodes", 1000).with("--connections", 64).with("--outstanding", 1);
     super::load::warm(&bench, kind, effort)?;
     let bench = bench.with("--duration", format!("{}ms", WINDOW.as_millis()));
@@ -62,9 +61,14 @@ pub fn measure(kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
     let (Some(during), Some(without)) = (median(&during), median(&without)) else {
         return Err(Failure::from("no snapshot was taken, or one was taken all the time"));
     };
-    samples.add(kind, Measure::SnapshotDuring, during);
-    samples.add(kind, Measure::SnapshotWithout, without);
-    samples.add(kind, Measure::SnapshotRatio, during / without);
+    let words = format!("write p99.9, 64 x 1, {}", trees::znodes(effort.znodes));
+    for (part, unit, goal, value) in [
+        ("during a snapshot", "ms", Goal::None, during),
+        ("without one", "ms", Goal::None, without),
+        ("the one over the other", "x", Goal::AtMost(1.3, 1.2), during / without),
+    ] {
+        samples.add(kind, Measure::new(format!("{words}: {part}"), unit, goal), value);
+    }
     Ok(())
 }
 

@@ -5,34 +5,15 @@ use std::fmt::Write;
 use std::fs;
 use std::thread;
 
-use super::load::LOADS;
 use super::servers::Kind;
 
 /// One line of the table.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Measure {
-    /// Of [`LOADS`], by its place there.
-    Load(usize, Part),
-    SingleWrite,
-    SingleRead,
-    Resident,
-    Restart,
-    Failover,
-    ColdStart,
-    SnapshotDuring,
-    SnapshotWithout,
-    SnapshotRatio,
-}
-
-/// What is measured of a load.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Part {
-    /// Operations per second.
-    Throughput,
-    /// Latency that 99.9 % stay below, in ms.
-    P999,
-    /// Processor time of all servers for one operation, in us.
-    Cpu,
+#[derive(Clone, Debug)]
+pub struct Measure {
+    /// What is measured; it tells the line from all others.
+    words: String,
+    unit: &'static str,
+    goal: Goal,
 }
 
 /// What a measure should reach.
@@ -44,65 +25,40 @@ pub enum Goal {
     Share(f64, f64),
     /// At most this value: floor, aim.
     AtMost(f64, f64),
+    /// The same for each value, not only for their median.
+    NeverAbove(f64, f64),
+    /// At least this share of the limit: floor, aim.
+    OfLimit(f64, f64),
     /// Shown to explain others.
     None,
 }
 
 impl Measure {
-    /// Words, unit, goal.
-    fn describe(self) -> (&'static str, &'static str, Goal) {
-        match self {
-            Measure::Load(index, part) => {
-                let (words, unit) = match part {
-                    Part::Throughput => (LOADS[index].words, "/s"),
-                    Part::P999 => ("the same, p99.9", "ms"),
-                    Part::Cpu => ("the same, servers' CPU time for one", "us"),
-                };
-                (words, unit, LOADS[index].goal(part))
-            }
-            Measure::SingleWrite => {
-                ("one connection, one outstanding: write p50", "us", Goal::Share(0.7, 0.5))
-            }
-            Measure::SingleRead => {
-                ("one connection, one outstanding: read p50", "us", Goal::Share(0.7, 0.5))
-            }
-            Measure::Resident => (
-                "resident memory with 1,000,000 znodes of 100 B after a restart",
-                "MiB",
-                Goal::AtMost(250.0, 150.0),
-            ),
-            Measure::Restart => {
-                ("restart with them until the first reply", "ms", Goal::AtMost(1000.0, 500.0))
-            }
-            Measure::Failover => (
-                "longest gap in acknowledged writes, leader killed -9",
-                "ms",
-                Goal::AtMost(400.0, 200.0),
-            ),
-            Measure::ColdStart => {
-                ("cold start of 3 servers until the first write", "ms", Goal::AtMost(800.0, 300.0))
-            }
-            Measure::SnapshotDuring => (
-                "write p99.9 during a snapshot of the million, 64 connections x 1",
-                "ms",
-                Goal::None,
-            ),
-            Measure::SnapshotWithout => ("write p99.9 without one", "ms", Goal::None),
-            Measure::SnapshotRatio => ("the one over the other", "x", Goal::AtMost(2.0, 1.2)),
-        }
+    /// A line with these words.
+    pub fn new(words: impl Into<String>, unit: &'static str, goal: Goal) -> Measure {
+        Measure { words: words.into(), unit, goal }
     }
 }
 
-/// All values, by measure and kind.
+/// The values of one measure.
+type Values = BTreeMap<Kind, Vec<f64>>;
+
+/// All values, in the order in which their measures came first.
 #[derive(Default)]
 pub struct Samples {
-    values: BTreeMap<(Measure, Kind), Vec<f64>>,
+    lines: Vec<(Measure, Values)>,
 }
 
 impl Samples {
-    /// Adds a value.
+    /// Adds a value, and shows it.
     pub fn add(&mut self, kind: Kind, measure: Measure, value: f64) {
-        self.values.entry((measure, kind)).or_default().push(value);
+        println!("  {}: {}: {} {}", kind.title(), measure.words, number(value), measure.unit);
+        let known = self.lines.iter().position(|(known, _)| known.words == measure.words);
+        let at = known.unwrap_or_else(|| {
+            self.lines.push((measure, Values::new()));
+            self.lines.len() - 1
+        });
+        self.lines[at].1.entry(kind).or_default().push(value);
     }
 
     /// The table in markdown; a measure without values has no line.
@@ -114,37 +70,39 @@ impl Samples {
         text.push_str(" ratio | floor | aim | reached |\n|---|");
         text.push_str(&"---|".repeat(kinds.len() + 4));
         text.push('\n');
-        let mut measures: Vec<Measure> = self.values.keys().map(|(measure, _)| *measure).collect();
-        measures.dedup();
-        for measure in measures {
-            self.line(&mut text, measure, kinds);
+        for (measure, values) in &self.lines {
+            line(&mut text, measure, values, kinds);
         }
         text
     }
+}
 
-    fn line(&self, text: &mut String, measure: Measure, kinds: &[Kind]) {
-        let (words, unit, goal) = measure.describe();
-        let _ = write!(text, "| {words} |");
-        for kind in kinds {
-            let values = self.values.get(&(measure, *kind)).map_or(&[][..], Vec::as_slice);
-            let _ = write!(text, " {} |", cell(values, unit));
-        }
-        let ours = self.median(measure, Kind::Oxkeeper);
-        let apache = self.median(measure, Kind::Apache);
-        let ratio = ours.zip(apache).map(|(ours, apache)| ours / apache);
-        let ratio_text = ratio.map_or_else(|| "-".to_owned(), |ratio| format!("{ratio:.2}"));
-        let (floor, aim, reached) = goal.judge(ours, ratio);
-        let _ = writeln!(text, " {ratio_text} | {floor} | {aim} | {reached} |");
+fn line(text: &mut String, measure: &Measure, values: &Values, kinds: &[Kind]) {
+    let _ = write!(text, "| {} |", measure.words);
+    for kind in kinds {
+        let _ = write!(text, " {} |", cell(of(values, *kind), measure.unit));
     }
+    let ratio =
+        ratio(values, Kind::Apache).map_or_else(|| "-".to_owned(), |ratio| format!("{ratio:.2}"));
+    let (floor, aim, reached) = measure.goal.judge(values);
+    let _ = writeln!(text, " {ratio} | {floor} | {aim} | {reached} |");
+}
 
-    fn median(&self, measure: Measure, kind: Kind) -> Option<f64> {
-        self.values.get(&(measure, kind)).and_then(|values| median(values))
-    }
+fn of(values: &Values, kind: Kind) -> &[f64] {
+    values.get(&kind).map_or(&[], Vec::as_slice)
+}
+
+/// Our median over that of another kind.
+fn ratio(values: &Values, to: Kind) -> Option<f64> {
+    Some(median(of(values, Kind::Oxkeeper))? / median(of(values, to))?)
 }
 
 impl Goal {
     /// Floor and aim in words, and which of them is reached.
-    fn judge(&self, ours: Option<f64>, ratio: Option<f64>) -> (String, String, &'static str) {
+    fn judge(&self, values: &Values) -> (String, String, &'static str) {
+        let ours = of(values, Kind::Oxkeeper);
+        let (ours, most) = (median(ours), ours.iter().copied().reduce(f64::max));
+        let (ratio, of_limit) = (ratio(values, Kind::Apache), ratio(values, Kind::Bare));
         match *self {
             Goal::TimesMore(floor, aim) => (
                 format!(">= {floor:.1} x"),
@@ -160,6 +118,16 @@ impl Goal {
                 format!("<= {floor}"),
                 format!("<= {aim}"),
                 reached(ours, |ours| ours <= floor, |ours| ours <= aim),
+            ),
+            Goal::NeverAbove(floor, aim) => (
+                format!("all <= {floor}"),
+                format!("all <= {aim}"),
+                reached(most, |most| most <= floor, |most| most <= aim),
+            ),
+            Goal::OfLimit(floor, aim) => (
+                format!(">= {floor:.2} x limit"),
+                format!(">= {aim:.2} x limit"),
+                reached(of_limit, |share| share >= floor, |share| share >= aim),
             ),
             Goal::None => (String::new(), String::new(), ""),
         }
@@ -232,20 +200,31 @@ mod tests {
 
     #[test]
     fn goals_are_judged_by_ratio_or_by_value() {
-        assert_eq!(Goal::TimesMore(2.5, 4.0).judge(None, Some(3.0)).2, "floor");
-        assert_eq!(Goal::TimesMore(2.5, 4.0).judge(None, Some(4.5)).2, "aim");
-        assert_eq!(Goal::TimesMore(2.5, 4.0).judge(None, Some(2.0)).2, "**no**");
-        assert_eq!(Goal::Share(0.7, 0.5).judge(None, Some(0.6)).2, "floor");
-        assert_eq!(Goal::AtMost(400.0, 200.0).judge(Some(199.0), None).2, "aim");
-        assert_eq!(Goal::AtMost(400.0, 200.0).judge(None, None).2, "-");
+        let judge = |goal: Goal, ours: &[f64]| {
+            let values = [
+                (Kind::Apache, vec![1.0]),
+                (Kind::Bare, vec![10.0]),
+                (Kind::Oxkeeper, ours.to_vec()),
+            ];
+            goal.judge(&values.into()).2
+        };
+        assert_eq!(judge(Goal::TimesMore(2.5, 4.0), &[3.0]), "floor");
+        assert_eq!(judge(Goal::TimesMore(2.5, 4.0), &[4.5]), "aim");
+        assert_eq!(judge(Goal::TimesMore(2.5, 4.0), &[2.0]), "**no**");
+        assert_eq!(judge(Goal::Share(0.7, 0.5), &[0.6]), "floor");
+        assert_eq!(judge(Goal::OfLimit(0.9, 0.97), &[9.5]), "floor");
+        assert_eq!(judge(Goal::AtMost(4.0, 2.0), &[1.0, 1.0, 5.0]), "aim");
+        assert_eq!(judge(Goal::NeverAbove(4.0, 2.0), &[1.0, 1.0, 5.0]), "**no**");
+        assert_eq!(judge(Goal::AtMost(4.0, 2.0), &[]), "-");
     }
 
     #[test]
     fn a_table_shows_medians_and_ratios() {
         let mut samples = Samples::default();
+        let read = Measure::new("read", "us", Goal::Share(0.7, 0.5));
         for value in [1000.0, 3000.0, 2000.0] {
-            samples.add(Kind::Apache, Measure::SingleRead, value);
-            samples.add(Kind::Oxkeeper, Measure::SingleRead, value / 4.0);
+            samples.add(Kind::Apache, read.clone(), value);
+            samples.add(Kind::Oxkeeper, read.clone(), value / 4.0);
         }
         let table = samples.markdown(&[Kind::Apache, Kind::Oxkeeper]);
         assert!(table.contains(

@@ -5,26 +5,37 @@
 use std::cell::RefCell;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::thread;
 
 use oxkeeper_proto::client::{
     ConnectRequest, ConnectResponse, CreateRequest, EventKind, ReadRequest, ReplyHeader,
     RequestHeader, put_frame, put_notification,
 };
-use oxkeeper_proto::jute::{put_buffer, put_string};
+use oxkeeper_proto::jute::{put_buffer, put_int, put_string};
 use oxkeeper_proto::{Decode, DecodeError, Encode, OpCode, Reader, Stat, Zxid};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::io::AsyncReadExt;
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::{LocalSet, spawn_local};
 
-/// Whoever is to be told of the next change.
-type Watchers = Rc<RefCell<Vec<(Rc<TcpStream>, String)>>>;
+/// Connections that may wait to be accepted: as many as the kernel allows.
+const BACKLOG: u32 = 1 << 16;
+
+/// Who is to be told of the next change.
+struct Watcher {
+    stream: Weak<OwnedWriteHalf>,
+    persistent: bool,
+}
+
+type Watchers = Rc<RefCell<Vec<Watcher>>>;
 
 /// Starts the thread, which ends with the process; returns where it listens. Znodes have `size` bytes.
 pub fn start(size: usize) -> io::Result<SocketAddr> {
-    let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-    listener.set_nonblocking(true)?;
-    let address = listener.local_addr()?;
+    let socket = TcpSocket::new_v4()?;
+    socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
+    let address = socket.local_addr()?;
+    let listener = socket.listen(BACKLOG)?.into_std()?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     thread::spawn(move || {
         if let Err(error) = LocalSet::new().block_on(&runtime, accept(listener, size)) {
@@ -40,6 +51,7 @@ async fn accept(listener: std::net::TcpListener, size: usize) -> io::Result<()> 
     loop {
         let (stream, _) = listener.accept().await?;
         stream.set_nodelay(true)?;
+        let (incoming, stream) = stream.into_split();
         let connection = Connection {
             stream: Rc::new(stream),
             watchers: watchers.clone(),
@@ -47,12 +59,12 @@ async fn accept(listener: std::net::TcpListener, size: usize) -> io::Result<()> 
             greeted: false,
             over: false,
         };
-        spawn_local(connection.run());
+        spawn_local(connection.run(incoming));
     }
 }
 
 struct Connection {
-    stream: Rc<TcpStream>,
+    stream: Rc<OwnedWriteHalf>,
     watchers: Watchers,
     data: Rc<[u8]>,
     greeted: bool,
@@ -61,16 +73,15 @@ struct Connection {
 
 impl Connection {
     /// Until the client is gone.
-    async fn run(mut self) -> io::Result<()> {
-        let (mut input, mut output) = (Vec::with_capacity(64 << 10), Vec::new());
+    async fn run(mut self, mut incoming: OwnedReadHalf) -> io::Result<()> {
+        let (mut input, mut output) = (Vec::new(), Vec::new());
         loop {
-            self.stream.readable().await?;
-            match self.stream.try_read_buf(&mut input) {
-                Ok(0) => return Ok(()),
-                Ok(_) => {}
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
-                Err(error) => return Err(error),
+            // A read that does not fill the room is known to have got all: no second one has to find that out.
+            input.reserve(1024);
+            if incoming.read_buf(&mut input).await? == 0 {
+                return Ok(());
             }
+            let full = input.len() == input.capacity();
             let mut frames = Reader::new(&input);
             let mut used = 0;
             while let Ok(Some(frame)) = frames.buffer() {
@@ -78,6 +89,9 @@ impl Connection {
                 used = frames.position();
             }
             input.drain(..used);
+            if full && input.capacity() < 64 << 10 {
+                input.reserve(2 * input.capacity());
+            }
             let mut written = 0;
             while written < output.len() {
                 match self.stream.try_write(&output[written..]) {
@@ -90,9 +104,6 @@ impl Connection {
             }
             output.clear();
             if self.over {
-                // A stream that is kept for a notification would stay open.
-                let own = |(stream, _): &(Rc<TcpStream>, String)| Rc::ptr_eq(stream, &self.stream);
-                self.watchers.borrow_mut().retain(|watcher| !own(watcher));
                 return Ok(());
             }
         }
@@ -113,36 +124,46 @@ impl Connection {
             return Ok(());
         }
         let RequestHeader { xid, op } = RequestHeader::decode(&mut r)?;
-        let mut body = Vec::new();
+        let start = out.len();
+        put_int(out, 0);
+        ReplyHeader { xid, zxid: 1, err: 0 }.encode(out);
         match OpCode::from_code(op) {
             Some(OpCode::GetData) => {
-                let ReadRequest { path, watch } = ReadRequest::decode(&mut r)?;
-                if watch {
-                    let watcher = (self.stream.clone(), path.into_owned());
-                    self.watchers.borrow_mut().push(watcher);
+                if ReadRequest::decode(&mut r)?.watch {
+                    self.watch(false);
                 }
-                put_buffer(&mut body, Some(&self.data));
-                Stat::default().encode(&mut body);
+                put_buffer(out, Some(&self.data));
+                Stat::default().encode(out);
             }
+            // Idle watches have no number.
+            Some(OpCode::AddWatch) if xid > 0 => self.watch(true),
             Some(OpCode::SetData) => {
-                for (stream, path) in self.watchers.take() {
-                    let mut event = Vec::new();
-                    put_notification(&mut event, Zxid(1), EventKind::NodeDataChanged, &path);
-                    // It has read all before: there is room. And if it is gone, nobody misses it.
-                    let _ = stream.try_write(&event);
+                let mut watchers = self.watchers.borrow_mut();
+                let mut event = Vec::new();
+                if !watchers.is_empty() {
+                    put_notification(&mut event, Zxid(1), EventKind::NodeDataChanged, &r.string()?);
                 }
-                Stat::default().encode(&mut body);
+                watchers.retain(|Watcher { stream, persistent }| {
+                    // It has read all before: there is room. And if it is gone, nobody misses it.
+                    let told = stream.upgrade().is_some_and(|it| it.try_write(&event).is_ok());
+                    told && *persistent
+                });
+                Stat::default().encode(out);
             }
-            Some(OpCode::Create) => put_string(&mut body, &CreateRequest::decode(&mut r)?.path),
+            Some(OpCode::Create) => put_string(out, &CreateRequest::decode(&mut r)?.path),
             Some(OpCode::CloseSession) => self.over = true,
             // Of no names.
-            Some(OpCode::GetChildren) => body.extend([0; 4]),
+            Some(OpCode::GetChildren) => put_int(out, 0),
             _ => {}
         }
-        put_frame(out, |out| {
-            ReplyHeader { xid, zxid: 1, err: 0 }.encode(out);
-            out.extend_from_slice(&body);
-        });
+        let len = (out.len() - start - 4) as i32;
+        out[start..start + 4].copy_from_slice(&len.to_be_bytes());
         Ok(())
+    }
+
+    fn watch(&self, persistent: bool) {
+        self.watchers
+            .borrow_mut()
+            .push(Watcher { stream: Rc::downgrade(&self.stream), persistent });
     }
 }

@@ -55,7 +55,10 @@ impl Requests {
             create: Template::create(&plan.created_prefix(index), true, &data),
             delete: Template::delete(&plan.created_prefix(index), true),
             create_lock: Template::create_lock(&plan.created_prefix(index)),
-            list: Template::list(&plan.created_dir(index)),
+            list: match plan.workload {
+                Workload::List => Template::list(&plan.data_root()),
+                _ => Template::list(&plan.created_dir(index)),
+            },
             give_back: Template::delete("", false),
             workload: plan.workload,
             reads,
@@ -73,6 +76,10 @@ impl Requests {
         }
         if matches!(self.workload, Workload::Create | Workload::CreateDelete | Workload::Lock) {
             return self.put_change(out, xid);
+        }
+        if self.workload == Workload::List {
+            self.list.put(out, xid, 0);
+            return Kind::List;
         }
         let node = self.random.below(self.znodes);
         if self.reads > 0 && self.random.below(1 << 16) < self.reads {

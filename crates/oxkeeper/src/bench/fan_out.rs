@@ -1,8 +1,8 @@
 //! Watch load: one writer, and every connection holds a watch on the one node it writes.
 //!
 //! It runs in rounds: all watches are set, the writer writes, every watcher gets its notification
-//! and sets its watch again with the read that fetches the change. So each notification belongs to
-//! one write. A watcher that loses its connection leaves the round and joins a later one.
+//! and sets its watch again with the read that fetches the change, unless it is persistent. So each notification
+//! belongs to one write. A watcher that loses its connection leaves the round and joins a later one.
 
 use std::cell::Cell;
 use std::io;
@@ -18,6 +18,9 @@ use super::closed_loop::{close, has_data};
 use super::measure::Kind;
 use super::requests::{Template, next_xid};
 use super::thread::{Connector, Slot, Thread, Wake};
+
+/// Of the requests that set idle watches; others count from 1.
+const XID_IDLE: i32 = 0;
 
 /// The state of the round, shared by writer and watchers of the one thread.
 #[derive(Default)]
@@ -54,11 +57,14 @@ pub async fn watch(thread: Rc<Thread>, round: Rc<Round>, index: usize) {
     while let Some(mut wire) = connector.connect(&thread).await {
         thread.control.connected.fetch_add(1, Relaxed);
         round.add(&round.watchers, 1);
-        let mut watcher = Watcher { thread: &thread, slot: &slot, round: &round, armed: false };
+        let mut watcher =
+            Watcher { thread: &thread, slot: &slot, round: &round, armed: false, told_of_ns: 0 };
         let ended = watcher.drive(&mut wire).await;
         round.add(&round.watchers, -1);
         if watcher.armed {
             round.add(&round.armed, -1);
+        }
+        if watcher.is_due() {
             round.add(&round.due, -1);
         }
         thread.control.connected.fetch_sub(1, Relaxed);
@@ -75,11 +81,21 @@ struct Watcher<'a> {
     slot: &'a Slot,
     round: &'a Round,
     armed: bool,
+    /// When the write was sent that it was told of last.
+    told_of_ns: u64,
 }
 
 impl Watcher<'_> {
     async fn drive(&mut self, wire: &mut Wire) -> io::Result<()> {
-        let get = Template::get(&self.thread.plan.watched_node(), false, true);
+        let plan = &self.thread.plan;
+        let idle = Template::add_watch(&format!("{}/n", plan.watched_node()), true);
+        for number in 0..plan.idle_watches {
+            idle.put(wire.out(), XID_IDLE, number.into());
+        }
+        let get = match plan.persistent {
+            true => Template::add_watch(&plan.watched_node(), false),
+            false => Template::get(&plan.watched_node(), false, true),
+        };
         let mut xid = 1;
         self.arm(&get, xid, wire);
         loop {
@@ -96,9 +112,10 @@ impl Watcher<'_> {
                     XID_PING => {}
                     XID_NOTIFICATION => {
                         self.notified(now);
-                        fired = true;
+                        fired = !plan.persistent;
                     }
                     _ if header.err != 0 => self.thread.refused(header.err, now),
+                    XID_IDLE => {}
                     _ => self.armed(body, now),
                 }
             }
@@ -117,7 +134,7 @@ impl Watcher<'_> {
     }
 
     fn armed(&mut self, body: &[u8], now: u64) {
-        if !has_data(body, self.thread.plan.size) {
+        if !self.thread.plan.persistent && !has_data(body, self.thread.plan.size) {
             self.thread.failure("WrongData", 1, now);
         }
         self.slot.waiting_since.set(u64::MAX);
@@ -127,13 +144,21 @@ impl Watcher<'_> {
         }
     }
 
+    /// Is it still to be told of the last write?
+    fn is_due(&self) -> bool {
+        self.armed && self.told_of_ns != self.round.sent_ns.get()
+    }
+
     fn notified(&mut self, now: u64) {
-        if !self.armed {
+        if !self.is_due() {
             self.thread.failure("UnexpectedEvent", 1, now);
             return;
         }
-        self.armed = false;
-        self.round.add(&self.round.armed, -1);
+        if !self.thread.plan.persistent {
+            self.armed = false;
+            self.round.add(&self.round.armed, -1);
+        }
+        self.told_of_ns = self.round.sent_ns.get();
         self.round.add(&self.round.due, -1);
         self.thread.success(Kind::Event, now - self.round.sent_ns.get(), now);
         let acked = self.round.acked_ns.get();

@@ -59,6 +59,8 @@ Ctrl-C ends a run early and still shows its result; a second one ends it at once
 pub enum Workload {
     /// getData of random znodes
     Read,
+    /// getChildren of the parent of all --znodes
+    List,
     /// setData of random znodes
     Write,
     /// create of new znodes
@@ -84,6 +86,7 @@ impl Workload {
     fn name(self) -> &'static str {
         match self {
             Workload::Read => "read",
+            Workload::List => "list",
             Workload::Write => "write",
             Workload::Create => "create",
             Workload::CreateDelete => "create-delete",
@@ -136,6 +139,12 @@ pub struct BenchArgs {
     /// Znodes that reads and writes choose from
     #[arg(long, default_value_t = 1000, value_name = "N", value_parser = znodes)]
     znodes: u64,
+    /// In the watch load: persistent watches, instead of a read after each notification
+    #[arg(long)]
+    persistent: bool,
+    /// In the watch load: each connection also watches so many paths at which nothing happens
+    #[arg(long, default_value_t = 0, value_name = "N")]
+    idle_watches: u16,
     /// How long to measure: 10s, 500ms, 2m; 0s only makes the znodes (with --keep)
     #[arg(long, short, default_value = "10s", value_name = "TIME", value_parser = time::parse)]
     duration: Duration,
@@ -208,6 +217,8 @@ pub struct Plan {
     size: usize,
     znodes: u64,
     read_ratio: f64,
+    persistent: bool,
+    idle_watches: u16,
     root: String,
     session_timeout_ms: i32,
     timeout: Duration,
@@ -263,6 +274,8 @@ impl Plan {
             size: 100,
             znodes: 10,
             read_ratio: 0.5,
+            persistent: false,
+            idle_watches: 0,
             root: "/bench".to_owned(),
             session_timeout_ms: 30_000,
             timeout: Duration::from_secs(5),
@@ -343,6 +356,10 @@ async fn plan(args: &BenchArgs) -> Result<Plan, Failure> {
         return Err(Failure::usage("whoever takes a lock waits for each answer")
             .hint("leave --outstanding at 1, and use more --connections"));
     }
+    if args.workload != Workload::Watch && (args.persistent || args.idle_watches > 0) {
+        return Err(Failure::usage("--persistent and --idle-watches are about watches")
+            .hint("add --workload watch"));
+    }
     let without_rate = [Workload::Watch, Workload::Session, Workload::Reconnect];
     if args.rate.is_some() && without_rate.contains(&args.workload) {
         return Err(Failure::usage(format!(
@@ -387,6 +404,8 @@ async fn plan(args: &BenchArgs) -> Result<Plan, Failure> {
         size: args.size,
         znodes: args.znodes,
         read_ratio: args.read_ratio,
+        persistent: args.persistent,
+        idle_watches: args.idle_watches,
         root: format!("{}{root}", connect.chroot),
         session_timeout_ms,
         timeout: args.timeout,
@@ -406,6 +425,7 @@ async fn load(args: &BenchArgs, plan: &Arc<Plan>, progress: bool) -> Result<Repo
         return Err(failure);
     }
     let from_ns = control.clock.now() + plan.warmup.as_nanos() as u64;
+    let began_ms = (unix_ms() + plan.warmup.as_millis()) as u64;
     let planned_end = from_ns + plan.duration.as_nanos() as u64;
     control.end_ns.store(planned_end, Relaxed);
     control.from_ns.store(from_ns, Relaxed);
@@ -428,7 +448,7 @@ async fn load(args: &BenchArgs, plan: &Arc<Plan>, progress: bool) -> Result<Repo
     if end_ns <= from_ns {
         return Err(Failure::new("interrupted before the warm-up was over: nothing was measured"));
     }
-    Ok(Report::new(plan, &results, Window { from_ns, end_ns, cpu_ns, interrupted }))
+    Ok(Report::new(plan, &results, Window { from_ns, began_ms, end_ns, cpu_ns, interrupted }))
 }
 
 type LoadThread = std::thread::JoinHandle<std::io::Result<Results>>;

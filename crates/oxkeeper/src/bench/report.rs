@@ -25,6 +25,8 @@ pub struct Report {
     pub rate: Option<usize>,
     /// Bytes of data in each znode.
     pub size: usize,
+    /// When the measured time began, in ms since 1970.
+    pub began_ms: u64,
     /// Measured time in seconds.
     pub duration_s: f64,
     /// Did Ctrl-C end the run before its time?
@@ -86,6 +88,8 @@ impl Latency {
 pub struct Window {
     /// Start in ns of the run's clock.
     pub from_ns: u64,
+    /// The same in ms since 1970.
+    pub began_ms: u64,
     /// End in ns of the run's clock.
     pub end_ns: u64,
     /// CPU time this program used in it, in ns.
@@ -125,6 +129,7 @@ impl Report {
             outstanding: plan.outstanding,
             rate: plan.rate,
             size: plan.size,
+            began_ms: window.began_ms,
             duration_s: seconds,
             interrupted: window.interrupted,
             operations,
@@ -262,6 +267,7 @@ mod tests {
         results.reconnects = 1;
         let window = Window {
             from_ns: 1_000_000_000,
+            began_ms: 0,
             end_ns: 3_000_000_000,
             cpu_ns: 2_002_000,
             interrupted: false,

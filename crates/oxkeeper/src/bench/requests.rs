@@ -34,7 +34,7 @@ impl Template {
     ) -> Self {
         let zeros = if numbered { "0".repeat(DIGITS) } else { String::new() };
         let path = format!("{path}{zeros}");
-        let number_at = numbered.then_some(PATH_AT + path.len() - DIGITS);
+        let number_at = numbered.then(|| PATH_AT + path.len() - DIGITS);
         let mut bytes = Vec::new();
         put_frame(&mut bytes, |out| {
             RequestHeader { xid: 0, op: op.code() }.encode(out);
@@ -47,6 +47,14 @@ impl Template {
     pub fn get(path: &str, numbered: bool, watch: bool) -> Template {
         Template::new(OpCode::GetData, path, numbered, |path, out| {
             ReadRequest { path: Cow::Owned(path), watch }.encode(out);
+        })
+    }
+
+    /// addWatch of `path` + number: persistent, not recursive.
+    pub fn add_watch(path: &str, numbered: bool) -> Template {
+        Template::new(OpCode::AddWatch, path, numbered, |path, out| {
+            path.encode(out);
+            0_i32.encode(out);
         })
     }
 
