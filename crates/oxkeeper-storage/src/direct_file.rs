@@ -26,7 +26,8 @@ pub(crate) struct DirectFile {
     buffer: Vec<u8>,
     base: usize,
     /// Where the bytes of the last write lie in the file; `base` has them from the start of their first block.
-    /// The next write begins at their end, or before the zeros that they end with.
+    /// The next write begins at their end, or before the zeros that they end with. Nobody may change these
+    /// bytes by another handle, unless [`DirectFile::write`] has refused: the old ones would be written again.
     last: Option<RangeInclusive<u64>>,
     /// What [`DirectFile::zero`] writes, and room to align it.
     zeros: Vec<u8>,

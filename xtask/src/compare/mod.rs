@@ -1,6 +1,6 @@
 //! `cargo xtask compare`: Apache ZooKeeper 3.9.5 and Oxkeeper by turns on one machine, with one zoo.cfg and one load.
 //!
-//! Each row runs its rounds as Apache, Oxkeeper, Apache, Oxkeeper, ..., so that a machine that changes its mood changes
+//! The kinds take turns in each round, under loads in changing order, so that a machine that changes its mood changes
 //! it for both. A JVM is warmed until two runs in a row bring no gain. Medians over the rounds go into the table.
 
 mod against;
