@@ -201,7 +201,7 @@ pub fn measure(row: Row, kinds: &[Kind], effort: &Effort, samples: &mut Samples)
             }
             for _ in 0..effort.rounds {
                 for (kind, ensemble) in &ensembles {
-                    let bench = load.bench(ensemble).after(1).with("--duration", seconds(effort));
+                    let bench = load.bench(ensemble).after(1).with("--duration", effort.duration());
                     let (report, cpu_us) = with_cpu(ensemble, &bench)?;
                     load.enter(
                         *kind,
@@ -241,7 +241,7 @@ pub fn single(kinds: &[Kind], effort: &Effort, samples: &mut Samples) -> Outcome
             let leader = ensemble.servers[ensemble.leader()?].address();
             benches.push((
                 *kind,
-                ensemble.bench(&leader, workload).with("--duration", seconds(effort)),
+                ensemble.bench(&leader, workload).with("--duration", effort.duration()),
             ));
         }
         if with_limit(kinds, effort) {
@@ -282,10 +282,6 @@ fn flush_us(len: usize, stride: u64) -> Outcome<f64> {
     }
     fs::remove_file(path)?;
     median(&times).ok_or_else(|| Failure::from("nothing was flushed"))
-}
-
-fn seconds(effort: &Effort) -> String {
-    format!("{}s", effort.seconds)
 }
 
 /// Runs a load until two runs in a row bring no gain in throughput, within bounds. What is compiled beforehand needs one.

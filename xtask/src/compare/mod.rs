@@ -1,7 +1,8 @@
 //! `cargo xtask compare`: Apache ZooKeeper 3.9.5 and Oxkeeper by turns on one machine, with one zoo.cfg and one load.
 //!
 //! The kinds take turns in each round, under loads in changing order, so that a machine that changes its mood changes
-//! it for both. A JVM is warmed until two runs in a row bring no gain. Medians over the rounds go into the table.
+//! it for both; only snapshots of large trees are measured for one kind after the other.
+//! A JVM is warmed until two runs in a row bring no gain. Medians over the rounds go into the table.
 
 mod against;
 mod bench;
@@ -24,6 +25,7 @@ use clap::{Args, ValueEnum};
 use self::servers::Kind;
 use self::table::Samples;
 use self::tls::Certificates;
+use self::trees::{Join, Tree};
 use crate::tools::{self, Failure, Outcome, cargo, root};
 use crate::{earlier, install};
 
@@ -52,8 +54,10 @@ pub enum Row {
     Failover,
     /// Cold start of three servers until the first write is acknowledged
     ColdStart,
-    /// Writes during a snapshot of a million znodes
+    /// Writes during a snapshot of ten million znodes; takes 16 GiB
     Snapshot,
+    /// Restart, join and snapshot with 1 to 30 million znodes of two shapes; takes 16 GiB, and 40 of disk
+    Scale,
 }
 
 /// Measure Apache ZooKeeper 3.9.5 and Oxkeeper side by side
@@ -106,6 +110,13 @@ struct Effort {
     certificates: Option<Certificates>,
 }
 
+impl Effort {
+    /// Of a measured run, as the bench takes it.
+    fn duration(&self) -> String {
+        format!("{}s", self.seconds)
+    }
+}
+
 impl CompareArgs {
     fn effort(&self) -> Outcome<Effort> {
         let certificates = self.tls.then(Certificates::make).transpose()?;
@@ -126,6 +137,8 @@ impl CompareArgs {
                 Row::Clients,
                 Row::Single,
                 Row::Memory,
+                Row::Large,
+                Row::Join,
                 Row::Failover,
                 Row::ColdStart,
                 Row::Snapshot,
@@ -165,7 +178,7 @@ pub fn run(args: &CompareArgs) -> Outcome {
             }
         };
         println!("{row:?}");
-        note(side_by_side(row, &args.kinds, &effort, &mut samples));
+        note(in_all_rounds(row, &args.kinds, &effort, &mut samples));
         for _ in 0..effort.rounds {
             for kind in &args.kinds {
                 note(alone(row, *kind, &effort, &mut samples));
@@ -189,11 +202,18 @@ pub fn run(args: &CompareArgs) -> Outcome {
     Ok(())
 }
 
-/// What is measured on servers of all kinds that run at the same time, in all rounds.
-fn side_by_side(row: Row, kinds: &[Kind], effort: &Effort, samples: &mut Samples) -> Outcome {
+/// What keeps its servers from round to round.
+fn in_all_rounds(row: Row, kinds: &[Kind], effort: &Effort, samples: &mut Samples) -> Outcome {
     match row {
         Row::Load | Row::Clients | Row::Mixes => load::measure(row, kinds, effort, samples),
         Row::Single => load::single(kinds, effort, samples),
+        Row::Snapshot => kinds.iter().filter(|kind| kind.has_servers()).try_for_each(|kind| {
+            snapshot::measure(*kind, Tree::plain(10 * effort.znodes), effort, samples)
+        }),
+        Row::Scale => kinds
+            .iter()
+            .filter(|kind| **kind != Kind::Etcd)
+            .try_for_each(|kind| trees::scale(*kind, effort, samples)),
         _ => Ok(()),
     }
 }
@@ -202,16 +222,17 @@ fn side_by_side(row: Row, kinds: &[Kind], effort: &Effort, samples: &mut Samples
 fn alone(row: Row, kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
     match row {
         _ if kind == Kind::Etcd => etcd::measure(row, effort, samples),
-        Row::Memory => trees::restart(kind, effort.znodes, trees::MILLION, samples),
-        Row::Large => trees::restart(kind, 10 * effort.znodes, trees::TEN_MILLION, samples),
+        Row::Memory => trees::restarts(kind, Tree::plain(effort.znodes), trees::MILLION, samples),
+        Row::Large => {
+            trees::restarts(kind, Tree::plain(10 * effort.znodes), trees::TEN_MILLION, samples)
+        }
         _ if kind == Kind::Bare => Ok(()),
-        Row::Load | Row::Clients | Row::Mixes | Row::Single => Ok(()),
-        Row::Join => trees::join(kind, effort, samples),
+        Row::Load | Row::Clients | Row::Mixes | Row::Single | Row::Snapshot | Row::Scale => Ok(()),
+        Row::Join => Join::usual(effort).measure(kind, effort, samples),
         Row::Children => trees::children(kind, effort, samples),
         Row::Crowds => crowds::measure(kind, effort, samples),
         Row::Failover => outage::failover(kind, effort, samples),
         Row::ColdStart => outage::cold_start(kind, samples),
-        Row::Snapshot => snapshot::measure(kind, effort, samples),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The smallest client: does a server serve, and does it acknowledge a write?
+//! The smallest client: does a server serve, does it acknowledge a write, has it taken a snapshot?
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 use crate::tools::{Failure, Outcome};
 
 const REPLY_LIMIT: Duration = Duration::from_millis(500);
+/// How long a snapshot may take.
+pub const SNAPSHOT_LIMIT: Duration = Duration::from_mins(20);
 
 /// The `Mode:` that a server's `srvr` shows, if it serves.
 pub fn mode(port: u16) -> Option<String> {
@@ -29,6 +31,21 @@ pub fn first_write(ports: &[u16], limit: Duration) -> Outcome<Instant> {
         std::thread::sleep(Duration::from_millis(1));
     }
     Err(Failure(format!("no write was acknowledged within {limit:?}")))
+}
+
+/// Asks an AdminServer for a snapshot, and waits until it is complete.
+pub fn snapshot(port: u16) -> Outcome {
+    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+    stream.set_read_timeout(Some(SNAPSHOT_LIMIT))?;
+    stream.write_all(
+        b"GET /commands/snapshot?streaming=false HTTP/1.0\r\nAuthorization: ip\r\n\r\n",
+    )?;
+    let mut reply = String::new();
+    stream.read_to_string(&mut reply)?;
+    match reply.split(' ').nth(1) {
+        Some("200") => Ok(()),
+        _ => Err(Failure(format!("no snapshot was taken: {reply}"))),
+    }
 }
 
 fn connect(port: u16) -> Option<TcpStream> {

@@ -122,6 +122,18 @@ impl Server {
         self.config.push_str(&format!("{key}={value}\n"));
     }
 
+    /// Lets a standalone server take snapshots whenever asked, from the next start on; returns at which port.
+    pub fn with_admin_server(&mut self) -> Outcome<u16> {
+        let port = free_ports(2)?.into_iter().find(|port| *port != self.port).unwrap_or_default();
+        self.set("admin.enableServer", "true");
+        self.set("admin.serverAddress", "127.0.0.1");
+        self.set("admin.serverPort", &port.to_string());
+        self.set("admin.idleTimeout", &probe::SNAPSHOT_LIMIT.as_millis().to_string());
+        self.set("admin.snapshot.enabled", "true");
+        self.set("admin.rateLimiterIntervalInMS", "0");
+        Ok(port)
+    }
+
     /// Where snapshots and logs are.
     pub fn version_2(&self) -> PathBuf {
         self.directory.join("data/version-2")
@@ -206,7 +218,7 @@ impl Drop for Server {
     }
 }
 
-/// One server, or three that know each other, over fresh or kept directories.
+/// One server, or three that know each other.
 pub struct Ensemble {
     /// In the order of their ids, which start at 1.
     pub servers: Vec<Server>,
@@ -216,19 +228,11 @@ pub struct Ensemble {
 impl Ensemble {
     /// Lays out `count` servers with empty data, not started.
     pub fn new(kind: Kind, count: usize) -> Outcome<Ensemble> {
-        let ensemble = Ensemble::over_existing_data(kind, count)?;
-        for server in &ensemble.servers {
-            let data = server.directory.join("data");
-            fs::remove_dir_all(&data)?;
-            fs::create_dir_all(&data)?;
-            let id = server.directory.file_name().unwrap_or_default();
-            fs::write(data.join("myid"), id.as_encoded_bytes())?;
-        }
-        Ok(ensemble)
+        Ensemble::named(&count.to_string(), kind, count)
     }
 
-    /// The same over the data that the last use of this kind and count left.
-    pub fn over_existing_data(kind: Kind, count: usize) -> Outcome<Ensemble> {
+    /// The same in a directory of this name, so that they can run beside as many others of their kind.
+    pub fn named(name: &str, kind: Kind, count: usize) -> Outcome<Ensemble> {
         let mut ports = free_ports(3 * count)?.into_iter();
         let mut port = || ports.next().unwrap_or_default();
         let members: Vec<[u16; 3]> = (0..count).map(|_| [port(), port(), port()]).collect();
@@ -238,12 +242,17 @@ impl Ensemble {
                 format!("server.{id}=127.0.0.1:{quorum}:{election};127.0.0.1:{client}\n")
             })
             .collect();
-        let base = target_dir().join("compare").join(format!("{kind:?}-{count}").to_lowercase());
+        let base = target_dir().join("compare").join(format!("{kind:?}-{name}").to_lowercase());
         let mut servers = Vec::new();
         for (id, [client, ..]) in (1..).zip(&members) {
             let directory = base.join(format!("{id}"));
-            fs::create_dir_all(directory.join("data"))?;
-            let mut config = common_config(&directory.join("data"));
+            let data = directory.join("data");
+            if data.exists() {
+                fs::remove_dir_all(&data)?;
+            }
+            fs::create_dir_all(&data)?;
+            fs::write(data.join("myid"), format!("{id}"))?;
+            let mut config = common_config(&data);
             if count == 1 {
                 config.push_str(&format!("clientPort={client}\nclientPortAddress=127.0.0.1\n"));
             } else {

@@ -1,16 +1,17 @@
 //! Large trees: restarts and memory, a follower that begins with nothing, a parent of very many.
 
+use std::fmt;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::Effort;
 use super::bench::Bench;
 use super::load::warm;
 use super::servers::{Ensemble, Kind};
 use super::table::{Goal, Measure, Samples};
+use super::{Effort, snapshot};
 use crate::tools::{self, Outcome, cargo, target_dir};
 
 /// Where the znodes are in a data directory.
@@ -21,29 +22,91 @@ pub enum Form {
     Log,
 }
 
-/// A number of znodes in words.
-pub fn znodes(count: u64) -> String {
-    format!("{} M znodes", count as f64 / 1e6)
+/// What znodes look like; see the example `fill` of the storage crate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Shape {
+    /// 100 bytes each, below one parent.
+    Plain,
+    /// Long names, little data, many parents.
+    Production,
 }
 
-/// Snapshots and logs with so many znodes of 100 bytes below one parent. They are made once.
-fn files(count: u64, form: Form) -> Outcome<Vec<PathBuf>> {
-    let directory = target_dir().join(format!("compare/{form:?}-{count}").to_lowercase());
-    if !directory.exists() {
-        let unfinished = directory.with_extension(std::process::id().to_string());
-        let mut fill =
-            cargo(&["run", "-q", "--release", "-p", "oxkeeper-storage", "--example", "fill", "--"]);
-        tools::run(
-            fill.arg(&unfinished)
-                .arg(count.to_string())
-                .args((form == Form::Log).then_some("--log")),
-        )?;
-        fs::rename(unfinished, &directory)?;
+/// Znodes to measure with.
+#[derive(Clone, Copy, Debug)]
+pub struct Tree {
+    count: u64,
+    shape: Shape,
+}
+
+impl fmt::Display for Tree {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shape = if self.shape == Shape::Production { " production" } else { "" };
+        write!(f, "{} M{shape} znodes", self.count as f64 / 1e6)
     }
-    let all = fs::read_dir(directory.join("version-2"))?.flatten().map(|entry| entry.path());
-    Ok(all
-        .filter(|path| path.file_stem().is_some_and(|it| it == "snapshot" || it == "log"))
-        .collect())
+}
+
+/// So many znodes get a heap of 12 GiB; a JVM is not tried with more.
+const JVM_ZNODES: u64 = 10_000_000;
+
+impl Tree {
+    /// So many znodes of 100 bytes.
+    pub fn plain(count: u64) -> Tree {
+        Tree { count, shape: Shape::Plain }
+    }
+
+    /// Snapshots and logs with it. They are made once.
+    fn files(self, form: Form) -> Outcome<Vec<PathBuf>> {
+        let Tree { count, shape } = self;
+        let directory =
+            target_dir().join(format!("compare/{shape:?}-{form:?}-{count}").to_lowercase());
+        if !directory.exists() {
+            let unfinished = directory.with_extension(std::process::id().to_string());
+            let mut fill = cargo(&[
+                "run",
+                "-q",
+                "--release",
+                "-p",
+                "oxkeeper-storage",
+                "--example",
+                "fill",
+                "--",
+            ]);
+            tools::run(
+                fill.arg(&unfinished)
+                    .arg(count.to_string())
+                    .args((form == Form::Log).then_some("--log"))
+                    .args((shape == Shape::Production).then_some("--production")),
+            )?;
+            fs::rename(unfinished, &directory)?;
+        }
+        let all = fs::read_dir(directory.join("version-2"))?.flatten().map(|entry| entry.path());
+        Ok(all
+            .filter(|path| path.file_stem().is_some_and(|it| it == "snapshot" || it == "log"))
+            .collect())
+    }
+
+    /// Servers that are not running; the first two have the znodes.
+    pub fn servers(self, kind: Kind, servers: usize, form: Form) -> Outcome<Ensemble> {
+        let mut ensemble = Ensemble::new(kind, servers)?;
+        for server in &mut ensemble.servers {
+            server.heap_mib = server.heap_mib.max(self.count * 12 * 1024 / JVM_ZNODES);
+        }
+        for file in self.files(form)? {
+            read(&file)?;
+            for server in ensemble.servers.iter().take(2) {
+                fs::create_dir_all(server.version_2())?;
+                let own = server.version_2().join(file.file_name().unwrap_or_default());
+                // Apache's writes a snapshot of the same name again, in place.
+                if kind == Kind::Apache && form == Form::Snapshot {
+                    fs::copy(&file, &own)?;
+                    File::open(own)?.sync_all()?;
+                } else {
+                    fs::hard_link(&file, own)?;
+                }
+            }
+        }
+        Ok(ensemble)
+    }
 }
 
 /// Reads a file and does nothing with it: it is in the page cache then.
@@ -51,29 +114,6 @@ fn read(path: &Path) -> Outcome {
     let (mut file, mut buffer) = (File::open(path)?, vec![0; 256 << 10]);
     while file.read(&mut buffer)? > 0 {}
     Ok(())
-}
-
-/// Servers that are not running; the first two have the znodes.
-pub fn filled(kind: Kind, servers: usize, count: u64, form: Form) -> Outcome<Ensemble> {
-    let mut ensemble = Ensemble::new(kind, servers)?;
-    for server in &mut ensemble.servers {
-        server.heap_mib = server.heap_mib.max(count * 12 * 1024 / 10_000_000);
-    }
-    for file in files(count, form)? {
-        read(&file)?;
-        for server in ensemble.servers.iter().take(2) {
-            fs::create_dir_all(server.version_2())?;
-            let own = server.version_2().join(file.file_name().unwrap_or_default());
-            // Apache's writes a snapshot of the same name again, in place.
-            if kind == Kind::Apache && form == Form::Snapshot {
-                fs::copy(&file, &own)?;
-                File::open(own)?.sync_all()?;
-            } else {
-                fs::hard_link(&file, own)?;
-            }
-        }
-    }
-    Ok(ensemble)
 }
 
 /// What a restart should reach: seconds from a snapshot, seconds from the log, resident MiB.
@@ -85,53 +125,104 @@ pub const MILLION: RestartGoals =
 pub const TEN_MILLION: RestartGoals =
     [Goal::AtMost(6.0, 3.5), Goal::AtMost(8.0, 5.0), Goal::AtMost(1554.0, 1350.0)];
 
-/// A standalone server until its first reply. The limit is the time to read its files.
-pub fn restart(kind: Kind, count: u64, goals: RestartGoals, samples: &mut Samples) -> Outcome {
-    for (form, from, goal) in
-        [(Form::Snapshot, "a snapshot", goals[0]), (Form::Log, "the log", goals[1])]
-    {
-        let time =
-            Measure::new(format!("**restart with {} from {from}**", znodes(count)), "s", goal);
-        if kind == Kind::Bare {
-            let (files, start) = (files(count, form)?, Instant::now());
-            files.iter().try_for_each(|file| read(file))?;
-            samples.add(kind, time, start.elapsed().as_secs_f64());
-            continue;
-        }
-        let mut ensemble = filled(kind, 1, count, form)?;
-        let start = Instant::now();
-        ensemble.start()?;
+/// Restarts from both forms.
+pub fn restarts(kind: Kind, tree: Tree, goals: RestartGoals, samples: &mut Samples) -> Outcome {
+    let [snapshot, log, resident] = goals;
+    restart(kind, tree, Form::Snapshot, [snapshot, resident], samples)?;
+    restart(kind, tree, Form::Log, [log, resident], samples)
+}
+
+/// A standalone server until its first reply, and its memory then. The limit is the time to read its files.
+fn restart(kind: Kind, tree: Tree, form: Form, goals: [Goal; 2], samples: &mut Samples) -> Outcome {
+    let from = if form == Form::Log { "the log" } else { "a snapshot" };
+    let time = Measure::new(format!("**restart with {tree} from {from}**"), "s", goals[0]);
+    if kind == Kind::Bare {
+        let (files, start) = (tree.files(form)?, Instant::now());
+        files.iter().try_for_each(|file| read(file))?;
         samples.add(kind, time, start.elapsed().as_secs_f64());
-        let memory =
-            Measure::new(format!("resident with {} from {from}", znodes(count)), "MiB", goals[2]);
-        samples.add(kind, memory, ensemble.servers[0].resident_mib()?);
+        return Ok(());
+    }
+    let mut ensemble = tree.servers(kind, 1, form)?;
+    let start = Instant::now();
+    ensemble.start()?;
+    samples.add(kind, time, start.elapsed().as_secs_f64());
+    let memory = Measure::new(format!("resident with {tree} from {from}"), "MiB", goals[1]);
+    samples.add(kind, memory, ensemble.servers[0].resident_mib()?);
+    Ok(())
+}
+
+/// Restart, join and snapshot with trees of four sizes and both shapes, in all rounds.
+pub fn scale(kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
+    let fit = |znodes: u64| kind != Kind::Apache || znodes <= JVM_ZNODES;
+    for shape in [Shape::Plain, Shape::Production] {
+        for count in
+            [1, 3, 10, 30].map(|times| times * effort.znodes).into_iter().filter(|it| fit(*it))
+        {
+            let tree = Tree { count, shape };
+            for _ in 0..effort.rounds {
+                restart(kind, tree, Form::Snapshot, [Goal::None; 2], samples)?;
+                if kind.has_servers() && fit(3 * count) {
+                    Join { tree, rate: 5000, goals: [Goal::None; 3] }
+                        .measure(kind, effort, samples)?;
+                }
+            }
+            if kind.has_servers() {
+                snapshot::measure(kind, tree, effort, samples)?;
+            }
+        }
     }
     Ok(())
 }
 
-/// An empty follower joins while the others take 10,000 writes a second.
-pub fn join(kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
-    let count = 3 * effort.znodes;
-    let mut ensemble = filled(kind, 3, count, Form::Snapshot)?;
-    let mut late = ensemble.servers.remove(2);
-    ensemble.start()?;
-    let bench =
-        Bench::new(&ensemble.connect(), "write").with("--connections", 64).with("--outstanding", 8);
-    if kind == Kind::Apache {
-        warm(&bench, kind, effort)?;
+/// An empty follower joins while the others take writes.
+pub struct Join {
+    tree: Tree,
+    /// Writes a second.
+    rate: u32,
+    /// Of its time in seconds; of the writes' p99.9 and of the longest, in ms.
+    goals: [Goal; 3],
+}
+
+impl Join {
+    /// The one that has goals.
+    pub fn usual(effort: &Effort) -> Join {
+        let goals = [Goal::AtMost(4.0, 2.0), Goal::AtMost(4.0, 4.0), Goal::AtMost(60.0, 30.0)];
+        Join { tree: Tree::plain(3 * effort.znodes), rate: 10_000, goals }
     }
-    let bench = bench.with("--rate", 10_000).with("--timeout", "60s").with("--duration", "10m");
-    let running = bench.flag("--keep").after(2).spawn()?;
-    // By then the measured time has just begun.
-    thread::sleep(Duration::from_millis(2500));
-    let took = late.start().and_then(|()| late.wait_serving());
-    let writes = running.interrupt()?.latency()?;
-    let words = format!("**an empty follower joins {} under 10,000 writes/s**", znodes(count));
-    samples.add(kind, Measure::new(words, "s", Goal::AtMost(4.0, 2.0)), took?.as_secs_f64());
-    let measure = |part, goal| Measure::new(format!("writes while it joins: {part}"), "ms", goal);
-    samples.add(kind, measure("p99.9", Goal::AtMost(4.0, 4.0)), writes.p999_us / 1000.0);
-    samples.add(kind, measure("longest", Goal::AtMost(60.0, 30.0)), writes.max_us / 1000.0);
-    Ok(())
+
+    /// One round.
+    pub fn measure(self, kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
+        let Join { tree, rate, goals: [time, tail, longest] } = self;
+        let mut ensemble = tree.servers(kind, 3, Form::Snapshot)?;
+        // As whoever has a large tree must: its transfer may take longer than the usual 20 s.
+        ensemble.servers.iter_mut().for_each(|server| server.set("initLimit", "150"));
+        let mut late = ensemble.servers.remove(2);
+        ensemble.start()?;
+        let bench = Bench::new(&ensemble.connect(), "write")
+            .with("--connections", 64)
+            .with("--outstanding", 8);
+        if kind == Kind::Apache {
+            warm(&bench, kind, effort)?;
+        }
+        let bench = bench.with("--rate", rate).with("--timeout", "60s").flag("--keep");
+        let before = bench.clone().with("--duration", "2s").run()?.latency()?;
+        let running = bench.with("--duration", "10m").after(2).spawn()?;
+        // By then the measured time has just begun.
+        thread::sleep(Duration::from_millis(2500));
+        let took = late.start().and_then(|()| late.wait_serving());
+        let writes = running.interrupt()?.latency()?;
+        let words = format!("**an empty follower joins {tree} under {rate} writes/s**");
+        samples.add(kind, Measure::new(words, "s", time), took?.as_secs_f64());
+        for (part, goal, us) in [
+            ("p99.9 before it comes", Goal::None, before.p999_us),
+            ("p99.9 while it joins", tail, writes.p999_us),
+            ("longest while it joins", longest, writes.max_us),
+        ] {
+            let words = format!("{tree}, {rate} writes/s: {part}");
+            samples.add(kind, Measure::new(words, "ms", goal), us / 1000.0);
+        }
+        Ok(())
+    }
 }
 
 /// The children of one parent are listed once a second beside a client that writes; then one client deletes them.
@@ -157,7 +248,7 @@ pub fn children(kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
     let peak = server.peak_mib()? - before;
     let start = Instant::now();
     list(1).without_load()?;
-    let many = znodes(effort.znodes);
+    let many = Tree::plain(effort.znodes);
     for (words, unit, value) in [
         (format!("**getChildren of {many}, p50**"), "ms", listed.p50_us / 1000.0),
         ("meanwhile: another client's longest write".to_owned(), "ms", other.max_us / 1000.0),
