@@ -1,7 +1,7 @@
 //! `cargo xtask compare`: Apache ZooKeeper 3.9.5 and Oxkeeper by turns on one machine, with one zoo.cfg and one load.
 //!
 //! The kinds take turns in each round, under loads in changing order, so that a machine that changes its mood changes
-//! it for both; only snapshots of large trees are measured for one kind after the other.
+//! it for both; only the rows snapshot and scale are measured for one kind after the other.
 //! A JVM is warmed until two runs in a row bring no gain. Medians over the rounds go into the table.
 
 mod against;

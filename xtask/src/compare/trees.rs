@@ -137,7 +137,10 @@ fn restart(kind: Kind, tree: Tree, form: Form, goals: [Goal; 2], samples: &mut S
     let from = if form == Form::Log { "the log" } else { "a snapshot" };
     let time = Measure::new(format!("**restart with {tree} from {from}**"), "s", goals[0]);
     if kind == Kind::Bare {
-        let (files, start) = (tree.files(form)?, Instant::now());
+        let files = tree.files(form)?;
+        // Servers find them in the page cache, too.
+        files.iter().try_for_each(|file| read(file))?;
+        let start = Instant::now();
         files.iter().try_for_each(|file| read(file))?;
         samples.add(kind, time, start.elapsed().as_secs_f64());
         return Ok(());
