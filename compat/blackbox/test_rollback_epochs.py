@@ -122,8 +122,11 @@ def write(server, *paths):
 
 
 def epoch_file(server, name):
-    path = server.data / "version-2" / name
-    return path.read_text() if path.exists() else None
+    """Its text, None if it is not there. Asked in one step: a running server renames these files."""
+    try:
+        return (server.data / "version-2" / name).read_text()
+    except FileNotFoundError:
+        return None
 
 
 def first_records(log, count):
