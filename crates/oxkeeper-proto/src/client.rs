@@ -363,6 +363,8 @@ pub fn put_frame(out: &mut Vec<u8>, body: impl FnOnce(&mut Vec<u8>)) {
 
 /// Appends a whole notification frame. The state field is 3 (SyncConnected), always.
 pub fn put_notification(out: &mut Vec<u8>, zxid: Zxid, kind: EventKind, path: &str) {
+    // Length, header, kind, state and the length of the path.
+    out.reserve(32 + path.len());
     put_frame(out, |out| {
         ReplyHeader { xid: XID_NOTIFICATION, zxid: zxid.0, err: 0 }.encode(out);
         put_int(out, kind as i32);

@@ -90,9 +90,9 @@ impl Outgoing {
         });
     }
 
-    /// A watch has fired.
+    /// A watch has fired. No room is made for more: thousands of connections may be told at once.
     pub fn put_notification(&mut self, zxid: Zxid, kind: EventKind, path: &str) {
-        put_notification(self.frames(), zxid, kind, path);
+        put_notification(&mut self.bytes, zxid, kind, path);
     }
 
     /// For those who append whole frames themselves.
@@ -120,5 +120,19 @@ impl Outgoing {
         }
         shared.stats.responses(&sizes);
         self.measured = self.bytes.len();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_notification_takes_little_room_however_long_the_last_replies_were() {
+        let mut out = Outgoing::default();
+        out.frames().resize(MOST_USUAL, 0);
+        out.take(&mut Vec::new());
+        out.put_notification(Zxid::ZERO, EventKind::NodeDataChanged, "/watched");
+        assert!(out.capacity() <= 2 * out.len(), "{} for {}", out.capacity(), out.len());
     }
 }
