@@ -1,7 +1,7 @@
-//! Znodes, compactly: about 40 bytes each beside name and data.
+//! Znodes, compactly: about 36 bytes each beside name and data.
 //!
 //! ```text
-//! nodes    slab of 28-byte nodes, addressed by NodeId; siblings are linked
+//! nodes    slab of 24-byte nodes, addressed by NodeId; siblings are linked
 //! blobs    name and data of each node, one block
 //! index    (parent, name) -> NodeId
 //! records  full stat, ACL id and first child, only of nodes that changed since their creation
@@ -19,7 +19,6 @@ mod slab;
 use std::num::NonZero;
 
 use oxkeeper_proto::Stat;
-use oxkeeper_proto::Zxid;
 use oxkeeper_proto::snapshot::StatPersisted;
 use smallvec::SmallVec;
 
@@ -28,7 +27,7 @@ use crate::path::cut_last;
 use crate::{AclId, digest};
 use blobs::{Blob, Blobs};
 use index::{Index, KeyHash};
-use node::{CHANGED, Digests, NONE, Node, Origin, Origins, Record, fresh_stat};
+use node::{Digests, NONE, Node, Origins, Record, Stamp};
 use slab::Slab;
 
 /// A znode of a [`Tree`]. Valid until the next mutation of the tree; afterwards it may name another
@@ -232,7 +231,7 @@ impl Tree {
         let node = self.node(node);
         match self.record(node) {
             Some(record) => record.acl,
-            None => self.origins.get(node.origin).acl,
+            None => self.origins.acl(node.stamp),
         }
     }
 
@@ -241,7 +240,7 @@ impl Tree {
         let node = self.node(node);
         match self.record(node) {
             Some(record) => record.stat,
-            None => node.stat(self.origins.get(node.origin)),
+            None => self.origins.stat(node.stamp),
         }
     }
 
@@ -325,7 +324,8 @@ impl Tree {
 
     /// Bytes of memory that it takes.
     pub fn memory(&self) -> usize {
-        self.nodes.memory() + self.records.memory() + self.blobs.memory() + self.index.memory()
+        let stats = self.records.memory() + self.origins.memory();
+        self.nodes.memory() + stats + self.blobs.memory() + self.index.memory()
     }
 
     /// Slots ever used; the slot of every node is below it.
@@ -360,7 +360,7 @@ impl Tree {
     }
 
     fn record(&self, node: &Node) -> Option<&Record> {
-        (node.origin == CHANGED).then(|| self.records.get(node.counter))
+        node.stamp.record().map(|index| self.records.get(index))
     }
 }
 
@@ -428,18 +428,10 @@ impl Tree {
 
     /// An unlinked node.
     fn new_node(&mut self, blob: Blob, parent: u32, new: &NewNode<'_>) -> Node {
-        let stat = new.stat;
-        let (czxid, ctime) = (Zxid(stat.czxid), stat.ctime as u64);
-        let (origin, counter) = if stat == fresh_stat(stat.czxid, stat.ctime) {
-            let ctime_high = (ctime >> 32) as u32;
-            let origin = Origin { acl: new.acl, epoch: czxid.epoch(), ctime_high };
-            (self.origins.retain(origin), czxid.counter())
-        } else {
-            let record =
-                Record { stat, acl: new.acl, first_child: NONE, children: 0, digests: None };
-            (CHANGED, self.records.insert(record))
-        };
-        Node { blob, parent, next: NONE, prev: NONE, origin, counter, ctime_low: ctime as u32 }
+        let stamp = self.origins.retain(new.acl, &new.stat).unwrap_or_else(|| {
+            Stamp::of_record(self.records.insert(Record::childless(new.acl, new.stat)))
+        });
+        Node { blob, parent, next: NONE, prev: NONE, stamp }
     }
 
     /// Removes a node and all below it. The parent's stat is not touched.
@@ -460,16 +452,15 @@ impl Tree {
         if self.last_parent.1 == node {
             self.last_parent = (String::new(), Tree::ROOT);
         }
-        let Node { blob, parent, origin, counter, .. } = *self.node(node);
+        let Node { blob, parent, stamp, .. } = *self.node(node);
         let hash = self.index.hash(parent, self.blobs.name(blob));
         self.index.remove(hash, node.0);
         self.data_bytes -= self.data(node).map_or(0, <[u8]>::len) as u64;
         self.len -= 1;
         self.blobs.release(blob);
-        if origin == CHANGED {
-            self.records.release(counter);
-        } else {
-            self.origins.release(origin);
+        match stamp.record() {
+            Some(record) => self.records.release(record),
+            None => self.origins.release(stamp),
         }
         self.nodes.get_mut(node.0).blob = Blob::NONE;
         self.nodes.release(node.0);
@@ -482,8 +473,7 @@ impl Tree {
         let blob = self.blobs.replace(self.node(node).blob, data);
         let slot = self.nodes.get_mut(node.0);
         slot.blob = blob;
-        if slot.origin == CHANGED {
-            let record = slot.counter;
+        if let Some(record) = slot.stamp.record() {
             self.records.get_mut(record).digests = None;
         }
     }
@@ -524,20 +514,14 @@ impl Tree {
     /// The record of a node, made if it has none.
     fn record_mut(&mut self, node: NodeId) -> &mut Record {
         let slot = self.nodes.get_mut(node.0);
-        if slot.origin != CHANGED {
-            let origin = *self.origins.get(slot.origin);
-            let record = Record {
-                stat: slot.stat(&origin),
-                acl: origin.acl,
-                first_child: NONE,
-                children: 0,
-                digests: None,
-            };
-            self.origins.release(slot.origin);
-            slot.origin = CHANGED;
-            slot.counter = self.records.insert(record);
-        }
-        let record = slot.counter;
+        let stamp = slot.stamp;
+        let record = stamp.record().unwrap_or_else(|| {
+            let record = Record::childless(self.origins.acl(stamp), self.origins.stat(stamp));
+            self.origins.release(stamp);
+            let index = self.records.insert(record);
+            slot.stamp = Stamp::of_record(index);
+            index
+        });
         self.records.get_mut(record)
     }
 

@@ -3,7 +3,6 @@
 use std::num::NonZero;
 
 use hashbrown::HashTable;
-use oxkeeper_proto::Zxid;
 use oxkeeper_proto::snapshot::StatPersisted;
 
 use super::blobs::Blob;
@@ -12,10 +11,15 @@ use crate::AclId;
 
 /// No node.
 pub(super) const NONE: u32 = u32::MAX;
-/// In [`Node::origin`]: the node has changed since its creation; see its [`Record`].
-pub(super) const CHANGED: u32 = u32::MAX;
+/// Low bits of the czxid that an unchanged node keeps itself: a million transactions.
+const CZXID_BITS: u32 = 20;
+/// The same of the ctime: 4.7 hours.
+const CTIME_BITS: u32 = 24;
+const ORIGIN_SHIFT: u32 = CZXID_BITS + CTIME_BITS;
+/// Instead of the index of an origin: the node has a [`Record`]. So many origins there are at most.
+pub(super) const CHANGED: u32 = (u64::MAX >> ORIGIN_SHIFT) as u32;
 
-/// A znode, 28 bytes. Name and data are in its blob.
+/// A znode, 24 bytes. Name and data are in its blob.
 ///
 /// Siblings are a list: `next` of the last is `NONE`, `prev` of the first is the last.
 #[derive(Clone, Copy, Debug)]
@@ -26,21 +30,46 @@ pub(super) struct Node {
     pub parent: u32,
     pub next: u32,
     pub prev: u32,
-    /// Index of an [`Origin`] and, in `counter` and `ctime_low`, what differs per node; or `CHANGED`,
-    /// and `counter` is the index of a [`Record`].
-    pub origin: u32,
-    pub counter: u32,
-    pub ctime_low: u32,
+    pub stamp: Stamp,
+}
+
+const _: () = assert!(size_of::<Node>() == 24);
+
+/// Stat and ACL of a node, in one of two forms:
+///
+/// ```text
+/// index of an Origin: 20 bits | low bits of the czxid: 20 | of the ctime: 24
+/// CHANGED                     | 12 unused | index of a Record: 32
+/// ```
+#[derive(Clone, Copy, Debug)]
+#[repr(Rust, packed(4))]
+pub(super) struct Stamp(u64);
+
+impl Stamp {
+    pub(super) fn of_record(index: u32) -> Stamp {
+        Stamp(u64::from(CHANGED) << ORIGIN_SHIFT | u64::from(index))
+    }
+
+    /// Index of the [`Record`]; without one, [`Origins`] know what it means.
+    pub(super) fn record(self) -> Option<u32> {
+        (self.origin() == CHANGED).then_some(self.0 as u32)
+    }
+
+    fn origin(self) -> u32 {
+        (self.0 >> ORIGIN_SHIFT) as u32
+    }
+}
+
+fn low(value: u64, bits: u32) -> u64 {
+    value & ((1 << bits) - 1)
 }
 
 /// What unchanged nodes have in common.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Origin {
-    pub acl: AclId,
-    /// High half of the czxid.
-    pub epoch: u32,
-    /// High half of the ctime: about 50 days.
-    pub ctime_high: u32,
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Origin {
+    acl: AclId,
+    czxid_high: i64,
+    ctime_high: i64,
 }
 
 /// Everything about a znode that has changed since its creation, or is not a plain one.
@@ -53,6 +82,12 @@ pub(super) struct Record {
     pub children: u32,
     /// Once they were needed.
     pub digests: Option<Digests>,
+}
+
+impl Record {
+    pub(super) fn childless(acl: AclId, stat: StatPersisted) -> Record {
+        Record { stat, acl, first_child: NONE, children: 0, digests: None }
+    }
 }
 
 /// Of a node as it is.
@@ -76,15 +111,7 @@ pub(super) fn fresh_stat(czxid: i64, ctime: i64) -> StatPersisted {
     }
 }
 
-impl Node {
-    /// The stat of an unchanged node.
-    pub(super) fn stat(&self, origin: &Origin) -> StatPersisted {
-        let czxid = Zxid::new(origin.epoch, self.counter).0;
-        fresh_stat(czxid, (u64::from(origin.ctime_high) << 32 | u64::from(self.ctime_low)) as i64)
-    }
-}
-
-/// The origins, counted. There are few: one per ACL, epoch and 50 days of creation.
+/// The origins, counted: one for each ACL, million transactions and 4.7 hours of which unchanged nodes are left.
 #[derive(Debug)]
 pub(super) struct Origins {
     entries: Slab<(Origin, u32)>,
@@ -98,28 +125,58 @@ impl Origins {
         Origins { entries: Slab::new(), index: HashTable::new(), last: NONE }
     }
 
-    pub(super) fn get(&self, index: u32) -> &Origin {
+    /// Bytes taken.
+    pub(super) fn memory(&self) -> usize {
+        self.entries.memory() + self.index.allocation_size()
+    }
+
+    fn get(&self, index: u32) -> &Origin {
         &self.entries.get(index).0
     }
 
-    /// The index of `origin`, for one more node.
-    pub(super) fn retain(&mut self, origin: Origin) -> u32 {
+    /// Of a node without a record.
+    pub(super) fn acl(&self, stamp: Stamp) -> AclId {
+        self.get(stamp.origin()).acl
+    }
+
+    /// Of a node without a record.
+    pub(super) fn stat(&self, stamp: Stamp) -> StatPersisted {
+        let origin = self.get(stamp.origin());
+        fresh_stat(
+            origin.czxid_high << CZXID_BITS | low(stamp.0 >> CTIME_BITS, CZXID_BITS) as i64,
+            origin.ctime_high << CTIME_BITS | low(stamp.0, CTIME_BITS) as i64,
+        )
+    }
+
+    /// The stamp of one more node; `None` if it needs a record: it has changed, or all origins are taken.
+    pub(super) fn retain(&mut self, acl: AclId, stat: &StatPersisted) -> Option<Stamp> {
+        let StatPersisted { czxid, ctime, .. } = *stat;
+        if *stat != fresh_stat(czxid, ctime) {
+            return None;
+        }
+        let origin =
+            Origin { acl, czxid_high: czxid >> CZXID_BITS, ctime_high: ctime >> CTIME_BITS };
         if self.last == NONE || *self.get(self.last) != origin {
-            let entries = &self.entries;
-            let found = self.index.find(origin.hash(), |at| entries.get(*at).0 == origin).copied();
-            self.last = found.unwrap_or_else(|| {
-                let at = self.entries.insert((origin, 0));
-                let entries = &self.entries;
-                self.index.insert_unique(origin.hash(), at, |at| entries.get(*at).0.hash());
-                at
-            });
+            let found = self.index.find(origin.hash(), |at| *self.get(*at) == origin).copied();
+            self.last = found.or_else(|| self.add(origin))?;
         }
         self.entries.get_mut(self.last).1 += 1;
-        self.last
+        let own = low(czxid as u64, CZXID_BITS) << CTIME_BITS | low(ctime as u64, CTIME_BITS);
+        Some(Stamp(u64::from(self.last) << ORIGIN_SHIFT | own))
+    }
+
+    fn add(&mut self, origin: Origin) -> Option<u32> {
+        // Freed slots are used first, so no index reaches the limit of their number.
+        (self.index.len() < CHANGED as usize).then(|| {
+            let at = self.entries.insert((origin, 0));
+            self.index.insert_unique(origin.hash(), at, |at| self.entries.get(*at).0.hash());
+            at
+        })
     }
 
     /// One node less.
-    pub(super) fn release(&mut self, at: u32) {
+    pub(super) fn release(&mut self, stamp: Stamp) {
+        let at = stamp.origin();
         let (origin, nodes) = self.entries.get_mut(at);
         *nodes -= 1;
         if *nodes > 0 {
@@ -136,10 +193,10 @@ impl Origins {
 }
 
 impl Origin {
-    /// ACL ids are given out by servers and epochs count elections: no attacker picks collisions.
+    /// ACL ids, zxids and times are given out by servers: no attacker picks collisions.
     fn hash(&self) -> u64 {
         let mut hash = 0u64;
-        for word in [self.acl as u64, u64::from(self.epoch), u64::from(self.ctime_high)] {
+        for word in [self.acl as u64, self.czxid_high as u64, self.ctime_high as u64] {
             hash = (hash.rotate_left(23) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         }
         hash ^ hash >> 29

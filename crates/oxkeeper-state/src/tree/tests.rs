@@ -1,5 +1,6 @@
 //! Links, order and memory of the tree itself; its effects are tested with the state.
 
+use super::node::{CHANGED, fresh_stat};
 use super::*;
 
 fn new_node(name: &str, czxid: i64, data: usize) -> NewNode<'_> {
@@ -93,6 +94,24 @@ fn czxids_and_times_of_every_size_survive_the_short_form() {
                 tree.remove(node);
             }
         }
+    }
+}
+
+#[test]
+fn nodes_keep_their_stats_when_there_are_more_origins_than_can_be_numbered() {
+    let mut tree = Tree::new(1);
+    let czxid = |n: i64| n << 32 | n;
+    let add = |tree: &mut Tree, n: i64| {
+        (n, tree.insert(Tree::ROOT, &new_node(&n.to_string(), czxid(n), 0)).unwrap())
+    };
+    let many = i64::from(CHANGED) + 10;
+    let mut nodes: Vec<_> = (0..many).map(|n| add(&mut tree, n)).collect();
+    nodes.drain(..5).for_each(|(_, node)| tree.remove(node));
+    nodes.extend((many..many + 10).map(|n| add(&mut tree, n)));
+    let short = nodes.iter().filter(|(_, node)| tree.node(*node).stamp.record().is_none());
+    assert_eq!(short.count(), CHANGED as usize);
+    for (n, node) in nodes {
+        assert_eq!((tree.persisted(node), tree.acl(node)), (fresh_stat(czxid(n), 1 << 40), 1));
     }
 }
 
