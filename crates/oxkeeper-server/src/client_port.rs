@@ -28,6 +28,7 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 
 use crate::clock::Clock;
+use crate::crowd::Closer;
 use crate::door::{self, Door};
 use crate::driver::Event;
 use crate::identities::{Exchange, Identities};
@@ -181,11 +182,13 @@ impl ClientPort {
 
     /// Accepts connections for ever. Run one per listener, and [`Self::reap_idle`] once.
     pub async fn accept(self: Arc<Self>, listener: TcpListener, door: Door) {
-        let admit = |socket, peer| self.clone().accepted(socket, peer, door.clone());
+        let closer = Closer::start();
+        let admit =
+            |socket, peer| self.clone().accepted(socket, peer, door.clone(), closer.clone());
         door::accept(listener, "client", admit).await;
     }
 
-    fn accepted(self: Arc<Self>, tcp: TcpStream, peer: SocketAddr, door: Door) {
+    fn accepted(self: Arc<Self>, tcp: TcpStream, peer: SocketAddr, door: Door, closer: Closer) {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let secure = matches!(door, Door::Tls(_));
         let socket = Arc::new(Socket::default());
@@ -203,10 +206,17 @@ impl ClientPort {
         }
         tokio::spawn(async move {
             let reason = self.serve(&client, &socket, tcp, &door).await;
-            // The replica may hold the client for longer; the descriptor goes now.
-            let writer = std::mem::take(&mut *socket.writer.lock());
-            writer.half.into_iter().for_each(WriteHalf::close);
-            closed(peer, client.session(), &reason);
+            // The replica may hold the client for longer, but not the descriptor.
+            let half = std::mem::take(&mut *socket.writer.lock()).half;
+            let (session, gone) = (client.session(), reason == END_OF_INPUT);
+            let close = move || {
+                half.into_iter().for_each(WriteHalf::close);
+                closed(peer, session, &reason);
+            };
+            match gone {
+                true => closer.push(close),
+                false => close(),
+            }
             self.unregister(&client);
         });
     }

@@ -21,6 +21,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
 
+use crate::crowd::Pace;
 use crate::stream::Stream;
 
 #[cfg(test)]
@@ -36,12 +37,14 @@ pub async fn accept(
     purpose: &'static str,
     mut admit: impl FnMut(TcpStream, SocketAddr),
 ) {
+    let mut pace = Pace::default();
     loop {
         match listener.accept().await {
             Ok((socket, from)) => {
                 // A socket that refuses the option is about to fail anyway.
                 let _ = socket.set_nodelay(true);
                 admit(socket, SocketAddr::new(from.ip().to_canonical(), from.port()));
+                pace.step().await;
             }
             Err(error) => {
                 // Descriptors exhausted, most likely: others may be closed meanwhile.

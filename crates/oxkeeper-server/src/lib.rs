@@ -7,6 +7,7 @@
 //! | `logging`, [`termination`] | log lines, the last word |
 //! | `audit` | who changed what |
 //! | `client_port`, `words`, `view` | clients, four-letter words |
+//! | `crowd` | thousands of clients that come or go at once |
 //! | `recorder` | what clients ask for, kept to be sent again |
 //! | `http` | health and metrics |
 //! | `listen` | ports to listeners |
@@ -23,6 +24,7 @@ mod client_listeners;
 mod client_port;
 mod clock;
 pub mod config;
+mod crowd;
 mod disk;
 mod door;
 mod driver;

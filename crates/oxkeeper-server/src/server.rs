@@ -26,6 +26,7 @@ use crate::client_listeners::ClientListeners;
 use crate::client_port::{ClientPort, Limits};
 use crate::clock::Clock;
 use crate::config::{Invocation, Level, LoadError, QuorumConfig, ServerConfig, Warning};
+use crate::crowd;
 use crate::disk::{DiskSettings, DiskStats, DiskThread, Job, JobQueue, LoadTimer, NoteMembers};
 use crate::driver::{self, Driver, Event, ExitOnPanic, Surroundings};
 use crate::election_links::{ElectionConfig, ElectionError, ElectionEvent, ElectionLinks};
@@ -84,10 +85,15 @@ const SNAPSHOT_PACE: Duration = Duration::from_millis(2);
 /// Runs `oxkeeper server` with these arguments until a signal ends it. Returns the exit code
 /// (`docs/spec/operations.md` 9.1).
 pub fn main(args: Vec<String>, format: LogFormat) -> i32 {
-    // First of all: what is read from here on may hang.
+    // Before there are threads.
+    let descriptors = crowd::provide_descriptors();
+    // What is read from here on may hang.
     let signals = Signals::take_over().map_err(StartError::from);
     let invocation = Invocation::parse(&args);
     logging::start(format, invocation.as_ref().ok());
+    if let Err(error) = descriptors {
+        tracing::warn!(%error, "cannot raise the limit of open files");
+    }
     termination::watch_panics();
     let _guard = ExitOnPanic;
     let run = || run(&invocation?, &signals?, format);
@@ -130,7 +136,6 @@ fn one_place_for_log_and_errors() -> bool {
 fn run(invocation: &Invocation, signals: &Signals, format: LogFormat) -> Result<i32, StartError> {
     let (config, warnings) = ServerConfig::load(invocation)?;
     report(&config, &warnings);
-    raise_descriptor_limit();
     if let Some(path) = &config.security.krb5_conf {
         name_krb5_conf(path);
     }
@@ -193,6 +198,7 @@ fn run_on(
     let settings = store_settings(&config);
     let timer = LoadTimer::new(stats.clone());
     let loaded = load_state(&disk, &settings.load, &|milestone| timer.reached(milestone))?;
+    give_back_free_memory();
     for warning in &loaded.warnings {
         tracing::warn!("{warning}");
     }
@@ -253,13 +259,14 @@ fn name_krb5_conf(path: &str) {
     unsafe { std::env::set_var("KRB5_CONFIG", path) }
 }
 
-/// Ten thousand clients need ten thousand descriptors; the soft limit is often 1024.
-fn raise_descriptor_limit() {
-    use rustix::process::{Resource, getrlimit, setrlimit};
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    if let Err(error) = setrlimit(Resource::Nofile, limit) {
-        tracing::warn!(%error, "cannot raise the limit of open files");
+/// What a load has needed and freed lies between znodes, where glibc keeps it. Other threads that allocate wait
+/// meanwhile, so this is not for a server that serves.
+#[allow(unsafe_code)]
+fn give_back_free_memory() {
+    // SAFETY: it has no preconditions, and touches no memory that is in use.
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    unsafe {
+        libc::malloc_trim(0);
     }
 }
 

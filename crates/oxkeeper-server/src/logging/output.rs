@@ -7,7 +7,6 @@
 //! An ERROR waits until it is written, [`PATIENCE`] at most: what follows it is, often, the end of the
 //! process, whichever way that ends. While the reader is known to stall nobody waits at all.
 
-use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
@@ -52,7 +51,7 @@ struct Inner {
 
 #[derive(Default)]
 struct Queue {
-    lines: VecDeque<Vec<u8>>,
+    lines: Vec<Vec<u8>>,
     /// Bytes in `lines` and in the thread's hands.
     bytes: usize,
     /// Lines dropped since the last one that was written.
@@ -102,7 +101,7 @@ impl Output {
     fn put(&self, mut queue: MutexGuard<'_, Queue>, text: &[u8]) {
         queue.bytes += text.len();
         queue.queued += 1;
-        queue.lines.push_back(text.to_vec());
+        queue.lines.push(text.to_vec());
         drop(queue);
         self.0.filled.notify_one();
     }
@@ -151,7 +150,7 @@ impl Inner {
         let dropped = std::mem::take(&mut queue.dropped);
         drop(queue);
         let count = lines.len() as u64;
-        (lines.into_iter().flatten().collect(), count, dropped)
+        (lines.concat(), count, dropped)
     }
 }
 

@@ -1,0 +1,139 @@
+//! Thousands of clients that come or go at once, as when another server is lost, must not hold up those who stay.
+
+use std::io;
+use std::time::Duration;
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::sync::mpsc;
+use tokio::task::yield_now;
+use tokio::time::Instant;
+
+/// Descriptors that the kernel is to have room for from the start; it takes 8 bytes for each.
+const DESCRIPTORS: u64 = 1 << 16;
+/// Connections that are accepted, or closed, in one turn.
+const IN_ONE_TURN: u32 = 4;
+/// But one for each such time that the others' turn has taken.
+const ONE_IN: Duration = Duration::from_micros(500);
+/// Connections that may wait to be closed.
+const MOST_WAITING: usize = 8192;
+
+/// Raises the limit of open files, which is often 1024, and has the kernel's table of them grow now. Once a process has
+/// threads, each doubling of that table stops the `accept` that causes it for an RCU grace period: 10 to 30 ms.
+pub fn provide_descriptors() -> io::Result<()> {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
+    let highest = maximum.unwrap_or(DESCRIPTORS).min(DESCRIPTORS) as i32 - 1;
+    // The table never shrinks. If this fails, it grows when it must.
+    drop(rustix::io::fcntl_dupfd_cloexec(io::stderr(), highest));
+    Ok(())
+}
+
+/// Makes a loop take turns with everybody else. However busy they are, it is not starved: sessions expire if their
+/// clients do not get in.
+#[derive(Default)]
+pub struct Pace {
+    /// Of this turn.
+    left: u32,
+}
+
+impl Pace {
+    /// To be called after each connection.
+    pub async fn step(&mut self) {
+        if self.left == 0 {
+            let since = Instant::now();
+            yield_now().await;
+            self.left = IN_ONE_TURN.max(since.elapsed().div_duration_f32(ONE_IN) as u32);
+        }
+        self.left -= 1;
+    }
+}
+
+/// Closes connections that their clients have left, at a [`Pace`]: nobody waits for that.
+#[derive(Clone)]
+pub struct Closer(mpsc::Sender<Box<dyn FnOnce() + Send>>);
+
+impl Closer {
+    /// Its task ends with the last clone.
+    pub fn start() -> Closer {
+        let (queue, mut waiting) = mpsc::channel(MOST_WAITING);
+        let closer = Closer(queue);
+        tokio::spawn(async move {
+            let mut pace = Pace::default();
+            while let Some(close) = waiting.recv().await {
+                close();
+                pace.step().await;
+            }
+        });
+        closer
+    }
+
+    /// Calls `close` soon; at once if too many wait.
+    pub fn push(&self, close: impl FnOnce() + Send + 'static) {
+        if let Err(refused) = self.0.try_send(Box::new(close)) {
+            refused.into_inner()();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::AtomicUsize;
+    use std::sync::atomic::Ordering::Relaxed;
+
+    use super::*;
+
+    /// Counts how many of them are closed. Their closer is dropped, as when a port moves.
+    fn leave(connections: usize) -> Arc<AtomicUsize> {
+        let (closer, closed) = (Closer::start(), Arc::new(AtomicUsize::new(0)));
+        for closed in std::iter::repeat_n(closed.clone(), connections) {
+            closer.push(move || {
+                closed.fetch_add(1, Relaxed);
+            });
+        }
+        closed
+    }
+
+    /// Turns of this length that another task has until so many connections are closed.
+    async fn turns(connections: usize, length: Duration) -> usize {
+        let closed = leave(connections);
+        let other = tokio::spawn(async move {
+            for turns in 0..2 * connections {
+                if closed.load(Relaxed) == connections {
+                    return turns;
+                }
+                std::thread::sleep(length);
+                yield_now().await;
+            }
+            panic!("some are never closed");
+        });
+        other.await.unwrap()
+    }
+
+    #[tokio::test]
+    async fn others_have_many_turns_while_a_crowd_leaves() {
+        let turns = turns(8000, Duration::ZERO).await;
+        assert!(turns > 500, "{turns}");
+    }
+
+    #[tokio::test]
+    async fn long_turns_of_others_do_not_starve_a_crowd() {
+        let turns = turns(1000, 100 * ONE_IN).await;
+        assert!(turns < 30, "{turns}");
+    }
+
+    #[tokio::test]
+    async fn no_more_than_so_many_descriptors_wait_to_be_closed() {
+        assert_eq!(leave(MOST_WAITING + 7).load(Relaxed), 7);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn the_table_of_descriptors_has_its_size_before_clients_come() {
+        provide_descriptors().unwrap();
+        let status = std::fs::read_to_string("/proc/self/status").unwrap();
+        let size = status.lines().find_map(|line| line.strip_prefix("FDSize:")).unwrap();
+        let wanted = getrlimit(Resource::Nofile).current.unwrap().min(DESCRIPTORS);
+        assert!(size.trim().parse::<u64>().unwrap() >= wanted, "{size}");
+    }
+}
