@@ -150,7 +150,14 @@ impl Load {
         let (words, [rate, tail, cost]) = (self.words, self.goals);
         let (throughput, p999_us, cpu_us) = figures;
         samples.add(kind, Measure::new(format!("**{words}**"), "/s", rate), throughput);
-        samples.add(kind, Measure::new(format!("{words}: p99.9"), "ms", tail), p999_us / 1000.0);
+        // What sets the limit does not say when it has sent a notification.
+        if kind != Kind::Bare || self.workload != "watch" {
+            samples.add(
+                kind,
+                Measure::new(format!("{words}: p99.9"), "ms", tail),
+                p999_us / 1000.0,
+            );
+        }
         if let Some(cpu_us) = cpu_us {
             samples.add(kind, Measure::new(format!("{words}: CPU"), "us", cost), cpu_us);
         }

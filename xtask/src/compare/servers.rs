@@ -268,6 +268,8 @@ impl Ensemble {
                 child: None,
             });
         }
+        // What earlier servers have left to be written, or freed, must not be these servers' wait.
+        Command::new("sync").arg("-f").arg(&base).status()?;
         Ok(Ensemble { servers, certificates: None })
     }
 

@@ -25,7 +25,9 @@ pub fn measure(kind: Kind, tree: Tree, effort: &Effort, samples: &mut Samples) -
     empty.servers[0].heap_mib = full.servers[0].heap_mib;
     let on_empty = warmed(&mut empty, kind, effort)?;
     let p999_ms = |report: Report| report.latency().map(|latency| latency.p999_us / 1000.0);
-    let run = |bench: &Bench| p999_ms(bench.clone().with("--duration", effort.duration()).run()?);
+    let run = |bench: &Bench| {
+        p999_ms(bench.clone().with("--duration", effort.duration()).after(1).run()?)
+    };
     for _ in 0..effort.rounds {
         let (without, with) = (run(&on_empty)?, run(&on_full)?);
         let running = on_full.clone().with("--duration", "30m").after(1).spawn()?;

@@ -208,7 +208,7 @@ impl Join {
             warm(&bench, kind, effort)?;
         }
         let bench = bench.with("--rate", rate).with("--timeout", "60s").flag("--keep");
-        let before = bench.clone().with("--duration", "2s").run()?.latency()?;
+        let before = bench.clone().with("--duration", "2s").after(2).run()?.latency()?;
         let running = bench.with("--duration", "10m").after(2).spawn()?;
         // By then the measured time has just begun.
         thread::sleep(Duration::from_millis(2500));
