@@ -31,7 +31,10 @@ def files(server, known):
     """
     shown = {}
     for path in server.directory.glob("zoo.cfg*"):
-        lines = named(path.read_text(), known).split("\n")
+        try:
+            lines = named(path.read_text(), known).split("\n")
+        except FileNotFoundError:
+            continue  # the running server has renamed or removed it since it was listed
         if path.name == "zoo.cfg":
             *properties, pointer, end = lines
             assert end == "" and pointer.startswith("dynamicConfigFile="), f"the end of {path} is {lines[-2:]}"
