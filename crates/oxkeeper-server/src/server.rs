@@ -85,7 +85,7 @@ const SNAPSHOT_PACE: Duration = Duration::from_millis(2);
 /// Runs `oxkeeper server` with these arguments until a signal ends it. Returns the exit code
 /// (`docs/spec/operations.md` 9.1).
 pub fn main(args: Vec<String>, format: LogFormat) -> i32 {
-    // Before there are threads.
+    // Before the threads for signals and log lines: with any other thread, it takes some ms.
     let descriptors = crowd::provide_descriptors();
     // What is read from here on may hang.
     let signals = Signals::take_over().map_err(StartError::from);
