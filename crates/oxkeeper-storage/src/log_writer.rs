@@ -22,6 +22,7 @@ use crate::adoption::Adoption;
 use crate::disk::{Disk, DiskError, DiskFile, Place};
 use crate::epochs::current_epoch;
 use crate::error::StorageError;
+use crate::lineage::Lineage;
 use crate::log_cut::{self, Truncated};
 use crate::log_file::{BATCH_LIMIT, DEFAULT_RECORD_LIMIT, HEADER, RECORD_OVERHEAD, put_record};
 use crate::names;
@@ -89,6 +90,7 @@ pub struct TxnLog<D: Disk> {
     synced: Zxid,
     mark: MarkWriter<D>,
     seams: Seams,
+    lineage: Lineage,
     /// The first failure. Whatever the disk holds after it is unknown, so nothing is tried again.
     poisoned: Option<StorageError>,
 }
@@ -125,8 +127,20 @@ impl<D: Disk> TxnLog<D> {
             synced: last,
             mark,
             seams,
+            lineage: Lineage::default(),
             poisoned: None,
         })
+    }
+
+    /// Says how this history relates to the leader's, for every later [`TxnLog::truncate`] and
+    /// [`TxnLog::adopt`]. A log that was just opened assumes [`Lineage::Unknown`].
+    pub fn set_lineage(&mut self, lineage: Lineage) {
+        self.lineage = lineage;
+    }
+
+    /// The lineage that the next TRUNC or SNAP will assume.
+    pub fn lineage(&self) -> Lineage {
+        self.lineage
     }
 
     /// The last zxid appended, durable or not.

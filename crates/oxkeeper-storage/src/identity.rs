@@ -1,0 +1,1 @@
+//! The identity of the ensemble that a data directory belongs to.
