@@ -52,6 +52,8 @@ pub struct AdminStats {
     pub restore_time: Summary,
     last_snapshot: Mutex<Option<Instant>>,
     last_restore: Mutex<Option<Instant>>,
+    /// Held while a restore is in progress, so that a second one is refused.
+    restoring: std::sync::Arc<tokio::sync::Mutex<()>>,
 }
 
 impl AdminStats {
