@@ -156,6 +156,8 @@ impl SnapshotSink for StateLoader {
         } else {
             self.child(&node)?
         }
+        let newest = Zxid(node.stat.czxid.max(node.stat.mzxid).max(node.stat.pzxid));
+        self.state.highest_earlier_zxid = self.state.highest_earlier_zxid.max(newest);
         self.state.acls.reserve(node.acl);
         self.state.acls.retain(node.acl);
         if self.state.options.digests {

@@ -78,9 +78,12 @@ pub struct State {
     pub(crate) digest: u64,
     pub(crate) trust: Trust,
     mismatches: u64,
+    first_mismatch: Option<DigestMismatch>,
     last_mismatch: Option<DigestMismatch>,
     past_digests: VecDeque<(Zxid, u64)>,
     pub(crate) last_zxid: Zxid,
+    /// The largest zxid that was loaded from a snapshot, or that `last_zxid` had before it was set.
+    pub(crate) highest_earlier_zxid: Zxid,
     pub(crate) path_bytes: u64,
 }
 
@@ -122,9 +125,11 @@ impl State {
             digest: 0,
             trust: Trust::Exact,
             mismatches: 0,
+            first_mismatch: None,
             last_mismatch: None,
             past_digests: VecDeque::new(),
             last_zxid: Zxid::ZERO,
+            highest_earlier_zxid: Zxid(i64::MIN),
             path_bytes: 0,
         }
     }
@@ -162,7 +167,17 @@ impl State {
 
     /// Sets the last zxid without a transaction: a new leader's epoch, a loaded snapshot's name.
     pub fn set_last_zxid(&mut self, zxid: Zxid) {
+        self.highest_earlier_zxid = self.highest_zxid();
         self.last_zxid = zxid;
+    }
+
+    /// The largest zxid that clients of this tree may have seen: no stat has a larger one, and
+    /// neither has any value that [`State::last_zxid`] has had. It is above the last zxid if the
+    /// tree came from a fuzzy snapshot, from a snapshot file under a low name, or from a restore.
+    ///
+    /// A configuration version given to [`State::set_config_node`] does not count.
+    pub fn highest_zxid(&self) -> Zxid {
+        self.highest_earlier_zxid.max(self.last_zxid)
     }
 
     /// The tree digest (`docs/spec/storage-formats.md` 9); 0 if digests are off.
@@ -186,7 +201,13 @@ impl State {
         self.mismatches
     }
 
-    /// The latest of them.
+    /// The first digest mismatch since this state was loaded: the tree has differed from the
+    /// leader's at least since that transaction.
+    pub fn first_digest_mismatch(&self) -> Option<DigestMismatch> {
+        self.first_mismatch
+    }
+
+    /// The latest digest mismatch.
     pub fn last_digest_mismatch(&self) -> Option<DigestMismatch> {
         self.last_mismatch
     }
@@ -240,8 +261,27 @@ impl State {
             }
         };
         if let Some(expected) = expected.filter(|expected| *expected != self.digest) {
-            self.mismatches += 1;
-            self.last_mismatch = Some(DigestMismatch { zxid, expected, actual: self.digest });
+            self.note_mismatch(DigestMismatch { zxid, expected, actual: self.digest });
+        }
+    }
+
+    /// Counts and logs a digest mismatch. Once a tree differs, every later transaction mismatches
+    /// too, so only the 1st, 10th, 100th and so on are logged.
+    #[cold]
+    fn note_mismatch(&mut self, mismatch: DigestMismatch) {
+        self.mismatches += 1;
+        self.last_mismatch = Some(mismatch);
+        let first = *self.first_mismatch.get_or_insert(mismatch);
+        if 10u64.pow(self.mismatches.ilog10()) == self.mismatches {
+            let DigestMismatch { zxid, expected, actual } = mismatch;
+            tracing::error!(
+                "Digest mismatch at zxid {zxid}: expected digest {expected}, actual digest \
+                 {actual}. This server's data differs from that of the server that wrote the \
+                 transaction (mismatches so far: {}, the first at zxid {}). Run `oxkeeper status` \
+                 to see which member differs from the others.",
+                self.mismatches,
+                first.zxid,
+            );
         }
     }
 
