@@ -1,4 +1,4 @@
-//! A snapshot of a tree that goes on changing, written in steps.
+//! A snapshot file that is exact at one zxid, written in steps while the tree goes on changing.
 
 use std::sync::Arc;
 
@@ -44,7 +44,8 @@ pub enum SnapshotStep<D: Disk> {
     More,
     /// Written and durable, but without its name; see [`CompleteSnapshot::publish`].
     Complete(Box<CompleteSnapshot<D>>),
-    /// The state was replaced meanwhile: half of one tree and half of another make no snapshot.
+    /// The snapshot is given up: the state was replaced meanwhile, or it changed so much faster
+    /// than the file was written that the pre-images exceeded their memory limit.
     Outdated,
 }
 
@@ -56,6 +57,8 @@ pub struct SnapshotJob<D: Disk> {
     /// The history when it was asked for.
     history: HistoryId,
     purpose: Purpose,
+    /// See [`SnapshotJob::imitate_fuzzy`].
+    fuzzy: bool,
     begun: Option<Begun<D>>,
 }
 
@@ -91,7 +94,13 @@ impl<D: Disk> SnapshotJob<D> {
         history: HistoryId,
         purpose: Purpose,
     ) -> SnapshotJob<D> {
-        SnapshotJob { disk, shared, settings, history, purpose, begun: None }
+        SnapshotJob { disk, shared, settings, history, purpose, fuzzy: false, begun: None }
+    }
+
+    /// Makes the snapshot fuzzy, for tests; see [`Walk::imitate_fuzzy`]. Call it before the first
+    /// step.
+    pub fn imitate_fuzzy(&mut self) {
+        self.fuzzy = true;
     }
 
     /// Goes with the outcome to [`Op::Publish`](crate::Op::Publish).
@@ -108,20 +117,34 @@ impl<D: Disk> SnapshotJob<D> {
                 self.begun.insert(begun)
             }
         };
-        let mut done = false;
-        while !done && begun.chunk.len() < size.chunk {
-            let state = self.shared.state.read();
-            if self.shared.state_id() != begun.state {
-                return Ok(SnapshotStep::Outdated);
+        loop {
+            let mut done = false;
+            while !done && begun.chunk.len() < size.chunk {
+                let state = self.shared.state.read();
+                if self.shared.state_id() != begun.state {
+                    return Ok(SnapshotStep::Outdated);
+                }
+                if begun.walk.is_abandoned() {
+                    tracing::warn!(
+                        "The snapshot of zxid {} is given up because znodes change faster than \
+                         the disk can write it. The log has all transactions, and a later \
+                         snapshot will try again.",
+                        begun.walk.zxid()
+                    );
+                    return Ok(SnapshotStep::Outdated);
+                }
+                done = begun.walk.step(&state, size.nodes, size.bytes, &mut begun.chunk);
             }
-            done = begun.walk.step(&state, size.nodes, size.bytes, &mut begun.chunk);
+            begun.writer.write(&begun.chunk)?;
+            begun.chunk.clear();
+            if done {
+                return self.complete();
+            }
+            // The caller may pause between steps, which would let a backlog grow.
+            if !begun.walk.has_backlog() {
+                return Ok(SnapshotStep::More);
+            }
         }
-        begun.writer.write(&begun.chunk)?;
-        begun.chunk.clear();
-        if !done {
-            return Ok(SnapshotStep::More);
-        }
-        self.complete()
     }
 
     /// Writes all of it at once.
@@ -137,7 +160,7 @@ impl<D: Disk> SnapshotJob<D> {
     fn begin(&self, size: StepSize) -> Result<Begun<D>, StorageError> {
         let (walk, state) = {
             let state = self.shared.state.read();
-            (Walk::begin(&state), self.shared.state_id())
+            (begin_walk(&state, self.fuzzy), self.shared.state_id())
         };
         let create = match self.purpose {
             Purpose::Periodic => SnapshotWriter::create,
@@ -150,9 +173,8 @@ impl<D: Disk> SnapshotJob<D> {
     }
 
     fn complete(&mut self) -> Result<SnapshotStep<D>, StorageError> {
-        let Some(Begun { walk, writer, state: began_in, .. }) = self.begun.take() else {
-            return Ok(SnapshotStep::Outdated);
-        };
+        let Begun { walk, writer, state: began_in, .. } =
+            self.begun.take().expect("a snapshot is completed after it has begun");
         let sections = {
             let state = self.shared.state.read();
             if self.shared.state_id() != began_in {
@@ -162,6 +184,16 @@ impl<D: Disk> SnapshotJob<D> {
         };
         Ok(SnapshotStep::Complete(Box::new(writer.complete(&sections)?)))
     }
+}
+
+/// Begins a walk whose pre-images cannot exhaust the server's memory.
+pub(crate) fn begin_walk(state: &State, fuzzy: bool) -> Walk {
+    let mut walk = Walk::begin(state);
+    walk.limit_memory(Walk::usual_memory_limit(state));
+    if fuzzy {
+        walk.imitate_fuzzy();
+    }
+    walk
 }
 
 fn sections(walk: &Walk, state: &State, with_last_zxid: bool) -> Sections {

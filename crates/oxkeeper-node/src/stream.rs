@@ -6,6 +6,8 @@ use std::sync::Arc;
 use oxkeeper_replica::{Shared, StateId};
 use oxkeeper_state::Walk;
 
+use crate::snapshot::begin_walk;
+
 /// What a step has come to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StreamStep {
@@ -15,6 +17,7 @@ pub enum StreamStep {
     End,
     /// The state was replaced, or has taken in what no quorum vouches for. What was sent must not be
     /// completed: the learner would take transactions for committed that a later leader may cut.
+    /// A stream also ends this way if it is so slow that its pre-images exceed their memory limit.
     Outdated,
 }
 
@@ -23,6 +26,8 @@ pub struct TreeStream {
     shared: Arc<Shared>,
     /// The state that is to be sent.
     of: StateId,
+    /// See [`TreeStream::imitate_fuzzy`].
+    fuzzy: bool,
     /// Once it has begun.
     walk: Option<Walk>,
 }
@@ -40,9 +45,14 @@ const CHUNK: usize = 256 * 1024;
 
 impl TreeStream {
     /// Of the state that was `of` when the SNAP packet was made. It is read from when the first chunk is
-    /// asked for, so the tree is at least as new as the packet.
+    /// asked for, so the tree is exact at the packet's zxid or at a later one.
     pub fn new(shared: Arc<Shared>, of: StateId) -> TreeStream {
-        TreeStream { shared, of, walk: None }
+        TreeStream { shared, of, fuzzy: false, walk: None }
+    }
+
+    /// Makes the stream fuzzy, for tests; see [`Walk::imitate_fuzzy`]. Call it before the first step.
+    pub fn imitate_fuzzy(&mut self) {
+        self.fuzzy = true;
     }
 
     /// Appends some hundred KiB to `out`.
@@ -64,10 +74,17 @@ impl TreeStream {
             return StreamStep::Outdated;
         }
         let walk = self.walk.get_or_insert_with(|| {
-            let walk = Walk::begin(&state);
+            let walk = begin_walk(&state, self.fuzzy);
             walk.put_tables(out);
             walk
         });
+        if walk.is_abandoned() {
+            tracing::warn!(
+                "A snapshot stream is given up because znodes change faster than the learner \
+                 receives them. The learner will connect again."
+            );
+            return StreamStep::Outdated;
+        }
         match walk.step(&state, nodes, bytes, out) {
             true => StreamStep::End,
             false => StreamStep::More,

@@ -308,7 +308,7 @@ impl State {
         Outcome::AclSet(if context.want_reply { self.tree.stat(node) } else { Stat::default() })
     }
 
-    fn replace_acl(&mut self, node: NodeId, acl: &[Acl]) {
+    pub(crate) fn replace_acl(&mut self, node: NodeId, acl: &[Acl]) {
         let id = self.acls.intern(acl);
         self.acls.release(self.tree.acl(node));
         self.tree.set_acl(node, id);

@@ -119,11 +119,11 @@ impl Database for StateDatabase {
 }
 
 fn apply_and_compare(state: &mut State, payload: &Payload<'_>) -> DigestCheck {
-    let exact_before = state.is_exact();
+    let exact_before = state.is_verified();
     state.apply(payload, &mut (), false);
     let digest = payload.digest.filter(|digest| digest.version == DIGEST_VERSION);
     match digest.filter(|_| state.digests_enabled()) {
-        Some(digest) if digest.tree as u64 == state.digest() && state.is_exact() => {
+        Some(digest) if digest.tree as u64 == state.digest() && state.is_verified() => {
             DigestCheck::Equal
         }
         // A tree that was not exact before says nothing when it differs.

@@ -9,7 +9,8 @@ use oxkeeper_proto::{Acl, SessionId, Zxid};
 
 use crate::apply::split_path;
 use crate::digest::node_digest;
-use crate::state::{Options, State, Trust};
+use crate::exactness::Trust;
+use crate::state::{CONFIG_NODE, Options, State};
 use crate::tree::{AddedTwice, NewNode, NodeId, Tree};
 
 fn added_twice(tree: &Tree, twice: AddedTwice) -> String {
@@ -21,6 +22,8 @@ fn added_twice(tree: &Tree, twice: AddedTwice) -> String {
 pub struct StateLoader {
     state: State,
     root_seen: bool,
+    /// The largest zxid of a transaction that has left a trace in a stat.
+    newest: Zxid,
     /// Of the last node.
     path: String,
     /// That node and those above it, each with the length of its path: one of them is usually the next one's parent.
@@ -39,7 +42,14 @@ impl StateLoader {
         state.tree.begin_load();
         let parents = HashMap::with_hasher(FixedState::with_seed(seed));
         let line = vec![(0, Tree::ROOT)];
-        StateLoader { state, root_seen: false, path: String::new(), line, parents }
+        StateLoader {
+            state,
+            root_seen: false,
+            newest: Zxid::ZERO,
+            path: String::new(),
+            line,
+            parents,
+        }
     }
 
     /// The state after `zxid`, the snapshot's name or the zxid of a SNAP packet; or what is missing.
@@ -49,10 +59,13 @@ impl StateLoader {
     pub fn finish(self, zxid: Zxid) -> Result<State, String> {
         let mut state = self.finish_for_replay(zxid)?;
         state.tree.end_start();
+        state.trust = Trust::Unknown;
         Ok(state)
     }
 
-    /// The same, ready for many transactions at once. [`crate::tree::Tree::end_start`] must follow them.
+    /// The state of a snapshot file, ready for the replay of the log, which
+    /// [`crate::tree::Tree::end_start`] must follow. It is presumed to be exact once the replay has
+    /// reached every zxid in its stats.
     pub(crate) fn finish_for_replay(self, zxid: Zxid) -> Result<State, String> {
         if !self.root_seen {
             return Err("the snapshot has no root node".to_owned());
@@ -63,7 +76,7 @@ impl StateLoader {
         state.recount_quotas();
         state.acls.drop_unused();
         state.last_zxid = zxid;
-        state.trust = Trust::Unknown;
+        state.trust = Trust::Presumed { newest: self.newest };
         Ok(state)
     }
 
@@ -158,6 +171,10 @@ impl SnapshotSink for StateLoader {
         }
         let newest = Zxid(node.stat.czxid.max(node.stat.mzxid).max(node.stat.pzxid));
         self.state.highest_earlier_zxid = self.state.highest_earlier_zxid.max(newest);
+        // The mzxid of the configuration node is a version, which no transaction needs to have.
+        if newest > self.newest && node.path != CONFIG_NODE {
+            self.newest = newest;
+        }
         self.state.acls.reserve(node.acl);
         self.state.acls.retain(node.acl);
         if self.state.options.digests {

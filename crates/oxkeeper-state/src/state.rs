@@ -8,6 +8,7 @@ use oxkeeper_proto::{Acl, SessionId, Zxid};
 
 use crate::acl_table::{AclTable, OPEN_ACL};
 use crate::apply::{Change, Changes};
+use crate::exactness::Trust;
 use crate::owner::{OwnerKind, OwnerRules};
 use crate::quota::Quotas;
 use crate::tree::{NewNode, NodeId, Tree};
@@ -45,18 +46,6 @@ pub struct DigestMismatch {
     pub expected: u64,
     /// The digest of this tree.
     pub actual: u64,
-}
-
-/// Whether digests of records can be compared with the tree's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trust {
-    /// The tree is exactly the state after the last zxid.
-    Exact,
-    /// A fuzzy snapshot: the tree may hold effects of transactions up to `at`, and has the digest
-    /// `expected` after it.
-    FuzzyUntil { at: Zxid, expected: u64 },
-    /// A fuzzy snapshot without a digest: exact from the first equal digest on.
-    Unknown,
 }
 
 /// The state of one server after all transactions up to [`State::last_zxid`].
@@ -190,12 +179,6 @@ impl State {
         self.options.digests
     }
 
-    /// Whether the tree is known to be exactly the state after [`State::last_zxid`]. False while
-    /// the transactions that a fuzzy snapshot overlaps are replayed.
-    pub fn is_exact(&self) -> bool {
-        self.trust == Trust::Exact
-    }
-
     /// How many records had another digest than the tree after them.
     pub fn digest_mismatches(&self) -> u64 {
         self.mismatches
@@ -218,7 +201,7 @@ impl State {
         self.past_digests.iter().copied()
     }
 
-    fn remember_digest(&mut self, zxid: Zxid) {
+    pub(crate) fn remember_digest(&mut self, zxid: Zxid) {
         if zxid.0 % PAST_DIGEST_INTERVAL != 0 {
             return;
         }
@@ -228,47 +211,10 @@ impl State {
         self.past_digests.push_back((zxid, self.digest));
     }
 
-    /// Tells the digest section of the snapshot that was just loaded: the state after `at` has
-    /// `digest`. Until then digests of records are not compared (`docs/spec/storage-formats.md` 8.3).
-    /// A section older than the snapshot's name, or of zxid 0, says nothing.
-    pub fn expect_digest(&mut self, at: Zxid, digest: u64) {
-        if at > Zxid::ZERO && at >= self.last_zxid {
-            self.trust = Trust::FuzzyUntil { at, expected: digest };
-            self.settle(self.last_zxid, None);
-        }
-    }
-
-    /// After transaction `zxid`, whose record said `digest`: compares what can be compared.
-    pub(crate) fn settle(&mut self, zxid: Zxid, digest: Option<u64>) {
-        if !self.options.digests {
-            return;
-        }
-        let expected = match self.trust {
-            Trust::Exact => {
-                self.remember_digest(zxid);
-                digest
-            }
-            Trust::FuzzyUntil { at, .. } if zxid < at => return,
-            Trust::FuzzyUntil { at, expected } => {
-                self.trust = Trust::Exact;
-                if zxid == at { Some(expected) } else { digest }
-            }
-            Trust::Unknown => {
-                if digest == Some(self.digest) {
-                    self.trust = Trust::Exact;
-                }
-                return;
-            }
-        };
-        if let Some(expected) = expected.filter(|expected| *expected != self.digest) {
-            self.note_mismatch(DigestMismatch { zxid, expected, actual: self.digest });
-        }
-    }
-
     /// Counts and logs a digest mismatch. Once a tree differs, every later transaction mismatches
     /// too, so only the 1st, 10th, 100th and so on are logged.
     #[cold]
-    fn note_mismatch(&mut self, mismatch: DigestMismatch) {
+    pub(crate) fn note_mismatch(&mut self, mismatch: DigestMismatch) {
         self.mismatches += 1;
         self.last_mismatch = Some(mismatch);
         let first = *self.first_mismatch.get_or_insert(mismatch);

@@ -11,6 +11,7 @@
 //! order of the snapshot), which changes only with the children.
 
 mod blobs;
+mod frozen;
 mod index;
 mod node;
 mod segment;
@@ -26,6 +27,8 @@ use crate::owner::{OwnerKind, OwnerRules};
 use crate::path::cut_last;
 use crate::{AclId, digest};
 use blobs::{Blob, Blobs};
+pub(crate) use frozen::FrozenView;
+use frozen::{Mutation, Views};
 use index::{Index, KeyHash};
 use node::{Digests, NONE, Node, Origins, Record, Stamp};
 use slab::Slab;
@@ -76,6 +79,8 @@ pub struct Tree {
     data_bytes: u64,
     /// The parent that a change was about last, with its path: the next is often about the same.
     last_parent: (String, NodeId),
+    /// The views of the snapshots in progress. Every change of a node is reported to them first.
+    views: Views,
 }
 
 impl Tree {
@@ -100,6 +105,7 @@ impl Tree {
             len: 1,
             data_bytes: 0,
             last_parent: (String::new(), Tree::ROOT),
+            views: Views::default(),
         };
         let root = NewNode {
             name: "",
@@ -414,6 +420,7 @@ impl Tree {
             return None;
         }
         let node = self.add(parent, new);
+        self.preserve(node, Mutation::Added);
         let (nodes, blobs) = (&self.nodes, &self.blobs);
         self.index.insert(hash, node.0, |index, others| {
             let keys =
@@ -449,6 +456,7 @@ impl Tree {
 
     /// Takes a node out of the index and frees its parts.
     fn free(&mut self, node: NodeId) {
+        self.preserve(node, Mutation::Removed);
         if self.last_parent.1 == node {
             self.last_parent = (String::new(), Tree::ROOT);
         }
@@ -468,6 +476,7 @@ impl Tree {
 
     /// Replaces the data; the stat is not touched.
     pub(crate) fn set_data(&mut self, node: NodeId, data: Option<&[u8]>) {
+        self.preserve(node, Mutation::Data);
         self.data_bytes -= self.data(node).map_or(0, <[u8]>::len) as u64;
         self.data_bytes += data.map_or(0, <[u8]>::len) as u64;
         let blob = self.blobs.replace(self.node(node).blob, data);
@@ -481,12 +490,14 @@ impl Tree {
     /// Replaces the ACL id; the stat is not touched.
     pub(crate) fn set_acl(&mut self, node: NodeId, acl: AclId) {
         if self.acl(node) != acl {
+            self.preserve(node, Mutation::Acl);
             self.record_mut(node).acl = acl;
         }
     }
 
     /// Changes the stored stat.
     pub(crate) fn update_stat(&mut self, node: NodeId, change: impl FnOnce(&mut StatPersisted)) {
+        self.preserve(node, Mutation::Stat);
         let record = self.record_mut(node);
         change(&mut record.stat);
         record.digests = None;
@@ -503,6 +514,7 @@ impl Tree {
             self.update_stat(node, change);
             return 0;
         }
+        self.preserve(node, Mutation::Stat);
         let prefix = self.digest_prefix(node, path);
         let record = self.record_mut(node);
         change(&mut record.stat);

@@ -1,52 +1,73 @@
 //! State to snapshot, in small steps, while transactions go on.
 //!
-//! Each step needs the state for a moment only, so neither readers nor the writer wait. The result is
-//! fuzzy: a node is written as it is when the walk comes to it. Replaying the log from the zxid at
-//! the beginning on top of it gives the state at the end, by the rules of
-//! `docs/spec/storage-formats.md` 8.2, because
-//!
-//! - nodes are visited by slot, unwritten ancestors first: every parent precedes its children;
-//! - nodes created after the beginning are left out, and created again by the replay: so a slot that
-//!   is used again, or a node that is deleted and created again, is never written twice;
-//! - ids of ACLs are not used again; a node whose ACL is newer than the captured table is written
-//!   with the open id, and the setACL that changed it is in the log.
+//! Each step needs the state for a moment only, so neither readers nor the writer wait. The result
+//! is nevertheless exactly the state at [`Walk::begin`]: sessions and the ACL table are copied
+//! then, and the writer saves the pre-image of each node that it changes before the walk has
+//! written it. Nodes are written by slot, unwritten ancestors first, so every parent precedes its
+//! children. Which nodes belong to the snapshot does not depend on the zxids in their stats.
 
 use std::sync::Arc;
 
-use oxkeeper_proto::snapshot::{OPEN_ACL_ID, put_node, put_nodes_end, put_tables};
+use oxkeeper_proto::snapshot::{put_node, put_nodes_end, put_tables};
 use oxkeeper_proto::{Acl, SessionId, Zxid};
+use parking_lot::Mutex;
 use smallvec::SmallVec;
 
 use crate::AclId;
+use crate::exactness::Trust;
 use crate::state::State;
-use crate::tree::{NodeId, Tree};
+use crate::tree::{FrozenView, NodeId, Tree};
 
-/// A snapshot being taken. Its state must live until the end: a state loaded anew needs a new walk.
+/// When pre-images take more bytes than this, the walk writes their nodes first, to free them.
+const BACKLOG_BYTES: usize = 4 << 20;
+
+/// The smallest value of [`Walk::usual_memory_limit`].
+const MIN_MEMORY_LIMIT: usize = 64 << 20;
+
+/// A snapshot being taken. Every step must get the state that the walk began with: a state that is
+/// loaded again needs a new walk.
+///
+/// A walk holds at most one pre-image per unwritten node, and frees them when it is dropped.
+/// [`Walk::limit_memory`] limits their total size.
 #[derive(Debug)]
 pub struct Walk {
     zxid: Zxid,
     sessions: Vec<(SessionId, i32)>,
     /// By id.
     acls: Vec<(AclId, Arc<[Acl]>)>,
-    /// Ids above it are newer than the table.
-    last_acl: AclId,
+    /// The nodes that are not written yet; shared with the tree's writer.
+    view: Arc<Mutex<FrozenView>>,
     /// Slots at the beginning; later ones hold later nodes.
     slots: u32,
     next: u32,
-    /// One bit per slot whose node is written.
-    written: Vec<u64>,
     nodes: u64,
+    /// `None` for a fuzzy walk, whose sections describe the state at its end.
+    end: Option<WalkEnd>,
 }
 
-/// What goes behind the nodes.
+/// The content of the sections that follow the nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WalkEnd {
-    /// Content of the digest section: a zxid at or after the walk's, and the tree digest after it.
-    /// Zxid 0: no digest is known (the state is itself an unfinished replay). `None`: digests are
-    /// off, and there is no section.
+    /// Content of the digest section: the walk's zxid and the tree digest after it. If the state
+    /// was itself an unfinished replay, this is a later zxid, or zxid 0 if no digest is known.
+    /// `None`: digests are off, and there is no section.
     pub digest: Option<(Zxid, u64)>,
     /// Content of the last zxid section.
     pub last_zxid: Zxid,
+}
+
+impl WalkEnd {
+    /// The sections of a snapshot that holds `state` as it is now.
+    fn of(state: &State) -> WalkEnd {
+        let last = state.last_zxid();
+        let (digest, end) = match state.trust {
+            Trust::Exact => ((last, state.digest()), last),
+            Trust::FuzzyUntil { at, expected } => ((at, expected), at),
+            Trust::Presumed { newest } => ((Zxid::ZERO, 0), newest),
+            Trust::Unknown => ((Zxid::ZERO, 0), last),
+        };
+        WalkEnd { digest: state.digests_enabled().then_some(digest), last_zxid: end.max(last) }
+    }
 }
 
 /// A parent and its path, for the many siblings that follow each other. Not kept between steps: the
@@ -57,22 +78,58 @@ struct Parent {
 }
 
 impl Walk {
-    /// Captures what a snapshot starts with.
+    /// Begins a snapshot of `state` as it is now.
     pub fn begin(state: &State) -> Walk {
-        let slots = state.tree.slots();
         Walk {
             zxid: state.last_zxid(),
             sessions: state.sessions().collect(),
             acls: state.acls.entries().into_iter().collect(),
-            last_acl: state.acls.last_id(),
-            slots,
+            view: state.tree.freeze(),
+            slots: state.tree.slots(),
             next: 0,
-            written: vec![0; (slots as usize).div_ceil(64)],
             nodes: 0,
+            end: Some(WalkEnd::of(state)),
         }
     }
 
-    /// The zxid that names the snapshot: replay starts behind it.
+    /// The memory limit that a server gives its walks: half the size of the snapshot, and at least
+    /// 64 MiB.
+    pub fn usual_memory_limit(state: &State) -> usize {
+        // A record has 76 bytes in addition to its path and data.
+        let snapshot = state.approximate_data_size() as usize + 76 * state.tree.len();
+        (snapshot / 2).max(MIN_MEMORY_LIMIT)
+    }
+
+    /// Abandons the walk as soon as its pre-images take more than `bytes`, which happens when the
+    /// tree changes much faster than the walk advances. The caller must then check
+    /// [`Walk::is_abandoned`] before each step, while it holds the state.
+    pub fn limit_memory(&mut self, bytes: usize) {
+        self.view.lock().set_limit(bytes);
+    }
+
+    /// Makes the snapshot fuzzy, like those of Apache ZooKeeper: each node is written as it is when
+    /// the walk comes to it. This exists to test the replay rules. Call it before the state changes.
+    pub fn imitate_fuzzy(&mut self) {
+        self.view.lock().make_fuzzy();
+        self.end = None;
+    }
+
+    /// Whether the memory limit was exceeded. The snapshot cannot be completed then.
+    pub fn is_abandoned(&self) -> bool {
+        !self.view.lock().is_open()
+    }
+
+    /// Approximate number of bytes that the pre-images take.
+    pub fn memory(&self) -> usize {
+        self.view.lock().saved_bytes()
+    }
+
+    /// Whether pre-images pile up, so that the caller should not pause between steps.
+    pub fn has_backlog(&self) -> bool {
+        self.memory() > BACKLOG_BYTES
+    }
+
+    /// The zxid that names the snapshot: replay starts after it.
     pub fn zxid(&self) -> Zxid {
         self.zxid
     }
@@ -90,6 +147,10 @@ impl Walk {
 
     /// Appends nodes until about `max_nodes` are looked at or `max_bytes` appended (exceeded by the
     /// last node and its ancestors). True: the end of the nodes has been appended too.
+    ///
+    /// # Panics
+    ///
+    /// If the walk [is abandoned](Walk::is_abandoned).
     pub fn step(
         &mut self,
         state: &State,
@@ -97,82 +158,89 @@ impl Walk {
         max_bytes: usize,
         out: &mut Vec<u8>,
     ) -> bool {
-        let end = self.slots.min(self.next.saturating_add(max_nodes));
+        let mut view = self.view.lock();
+        assert!(view.is_open(), "an abandoned walk is not continued");
         let full = out.len().saturating_add(max_bytes);
         let mut parent = Parent { node: Tree::ROOT, path: String::new() };
-        while self.next < end && out.len() < full {
-            if let Some(node) = state.tree.at_slot(self.next)
-                && state.tree.persisted(node).czxid <= self.zxid.0
-            {
-                self.put_with_ancestors(state, node, &mut parent, out);
+        for _ in 0..max_nodes {
+            if self.next >= self.slots || out.len() >= full {
+                break;
             }
-            self.next += 1;
+            let node = if view.saved_bytes() > BACKLOG_BYTES {
+                view.any_saved().expect("the saved bytes belong to a node")
+            } else {
+                self.next += 1;
+                NodeId::from_slot(self.next - 1)
+            };
+            self.nodes += put_with_ancestors(&mut view, &state.tree, node, &mut parent, out);
         }
         let done = self.next >= self.slots;
         if done {
+            assert_eq!(view.saved_bytes(), 0, "every pre-image is written");
             put_nodes_end(out);
         }
         done
     }
 
-    /// What the sections behind the nodes say. The state must be the one of the last step or later.
+    /// The content of the sections that follow the nodes. The state must be the one of the last
+    /// step or later.
     pub fn finish(&self, state: &State) -> WalkEnd {
-        let last_zxid = state.last_zxid();
-        let known = if state.is_exact() { (last_zxid, state.digest()) } else { (Zxid::ZERO, 0) };
-        WalkEnd { digest: state.digests_enabled().then_some(known), last_zxid }
+        self.end.unwrap_or_else(|| WalkEnd::of(state))
     }
+}
 
-    fn put_with_ancestors(
-        &mut self,
-        state: &State,
-        node: NodeId,
-        parent: &mut Parent,
-        out: &mut Vec<u8>,
-    ) {
-        let mut unwritten = SmallVec::<[NodeId; 16]>::new();
-        let mut next = Some(node);
-        while let Some(node) = next.filter(|node| !self.is_written(*node)) {
-            unwritten.push(node);
-            next = state.tree.parent(node);
-        }
-        for node in unwritten.into_iter().rev() {
-            self.put(state, node, parent, out);
-        }
+impl Drop for Walk {
+    fn drop(&mut self) {
+        // Freeing many pre-images takes a while, and the writer must not wait for the lock meanwhile.
+        let view = std::mem::take(&mut *self.view.lock());
+        drop(view);
     }
+}
 
-    fn put(&mut self, state: &State, node: NodeId, parent: &mut Parent, out: &mut Vec<u8>) {
-        let tree = &state.tree;
-        self.written[node.slot() as usize / 64] |= 1 << (node.slot() % 64);
-        self.nodes += 1;
-        let above = tree.parent(node).unwrap_or(Tree::ROOT);
-        if above != parent.node {
-            parent.node = above;
-            parent.path.clear();
-            tree.push_path(above, &mut parent.path);
+/// Writes `node` unless it is written already or not part of the snapshot, and its unwritten
+/// ancestors before it. Returns the number of nodes written.
+fn put_with_ancestors(
+    view: &mut FrozenView,
+    tree: &Tree,
+    node: NodeId,
+    parent: &mut Parent,
+    out: &mut Vec<u8>,
+) -> u64 {
+    let mut unwritten = SmallVec::<[NodeId; 16]>::new();
+    let mut next = Some(node);
+    while let Some(node) = next.filter(|node| view.contains(tree, *node)) {
+        unwritten.push(node);
+        next = view.parent(tree, node);
+    }
+    for node in unwritten.iter().rev() {
+        match view.take_record(*node) {
+            Some(record) => out.extend_from_slice(&record.bytes),
+            None => put_from_tree(view, tree, *node, parent, out),
         }
-        let parent_len = parent.path.len();
-        if node != Tree::ROOT {
-            parent.path.push('/');
-            parent.path.push_str(tree.name(node));
-        }
-        put_node(
-            out,
-            &parent.path,
-            tree.data(node),
-            self.captured_acl(tree.acl(node)),
-            &tree.persisted(node),
-        );
-        parent.path.truncate(parent_len);
     }
+    unwritten.len() as u64
+}
 
-    fn captured_acl(&self, id: AclId) -> AclId {
-        let newer = self.last_acl < id && self.acls.binary_search_by_key(&id, |acl| acl.0).is_err();
-        if newer { OPEN_ACL_ID } else { id }
+/// Writes a node whose path and data have not changed since the beginning.
+fn put_from_tree(
+    view: &mut FrozenView,
+    tree: &Tree,
+    node: NodeId,
+    parent: &mut Parent,
+    out: &mut Vec<u8>,
+) {
+    let (stat, acl) = view.take_stat(tree, node);
+    let above = tree.parent(node).unwrap_or(Tree::ROOT);
+    if above != parent.node {
+        parent.node = above;
+        parent.path.clear();
+        tree.push_path(above, &mut parent.path);
     }
-
-    fn is_written(&self, node: NodeId) -> bool {
-        // Slots beyond the beginning's hold nodes created later, which are not asked for.
-        let word = self.written.get(node.slot() as usize / 64).copied().unwrap_or(u64::MAX);
-        word >> (node.slot() % 64) & 1 != 0
+    let parent_len = parent.path.len();
+    if node != Tree::ROOT {
+        parent.path.push('/');
+        parent.path.push_str(tree.name(node));
     }
+    put_node(out, &parent.path, tree.data(node), acl, &stat);
+    parent.path.truncate(parent_len);
 }

@@ -1,12 +1,13 @@
-//! A snapshot taken while transactions go on, loaded and replayed, is the state at the end.
+//! A snapshot taken while transactions go on is the state at its beginning. Loaded and replayed, it
+//! is the state at the end, and so is a fuzzy one.
 #![allow(clippy::unwrap_used)] // helpers of tests are tests
 
 mod common;
 
-use common::{acl, load, payload, plain_tree};
+use common::{acl, create, delete, load, payload, plain_tree};
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn, TxnDigest};
 use oxkeeper_proto::{OpCode, Zxid};
-use oxkeeper_state::{Change, Changes, State, Walk};
+use oxkeeper_state::{Change, Changes, State, Walk, WalkEnd};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -143,12 +144,16 @@ proptest! {
         before in steps(0..60),
         amid in steps(0..60),
         after in steps(0..10),
+        fuzzy in any::<bool>(),
     ) {
         let mut live = State::new(3);
         for step in &before {
             run(&mut live, step);
         }
         let (mut walk, mut body, mut log) = (Walk::begin(&live), Vec::new(), Vec::new());
+        if fuzzy {
+            walk.imitate_fuzzy();
+        }
         walk.put_tables(&mut body);
         let mut done = false;
         for step in &amid {
@@ -161,9 +166,9 @@ proptest! {
             done = walk.step(&live, 2, 1 << 20, &mut body);
         }
         let end = walk.finish(&live);
-        prop_assert_eq!(end.last_zxid, live.last_zxid());
+        prop_assert_eq!(end.last_zxid, if fuzzy { live.last_zxid() } else { walk.zxid() });
         let (at, digest) = end.digest.unwrap();
-        prop_assert_eq!(at, live.last_zxid());
+        prop_assert_eq!(at, end.last_zxid);
         for step in &after {
             log.push(run(&mut live, step));
         }
@@ -190,6 +195,161 @@ proptest! {
         prop_assert_eq!(loaded.containers().len(), live.containers().len());
         prop_assert_eq!(loaded.ttl_nodes().len(), live.ttl_nodes().len());
     }
+
+    /// Three walks overlap. Each writes the same bytes as a walk that nothing disturbs.
+    #[test]
+    fn a_snapshot_taken_amid_transactions_is_exactly_the_state_at_its_beginning(
+        phases in vec(steps(0..50), 4),
+    ) {
+        let mut live = State::new(3);
+        let mut running: Vec<Observed> = Vec::new();
+        for (phase, steps) in phases.iter().enumerate() {
+            if phase > 0 {
+                running.push(Observed::begin(&live));
+            }
+            for step in steps {
+                run(&mut live, step);
+                if let Some(observed) = running.get_mut(step.len % 8) {
+                    observed.step(&live, step.walk);
+                }
+            }
+        }
+        for mut observed in running {
+            observed.step(&live, u32::MAX);
+            prop_assert_eq!(&observed.body, &observed.expected_body);
+            prop_assert_eq!(observed.walk.finish(&live), observed.expected_end);
+        }
+    }
+}
+
+/// A walk in progress, and what it must produce.
+struct Observed {
+    walk: Walk,
+    body: Vec<u8>,
+    done: bool,
+    expected_body: Vec<u8>,
+    expected_end: WalkEnd,
+}
+
+impl Observed {
+    fn begin(state: &State) -> Observed {
+        let (walk, mut body, last_zxid) = (Walk::begin(state), Vec::new(), state.last_zxid());
+        walk.put_tables(&mut body);
+        let expected_body = rest_of(&mut Walk::begin(state), state);
+        assert_eq!(plain_tree(&load(&expected_body, last_zxid).unwrap()), plain_tree(state));
+        let expected_end = WalkEnd { digest: Some((last_zxid, state.digest())), last_zxid };
+        Observed { walk, body, done: false, expected_body, expected_end }
+    }
+
+    fn step(&mut self, state: &State, nodes: u32) {
+        self.done = self.done || self.walk.step(state, nodes, usize::MAX, &mut self.body);
+    }
+}
+
+/// The snapshot body of a walk that has made no step yet.
+fn rest_of(walk: &mut Walk, state: &State) -> Vec<u8> {
+    let mut body = Vec::new();
+    walk.put_tables(&mut body);
+    assert!(walk.step(state, u32::MAX, usize::MAX, &mut body));
+    body
+}
+
+/// A restore, or a snapshot file under a low name, gives the state a zxid below those in its stats.
+#[test]
+fn znodes_whose_zxids_are_above_the_states_are_written() {
+    let mut live = State::new(3);
+    let high = Zxid::new(7, 1);
+    live.apply(&payload(1, high.0, node(1, "/a", CreateMode::Persistent)), &mut (), false);
+    let mut restored = load(&rest_of(&mut Walk::begin(&live), &live), Zxid::new(1, 1)).unwrap();
+    assert_eq!(restored.highest_zxid(), high);
+    live.set_last_zxid(Zxid::new(1, 1));
+    assert_eq!(live.highest_zxid(), high);
+    for state in [&mut live, &mut restored] {
+        let again = load(&rest_of(&mut Walk::begin(state), state), Zxid::new(1, 1)).unwrap();
+        assert_eq!(plain_tree(&again), plain_tree(state));
+    }
+}
+
+#[test]
+fn an_acl_that_changes_during_a_snapshot_is_never_written_as_open() {
+    let set_acl = |number: u8| Txn::SetAcl {
+        path: "/secret".into(),
+        acl: acl(number),
+        version: number.into(),
+    };
+    for fuzzy in [false, true] {
+        let mut live = State::new(3);
+        live.apply(&payload(1, 1, node(1, "/secret", CreateMode::Persistent)), &mut (), false);
+        live.apply(&payload(1, 2, set_acl(1)), &mut (), false);
+        let mut walk = Walk::begin(&live);
+        if fuzzy {
+            walk.imitate_fuzzy();
+        }
+        live.apply(&payload(1, 3, set_acl(2)), &mut (), false);
+        let loaded = load(&rest_of(&mut walk, &live), walk.zxid()).unwrap();
+        assert_eq!(plain_tree(&loaded)["/secret"].acl, acl(1));
+    }
+}
+
+/// Applies `txn` with the next zxid.
+fn apply_next(state: &mut State, txn: Txn<'_>) {
+    state.apply(&payload(1, state.last_zxid().0 + 1, txn), &mut (), false);
+}
+
+fn set_data<'a>(path: &'a str, data: &'a [u8]) -> Txn<'a> {
+    Txn::SetData { op: OpCode::SetData, path: path.into(), data: Some(data), version: 1 }
+}
+
+/// A state with 16 znodes of 512 KiB below `/p`, and their paths.
+fn large_znodes() -> (State, Vec<String>) {
+    let (mut state, data) = (State::new(3), vec![7; 512 << 10]);
+    apply_next(&mut state, create(OpCode::Create, "/p", -1));
+    let paths: Vec<String> = (0..16).map(|number| format!("/p/{number}")).collect();
+    for path in &paths {
+        apply_next(&mut state, create(OpCode::Create, path, -1));
+        apply_next(&mut state, set_data(path, &data));
+    }
+    (state, paths)
+}
+
+#[test]
+fn a_backlog_of_pre_images_is_written_first_and_parents_still_precede_children() {
+    let (mut live, paths) = large_znodes();
+    let (expected, mut walk, mut body) = (plain_tree(&live), Walk::begin(&live), Vec::new());
+    walk.put_tables(&mut body);
+    for path in paths.iter().map(String::as_str).chain(["/p"]) {
+        apply_next(&mut live, delete(path));
+    }
+    apply_next(&mut live, create(OpCode::Create, "/reuses-a-slot", -1));
+    let memory = walk.memory();
+    assert!(walk.has_backlog());
+    walk.step(&live, 2, usize::MAX, &mut body);
+    assert!(walk.memory() < memory - (512 << 10));
+    while !walk.step(&live, 1, usize::MAX, &mut body) {}
+    assert_eq!((walk.memory(), walk.nodes() as usize), (0, expected.len()));
+    assert!(plain_tree(&load(&body, walk.zxid()).unwrap()) == expected);
+}
+
+#[test]
+fn a_stalled_walk_is_abandoned_at_its_memory_limit_and_other_walks_go_on() {
+    let (mut live, paths) = large_znodes();
+    let (mut stalled, mut other) = (Walk::begin(&live), Observed::begin(&live));
+    stalled.limit_memory(2 << 20);
+    // A change of the stat alone does not copy the data, and a znode is copied only once.
+    for path in &paths {
+        apply_next(&mut live, create(OpCode::Create, &format!("{path}/child"), -1));
+        apply_next(&mut live, set_data(&paths[0], &[1; 256 << 10]));
+    }
+    assert!(!stalled.is_abandoned() && stalled.memory() < 600 << 10);
+    for path in &paths {
+        apply_next(&mut live, set_data(path, b""));
+        assert!(stalled.memory() <= 2 << 20);
+    }
+    assert!(stalled.is_abandoned());
+    assert_eq!(stalled.memory(), 0);
+    other.step(&live, u32::MAX);
+    let tree_of = |body| plain_tree(&load(body, other.walk.zxid()).unwrap());
+    assert!(tree_of(&other.body) == tree_of(&other.expected_body));
 }
 
 #[test]
@@ -213,10 +373,7 @@ fn a_walk_of_a_quiet_state_loads_to_it_without_replay() {
 
 /// The state that a start makes of a snapshot and a log.
 fn reloaded(walk: &mut Walk, live: &State, log: &[Payload<'_>]) -> State {
-    let mut body = Vec::new();
-    walk.put_tables(&mut body);
-    assert!(walk.step(live, u32::MAX, usize::MAX, &mut body));
-    let mut loaded = load(&body, walk.zxid()).unwrap();
+    let mut loaded = load(&rest_of(walk, live), walk.zxid()).unwrap();
     for payload in log.iter().filter(|payload| Zxid(payload.header.zxid) > walk.zxid()) {
         loaded.apply(payload, &mut (), false);
     }
