@@ -472,6 +472,8 @@ fn replica_config(config: &ServerConfig, audit: Option<Arc<AuditLog>>) -> Replic
             nothing_to_reconfigure: rules.reconfig && config.quorum.is_none(),
             reap_never_used_ms: rules.container_never_used_ms,
             versions_skip_any: config.compat.versions_skip_any,
+            max_txn_bytes: config.max_record(),
+            close_session_lists_paths: rules.close_session_lists_paths,
         },
         reap_interval_ms: rules.container_check_ms,
         reap_per_minute: rules.container_max_per_minute,

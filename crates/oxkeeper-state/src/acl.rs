@@ -12,8 +12,8 @@ use oxkeeper_proto::{Encode, ErrorCode};
 use crate::auth::{AuthSettings, Provider};
 use crate::x500;
 
-/// Longest encoded list that is accepted after expansion, in bytes. Requests are no longer than this by
-/// default; `auth` entries of a connection with many identities could grow without it.
+/// Longest encoded list that [`expand`] accepts, in bytes. A server does not use this limit: it
+/// passes the space that is left in the transaction to [`expand_within`].
 pub const MAX_ACL_BYTES: usize = oxkeeper_proto::jute::DEFAULT_MAX_BUFFER;
 
 /// Does `acl` grant at least one of `wanted` (bits of [`perms`]) to someone with these identities?
@@ -122,6 +122,16 @@ pub fn expand(
     entries: Option<&[AclEntry<'_>]>,
     ids: &[Id],
 ) -> Result<Vec<Acl>, ErrorCode> {
+    expand_within(settings, entries, ids, MAX_ACL_BYTES)?.ok_or(ErrorCode::InvalidAcl)
+}
+
+/// Like [`expand`], but returns `None` as soon as the encoded entries exceed `max_bytes`.
+pub fn expand_within(
+    settings: &AuthSettings,
+    entries: Option<&[AclEntry<'_>]>,
+    ids: &[Id],
+    max_bytes: usize,
+) -> Result<Option<Vec<Acl>>, ErrorCode> {
     let entries = entries.unwrap_or_default();
     if entries.is_empty() {
         return Err(ErrorCode::InvalidAcl);
@@ -139,12 +149,12 @@ pub fn expand(
             let before = expanded.len();
             expand_entry(settings, entry, ids, &mut expanded)?;
             len += encoded_len(&expanded[before..]);
-            if len > MAX_ACL_BYTES {
-                return Err(ErrorCode::InvalidAcl);
+            if len > max_bytes {
+                return Ok(None);
             }
         }
     }
-    Ok(expanded)
+    Ok(Some(expanded))
 }
 
 /// Bytes of the entries of a list.

@@ -7,27 +7,34 @@
 //! Source: `docs/spec/client-protocol.md` 7 to 9, 11, 14; `docs/spec/storage-formats.md` 3, 9.
 
 mod attempt;
+mod close;
 mod create;
 mod deeds;
 mod overlay;
 mod parse;
 mod reap;
 mod reconfig;
+mod size;
+
+use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
 use oxkeeper_proto::client::{Id, ReconfigRequest};
+use oxkeeper_proto::jute::DEFAULT_MAX_BUFFER;
 use oxkeeper_proto::txn::{DIGEST_VERSION, Payload, Txn, TxnDigest, TxnHeader};
 use oxkeeper_proto::{Decode, ErrorCode, OpCode, SessionId, Zxid};
 
 use crate::State;
 use crate::auth::AuthSettings;
 use attempt::Attempt;
+pub use close::omits_ephemerals;
 pub use deeds::{Deed, deeds};
 use overlay::Overlay;
 use parse::{Operation, parse};
 pub use parse::{makes_ephemeral, parses};
 pub use reap::containers_to_reap;
 pub use reconfig::{Members, may_change_members};
+use size::Size;
 
 /// Rules that a leader prepares requests by. The same on every server of an ensemble.
 #[derive(Clone, Debug)]
@@ -52,6 +59,11 @@ pub struct PrepareSettings {
     /// A version of data or of an ACL that would become -1, which stands for "any" in requests, becomes 0
     /// (ZOOKEEPER-4743).
     pub versions_skip_any: bool,
+    /// Longest payload of a transaction, with header and digest, in bytes: `jute.maxbuffer` plus
+    /// `jute.maxbuffer.extrasize`. A request that needs more fails with `BadArguments`.
+    pub max_txn_bytes: usize,
+    /// `closeSessionTxn.enabled`: does a closeSession record list the session's ephemerals?
+    pub close_session_lists_paths: bool,
 }
 
 impl Default for PrepareSettings {
@@ -65,6 +77,8 @@ impl Default for PrepareSettings {
             nothing_to_reconfigure: false,
             reap_never_used_ms: 0,
             versions_skip_any: false,
+            max_txn_bytes: 2 * DEFAULT_MAX_BUFFER,
+            close_session_lists_paths: true,
         }
     }
 }
@@ -126,6 +140,8 @@ pub struct Prepare {
     payloads: Payloads,
     /// The path of the last request that a quota refused, until somebody asks.
     over_quota: Option<String>,
+    /// Paths whose deletes are still to be repeated after the last closeSession.
+    repeated: VecDeque<String>,
 }
 
 impl Prepare {
@@ -136,6 +152,7 @@ impl Prepare {
             settings,
             payloads: Payloads::default(),
             over_quota: None,
+            repeated: VecDeque::new(),
         }
     }
 
@@ -171,22 +188,40 @@ impl Prepare {
         request: &WriteRequest<'_>,
         session: SessionCheck,
     ) -> Prepared {
-        self.overlay.settle(state);
         let operation = match parse(request.op, request.body) {
             Ok(operation) => operation,
             Err(code) => return Prepared::Refused(code),
         };
         let reaping = matches!(operation, Operation::DeleteContainer { .. });
-        let settings = &self.settings;
-        let (overlay, over_quota) = (&mut self.overlay, &mut self.over_quota);
-        let mut attempt =
-            Attempt { overlay, over_quota, state, request, settings, session, acl_bytes: 0 };
+        let mut attempt = self.attempt(state, request, session);
         let prepared = attempt.operation(operation);
-        match prepared {
-            Ok(txn) => Prepared::Txn(self.payload(state, request, txn)),
-            Err(code) if reaping => Prepared::Refused(code),
-            Err(code) => Prepared::Txn(self.payload(state, request, Txn::Error(code.code()))),
+        let Attempt { size, unlisted, .. } = attempt;
+        size.log_excess(request);
+        let txn = match prepared {
+            Ok(txn) => txn,
+            Err(code) if reaping => return Prepared::Refused(code),
+            Err(code) => Txn::Error(code.code()),
+        };
+        let payload = self.payload(state, request, txn, &size);
+        let Some(unlisted) = unlisted else { return Prepared::Txn(payload) };
+        self.repeated = unlisted;
+        Prepared::Txn(close::with_null_list(&payload))
+    }
+
+    /// Begins to prepare a request.
+    fn attempt<'a>(
+        &'a mut self,
+        state: &'a State,
+        request: &'a WriteRequest<'a>,
+        session: SessionCheck,
+    ) -> Attempt<'a> {
+        self.overlay.settle(state);
+        if self.has_repeated_deletes() {
+            self.repeated = VecDeque::new();
         }
+        let Prepare { overlay, over_quota, settings, .. } = self;
+        let size = Size::new(settings.max_txn_bytes);
+        Attempt { overlay, over_quota, state, request, settings, session, size, unlisted: None }
     }
 
     /// Prepares a reconfig in an ensemble whose members can change. (Elsewhere it is refused as any other
@@ -198,21 +233,19 @@ impl Prepare {
         session: SessionCheck,
         members: &Members<'_>,
     ) -> Prepared {
-        self.overlay.settle(state);
         let Ok(asked) = ReconfigRequest::from_bytes(request.body) else {
             return Prepared::Refused(ErrorCode::MarshallingError);
         };
         let next = members.change(&asked, request.zxid).map(|config| config.to_string());
-        let settings = &self.settings;
-        let (overlay, over_quota) = (&mut self.overlay, &mut self.over_quota);
-        let mut attempt =
-            Attempt { overlay, over_quota, state, request, settings, session, acl_bytes: 0 };
+        let mut attempt = self.attempt(state, request, session);
         let txn = attempt
             .check_session(false)
             .and(next.as_ref().map_err(|code| *code))
             .and_then(|text| attempt.reconfig(text.as_bytes()));
         let txn = txn.unwrap_or_else(|code| Txn::Error(code.code()));
-        Prepared::Txn(self.payload(state, request, txn))
+        let size = attempt.size;
+        size.log_excess(request);
+        Prepared::Txn(self.payload(state, request, txn, &size))
     }
 
     /// The payload of a request that failed before it could be prepared.
@@ -230,7 +263,13 @@ impl Prepare {
     }
 
     /// Encodes the transaction, with the digest that the tree will have after it.
-    fn payload(&mut self, state: &State, request: &WriteRequest<'_>, txn: Txn<'_>) -> Bytes {
+    fn payload(
+        &mut self,
+        state: &State,
+        request: &WriteRequest<'_>,
+        txn: Txn<'_>,
+        size: &Size,
+    ) -> Bytes {
         let header = TxnHeader {
             client_id: request.session,
             cxid: request.cxid,
@@ -242,8 +281,11 @@ impl Prepare {
             self.settings.digests && state.digests_enabled() && !matches!(txn, Txn::Error(_));
         let digest = wanted
             .then(|| TxnDigest { version: DIGEST_VERSION, tree: self.overlay.digest() as i64 });
-        // A transaction is about as long as its request.
-        self.payloads.encode(&Payload { header, txn, digest }, request.body.len() + 96)
+        // An error needs no reservation: without a digest it is shorter than any other record.
+        let reserved = size.used();
+        let payload = self.payloads.encode(&Payload { header, txn, digest }, reserved);
+        assert!(payload.len() <= reserved, "every byte of a transaction was reserved");
+        payload
     }
 }
 
@@ -259,10 +301,11 @@ impl Payloads {
     /// Bytes of a block, which lives as long as one payload in it.
     const BLOCK: usize = 16 << 10;
 
-    /// `about`: how long it will be. A long one has an allocation of its own.
-    fn encode(&mut self, payload: &Payload<'_>, about: usize) -> Bytes {
-        if Payloads::BLOCK / 4 < about {
-            let mut alone = Vec::with_capacity(about);
+    /// Encodes a payload of at most `max_len` bytes. A long one gets an allocation of its own, so
+    /// that neither the scratch buffer nor a block grows.
+    fn encode(&mut self, payload: &Payload<'_>, max_len: usize) -> Bytes {
+        if Payloads::BLOCK / 4 < max_len {
+            let mut alone = Vec::with_capacity(max_len);
             payload.encode(&mut alone);
             return alone.into();
         }
@@ -270,7 +313,7 @@ impl Payloads {
         payload.encode(&mut self.scratch);
         let len = self.scratch.len();
         if self.block.capacity() < len {
-            self.block = BytesMut::with_capacity(Payloads::BLOCK.max(len));
+            self.block = BytesMut::with_capacity(Payloads::BLOCK);
         }
         self.block.extend_from_slice(&self.scratch);
         self.block.split().freeze()

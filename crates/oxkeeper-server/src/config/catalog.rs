@@ -130,7 +130,7 @@ keys! {
     "digest.enabled" Property Switch "true" "" Used "Members compare a digest of all data with each transaction";
     "autopurge.snapRetainCount" File Number "3" "snapshots" Used "What autopurge keeps, with the logs behind them; at least 3";
     "autopurge.purgeInterval" File Number "0" "hours" Used "How often old snapshots and logs are removed; 0: never. Or with a unit: `30m`, also `ms`, `s`, `h`, `d`";
-    "closeSessionTxn.enabled" Property Switch "true" "" Idle "The end of a session always lists its ephemeral znodes in the log";
+    "closeSessionTxn.enabled" Property Switch "true" "" Used "The closeSession transaction lists the session's ephemeral znodes, which makes a replay over a fuzzy snapshot exact. Oxkeeper reads both forms; Apache ZooKeeper needs the same value on all members";
     // Clients.
     "clientPort" File Port "" "" Used "Where clients connect; 2181 is the usual one. The `server.N` line may have it instead";
     "clientPortAddress" File Host "0.0.0.0" "" Used "The address of that port";
@@ -146,7 +146,7 @@ keys! {
     "clientTcpKeepAlive" Property Switch "false" "" Used "TCP keepalive for clients";
     "nio.sessionlessCnxnTimeout" Property Number "10000" "ms" Used "Time for a connection to begin a session";
     "jute.maxbuffer" Process Number "1048575" "bytes" Used "Longest request, and so the largest data of a znode. The same on all servers, and on clients that read such data";
-    "jute.maxbuffer.extrasize" Property Number "" "bytes" Used "That records between servers may be longer; as jute.maxbuffer without it";
+    "jute.maxbuffer.extrasize" Property Number "" "bytes" Used "A transaction may be this much longer than `jute.maxbuffer`; a write that needs more fails with BadArguments. The default is the value of `jute.maxbuffer`, and the minimum is 1024. Use the same value on all servers";
     "globalOutstandingLimit" Property Number "1000" "requests" Used "That may wait in a server before it reads no more from clients";
     "largeRequestMaxBytes" Property Number "104857600" "bytes" Used "That large requests in flight may have together";
     "largeRequestThreshold" Property Number "-1" "bytes" Used "From which a request is large; -1: none";

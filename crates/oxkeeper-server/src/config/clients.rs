@@ -7,6 +7,10 @@ use oxkeeper_proto::ensemble::HostPort;
 use super::LoadError;
 use super::settings::Settings;
 
+/// Lowest `jute.maxbuffer.extrasize`, as in Apache ZooKeeper. It leaves space for the headers that
+/// servers add to a request of full length.
+const MIN_EXTRA_SIZE: i64 = 1024;
+
 /// Limits of client connections, with the reference's names.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClientConfig {
@@ -48,14 +52,16 @@ pub struct ClientConfig {
 
 /// Settings of connections and requests.
 pub(super) fn read(settings: &Settings) -> Result<ClientConfig, LoadError> {
-    let max_buffer = settings.process_integer("jute.maxbuffer");
+    let max_buffer: usize = settings.process_integer("jute.maxbuffer");
+    let default_extra = i64::try_from(max_buffer).unwrap_or(i64::MAX);
+    let extra_size = settings.integer_or("jute.maxbuffer.extrasize", default_extra);
     Ok(ClientConfig {
         max_per_address: settings.number::<i32>("maxClientCnxns")?.max(0).unsigned_abs() as usize,
         max_total: settings.integer::<i32>("maxCnxns").max(0).unsigned_abs() as usize,
         keepalive: settings.flag("clientTcpKeepAlive"),
         sessionless_timeout_ms: settings.integer("nio.sessionlessCnxnTimeout"),
         max_buffer,
-        extra_size: settings.integer_or("jute.maxbuffer.extrasize", max_buffer),
+        extra_size: usize::try_from(extra_size.max(MIN_EXTRA_SIZE)).unwrap_or(usize::MAX),
         global_outstanding: settings.integer("globalOutstandingLimit"),
         throttle_max_requests: settings.integer("request_throttle_max_requests"),
         throttled_op_wait_ms: settings.integer("throttled_op_wait_time"),

@@ -28,6 +28,8 @@ pub struct RuleConfig {
     pub container_max_per_minute: u32,
     /// `znode.container.maxNeverUsedIntervalMs`; 0: never.
     pub container_never_used_ms: i64,
+    /// `closeSessionTxn.enabled`.
+    pub close_session_lists_paths: bool,
 }
 
 /// Settings of requests.
@@ -48,5 +50,6 @@ pub(super) fn read(settings: &Settings, compat: &Compat) -> RuleConfig {
             Some(_) => settings.process_long("znode.container.maxNeverUsedIntervalMs"),
             None => compat.never_used_ms,
         },
+        close_session_lists_paths: settings.flag("closeSessionTxn.enabled"),
     }
 }

@@ -4,6 +4,7 @@
 //! Source of the orders: `docs/spec/client-protocol.md` 8, 9.
 
 use std::borrow::Cow;
+use std::collections::VecDeque;
 
 use oxkeeper_proto::client::{AclEntry, perms};
 use oxkeeper_proto::txn::Txn;
@@ -11,6 +12,7 @@ use oxkeeper_proto::{Acl, ErrorCode, OpCode, Zxid};
 
 use super::overlay::{AclRef, Overlay, Record};
 use super::parse::Operation;
+use super::size::{self, Excess, Size};
 use super::{PrepareSettings, SessionCheck, WriteRequest, reap};
 use crate::quota::{self, Track};
 use crate::state::CONFIG_NODE;
@@ -25,8 +27,10 @@ pub(super) struct Attempt<'a> {
     pub(super) request: &'a WriteRequest<'a>,
     pub(super) settings: &'a PrepareSettings,
     pub(super) session: SessionCheck,
-    /// Bytes of the ACLs expanded so far.
-    pub(super) acl_bytes: usize,
+    /// Bytes of the transaction so far.
+    pub(super) size: Size,
+    /// Set by a closeSession whose paths do not fit: the paths whose deletes must be repeated.
+    pub(super) unlisted: Option<VecDeque<String>>,
 }
 
 impl Attempt<'_> {
@@ -51,7 +55,10 @@ impl Attempt<'_> {
                 Err(ErrorCode::Unimplemented)
             }
             Operation::Reconfig => Err(ErrorCode::ReconfigDisabled),
-            Operation::CreateSession { timeout_ms } => Ok(Txn::CreateSession { timeout_ms }),
+            Operation::CreateSession { timeout_ms } => {
+                self.size.reserve(size::INT)?;
+                Ok(Txn::CreateSession { timeout_ms })
+            }
             Operation::CloseSession => Ok(self.close_session()),
         }
     }
@@ -81,15 +88,15 @@ impl Attempt<'_> {
         if acl::permits_node(auth, acl, wanted, ids) { Ok(()) } else { Err(ErrorCode::NoAuth) }
     }
 
-    /// The list to store. All lists of one request together are bounded: a transaction must not be much
-    /// longer than the request it came from.
+    /// Returns the ACL to store. Expansion stops as soon as the list cannot fit into the
+    /// transaction, which bounds the memory that a short request can take.
     pub(super) fn expand(
         &mut self,
         entries: Option<&[AclEntry<'_>]>,
     ) -> Result<Vec<Acl>, ErrorCode> {
-        let acl = acl::expand(&self.settings.auth, entries, self.request.ids)?;
-        self.acl_bytes += acl::encoded_len(&acl);
-        if self.acl_bytes > acl::MAX_ACL_BYTES { Err(ErrorCode::InvalidAcl) } else { Ok(acl) }
+        let (auth, ids) = (&self.settings.auth, self.request.ids);
+        let expanded = acl::expand_within(auth, entries, ids, self.size.left())?;
+        expanded.ok_or_else(|| self.size.refuse(Excess::Acl))
     }
 
     fn delete<'b>(
@@ -110,6 +117,7 @@ impl Attempt<'_> {
         if node.children > 0 {
             return Err(ErrorCode::NotEmpty);
         }
+        self.size.reserve(size::string(&path))?;
         self.remove(parent_path, parent, &path, &node);
         Ok(Txn::Delete { op: OpCode::Delete, path })
     }
@@ -130,6 +138,7 @@ impl Attempt<'_> {
             return Err(ErrorCode::BadVersion);
         }
         let parent = self.get(parent_path)?;
+        self.size.reserve(size::string(&path))?;
         self.remove(parent_path, parent, &path, &node);
         Ok(Txn::Delete { op: OpCode::DeleteContainer, path })
     }
@@ -159,6 +168,7 @@ impl Attempt<'_> {
         let len = data.map_or(0, <[u8]>::len);
         self.check_quota(&path, 0, len as i64 - node.data_len as i64)?;
         check_version(node.stat.version, version)?;
+        self.size.reserve(size::string(&path) + size::buffer(data) + size::INT)?;
         let mut changed = node.clone();
         changed.data_len = len;
         changed.prefix = self.overlay.prefix(&path, data);
@@ -182,6 +192,11 @@ impl Attempt<'_> {
     pub(super) fn reconfig<'b>(&mut self, text: &'b [u8]) -> Result<Txn<'b>, ErrorCode> {
         let node = self.get(CONFIG_NODE)?;
         self.permit(&node, perms::WRITE)?;
+        if text.len() > size::MAX_CONFIG_BYTES {
+            return Err(self.size.refuse(Excess::Config));
+        }
+        let record = size::string(CONFIG_NODE) + size::buffer(Some(text)) + size::INT;
+        self.size.reserve(size::NEXT_LEADER + record)?;
         let mut changed = node.clone();
         changed.data_len = text.len();
         changed.stat.version = -1;
@@ -206,6 +221,7 @@ impl Attempt<'_> {
         let node = self.get(&path)?;
         self.permit(&node, perms::ADMIN)?;
         check_version(node.stat.aversion, version)?;
+        self.size.reserve(size::string(&path) + size::acl(&acl) + size::INT)?;
         let mut changed = node.clone();
         changed.acl = AclRef::New(acl.clone().into());
         changed.stat.aversion = self.next(node.stat.aversion);
@@ -214,7 +230,7 @@ impl Attempt<'_> {
         Ok(Txn::SetAcl { path, acl, version })
     }
 
-    fn check<'b>(&self, path: Cow<'b, str>, version: i32) -> Result<Txn<'b>, ErrorCode> {
+    fn check<'b>(&mut self, path: Cow<'b, str>, version: i32) -> Result<Txn<'b>, ErrorCode> {
         self.check_session(false)?;
         if !path::is_valid(&path) {
             return Err(ErrorCode::BadArguments);
@@ -222,6 +238,7 @@ impl Attempt<'_> {
         let node = self.get(&path)?;
         self.permit(&node, perms::READ)?;
         check_version(node.stat.version, version)?;
+        self.size.reserve(size::string(&path) + size::INT)?;
         Ok(Txn::Check { path, version: self.next(node.stat.version) })
     }
 
@@ -229,19 +246,19 @@ impl Attempt<'_> {
     /// failed and for each after it. What the reference stumbles over (a null id, a quota's text) fails
     /// the multi as a whole.
     fn multi<'b>(&mut self, parts: Vec<Operation<'b>>) -> Result<Txn<'b>, ErrorCode> {
-        let mut txns = Vec::with_capacity(parts.len());
+        let count = parts.len();
+        let mut txns = Vec::with_capacity(count);
         let mut failed = None;
+        self.size.reserve(size::INT)?;
         self.overlay.begin();
         for part in parts {
-            if failed.is_some() {
-                txns.push(Txn::Error(ErrorCode::RuntimeInconsistency.code()));
-                continue;
-            }
-            match self.operation(part) {
+            let before = self.size.used();
+            match self.size.reserve(size::PART_HEADER).and_then(|()| self.operation(part)) {
                 Ok(txn) => txns.push(self.for_old_members(txn)),
                 Err(code) => {
+                    self.size.release_to(before);
                     failed = Some(code);
-                    txns.push(Txn::Error(code.code()));
+                    break;
                 }
             }
         }
@@ -250,9 +267,30 @@ impl Attempt<'_> {
             Some(_) => self.overlay.roll_back(),
         }
         match failed {
+            None => Ok(Txn::Multi(txns)),
             Some(ErrorCode::MarshallingError) => Err(ErrorCode::MarshallingError),
-            _ => Ok(Txn::Multi(txns)),
+            Some(code) => self.failed_multi(txns, code, count),
         }
+    }
+
+    /// Builds the record of a multi of `count` operations, of which the one after `txns` has failed.
+    fn failed_multi<'b>(
+        &mut self,
+        mut txns: Vec<Txn<'b>>,
+        code: ErrorCode,
+        count: usize,
+    ) -> Result<Txn<'b>, ErrorCode> {
+        let errors = (count - txns.len()) * size::ERROR_PART;
+        if self.size.excess.is_some() || !self.size.try_reserve(errors) {
+            // The operations before the failed one are never applied, and their result is error 0.
+            // Logging that result in their place gives the same reply from a short record.
+            txns.fill(Txn::Error(0));
+            self.size.clear();
+            self.size.reserve(size::INT + count * size::ERROR_PART)?;
+        }
+        txns.push(Txn::Error(code.code()));
+        txns.resize(count, Txn::Error(ErrorCode::RuntimeInconsistency.code()));
+        Ok(Txn::Multi(txns))
     }
 
     fn for_old_members<'b>(&self, mut txn: Txn<'b>) -> Txn<'b> {
@@ -263,29 +301,6 @@ impl Attempt<'_> {
             create.op = OpCode::Create;
         }
         txn
-    }
-
-    /// Ends the requester's session, and its ephemerals with it.
-    fn close_session<'b>(&mut self) -> Txn<'b> {
-        let session = self.request.session;
-        let owners = self.state.tree.owner_rules();
-        let mut paths = Vec::new();
-        for path in self.overlay.ephemeral_candidates(self.state, session) {
-            let Some(node) = self.overlay.get(self.state, &path) else { continue };
-            if owners.kind(node.stat.ephemeral_owner) != crate::OwnerKind::Ephemeral(session) {
-                continue;
-            }
-            let parent_path = path::parent(&path).expect("the root is no ephemeral");
-            match self.get(parent_path) {
-                Ok(parent) => self.remove(parent_path, parent, &path, &node),
-                // An ephemeral of this session, and gone already: no server makes children of those,
-                // but a log or a snapshot of another's making may have some.
-                Err(_) => self.overlay.put(self.zxid(), &path, Some(&node), None),
-            }
-            paths.push(Cow::Owned(path));
-        }
-        self.overlay.close(self.zxid(), session);
-        Txn::CloseSession { paths: Some(paths) }
     }
 
     /// Hard limits. Usage is that of the state: writes in flight are not counted.

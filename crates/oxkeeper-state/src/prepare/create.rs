@@ -12,6 +12,7 @@ use oxkeeper_proto::{Acl, ErrorCode, OpCode};
 use super::attempt::Attempt;
 use super::overlay::{AclRef, Record};
 use super::parse::Create;
+use super::size;
 use crate::owner::MAX_TTL_MS;
 use crate::{OPEN_ACL, OwnerKind, path};
 
@@ -63,6 +64,7 @@ impl Attempt<'_> {
             return Err(ErrorCode::NoChildrenForEphemerals);
         }
         self.check_quota(&path, 1, create.data.map_or(0, <[u8]>::len) as i64)?;
+        self.size.reserve(size::create(&path, create.data, &acl, mode))?;
         let parent_cversion = self.grow(parent_path, parent);
         self.insert(&path, create.data, &acl, mode);
         let Create { op, data, .. } = create;

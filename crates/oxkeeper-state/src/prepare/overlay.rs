@@ -3,7 +3,8 @@
 //! A record holds what checks and the digest need of a node as it will be: the stat, the number of
 //! children, the length of the data and the digest's value after path and data; never the data. It
 //! stays until the last transaction that changed the node is applied. A multi that fails takes its
-//! changes back by the undo list.
+//! changes back by the undo list. The ephemerals of a closing session get no record: they are hidden
+//! by their owner, so that a large session does not fill the overlay.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,7 +15,12 @@ use hashbrown::{HashMap, HashSet};
 use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_proto::{Acl, SessionId, Zxid};
 
-use crate::{AclId, NodeId, State, digest};
+use super::close::Ephemeral;
+use crate::{AclId, NodeId, OwnerKind, State, digest};
+
+/// Number of entries for which each collection keeps its memory. A larger one shrinks when it is
+/// mostly empty, so that a burst does not pin memory.
+const KEPT_CAPACITY: usize = 8192;
 
 /// The ACL of a record.
 #[derive(Clone, Debug)]
@@ -125,6 +131,22 @@ impl Overlay {
                 }
             }
         }
+        if self.traces.capacity() > KEPT_CAPACITY && self.traces.len() < self.traces.capacity() / 8
+        {
+            self.shrink();
+        }
+    }
+
+    /// Frees unused memory. Every entry of the other collections has a trace, so the traces
+    /// decide for all of them.
+    #[cold]
+    fn shrink(&mut self) {
+        let capacity = KEPT_CAPACITY.max(2 * self.traces.len());
+        self.traces.shrink_to(capacity);
+        self.nodes.shrink_to(capacity);
+        self.closing.shrink_to(capacity);
+        self.ephemerals.shrink_to(capacity);
+        self.ephemerals.values_mut().for_each(|paths| paths.shrink_to(2 * paths.len()));
     }
 
     /// The node at `path`, if it will exist.
@@ -134,15 +156,24 @@ impl Overlay {
         {
             return entry.record.clone();
         }
-        state.tree.lookup(path).map(|node| self.load(state, node, path))
+        self.lookup(state, path).map(|node| self.load(state, node, path))
     }
 
     /// Will there be a node at `path`?
     pub(super) fn exists(&self, state: &State, path: &str) -> bool {
         match self.nodes.get(path) {
             Some(entry) => entry.record.is_some(),
-            None => state.tree.lookup(path).is_some(),
+            None => self.lookup(state, path).is_some(),
         }
+    }
+
+    /// The node at `path` in `state`, unless it is an ephemeral of a closing session.
+    fn lookup(&self, state: &State, path: &str) -> Option<NodeId> {
+        let is_deleted = |node| match state.tree.owner_kind(node) {
+            OwnerKind::Ephemeral(session) => self.closing.contains(&session),
+            _ => false,
+        };
+        state.tree.lookup(path).filter(|node| self.closing.is_empty() || !is_deleted(*node))
     }
 
     fn load(&self, state: &State, node: NodeId, path: &str) -> Record {
@@ -198,21 +229,47 @@ impl Overlay {
         self.traces.push_back((zxid, Trace::Ephemeral(session)));
     }
 
-    /// Paths that may be ephemerals of `session` when everything proposed is applied, sorted.
-    pub(super) fn ephemeral_candidates(&self, state: &State, session: SessionId) -> Vec<String> {
-        let mut paths: Vec<String> = state.ephemerals(session).collect();
-        if let Some(proposed) = self.ephemerals.get(&session) {
-            paths.extend(proposed.iter().map(|path| path.to_string()));
-            paths.sort_unstable();
-            paths.dedup();
-        }
-        paths
-    }
-
-    /// From here on the session's requests fail.
-    pub(super) fn close(&mut self, zxid: Zxid, session: SessionId) {
-        self.closing.insert(session);
+    /// Closes a session: its requests fail from here on, and its ephemerals are deleted. Returns
+    /// the ephemerals; the caller must update their parents.
+    pub(super) fn close(
+        &mut self,
+        state: &State,
+        zxid: Zxid,
+        session: SessionId,
+    ) -> Vec<Ephemeral> {
+        assert!(self.undo.is_none(), "a multi does not close a session");
         self.traces.push_back((zxid, Trace::Closing(session)));
+        if !self.closing.insert(session) {
+            // An earlier close that is not applied yet has deleted them.
+            return Vec::new();
+        }
+        let mut deleted = Vec::new();
+        // Paths for which a record, not the state, says whose they will be.
+        let mut changed: Vec<String> = Vec::new();
+        for node in state.ephemeral_nodes(session) {
+            let path = state.tree.path(node);
+            if self.nodes.contains_key(&*path) {
+                changed.push(path);
+                continue;
+            }
+            if self.digests {
+                self.digest = self.digest.wrapping_sub(state.tree.digest(node, &path));
+            }
+            deleted.push(Ephemeral::new(path, &state.tree.persisted(node)));
+        }
+        let proposed = self.ephemerals.get(&session).into_iter().flatten();
+        changed.extend(proposed.map(|path| path.to_string()));
+        for path in changed {
+            // A path that occurs twice is found deleted the second time.
+            if let Some(node) = self.get(state, &path)
+                && state.tree.owner_rules().kind(node.stat.ephemeral_owner)
+                    == OwnerKind::Ephemeral(session)
+            {
+                self.put(zxid, &path, Some(&node), None);
+                deleted.push(Ephemeral::new(path, &node.stat));
+            }
+        }
+        deleted
     }
 
     /// Is the end of the session proposed?
@@ -252,6 +309,13 @@ impl Overlay {
                 }
             }
         }
+    }
+
+    /// The number of entries that the largest collection has memory for.
+    #[cfg(test)]
+    pub(super) fn capacity(&self) -> usize {
+        let maps = self.nodes.capacity().max(self.ephemerals.capacity());
+        maps.max(self.closing.capacity()).max(self.traces.capacity())
     }
 
     /// Is nothing kept?

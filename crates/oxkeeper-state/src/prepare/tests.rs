@@ -1,7 +1,9 @@
 //! Requests prepared and applied: the traps of `docs/spec/client-protocol.md` 21 that belong to writes,
-//! and random requests against a naive model.
+//! size limits, large sessions, and random requests against a naive model.
 
+mod close;
 mod model;
 mod random;
+mod sizes;
 mod traps;
 mod world;

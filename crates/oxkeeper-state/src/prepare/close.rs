@@ -1,0 +1,192 @@
+//! Closing a session, however many ephemerals it owns.
+//!
+//! A session always ends in one closeSession transaction: every server deletes the paths that the
+//! record lists, and then all other ephemerals that it knows for the session. No reader and no
+//! later leader can therefore find a live session that has lost some of its ephemerals.
+//!
+//! The list matters only when the log is replayed over a fuzzy snapshot (ZOOKEEPER-3145). Such a
+//! snapshot can hold a parent from before the close without the deleted child, or a znode that
+//! another session has created at the same path since. If the list does not fit into the record,
+//! the record has none, and *repeated deletes* follow it directly: multis that delete the same
+//! paths again. On an exact tree they find nothing and only raise the parents' pzxid. In a replay
+//! they do the work of the list.
+//!
+//! Source: `docs/spec/storage-formats.md` 3.4, 8.
+
+use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use oxkeeper_proto::snapshot::StatPersisted;
+use oxkeeper_proto::txn::{Payload, Txn};
+use oxkeeper_proto::{OpCode, Zxid};
+
+use super::attempt::Attempt;
+use super::size::{self, Size};
+use super::{Prepare, WriteRequest};
+use crate::{State, path};
+
+/// Maximum bytes of repeated deletes after one close. They are proposed at once, so they must
+/// stay well below what a leader queues for a learner.
+const MAX_REPEATED_BYTES: usize = 128 << 20;
+/// Deletes that are not [`Ephemeral::essential`] are repeated only up to this total, in bytes,
+/// newest ephemeral first. A replay needs them only for znodes created while the snapshot was
+/// being written.
+const MAX_OPTIONAL_BYTES: usize = 16 << 20;
+
+/// An ephemeral that a close deletes.
+#[derive(Debug)]
+pub(super) struct Ephemeral {
+    path: String,
+    czxid: i64,
+    /// A replay may need this delete however old the znode is: it is the one that raises its
+    /// parent's pzxid, or the log may hold a setData or setACL of the znode.
+    essential: bool,
+}
+
+impl Ephemeral {
+    pub(super) fn new(path: String, stat: &StatPersisted) -> Ephemeral {
+        let essential = stat.mzxid != stat.czxid || stat.version != 0 || stat.aversion != 0;
+        Ephemeral { path, czxid: stat.czxid, essential }
+    }
+}
+
+/// Is this a closeSession with an empty or null list, although `state` has ephemerals of the
+/// session? Ask before it is applied. A fuzzy snapshot that spans such a transaction can be
+/// replayed exactly only together with the repeated deletes after it.
+pub fn omits_ephemerals(state: &State, payload: &Payload<'_>) -> bool {
+    matches!(&payload.txn, Txn::CloseSession { paths: Some(paths) } if paths.is_empty())
+        && state.ephemeral_nodes(payload.header.client_id).next().is_some()
+}
+
+impl Attempt<'_> {
+    /// Ends the requester's session, and its ephemerals with it.
+    pub(super) fn close_session<'b>(&mut self) -> Txn<'b> {
+        let (zxid, session) = (self.zxid(), self.request.session);
+        let mut ephemerals = self.overlay.close(self.state, zxid, session);
+        self.shrink_parents(&mut ephemerals);
+        if !self.settings.close_session_lists_paths {
+            return Txn::CloseSession { paths: None };
+        }
+        let list_bytes: usize = ephemerals.iter().map(|node| size::string(&node.path)).sum();
+        if self.size.try_reserve(size::INT + list_bytes) {
+            let mut paths: Vec<_> = ephemerals.into_iter().map(|node| node.path.into()).collect();
+            paths.sort_unstable();
+            return Txn::CloseSession { paths: Some(paths) };
+        }
+        tracing::info!(
+            session = format_args!("{session:#x}"),
+            ephemerals = ephemerals.len(),
+            "Closing a session whose ephemerals are too many to list in one transaction"
+        );
+        self.size.try_reserve(size::INT);
+        let longest = Size::new(self.settings.max_txn_bytes).left() - size::INT;
+        // A path from a time with a higher limit may not fit even alone.
+        ephemerals.retain(|node| delete_bytes(&node.path) <= longest);
+        self.unlisted = Some(to_repeat(ephemerals, MAX_REPEATED_BYTES, MAX_OPTIONAL_BYTES));
+        Txn::CloseSession { paths: Some(Vec::new()) }
+    }
+
+    /// Takes the ephemerals out of their parents, and marks one of each parent as essential.
+    fn shrink_parents(&mut self, ephemerals: &mut [Ephemeral]) {
+        let zxid = self.zxid();
+        let mut deleted = BTreeMap::<&str, u32>::new();
+        for Ephemeral { path, essential, .. } in ephemerals {
+            let count = deleted.entry(parent_of(path)).or_default();
+            *essential |= *count == 0;
+            *count += 1;
+        }
+        for (parent_path, count) in deleted {
+            // A parent is missing only if it is an ephemeral that is gone itself. No server
+            // creates children of ephemerals, but data written by other tools may have some.
+            let Ok(parent) = self.get(parent_path) else { continue };
+            let mut changed = parent.clone();
+            changed.children -= count;
+            changed.stat.pzxid = changed.stat.pzxid.max(zxid.0);
+            self.overlay.put(zxid, parent_path, Some(&parent), Some(changed));
+        }
+    }
+}
+
+impl Prepare {
+    /// Must [`Prepare::repeated_deletes`] be proposed next? This is the case after a closeSession
+    /// whose paths did not fit into its record.
+    ///
+    /// Preparing any other request discards the remaining deletes, because that request may
+    /// create one of their paths again.
+    pub fn has_repeated_deletes(&self) -> bool {
+        !self.repeated.is_empty()
+    }
+
+    /// Returns the payload of the next multi of repeated deletes, as transaction `zxid` of the
+    /// server itself. It must be proposed.
+    ///
+    /// # Panics
+    /// If [`Prepare::has_repeated_deletes`] is false.
+    pub fn repeated_deletes(&mut self, state: &State, zxid: Zxid, time_ms: i64) -> Bytes {
+        self.overlay.settle(state);
+        let mut size = Size::new(self.settings.max_txn_bytes);
+        size.try_reserve(size::INT);
+        let mut deletes = Vec::new();
+        while let Some(path) =
+            self.repeated.pop_front_if(|path| size.try_reserve(delete_bytes(path)))
+        {
+            deletes.push(Txn::Delete { op: OpCode::Delete, path: Cow::Owned(path) });
+        }
+        assert!(!deletes.is_empty(), "a delete is waiting, and each one fits into a transaction");
+        if self.repeated.is_empty() {
+            self.repeated = VecDeque::new();
+        }
+        let mut last_parent = None;
+        for parent_path in deletes.iter().filter_map(Txn::path).map(parent_of) {
+            if last_parent.replace(parent_path) != Some(parent_path)
+                && let Some(parent) = self.overlay.get(state, parent_path)
+                && parent.stat.pzxid < zxid.0
+            {
+                let mut changed = parent.clone();
+                changed.stat.pzxid = zxid.0;
+                self.overlay.put(zxid, parent_path, Some(&parent), Some(changed));
+            }
+        }
+        let op = OpCode::Multi.code();
+        let request = WriteRequest { session: 0, cxid: 0, op, body: &[], ids: &[], zxid, time_ms };
+        self.payload(state, &request, Txn::Multi(deletes), &size)
+    }
+}
+
+/// Turns the empty path list of an encoded closeSession into a null list.
+///
+/// Apache ZooKeeper logs all ephemerals that a list omits in a single line, which for a million
+/// paths can exhaust its heap. With a null list it deletes them silently and still finds the digest.
+pub(super) fn with_null_list(payload: &[u8]) -> Bytes {
+    const COUNT: std::ops::Range<usize> = 32..36;
+    let mut payload = payload.to_vec();
+    payload[COUNT].copy_from_slice(&(-1_i32).to_be_bytes());
+    payload.into()
+}
+
+/// Chooses the paths whose deletes are repeated: essential ones up to `max_bytes`, then the newest
+/// of the others while the total is within `max_optional_bytes`.
+pub(super) fn to_repeat(
+    mut ephemerals: Vec<Ephemeral>,
+    max_bytes: usize,
+    max_optional_bytes: usize,
+) -> VecDeque<String> {
+    ephemerals.sort_by_key(|node| Reverse((node.essential, node.czxid)));
+    let mut bytes = 0;
+    let fits = |node: &Ephemeral| {
+        bytes += delete_bytes(&node.path);
+        bytes <= if node.essential { max_bytes } else { max_optional_bytes }
+    };
+    ephemerals.into_iter().take_while(fits).map(|node| node.path).collect()
+}
+
+/// Bytes of a delete inside a multi.
+fn delete_bytes(path: &str) -> usize {
+    size::PART_HEADER + size::string(path)
+}
+
+fn parent_of(ephemeral: &str) -> &str {
+    path::parent(ephemeral).expect("the root is no ephemeral")
+}

@@ -1,0 +1,195 @@
+//! Sessions whose ephemerals do not fit into one record, and closeSession records without a list.
+
+use bytes::Bytes;
+use oxkeeper_proto::snapshot::{BodyDecoder, StatPersisted};
+use oxkeeper_proto::txn::{Payload, Txn};
+use oxkeeper_proto::{OpCode, Zxid};
+
+use super::world::*;
+use crate::prepare::close::{Ephemeral, to_repeat};
+use crate::prepare::{PrepareSettings, Prepared, omits_ephemerals};
+use crate::{Options, Outcome, State, StateLoader, Walk};
+
+const LIMIT: usize = 256;
+const OTHER: i64 = SESSION + 1;
+const PARENTS: [&str; 3] = ["/a", "/b", "/c"];
+
+/// A world in which [`SESSION`] owns `/a/e0` to `/c/e19`.
+fn world() -> World {
+    let mut world =
+        World::with_settings(PrepareSettings { max_txn_bytes: LIMIT, ..Default::default() });
+    PARENTS.iter().for_each(|parent| world.make(parent));
+    for n in 0..20 {
+        for parent in PARENTS {
+            world.run(OpCode::Create, &create(&format!("{parent}/e{n}"), None, 1));
+        }
+    }
+    world
+}
+
+/// Prepares a request and its repeated deletes, as a leader does.
+fn propose(world: &mut World, session: i64, op: OpCode, body: &[u8]) -> Vec<Bytes> {
+    let Prepared::Txn(payload) = world.prepare(session, op.code(), body) else { panic!("{op:?}") };
+    let mut log = vec![payload];
+    while world.prepare.has_repeated_deletes() {
+        world.zxid += 1;
+        log.push(world.prepare.repeated_deletes(&world.state, Zxid(world.zxid), world.time_ms));
+    }
+    assert!(log.iter().all(|payload| payload.len() <= LIMIT));
+    log
+}
+
+fn replay(state: &mut State, log: &[Bytes]) {
+    for payload in log {
+        state.apply(&Payload::decode(payload).unwrap(), &mut (), false);
+    }
+}
+
+fn load(body: &[u8], zxid: Zxid) -> State {
+    let mut loader = StateLoader::new(2, Options::default());
+    let (mut at, mut decoder) = (0, BodyDecoder::new(LIMIT));
+    while at < body.len() {
+        let (item, len) = decoder.next(&body[at..]).unwrap().unwrap();
+        at += len;
+        item.give(&mut loader).unwrap();
+    }
+    loader.finish(zxid).unwrap()
+}
+
+#[test]
+fn a_large_session_ends_in_one_transaction_that_fits() {
+    let mut world = world();
+    let log = propose(&mut world, SESSION, OpCode::CloseSession, &[]);
+    assert_eq!(log[0][32..36], [0xff; 4], "the list is null");
+    let close = Payload::decode(&log[0]).unwrap();
+    assert!(close.digest.is_some() && omits_ephemerals(&world.state, &close));
+    assert_eq!(world.apply(&log[0]), Outcome::SessionClosed);
+    assert_eq!(world.state.ephemerals_count(), 0);
+    let mut repeated = 0;
+    for payload in &log[1..] {
+        let Payload { header, txn: Txn::Multi(deletes), .. } = Payload::decode(payload).unwrap()
+        else {
+            panic!("repeated deletes are multis")
+        };
+        assert_eq!((header.client_id, header.cxid), (0, 0), "they answer no request");
+        repeated += deletes.len();
+        world.apply(payload);
+    }
+    assert_eq!(repeated, 60);
+    for parent in PARENTS {
+        assert_eq!((world.stat(parent).num_children, world.stat(parent).cversion), (0, 40));
+    }
+}
+
+#[test]
+fn a_list_is_written_exactly_if_it_fits() {
+    let close = |limit| {
+        let mut world = world();
+        world.prepare.settings_mut().max_txn_bytes = limit;
+        let Prepared::Txn(payload) = world.prepare(SESSION, OpCode::CloseSession.code(), &[])
+        else {
+            panic!("a close is never refused")
+        };
+        let omits = omits_ephemerals(&world.state, &Payload::decode(&payload).unwrap());
+        assert_eq!(omits, world.prepare.has_repeated_deletes());
+        (payload.len(), omits)
+    };
+    let (needed, _) = close(usize::MAX);
+    assert_eq!([close(needed), close(needed - 1)], [(needed, false), (48, true)]);
+}
+
+#[test]
+fn requests_around_a_large_close_see_its_effects_before_it_is_applied() {
+    let mut world = world();
+    let steps = [
+        (SESSION, OpCode::Create, create("/a/late", None, 1)),
+        (SESSION, OpCode::SetData, set_data("/a/e1", Some(b"x"), 0)),
+        (OTHER, OpCode::Delete, delete("/b/e2", -1)),
+        (OTHER, OpCode::Create, create("/b/e2", None, 1)),
+        (SESSION, OpCode::CloseSession, vec![]),
+        (SESSION, OpCode::CloseSession, vec![]),
+        (OTHER, OpCode::Delete, delete("/a", -1)),
+        (OTHER, OpCode::Create, create("/c/e3", None, 0)),
+    ];
+    let mut log = Vec::new();
+    for (session, op, body) in steps {
+        log.extend(propose(&mut world, session, op, &body));
+    }
+    for payload in log {
+        let outcome = world.apply(&payload);
+        assert!(!matches!(outcome, Outcome::Failed(_)), "{outcome:?}");
+    }
+    assert_eq!(world.state.tree.lookup("/a"), None);
+    assert_eq!((world.stat("/b").num_children, world.stat("/c").num_children), (1, 1));
+    assert_eq!(world.stat("/b/e2").ephemeral_owner, OTHER);
+}
+
+#[test]
+fn another_request_discards_repeated_deletes() {
+    let mut world = world();
+    world.prepare(SESSION, OpCode::CloseSession.code(), &[]);
+    assert!(world.prepare.has_repeated_deletes());
+    world.prepare(OTHER, OpCode::Create.code(), &create("/a/e0", None, 0));
+    assert!(!world.prepare.has_repeated_deletes());
+}
+
+#[test]
+fn a_large_close_is_replayed_exactly_wherever_the_snapshot_was() {
+    for written in 0..world().state.tree.len() as u32 {
+        let mut world = world();
+        let (mut walk, mut body) = (Walk::begin(&world.state), Vec::new());
+        walk.put_tables(&mut body);
+        assert!(!walk.step(&world.state, written, usize::MAX, &mut body));
+        let log = propose(&mut world, SESSION, OpCode::CloseSession, &[]);
+        replay(&mut world.state, &log);
+        assert!(walk.step(&world.state, u32::MAX, usize::MAX, &mut body));
+        let mut loaded = load(&body, walk.zxid());
+        replay(&mut loaded, &log);
+        assert_eq!(loaded.digest(), world.state.digest(), "after {written} znodes");
+    }
+}
+
+/// Apache ZooKeeper's snapshots also hold znodes that were created after the snapshot began.
+#[test]
+fn a_replay_restores_a_znode_that_another_session_created_after_a_large_close() {
+    let mut world = world();
+    let mut log =
+        propose(&mut world, SESSION, OpCode::SetData, &set_data("/b/e7", Some(b"old"), 0));
+    log.extend(propose(&mut world, SESSION, OpCode::CloseSession, &[]));
+    log.extend(propose(&mut world, OTHER, OpCode::Create, &create("/b/e7", Some(b"new"), 1)));
+    replay(&mut world.state, &log);
+    let digest = world.state.digest();
+    let (mut walk, mut body) = (Walk::begin(&world.state), Vec::new());
+    walk.put_tables(&mut body);
+    assert!(walk.step(&world.state, u32::MAX, usize::MAX, &mut body));
+    let mut loaded = load(&body, Zxid(world.zxid - log.len() as i64));
+    replay(&mut loaded, &log);
+    assert_eq!(loaded.tree.data(loaded.tree.lookup("/b/e7").unwrap()), Some(&b"new"[..]));
+    assert_eq!(loaded.digest(), digest);
+}
+
+#[test]
+fn changed_and_new_ephemerals_are_repeated_first() {
+    let ephemerals = || {
+        let node = |czxid, version| {
+            let stat = StatPersisted { czxid, mzxid: czxid, version, ..Default::default() };
+            Ephemeral::new(format!("/e{czxid}"), &stat)
+        };
+        vec![node(1, 1), node(2, 1), node(3, 0), node(4, 0)]
+    };
+    // Each delete takes 15 bytes.
+    assert_eq!(to_repeat(ephemerals(), 60, 45), ["/e2", "/e1", "/e4"]);
+    assert_eq!(to_repeat(ephemerals(), 60, 0), ["/e2", "/e1"]);
+    assert_eq!(to_repeat(ephemerals(), 15, 0), ["/e2"]);
+}
+
+#[test]
+fn without_close_session_txn_the_digest_follows_the_header() {
+    let mut world = world();
+    world.prepare.settings_mut().close_session_lists_paths = false;
+    let log = propose(&mut world, SESSION, OpCode::CloseSession, &[]);
+    assert_eq!(log.iter().map(Bytes::len).collect::<Vec<_>>(), [32 + 12]);
+    assert!(Payload::decode(&log[0]).unwrap().digest.is_some());
+    world.apply(&log[0]);
+    assert_eq!(world.state.ephemerals_count(), 0);
+}
