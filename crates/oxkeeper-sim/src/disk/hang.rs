@@ -17,7 +17,9 @@ impl World<'_> {
             return;
         }
         self.summary.count_disk("hangs");
-        self.servers[server].hangs_until = if killed { u64::MAX } else { self.now + us };
+        // Disk work is already postponed to the end of an earlier hang, so this one cannot shorten it.
+        let until = if killed { u64::MAX } else { self.now + us };
+        self.servers[server].hangs_until = self.servers[server].hangs_until.max(until);
         let incarnation = self.servers[server].incarnation;
         self.after(us, Event::DiskHeals { server, from: Ailment::Hang { incarnation, killed } });
     }
