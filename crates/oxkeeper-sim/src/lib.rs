@@ -14,6 +14,7 @@
 //! | [`net`] | connections, delays, partitions, resets |
 //! | [`quorum_port`], [`election_port`], [`clients::port`] | what arrives on the three ports |
 //! | [`shape`] | which ensemble, with which settings |
+//! | [`features`] | which optional features of the product a run uses |
 //! | [`members`] | who belongs to the ensemble, where that changes |
 //! | [`clock`] | clocks that drift, stand and jump |
 //! | [`plan`] | what the seed decides before the run begins |
@@ -31,6 +32,7 @@ pub mod dice;
 pub mod disk;
 pub mod election_port;
 pub mod faults;
+pub mod features;
 pub mod members;
 pub mod net;
 pub mod overheard;

@@ -6,10 +6,11 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use oxkeeper_sim::features::Feature;
 use oxkeeper_sim::{Failure, Summary, Wishes, run_seed, shrink};
 
 const USAGE: &str = "\
-oxkeeper-sim [--seeds A..B] [--minutes N] [--servers 3|5] [--changes] [--jobs N] [--without N,N,..] [--verbose] [--shrink] [--all]
+oxkeeper-sim [--seeds A..B] [--minutes N] [--servers 3|5] [--changes] [--with F,F,..] [--jobs N] [--without N,N,..] [--verbose] [--shrink] [--all]
 
 Runs an ensemble of the production cores from each seed and checks it. The same seed gives the same run.
   --seeds A..B    these (default 0..100); with --minutes, from A on until the time is over
@@ -17,6 +18,7 @@ Runs an ensemble of the production cores from each seed and checks it. The same 
   --minutes N     so long
   --servers N     so many voters; without it, what each seed says
   --changes       the members change in every run, not in some
+  --with F,..     every run uses these features if its ensemble can; a wrong name lists them
   --without N,..  these faults of the plan do not take place
   --verbose       every event
   --shrink        a failing seed is made smaller: faults that it does not need are left out
@@ -65,6 +67,10 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Args, String> {
             }
             "--servers" => args.wishes.servers = Some(number(&value()?)?),
             "--changes" => args.wishes.changes = true,
+            "--with" => {
+                let features: Result<_, _> = value()?.split(',').map(Feature::named).collect();
+                args.wishes.features = features?;
+            }
             "--without" => {
                 let numbers: Result<BTreeSet<_>, _> = value()?.split(',').map(number).collect();
                 args.wishes.without = numbers?;
@@ -96,7 +102,13 @@ fn replay(seed: u64, wishes: &Wishes) -> String {
         true => String::new(),
         false => format!(" --without {}", without.join(",")),
     };
-    format!("cargo xtask sim --seeds {seed}..{}{servers}{changes}{without} --verbose", seed + 1)
+    let features: Vec<_> = wishes.features.iter().map(|feature| feature.name()).collect();
+    let with = match features.is_empty() {
+        true => String::new(),
+        false => format!(" --with {}", features.join(",")),
+    };
+    let end = seed + 1;
+    format!("cargo xtask sim --seeds {seed}..{end}{servers}{changes}{with}{without} --verbose")
 }
 
 fn report(failure: &Failure) {

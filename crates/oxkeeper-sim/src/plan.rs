@@ -9,6 +9,7 @@ use crate::dice::Dice;
 use crate::disk::DiskPlan;
 use crate::disk::heritage::Heritage;
 use crate::faults::{Strike, schedule};
+use crate::features::{Feature, Features};
 use crate::server::MAX_TIMEOUT_MS;
 use crate::shape::Shape;
 
@@ -28,6 +29,8 @@ pub struct Wishes {
     pub changes: bool,
     /// Strikes that do not take place, by their number in the plan: how a run is made smaller.
     pub without: BTreeSet<usize>,
+    /// Features that every run uses if its ensemble can, whatever the seed says.
+    pub features: BTreeSet<Feature>,
 }
 
 /// Settings of a run that the seed chose.
@@ -37,6 +40,8 @@ pub struct Plan {
     pub ensemble: EnsembleConfig,
     /// What the servers are like.
     pub shape: Shape,
+    /// The optional features that the run uses.
+    pub features: Features,
     /// Unit of the limits in ms.
     pub tick_ms: u64,
     /// Proposals in memory.
@@ -97,6 +102,13 @@ impl Plan {
         MAX_TIMEOUT_MS as u64 * 1100 + self.service_within_us()
     }
 
+    /// When nothing is wrong, a request is answered or its connection is closed after this many µs.
+    /// An observer master and then its observer may each need syncLimit to notice a dead leader.
+    pub fn answer_within_us(&self) -> u64 {
+        let hops = if self.features.has(Feature::ObserverMasters) { 2 } else { 1 };
+        hops * self.sync_limit_us() * 11 / 10 + 2 * self.tick_ms * 1000 + 500_000
+    }
+
     /// How many servers there are, the members and those who may join.
     pub fn servers(&self) -> usize {
         self.ensemble.servers.len() + self.shape.joiners.unwrap_or(0)
@@ -115,6 +127,7 @@ impl Plan {
         let faults_end = dice.between(8_000_000, 20_000_000);
         let mut plan = Plan {
             ensemble,
+            features: Features::of(seed, wishes, &shape),
             shape,
             tick_ms: dice.pick(&[50, 100, 100, 200]),
             commit_log_count: dice.pick(&[5, 20, 20, 60]),

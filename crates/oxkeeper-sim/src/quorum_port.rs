@@ -20,20 +20,34 @@ const MAX_LEN: usize = 1 << 20;
 /// A leader whose port is closed is tried this long, in µs; one that does not answer for initLimit.
 const REFUSED_FOR: u64 = 500_000;
 
+/// The port on which a server accepts learners.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Listener {
+    /// The quorum port of a leader.
+    Leader,
+    /// The observer master port of a follower.
+    Master,
+}
+
 /// The quorum port of one process.
 #[derive(Debug, Default)]
 pub struct QuorumPort {
     /// Of the link that is dialled or stands.
-    dialed: Option<RoleId>,
+    dialed: Option<(RoleId, Listener)>,
     leader: Option<ConnId>,
     /// Of the listener, while it accepts learners.
-    listening: Option<RoleId>,
+    listening: Option<(RoleId, Listener)>,
 }
 
 impl QuorumPort {
     /// The connection to the leader, while there is one.
     pub fn leader(&self) -> Option<ConnId> {
         self.leader
+    }
+
+    /// Whether the server accepts observers as their observer master.
+    pub fn is_master(&self) -> bool {
+        matches!(self.listening, Some((_, Listener::Master)))
     }
 }
 
@@ -43,10 +57,10 @@ impl World<'_> {
     }
 
     /// Starts to connect to a leader.
-    pub fn start_dial(&mut self, server: usize, role: RoleId, leader: usize) {
+    pub fn start_dial(&mut self, server: usize, role: RoleId, leader: usize, listener: Listener) {
         let begun = self.now;
         let Some(port) = self.port(server) else { return };
-        port.dialed = Some(role);
+        port.dialed = Some((role, listener));
         let delay = self.delay();
         self.after_for(server, delay, Due::Dial { role, target: leader, begun });
     }
@@ -63,9 +77,9 @@ impl World<'_> {
     }
 
     /// Accepts learners.
-    pub fn listen(&mut self, server: usize, role: RoleId) {
+    pub fn listen(&mut self, server: usize, role: RoleId, listener: Listener) {
         if let Some(port) = self.port(server) {
-            port.listening = Some(role);
+            port.listening = Some((role, listener));
         }
     }
 
@@ -131,12 +145,11 @@ impl World<'_> {
 
     /// An attempt to reach the leader.
     pub fn dial(&mut self, server: usize, role: RoleId, target: usize, begun: u64) {
-        if self.port(server).is_none_or(|port| port.dialed != Some(role)) {
-            return;
-        }
+        let dialed = self.port(server).and_then(|port| port.dialed);
+        let Some((_, wanted)) = dialed.filter(|(dialed, _)| *dialed == role) else { return };
         let blocked = self.is_blocked(server, target, Kind::Quorum);
         let listening = self.port(target).and_then(|port| port.listening);
-        if let Some(leader_role) = listening.filter(|_| !blocked) {
+        if let Some((leader_role, _)) = listening.filter(|(_, open)| !blocked && *open == wanted) {
             let incarnations = [self.servers[server].incarnation, self.servers[target].incarnation];
             let roles = [role, leader_role];
             let conn = self.connect(Kind::Quorum, [server, target], incarnations, roles);
@@ -193,6 +206,9 @@ impl World<'_> {
                 self.faults.to_damage.remove(&node);
                 self.faults.damaged.insert((node, self.servers[node].incarnation));
                 self.note(|| format!("s{} gets a proposal without its end", node + 1));
+            }
+            if let PortEvent::SnapshotReceived(_) = event {
+                self.snapshot_received(node);
             }
             self.mail(node, Mail::Port { role, event });
         }

@@ -25,6 +25,10 @@ pub struct Summary {
     pub losses: BTreeMap<&'static str, u64>,
     /// Runs by the kind of their ensemble.
     pub ensembles: BTreeMap<String, u64>,
+    /// Runs by the optional features that they use.
+    pub features: BTreeMap<&'static str, u64>,
+    /// How often the situations occurred that the features are there to produce.
+    pub events: BTreeMap<&'static str, u64>,
     pub longest_without_leader: u64,
     pub longest_without_service: u64,
     /// What disks did, and what came of it.
@@ -62,6 +66,11 @@ impl Summary {
     /// Counts a fault.
     pub fn count_fault(&mut self, kind: &'static str) {
         *self.faults.entry(kind).or_default() += 1;
+    }
+
+    /// Counts a situation that shows that a feature was exercised.
+    pub fn count_event(&mut self, what: &'static str) {
+        *self.events.entry(what).or_default() += 1;
     }
 
     /// Counts the end of a role.
@@ -102,6 +111,12 @@ impl AddAssign<&Summary> for Summary {
         for (phase, count) in &other.power_lost {
             *self.power_lost.entry(phase).or_default() += count;
         }
+        for (feature, count) in &other.features {
+            *self.features.entry(feature).or_default() += count;
+        }
+        for (what, count) in &other.events {
+            *self.events.entry(what).or_default() += count;
+        }
         self.purged += other.purged;
         self.elections += other.elections;
         self.longest_without_leader = self.longest_without_leader.max(other.longest_without_leader);
@@ -139,6 +154,8 @@ impl std::fmt::Display for Summary {
         let hours = self.simulated_us as f64 / 3.6e9;
         writeln!(f, "{} seeds, {hours:.2} simulated hours", self.seeds)?;
         writeln!(f, "ensembles: {}", Counts(&self.ensembles))?;
+        writeln!(f, "runs with features: {}", Counts(&self.features))?;
+        writeln!(f, "features exercised: {}", Counts(&self.events))?;
         writeln!(f, "faults: {}", Counts(&self.faults))?;
         writeln!(f, "ends of roles: {}", Counts(&self.losses))?;
         writeln!(f, "disks: {}", Counts(&self.disks))?;
@@ -252,6 +269,8 @@ fn attempt(seed: u64, wishes: &Wishes, trace: &mut Trace) -> Result<Summary, Vio
         world.summary.seeds = 1;
         world.summary.transactions = std::mem::take(&mut world.checks.clients.counts);
         world.summary.ensembles.insert(world.plan.kind(), 1);
+        world.summary.features =
+            world.plan.features.all().map(|feature| (feature.name(), 1)).collect();
         world.summary.simulated_us = world.now;
         result.map(|()| world.summary)
     };

@@ -8,9 +8,7 @@ use oxkeeper_proto::client::Id;
 use oxkeeper_proto::quorum::{Notification, ServerState};
 use oxkeeper_proto::{Epochs, ServerId, Zxid};
 use oxkeeper_replica::limits::LimitSettings;
-use oxkeeper_replica::{
-    Client, ClientPortSettings, EnsembleRules, Input, Output, Replica, ReplicaConfig, Shared,
-};
+use oxkeeper_replica::{Client, ClientPortSettings, Input, Output, Replica, ReplicaConfig, Shared};
 use oxkeeper_state::auth::AuthSettings;
 use oxkeeper_state::prepare::PrepareSettings;
 use oxkeeper_storage::StorageError;
@@ -26,7 +24,7 @@ use crate::members::MemberFiles;
 use crate::net::ConnId;
 use crate::overheard;
 use crate::plan::{INIT_LIMIT, SYNC_LIMIT};
-use crate::quorum_port::QuorumPort;
+use crate::quorum_port::{Listener, QuorumPort};
 use crate::store::Queue;
 use crate::violation::{Rule, Violation};
 use crate::world::{Due, Event, World};
@@ -43,6 +41,8 @@ pub struct Process {
     pub shared: Arc<Shared>,
     mailbox: Vec<Mail>,
     wake_at: Option<u64>,
+    /// The process was asked to stop, and ends when it is not transferring leadership.
+    stopping: bool,
     /// Its disk queue.
     pub queue: Queue,
     /// Its quorum port.
@@ -154,6 +154,9 @@ impl Server {
     }
 }
 
+/// Maximum time that a graceful stop waits for the leadership transfer, in µs.
+const HANDOVER_LIMIT: u64 = 1_000_000;
+
 /// Bounds of session timeouts, in ms.
 pub const MIN_TIMEOUT_MS: i32 = 200;
 /// The upper one.
@@ -213,6 +216,7 @@ impl World<'_> {
     /// It has warned of nothing that it need not.
     fn check_overheard(&self, server: usize) -> Result<(), Violation> {
         match overheard::take() {
+            Some(warning) if warning.contains("serving clients that only read") => Ok(()),
             Some(warning) if !self.may_warn_of_loss(server, &warning) => {
                 Err(Rule::Accusation.broken(format!("s{} says: {warning}", server + 1)))
             }
@@ -240,7 +244,7 @@ impl World<'_> {
                 reap_interval_ms: self.plan.work.reap_interval_ms,
                 reap_per_minute: 10_000,
                 leader_serves: shape.leader_serves,
-                ensemble: EnsembleRules::default(),
+                ensemble: self.plan.features.ensemble_rules(),
                 audit: None,
             },
             zab: (!shape.is_standalone()).then(|| self.zab_config(server, members)),
@@ -262,6 +266,7 @@ impl World<'_> {
             shared,
             mailbox: Vec::new(),
             wake_at: None,
+            stopping: false,
             queue,
             port: QuorumPort::default(),
             clients: BTreeMap::new(),
@@ -286,7 +291,7 @@ impl World<'_> {
             sync_limit: SYNC_LIMIT,
             commit_log_count: self.plan.commit_log_count,
             force_snapshot_sync: self.plan.shape.force_snapshot_sync,
-            observers: oxkeeper_zab::ObserverRules::default(),
+            observers: self.plan.features.observer_rules(server),
             fast_election: self.plan.shape.fast_election,
             limits: self.plan.shape.limits,
         }
@@ -306,6 +311,20 @@ impl World<'_> {
             activity: true,
             limits: LimitSettings::default(),
         }
+    }
+
+    /// Stops a process as SIGTERM does: it refuses new clients, and a leader transfers leadership
+    /// before it ends.
+    pub fn stop_gracefully(&mut self, server: usize) {
+        let Some(process) = &mut self.servers[server].process else { return };
+        process.stopping = true;
+        process.shared.shut_down();
+        if process.seen.leads() {
+            self.summary.count_event("graceful stop of a leader");
+            self.aim_pipelines(20_000);
+        }
+        self.mail(server, Mail::Input(Input::Handover(None)));
+        self.after_for(server, HANDOVER_LIMIT, Due::Stop);
     }
 
     /// Ends a process.
@@ -437,7 +456,12 @@ impl World<'_> {
         violation.map_or(Ok(()), Err)?;
         self.check_server(server)?;
         self.check_hang(server)?;
+        self.probe_exactness(server);
         self.schedule_wake(server);
+        let process = self.servers[server].process.as_ref();
+        if process.is_some_and(|process| process.stopping && !process.replica().gives_way()) {
+            self.crash(server, Death::Stop);
+        }
         Ok(())
     }
 }
@@ -495,12 +519,11 @@ impl oxkeeper_node::Driver for Surroundings<'_, '_> {
     }
 
     fn dial(&mut self, role: RoleId, leader: ServerId) {
-        self.world.start_dial(self.server, role, (leader - 1) as usize);
+        self.world.start_dial(self.server, role, (leader - 1) as usize, Listener::Leader);
     }
 
-    /// A server has one port here: it leads, or serves observers, never both.
     fn dial_master(&mut self, role: RoleId, master: ServerId) {
-        self.dial(role, master);
+        self.world.start_dial(self.server, role, (master - 1) as usize, Listener::Master);
     }
 
     fn hang_up(&mut self) {
@@ -512,11 +535,11 @@ impl oxkeeper_node::Driver for Surroundings<'_, '_> {
     }
 
     fn listen(&mut self, role: RoleId) {
-        self.world.listen(self.server, role);
+        self.world.listen(self.server, role, Listener::Leader);
     }
 
     fn listen_for_observers(&mut self, role: RoleId) {
-        self.listen(role);
+        self.world.listen(self.server, role, Listener::Master);
     }
 
     fn stop_listening(&mut self) {

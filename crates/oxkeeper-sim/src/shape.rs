@@ -141,6 +141,11 @@ impl Shape {
         self.cast == STANDALONE
     }
 
+    /// Whether the ensemble has observers, or may get some by a reconfiguration.
+    pub fn may_have_observers(&self) -> bool {
+        self.cast.observers > 0 || self.joiners.is_some()
+    }
+
     /// That of a seed, as far as it is not wished for.
     pub fn of(seed: u64, wishes: &Wishes) -> (Shape, EnsembleConfig) {
         let mut dice = Dice::new(seed ^ STREAM);

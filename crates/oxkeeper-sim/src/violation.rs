@@ -49,6 +49,10 @@ pub enum Rule {
     Sessions,
     /// A request has the effect, and only the effect, that its answer tells.
     Semantics,
+    /// Every request on a connection that stays open is answered.
+    Answered,
+    /// A client reads only trees that are exactly the state after one zxid.
+    ExactTree,
     // ---- servers
     /// Equal digests and trees at equal zxids.
     Digest,

@@ -8,6 +8,7 @@ use oxkeeper_zab::LogRead;
 
 use crate::check::Checks;
 use crate::clients::SimClient;
+use crate::clients::aimed::Aimed;
 use crate::dice::Dice;
 use crate::disk::Aims;
 use crate::election_port::ElectionPort;
@@ -15,7 +16,7 @@ use crate::faults::{Ailment, Fault, FaultState};
 use crate::net::{Conn, ConnId, Cut, Network};
 use crate::plan::{Plan, Wishes};
 use crate::run::Summary;
-use crate::server::Server;
+use crate::server::{Death, Server};
 use crate::tell::Line;
 use crate::trace::Trace;
 use crate::violation::{Rule, Violation};
@@ -46,6 +47,10 @@ pub enum Event {
     },
     Client {
         client: usize,
+    },
+    Aimed {
+        client: usize,
+        action: Aimed,
     },
     Restart {
         server: usize,
@@ -91,12 +96,20 @@ pub enum Due {
     Wake,
     Disk,
     SnapshotStep,
-    LogRead { read: LogRead },
-    Dial { role: RoleId, target: usize, begun: u64 },
+    LogRead {
+        read: LogRead,
+    },
+    Dial {
+        role: RoleId,
+        target: usize,
+        begun: u64,
+    },
     ReapIdle,
     Purge,
     SyncMark,
     Verify,
+    /// A graceful stop has waited long enough for the leadership transfer.
+    Stop,
 }
 
 /// Events by time; those of the same time in the order in which they were put in.
@@ -288,7 +301,8 @@ impl<'t> World<'t> {
             Event::Restart { server } => return self.restart(server),
             Event::ElectionDial { from, to } => self.election_dial(from, to),
             Event::Stream { conn } => self.stream_step(conn),
-            Event::ClientTask { conn } => self.client_task(conn),
+            Event::ClientTask { conn } => return self.client_task(conn),
+            Event::Aimed { client, action } => self.act_aimed(client, action),
             Event::Strike { number } => self.strike(number),
             Event::FaultsEnd => self.end_faults(),
             Event::Heal { cut } => {
@@ -319,6 +333,7 @@ impl<'t> World<'t> {
             Due::LogRead { read } => self.log_read(server, read),
             Due::Dial { role, target, begun } => self.dial(server, role, target, begun),
             Due::ReapIdle => self.reap_idle(server),
+            Due::Stop => self.crash(server, Death::Stop),
             Due::Purge => self.purge(server),
             Due::Verify => return self.verify(server),
         }

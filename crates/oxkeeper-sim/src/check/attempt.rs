@@ -28,6 +28,30 @@ pub struct Rules {
     pub enforce_quota: bool,
 }
 
+/// Whether a session may write, or the error that it gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Standing {
+    /// For every write but the creation of an ephemeral znode.
+    pub any: Result<(), ErrorCode>,
+    /// For the creation of an ephemeral znode.
+    pub ephemeral: Result<(), ErrorCode>,
+}
+
+impl Standing {
+    /// The session may do everything.
+    pub const GOOD: Standing = Standing { any: Ok(()), ephemeral: Ok(()) };
+
+    /// Every write fails with `code`.
+    pub fn refused(code: ErrorCode) -> Standing {
+        Standing { any: Err(code), ephemeral: Err(code) }
+    }
+
+    /// Only the creation of an ephemeral znode fails, with `code`.
+    pub fn without_ephemerals(code: ErrorCode) -> Standing {
+        Standing { any: Ok(()), ephemeral: Err(code) }
+    }
+}
+
 /// Error and body of a reply.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs)]
@@ -63,7 +87,7 @@ pub struct Attempt<'m> {
     /// Is it [`BEN`]?
     pub ben: bool,
     /// May the session write, or why not?
-    pub standing: Result<(), ErrorCode>,
+    pub standing: Standing,
     /// The state whose usage counts for quotas.
     pub quota_at: i64,
     /// What changes.
@@ -126,7 +150,10 @@ impl Attempt<'_> {
     fn create<'a>(&mut self, create: &'a Create) -> Result<Done<'a>, ErrorCode> {
         let ttl = matches!(create.mode, Mode::Ttl { .. });
         ensure(!ttl || self.rules.extended_types, ErrorCode::Unimplemented)?;
-        self.standing?;
+        match create.mode {
+            Mode::Ephemeral => self.standing.ephemeral?,
+            _ => self.standing.any?,
+        }
         let acl = self.expand(create.acl)?;
         let (above, _) = split(&create.path);
         let parent = self.node(above)?;
@@ -160,7 +187,7 @@ impl Attempt<'_> {
     }
 
     fn delete<'a>(&mut self, path: &'a str, version: i32) -> Result<Done<'a>, ErrorCode> {
-        self.standing?;
+        self.standing.any?;
         let parent = self.node(split(path).0)?;
         self.permit(&parent, DELETE)?;
         let node = self.node(path)?;
@@ -176,7 +203,7 @@ impl Attempt<'_> {
         data: &'a [u8],
         version: i32,
     ) -> Result<Done<'a>, ErrorCode> {
-        self.standing?;
+        self.standing.any?;
         let node = self.node(path)?;
         self.permit(&node, WRITE)?;
         self.quota(path, 0, data.len() as i64 - node.bytes() as i64)?;
@@ -196,7 +223,7 @@ impl Attempt<'_> {
         acl: AclChoice,
         version: i32,
     ) -> Result<Done<'a>, ErrorCode> {
-        self.standing?;
+        self.standing.any?;
         let acl = self.expand(acl)?;
         let node = self.node(path)?;
         self.permit(&node, ADMIN)?;
@@ -208,7 +235,7 @@ impl Attempt<'_> {
     }
 
     fn check<'a>(&mut self, path: &'a str, version: i32) -> Result<Done<'a>, ErrorCode> {
-        self.standing?;
+        self.standing.any?;
         let node = self.node(path)?;
         self.permit(&node, READ)?;
         version_fits(node.version, version)?;

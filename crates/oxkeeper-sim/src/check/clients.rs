@@ -2,50 +2,20 @@
 //! `docs/spec/client-protocol.md` says on top of those before it, and is what its reply tells.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 
 use oxkeeper_proto::txn::{Payload, Txn, TxnHeader};
 use oxkeeper_proto::{Epoch, ErrorCode, OpCode, Zxid};
+use oxkeeper_replica::NewSessions;
 
-use crate::check::attempt::{Attempt, Reply, Rules, agree, has_failed};
+use crate::check::attempt::{Attempt, Reply, Rules, Standing, agree, has_failed};
 use crate::check::history::History;
 use crate::check::lives::Lives;
 use crate::check::members::{Members, judge};
-use crate::check::model::{Change, Model, SessionRecord};
+use crate::check::model::{Change, Model, Owner, SessionRecord};
+use crate::check::writes::{Answer, Asked, WriteId, Writes};
 use crate::clients::ops::{Mode, Op};
 use crate::net::ConnId;
 use crate::violation::{Rule, Violation};
-
-/// A write that was sent.
-#[derive(Clone, Debug)]
-pub struct Asked {
-    /// What.
-    pub op: Rc<Op>,
-    /// On which connection.
-    pub conn: ConnId,
-    /// Writes sent there before it.
-    pub nth: u64,
-    /// By the one whom lists name?
-    pub ben: bool,
-    /// Largest zxid acknowledged to anyone when it was sent.
-    pub acked_before: i64,
-}
-
-/// The reply that a committed write must get.
-#[derive(Debug)]
-#[allow(missing_docs)]
-pub struct Answer {
-    pub zxid: i64,
-    pub reply: Reply,
-}
-
-/// Writes of one connection, as they are committed.
-#[derive(Debug, Default)]
-struct Flow {
-    committed: u64,
-    /// One was refused since the session had moved away.
-    moved: bool,
-}
 
 /// The connection whose writes are committed now, and those whose time is over.
 #[derive(Debug, Default)]
@@ -65,9 +35,10 @@ pub struct ClientChecks {
     pub history: History,
     /// Sessions and their ends.
     pub lives: Lives,
-    asked: BTreeMap<(i64, i32), Asked>,
-    answers: BTreeMap<(i64, i32), Answer>,
-    flows: BTreeMap<ConnId, Flow>,
+    /// Whether new sessions are global or local.
+    pub new_sessions: NewSessions,
+    /// The writes that clients have sent.
+    pub writes: Writes,
     turns: BTreeMap<i64, Turns>,
     /// Epochs of the servers that lead.
     pub epochs: BTreeMap<usize, Epoch>,
@@ -104,29 +75,25 @@ impl ClientChecks {
         }
     }
 
-    /// A write is on its way.
-    pub fn ask(&mut self, session: i64, xid: i32, asked: Asked) {
-        self.asked.insert((session, xid), asked);
-    }
-
     /// A client got this reply to a write.
     pub fn answered(
-        &self,
-        session: i64,
-        xid: i32,
+        &mut self,
+        write: WriteId,
         zxid: i64,
         err: i32,
         body: &[u8],
     ) -> Result<(), Violation> {
-        let Some(answer) = self.answers.get(&(session, xid)) else {
-            return Err(Rule::Durability
-                .broken(format!("answered with {err} at {zxid:#x}, but nothing was committed")));
+        let committed = self.writes.committed_at(write);
+        let Some(Reply { err: right, body: expected, open }) = self.writes.confirm(write, zxid)
+        else {
+            return Err(match committed {
+                Some(at) => {
+                    Rule::Fifo.broken(format!("answered at {zxid:#x}, but committed at {at:#x}"))
+                }
+                None => Rule::Durability
+                    .broken(format!("answered with {err} at {zxid:#x}, but it was not committed")),
+            });
         };
-        if answer.zxid != zxid {
-            return Err(Rule::Fifo
-                .broken(format!("answered at {zxid:#x}, but committed at {:#x}", answer.zxid)));
-        }
-        let Reply { err: right, body: expected, open } = &answer.reply;
         let told = if *open { &body[..expected.len().min(body.len())] } else { body };
         if (*right, &expected[..]) != (err, told) {
             return Err(Rule::Semantics.broken(format!(
@@ -158,7 +125,12 @@ impl ClientChecks {
                 self.lives.created(server, now_ms, session, timeout_ms);
                 Ok(())
             }
-            Txn::CloseSession { .. } => self.lives.ends(server, now_ms, session, header.cxid == 0),
+            Txn::CloseSession { .. } => {
+                // An expiry has cxid 0, but so has the closeSession of a client that uses xid 0.
+                let closes = |asked: &Asked| asked.xid == 0 && matches!(*asked.op, Op::Close);
+                let expires = header.cxid == 0 && !self.writes.any(session, closes);
+                self.lives.ends(server, now_ms, session, expires)
+            }
             _ => Ok(()),
         }
     }
@@ -175,8 +147,12 @@ impl ClientChecks {
         let changes = match (&payload.txn, header) {
             (Txn::CreateSession { timeout_ms }, _) => self.session_created(&header, *timeout_ms)?,
             (Txn::CloseSession { .. }, TxnHeader { cxid: 0, .. }) => {
-                let txn = &payload.txn;
-                self.try_write(&header, txn, &Op::Close, false, Ok(()))?.0
+                for (id, asked) in self.writes.candidates(header.client_id, 0) {
+                    if matches!(*asked.op, Op::Close) {
+                        self.writes.may_be(id, Answer { zxid: zxid.0, reply: Reply::default() });
+                    }
+                }
+                self.try_write(&header, &payload.txn, &Op::Close, false, Standing::GOOD)?.0
             }
             (Txn::Delete { op: OpCode::DeleteContainer, path }, TxnHeader { client_id: 0, .. }) => {
                 self.reaped(&header, path)?
@@ -226,6 +202,7 @@ impl ClientChecks {
         Ok(changes)
     }
 
+    /// Finds the write that has become this transaction, and applies it to the model.
     fn asked_for(
         &mut self,
         header: &TxnHeader,
@@ -233,76 +210,134 @@ impl ClientChecks {
         members: &Members,
     ) -> Result<Vec<Change>, Violation> {
         let (session, cxid, zxid) = (header.client_id, header.cxid, header.zxid);
-        let whose = format!("{session:#x} {cxid} at {zxid:#x}");
-        let Some(asked) = self.asked.get(&(session, cxid)).cloned() else {
-            return Err(Rule::Integrity.broken(format!("{whose}: nobody has asked for {txn:?}")));
+        let whose = || format!("{session:#x} {cxid} at {zxid:#x}");
+        let mut candidates = self.writes.candidates(session, cxid);
+        if candidates.len() > 1 {
+            let newest = candidates.last().cloned();
+            candidates.retain(|(id, asked)| {
+                let fits = self.try_asked(header, txn, id.conn, asked, members).is_ok();
+                self.model.take_back();
+                fits
+            });
+            // If none fits, the newest one supplies the message.
+            if candidates.is_empty() {
+                candidates.extend(newest);
+            }
+        }
+        let Some((first, asked)) = candidates.first() else {
+            return Err(match self.writes.any(session, |asked| asked.xid == cxid) {
+                true => Rule::Fifo.broken("committed twice, or before an earlier write"),
+                false => Rule::Integrity.broken(format!("nobody has asked for {txn:?}")),
+            }
+            .by(whose()));
         };
-        if self.answers.contains_key(&(session, cxid)) {
-            return Err(Rule::Fifo.broken(format!("{whose}: committed twice")));
+        let mut changes = Vec::new();
+        for (id, asked) in &candidates {
+            self.model.take_back();
+            let tried = self.try_asked(header, txn, id.conn, asked, members);
+            let reply;
+            (changes, reply) = tried.map_err(|broken| broken.by(whose()))?;
+            self.writes.may_be(*id, Answer { zxid, reply });
         }
-        if zxid <= asked.acked_before {
-            return Err(Rule::Linearizability.broken(format!(
-                "{whose}: {:#x} was acknowledged before it was sent",
-                asked.acked_before
-            )));
+        if candidates.len() == 1 {
+            self.writes.confirm(*first, zxid);
+            if !matches!(*asked.op, Op::Close) {
+                self.take_turn(session, first.conn, txn);
+            }
         }
-        let standing = self.standing(session, &asked, txn).map_err(|broken| broken.by(&whose))?;
-        let (changes, reply) = match &*asked.op {
-            Op::Reconfig(change) => judge(change, members.until(zxid - 1), header, txn, standing)
-                .map(|reply| (Vec::new(), reply)),
-            op => self.try_write(header, txn, op, asked.ben, standing),
-        }
-        .map_err(|broken| broken.by(&whose))?;
-        self.answers.insert((session, cxid), Answer { zxid, reply });
         Ok(changes)
     }
 
-    /// May the session write, on this connection? Writes of a connection are committed in the order in which
-    /// they were sent, without a hole; and once another connection of its session had its turn, its own is
-    /// over. Only a session's end is not asked where it comes from, as in the reference.
-    fn standing(
+    /// Applies `asked` to the model if it must become exactly `txn`.
+    fn try_asked(
         &mut self,
-        session: i64,
-        asked: &Asked,
+        header: &TxnHeader,
         txn: &Txn<'_>,
-    ) -> Result<Result<(), ErrorCode>, Violation> {
-        let flow = self.flows.entry(asked.conn).or_default();
-        if flow.committed != asked.nth {
-            return Err(Rule::Fifo.broken(format!(
-                "write {} of its connection is committed behind {} others",
-                asked.nth, flow.committed
-            )));
+        conn: ConnId,
+        asked: &Asked,
+        members: &Members,
+    ) -> Result<(Vec<Change>, Reply), Violation> {
+        if header.zxid <= asked.acked_before {
+            return Err(Rule::Linearizability
+                .broken(format!("{:#x} was acknowledged before it was sent", asked.acked_before)));
         }
-        flow.committed += 1;
-        if matches!(*asked.op, Op::Close) {
-            return Ok(Ok(()));
-        }
-        let first = match txn {
-            Txn::Multi(parts) => parts.first(),
-            txn => Some(txn),
+        let (standing, other) = self.standings(header.client_id, conn, &asked.op, txn)?;
+        let mut attempt = |standing: Standing| match &*asked.op {
+            Op::Reconfig(change) => {
+                judge(change, members.until(header.zxid - 1), header, txn, standing.any)
+                    .map(|reply| (Vec::new(), reply))
+            }
+            op => self.try_write(header, txn, op, asked.ben, standing),
         };
-        let moved =
-            matches!(first, Some(Txn::Error(code)) if *code == ErrorCode::SessionMoved.code());
-        if moved {
-            flow.moved = true;
+        let (changes, mut reply) = match (attempt(standing), other) {
+            (Err(wrong), Some(other)) => attempt(other).map_err(|_| wrong)?,
+            (result, _) => result?,
+        };
+        if self.new_sessions == NewSessions::Local && reply.err == ErrorCode::SessionExpired.code()
+        {
+            // The leader does not know the session; the learner that does replaces the error.
+            reply.err = ErrorCode::EphemeralOnLocalSession.code();
+        }
+        let owned = |change: &Change| {
+            let owner = self.model.get(&change.path).map(|node| node.owner);
+            owner == Some(Owner::Session(header.client_id))
+        };
+        if !self.model.lives(header.client_id) && changes.iter().any(owned) {
+            return Err(Rule::Ephemerals.broken("an ephemeral is created for a local session"));
+        }
+        Ok((changes, reply))
+    }
+
+    /// Whether the session may write on this connection, and a second standing if the leader may
+    /// see it either way. A connection may not write after another connection of its session has.
+    /// Only closeSession is accepted from any connection, as in Apache ZooKeeper.
+    fn standings(
+        &self,
+        session: i64,
+        conn: ConnId,
+        op: &Op,
+        txn: &Txn<'_>,
+    ) -> Result<(Standing, Option<Standing>), Violation> {
+        if matches!(op, Op::Close) {
+            return Ok((Standing::GOOD, None));
+        }
+        let moved = Standing::refused(ErrorCode::SessionMoved);
+        if says_moved(txn) {
             return match self.presented.get(&session).copied().unwrap_or(0) {
                 0 | 1 => Err(Rule::Sessions.broken("refused as moved, but it never did")),
-                _ => Ok(Err(ErrorCode::SessionMoved)),
+                _ => Ok((moved, None)),
             };
         }
-        if !self.model.lives(session) {
-            return Ok(Err(ErrorCode::SessionExpired));
+        let local_sessions = self.new_sessions != NewSessions::Global;
+        let local = local_sessions && !self.model.sessions.contains_key(&session);
+        let unknown = Standing::without_ephemerals(ErrorCode::SessionExpired);
+        if !local && !self.model.lives(session) {
+            // Like Apache ZooKeeper, a leader takes a session that it has forgotten for a local
+            // session of the learner that forwards the request.
+            let expired = Standing::refused(ErrorCode::SessionExpired);
+            return Ok((expired, local_sessions.then_some(unknown)));
         }
+        if self.turns.get(&session).is_some_and(|turns| turns.over.contains(&conn)) {
+            return Ok((moved, None));
+        }
+        Ok(match local && self.new_sessions == NewSessions::Local {
+            true => {
+                (Standing::without_ephemerals(ErrorCode::EphemeralOnLocalSession), Some(unknown))
+            }
+            false => (Standing::GOOD, None),
+        })
+    }
+
+    /// Records that a write of this connection has become `txn`.
+    fn take_turn(&mut self, session: i64, conn: ConnId, txn: &Txn<'_>) {
         let turns = self.turns.entry(session).or_default();
-        if flow.moved || turns.over.contains(&asked.conn) {
-            return Ok(Err(ErrorCode::SessionMoved));
-        }
-        // One that fails may do so before anyone asks for the session.
-        if turns.now != asked.conn && !has_failed(txn) {
+        if says_moved(txn) {
+            turns.over.insert(conn);
+        } else if turns.now != conn && !has_failed(txn) {
+            // A write that fails may do so before the leader looks at its session.
             turns.over.insert(turns.now);
-            turns.now = asked.conn;
+            turns.now = conn;
         }
-        Ok(Ok(()))
     }
 
     /// Does it on the model, and compares.
@@ -312,7 +347,7 @@ impl ClientChecks {
         txn: &Txn<'_>,
         op: &Op,
         ben: bool,
-        standing: Result<(), ErrorCode>,
+        standing: Standing,
     ) -> Result<(Vec<Change>, Reply), Violation> {
         let mut wrong = None;
         for quota_at in self.quota_states(header.zxid) {
@@ -336,7 +371,7 @@ impl ClientChecks {
             wrong.get_or_insert_with(|| {
                 let rule = match expected {
                     Txn::CloseSession { .. } => Rule::Ephemerals,
-                    _ if standing.is_err() => Rule::Sessions,
+                    _ if standing.any.is_err() => Rule::Sessions,
                     _ => Rule::Semantics,
                 };
                 rule.broken(format!("{op:?} becomes {txn:?}, where {expected:?} is right"))
@@ -385,6 +420,15 @@ impl ClientChecks {
         }
         changes
     }
+}
+
+/// Whether the leader has refused the write because its session has moved to another server.
+fn says_moved(txn: &Txn<'_>) -> bool {
+    let first = match txn {
+        Txn::Multi(parts) => parts.first(),
+        txn => Some(txn),
+    };
+    matches!(first, Some(Txn::Error(code)) if *code == ErrorCode::SessionMoved.code())
 }
 
 /// What a transaction is counted as.

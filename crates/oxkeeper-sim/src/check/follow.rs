@@ -131,6 +131,15 @@ impl World<'_> {
         let now = self.clocks(server);
         let checks = &mut self.checks.clients;
         checks.history.log(proposal.zxid, &proposal.payload);
+        let Ok(Payload { header, .. }) = Payload::decode(&proposal.payload) else {
+            return Ok(());
+        };
+        if header.kind == OpCode::CreateSession.code()
+            && checks.lives.global.insert(header.client_id)
+            && checks.presented.contains_key(&header.client_id)
+        {
+            self.summary.count_event("local session upgraded");
+        }
         let leads = checks.epochs.get(&server) == Some(&proposal.zxid.epoch());
         if !leads && !self.plan.shape.is_standalone() {
             return Ok(());
@@ -139,9 +148,6 @@ impl World<'_> {
         let after = process.shared.state.read().last_zxid().0;
         let before = checks.stood.get(&server).copied().unwrap_or(after);
         checks.prepared_at.insert(proposal.zxid.0, (before, after));
-        let Ok(Payload { header, .. }) = Payload::decode(&proposal.payload) else {
-            return Ok(());
-        };
         if header.time_ms != now.wall_ms {
             return Err(Rule::Semantics.broken(format!(
                 "s{} proposes {} at {}, and says {}",
@@ -151,7 +157,11 @@ impl World<'_> {
                 header.time_ms
             )));
         }
-        checks.session_proposed(server, now.mono_ms, &proposal.payload)
+        checks.session_proposed(server, now.mono_ms, &proposal.payload)?;
+        if header.kind == OpCode::CloseSession.code() && header.cxid == 0 {
+            self.aim_at_expiry(header.client_id);
+        }
+        Ok(())
     }
 
     /// A learner sends a packet to its leader.
@@ -181,9 +191,24 @@ impl World<'_> {
     /// A server is about to handle this: what a leader learns of its sessions from it.
     pub fn follow_mail(&mut self, server: usize, mails: &[Mail]) {
         let now_ms = self.clocks(server).mono_ms;
+        let Some(process) = &self.servers[server].process else { return };
         let lives = &mut self.checks.clients.lives;
+        let mut pings = 0;
         for mail in mails {
             match mail {
+                Mail::Port { event: PortEvent::FromLeader(packets), .. } => {
+                    pings += packets.iter().filter(|packet| is_ping(packet)).count();
+                }
+                Mail::Port { event: PortEvent::FromLearner(link, packets), .. }
+                    if !lives.is_leader(server) =>
+                {
+                    let state = process.shared.state.read();
+                    let known =
+                        |session| process.port.is_master() && state.session(session).is_some();
+                    for _ in packets.iter().filter(|packet| is_ping(packet)) {
+                        lives.report_arrives_at_master(*link, server, pings, known);
+                    }
+                }
                 Mail::Port { event: PortEvent::FromLearner(link, packets), .. } => {
                     for packet in packets {
                         match packet.known_kind() {
@@ -223,6 +248,10 @@ impl World<'_> {
             lives.heard(conn, server, incarnation, session, now.mono_ms);
         }
     }
+}
+
+fn is_ping(packet: &Packet) -> bool {
+    packet.known_kind() == Some(PacketKind::Ping)
 }
 
 /// Which session a learner asks about.

@@ -45,15 +45,13 @@ impl World<'_> {
     /// Somebody must lead soon in a calm, and all who are there must serve.
     pub fn check_calm(&mut self) -> Result<(), Violation> {
         self.after(LOOK, Event::Calm);
-        if self.plan.shape.is_standalone() {
-            return Ok(());
-        }
         let now = self.now;
         self.faults.served.resize(self.servers.len(), now);
         let calm = self.is_calm();
         if !calm {
             self.faults.disturbed = now;
         }
+        self.check_answered()?;
         if leader_of(&self.servers).is_some() {
             self.faults.led = now;
         }

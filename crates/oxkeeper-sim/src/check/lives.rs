@@ -7,7 +7,7 @@
 //! since its last one. To a new leader all sessions are as if just heard.
 //! Source: `docs/spec/client-protocol.md` 2.9.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::net::ConnId;
 use crate::violation::{Rule, Violation};
@@ -71,7 +71,12 @@ pub struct Lives {
     /// By link from a learner to its leader.
     reports: BTreeMap<ConnId, VecDeque<Report>>,
     /// Sessions whose end was proposed.
-    pub ending: std::collections::BTreeSet<i64>,
+    pub ending: BTreeSet<i64>,
+    /// Sessions whose creation was proposed. All others are local sessions.
+    pub global: BTreeSet<i64>,
+    /// Reports of observers that each observer master has yet to pass on, each with the number of
+    /// its own reports that come before.
+    relayed: BTreeMap<usize, Vec<(usize, Report)>>,
 }
 
 impl Lives {
@@ -89,6 +94,11 @@ impl Lives {
         self.leaders.insert(server, lives);
     }
 
+    /// Whether the server serves as a leader.
+    pub fn is_leader(&self, server: usize) -> bool {
+        self.leaders.contains_key(&server)
+    }
+
     /// It does not lead any more.
     pub fn leads_no_more(&mut self, server: usize) {
         self.leaders.remove(&server);
@@ -97,6 +107,9 @@ impl Lives {
     /// A server's clients are gone, and what it has heard of them with them.
     pub fn serves_no_more(&mut self, server: usize) {
         self.heard.retain(|_, heard| heard.server != server);
+        for (_, report) in self.relayed.get_mut(&server).into_iter().flatten() {
+            report.repeated.append(&mut report.news);
+        }
     }
 
     /// A leader proposes a new session.
@@ -189,6 +202,18 @@ impl Lives {
                 report.repeated.push(heard.session);
             }
         }
+        if let Some(relayed) = self.relayed.get_mut(&server) {
+            relayed.retain_mut(|(before, observed)| {
+                if let Some(fewer) = before.checked_sub(1) {
+                    *before = fewer;
+                    return true;
+                }
+                report.repeated.append(&mut observed.repeated);
+                let list = if first { &mut report.repeated } else { &mut report.news };
+                list.append(&mut observed.news);
+                false
+            });
+        }
         let recent = |heard: &Heard| now_ms <= heard.at_ms + REPORTED_TWICE_MS;
         self.heard.retain(|_, heard| !heard.ended || heard.server != server || recent(heard));
         self.reports.entry(link).or_default().push_back(report);
@@ -205,6 +230,22 @@ impl Lives {
         for session in report.repeated {
             self.touch(server, now_ms, session, false);
         }
+    }
+
+    /// An observer master takes the next answer to a ping from a link. It passes on the sessions
+    /// that it knows, after it has answered `pings` pings of its leader that arrived earlier.
+    pub fn report_arrives_at_master(
+        &mut self,
+        link: ConnId,
+        server: usize,
+        pings: usize,
+        known: impl Fn(i64) -> bool,
+    ) {
+        let Some(mut report) = self.reports.get_mut(&link).and_then(VecDeque::pop_front) else {
+            return;
+        };
+        report.repeated.extend(report.news.extract_if(.., |session| !known(*session)));
+        self.relayed.entry(server).or_default().push((pings, report));
     }
 
     /// A leader proposes the end of a session; `own_account`: nobody has asked for it.

@@ -6,6 +6,7 @@
 pub mod attempt;
 pub mod clients;
 mod delivery;
+mod exact;
 mod follow;
 mod health;
 pub mod history;
@@ -16,6 +17,7 @@ pub mod quota;
 pub mod reads;
 pub mod tree;
 pub mod watches;
+pub mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,6 +29,7 @@ use oxkeeper_zab::DiskRequest;
 use crate::check::clients::ClientChecks;
 use crate::check::delivery::{Deliveries, Entry};
 use crate::check::members::{Members, brief};
+use crate::features::Feature;
 use crate::net::ConnId;
 use crate::plan::Plan;
 use crate::server::Seen;
@@ -79,6 +82,7 @@ impl Checks {
         let members = Members::new(plan.ensemble.clone());
         let mut checks = Checks { members, ..Checks::default() };
         checks.clients.rules = plan.work.rules;
+        checks.clients.new_sessions = plan.features.new_sessions;
         checks.clients.history.begins_with(plan.shape.last_zxid.unwrap_or_default());
         checks
     }
@@ -152,8 +156,14 @@ impl World<'_> {
         link: ConnId,
         packet: &Packet,
     ) -> Result<(), Violation> {
+        let process = self.servers[server].process.as_ref();
+        let master = process.is_some_and(|process| process.port.is_master());
         let deliveries = &mut self.checks.deliveries;
         match packet.known_kind() {
+            Some(PacketKind::NewLeader) if master => {}
+            Some(PacketKind::UpToDate) if master => {
+                self.summary.count_event("observer served by a master");
+            }
             Some(PacketKind::NewLeader) => deliveries.announces(server, packet.zxid.epoch()),
             Some(PacketKind::UpToDate) => return deliveries.lets_serve(server),
             Some(PacketKind::Commit | PacketKind::CommitAndActivate) => {
@@ -276,9 +286,15 @@ impl World<'_> {
             }
         }
         drop(state);
+        let in_memory = seen.state == ServerState::Observing
+            && self.plan.features.has(Feature::InMemoryObservers);
+        if in_memory && serving && before != seen {
+            self.summary.count_event("in-memory observer serves");
+        }
         let deliveries = &mut self.checks.deliveries;
         match (before == seen, seen.leads()) {
-            _ if !serving => deliveries.idle(server),
+            // The log of an in-memory observer says nothing about what it delivers.
+            _ if !serving || in_memory => deliveries.idle(server),
             (true, leads) => deliveries.delivers(server, applied, leads)?,
             (false, false) => deliveries.follows(server, applied)?,
             (false, true) => {

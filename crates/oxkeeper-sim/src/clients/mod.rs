@@ -1,5 +1,6 @@
 //! Clients: they connect, pipeline requests, check replies, move, come back, fall silent, or go for good.
 
+pub mod aimed;
 pub mod ops;
 pub mod port;
 mod replies;
@@ -12,14 +13,16 @@ use oxkeeper_node::RoleId;
 use oxkeeper_proto::Encode;
 use oxkeeper_proto::client::{ConnectRequest, put_frame};
 
-use crate::check::clients::Asked;
+use crate::check::writes::Asked;
+use crate::clients::aimed::Aimed;
 use crate::clients::ops::{BEN, OPERATOR, Op};
-use crate::clients::session::{Link, Purpose, Sent, Session};
+use crate::clients::session::{Link, Purpose, Sent, Session, Xids};
 use crate::clients::workload::{Mood, setup};
 use crate::dice::Dice;
+use crate::features::Feature;
 use crate::net::{ConnId, Kind, Message};
 use crate::plan::Plan;
-use crate::violation::Violation;
+use crate::violation::{Rule, Violation};
 use crate::world::{Event, World};
 
 /// A client gives a server up after this, in µs.
@@ -51,6 +54,9 @@ pub struct SimClient {
     large: bool,
     /// Does it make the tree large? Then a SNAP may take several times initLimit.
     fills: bool,
+    xids: Xids,
+    /// Whether it waits for a reply as long as the connection is open, and pings meanwhile.
+    patient: bool,
 }
 
 impl SimClient {
@@ -59,7 +65,15 @@ impl SimClient {
         let mut dice = Dice::new(plan.work.seed.wrapping_add(index as u64 + 1));
         let operates = plan.shape.joiners.is_some() && index + 1 == plan.clients;
         let ben = dice.one_in(2) && !operates;
+        let first = dice.below(2) as i32;
+        let xids = match plan.features.has(Feature::RestartedXids) {
+            true => dice.pick(&[Xids::PerConnection { first }, Xids::WhenIdle { first }]),
+            false => Xids::PerSession,
+        };
+        let patient = dice.one_in(2);
         SimClient {
+            xids,
+            patient,
             index,
             node,
             dice,
@@ -103,10 +117,11 @@ impl World<'_> {
             return Ok(());
         }
         let since = self.now.saturating_sub(PATIENCE);
+        let patient = self.clients[client].patient;
         let dead: Vec<_> = self.clients[client]
             .links
             .iter()
-            .filter(|link| link.is_dead(since))
+            .filter(|link| link.is_dead(since) && !(patient && link.established))
             .map(|link| link.conn)
             .collect();
         dead.into_iter().for_each(|conn| self.hang_up_client(client, conn));
@@ -130,6 +145,11 @@ impl World<'_> {
             }
             return usual;
         };
+        let stuck = |link: &Link| link.is_dead(now.saturating_sub(PATIENCE / 4));
+        if me.patient && me.link(Purpose::Work).is_some_and(stuck) {
+            self.request(client, conn, vec![Op::Ping]);
+            return self.clients[client].timeout_ms as u64 * 1000 / 4;
+        }
         if me.operates {
             return self.operate(client, conn);
         }
@@ -160,8 +180,14 @@ impl World<'_> {
         match me.dice.below(900) {
             0..6 => self.hang_up_client(client, conn),
             6..9 => self.request(client, conn, vec![Op::Close]),
-            9..14 if me.links.len() == 1 => self.dial_server(client, Purpose::Move),
-            14..16 if me.links.len() == 1 => self.dial_server(client, Purpose::Intrude),
+            9..14 if me.links.len() == 1 => _ = self.dial_server(client, Purpose::Move),
+            14..16 if me.links.len() == 1 => _ = self.dial_server(client, Purpose::Intrude),
+            16..26 if me.xids != Xids::PerSession => {
+                let (ops, delay) = (vec![me.write()], me.dice.between(300, 3_000));
+                self.request(client, conn, ops);
+                self.after(delay, Event::Aimed { client, action: Aimed::Reconnect { times: 3 } });
+            }
+            26..50 => self.act_aimed(client, Aimed::Pipeline),
             _ => self.burst(client, conn, 1, 6),
         }
         // What was left behind must have no effect any more, soon.
@@ -174,11 +200,25 @@ impl World<'_> {
         }
     }
 
-    fn dial_server(&mut self, client: usize, purpose: Purpose) {
-        let server = self.clients[client].dice.below(self.servers.len() as u64) as usize;
+    /// Connects to a random server. Returns `None` if that server cannot be reached.
+    fn dial_server(&mut self, client: usize, purpose: Purpose) -> Option<ConnId> {
+        let dice = &mut self.clients[client].dice;
+        let server = dice.below(self.servers.len() as u64) as usize;
+        let read_only = dice.pick(&[None, Some(false), Some(true), Some(true)]);
+        self.dial_to(client, server, purpose, read_only)
+    }
+
+    /// Connects to `server`. `read_only` is the optional last field of the connect request.
+    fn dial_to(
+        &mut self,
+        client: usize,
+        server: usize,
+        purpose: Purpose,
+        read_only: Option<bool>,
+    ) -> Option<ConnId> {
         let node = self.clients[client].node;
         if self.is_blocked(node, server, Kind::Client) || !self.servers[server].is_up() {
-            return;
+            return None;
         }
         let incarnation = self.servers[server].incarnation;
         let conn =
@@ -186,7 +226,11 @@ impl World<'_> {
         let session = self.clients[client].session.id;
         self.note(|| format!("client {client} dials s{}: {purpose:?}, {session:#x}", server + 1));
         let me = &mut self.clients[client];
-        me.links.push(Link::new(conn, purpose, self.now, me.session.seen, me.ben));
+        let mut link = Link::new(conn, purpose, self.now, me.session.seen, me.ben);
+        if let Xids::PerConnection { first } | Xids::WhenIdle { first } = me.xids {
+            link.next_xid = first;
+        }
+        me.links.push(link);
         let mut password = me.session.password;
         if purpose == Purpose::Intrude {
             password[0] ^= 1;
@@ -199,7 +243,7 @@ impl World<'_> {
             timeout_ms: me.timeout_ms,
             session: me.session.id,
             password: Some(&password),
-            read_only: (!me.dice.one_in(4)).then_some(false),
+            read_only,
         };
         let mut bytes = Vec::new();
         put_frame(&mut bytes, |out| request.encode(out));
@@ -209,6 +253,7 @@ impl World<'_> {
         if resumes && self.clients[client].dice.one_in(3) {
             self.begin(client, conn);
         }
+        Some(conn)
     }
 
     fn hang_up_client(&mut self, client: usize, conn: ConnId) {
@@ -253,18 +298,24 @@ impl World<'_> {
         let (ben, session) = (me.ben, &mut me.session);
         let Some(link) = me.links.iter_mut().find(|link| link.conn == conn) else { return };
         let mut bytes = Vec::new();
+        if let Xids::WhenIdle { first } = me.xids
+            && link.sent.is_empty()
+        {
+            link.next_xid = first;
+        }
         for op in ops {
             session.xid += 1;
-            let xid = op.xid(session.xid);
+            let next = if me.xids == Xids::PerSession { session.xid } else { link.next_xid };
+            let xid = op.xid(next);
+            link.next_xid += i32::from(xid == next);
             op.put(&mut bytes, xid);
             *self.summary.requests.entry(op.name()).or_default() += 1;
             let op = Rc::new(op);
-            if op.is_write() {
-                let asked = Asked { op: op.clone(), conn, nth: link.writes, ben, acked_before };
-                self.checks.clients.ask(session.id, xid, asked);
-                link.writes += 1;
-            }
-            link.sent.push_back(Sent { xid, op, at: now });
+            let write = op.is_write().then(|| {
+                let asked = Asked { op: op.clone(), xid, ben, acked_before };
+                self.checks.clients.writes.sent(session.id, conn, asked)
+            });
+            link.sent.push_back(Sent { xid, op, at: now, write });
         }
         if !bytes.is_empty() {
             self.send(conn, 1, Message::Bytes(bytes));
@@ -287,6 +338,35 @@ impl World<'_> {
             ops.extend(setup());
         }
         self.request(client, conn, ops);
+    }
+
+    /// Checks that no request on an open connection has waited too long while nothing was wrong.
+    pub fn check_answered(&mut self) -> Result<(), Violation> {
+        for (index, client) in self.clients.iter_mut().enumerate() {
+            for link in &mut client.links {
+                let (Some(oldest), Some(conn)) = (link.sent.front(), self.conns.get(&link.conn))
+                else {
+                    continue;
+                };
+                let [node, server] = conn.nodes;
+                let cut = |from, to| self.net.lines.is_cut(from, to, Kind::Client);
+                if !link.established || !conn.open[1] || cut(node, server) || cut(server, node) {
+                    link.waits_since = self.now;
+                }
+                let waited = self.now - link.waits_since.max(oldest.at).max(self.faults.disturbed);
+                if waited > self.plan.answer_within_us() {
+                    return Err(Rule::Answered.broken(format!(
+                        "nothing was wrong for {} ms, and s{} has neither answered {} {} of client \
+                         {index} nor closed its connection",
+                        waited / 1000,
+                        server + 1,
+                        oldest.op.name(),
+                        oldest.xid
+                    )));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Something arrived at a client.

@@ -7,6 +7,7 @@ use oxkeeper_replica::{Client, Connection, Input, Written};
 
 use crate::net::{ConnId, Message};
 use crate::server::Mail;
+use crate::violation::Violation;
 use crate::world::{Due, Event, World};
 
 /// An accepted connection.
@@ -58,20 +59,20 @@ impl World<'_> {
     }
 
     /// The connection's task runs once.
-    pub fn client_task(&mut self, id: ConnId) {
-        let Some(conn) = self.conns.get(&id).filter(|conn| conn.open[1]) else { return };
+    pub fn client_task(&mut self, id: ConnId) -> Result<(), Violation> {
+        let Some(conn) = self.conns.get(&id).filter(|conn| conn.open[1]) else { return Ok(()) };
         let (server, incarnation) = (conn.nodes[1], conn.incarnations[1]);
         if !self.servers[server].is_running(incarnation) {
-            return;
+            return Ok(());
         }
         if self.servers[server].paused_until > self.now {
             let delay = self.servers[server].paused_until - self.now;
             self.after(delay, Event::ClientTask { conn: id });
-            return;
+            return Ok(());
         }
         let mono_ms = self.clocks(server).mono_ms;
-        let Some(process) = &mut self.servers[server].process else { return };
-        let Some(accepted) = process.clients.get_mut(&id) else { return };
+        let Some(process) = &mut self.servers[server].process else { return Ok(()) };
+        let Some(accepted) = process.clients.get_mut(&id) else { return Ok(()) };
         let (mut inputs, mut output) = (Vec::new(), Vec::new());
         let client = accepted.client.clone();
         let served = client.session() != 0 && !client.is_closing();
@@ -81,13 +82,16 @@ impl World<'_> {
         if served {
             self.follow_frames(server, id, client.session(), &taken);
         }
+        if progress.reads > 0 {
+            self.check_read_tree(server)?;
+        }
         let closing = client.take_output(&mut output);
         for input in inputs {
             self.mail(server, Mail::Input(input));
         }
         if progress.close.is_some() {
             self.unregister(server, id);
-            return;
+            return Ok(());
         }
         if !output.is_empty() {
             self.send(id, 0, Message::Bytes(output));
@@ -95,6 +99,7 @@ impl World<'_> {
         if closing {
             self.unregister(server, id);
         }
+        Ok(())
     }
 
     fn unregister(&mut self, server: usize, id: ConnId) {

@@ -6,6 +6,7 @@ use oxkeeper_proto::client::{
     ConnectResponse, EventKind, ReplyHeader, WatcherEvent, XID_NOTIFICATION,
 };
 use oxkeeper_proto::{Decode, DecodeError, ErrorCode, Reader, Zxid};
+use oxkeeper_replica::NewSessions;
 
 use crate::check::reads::Reading;
 use crate::check::watches::{CHILD, DATA, EXIST, PERSISTENT, RECURSIVE, bits_of_kind};
@@ -42,6 +43,7 @@ impl World<'_> {
         let Some(sent) = link.sent.pop_front() else {
             return Err(Rule::Fifo.broken(format!("a reply {header:?} to nothing")));
         };
+        link.waits_since = self.now;
         if sent.xid != header.xid {
             return Err(
                 Rule::Fifo.broken(format!("reply {header:?} is out of order; {sent:?} was first"))
@@ -73,7 +75,9 @@ impl World<'_> {
         let me = &mut self.clients[client];
         let Some(link) = me.links.iter_mut().find(|link| link.conn == conn) else { return Ok(()) };
         let told = (kind, Rc::from(&*event.path));
-        link.watching.notified(&self.checks.clients.history, header.zxid, told)?;
+        if !link.unchecked {
+            link.watching.notified(&self.checks.clients.history, header.zxid, told)?;
+        }
         if link.purpose == Purpose::Work {
             me.session.held.used_up(kind, &event.path);
         }
@@ -97,10 +101,25 @@ impl World<'_> {
                 .broken(format!("a timeout of {} ms, not of {wanted} ms", response.timeout_ms)));
         }
         link.established = true;
+        link.read_only = response.read_only == Some(true);
+        if link.read_only {
+            self.summary.count_event("read-only connection");
+        }
+        let server = self.conns.get(&conn).map_or(0, |conn| conn.nodes[1]);
+        let global = self.checks.clients.lives.global.contains(&response.session);
+        if old != 0 && !global && server != me.session.maker {
+            return Err(Rule::Sessions.broken(format!(
+                "s{} has resumed {old:#x}, which is local to another server",
+                server + 1
+            )));
+        }
         if old == 0 {
             self.summary.sessions += 1;
+            if !global {
+                self.summary.count_event("local session");
+            }
             let (id, password, seen) = (response.session, response.password, me.session.seen);
-            me.session = Session { id, password, seen, ..Session::default() };
+            me.session = Session { id, maker: server, password, seen, ..Session::default() };
             if self.checks.clients.presented.insert(id, 1).is_some() {
                 return Err(
                     Rule::Sessions.broken(format!("session id {id:#x} was given out twice"))
@@ -175,20 +194,51 @@ impl World<'_> {
                 _ => Err(Rule::Semantics.broken("an authentication that cannot fail")),
             };
         }
-        let checks = &self.checks.clients;
+        let checks = &mut self.checks.clients;
         let me = &mut self.clients[client];
         let (ben, node, session) = (me.ben, me.node, &mut me.session);
         let Some(link) = me.links.iter_mut().find(|link| link.conn == conn) else { return Ok(()) };
-        if zxid < link.last_zxid || (sent.op.is_write() && zxid == link.last_zxid) {
-            let rule = if sent.op.is_write() { Rule::Fifo } else { Rule::MonotonicRead };
+        let record = checks.model.sessions.get(&session.id);
+        let closes = matches!(*sent.op, Op::Close);
+        let closes_locally = closes
+            && checks.new_sessions != NewSessions::Global
+            && record.is_none_or(|record| zxid < record.created);
+        let needs_quorum = sent.write.is_some() && !closes || matches!(*sent.op, Op::Sync);
+        // The error of a request that the server answers without a transaction or a read.
+        let local_error = match link.read_only && needs_quorum {
+            true => Some(ErrorCode::NotReadOnly.code()),
+            false => closes_locally.then_some(0),
+        };
+        let write = sent.write.filter(|_| local_error.is_none());
+        if zxid < link.last_zxid || (write.is_some() && zxid == link.last_zxid) {
+            let rule = if write.is_some() { Rule::Fifo } else { Rule::MonotonicRead };
             return Err(rule.broken(format!("the session has seen {:#x}", link.last_zxid)));
         }
-        if !checks.history.is_state(zxid) && !self.checks.deliveries.is_begin(Zxid(zxid)) {
-            return Err(Rule::Agreement.broken("no such state was ever committed"));
+        if local_error.is_some_and(|right| err != right || !body.is_empty()) {
+            return Err(Rule::Semantics.broken(format!("error {local_error:?} is right")));
         }
-        let closed = checks.model.sessions.get(&session.id).and_then(|record| record.closed);
-        let own_end = matches!(*sent.op, Op::Close) && closed == Some(zxid);
-        if closed.is_some_and(|closed| closed <= zxid) && !own_end {
+        if !checks.history.is_state(zxid) && !self.checks.deliveries.is_begin(Zxid(zxid)) {
+            if !link.read_only {
+                return Err(Rule::Agreement.broken("no such state was ever committed"));
+            }
+            link.unchecked = true;
+        }
+        if link.unchecked {
+            self.summary.count_event("read-only reply at an uncommitted zxid");
+            link.last_zxid = zxid;
+            if closes {
+                self.lose_session(client);
+            }
+            return Ok(());
+        }
+        let later = link.sent.iter().find_map(|later| later.write);
+        let later = later.and_then(|later| checks.writes.committed_at(later));
+        if let Some(later) = later.filter(|later| *later <= zxid) {
+            return Err(Rule::Fifo
+                .broken(format!("a write that was sent later was committed at {later:#x}")));
+        }
+        let closed = record.and_then(|record| record.closed);
+        if closed.is_some_and(|closed| closed <= zxid) && !(closes && closed == Some(zxid)) {
             return Err(Rule::Sessions.broken(format!("its session has ended at {closed:x?}")));
         }
         link.last_zxid = zxid;
@@ -204,11 +254,16 @@ impl World<'_> {
         if link.purpose == Purpose::Work {
             session.told = zxid;
         }
-        if sent.op.is_write() {
+        if local_error.is_some() {
+            if !closes {
+                self.summary.count_event("request refused in read-only mode");
+                return Ok(());
+            }
+        } else if let Some(write) = write {
             self.summary.writes += 1;
             self.summary.failed_writes += u64::from(err != 0);
-            checks.answered(session.id, sent.xid, zxid, err, body)?;
-            self.checks.clients.acknowledged(self.now, zxid);
+            checks.answered(write, zxid, err, body)?;
+            checks.acknowledged(self.now, zxid);
         } else if let Op::CheckWatches { path, kind } | Op::RemoveWatches { path, kind } = &*sent.op
         {
             let bits = bits_of_kind(*kind);

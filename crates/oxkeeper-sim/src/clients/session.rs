@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use crate::check::watches::{Table, Watching};
+use crate::check::writes::WriteId;
 use crate::clients::ops::Op;
 use crate::net::ConnId;
 
@@ -16,6 +17,20 @@ pub struct Sent {
     pub op: Rc<Op>,
     /// When, in µs.
     pub at: u64,
+    /// How the checkers know the request, if it is a write.
+    pub write: Option<WriteId>,
+}
+
+/// How a client numbers its requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum Xids {
+    /// One sequence for the whole session, as the Java client does.
+    PerSession,
+    /// A new sequence on each connection, as kazoo does.
+    PerConnection { first: i32 },
+    /// A new sequence whenever the connection has no unanswered request.
+    WhenIdle { first: i32 },
 }
 
 /// What a connection is for.
@@ -47,8 +62,14 @@ pub struct Link {
     pub sent: VecDeque<Sent>,
     /// Largest zxid seen on it, or shown when it was made.
     pub last_zxid: i64,
-    /// Writes sent on it.
-    pub writes: u64,
+    /// The next xid, if the client counts xids per connection.
+    pub next_xid: i32,
+    /// Since when the oldest unanswered request could have been answered, at the earliest, in µs.
+    pub waits_since: u64,
+    /// The server has accepted the connection in read-only mode.
+    pub read_only: bool,
+    /// The server shows a state that the model does not know, so replies are not compared with it.
+    pub unchecked: bool,
     /// What its server must tell.
     pub watching: Watching,
 }
@@ -65,7 +86,10 @@ impl Link {
             input: Vec::new(),
             sent: VecDeque::new(),
             last_zxid,
-            writes: 0,
+            next_xid: 0,
+            waits_since: now,
+            read_only: false,
+            unchecked: false,
             watching: Watching::new(ben),
         }
     }
@@ -82,6 +106,8 @@ impl Link {
 pub struct Session {
     /// 0: none.
     pub id: i64,
+    /// The server that has created it.
+    pub maker: usize,
     /// Needed to resume it.
     pub password: [u8; 16],
     /// Largest zxid seen on any connection.

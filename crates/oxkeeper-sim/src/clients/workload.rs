@@ -159,6 +159,26 @@ impl SimClient {
         }
     }
 
+    /// A write whose outcome differs from that of most other writes.
+    pub fn write(&mut self) -> Op {
+        match self.dice.below(4) {
+            0 => self.create_in_tree(),
+            _ => self.set_data_of(Where::Register),
+        }
+    }
+
+    /// One or two rounds of a sync, a read and a write of the same znode.
+    pub fn pipeline(&mut self) -> Vec<Op> {
+        let path = register(&mut self.dice);
+        let mut ops = Vec::new();
+        for _ in 0..self.dice.between(1, 2) {
+            ops.push(Op::Sync);
+            ops.push(Op::GetData { path: path.clone(), watch: false });
+            ops.push(Op::SetData { path: path.clone(), data: self.value(), version: -1 });
+        }
+        ops
+    }
+
     fn path(&mut self, place: Where) -> String {
         match place {
             Where::Register => register(&mut self.dice),

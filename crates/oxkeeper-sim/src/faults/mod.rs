@@ -59,6 +59,10 @@ pub struct FaultState {
     pub damaged: BTreeSet<(usize, u64)>,
     /// The next leader that sends a tree will lose its quorum for so long, in µs.
     pub strand_stream: Option<u64>,
+    /// The next learner that receives a SNAP will be isolated for this many µs.
+    pub isolate_after_snap: Option<u64>,
+    /// When a client was last sent to a server whose tree is not exact.
+    pub visited: u64,
     /// The link whose tree is made slowly.
     pub slow_stream: Option<ConnId>,
     /// When something went wrong, or right, last.

@@ -50,6 +50,11 @@ pub enum NetworkFault {
     Far { from: usize, to: usize, extra: u64, us: u64 },
     /// A server gets only so many bytes a second from each other one: it reads slowly, or its line is bad.
     Narrow { server: usize, rate: u64, us: u64 },
+    /// Everything that learners send to the leader takes `extra` µs longer, while clients send
+    /// pipelines of syncs, reads and writes.
+    Lag { extra: u64, us: u64 },
+    /// The next learner that receives a SNAP is cut off from the other servers right afterwards.
+    IsolateAfterSnap { us: u64 },
 }
 
 impl NetworkFault {
@@ -114,6 +119,22 @@ impl NetworkFault {
         NetworkFault::StrandStream { us: plan.sync_limit_us() * 2 + dice.between(0, 1_000_000) }
     }
 
+    /// Draws followers that lag by more than a tick and less than syncLimit.
+    pub fn draw_lag(dice: &mut Dice, plan: &Plan) -> NetworkFault {
+        let extra = dice.between(plan.tick_ms * 1100, plan.tick_ms * 3000);
+        NetworkFault::Lag { extra, us: extra * dice.between(2, 5) }
+    }
+
+    /// Draws an isolation that lasts long enough for read-only mode to begin.
+    pub fn draw_long_isolation(dice: &mut Dice, plan: &Plan) -> NetworkFault {
+        let us = plan.init_limit_us() + dice.between(2_200_000, 3_500_000);
+        let server = dice.below(plan.servers() as u64) as usize;
+        match dice.one_in(3) {
+            true => NetworkFault::Isolate { server, us, clients: false },
+            false => NetworkFault::IsolateAfterSnap { us },
+        }
+    }
+
     /// What it is counted as.
     pub fn kind(self) -> &'static str {
         match self {
@@ -136,6 +157,8 @@ impl NetworkFault {
             NetworkFault::Slow { .. } => "slow network",
             NetworkFault::Far { .. } => "far server",
             NetworkFault::Narrow { .. } => "narrow line",
+            NetworkFault::Lag { .. } => "lagging followers",
+            NetworkFault::IsolateAfterSnap { .. } => "isolation after a SNAP",
         }
     }
 }
@@ -194,6 +217,15 @@ impl World<'_> {
             NetworkFault::ResetSome { server } => self.reset_some(server, false),
             NetworkFault::BreakSome { server } => self.reset_some(server, true),
             NetworkFault::Damage { server } => _ = self.faults.to_damage.insert(server),
+            NetworkFault::Lag { extra, us } => {
+                let Some(to) = leader_of(&self.servers) else { return };
+                for from in others(to, servers) {
+                    self.net.lines.set_far(from, to, extra);
+                    self.after(us, Event::Widened { from, to });
+                }
+                self.aim_pipelines(us);
+            }
+            NetworkFault::IsolateAfterSnap { us } => self.faults.isolate_after_snap = Some(us),
             NetworkFault::Slow { us } => self.net.slow = us,
             NetworkFault::Far { from, to, extra, us } => {
                 self.net.lines.set_far(from, to, extra);
@@ -283,6 +315,15 @@ impl World<'_> {
         }
         // Its thread gets little of the machine: the stream lasts longer than the leader stays.
         self.faults.slow_stream = Some(link);
+    }
+
+    /// A learner has read a SNAP to its end.
+    pub fn snapshot_received(&mut self, server: usize) {
+        if let Some(us) = self.faults.isolate_after_snap.take() {
+            let fault = Fault::Network(NetworkFault::Isolate { server, us, clients: false });
+            let delay = self.dice.below(5_000);
+            self.after(delay, Event::Again { fault });
+        }
     }
 
     fn reset_some(&mut self, server: usize, midway: bool) {

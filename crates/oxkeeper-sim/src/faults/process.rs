@@ -35,6 +35,8 @@ pub enum ProcessFault {
     RollingRestart { next: usize, patience: u64 },
     /// Whoever leads gives leadership away: to one server, or to the best.
     Handover { to: Option<usize> },
+    /// The leader is stopped gracefully, so it transfers leadership first.
+    StopLeader,
 }
 
 /// How often a rolling restart looks whether it may go on, in µs, and how often at most.
@@ -74,7 +76,11 @@ impl ProcessFault {
     /// Draws a leader that gives way.
     pub fn draw_handover(dice: &mut Dice, plan: &Plan) -> ProcessFault {
         let server = dice.below(plan.ensemble.servers.len() as u64) as usize;
-        ProcessFault::Handover { to: dice.one_in(2).then_some(server) }
+        match dice.below(5) {
+            0 => ProcessFault::StopLeader,
+            1 | 2 => ProcessFault::Handover { to: Some(server) },
+            _ => ProcessFault::Handover { to: None },
+        }
     }
 
     /// What it is counted as.
@@ -92,6 +98,7 @@ impl ProcessFault {
             ProcessFault::KillLeaders { .. } => "killed leaders",
             ProcessFault::RollingRestart { .. } => "rolling restart",
             ProcessFault::Handover { .. } => "handover",
+            ProcessFault::StopLeader => "stopped leader",
         }
     }
 }
@@ -105,12 +112,14 @@ impl World<'_> {
             ProcessFault::Crash { server, power } => {
                 self.end(server, if power { Death::Power } else { Death::Kill });
             }
-            ProcessFault::Stop { server } => self.end(server, Death::Stop),
+            ProcessFault::Stop { server } => self.stop_gracefully(server),
             ProcessFault::Pause { server, us } => {
-                self.servers[server].paused_until = self.now + us.min(left);
+                let until = &mut self.servers[server].paused_until;
+                *until = (*until).max(self.now + us.min(left));
             }
             ProcessFault::Freeze { server, us, stands } => {
-                self.servers[server].frozen_until = self.now + us.min(left);
+                let until = &mut self.servers[server].frozen_until;
+                *until = (*until).max(self.now + us.min(left));
                 if stands {
                     self.servers[server].clock.stand(self.now, us.min(left));
                 }
@@ -138,6 +147,12 @@ impl World<'_> {
                 let to = to.map(|server| server as ServerId + 1);
                 if let Some(leader) = leader_of(&self.servers) {
                     self.mail(leader, Mail::Input(Input::Handover(to)));
+                    self.aim_pipelines(20_000);
+                }
+            }
+            ProcessFault::StopLeader => {
+                if let Some(leader) = leader_of(&self.servers) {
+                    self.stop_gracefully(leader);
                 }
             }
         }
@@ -158,11 +173,13 @@ impl World<'_> {
             return;
         }
         let serves = |server: &crate::server::Server| {
-            server.process.as_ref().is_some_and(|process| process.replica().is_serving())
+            server.process.as_ref().is_some_and(|process| {
+                process.replica().is_serving() && !process.shared.is_shutting_down()
+            })
         };
         if self.servers.iter().all(serves) {
             self.note(|| format!("rolling restart: s{}", next + 1));
-            self.end(next, Death::Stop);
+            self.stop_gracefully(next);
             let next = ProcessFault::RollingRestart { next: next + 1, patience: PATIENCE };
             return self.again(LOOK, next);
         }

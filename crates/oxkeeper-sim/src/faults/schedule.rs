@@ -3,6 +3,7 @@
 use crate::dice::Dice;
 use crate::disk::Phase;
 use crate::faults::{ClockFault, DiskFault, Fault, NetworkFault, ProcessFault, Strike};
+use crate::features::Feature;
 use crate::plan::Plan;
 
 /// The first fault, in µs: an ensemble has had the time to elect.
@@ -35,6 +36,7 @@ pub fn draw(seed: u64, dice: &mut Dice, plan: &Plan) -> Vec<Strike> {
     strikes.extend(draw_absences(seed, plan));
     strikes.extend(draw_streams(seed, plan));
     strikes.extend(draw_handovers(seed, plan));
+    strikes.extend(draw_for_features(seed, plan));
     strikes.extend(heir(plan));
     strikes.sort_by_key(|strike| strike.at);
     strikes
@@ -112,6 +114,23 @@ fn draw_handovers(seed: u64, plan: &Plan) -> Vec<Strike> {
             fault: Fault::Process(ProcessFault::draw_handover(&mut dice, plan)),
         })
         .collect()
+}
+
+/// Draws the faults that the features of the run need, from a stream of its own.
+fn draw_for_features(seed: u64, plan: &Plan) -> Vec<Strike> {
+    const STREAM: u64 = 0x6665_6174_5f66_6c74;
+    let mut dice = Dice::new(seed ^ STREAM);
+    let mut faults = Vec::new();
+    for _ in 0..dice.pick(&[0, 0, 1, 3]) {
+        faults.push(Fault::Network(NetworkFault::draw_lag(&mut dice, plan)));
+    }
+    if plan.features.has(Feature::ReadOnly) {
+        for _ in 0..dice.between(1, 2) {
+            faults.push(Fault::Network(NetworkFault::draw_long_isolation(&mut dice, plan)));
+        }
+    }
+    let strike = |fault| Strike { at: dice.between(FIRST, plan.faults_end), fault };
+    faults.into_iter().map(strike).collect()
 }
 
 /// Who led before the run began is missing when it does.

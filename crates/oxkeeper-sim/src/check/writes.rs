@@ -1,0 +1,165 @@
+//! The writes that clients have sent, and which committed transaction belongs to which of them.
+//!
+//! A transaction names only its session and the xid of its request. Clients reuse xids, so several
+//! writes may fit. The checker therefore tries the next uncommitted write of every connection of
+//! the session. If more than one would have become exactly this transaction, each of them counts as
+//! possibly committed, until a reply or a later transaction decides.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use crate::check::attempt::Reply;
+use crate::clients::ops::Op;
+use crate::net::ConnId;
+
+/// A write that was sent.
+#[derive(Clone, Debug)]
+pub struct Asked {
+    /// The request.
+    pub op: Rc<Op>,
+    /// Its xid.
+    pub xid: i32,
+    /// Whether the client has authenticated as the user that the ACLs name.
+    pub ben: bool,
+    /// Largest zxid acknowledged to anyone when it was sent.
+    pub acked_before: i64,
+}
+
+/// The reply that a committed write must get.
+#[derive(Debug)]
+#[allow(missing_docs)]
+pub struct Answer {
+    pub zxid: i64,
+    pub reply: Reply,
+}
+
+/// Identifies a write by its connection and its position among the writes of that connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub struct WriteId {
+    pub conn: ConnId,
+    pub nth: usize,
+}
+
+#[derive(Debug)]
+struct Write {
+    asked: Asked,
+    /// One entry for each transaction that may be this write.
+    answers: Vec<Answer>,
+}
+
+/// The writes of one connection, in the order in which they were sent.
+#[derive(Debug, Default)]
+struct Flow {
+    writes: Vec<Write>,
+    /// Number of writes that are known to be committed.
+    committed: usize,
+}
+
+/// All writes of a run.
+#[derive(Debug, Default)]
+pub struct Writes {
+    flows: BTreeMap<ConnId, Flow>,
+    /// The connections on which each session has sent writes, oldest first.
+    conns: BTreeMap<i64, Vec<ConnId>>,
+}
+
+impl Writes {
+    /// Records a write that a client sends.
+    pub fn sent(&mut self, session: i64, conn: ConnId, asked: Asked) -> WriteId {
+        let writes = &mut self.flows.entry(conn).or_default().writes;
+        if writes.is_empty() {
+            self.conns.entry(session).or_default().push(conn);
+        }
+        writes.push(Write { asked, answers: Vec::new() });
+        WriteId { conn, nth: writes.len() - 1 }
+    }
+
+    fn flows_of(&self, session: i64) -> impl Iterator<Item = (ConnId, &Flow)> {
+        let conns = self.conns.get(&session).into_iter().flatten();
+        conns.map(|conn| (*conn, &self.flows[conn]))
+    }
+
+    /// The writes with this xid that may be committed next without leaving a gap in the order of
+    /// their connection. Those of the newest connection come last.
+    pub fn candidates(&self, session: i64, xid: i32) -> Vec<(WriteId, Asked)> {
+        let mut found = Vec::new();
+        for (conn, flow) in self.flows_of(session) {
+            for (nth, write) in flow.writes.iter().enumerate().skip(flow.committed) {
+                if write.asked.xid == xid {
+                    found.push((WriteId { conn, nth }, write.asked.clone()));
+                }
+                if write.answers.is_empty() {
+                    break;
+                }
+            }
+        }
+        found
+    }
+
+    /// Whether the session has ever sent a write for which `test` is true.
+    pub fn any(&self, session: i64, test: impl Fn(&Asked) -> bool) -> bool {
+        self.flows_of(session).any(|(_, flow)| flow.writes.iter().any(|write| test(&write.asked)))
+    }
+
+    /// Records that a committed transaction may be this write.
+    pub fn may_be(&mut self, id: WriteId, answer: Answer) {
+        self.flow(id).writes[id.nth].answers.push(answer);
+    }
+
+    /// Records that this write is the transaction `zxid`, which [`Writes::may_be`] has named.
+    /// Returns the reply that it must get, or `None` if it cannot be that transaction.
+    pub fn confirm(&mut self, id: WriteId, zxid: i64) -> Option<&Reply> {
+        let flow = self.flow(id);
+        let answers = &mut flow.writes[id.nth].answers;
+        let at = answers.iter().position(|answer| answer.zxid == zxid)?;
+        answers.swap(0, at);
+        answers.truncate(1);
+        flow.committed = flow.committed.max(id.nth + 1);
+        Some(&answers[0].reply)
+    }
+
+    /// The latest zxid at which the write may have been committed, if it is known to be committed.
+    pub fn committed_at(&self, id: WriteId) -> Option<i64> {
+        let flow = self.flows.get(&id.conn).filter(|flow| id.nth < flow.committed)?;
+        flow.writes[id.nth].answers.last().map(|answer| answer.zxid)
+    }
+
+    fn flow(&mut self, id: WriteId) -> &mut Flow {
+        self.flows.get_mut(&id.conn).expect("`sent` has made the id")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn send(writes: &mut Writes, conn: ConnId, xid: i32) -> WriteId {
+        writes.sent(7, conn, Asked { op: Rc::new(Op::Close), xid, ben: false, acked_before: 0 })
+    }
+
+    fn candidates(writes: &Writes, xid: i32) -> Vec<WriteId> {
+        writes.candidates(7, xid).into_iter().map(|(id, _)| id).collect()
+    }
+
+    #[test]
+    fn a_write_is_a_candidate_only_after_the_one_before_it() {
+        let mut writes = Writes::default();
+        let (first, second) = (send(&mut writes, 1, 1), send(&mut writes, 1, 2));
+        assert_eq!(candidates(&writes, 2), []);
+        writes.may_be(first, Answer { zxid: 5, reply: Reply::default() });
+        assert_eq!(candidates(&writes, 2), [second]);
+        assert_eq!(candidates(&writes, 1), [first], "it is only possibly committed");
+        assert!(writes.confirm(first, 5).is_some());
+        assert_eq!(candidates(&writes, 1), []);
+    }
+
+    #[test]
+    fn a_write_cannot_be_answered_by_the_transaction_of_another_with_its_xid() {
+        let mut writes = Writes::default();
+        let (old, new) = (send(&mut writes, 1, 0), send(&mut writes, 2, 0));
+        assert_eq!(candidates(&writes, 0), [old, new]);
+        writes.may_be(old, Answer { zxid: 5, reply: Reply::default() });
+        assert_eq!(writes.confirm(new, 5), None);
+    }
+}

@@ -1,0 +1,100 @@
+//! Client actions that are timed to meet a short window in a server, such as a leadership transfer.
+//! Random traffic would hit these windows too rarely.
+
+use crate::clients::ops::Op;
+use crate::clients::session::{Purpose, Session};
+use crate::world::{Event, World};
+
+/// Minimum time between two visits to a server whose tree is not exact, in µs.
+const VISIT_INTERVAL: u64 = 10_000;
+
+/// An action outside a client's usual rhythm.
+#[derive(Clone, Copy, Debug)]
+pub enum Aimed {
+    /// Sends a sync, a read and a write of one znode together.
+    Pipeline,
+    /// Sends one write.
+    Write,
+    /// Drops the connection with writes in flight, resumes the session on any server, and writes
+    /// at once.
+    Reconnect {
+        /// Number of times that the client does this in a row.
+        times: u8,
+    },
+}
+
+impl World<'_> {
+    /// Makes every client send pipelines at random times within the next `us` microseconds.
+    pub fn aim_pipelines(&mut self, us: u64) {
+        for client in 0..self.clients.len() {
+            for nth in 0..6 {
+                // Half of them come at the very beginning, where a transfer takes place.
+                let delay = self.dice.below(if nth < 3 { 4_000 } else { us });
+                self.after(delay, Event::Aimed { client, action: Aimed::Pipeline });
+            }
+        }
+    }
+
+    /// Makes the client of a session write while the expiry of that session is being committed.
+    pub fn aim_at_expiry(&mut self, session: i64) {
+        if let Some(client) = self.clients.iter().position(|client| client.session.id == session) {
+            let delay = self.dice.below(1_500);
+            self.after(delay, Event::Aimed { client, action: Aimed::Write });
+        }
+    }
+
+    /// Makes a client give up its session and read from `server` with a new one.
+    pub fn visit(&mut self, server: usize) {
+        if self.now < self.faults.visited + VISIT_INTERVAL || self.now > self.plan.work_end {
+            return;
+        }
+        self.faults.visited = self.now;
+        let client = 1;
+        self.hang_up_all(client);
+        self.clients[client].session = Session::default();
+        if let Some(conn) = self.dial_to(client, server, Purpose::Work, Some(true)) {
+            self.request(client, conn, vec![Op::Exists { path: "/r0".to_owned(), watch: false }]);
+        }
+    }
+
+    /// Performs an aimed action, if the client has a connection for it.
+    pub fn act_aimed(&mut self, client: usize, action: Aimed) {
+        let me = &mut self.clients[client];
+        let Some(conn) = me.link(Purpose::Work).map(|link| link.conn) else { return };
+        if me.operates || me.session.id == 0 || self.now > self.plan.work_end {
+            return;
+        }
+        match action {
+            Aimed::Pipeline if me.working().is_some() => {
+                let ops = me.pipeline();
+                self.summary.count_event("sync, read and write pipelined");
+                self.request(client, conn, ops);
+            }
+            Aimed::Write if me.working().is_some() => {
+                let ops = vec![me.write()];
+                self.summary.count_event("write during an expiry");
+                self.request(client, conn, ops);
+            }
+            Aimed::Pipeline | Aimed::Write => {}
+            Aimed::Reconnect { times } => self.reconnect(client, times),
+        }
+    }
+
+    fn reconnect(&mut self, client: usize, times: u8) {
+        let links = &self.clients[client].links;
+        if links.iter().flat_map(|link| &link.sent).any(|sent| sent.write.is_some()) {
+            self.summary.count_event("reconnect with a write in flight");
+        }
+        self.hang_up_all(client);
+        let Some(conn) = self.dial_server(client, Purpose::Work) else { return };
+        self.begin(client, conn);
+        let me = &mut self.clients[client];
+        let ops = (0..me.dice.between(1, 2)).map(|_| me.write()).collect();
+        let delay = me.dice.between(1_000, 8_000);
+        self.request(client, conn, ops);
+        if times > 1 {
+            let action = Aimed::Reconnect { times: times - 1 };
+            self.after(delay, Event::Aimed { client, action });
+        }
+    }
+}
