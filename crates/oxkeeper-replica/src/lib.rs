@@ -20,11 +20,13 @@
 //! | [`session`] | who owns a session and when it expires |
 //! | [`solo`] | the sequencer of a standalone server |
 //! | [`limits`] | throttles of the client port |
+//! | `admission` | back-pressure by bytes on writes and syncs |
 //! | [`meters`], [`summary`], [`histogram`] | counters and distributions for operators |
 //! | [`activity`] | who uses which part of the tree |
 //! | [`audit`] | what the audit log is told |
 
 pub mod activity;
+mod admission;
 pub mod audit;
 pub mod client;
 pub mod histogram;
@@ -40,6 +42,7 @@ pub use audit::{Audit, AuditEvent};
 pub use client::wake::Written;
 pub use client::{Client, Connection, Login, Progress};
 pub use histogram::Histogram;
+pub use limits::FlowLimits;
 pub use meters::Meters;
 pub use replica::{EnsembleRules, Input, NewSessions, Now, Output, Replica, ReplicaConfig};
 pub use shared::{ClientPortSettings, Service, Shared, StateId};

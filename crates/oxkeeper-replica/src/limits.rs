@@ -48,6 +48,36 @@ impl Default for LimitSettings {
     }
 }
 
+/// Limits of the back-pressure by bytes. A connection that reaches one waits; it is not closed.
+///
+/// A server has at most `server_bytes + light_server_bytes` and one more request in flight.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FlowLimits {
+    /// Bytes of writes and syncs in flight on this server at which connections wait their turn.
+    pub server_bytes: usize,
+    /// Bytes of unanswered requests at which one connection takes no more input.
+    pub connection_bytes: usize,
+    /// A connection with at most this many bytes unanswered is light: it does not wait for
+    /// `server_bytes`.
+    pub light_connection_bytes: usize,
+    /// Bytes that all light connections together may have in flight beyond `server_bytes`.
+    pub light_server_bytes: usize,
+    /// Bytes of unread output above which a connection's reads wait. A write also waits while the
+    /// replies to the reads before it are expected to be larger than this.
+    pub output_bytes: usize,
+}
+
+impl FlowLimits {
+    /// The limits of a real server, which stay far below [`oxkeeper_zab::MAX_QUEUED_BYTES`].
+    pub const DEFAULT: FlowLimits = FlowLimits {
+        server_bytes: 32 << 20,
+        connection_bytes: 8 << 20,
+        light_connection_bytes: 64 << 10,
+        light_server_bytes: 16 << 20,
+        output_bytes: 1 << 20,
+    };
+}
+
 /// A token bucket in front of session requests; without a token the connection is closed.
 #[derive(Debug)]
 pub struct ConnectionThrottle {

@@ -1,6 +1,7 @@
 //! What connection tasks and the replica task both see.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use oxkeeper_state::State;
 use oxkeeper_state::auth::AuthSettings;
@@ -8,8 +9,9 @@ use oxkeeper_state::watch::WatchTable;
 use parking_lot::{Mutex, RwLock};
 
 use crate::activity::Activity;
+use crate::admission::Admission;
 use crate::client::statistics::{FrameSizes, Lengths};
-use crate::limits::{ConnectionThrottle, LimitSettings};
+use crate::limits::{ConnectionThrottle, FlowLimits, LimitSettings};
 use crate::meters::Meters;
 
 /// Settings of the client port.
@@ -156,6 +158,9 @@ pub struct Shared {
     ending: AtomicBool,
     /// Requests taken from clients and not answered yet.
     outstanding: AtomicI64,
+    /// Bounds the bytes of writes and syncs in flight.
+    pub(crate) admission: Arc<Admission>,
+    flow_limits: OnceLock<FlowLimits>,
     /// Bytes of large requests in flight.
     pub(crate) large_bytes: AtomicI64,
     /// Bytes that clients with much unread have been told since all were counted.
@@ -180,9 +185,32 @@ impl Shared {
             service: AtomicU8::new(Service::None as u8),
             ending: AtomicBool::new(false),
             outstanding: AtomicI64::new(0),
+            admission: Arc::default(),
+            flow_limits: OnceLock::new(),
             large_bytes: AtomicI64::new(0),
             unread: AtomicUsize::new(0),
         }
+    }
+
+    /// The limits of the back-pressure by bytes.
+    pub fn flow_limits(&self) -> &FlowLimits {
+        self.flow_limits.get().unwrap_or(&FlowLimits::DEFAULT)
+    }
+
+    /// Replaces [`FlowLimits::DEFAULT`], so that tests reach the limits with small requests. Call
+    /// it before the first connection.
+    ///
+    /// # Panics
+    ///
+    /// If it is called twice, or if `server_bytes` is 0.
+    pub fn set_flow_limits(&self, limits: FlowLimits) {
+        assert!(limits.server_bytes > 0, "a limit of 0 bytes would admit no request");
+        self.flow_limits.set(limits).expect("the flow limits are set once");
+    }
+
+    /// Bytes of the writes and syncs that this server has admitted and not finished.
+    pub fn admitted_bytes(&self) -> usize {
+        self.admission.bytes()
     }
 
     /// Who is served now?

@@ -6,14 +6,19 @@ use oxkeeper_proto::client::{ConnectResponse, EventKind, ReplyHeader};
 use oxkeeper_proto::client::{XID_NOTIFICATION, put_frame, put_notification};
 use oxkeeper_proto::{Encode, Zxid};
 
+use super::backlog::Backlog;
 use super::statistics::FrameSizes;
+use crate::limits::FlowLimits;
 use crate::shared::Shared;
 
-/// Output a client may leave unread before it is not read any more, in bytes. What all leave that have more is bounded, too.
+/// A client with this many bytes of [unpaced](Outgoing::unpaced_len) output is a slow reader. The
+/// output of all slow readers together is bounded.
 pub const MUCH: usize = 1 << 20;
-/// Output after which a client that does not read is closed when another notification comes, or when more of its reads
-/// have waited behind a write.
+/// A client with more bytes of unpaced output than this is closed. Twice `jute.maxbuffer` applies
+/// instead if that is more.
 const LIMIT: usize = 64 << 20;
+/// Bytes of a reply before its body: the length prefix, xid, zxid and error code.
+const REPLY_HEAD: usize = 20;
 
 /// Most room that is made before it is needed.
 const MOST_USUAL: usize = 16 << 10;
@@ -26,17 +31,47 @@ pub(super) struct Outgoing {
     measured: usize,
     /// Bytes that were taken last: new room is made for as many.
     usual: usize,
+    /// How many of `bytes` are replies to reads that back-pressure has let through.
+    paced: usize,
+    /// Output that precedes `bytes`. It is never empty.
+    backlog: Option<Box<Backlog>>,
 }
 
 impl Outgoing {
-    /// What is unread.
-    pub fn len(&self) -> usize {
-        self.bytes.len()
+    /// Bytes that back-pressure does not bound: notifications, replies to writes, and replies to
+    /// reads that turned out larger than expected. Only these can get a client closed.
+    pub fn unpaced_len(&self) -> usize {
+        self.bytes.len() - self.paced + self.backlog_bytes()
+    }
+
+    /// Notes that the last `bytes` of the output were let through by back-pressure.
+    pub fn note_paced(&mut self, bytes: usize) {
+        self.paced += bytes;
+    }
+
+    pub fn has_backlog(&self) -> bool {
+        self.backlog.is_some()
+    }
+
+    fn backlog_bytes(&self) -> usize {
+        self.backlog.as_ref().map_or(0, |backlog| backlog.stored_bytes())
+    }
+
+    /// Moves the output to the backlog. Its last `bytes` are the reply to `request`, whose body is
+    /// stored only if an equal request has not had the same reply.
+    pub fn move_to_backlog(&mut self, shared: &Shared, request: (i32, Box<[u8]>), bytes: usize) {
+        self.record_sizes(shared);
+        let before = self.backlog_bytes();
+        let (head, body) = self.bytes.split_at(self.bytes.len() - bytes + REPLY_HEAD);
+        self.backlog.get_or_insert_default().push(head, request, body);
+        shared.unread.fetch_add(self.backlog_bytes() - before, Ordering::Relaxed);
+        self.bytes.clear();
+        (self.measured, self.paced) = (0, 0);
     }
 
     /// Room that is kept for more.
     pub fn capacity(&self) -> usize {
-        self.bytes.capacity()
+        self.bytes.capacity() + self.backlog_bytes()
     }
 
     /// Gives back the room if nothing is in it.
@@ -47,23 +82,31 @@ impl Outgoing {
     }
 
     /// Has the client left so much unread that its requests must wait?
-    pub fn holds_back_input(&self) -> bool {
-        self.bytes.len() > MUCH
+    pub fn is_full(&self, limits: &FlowLimits) -> bool {
+        self.bytes.len() > limits.output_bytes || self.has_backlog()
     }
 
     /// Has it left more unread than another notification or answer is worth?
-    pub fn is_too_long(&self) -> bool {
-        self.bytes.len() > LIMIT
+    pub fn is_too_long(&self, shared: &Shared) -> bool {
+        self.unpaced_len() > LIMIT.max(shared.settings.limits.max_buffer.saturating_mul(2))
     }
 
-    /// Swaps the bytes into `into`, which must be empty.
+    /// Swaps the bytes into `into`, which must be empty. A backlog is taken first, in parts.
     pub fn take(&mut self, into: &mut Vec<u8>) {
         debug_assert!(into.is_empty());
+        if let Some(backlog) = &mut self.backlog {
+            backlog.take(into, MUCH);
+            if backlog.is_empty() {
+                into.extend_from_slice(&self.bytes);
+                *self = Outgoing::default();
+            }
+            return;
+        }
         if !self.bytes.is_empty() {
             self.usual = self.bytes.len().min(MOST_USUAL);
         }
         std::mem::swap(&mut self.bytes, into);
-        self.measured = 0;
+        (self.measured, self.paced) = (0, 0);
     }
 
     /// Nobody will read it.
@@ -105,9 +148,13 @@ impl Outgoing {
 
     /// Tells the statistics of the frames that were appended since the last time: once per batch.
     pub fn measure(&mut self, shared: &Shared) {
-        if MUCH <= self.bytes.len() {
+        if MUCH <= self.unpaced_len() {
             shared.unread.fetch_add(self.bytes.len() - self.measured, Ordering::Relaxed);
         }
+        self.record_sizes(shared);
+    }
+
+    fn record_sizes(&mut self, shared: &Shared) {
         let mut new = &self.bytes[self.measured..];
         let mut sizes = FrameSizes::default();
         while let Some((len, behind)) = new.split_first_chunk::<4>() {
@@ -133,6 +180,7 @@ mod tests {
         out.frames().resize(MOST_USUAL, 0);
         out.take(&mut Vec::new());
         out.put_notification(Zxid::ZERO, EventKind::NodeDataChanged, "/watched");
-        assert!(out.capacity() <= 2 * out.len(), "{} for {}", out.capacity(), out.len());
+        let len = out.unpaced_len();
+        assert!(out.capacity() <= 2 * len, "{} for {len}", out.capacity());
     }
 }

@@ -5,7 +5,11 @@ use std::sync::atomic::Ordering;
 
 use oxkeeper_proto::ErrorCode;
 use oxkeeper_proto::client::RequestHeader;
+use oxkeeper_state::State;
 
+use super::estimate;
+use crate::admission::Reservation;
+use crate::limits::FlowLimits;
 use crate::shared::Shared;
 
 /// Requests of one connection that may wait for an answer before it is not read any more.
@@ -15,11 +19,12 @@ const LIMIT: usize = 4096;
 #[derive(Debug)]
 pub(super) enum Pending {
     /// In flight through the replica.
-    Write { xid: i32, op: i32, large: i64 },
+    Write { xid: i32, op: i32, large: i64, reservation: Reservation },
     /// In flight through the replica; its reply echoes the path.
-    Sync { xid: i32, body: Box<[u8]> },
-    /// Waits for what is before it.
-    Read { header: RequestHeader, body: Box<[u8]> },
+    Sync { xid: i32, body: Box<[u8]>, reservation: Reservation },
+    /// Waits for what is before it. `expected` is the estimated size of its reply, or 0 until a
+    /// write or sync follows it.
+    Read { header: RequestHeader, body: Box<[u8]>, expected: usize },
     /// Decided already; waits for what is before it.
     Failed { xid: i32, code: ErrorCode, close: bool },
     /// An auth reply; waits for what is before it.
@@ -34,9 +39,24 @@ impl Pending {
         matches!(self, Pending::Write { .. } | Pending::Sync { .. })
     }
 
-    /// It will not be completed by the replica.
-    fn forget(&self, shared: &Shared) {
-        if let Pending::Write { large, .. } = self {
+    fn reservation(&self) -> Reservation {
+        match self {
+            Pending::Write { reservation, .. } | Pending::Sync { reservation, .. } => *reservation,
+            _ => Reservation::default(),
+        }
+    }
+
+    /// Bytes that count towards the connection's limit.
+    fn bytes(&self) -> usize {
+        match self {
+            Pending::Read { body, .. } => body.len(),
+            _ => self.reservation().bytes(),
+        }
+    }
+
+    /// Stops counting the request towards `largeRequestMaxBytes`.
+    fn release_large_bytes(&self, shared: &Shared) {
+        if let Pending::Write { large: large @ 1.., .. } = self {
             shared.large_bytes.fetch_sub(*large, Ordering::Relaxed);
         }
     }
@@ -45,32 +65,73 @@ impl Pending {
 /// A request and when it came.
 #[derive(Debug)]
 pub(super) struct Waiting {
-    /// Arrival, in monotonic ms.
+    /// Arrival, in monotonic us.
     pub since_us: u64,
     pub request: Pending,
 }
 
-/// Requests in order of arrival. The front is in flight, unless the queue is being drained.
+/// Sums over the requests in a queue.
 #[derive(Debug, Default)]
-pub(super) struct RequestQueue(VecDeque<Waiting>);
+struct Totals {
+    /// Number of writes and syncs.
+    in_flight: usize,
+    bytes: usize,
+    /// Estimated bytes of the replies to reads.
+    expected: usize,
+}
+
+impl Totals {
+    /// Takes a request out of the sums, and releases what it has reserved.
+    fn remove(&mut self, shared: &Shared, request: &Pending) {
+        self.bytes -= request.bytes();
+        if let Pending::Read { expected, .. } = request {
+            self.expected -= expected;
+        } else if request.is_in_flight() {
+            self.in_flight -= 1;
+            request.release_large_bytes(shared);
+            shared.admission.release(shared.flow_limits(), request.reservation());
+        }
+    }
+}
+
+/// Requests in order of arrival. The front is in flight, unless the queue is being drained or is
+/// [deferred](Self::defer).
+#[derive(Debug, Default)]
+pub(super) struct RequestQueue {
+    requests: VecDeque<Waiting>,
+    totals: Totals,
+    /// Bytes of the largest write or sync since the queue last had none.
+    largest_write: usize,
+    deferred: bool,
+}
 
 impl RequestQueue {
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.requests.is_empty()
     }
 
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.requests.len()
     }
 
-    pub fn is_full(&self) -> bool {
-        LIMIT <= self.0.len()
+    /// Bytes of the requests.
+    pub fn bytes(&self) -> usize {
+        self.totals.bytes
+    }
+
+    pub fn is_full(&self, limits: &FlowLimits) -> bool {
+        LIMIT <= self.requests.len() || limits.connection_bytes <= self.totals.bytes
+    }
+
+    /// Whether the queue holds a write or a sync.
+    pub fn has_in_flight(&self) -> bool {
+        self.totals.in_flight > 0
     }
 
     /// Gives back the room if nobody waits.
     pub fn rest(&mut self) {
-        if self.0.is_empty() {
-            self.0 = VecDeque::new();
+        if self.requests.is_empty() {
+            self.requests = VecDeque::new();
         }
     }
 
@@ -80,38 +141,96 @@ impl RequestQueue {
             Pending::Sync { body, .. } | Pending::Read { body, .. } => body.len(),
             _ => 0,
         };
-        self.0.capacity() * size_of::<Waiting>() + self.0.iter().map(body).sum::<usize>()
+        let bodies = self.requests.iter().map(body).sum::<usize>();
+        self.requests.capacity() * size_of::<Waiting>() + bodies
     }
 
     pub fn push(&mut self, since_us: u64, request: Pending) {
-        self.0.push_back(Waiting { since_us, request });
+        assert!(!self.deferred, "a connection takes no input while its replies are deferred");
+        if request.is_in_flight() {
+            let before = if self.has_in_flight() { self.largest_write } else { 0 };
+            self.largest_write = before.max(request.bytes());
+            self.totals.in_flight += 1;
+        }
+        self.totals.bytes += request.bytes();
+        self.requests.push_back(Waiting { since_us, request });
     }
 
     pub fn front(&self) -> Option<&Waiting> {
-        self.0.front()
+        self.requests.front()
     }
 
-    pub fn pop(&mut self) -> Option<Waiting> {
-        self.0.pop_front()
+    /// Removes the front, and releases what it has reserved.
+    pub fn pop(&mut self, shared: &Shared) -> Option<Waiting> {
+        let waiting = self.requests.pop_front()?;
+        self.totals.remove(shared, &waiting.request);
+        Some(waiting)
     }
 
     /// The front, if nothing is needed to answer it but its turn.
-    pub fn pop_decided(&mut self) -> Option<Waiting> {
-        self.0.pop_front_if(|waiting| !waiting.request.is_in_flight())
+    pub fn pop_decided(&mut self, shared: &Shared) -> Option<Waiting> {
+        if self.front()?.request.is_in_flight() { None } else { self.pop(shared) }
     }
 
-    /// The write `xid` needs the replica no more: it is answered with this, in its turn.
-    pub fn decide(&mut self, shared: &Shared, xid: i32, answer: Pending) {
-        let wanted = |waiting: &&mut Waiting| matches!(waiting.request, Pending::Write { xid: waiting, .. } if waiting == xid);
-        if let Some(waiting) = self.0.iter_mut().find(wanted) {
-            waiting.request.forget(shared);
-            waiting.request = answer;
+    /// Whether the replies to all queued reads are expected to fit into `limit` bytes. Reads are
+    /// estimated here, so that those which no write follows cost nothing.
+    pub fn replies_fit(&mut self, state: &State, limit: usize) -> bool {
+        let newest_first = self.requests.iter_mut().rev().map(|waiting| &mut waiting.request);
+        for request in newest_first.take_while(|request| !request.is_in_flight()) {
+            if limit < self.totals.expected {
+                break;
+            }
+            if let Pending::Read { header, body, expected: expected @ 0 } = request {
+                let bytes = estimate::reply_bytes(state, header.op, body, self.largest_write);
+                *expected = bytes.unwrap_or(limit + 1);
+                self.totals.expected += *expected;
+            }
+        }
+        self.totals.expected <= limit
+    }
+
+    /// The write `xid` needs the replica no more: it is answered with this, in its turn. Returns
+    /// whether there is such a write.
+    #[must_use]
+    pub fn decide(&mut self, shared: &Shared, xid: i32, answer: Pending) -> bool {
+        let mut requests = self.requests.iter_mut().map(|waiting| &mut waiting.request);
+        let found =
+            requests.find(|it| matches!(it, Pending::Write { xid: its, .. } if *its == xid));
+        let Some(request) = found else { return false };
+        self.totals.remove(shared, request);
+        *request = answer;
+        true
+    }
+
+    /// Notes that the remaining requests wait only for the client to read. They do not count
+    /// towards `globalOutstandingLimit` meanwhile, or a slow reader would throttle all clients.
+    pub fn defer(&mut self, shared: &Shared) {
+        if !std::mem::replace(&mut self.deferred, true) {
+            shared.add_outstanding(-(self.len() as i64));
         }
     }
 
-    /// Nothing of it will be answered.
-    pub fn abandon(&mut self, shared: &Shared) {
-        shared.add_outstanding(-(self.0.len() as i64));
-        self.0.drain(..).for_each(|waiting| waiting.request.forget(shared));
+    /// Undoes [`Self::defer`].
+    pub fn resume(&mut self, shared: &Shared) {
+        if std::mem::take(&mut self.deferred) {
+            shared.add_outstanding(self.len() as i64);
+        }
+    }
+
+    pub fn is_deferred(&self) -> bool {
+        self.deferred
+    }
+
+    /// Drops all requests unanswered. Returns what they have reserved, for the caller to release.
+    #[must_use]
+    pub fn abandon(&mut self, shared: &Shared) -> Reservation {
+        self.resume(shared);
+        shared.add_outstanding(-(self.len() as i64));
+        let mut reserved = Reservation::default();
+        for Waiting { request, .. } in std::mem::take(self).requests {
+            request.release_large_bytes(shared);
+            reserved.add(request.reservation());
+        }
+        reserved
     }
 }

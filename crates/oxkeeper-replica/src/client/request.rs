@@ -14,8 +14,12 @@ use oxkeeper_state::serve::is_read;
 use super::queue::Pending;
 use super::{Client, ConnectionPhase, Inner, Progress};
 use crate::activity::Operations;
+use crate::admission::Reservation;
 use crate::replica::Input;
 use crate::shared::{Service, Shared};
+
+/// Bytes that a request in flight takes in addition to its frame and identities, roughly.
+const REQUEST_OVERHEAD: usize = 100;
 
 /// Requests that a server without a leader cannot answer; a session may end there all the same.
 fn needs_quorum(op: OpCode) -> bool {
@@ -51,6 +55,8 @@ pub(super) struct Batch<'a> {
     pub operations: Operations,
     /// See [`Progress::login`].
     pub login: Option<Vec<u8>>,
+    /// The bytes reserved for the current frame, until it is queued.
+    pub reservation: Option<Reservation>,
 }
 
 impl Batch<'_> {
@@ -63,6 +69,8 @@ impl Batch<'_> {
         let max_buffer = self.shared.settings.limits.max_buffer;
         let received = inner.stats.received;
         let mut progress = Progress::default();
+        let flow = self.shared.flow_limits();
+        let mut keeps_ticket = false;
         while progress.close.is_none() {
             if let Some(paused) = self.must_pause(inner) {
                 progress.paused = paused;
@@ -71,8 +79,22 @@ impl Batch<'_> {
             match next_frame(&buf[progress.consumed..], max_buffer) {
                 Ok(None) => break,
                 Ok(Some(frame)) => {
+                    if goes_to_replica(inner, frame) {
+                        // The queued reads could not be deferred with this request behind them.
+                        if !inner.pending.replies_fit(self.state, flow.output_bytes) {
+                            progress.paused = true;
+                            break;
+                        }
+                        if !self.reserve(inner, frame) {
+                            (progress.paused, keeps_ticket) = (true, true);
+                            break;
+                        }
+                    }
                     progress.consumed += 4 + frame.len();
                     progress.close = self.frame(inner, frame).err();
+                    if let Some(refused) = self.reservation.take() {
+                        self.shared.admission.release(flow, refused);
+                    }
                 }
                 Err(len) => {
                     progress.close = Some(format!(
@@ -81,6 +103,10 @@ impl Batch<'_> {
                     ));
                 }
             }
+        }
+        if !keeps_ticket {
+            // A connection that waits for something else must not hold capacity meanwhile.
+            self.shared.admission.cancel(flow, &mut inner.ticket);
         }
         progress.login = self.login.take();
         progress.reads = self.reads;
@@ -102,15 +128,34 @@ impl Batch<'_> {
         progress
     }
 
+    /// Reserves the bytes of a write or sync. Returns false if the connection must wait for them.
+    fn reserve(&mut self, inner: &mut Inner, frame: &[u8]) -> bool {
+        // The identities travel to the leader with every request.
+        let ids: usize = inner.ids.iter().map(|id| id.scheme.len() + id.id.len()).sum();
+        self.reservation = self.shared.admission.reserve(
+            self.shared.flow_limits(),
+            frame.len() + ids + REQUEST_OVERHEAD,
+            inner.pending.bytes(),
+            &mut inner.ticket,
+            &self.client.connection,
+        );
+        self.reservation.is_some()
+    }
+
+    fn take_reservation(&mut self) -> Reservation {
+        self.reservation.take().expect("a write or sync has reserved its bytes")
+    }
+
     /// `Some(true)`: wait for a wake-up before taking another frame. `Some(false)`: never take one.
     fn must_pause(&self, inner: &mut Inner) -> Option<bool> {
         let limits = &self.shared.settings.limits;
+        let flow = self.shared.flow_limits();
         let outstanding = self.shared.outstanding();
         match inner.phase {
             ConnectionPhase::Connecting => Some(true),
             _ if inner.login.is_some() => Some(true),
             ConnectionPhase::Closing => Some(false),
-            _ if inner.pending.is_empty() => (inner.out.holds_back_input()).then_some(true),
+            _ if inner.pending.is_empty() => inner.out.is_full(flow).then_some(true),
             // Each connection can always have one request in flight.
             _ => {
                 let throttled =
@@ -119,9 +164,9 @@ impl Batch<'_> {
                     count(&self.shared.meters.request_throttle_wait_count);
                     inner.throttled_since_ms.get_or_insert(self.now_ms());
                 }
-                let full = inner.pending.is_full()
+                let full = inner.pending.is_full(flow)
                     || outstanding > limits.global_outstanding
-                    || inner.out.holds_back_input();
+                    || inner.out.is_full(flow);
                 (throttled || full).then_some(true)
             }
         }
@@ -250,11 +295,14 @@ impl Batch<'_> {
     fn read(&mut self, inner: &mut Inner, header: RequestHeader, body: &[u8]) {
         if inner.pending.is_empty() {
             self.reads += 1;
-            inner.read(self.client, self.shared, self.state, header, body);
+            let bytes = inner.read(self.client, self.shared, self.state, header, body);
+            inner.out.note_paced(bytes);
             inner.stats.answered(self.state.last_zxid(), self.now_ms(), 0);
         } else {
             self.shared.add_outstanding(1);
-            inner.pending.push(self.now_us, Pending::Read { header, body: body.into() });
+            inner
+                .pending
+                .push(self.now_us, Pending::Read { header, body: body.into(), expected: 0 });
         }
     }
 
@@ -321,7 +369,8 @@ impl Batch<'_> {
             Some(path) => put_java_string(&mut echo, &path),
             None => None::<&[u8]>.encode(&mut echo),
         }
-        let sync = Pending::Sync { xid: header.xid, body: echo.into() };
+        let reservation = self.take_reservation();
+        let sync = Pending::Sync { xid: header.xid, body: echo.into(), reservation };
         inner.pending.push(self.now_us, sync);
         self.inputs.push(Input::Sync {
             client: self.client.clone(),
@@ -340,9 +389,11 @@ impl Batch<'_> {
         let len = body.len() as i64;
         let large =
             if 0 < limits.large_threshold && limits.large_threshold < len { len } else { 0 };
-        let in_flight = self.shared.large_bytes.fetch_add(large, Ordering::Relaxed);
-        if large > 0 && in_flight + large > limits.large_max_bytes {
-            self.shared.large_bytes.fetch_sub(large, Ordering::Relaxed);
+        let in_flight = &self.shared.large_bytes;
+        if large > 0
+            && in_flight.fetch_add(large, Ordering::Relaxed) + large > limits.large_max_bytes
+        {
+            in_flight.fetch_sub(large, Ordering::Relaxed);
             count(&self.shared.meters.large_requests_rejected);
             return Err(format!(
                 "a request of {len} bytes would bring the large requests in flight above \
@@ -353,7 +404,8 @@ impl Batch<'_> {
         self.shared.add_outstanding(1);
         inner.stats.writes += 1;
         inner.stats.written_bytes += body.len() as u64;
-        let write = Pending::Write { xid: header.xid, op: header.op, large };
+        let reservation = self.take_reservation();
+        let write = Pending::Write { xid: header.xid, op: header.op, large, reservation };
         inner.pending.push(self.now_us, write);
         self.inputs.push(Input::Request {
             client: self.client.clone(),
@@ -364,6 +416,14 @@ impl Batch<'_> {
         });
         Ok(())
     }
+}
+
+/// Whether `frame` is a write or a sync.
+fn goes_to_replica(inner: &Inner, frame: &[u8]) -> bool {
+    let header = RequestHeader::decode(&mut Reader::new(frame));
+    let op = header.ok().and_then(|header| OpCode::from_code(header.op));
+    inner.phase == ConnectionPhase::Established
+        && op.is_some_and(|op| needs_quorum(op) || op == OpCode::CloseSession)
 }
 
 /// One more.

@@ -1,7 +1,8 @@
 //! Clients that are told more than they read.
 //!
-//! Each of them may leave a lot unread (`client/output.rs`). Together they may not, or a few dozen would take all memory:
-//! then those with the most are cut off.
+//! Back-pressure bounds the replies to reads, but it cannot hold back notifications. One client may
+//! leave a lot of such output unread (`client/output.rs`). A few dozen of them would take all
+//! memory, so when their sum is too large, those with the most are closed.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -33,13 +34,14 @@ pub(super) fn cut_off(shared: &Shared, clients: &Map<WatcherId, Arc<Client>>) ->
     slow.sort_by_key(|(unread, _)| *unread);
     let mut total: usize = slow.iter().map(|(unread, _)| unread).sum();
     let mut gone = Vec::new();
-    while LIMIT < total
+    let limit = LIMIT.max(shared.settings.limits.max_buffer.saturating_mul(2));
+    while limit < total
         && let Some((unread, client)) = slow.pop()
     {
         total -= unread;
         client.cut_off();
         tracing::warn!(
-            "{client:?} is closed: it has left {unread} bytes unread, and all clients together more than {LIMIT}"
+            "{client:?} is closed: it has left {unread} bytes unread, and all clients together more than {limit}"
         );
         gone.push(client.clone());
     }

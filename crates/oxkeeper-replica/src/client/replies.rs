@@ -1,0 +1,268 @@
+//! Replies to queued requests, in the order of the requests.
+//!
+//! The replica completes the write or sync at the front of the queue. The reads that follow it are
+//! answered in one of two ways:
+//!
+//! - If another write or sync follows them, they are answered at once, because they must not see
+//!   that write. It was admitted only because their replies were expected to be small.
+//! - Otherwise they are answered while the output has capacity. The rest is deferred, and the
+//!   connection's task answers it as the client reads. The connection takes no input meanwhile, so
+//!   no later write of the session can be applied first.
+
+use std::sync::atomic::Ordering;
+
+use oxkeeper_proto::client::{ReplyHeader, RequestHeader};
+use oxkeeper_proto::{ErrorCode, OpCode, Zxid};
+use oxkeeper_state::State;
+use oxkeeper_state::apply::Outcome;
+use oxkeeper_state::reply::put_reply;
+use oxkeeper_state::serve::{ReadContext, serve};
+
+use super::queue::{Pending, Waiting};
+use super::{Client, ConnectionPhase, Inner};
+use crate::activity::CountReads;
+use crate::shared::Shared;
+
+/// So many times `jute.maxbuffer` may be the answer to one request for several reads.
+const READS_AT_ONCE: usize = 16;
+
+impl Client {
+    /// The write `xid` was applied: answers it and the reads behind it. `outcome` `SessionMoved`
+    /// closes instead.
+    pub(crate) fn complete(
+        &self,
+        shared: &Shared,
+        state: &State,
+        xid: i32,
+        outcome: &Outcome,
+        now_us: u64,
+    ) {
+        let mut inner = self.inner.lock();
+        if inner.is_closing() {
+            return;
+        }
+        let (since_us, op) = match inner.pending.front() {
+            Some(&Waiting { since_us, request: Pending::Write { xid: waiting, op, .. } })
+                if waiting == xid =>
+            {
+                (since_us, op)
+            }
+            _ => return inner.out_of_order(self, format_args!("the write with xid {xid}")),
+        };
+        if says_moved(outcome) {
+            inner.phase = ConnectionPhase::Closing;
+            return;
+        }
+        shared.meters.updatelatency.record(ms_between(since_us, now_us));
+        shared.meters.write_latency.record(now_us.saturating_sub(since_us), 1);
+        inner.pending.pop(shared);
+        put_reply(inner.out.frames(), xid, state.last_zxid(), op, outcome);
+        inner.answered(shared, state.last_zxid(), since_us, now_us);
+        if op == OpCode::CloseSession.code() {
+            inner.phase = ConnectionPhase::Closing;
+        }
+        inner.drain(self, shared, state, now_us);
+    }
+
+    /// The oldest sync is done: answers it and the reads behind it.
+    pub(crate) fn complete_sync(&self, shared: &Shared, state: &State, now_us: u64) {
+        let mut inner = self.inner.lock();
+        if inner.is_closing() {
+            return;
+        }
+        if !matches!(inner.pending.front(), Some(Waiting { request: Pending::Sync { .. }, .. })) {
+            return inner.out_of_order(self, format_args!("a sync"));
+        }
+        let Some(Waiting { since_us, request: Pending::Sync { xid, body, .. } }) =
+            inner.pending.pop(shared)
+        else {
+            unreachable!("the front of the queue is a sync");
+        };
+        let header = ReplyHeader { xid, zxid: state.last_zxid().0, err: 0 };
+        inner.out.put_reply(header, |out| out.extend_from_slice(&body));
+        inner.answered(shared, state.last_zxid(), since_us, now_us);
+        inner.drain(self, shared, state, now_us);
+    }
+
+    /// The replica refused the write `xid` without a transaction. Answered in its turn.
+    pub(crate) fn fail(
+        &self,
+        shared: &Shared,
+        state: &State,
+        xid: i32,
+        code: ErrorCode,
+        now_us: u64,
+    ) {
+        self.decide(shared, state, xid, Pending::Failed { xid, code, close: false }, now_us);
+    }
+
+    /// Its session has ended with the request `xid`, and nobody else has to know. Answered in its turn.
+    pub(crate) fn end(&self, shared: &Shared, state: &State, xid: i32, now_us: u64) {
+        self.decide(shared, state, xid, Pending::Ended { xid }, now_us);
+    }
+
+    fn decide(&self, shared: &Shared, state: &State, xid: i32, answer: Pending, now_us: u64) {
+        let mut inner = self.inner.lock();
+        if inner.is_closing() {
+            return;
+        }
+        if !inner.pending.decide(shared, xid, answer) {
+            return inner.out_of_order(self, format_args!("the write with xid {xid}"));
+        }
+        inner.drain(self, shared, state, now_us);
+    }
+}
+
+/// As the reference counts: between two readings of a clock of whole ms.
+fn ms_between(since_us: u64, now_us: u64) -> u64 {
+    (now_us / 1000).saturating_sub(since_us / 1000)
+}
+
+/// Did the request reach the leader from a server that its session has left?
+fn says_moved(outcome: &Outcome) -> bool {
+    let moved = ErrorCode::SessionMoved.code();
+    match outcome {
+        Outcome::Failed(code) => *code == moved,
+        Outcome::MultiFailed(codes) => codes.contains(&moved),
+        _ => false,
+    }
+}
+
+impl Inner {
+    /// Closes the connection because the result of `request` arrived before that of an earlier
+    /// request. The leader decides that order, so this can be a peer's fault. After the close, the
+    /// client knows that the outcome of its open requests is unknown.
+    fn out_of_order(&mut self, client: &Client, request: std::fmt::Arguments<'_>) {
+        tracing::error!("{client:?} is closed: {request} was completed out of order");
+        self.phase = ConnectionPhase::Closing;
+    }
+
+    /// Answers the requests at the front of the queue that are not in flight, or defers them until
+    /// the client has read. Nothing follows the reply that ends a connection.
+    pub(super) fn drain(&mut self, client: &Client, shared: &Shared, state: &State, now_us: u64) {
+        let limits = shared.flow_limits();
+        let mut together = Together::default();
+        self.pending.resume(shared);
+        while !self.is_closing() && !self.pending.is_empty() {
+            if self.out.is_full(limits) && !self.pending.has_in_flight() {
+                self.pending.defer(shared);
+                break;
+            }
+            let Some(Waiting { since_us, request }) = self.pending.pop_decided(shared) else {
+                break;
+            };
+            if since_us != together.since_us {
+                together.enter(shared, now_us);
+                together = Together { since_us, ..Together::default() };
+            }
+            together.requests += 1;
+            together.reads += u64::from(matches!(request, Pending::Read { .. }));
+            self.answer(client, shared, state, request);
+            let latency_ms = ms_between(since_us, now_us);
+            self.stats.answered(state.last_zxid(), now_us / 1000, latency_ms);
+            if self.out.is_too_long(shared) {
+                self.cut_off_slow_reader(client);
+            }
+        }
+        if self.has_more_output() {
+            self.wake.looked(true);
+        }
+        together.enter(shared, now_us);
+        self.read.enter_reads();
+        self.out.measure(shared);
+    }
+
+    /// Appends the reply to a request that needs nothing from the replica.
+    fn answer(&mut self, client: &Client, shared: &Shared, state: &State, request: Pending) {
+        match request {
+            Pending::Read { header, body, expected } => {
+                let was_full = self.out.is_full(shared.flow_limits());
+                let bytes = self.read(client, shared, state, header, &body);
+                if !was_full || bytes <= expected {
+                    self.out.note_paced(bytes);
+                } else {
+                    self.out.move_to_backlog(shared, (header.op, body), bytes);
+                }
+            }
+            Pending::Failed { xid, code, close } => {
+                // Unknown operations are answered with zxid -1, failed authentication with 0.
+                let zxid = match (close, code) {
+                    (true, ErrorCode::Unimplemented) => -1,
+                    (true, _) => 0,
+                    (false, _) => state.last_zxid().0,
+                };
+                self.out.put_header(ReplyHeader { xid, zxid, err: code.code() });
+                if close {
+                    self.phase = ConnectionPhase::Closing;
+                }
+            }
+            Pending::Ended { xid } => {
+                self.out.put_header(ReplyHeader { xid, zxid: state.last_zxid().0, err: 0 });
+                self.phase = ConnectionPhase::Closing;
+            }
+            Pending::Authed { xid } => self.out.put_header(ReplyHeader { xid, zxid: 0, err: 0 }),
+            Pending::Write { .. } | Pending::Sync { .. } => {
+                unreachable!("a request in flight is answered by the replica")
+            }
+        }
+    }
+
+    /// Appends the reply to a read. Returns the number of bytes appended.
+    pub(super) fn read(
+        &mut self,
+        client: &Client,
+        shared: &Shared,
+        state: &State,
+        header: RequestHeader,
+        body: &[u8],
+    ) -> usize {
+        let reads = &CountReads(&shared.activity, &self.read);
+        let context = ReadContext {
+            watcher: client.id,
+            session: client.session(),
+            ids: &self.ids,
+            settings: &shared.settings.auth,
+            reply_limit: shared.settings.limits.max_buffer.saturating_mul(READS_AT_ONCE),
+            reads,
+        };
+        let out = self.out.frames();
+        let before = out.len();
+        serve(state, &shared.watches, header, body, &context, out);
+        let bytes = out.len() - before;
+        self.stats.reads += 1;
+        self.stats.read_bytes += bytes as u64;
+        bytes
+    }
+
+    fn answered(&mut self, shared: &Shared, zxid: Zxid, since_us: u64, now_us: u64) {
+        Together { since_us, requests: 1, reads: 0 }.enter(shared, now_us);
+        self.stats.answered(zxid, now_us / 1000, ms_between(since_us, now_us));
+    }
+}
+
+/// Requests that came together and are answered together. Counted at once: all connections have one set of counters,
+/// which processors would take from each other for each of them.
+#[derive(Default)]
+struct Together {
+    since_us: u64,
+    requests: u64,
+    /// Of these.
+    reads: u64,
+}
+
+impl Together {
+    fn enter(&self, shared: &Shared, now_us: u64) {
+        let Together { since_us, requests, reads } = *self;
+        if requests == 0 {
+            return;
+        }
+        let latency_ms = ms_between(since_us, now_us);
+        shared.add_outstanding(-(requests as i64));
+        shared.stats.sent.fetch_add(requests, Ordering::Relaxed);
+        shared.stats.answered(latency_ms, requests);
+        if reads > 0 {
+            shared.meters.readlatency.record_many(latency_ms, reads);
+            shared.meters.read_latency.record(now_us.saturating_sub(since_us), reads);
+        }
+    }
+}
