@@ -54,6 +54,11 @@ impl Leader {
         self.handover.is_some()
     }
 
+    /// Whether it has stopped taking requests in order to transfer leadership.
+    pub(super) fn is_draining(&self) -> bool {
+        matches!(self.handover, Some(Handover::Draining { .. } | Handover::Told(_)))
+    }
+
     /// Whom the others were told to follow.
     pub fn heir(&self) -> Option<ServerId> {
         match self.handover {

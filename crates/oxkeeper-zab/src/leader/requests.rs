@@ -22,6 +22,11 @@ impl Leader {
         let data = packet.data.unwrap_or_default();
         let request = Request::decode(&data)
             .map_err(|error| Misbehaved::Malformed { packet: "REQUEST", error })?;
+        if self.is_draining() || self.retires() || self.restores() {
+            // No write is proposed any more, so a sync would overtake the writes before it. The
+            // learner sends both to the next leader, or closes its clients' connections.
+            return Ok(());
+        }
         if request.op == OpCode::Sync.code() {
             if MAX_SYNCS <= self.syncs.len() {
                 return Err(Misbehaved::TooManySyncs(MAX_SYNCS));
