@@ -6,19 +6,24 @@
 
 mod acks;
 mod apply;
+mod backlog;
 mod clients;
+mod in_flight;
+mod lag;
 mod local;
 mod pause;
 mod restore;
+mod resumed;
 mod roles;
 pub mod slow_readers;
+mod work;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use oxkeeper_proto::client::Id;
-use oxkeeper_proto::{Epochs, ErrorCode, ServerId, SessionId, Zxid};
+use oxkeeper_proto::{Epochs, ServerId, SessionId};
 use oxkeeper_state::State;
 use oxkeeper_state::prepare::{Prepare, PrepareSettings};
 use oxkeeper_state::watch::WatcherId;
@@ -35,14 +40,22 @@ use crate::session::SessionTracker;
 use crate::shared::{Service, Shared, StateId};
 use crate::solo::Solo;
 
+use backlog::Backlog;
+use in_flight::{InFlight, PendingSync};
+use lag::FollowerLag;
 pub use local::NewSessions;
-use pause::{Asked, Pause};
+use pause::Pause;
 pub use restore::Restored;
+use resumed::ObservedSessions;
+use work::Work;
 
 /// A server that has found no leader for so long serves those that only read, if it may; a tick if that is longer.
 const READ_ONLY_AFTER_MS: u64 = 2_000;
 /// So many watchers are told of a change before its author; more of them, afterwards.
 const NOTIFIED_FIRST: usize = 32;
+/// An empty buffer that is reused keeps capacity for at most this many items, so that a burst does
+/// not pin memory.
+pub(crate) const MAX_IDLE_CAPACITY: usize = 1 << 16;
 
 /// The two clocks, read by the driver.
 #[derive(Clone, Copy, Debug)]
@@ -180,31 +193,6 @@ enum Mode {
     Ensemble(Box<Zab>),
 }
 
-/// A request under way, remembered until a transaction with its session and cxid is applied.
-#[derive(Debug)]
-struct InFlight {
-    cxid: i32,
-    client: Arc<Client>,
-    kind: InFlightKind,
-}
-
-#[derive(Debug)]
-enum InFlightKind {
-    /// Answers a ConnectRequest.
-    Connect { timeout_ms: i32 },
-    /// Answers a request. `instead`: of whatever error the leader has for it. `asked`: kept by a learner, and
-    /// for the audit log.
-    Write { instead: Option<ErrorCode>, asked: Option<Asked> },
-}
-
-/// A sync under way.
-#[derive(Debug)]
-struct PendingSync {
-    client: Arc<Client>,
-    /// Standalone: done when this is applied.
-    after: Zxid,
-}
-
 /// For whom the leader is asked whether a session lives.
 #[derive(Debug)]
 enum Revalidating {
@@ -241,10 +229,22 @@ pub struct Replica {
     clients: Map<WatcherId, Arc<Client>>,
     /// The connection that serves a session here.
     sessions: Map<SessionId, Arc<Client>>,
+    /// The submitted and unanswered requests of each session, oldest first.
     in_flight: Map<SessionId, VecDeque<InFlight>>,
-    /// Some empty ones of these, kept for their memory.
+    /// Empty queues for `in_flight`, kept for their memory.
     spare_queues: Vec<VecDeque<InFlight>>,
+    /// The syncs that are not done yet, oldest first.
     syncs: VecDeque<PendingSync>,
+    /// The number of syncs that are done, which is also the number of the first one in `syncs`.
+    syncs_done: u64,
+    /// Learner: resumed connections that have not passed their barrier, with their waiting work.
+    resumed: Map<WatcherId, Vec<Work>>,
+    /// Observer master: where the sessions are served that were resumed through this server.
+    observed: ObservedSessions,
+    /// Leader or standalone server: work that waits while the server is congested.
+    backlog: Backlog,
+    /// Leader: how far its slowest follower is behind.
+    lag: FollowerLag,
     /// Those who ask the leader whether a session lives, in the order in which they asked.
     revalidating: Map<SessionId, Vec<Revalidating>>,
     next_session: SessionId,
@@ -317,9 +317,11 @@ impl Replica {
         out: &mut Vec<Output>,
     ) -> Replica {
         let mut zab_out = Vec::new();
+        let lag = FollowerLag::new(zab.sync_limit * zab.tick_ms);
         let zab = Zab::new(zab, epochs, history, now.mono_ms, &mut zab_out);
         let mode = Mode::Ensemble(Box::new(zab));
         let mut replica = Replica::new(shared, config, mode, now);
+        replica.lag = lag;
         replica.note_election(now);
         replica.perform(zab_out, now, out);
         replica.finish(now, out);
@@ -344,6 +346,11 @@ impl Replica {
             in_flight: Map::default(),
             spare_queues: Vec::new(),
             syncs: VecDeque::new(),
+            syncs_done: 0,
+            resumed: Map::default(),
+            observed: ObservedSessions::default(),
+            backlog: Backlog::default(),
+            lag: FollowerLag::default(),
             revalidating: Map::default(),
             next_session,
             touched: Map::default(),
@@ -389,7 +396,10 @@ impl Replica {
 
     /// Takes one input. Outputs may follow only from [`Self::finish`].
     pub fn handle(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
-        let Some(input) = self.wait_if_paused(input) else { return };
+        self.admit(now, Work::Input(input), out);
+    }
+
+    fn on_input(&mut self, now: Now, input: Input, out: &mut Vec<Output>) {
         match input {
             Input::Zab(input) => self.on_zab(now, input, out),
             Input::Reloaded(state, history) => {
@@ -417,6 +427,7 @@ impl Replica {
     /// inputs.
     pub fn finish(&mut self, now: Now, out: &mut Vec<Output>) {
         self.resume(now, out);
+        self.release_backlog(now, out);
         self.apply_committed(now);
         // Watchers hear of a change before its author, as everybody is used to, unless there are very many.
         if self.notified.len() <= NOTIFIED_FIRST {
@@ -424,6 +435,8 @@ impl Replica {
         }
         out.extend(self.woken.drain(..).map(Output::Wake));
         out.extend(self.notified.drain(..).map(Output::Notify));
+        self.woken.shrink_to(MAX_IDLE_CAPACITY);
+        self.notified.shrink_to(MAX_IDLE_CAPACITY);
     }
 
     /// When [`Self::on_timeout`] must be called, in monotonic ms.
@@ -432,7 +445,7 @@ impl Replica {
             Mode::Ensemble(zab) => zab.next_timeout(),
             Mode::Solo(_) => None,
         };
-        let expiry = if self.decides_expiry() { self.tracker.next_deadline() } else { None };
+        let expiry = if self.proposes() { self.tracker.next_deadline() } else { None };
         let reap = (self.next_reap_ms != u64::MAX).then_some(self.next_reap_ms);
         let local = self.local.next_deadline();
         let pause = self.pause_timeout_ms();
@@ -456,7 +469,7 @@ impl Replica {
             self.note_election(now);
             self.perform(zab_out, now, out);
         }
-        if self.decides_expiry() {
+        if self.proposes() {
             self.expire_sessions(now, out);
             self.reap_containers(now, out);
         }
@@ -470,8 +483,8 @@ impl Replica {
         }
     }
 
-    /// Is this the server that expires sessions: standalone, or a leader that serves?
-    fn decides_expiry(&self) -> bool {
+    /// Whether this server makes proposals now: it is standalone or leads, serves, and is not paused.
+    fn proposes(&self) -> bool {
         self.is_serving() && self.leading() && !self.is_paused()
     }
 
@@ -595,6 +608,12 @@ impl Replica {
         for gone in slow_readers::cut_off(shared, clients) {
             Self::queue_wake(woken, &gone);
         }
+    }
+
+    /// Closes a connection once its queued output is written.
+    fn close_client(&mut self, client: &Arc<Client>) {
+        client.close();
+        Self::queue_wake(&mut self.woken, client);
     }
 
     fn queue_wake(woken: &mut Vec<Arc<Client>>, client: &Arc<Client>) {

@@ -5,17 +5,21 @@ use std::collections::VecDeque;
 use oxkeeper_proto::Zxid;
 use oxkeeper_zab::Proposal;
 
+use crate::replica::MAX_IDLE_CAPACITY;
+
 /// Numbers proposals and releases them when they are durable.
 #[derive(Debug)]
 pub struct Solo {
     proposed: Zxid,
     pending: VecDeque<Proposal>,
+    /// The payload bytes of `pending`.
+    bytes: usize,
 }
 
 impl Solo {
     /// Continues after `last_zxid`.
     pub fn new(last_zxid: Zxid) -> Self {
-        Solo { proposed: last_zxid, pending: VecDeque::new() }
+        Solo { proposed: last_zxid, pending: VecDeque::new(), bytes: 0 }
     }
 
     /// zxid of the next proposal. A standalone server holds no elections: when the counter ends, the
@@ -29,6 +33,11 @@ impl Solo {
         self.pending.len()
     }
 
+    /// The bytes of the proposals that are not durable yet.
+    pub fn queued_bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// The last zxid given out.
     pub fn proposed(&self) -> Zxid {
         self.proposed
@@ -38,12 +47,17 @@ impl Solo {
     pub fn propose(&mut self, proposal: Proposal) {
         assert_eq!(proposal.zxid, self.next_zxid(), "proposals are numbered without gaps");
         self.proposed = proposal.zxid;
+        if self.pending.is_empty() {
+            self.pending.shrink_to(MAX_IDLE_CAPACITY);
+        }
+        self.bytes += proposal.payload.len();
         self.pending.push_back(proposal);
     }
 
     /// Proposals that became durable, in order.
     pub fn flushed(&mut self, zxid: Zxid) -> impl Iterator<Item = Proposal> + '_ {
         let durable = self.pending.partition_point(|proposal| proposal.zxid <= zxid);
+        self.bytes -= self.pending.range(..durable).map(|it| it.payload.len()).sum::<usize>();
         self.pending.drain(..durable)
     }
 }

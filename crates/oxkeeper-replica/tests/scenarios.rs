@@ -6,6 +6,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "it reads recorded files, or how much to run")]
 
+mod order;
 mod world;
 
 use std::path::Path;
@@ -17,20 +18,29 @@ fn number<T: std::str::FromStr>(word: &str) -> T {
     word.parse().ok().expect("a number")
 }
 
-/// The first line of a script: `solo`, or `ensemble n [leader-does-not-serve] [snapshots] [local-sessions]`.
+/// The first line of a script: `solo`, or `ensemble n [leader-does-not-serve] [snapshots] [local-sessions]
+/// [observers n] [masters] [queue-limit bytes]`.
 fn rules(line: &str) -> Rules {
     let words: Vec<&str> = line.split(' ').collect();
+    let after = |word| words.iter().position(|it| *it == word).map(|at| words[at + 1]);
     Rules {
         voters: if words[0] == "solo" { 0 } else { number(words[1]) },
         leader_serves: !words.contains(&"leader-does-not-serve"),
         snapshots: words.contains(&"snapshots"),
         local_sessions: words.contains(&"local-sessions"),
+        observers: after("observers").map_or(0, number),
+        masters: words.contains(&"masters"),
+        queue_limit: after("queue-limit").map(number),
     }
 }
 
-/// About a server: `start|crash|isolate|hold|release|stall|flow [ids]`, `heal`, `settle`, `pass ms`. About a client:
-/// `name connects|resumes id [timeout]`, `name resumes id as other`, `name guesses id as other` (with a wrong
-/// password), `name counts from xid`, `name vanishes`, `name dawdles`, or `name: requests` (see `world/client.rs`).
+/// Runs one line of a script.
+///
+/// For servers: `start|crash|isolate|hold|release|stall|flow|mute|unmute [ids]`, `heal`, `settle`,
+/// `pass ms`, `handover from to`, `syncs late|arrive`. For a client: `name connects|resumes id
+/// [timeout]`, `name resumes id as other`, `name guesses id as other` (with a wrong password),
+/// `name counts from xid`, `name vanishes`, `name dawdles`, or `name: requests` (see
+/// `world/client.rs`).
 fn command(world: &mut World, line: &str) {
     world.lines.push(format!("> {line}"));
     if let Some((name, requests)) = line.split_once(": ") {
@@ -50,6 +60,10 @@ fn command(world: &mut World, line: &str) {
         ["release", ..] => ids(world).into_iter().for_each(|id| world.hold(id, false)),
         ["stall", ..] => ids(world).into_iter().for_each(|id| world.stall(id, true)),
         ["flow", ..] => ids(world).into_iter().for_each(|id| world.stall(id, false)),
+        ["mute", ..] => ids(world).into_iter().for_each(|id| world.mute(id, true)),
+        ["unmute", ..] => ids(world).into_iter().for_each(|id| world.mute(id, false)),
+        ["handover", from, to] => world.hand_over(number(from), number(to)),
+        ["syncs", how @ ("late" | "arrive")] => world.delay_syncs(how == "late"),
         ["heal"] => world.heal(),
         ["settle"] => assert!(world.pass(60_000, World::all_have_roles), "nobody serves"),
         ["pass", ms] => drop(world.pass(number(ms), |_| false)),

@@ -1,6 +1,5 @@
 //! Application of committed transactions: one writer, in batches, and the replies that follow.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use oxkeeper_proto::client::EventKind;
@@ -9,7 +8,8 @@ use oxkeeper_proto::{OpCode, SessionId};
 use oxkeeper_state::watch::Notifier;
 use oxkeeper_state::{Outcome, State};
 
-use super::{Asked, InFlight, InFlightKind, Mode, Now, Replica};
+use super::in_flight::{Asked, InFlight, InFlightKind, Write};
+use super::{Mode, Now, Replica};
 use crate::activity::CountWrites;
 use crate::audit::{self, AuditEvent, Deletions};
 use crate::client::Client;
@@ -19,10 +19,6 @@ use crate::meters::Meters;
 const SLICE: usize = 64;
 /// So many are applied at once: what they need of the tree would hardly be read side by side.
 const FEW: usize = 4;
-/// So many empty queues of requests are kept,
-const SPARE_QUEUES: usize = 128;
-/// if they have room for no more than this.
-const SHORT_QUEUE: usize = 16;
 
 /// How long transactions took from their proposal to here. Neighbours most often took as long: they are
 /// recorded together.
@@ -99,35 +95,18 @@ impl Replica {
             self.prepare.applied(last.zxid);
         }
         proposals.clear();
+        proposals.shrink_to(super::MAX_IDLE_CAPACITY);
         self.to_apply = proposals;
     }
 
     /// Returns when the transaction was made, in ms since 1970.
     fn apply(&mut self, now: Now, state: &mut State, payload: &Payload<'_>) -> i64 {
         let header = payload.header;
-        let client = self.take_in_flight(&header);
-        let outcome = self.apply_to(state, payload, client.is_some());
-        if header.kind == OpCode::CreateSession.code() {
-            if let Some((client, InFlightKind::Connect { timeout_ms })) = client {
-                self.establish(now, &client, header.client_id, timeout_ms);
-            }
-            self.finish_solo_syncs(now, state);
-            return header.time_ms;
-        }
-        if let Some((client, kind)) = client {
-            let outcome = match (&kind, outcome) {
-                (InFlightKind::Write { instead: Some(code), .. }, Outcome::Failed(_)) => {
-                    Outcome::Failed(code.code())
-                }
-                (_, outcome) => outcome,
-            };
-            client.complete(&self.shared, state, header.cxid, &outcome, now.mono_us);
-            Self::queue_answered(&self.shared, &self.clients, &mut self.woken, &client);
-            if self.notified.len() > super::NOTIFIED_FIRST {
-                // It may be among them; its reply must not wait for theirs.
-                self.woken.push(client.clone());
-            }
-            self.audit_write(header.client_id, &client, kind, outcome);
+        let request = self.take_in_flight(now, state, payload);
+        let outcome = self.apply_to(state, payload, request.is_some());
+        if let Some(request) = request {
+            self.complete(now, state, &header, request, outcome);
+            self.answer_in_turn(now, state, header.client_id);
         }
         if header.kind == OpCode::CloseSession.code() {
             self.session_closed(&header);
@@ -136,15 +115,50 @@ impl Replica {
         header.time_ms
     }
 
+    /// Answers a request with the outcome of its transaction.
+    fn complete(
+        &mut self,
+        now: Now,
+        state: &State,
+        header: &TxnHeader,
+        request: InFlight,
+        outcome: Outcome,
+    ) {
+        let InFlight { xid, client, kind } = request;
+        match kind {
+            InFlightKind::Connect { timeout_ms } if header.kind == OpCode::CreateSession.code() => {
+                self.establish(now, &client, header.client_id, timeout_ms);
+            }
+            // The leader has refused to create the session.
+            InFlightKind::Connect { .. } => self.close_client(&client),
+            InFlightKind::Write(Write { instead, asked, .. }) => {
+                let outcome = match (instead, outcome) {
+                    (Some(code), Outcome::Failed(_)) => Outcome::Failed(code.code()),
+                    (_, outcome) => outcome,
+                };
+                client.complete(&self.shared, state, xid, &outcome, now.mono_us);
+                Self::queue_answered(&self.shared, &self.clients, &mut self.woken, &client);
+                if self.notified.len() > super::NOTIFIED_FIRST {
+                    // It may be among them; its reply must not wait for theirs.
+                    self.woken.push(client.clone());
+                }
+                self.audit_write(header.client_id, &client, asked, outcome);
+            }
+            InFlightKind::Sync { .. } | InFlightKind::Decided(_) => {
+                unreachable!("no transaction answers a sync or a decided request")
+            }
+        }
+    }
+
     fn audit_write(
         &self,
         session: SessionId,
         client: &Client,
-        kind: InFlightKind,
+        asked: Option<Asked>,
         outcome: Outcome,
     ) {
         let Some(audit) = &self.config.audit else { return };
-        if let InFlightKind::Write { asked: Some(Asked { op, body, ids }), .. } = kind {
+        if let Some(Asked { op, body, ids }) = asked {
             let peer = client.peer.ip();
             let event = AuditEvent::Write { session, peer, ids, op, body, outcome };
             audit::tell(&**audit, &self.shared.meters, event);
@@ -198,50 +212,14 @@ impl Replica {
         outcome
     }
 
-    /// Completes the syncs of a standalone server whose writes before them are applied, before anything
-    /// later is. (In an ensemble the protocol says when.)
-    pub(super) fn finish_solo_syncs(&mut self, now: Now, state: &State) {
-        if !matches!(self.mode, Mode::Solo(_)) {
-            return;
-        }
-        while let Some(sync) = self.syncs.pop_front_if(|sync| sync.after <= state.last_zxid()) {
-            sync.client.complete_sync(&self.shared, state, now.mono_us);
-            Self::queue_answered(&self.shared, &self.clients, &mut self.woken, &sync.client);
-        }
-    }
-
-    /// The request that this transaction answers, if it came in here.
-    fn take_in_flight(&mut self, header: &TxnHeader) -> Option<(Arc<Client>, InFlightKind)> {
-        let queue = self.in_flight.get_mut(&header.client_id)?;
-        // Requests of a session are answered in order. One that the leader never turned into a
-        // transaction cannot be answered any more: its connection is closed.
-        // Every transaction for a new session has the number 0; one that makes a local session global
-        // answers nobody.
-        let opens = header.kind == OpCode::CreateSession.code();
-        let answered = |request: &InFlight| {
-            let connects = matches!(request.kind, InFlightKind::Connect { .. });
-            request.cxid == header.cxid && connects == opens
-        };
-        let position = queue.iter().position(answered)?;
-        for lost in queue.drain(..position) {
-            lost.client.close();
-            Self::queue_wake(&mut self.woken, &lost.client);
-        }
-        let found = queue.pop_front();
-        if queue.is_empty() {
-            let queue = self.in_flight.remove(&header.client_id);
-            let wanted = self.spare_queues.len() < SPARE_QUEUES;
-            self.spare_queues
-                .extend(queue.filter(|queue| wanted && queue.capacity() <= SHORT_QUEUE));
-        }
-        found.map(|request| (request.client, request.kind))
-    }
-
     fn session_closed(&mut self, header: &TxnHeader) {
-        self.tracker.remove(header.client_id);
-        if let Some(client) = self.sessions.remove(&header.client_id) {
-            client.close();
-            Self::queue_wake(&mut self.woken, &client);
+        let session = header.client_id;
+        self.tracker.remove(session);
+        self.observed.forget(session);
+        if let Some(client) = self.sessions.remove(&session) {
+            self.close_client(&client);
         }
+        // Later requests cannot succeed, and a leader proposes nothing for those of its own clients.
+        self.abandon_in_flight(session);
     }
 }

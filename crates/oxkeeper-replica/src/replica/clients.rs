@@ -1,5 +1,6 @@
 //! What clients ask of the replica: sessions, writes, syncs.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -9,11 +10,14 @@ use oxkeeper_proto::ids::session_password;
 use oxkeeper_proto::quorum::{Packet, PacketKind, Request, RevalidateRequest};
 use oxkeeper_proto::{Encode, ErrorCode, OpCode, SessionId, Zxid};
 use oxkeeper_state::prepare::{Members, Prepared, SessionCheck, WriteRequest, parses};
+use oxkeeper_state::watch::WatcherId;
 use oxkeeper_zab::{DiskRequest, Proposal};
 
 use super::acks::Timed;
+use super::in_flight::{Answer, Asked, InFlight, InFlightKind, PendingSync, Write};
 use super::local::NO_EPHEMERALS;
-use super::{Asked, InFlight, InFlightKind, Mode, Now, Output, PendingSync, Replica, Revalidating};
+use super::work::Work;
+use super::{Mode, Now, Output, Replica, Revalidating};
 use crate::client::Client;
 use crate::session::Owner;
 use crate::shared::Service;
@@ -98,7 +102,8 @@ impl Replica {
         out: &mut Vec<Output>,
     ) {
         let session = self.new_session_id();
-        self.remember(session, 0, client, InFlightKind::Connect { timeout_ms });
+        let kind = InFlightKind::Connect { timeout_ms };
+        self.remember(session, InFlight { xid: 0, client, kind });
         self.make_global(now, session, timeout_ms, out);
     }
 
@@ -199,6 +204,16 @@ impl Replica {
         self.service != Service::None && serving.is_some_and(|current| current.id == client.id)
     }
 
+    /// Whether a write or sync of this connection is to be carried out. If not, the connection is
+    /// closed, now or with the reply to an earlier request.
+    pub(super) fn accepts_request(&mut self, client: &Arc<Client>) -> bool {
+        if !self.serves(client) {
+            self.close_client(client);
+            return false;
+        }
+        !(self.makes_local_sessions() && self.is_ending_local_session(client))
+    }
+
     #[allow(clippy::too_many_arguments)]
     pub(super) fn on_request(
         &mut self,
@@ -211,74 +226,89 @@ impl Replica {
         out: &mut Vec<Output>,
     ) {
         let session = client.session();
-        if !self.serves(&client) {
+        if !self.accepts_request(&client) {
             return;
+        }
+        let closes = op == OpCode::CloseSession.code();
+        let local = self.local.contains(session);
+        if local && closes {
+            return self.decide(now, client, xid, Answer::EndLocalSession);
+        }
+        if self.service == Service::ReadOnly {
+            return self.decide(now, client, xid, Answer::Code(ErrorCode::NotReadOnly));
+        }
+        if op == OpCode::Handover.code() {
+            return self.on_handover_request(now, client, xid, &body, &ids, out);
         }
         let request = Request { session, cxid: xid, op, body: &body };
-        if op == OpCode::Handover.code() {
-            return self.on_handover_request(now, &client, xid, &body, &ids, out);
-        }
-        let local = self.local.contains(session);
-        if local && op == OpCode::CloseSession.code() {
-            return self.end_local_session(now, &client, xid);
-        }
         let refused = local && self.refuses_ephemeral(now, &client, request, out);
-        if !self.leading() {
-            if !parses(op, &body) {
-                self.fail(now, &client, xid, ErrorCode::MarshallingError);
-                return;
-            }
-            // The leader does not know the session, and has another error; of a multi it tells each part's.
-            let own = refused && op != OpCode::Multi.code();
-            let instead = own.then_some(ErrorCode::EphemeralOnLocalSession);
-            let packet = request_packet(request, Some(ids.clone()));
-            let asked = Some(Asked { op, body, ids });
-            self.remember(session, xid, client, InFlightKind::Write { instead, asked });
-            self.zab_input(now, oxkeeper_zab::Input::Forward(packet), out);
+        if self.service == Service::None {
+            // The proposal that makes the session global has ended the role and closed the client.
             return;
         }
+        if self.leading() {
+            return self.propose_write(now, client, xid, Asked { op, body, ids }, out);
+        }
+        if !parses(op, &body) {
+            return self.decide(now, client, xid, Answer::Code(ErrorCode::MarshallingError));
+        }
+        // The leader does not know the session, and has another error; of a multi it tells each part's.
+        let own = refused && op != OpCode::Multi.code();
+        let instead = own.then_some(ErrorCode::EphemeralOnLocalSession);
+        let packet = request_packet(request, Some(ids.clone()));
+        let asked = Some(Asked { op, body, ids });
+        let kind = InFlightKind::Write(Write { closes, not_before: Zxid::ZERO, instead, asked });
+        self.remember(session, InFlight { xid, client, kind });
+        self.zab_input(now, oxkeeper_zab::Input::Forward(packet), out);
+    }
+
+    /// Proposes the write of a client of this leader or standalone server.
+    fn propose_write(
+        &mut self,
+        now: Now,
+        client: Arc<Client>,
+        xid: i32,
+        asked: Asked,
+        out: &mut Vec<Output>,
+    ) {
+        let session = client.session();
+        let closes = asked.op == OpCode::CloseSession.code();
         let local = self.local.contains(session);
+        let write = |not_before, asked| {
+            let kind = InFlightKind::Write(Write { closes, not_before, instead: None, asked });
+            InFlight { xid, client: client.clone(), kind }
+        };
         match self.tracker.check(session, Owner::Local) {
             Ok(()) => {}
             Err(_) if local => {}
-            // Dropped without reply: the connection is closed when the session's end is applied.
-            Err(ErrorCode::SessionExpired) => return,
-            Err(_) => {
-                client.close();
-                Self::queue_wake(&mut self.woken, &client);
-                return;
+            // The session is closing, and the connection is closed when that is applied. Until
+            // then the write stays queued, so that no later request is answered before it.
+            Err(ErrorCode::SessionExpired) if self.tracker.contains(session) => {
+                return self.remember(session, write(Zxid(i64::MAX), Some(asked)));
             }
+            Err(_) => return self.close_client(&client),
         }
-        if op == OpCode::CloseSession.code() {
+        let Some(zxid) = self.next_zxid(now, out) else {
+            // This leader proposes nothing more. It closes all connections when its role ends.
+            if self.serves(&client) {
+                self.remember(session, write(Zxid(i64::MAX), Some(asked)));
+            }
+            return;
+        };
+        if closes {
             self.tracker.set_closing(session);
         }
+        let Asked { op, body, ids } = asked;
         let audited = self.config.audit.is_some();
         let asked = audited.then(|| Asked { op, body: body.clone(), ids: ids.clone() });
-        let kind = InFlightKind::Write { instead: None, asked };
-        self.remember(session, xid, client.clone(), kind);
+        self.remember(session, write(zxid, asked));
         let check = if local { NO_EPHEMERALS } else { SessionCheck::LIVE };
         let from = Requester { session, cxid: xid, ids: &ids, check };
         if let Err(code) = self.propose(now, from, op, &body, out) {
-            if let Some(queue) = self.in_flight.get_mut(&session) {
-                queue.pop_back();
-            }
-            self.fail(now, &client, xid, code);
+            let queue = self.in_flight.get_mut(&session);
+            queue.and_then(VecDeque::pop_back).expect("the write was queued above");
+            self.decide(now, client, xid, Answer::Code(code));
         }
-    }
-
-    fn remember(&mut self, session: SessionId, cxid: i32, client: Arc<Client>, kind: InFlightKind) {
-        let spare = || self.spare_queues.pop().unwrap_or_default();
-        self.in_flight.entry(session).or_insert_with(spare).push_back(InFlight {
-            cxid,
-            client,
-            kind,
-        });
-    }
-
-    pub(super) fn fail(&mut self, now: Now, client: &Arc<Client>, xid: i32, code: ErrorCode) {
-        let state = self.shared.state.read();
-        client.fail(&self.shared, &state, xid, code, now.mono_us);
-        Self::queue_answered(&self.shared, &self.clients, &mut self.woken, client);
     }
 
     pub(super) fn on_sync(
@@ -289,25 +319,39 @@ impl Replica {
         body: Bytes,
         out: &mut Vec<Output>,
     ) {
-        if !self.serves(&client) {
+        if !self.accepts_request(&client) {
             return;
         }
+        if self.service == Service::ReadOnly {
+            // The connection answers syncs itself in this mode, unless the server is shutting down.
+            return self.close_client(&client);
+        }
+        let kind = InFlightKind::Sync { number: self.syncs_done + self.syncs.len() as u64 };
+        self.remember(client.session(), InFlight { xid, client: client.clone(), kind });
+        self.submit_sync(now, &client, xid, &body, None, out);
+    }
+
+    /// Starts a sync on behalf of a connection. See [`PendingSync::barrier_of`].
+    pub(super) fn submit_sync(
+        &mut self,
+        now: Now,
+        client: &Client,
+        xid: i32,
+        body: &[u8],
+        barrier_of: Option<WatcherId>,
+        out: &mut Vec<Output>,
+    ) {
         let session = client.session();
-        let ids = client.identities();
-        let after = match &self.mode {
-            Mode::Solo(solo) => solo.proposed(),
-            Mode::Ensemble(_) => Zxid::ZERO,
-        };
-        self.syncs.push_back(PendingSync { client, after });
         match &self.mode {
-            Mode::Solo(_) => {
+            Mode::Solo(solo) => {
+                self.syncs.push_back(PendingSync { session, after: solo.proposed(), barrier_of });
                 let shared = self.shared.clone();
                 self.finish_solo_syncs(now, &shared.state.read());
             }
             Mode::Ensemble(_) => {
-                let op = OpCode::Sync.code();
-                let request = Request { session, cxid: xid, op, body: &body };
-                let packet = request_packet(request, Some(ids));
+                self.syncs.push_back(PendingSync { session, after: Zxid::ZERO, barrier_of });
+                let request = Request { session, cxid: xid, op: OpCode::Sync.code(), body };
+                let packet = request_packet(request, Some(client.identities()));
                 self.zab_input(now, oxkeeper_zab::Input::Sync(packet), out);
             }
         }
@@ -352,9 +396,25 @@ impl Replica {
         match prepared {
             Prepared::Txn(payload) => {
                 self.submit(now, Proposal { zxid, payload }, out);
+                self.propose_repeated_deletes(now, out);
                 Ok(())
             }
             Prepared::Refused(code) => Err(code),
+        }
+    }
+
+    /// Proposes the deletes that follow a closeSession whose paths did not fit into its record, as
+    /// many as the queues take. The server counts as congested until all are proposed.
+    pub(super) fn propose_repeated_deletes(&mut self, now: Now, out: &mut Vec<Output>) {
+        while self.prepare.has_repeated_deletes()
+            && self.proposes()
+            && !self.queues_are_full()
+            && let Some(zxid) = self.next_zxid(now, out)
+        {
+            let state = self.shared.state.read();
+            let payload = self.prepare.repeated_deletes(&state, zxid, now.wall_ms);
+            drop(state);
+            self.submit(now, Proposal { zxid, payload }, out);
         }
     }
 
@@ -397,6 +457,7 @@ impl Replica {
                 let voters = learners.filter(|learner| !learner.observer);
                 let links = voters.map(|learner| learner.link);
                 Timed::begin(&mut self.timed, proposal.zxid, now, links);
+                self.lag.proposed(&proposal, zab.queue_limit(), now.mono_ms);
                 self.shared.meters.proposal_count.fetch_add(1, Ordering::Relaxed);
                 self.zab_input(now, oxkeeper_zab::Input::Propose(proposal), out);
             }
@@ -412,7 +473,7 @@ impl Replica {
         for session in self.tracker.expired(now.mono_ms, heard) {
             tracing::info!(session = format_args!("{session:#x}"), "session expired");
             self.shared.meters.stale_sessions_expired.fetch_add(1, Ordering::Relaxed);
-            self.close_session(now, session, out);
+            self.admit(now, Work::Expire(session), out);
         }
     }
 
@@ -426,6 +487,10 @@ impl Replica {
 
     pub(super) fn reap_containers(&mut self, now: Now, out: &mut Vec<Output>) {
         if now.mono_ms < self.next_reap_ms {
+            return;
+        }
+        if self.is_congested() {
+            self.next_reap_ms = now.mono_ms + self.shared.settings.tick_ms;
             return;
         }
         if self.reaping.is_empty() {
@@ -443,6 +508,9 @@ impl Replica {
             let op = OpCode::DeleteContainer.code();
             // Refused if it got children meanwhile; then it stays, and no transaction is made.
             let _ = self.propose(now, Requester::SERVER, op, &path.to_bytes(), out);
+        }
+        if self.reaping.is_empty() {
+            self.reaping = VecDeque::new();
         }
         let spacing_ms = 60_000 / u64::from(self.config.reap_per_minute.max(1));
         let wait_ms =

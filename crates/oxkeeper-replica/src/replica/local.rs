@@ -72,13 +72,12 @@ impl Replica {
         false
     }
 
-    /// The client ends its session: nobody else has to know.
-    pub(super) fn end_local_session(&mut self, now: Now, client: &Arc<Client>, xid: i32) {
-        self.local.remove(client.session());
-        self.sessions.remove(&client.session());
-        let state = self.shared.state.read();
-        client.end(&self.shared, &state, xid, now.mono_us);
-        Self::queue_wake(&mut self.woken, client);
+    /// Ends a local session at its client's request, unless it has another connection by now.
+    pub(super) fn end_local_session(&mut self, session: SessionId, client: &Client) {
+        if self.sessions.get(&session).is_none_or(|current| current.id == client.id) {
+            self.local.remove(session);
+            self.sessions.remove(&session);
+        }
     }
 
     pub(super) fn expire_local_sessions(&mut self, now: Now) {

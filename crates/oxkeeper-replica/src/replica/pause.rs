@@ -4,9 +4,9 @@
 //! are have kept: they send it again, to the next leader, and in front of what has come since. Source:
 //! `docs/spec/quorum-protocol.md` 15.8.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use oxkeeper_proto::client::Id;
 use oxkeeper_proto::ids::session_password;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
@@ -15,23 +15,18 @@ use oxkeeper_proto::{Decode, Encode, ErrorCode, ServerId, SessionId, Zxid};
 use oxkeeper_state::prepare::may_change_members;
 use oxkeeper_zab::LinkId;
 
-use super::{InFlight, InFlightKind, Input, Mode, Now, Output, PendingSync, Replica, Revalidating};
+use super::in_flight::{Answer, Asked, InFlight, InFlightKind};
+use super::resumed::{ObservedSessions, SYNC_ROOT};
+use super::work::Work;
+use super::{Input, Mode, Now, Output, Replica, Revalidating};
 use crate::client::Client;
 use crate::session::Owner;
-
-/// What a client has asked for, and who it was then.
-#[derive(Debug)]
-pub(super) struct Asked {
-    pub op: i32,
-    pub body: Bytes,
-    pub ids: Arc<Vec<Id>>,
-}
 
 /// Clients wait for the next role.
 #[derive(Debug)]
 pub(super) struct Pause {
-    /// What they have asked for since.
-    inputs: Vec<Input>,
+    /// The work of clients that is left for the next role, in the order of each connection.
+    waiting: Vec<Work>,
     /// The last role has ended. When they are let go, if no other serves before, in monotonic ms.
     until_ms: Option<u64>,
 }
@@ -52,7 +47,7 @@ impl Replica {
     pub(super) fn on_handover_request(
         &mut self,
         now: Now,
-        client: &Arc<Client>,
+        client: Arc<Client>,
         xid: i32,
         body: &[u8],
         ids: &[Id],
@@ -70,7 +65,7 @@ impl Replica {
                 _ => ErrorCode::BadArguments,
             },
         };
-        self.fail(now, client, xid, code);
+        self.decide(now, client, xid, Answer::Code(code));
         if code == ErrorCode::Ok {
             self.hand_over(now, to.ok().filter(|to| *to != -1), out);
         }
@@ -98,18 +93,24 @@ impl Replica {
     /// Clients' requests wait from now on: nothing more is proposed here.
     pub(super) fn pause(&mut self, now: Now) {
         self.unavailable_since_ms = now.mono_ms;
-        self.pause.get_or_insert(Pause { inputs: Vec::new(), until_ms: None });
+        // The role that was about to resume the clients may be the one that ends now.
+        self.resumes = false;
+        let pause = self.pause.get_or_insert(Pause { waiting: Vec::new(), until_ms: None });
+        pause.until_ms = None;
+        pause.waiting.extend(self.backlog.take_local());
         self.next_reap_ms = u64::MAX;
-        self.reaping.clear();
+        self.reaping = VecDeque::new();
     }
 
     /// The same, and the role has ended.
     pub(super) fn pause_between_roles(&mut self, now: Now) {
         self.apply_committed(now);
         self.pause(now);
-        if let Some(pause) = &mut self.pause {
-            pause.until_ms = Some(now.mono_ms + self.shared.settings.tick_ms);
-        }
+        // These leave the queues now, so that no transaction of the next role can answer them.
+        let unanswered = self.unanswered(now);
+        let pause = self.pause.as_mut().expect("the pause began above");
+        pause.waiting.splice(..0, unanswered);
+        pause.until_ms = Some(now.mono_ms + self.shared.settings.tick_ms);
     }
 
     pub(super) fn is_between_roles(&self) -> bool {
@@ -121,20 +122,13 @@ impl Replica {
     }
 
     /// Keeps what must wait; gives back the rest.
-    pub(super) fn wait_if_paused(&mut self, input: Input) -> Option<Input> {
-        let of_client = matches!(
-            input,
-            Input::Connect { .. }
-                | Input::Request { .. }
-                | Input::Sync { .. }
-                | Input::Disconnected(_)
-        );
+    pub(super) fn wait_if_paused(&mut self, work: Work) -> Option<Work> {
         match &mut self.pause {
-            Some(pause) if of_client => {
-                pause.inputs.push(input);
+            Some(pause) if work.client().is_some() => {
+                pause.waiting.push(work);
                 None
             }
-            _ => Some(input),
+            _ => Some(work),
         }
     }
 
@@ -144,13 +138,14 @@ impl Replica {
         self.pause.as_ref().filter(|_| !self.resumes).and_then(|pause| pause.until_ms)
     }
 
-    /// The next role does not serve, or has another state: closes those who wait to connect. (The others are
-    /// closed as at the end of any role.)
-    pub(super) fn end_pause(&mut self) {
-        for input in self.pause.take().into_iter().flat_map(|pause| pause.inputs) {
-            if let Input::Connect { client, .. } = input {
-                client.close();
-                Self::queue_wake(&mut self.woken, &client);
+    /// Drops all work that waits for the next role or in the backlog, and closes the connections
+    /// that wait for a session. The caller closes the others.
+    pub(super) fn drop_waiting_work(&mut self) {
+        self.resumes = false;
+        let paused = self.pause.take().into_iter().flat_map(|pause| pause.waiting);
+        for work in paused.chain(self.backlog.take_local()) {
+            if let Work::Input(Input::Connect { client, .. }) = work {
+                self.close_client(&client);
             }
         }
     }
@@ -160,17 +155,15 @@ impl Replica {
         if !std::mem::take(&mut self.resumes) {
             return;
         }
-        let waited = self.pause.take().into_iter().flat_map(|pause| pause.inputs);
-        let mut inputs = self.unanswered(now);
-        inputs.extend(waited);
-        for input in inputs {
-            self.handle(now, input, out);
+        let pause = self.pause.take().expect("only a pause is resumed");
+        for work in pause.waiting {
+            self.admit(now, work, out);
         }
     }
 
-    /// What the last leader was asked, and did not take, as it came in.
-    fn unanswered(&mut self, now: Now) -> Vec<Input> {
-        let mut inputs = Vec::new();
+    /// Takes the requests that the last leader has not answered, in the order of each session.
+    fn unanswered(&mut self, now: Now) -> Vec<Work> {
+        let mut work = Vec::new();
         for (session, requests) in std::mem::take(&mut self.in_flight) {
             if self.sessions.contains_key(&session) && !self.knows(session) {
                 // It was about to be made global.
@@ -178,22 +171,23 @@ impl Replica {
                 self.local.insert(session, timeout_ms, Some(Owner::Local), now.mono_ms);
             }
             let here = |request: &InFlight| self.clients.contains_key(&request.client.id);
-            inputs.extend(requests.into_iter().filter(here).map(InFlight::into_input));
+            work.extend(requests.into_iter().filter(here).map(InFlight::into_work));
         }
-        for PendingSync { client, .. } in std::mem::take(&mut self.syncs) {
-            inputs.push(Input::Sync { client, xid: 0, body: Bytes::from_static(&[0; 4]) });
-        }
+        self.syncs.clear();
+        // No barrier is needed any more: all that the last leader accepted is applied.
+        work.extend(std::mem::take(&mut self.resumed).into_values().flatten());
+        self.observed = ObservedSessions::default();
         for (session, waiting) in std::mem::take(&mut self.revalidating) {
             let password = Some(session_password(session));
-            inputs.extend(waiting.into_iter().filter_map(|asks| match asks {
+            work.extend(waiting.into_iter().filter_map(|asks| match asks {
                 Revalidating::Client { client, timeout_ms } => {
-                    Some(Input::Connect { client, session, password, timeout_ms })
+                    Some(Work::Input(Input::Connect { client, session, password, timeout_ms }))
                 }
                 // Its link is closed.
                 Revalidating::Observer(_) => None,
             }));
         }
-        inputs
+        work
     }
 
     fn knows(&self, session: SessionId) -> bool {
@@ -202,17 +196,21 @@ impl Replica {
 }
 
 impl InFlight {
-    fn into_input(self) -> Input {
-        let InFlight { cxid: xid, client, kind } = self;
-        match kind {
+    /// The request as it came in, to be submitted again.
+    fn into_work(self) -> Work {
+        let InFlight { xid, client, kind } = self;
+        Work::Input(match kind {
             InFlightKind::Connect { timeout_ms } => {
                 Input::Connect { client, session: 0, password: None, timeout_ms }
             }
-            InFlightKind::Write { asked, .. } => {
+            InFlightKind::Write(write) => {
                 let Asked { op, body, ids } =
-                    asked.expect("a leader has answered all before it gives way");
+                    write.asked.expect("a leader commits its proposals before it hands over");
                 Input::Request { client, xid, op, body, ids }
             }
-        }
+            // The connection has kept the path for the reply, and the leader ignores it.
+            InFlightKind::Sync { .. } => Input::Sync { client, xid, body: SYNC_ROOT },
+            InFlightKind::Decided(answer) => return Work::Decided { client, xid, answer },
+        })
     }
 }

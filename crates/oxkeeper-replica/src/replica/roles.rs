@@ -1,5 +1,6 @@
 //! What the Zab state machine tells the replica: roles begin and end, learners forward requests.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -9,7 +10,7 @@ use oxkeeper_proto::quorum::{
     Packet, PacketKind, Request, RevalidateReply, RevalidateRequest, decode_touches, decode_turned,
     put_touch,
 };
-use oxkeeper_proto::{Decode, Encode, OpCode, SessionId, Zxid};
+use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, SessionId, Zxid};
 use oxkeeper_state::State;
 use oxkeeper_state::prepare::{Prepare, SessionCheck};
 use oxkeeper_zab::{DiskRequest, Effect, LinkId, PortRequest};
@@ -17,6 +18,7 @@ use oxkeeper_zab::{DiskRequest, Effect, LinkId, PortRequest};
 use super::acks::Timed;
 use super::clients::Requester;
 use super::local::UNKNOWN;
+use super::resumed::ObservedSessions;
 use super::{Mode, Now, Output, Replica, Revalidating};
 use crate::client::Client;
 use crate::session::Owner;
@@ -40,6 +42,12 @@ impl Replica {
                 Timed::begin(&mut self.timed, packet.zxid, now, std::iter::empty());
                 meters.learner_proposal_received_count.fetch_add(1, Ordering::Relaxed);
             }
+        }
+        if let oxkeeper_zab::Input::FromLearner(link, packet) = &input
+            && !self.leading()
+            && !self.admits_observer_packet(now, *link, packet, out)
+        {
+            return;
         }
         if let (Some(timed), Mode::Ensemble(zab)) = (&mut self.timed, &self.mode) {
             timed.look(&input, zab, now, &self.shared.meters);
@@ -123,17 +131,15 @@ impl Replica {
             Effect::Drain => self.pause(now),
             Effect::Farewell(links) => self.tell_turned(now, &links, out),
             Effect::Turned(sessions) => {
-                decode_turned(&sessions).for_each(|session| self.let_go(session));
+                for session in decode_turned(&sessions) {
+                    self.let_go(session);
+                    self.abandon_in_flight(session);
+                }
             }
             Effect::Pause => self.pause_between_roles(now),
             Effect::SyncDone => {
                 self.apply_committed(now);
-                if let Some(sync) = self.syncs.pop_front() {
-                    let state = self.shared.state.read();
-                    sync.client.complete_sync(&self.shared, &state, now.mono_us);
-                    let (clients, woken) = (&self.clients, &mut self.woken);
-                    Self::queue_answered(&self.shared, clients, woken, &sync.client);
-                }
+                self.on_sync_done(now, out);
             }
             Effect::Forwarded { link, data, auth } => {
                 self.on_forwarded(now, link, &data, &auth, out);
@@ -176,6 +182,8 @@ impl Replica {
     pub(super) fn start_serving(&mut self, now: Now, epoch: Option<u32>, leading: bool) {
         {
             let mut state = self.shared.state.write();
+            // A role starts to serve only with a complete history.
+            state.mark_exact();
             // Everything of earlier epochs is here. A client that was at the leader before may have
             // seen this zxid already.
             if let Some(epoch) = epoch {
@@ -199,6 +207,7 @@ impl Replica {
         // Clients that have waited through a handover were heard meanwhile, and a leader that serves already does
         // not know of it.
         self.touched_ms = if self.is_paused() { self.unavailable_since_ms } else { now.mono_ms };
+        self.lag.clear();
         self.service = Service::Full;
         self.shared.set_serving_since(now.mono_ms);
         if epoch.is_some() {
@@ -240,14 +249,14 @@ impl Replica {
         self.service = Service::None;
         self.shared.set_service(Service::None);
         self.close_clients();
-        self.reaping.clear();
+        self.reaping = VecDeque::new();
         self.next_reap_ms = u64::MAX;
         self.tracker.reset(std::iter::empty(), 0);
     }
 
     /// Closes all connections, and forgets what they have asked for.
     fn close_clients(&mut self) {
-        self.end_pause();
+        self.drop_waiting_work();
         self.local.reset(std::iter::empty(), 0);
         for (_, client) in std::mem::take(&mut self.clients) {
             client.close();
@@ -256,6 +265,8 @@ impl Replica {
         self.sessions.clear();
         self.in_flight.clear();
         self.syncs.clear();
+        self.resumed.clear();
+        self.observed = ObservedSessions::default();
         self.revalidating.clear();
         self.touched.clear();
     }
@@ -269,14 +280,7 @@ impl Replica {
         auth: &[Id],
         out: &mut Vec<Output>,
     ) {
-        let Ok(request) = Request::decode(data) else {
-            tracing::warn!(link, "a learner sent a REQUEST that is too short; dropped");
-            return;
-        };
-        if self.is_paused() {
-            // It gives way; the learner has kept the request, and asks the next leader.
-            return;
-        }
+        let request = Request::decode(data).expect("the leader passes on only what it can decode");
         let (session, cxid) = (request.session, request.cxid);
         let owner = Owner::Learner(link);
         let mut check = SessionCheck::LIVE;
@@ -291,6 +295,10 @@ impl Replica {
         if request.op == OpCode::CloseSession.code() {
             // Also from where the session was before: whoever asks for its end gets it.
             self.tracker.set_closing(session);
+        } else if check.any == Err(ErrorCode::SessionMoved) {
+            // With any other result, the transaction could answer a write with the same xid on the
+            // session's current connection.
+            return self.propose_error(now, session, cxid, ErrorCode::SessionMoved, out);
         }
         let from = Requester { session, cxid, ids: auth, check };
         if let Err(code) = self.propose(now, from, request.op, request.body, out) {
@@ -325,7 +333,11 @@ impl Replica {
 
     /// The leader's answer for a client that wants to resume its session, here or at an observer.
     fn on_revalidated(&mut self, now: Now, data: &Bytes, out: &mut Vec<Output>) {
-        let Ok(reply) = RevalidateReply::from_bytes(data) else { return };
+        let Ok(reply) = RevalidateReply::from_bytes(data) else {
+            tracing::warn!("the leader sent a REVALIDATE that is too short");
+            return self.abandon_revalidations();
+        };
+        // Nobody waits if the client has disconnected meanwhile.
         let Some(waiting) = self.revalidating.remove(&reply.session) else { return };
         let mut waiting = waiting.into_iter();
         let Some(first) = waiting.next() else { return };
@@ -339,12 +351,25 @@ impl Replica {
         }
         match first {
             Revalidating::Client { client, timeout_ms } if reply.valid => {
-                self.establish(now, &client, reply.session, timeout_ms);
+                self.note_resumed_at(reply.session, Owner::Local);
+                self.resume_at_learner(now, &client, reply.session, timeout_ms);
             }
             Revalidating::Client { client, .. } => self.refuse(&client),
             Revalidating::Observer(link) => {
+                if reply.valid {
+                    self.note_resumed_at(reply.session, Owner::Learner(link));
+                }
                 let packet = Packet::with(PacketKind::Revalidate, Zxid(-1), data.clone());
                 self.zab_input(now, oxkeeper_zab::Input::ToLearner(link, packet), out);
+            }
+        }
+    }
+
+    /// Closes the connections that wait for a revalidation, because one answer has been lost.
+    fn abandon_revalidations(&mut self) {
+        for asks in std::mem::take(&mut self.revalidating).into_values().flatten() {
+            if let Revalidating::Client { client, .. } = asks {
+                self.close_client(&client);
             }
         }
     }

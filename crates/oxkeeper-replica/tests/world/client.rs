@@ -150,7 +150,8 @@ fn content(words: &str, mut reader: Reader<'_>) -> String {
 }
 
 /// `create|set path data [ephemeral]`, `get|exists|ls path [watch]`, `delete path`, `sync`, `ping`, `close`,
-/// `nonsense`.
+/// `nonsense`, `malformed` (a setData without a body), `fill path bytes` (a setData of that size),
+/// `badmulti`, `handover`.
 fn request(words: &str) -> (i32, Vec<u8>) {
     let mut words = words.split(' ');
     let (name, path) = (words.next().unwrap_or_default(), words.next().unwrap_or("/"));
@@ -191,6 +192,18 @@ fn request(words: &str) -> (i32, Vec<u8>) {
         }
         "ping" => OpCode::Ping,
         "close" => OpCode::CloseSession,
+        "fill" => {
+            put_string(&mut body, path);
+            put_buffer(&mut body, Some(&vec![b'x'; rest[0].parse().expect("a size")]));
+            put_int(&mut body, -1);
+            OpCode::SetData
+        }
+        "malformed" => OpCode::SetData,
+        "badmulti" => OpCode::Multi,
+        "handover" => {
+            (-1_i64).encode(&mut body);
+            OpCode::Handover
+        }
         "nonsense" => return (4711, body),
         _ => panic!("unknown request {name}"),
     };

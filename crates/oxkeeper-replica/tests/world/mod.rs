@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::quorum::{Notification, Packet, PacketKind};
-use oxkeeper_proto::{Epochs, ServerId, Zxid};
+use oxkeeper_proto::{Epochs, ServerId, SessionId, Zxid};
 use oxkeeper_replica::{
     Client, ClientPortSettings, EnsembleRules, Input, NewSessions, Now, Output, Replica,
     ReplicaConfig, Service, Shared,
@@ -35,6 +35,12 @@ pub struct Rules {
     pub snapshots: bool,
     /// Sessions are local, until they make an ephemeral.
     pub local_sessions: bool,
+    /// The number of observers. Their ids follow those of the voters, and they write no log.
+    pub observers: i64,
+    /// Observers connect to followers instead of the leader.
+    pub masters: bool,
+    /// Replaces the default of `Limits::queued_bytes`.
+    pub queue_limit: Option<usize>,
 }
 
 /// What travels on a quorum link.
@@ -81,6 +87,10 @@ pub struct World {
     cut: BTreeSet<(ServerId, ServerId)>,
     /// What their leader sends is under way for now.
     stalled: BTreeSet<ServerId>,
+    /// Learners whose packets do not reach their leader for now.
+    muted: BTreeSet<ServerId>,
+    /// While set, SYNC packets are kept here instead of being delivered.
+    late_syncs: Option<Vec<(LinkId, Packet)>>,
     clients: BTreeMap<String, Someone>,
     /// Whose task is slow to hand on what it has taken from its connection, and what that is.
     dawdling: Option<String>,
@@ -90,15 +100,18 @@ pub struct World {
     pub lines: Vec<String>,
 }
 
-fn ensemble(voters: i64) -> EnsembleConfig {
-    let member = |id| format!("server.{id}=127.0.0.1:{}:{}:participant\n", 2000 + id, 3000 + id);
-    let text: String = (1..=voters).map(member).collect();
+fn ensemble(voters: i64, observers: i64) -> EnsembleConfig {
+    let member = |id| {
+        let kind = if id <= voters { "participant" } else { "observer" };
+        format!("server.{id}=127.0.0.1:{}:{}:{kind}\n", 2000 + id, 3000 + id)
+    };
+    let text: String = (1..=voters + observers).map(member).collect();
     EnsembleConfig::parse(&(text + "version=0")).expect("a valid ensemble")
 }
 
 impl World {
     pub fn new(rules: Rules) -> World {
-        let ids = 1..=rules.voters.max(1);
+        let ids = 1..=rules.voters.max(1) + rules.observers;
         World {
             rules,
             now_ms: 1_000,
@@ -110,6 +123,8 @@ impl World {
             met: BTreeSet::new(),
             cut: BTreeSet::new(),
             stalled: BTreeSet::new(),
+            muted: BTreeSet::new(),
+            late_syncs: None,
             clients: BTreeMap::new(),
             dawdling: None,
             late: Vec::new(),
@@ -170,6 +185,9 @@ impl World {
             audit: None,
         };
         let (voters, snapshots, now) = (self.rules.voters, self.rules.snapshots, self.now());
+        let Rules { observers, masters, queue_limit, .. } = self.rules;
+        let mut limits = oxkeeper_zab::Limits::default();
+        limits.queued_bytes = queue_limit.unwrap_or(limits.queued_bytes);
         let server = self.server(id);
         let history = server.disk.history();
         let mut state = disk::tree(&server.disk.log);
@@ -181,15 +199,19 @@ impl World {
         } else {
             let zab = oxkeeper_zab::Config {
                 me: id,
-                members: Membership::fixed(ensemble(voters)),
+                members: Membership::fixed(ensemble(voters, observers)),
                 tick_ms: TICK_MS,
                 init_limit: 10,
                 sync_limit: 5,
                 commit_log_count: 500,
                 force_snapshot_sync: snapshots,
-                observers: oxkeeper_zab::ObserverRules::default(),
+                observers: oxkeeper_zab::ObserverRules {
+                    masters,
+                    in_memory: true,
+                    ..Default::default()
+                },
                 fast_election: false,
-                limits: oxkeeper_zab::Limits::default(),
+                limits,
             };
             let epochs = Epochs { accepted: server.disk.accepted, current: server.disk.current };
             Replica::member(shared, config, zab, epochs, history, now, &mut out)
@@ -236,6 +258,50 @@ impl World {
         } else {
             self.stalled.remove(&id)
         };
+    }
+
+    pub fn mute(&mut self, id: ServerId, muted: bool) {
+        if muted {
+            self.muted.insert(id);
+        } else {
+            self.muted.remove(&id);
+        }
+    }
+
+    /// Lets commits overtake SYNC packets, or delivers the SYNC packets that were overtaken.
+    pub fn delay_syncs(&mut self, delay: bool) {
+        let late = std::mem::replace(&mut self.late_syncs, delay.then(Vec::new));
+        for (link, packet) in late.into_iter().flatten() {
+            self.send_to_learner(link, Message::Packet(packet));
+        }
+    }
+
+    /// Asks a leader to transfer leadership.
+    pub fn hand_over(&mut self, from: ServerId, to: ServerId) {
+        self.input(from, Input::Handover(Some(to)));
+    }
+
+    /// Gives a learner's leader a packet, as if the learner had sent it.
+    pub fn learner_sends(&mut self, learner: ServerId, packet: Packet) {
+        let link = self.server(learner).my_link.expect("the learner is connected");
+        self.zab(self.links[&link].leader, Z::FromLearner(link, packet));
+    }
+
+    /// Gives a learner a packet, as if its leader had sent it.
+    pub fn leader_sends(&mut self, learner: ServerId, packet: Packet) {
+        self.zab(learner, Z::FromLeader(packet));
+    }
+
+    pub fn replica(&self, id: ServerId) -> &Replica {
+        self.servers[&id].replica.as_ref().expect("the server is up")
+    }
+
+    pub fn log(&self, id: ServerId) -> &[Proposal] {
+        &self.servers[&id].disk.log
+    }
+
+    pub fn session_of(&self, name: &str) -> SessionId {
+        self.clients[name].session
     }
 
     fn break_links(&mut self, broken: impl Fn(&Link) -> bool) {
@@ -355,9 +421,12 @@ impl World {
                     link.to_learner.push_back(Message::Closed);
                 }
             }
-            Output::Port(PortRequest::ToLearner(link, packet)) => {
-                self.send_to_learner(link, Message::Packet(packet))
-            }
+            Output::Port(PortRequest::ToLearner(link, packet)) => match &mut self.late_syncs {
+                Some(late) if packet.known_kind() == Some(PacketKind::Sync) => {
+                    late.push((link, packet));
+                }
+                _ => self.send_to_learner(link, Message::Packet(packet)),
+            },
             Output::Port(PortRequest::ProposalToLearner { link, proposal }) => {
                 let packet = Packet::with(PacketKind::Proposal, proposal.zxid, proposal.payload);
                 self.send_to_learner(link, Message::Packet(packet));
@@ -533,7 +602,7 @@ impl World {
 
     fn deliver_to_leader(&mut self) -> bool {
         for (&id, link) in &mut self.links {
-            if !link.leader_open {
+            if !link.leader_open || self.muted.contains(&link.learner) {
                 continue;
             }
             let Some(message) = link.to_leader.pop_front() else { continue };

@@ -1,0 +1,116 @@
+//! A leader holds requests back instead of exceeding its queue limit.
+
+use bytes::Bytes;
+use oxkeeper_proto::jute::{put_int, put_string};
+use oxkeeper_proto::quorum::{Packet, PacketKind, Request};
+use oxkeeper_proto::txn::{Payload, Txn};
+use oxkeeper_proto::{ErrorCode, OpCode, Zxid};
+
+use super::{heard, run, with_client};
+use crate::world::World;
+
+const SMALL_QUEUES: &str = "ensemble 3 observers 1 queue-limit 100000";
+const FILL: &str = "fill /a 10000";
+
+/// Client A sends three times the queue limit, and a sync and a read before a last write.
+fn burst(world: &mut World) {
+    run(world, &format!("A: {}", [FILL; 30].join("; ")));
+    run(world, "A: set /a one; sync; get /a; set /a two");
+}
+
+fn assert_burst_answered(world: &mut World) {
+    let mut answers = vec![format!("{FILL} -> ok"); 30];
+    let last = ["set /a one -> ok", "sync -> ok", "get /a -> \"one\"", "set /a two -> ok"];
+    answers.extend(last.map(str::to_owned));
+    assert_eq!(heard(world, "A"), answers);
+}
+
+fn assert_no_role_ended(world: &World) {
+    for id in 1..=3 {
+        let loss = world.replica(id).zab().and_then(|zab| zab.last_loss());
+        assert!(loss.is_none(), "server {id}: {loss:?}");
+    }
+}
+
+#[test]
+fn a_burst_waits_for_slow_disks() {
+    // The quorum, the leader, and a follower that the quorum does not need.
+    for slow in ["1 2", "3", "2"] {
+        for server in [1, 3, 4] {
+            let mut world = with_client(SMALL_QUEUES, server);
+            run(&mut world, &format!("hold {slow}"));
+            burst(&mut world);
+            run(&mut world, &format!("release {slow}"));
+            assert_no_role_ended(&world);
+            assert_burst_answered(&mut world);
+        }
+    }
+}
+
+#[test]
+fn a_burst_goes_on_once_a_hanging_follower_is_given_up() {
+    let mut world = with_client(SMALL_QUEUES, 1);
+    run(&mut world, "stall 2");
+    burst(&mut world);
+    run(&mut world, "pass 1200");
+    assert_burst_answered(&mut world);
+}
+
+#[test]
+fn held_requests_survive_a_leadership_transfer() {
+    for server in 1..=4 {
+        let mut world = with_client(SMALL_QUEUES, server);
+        run(&mut world, "hold 1 2");
+        burst(&mut world);
+        run(&mut world, "handover 3 2 | release 1 2 | settle");
+        assert_eq!(world.replica(2).mode_name(), Some("leader"));
+        assert_burst_answered(&mut world);
+    }
+}
+
+#[test]
+fn connections_with_held_requests_are_closed_when_the_role_ends() {
+    let mut world = with_client(SMALL_QUEUES, 3);
+    run(&mut world, "hold 1 2");
+    burst(&mut world);
+    run(&mut world, "B connects 3 | isolate 3");
+    assert_eq!(heard(&mut world, "A"), ["is closed"]);
+    assert_eq!(heard(&mut world, "B"), ["is closed"]);
+}
+
+#[test]
+fn a_session_without_held_requests_resumes_at_once() {
+    let mut world = with_client(SMALL_QUEUES, 3);
+    run(&mut world, "B connects 1 | hold 1 2");
+    burst(&mut world);
+    run(&mut world, "B resumes 2");
+    assert_eq!(heard(&mut world, "B")[1..], ["the same session, timeout 30000 ms"]);
+}
+
+/// Apache ZooKeeper followers do not limit the bytes that they forward.
+#[test]
+fn writes_beyond_a_full_backlog_fail_in_their_turn() {
+    let mut world = with_client(SMALL_QUEUES, 1);
+    run(&mut world, "hold 1 2 | A: fill /a 30000");
+    // A delete with 16 MiB of padding, whose transaction is small. All packets share the bytes.
+    let mut body = Vec::new();
+    put_string(&mut body, "/none");
+    put_int(&mut body, -1);
+    body.resize(16 << 20, 0);
+    let (session, op) = (world.session_of("A"), OpCode::Delete.code());
+    let mut data = Vec::new();
+    Request { session, cxid: 9, op, body: &body }.encode(&mut data);
+    let data = Bytes::from(data);
+    for _ in 0..70 {
+        world.learner_sends(1, Packet::with(PacketKind::Request, Zxid(-1), data.clone()));
+    }
+    assert!(world.replica(3).backlog_bytes() < 65 * data.len());
+    run(&mut world, "release 1 2");
+    let error = |payload: &Bytes| match Payload::decode(payload).expect("a payload").txn {
+        Txn::Error(code) => ErrorCode::from_code(code),
+        _ => None,
+    };
+    let errors: Vec<_> = world.log(3).iter().filter_map(|it| error(&it.payload)).collect();
+    assert_eq!(errors, [&[ErrorCode::NoNode; 64][..], &[ErrorCode::ThrottledOp; 6]].concat());
+    assert_no_role_ended(&world);
+}

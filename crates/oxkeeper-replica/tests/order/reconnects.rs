@@ -1,0 +1,71 @@
+//! A write is answered by its own transaction, not by another one with the same session and xid.
+
+use oxkeeper_proto::Decode;
+use oxkeeper_proto::txn::TxnHeader;
+
+use super::{heard, run, start, with_client};
+
+const RESUMED: &str = "the same session, timeout 30000 ms";
+
+#[test]
+fn a_write_never_gets_the_result_of_an_earlier_connection() {
+    let ensemble = "ensemble 3 observers 1";
+    let moves = (1..=4).flat_map(|from| (1..=4).map(move |to| (ensemble, from, to)));
+    for (rules, from, to) in moves.chain([("solo", 1, 1), ("ensemble 3 local-sessions", 1, 1)]) {
+        let mut world = with_client(rules, from);
+        run(&mut world, "hold | A counts from 1 | A: set /a new | A vanishes");
+        run(&mut world, &format!("A resumes {to} | A counts from 1 | A: set /none x; get /a"));
+        run(&mut world, "release");
+        let answers = [RESUMED, "set /none x -> NoNode", "get /a -> \"new\""];
+        assert_eq!(heard(&mut world, "A"), answers, "{rules}, from {from} to {to}");
+        let last = world.log(1).last().expect("a transaction");
+        assert_eq!(TxnHeader::from_bytes(&last.payload).expect("a header").cxid, 1);
+    }
+}
+
+#[test]
+fn a_late_write_of_an_earlier_connection_answers_nothing_at_the_leader() {
+    let mut world = with_client("ensemble 3", 1);
+    run(&mut world, "mute 1 | A counts from 1 | A: badmulti | A vanishes | A resumes 3");
+    run(&mut world, "hold | unmute 1 | A counts from 1 | A: set /a new | release");
+    assert_eq!(heard(&mut world, "A"), [RESUMED, "set /a new -> ok"]);
+}
+
+#[test]
+fn a_late_write_of_an_earlier_connection_answers_nothing_at_a_follower() {
+    let mut world = with_client("ensemble 3", 1);
+    run(&mut world, "mute 1 | A counts from 1 | A: badmulti | A vanishes | A resumes 2 | A: sync");
+    run(&mut world, "hold | unmute 1 | A counts from 1 | A: set /a new | release");
+    assert_eq!(heard(&mut world, "A"), [RESUMED, "sync -> ok", "is closed"]);
+}
+
+/// The leader sees an observer and its master as one server.
+#[test]
+fn an_observer_master_drops_a_late_write_of_a_session_that_has_left_the_observer() {
+    let mut world = with_client("ensemble 3 observers 1 masters", 4);
+    let master = world.replica(4).zab().and_then(|zab| zab.observer_master()).expect("a master");
+    assert_ne!(master, 3);
+    run(&mut world, "mute 4 | A counts from 1 | A: set /a late");
+    run(&mut world, &format!("B resumes {master} as A | B: sync | hold | unmute 4"));
+    run(&mut world, "B counts from 1 | B: set /none x; get /a | release");
+    let answers = [RESUMED, "sync -> ok", "set /none x -> NoNode", "get /a -> \"old\""];
+    assert_eq!(heard(&mut world, "B"), answers);
+    assert_eq!(heard(&mut world, "A"), ["is closed"]);
+    run(&mut world, "C resumes 4 as A | C: set /a new");
+    assert_eq!(heard(&mut world, "C"), [RESUMED, "set /a new -> ok"]);
+}
+
+#[test]
+fn a_session_expiry_does_not_answer_a_write_with_xid_0() {
+    let mut world = start("ensemble 3");
+    run(&mut world, "A connects 1 400 | mute 1 | A counts from 0 | A: set /none x | pass 700");
+    assert_eq!(heard(&mut world, "A")[1..], ["is closed"]);
+}
+
+#[test]
+fn a_leadership_transfer_keeps_the_requests_that_wait_for_their_barrier() {
+    let mut world = with_client("ensemble 3", 2);
+    run(&mut world, "A resumes 1 | B connects 3 | hold 1 2 | B: create /b b | handover 3 2");
+    run(&mut world, "A: set /a new; get /a | release 1 2 | settle");
+    assert_eq!(heard(&mut world, "A"), [RESUMED, "set /a new -> ok", "get /a -> \"new\""]);
+}
