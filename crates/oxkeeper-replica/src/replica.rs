@@ -251,6 +251,8 @@ pub struct Replica {
     /// Sessions heard of since touches were last reported to the leader, with their timeouts: those whose
     /// connection has ended, and those of observers that this follower serves.
     touched: Map<SessionId, i32>,
+    /// Encoded touches that did not fit into the last PING reply.
+    unreported_touches: Bytes,
     /// Committed, not yet applied.
     to_apply: Vec<Proposal>,
     /// Waiting for `AdoptSnapshot`.
@@ -354,6 +356,7 @@ impl Replica {
             revalidating: Map::default(),
             next_session,
             touched: Map::default(),
+            unreported_touches: Bytes::new(),
             to_apply: Vec::new(),
             received: None,
             restored: Restored::Never,
@@ -452,11 +455,19 @@ impl Replica {
         [zab, expiry, reap, local, self.read_only_from_ms(), pause].into_iter().flatten().min()
     }
 
-    /// When clients that only read are to be served, if no leader is found until then.
+    /// When clients that only read are to be served, if no leader is found until then. Never while
+    /// the tree is not exact.
     fn read_only_from_ms(&self) -> Option<u64> {
         let waits = self.config.ensemble.read_only_mode && self.service == Service::None;
         let grace_ms = READ_ONLY_AFTER_MS.max(self.shared.settings.tick_ms);
-        self.looking_since_ms.filter(|_| waits).map(|since_ms| since_ms + grace_ms)
+        let since_ms = self.looking_since_ms.filter(|_| waits && self.has_exact_tree())?;
+        Some(since_ms + grace_ms)
+    }
+
+    /// Whether the tree is the state after one zxid, rather than that of a fuzzy snapshot whose
+    /// overlapping transactions are still missing.
+    fn has_exact_tree(&self) -> bool {
+        self.shared.state.read().is_exact()
     }
 
     /// A deadline has passed.

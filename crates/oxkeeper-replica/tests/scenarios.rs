@@ -19,7 +19,7 @@ fn number<T: std::str::FromStr>(word: &str) -> T {
 }
 
 /// The first line of a script: `solo`, or `ensemble n [leader-does-not-serve] [snapshots] [local-sessions]
-/// [observers n] [masters] [queue-limit bytes]`.
+/// [observers n] [masters] [queue-limit bytes] [max-buffer bytes] [read-only]`.
 fn rules(line: &str) -> Rules {
     let words: Vec<&str> = line.split(' ').collect();
     let after = |word| words.iter().position(|it| *it == word).map(|at| words[at + 1]);
@@ -31,6 +31,8 @@ fn rules(line: &str) -> Rules {
         observers: after("observers").map_or(0, number),
         masters: words.contains(&"masters"),
         queue_limit: after("queue-limit").map(number),
+        max_buffer: after("max-buffer").map(number),
+        read_only_mode: words.contains(&"read-only"),
     }
 }
 

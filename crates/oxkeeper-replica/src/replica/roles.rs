@@ -24,6 +24,9 @@ use crate::client::Client;
 use crate::session::Owner;
 use crate::shared::Service;
 
+/// The size of one entry of a PING reply: a session id and its timeout.
+const TOUCH_BYTES: usize = 12;
+
 impl Replica {
     pub(super) fn on_zab(&mut self, now: Now, input: oxkeeper_zab::Input, out: &mut Vec<Output>) {
         let saved = matches!(input, oxkeeper_zab::Input::SnapshotSaved);
@@ -156,7 +159,7 @@ impl Replica {
                 self.touched.extend(decode_touches(&touches).filter(known));
             }
             Effect::Pinged(zxid) => {
-                let touches = self.touches(now);
+                let touches = self.next_touches(now);
                 self.zab_input(now, oxkeeper_zab::Input::PingReply { zxid, touches }, out);
             }
             Effect::Revalidated(data) => self.on_revalidated(now, &data, out),
@@ -164,8 +167,12 @@ impl Replica {
     }
 
     pub(super) fn replace_state(&mut self, state: State) {
-        if self.is_paused() {
-            // Clients would miss what lies between the two.
+        // Clients would miss what lies between the two states, and the new one may not be exact.
+        if self.service == Service::ReadOnly {
+            self.service = Service::None;
+            self.shared.set_service(Service::None);
+            self.close_clients();
+        } else if self.is_paused() {
             self.close_clients();
         }
         let old = {
@@ -269,6 +276,7 @@ impl Replica {
         self.observed = ObservedSessions::default();
         self.revalidating.clear();
         self.touched.clear();
+        self.unreported_touches.clear();
     }
 
     /// A learner sent a client's request.
@@ -372,6 +380,17 @@ impl Replica {
                 self.close_client(&client);
             }
         }
+    }
+
+    /// Returns the data of the next PING reply. A report that the leader would refuse as too long is
+    /// spread over several replies.
+    fn next_touches(&mut self, now: Now) -> Bytes {
+        if self.unreported_touches.is_empty() {
+            self.unreported_touches = self.touches(now);
+        }
+        let max_touches = (self.shared.settings.limits.max_buffer / TOUCH_BYTES).max(1);
+        let len = self.unreported_touches.len().min(max_touches * TOUCH_BYTES);
+        self.unreported_touches.split_to(len)
     }
 
     /// Sessions heard since the last report, as a PING reply carries them.

@@ -6,7 +6,7 @@ use oxkeeper_proto::quorum::{Packet, PacketKind, Request};
 use oxkeeper_proto::txn::{Payload, Txn};
 use oxkeeper_proto::{ErrorCode, OpCode, Zxid};
 
-use super::{heard, run, with_client};
+use super::{heard, run, start, with_client};
 use crate::world::World;
 
 const SMALL_QUEUES: &str = "ensemble 3 observers 1 queue-limit 100000";
@@ -85,6 +85,56 @@ fn a_session_without_held_requests_resumes_at_once() {
     burst(&mut world);
     run(&mut world, "B resumes 2");
     assert_eq!(heard(&mut world, "B")[1..], ["the same session, timeout 30000 ms"]);
+}
+
+#[test]
+fn a_standalone_server_holds_requests_back_while_its_disk_is_behind() {
+    let mut world = with_client("solo", 1);
+    let names: Vec<_> = (0..60).map(|number| format!("C{number}")).collect();
+    names.iter().for_each(|name| run(&mut world, &format!("{name} connects 1")));
+    run(&mut world, "hold");
+    for (number, name) in names.iter().enumerate() {
+        let bytes = if number < 33 { 1_000_000 } else { 60_000 };
+        run(&mut world, &format!("{name}: fill /a {bytes}"));
+    }
+    assert!(world.replica(1).outstanding_proposals() < names.len());
+    run(&mut world, "A: set /a new; sync; get /a | release");
+    assert_eq!(heard(&mut world, "A"), ["set /a new -> ok", "sync -> ok", "get /a -> \"new\""]);
+    for name in names {
+        assert!(heard(&mut world, &name)[1].ends_with("-> ok"));
+    }
+}
+
+#[test]
+fn the_deletes_of_a_large_session_do_not_overflow_the_queues() {
+    let mut world = with_client(&format!("{SMALL_QUEUES} max-buffer 5000"), 1);
+    let path = |number| format!("/{}{number}", "x".repeat(4000));
+    for number in 0..60 {
+        run(&mut world, &format!("A: create {} data ephemeral", path(number)));
+    }
+    run(&mut world, "B connects 3 | hold | A: close");
+    run(&mut world, &format!("B: create {} data | release", path(59)));
+    run(&mut world, &format!("B: exists {}", path(59)));
+    assert_no_role_ended(&world);
+    let answers = heard(&mut world, "B");
+    assert!(answers.len() == 3 && answers[1..].iter().all(|line| line.ends_with("-> ok")));
+    let deletes = |payload: &Bytes| match Payload::decode(payload).expect("a payload").txn {
+        Txn::Multi(parts) => parts.len(),
+        _ => 0,
+    };
+    assert_eq!(world.log(3).iter().map(|it| deletes(&it.payload)).sum::<usize>(), 60);
+}
+
+#[test]
+fn a_follower_reports_more_sessions_than_fit_into_one_packet() {
+    let mut world = start("ensemble 3 max-buffer 120");
+    let names: Vec<_> = (0..35).map(|number| format!("C{number}")).collect();
+    names.iter().for_each(|name| run(&mut world, &format!("{name} connects 1 1500")));
+    for _ in 0..30 {
+        names.iter().for_each(|name| run(&mut world, &format!("{name}: ping")));
+        run(&mut world, "pass 100");
+    }
+    assert_eq!(world.replica(3).tracker().len(), names.len());
 }
 
 /// Apache ZooKeeper followers do not limit the bytes that they forward.

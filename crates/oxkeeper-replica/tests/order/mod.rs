@@ -3,6 +3,7 @@
 
 mod congestion;
 mod pipelines;
+mod read_only;
 mod reconnects;
 
 use crate::world::World;

@@ -37,8 +37,8 @@ fn a_write_does_not_overtake_a_sync_that_waits_for_a_quorum() {
         let others = (1..=4).filter(|id| *id != server && Some(*id) != master);
         let others = others.map(|id| id.to_string()).collect::<Vec<_>>().join(" ");
         // The second pause makes the pipeline arrive after the ping that the first sync causes.
-        run(&mut world, &format!("B connects 5 | stall {others} | pass 300 | B: sync | pass 10"));
-        run(&mut world, &format!("{PIPELINE} | flow {others} | pass 200"));
+        run(&mut world, &format!("B connects 5 | mute {others} | pass 300 | B: sync | pass 10"));
+        run(&mut world, &format!("{PIPELINE} | unmute {others} | pass 200"));
         assert_eq!(heard(&mut world, "A"), ANSWERS, "at server {server}{rules}");
     }
 }

@@ -41,6 +41,10 @@ pub struct Rules {
     pub masters: bool,
     /// Replaces the default of `Limits::queued_bytes`.
     pub queue_limit: Option<usize>,
+    /// Replaces the default of `jute.maxbuffer`.
+    pub max_buffer: Option<usize>,
+    /// A server without a leader serves clients that only read.
+    pub read_only_mode: bool,
 }
 
 /// What travels on a quorum link.
@@ -161,7 +165,7 @@ impl World {
     // ---- servers
 
     pub fn start(&mut self, id: ServerId) {
-        let settings = ClientPortSettings {
+        let mut settings = ClientPortSettings {
             server: id,
             tick_ms: TICK_MS,
             min_session_timeout_ms: 400,
@@ -170,7 +174,7 @@ impl World {
             activity: true,
             limits: Default::default(),
         };
-        let config = ReplicaConfig {
+        let mut config = ReplicaConfig {
             prepare: Default::default(),
             reap_interval_ms: 60_000,
             reap_per_minute: 60,
@@ -180,10 +184,15 @@ impl World {
                     true => NewSessions::LocalAtFirst,
                     false => NewSessions::Global,
                 },
+                read_only_mode: self.rules.read_only_mode,
                 ..EnsembleRules::default()
             },
             audit: None,
         };
+        if let Some(bytes) = self.rules.max_buffer {
+            settings.limits.max_buffer = bytes;
+            config.prepare.max_txn_bytes = 2 * bytes;
+        }
         let (voters, snapshots, now) = (self.rules.voters, self.rules.snapshots, self.now());
         let Rules { observers, masters, queue_limit, .. } = self.rules;
         let mut limits = oxkeeper_zab::Limits::default();
@@ -407,6 +416,8 @@ impl World {
                 }
             }
             Output::Port(PortRequest::ToLeader(packet)) => {
+                let len = packet.data.as_ref().map_or(0, |data| data.len());
+                assert!(self.rules.max_buffer.is_none_or(|max| len <= 2 * max), "{len} bytes");
                 let link = server.my_link.and_then(|link| self.links.get_mut(&link));
                 link.expect("an open link").to_leader.push_back(Message::Packet(packet));
             }
