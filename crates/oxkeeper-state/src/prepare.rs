@@ -27,7 +27,6 @@ use oxkeeper_proto::{Decode, ErrorCode, OpCode, SessionId, Zxid};
 use crate::State;
 use crate::auth::AuthSettings;
 use attempt::Attempt;
-pub use close::omits_ephemerals;
 pub use deeds::{Deed, deeds};
 use overlay::Overlay;
 use parse::{Operation, parse};

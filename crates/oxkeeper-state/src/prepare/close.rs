@@ -4,12 +4,15 @@
 //! record lists, and then all other ephemerals that it knows for the session. No reader and no
 //! later leader can therefore find a live session that has lost some of its ephemerals.
 //!
-//! The list matters only when the log is replayed over a fuzzy snapshot (ZOOKEEPER-3145). Such a
-//! snapshot can hold a parent from before the close without the deleted child, or a znode that
-//! another session has created at the same path since. If the list does not fit into the record,
-//! the record has none, and *repeated deletes* follow it directly: multis that delete the same
-//! paths again. On an exact tree they find nothing and only raise the parents' pzxid. In a replay
-//! they do the work of the list.
+//! The list matters only when the log is replayed over a fuzzy snapshot, such as Apache ZooKeeper
+//! writes (ZOOKEEPER-3145). That snapshot can hold a parent from before the close without the
+//! deleted child, or a znode that another session has created at the same path since. If the list
+//! does not fit into the record, the record has none, and *repeated deletes* follow it directly:
+//! multis that delete the same paths again. On an exact tree they find nothing and only raise the
+//! parents' pzxid. In a replay they do the work of the list.
+//!
+//! Deleting in batches before the close would be simpler, but a leader that fails between two
+//! batches would leave a live session without some of its ephemerals, for example its locks.
 //!
 //! Source: `docs/spec/storage-formats.md` 3.4, 8.
 
@@ -19,7 +22,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use oxkeeper_proto::snapshot::StatPersisted;
-use oxkeeper_proto::txn::{Payload, Txn};
+use oxkeeper_proto::txn::Txn;
 use oxkeeper_proto::{OpCode, Zxid};
 
 use super::attempt::Attempt;
@@ -50,14 +53,6 @@ impl Ephemeral {
         let essential = stat.mzxid != stat.czxid || stat.version != 0 || stat.aversion != 0;
         Ephemeral { path, czxid: stat.czxid, essential }
     }
-}
-
-/// Is this a closeSession with an empty or null list, although `state` has ephemerals of the
-/// session? Ask before it is applied. A fuzzy snapshot that spans such a transaction can be
-/// replayed exactly only together with the repeated deletes after it.
-pub fn omits_ephemerals(state: &State, payload: &Payload<'_>) -> bool {
-    matches!(&payload.txn, Txn::CloseSession { paths: Some(paths) } if paths.is_empty())
-        && state.ephemeral_nodes(payload.header.client_id).next().is_some()
 }
 
 impl Attempt<'_> {

@@ -7,7 +7,7 @@ use oxkeeper_proto::{OpCode, Zxid};
 
 use super::world::*;
 use crate::prepare::close::{Ephemeral, to_repeat};
-use crate::prepare::{PrepareSettings, Prepared, omits_ephemerals};
+use crate::prepare::{PrepareSettings, Prepared};
 use crate::{Options, Outcome, State, StateLoader, Walk};
 
 const LIMIT: usize = 256;
@@ -62,7 +62,7 @@ fn a_large_session_ends_in_one_transaction_that_fits() {
     let log = propose(&mut world, SESSION, OpCode::CloseSession, &[]);
     assert_eq!(log[0][32..36], [0xff; 4], "the list is null");
     let close = Payload::decode(&log[0]).unwrap();
-    assert!(close.digest.is_some() && omits_ephemerals(&world.state, &close));
+    assert!(close.digest.is_some());
     assert_eq!(world.apply(&log[0]), Outcome::SessionClosed);
     assert_eq!(world.state.ephemerals_count(), 0);
     let mut repeated = 0;
@@ -90,9 +90,7 @@ fn a_list_is_written_exactly_if_it_fits() {
         else {
             panic!("a close is never refused")
         };
-        let omits = omits_ephemerals(&world.state, &Payload::decode(&payload).unwrap());
-        assert_eq!(omits, world.prepare.has_repeated_deletes());
-        (payload.len(), omits)
+        (payload.len(), world.prepare.has_repeated_deletes())
     };
     let (needed, _) = close(usize::MAX);
     assert_eq!([close(needed), close(needed - 1)], [(needed, false), (48, true)]);
@@ -138,6 +136,7 @@ fn a_large_close_is_replayed_exactly_wherever_the_snapshot_was() {
     for written in 0..world().state.tree.len() as u32 {
         let mut world = world();
         let (mut walk, mut body) = (Walk::begin(&world.state), Vec::new());
+        walk.imitate_fuzzy();
         walk.put_tables(&mut body);
         assert!(!walk.step(&world.state, written, usize::MAX, &mut body));
         let log = propose(&mut world, SESSION, OpCode::CloseSession, &[]);

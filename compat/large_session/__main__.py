@@ -1,0 +1,36 @@
+"""python3 -m compat.large_session: see the package."""
+
+import argparse
+import tempfile
+from pathlib import Path
+
+import harness
+
+from . import steps
+
+DEFAULT_LIMITS: dict[str, object] = {"tickTime": 2000, "initLimit": 10, "syncLimit": 5, "preAllocSize": 65536}
+SESSION_TIMEOUT_MS = 20000
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(prog="compat.large_session", description=__doc__)
+    parser.add_argument("--ephemerals", type=int, default=1_000_000, help="ephemerals of the session")
+    parser.add_argument("--partner", default="apache-3.9.5", choices=harness.KINDS, help="kind of the second follower")
+    args = parser.parse_args()
+    with tempfile.TemporaryDirectory(prefix="oxkeeper-large-session-") as directory:
+        try:
+            group = steps.start_mixed("oxkeeper", args.partner, Path(directory), DEFAULT_LIMITS)
+            for parent, expire in ("/closed", False), ("/expired", True):
+                seconds = steps.close_large_session(group, parent, args.ephemerals, expire, SESSION_TIMEOUT_MS)
+                cause = f"the connection was lost (timeout {SESSION_TIMEOUT_MS // 1000} s)" if expire else "the request"
+                print(f"{args.ephemerals} ephemerals were gone on all servers {seconds:.1f} s after {cause}", flush=True)
+        except BaseException:
+            for server in harness.RUNNING:
+                print(f"--- {server}\n{server.log_tail()}")
+            raise
+        finally:
+            harness.end_all()
+
+
+if __name__ == "__main__":
+    main()
