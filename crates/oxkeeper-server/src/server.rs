@@ -456,8 +456,17 @@ fn zab_config(config: &ServerConfig, quorum: &QuorumConfig) -> oxkeeper_zab::Con
             reconnect_delay_ms: quorum.observers.reconnect_delay_ms,
         },
         fast_election: true,
-        limits: oxkeeper_zab::Limits::default(),
+        limits: oxkeeper_zab::Limits {
+            queued_bytes: max_queued_bytes(config.max_record()),
+            ..oxkeeper_zab::Limits::default()
+        },
     }
+}
+
+/// Bytes of proposals that may wait in one queue. A few of the longest transactions must fit, or a
+/// single request could end the leader's role.
+fn max_queued_bytes(max_record: usize) -> usize {
+    oxkeeper_zab::MAX_QUEUED_BYTES.max(max_record.saturating_mul(4))
 }
 
 fn replica_config(config: &ServerConfig, audit: Option<Arc<AuditLog>>) -> ReplicaConfig {

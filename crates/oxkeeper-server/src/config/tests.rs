@@ -166,6 +166,16 @@ fn the_file_wins_over_process_properties() {
 }
 
 #[test]
+fn records_have_at_least_1024_bytes_more_than_requests() {
+    let max_record = |text: &str| load(&format!("dataDir=@\n{text}\n")).0.max_record();
+    assert_eq!(max_record("jute.maxbuffer=100"), 100 + 1024);
+    for (extra, expected) in [(-1, 1024), (0, 1024), (1025, 1025)] {
+        let text = format!("jute.maxbuffer.extrasize={extra}");
+        assert_eq!(max_record(&text), DEFAULT_MAX_BUFFER + expected, "{text}");
+    }
+}
+
+#[test]
 fn numbers_among_properties_are_read_as_java_decodes_them() {
     let max_buffer = |text: &str| {
         let flag = format!("-Djute.maxbuffer={text}");
