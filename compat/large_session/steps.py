@@ -82,6 +82,8 @@ def close_large_session(group: Ensemble, parent: str, count: int, expire: bool, 
 
     until(gone, WAIT_S, "the ephemerals are deleted")
     seconds = time.monotonic() - began
+    # A write waits for the repeated deletes, which change the parent's pzxid.
+    watchers[2].call(*ops.set_data("/"), timeout=WAIT_S).ok()
     stats = {synced_stat(watcher, parent) for watcher in watchers}
     assert [stat.cversion for stat in stats] == [2 * count], stats
     for watcher in watchers:
