@@ -5,8 +5,8 @@ use oxkeeper_node::{
     Done, LoadSettings, NodeSettings, Op, SnapshotSettings, SnapshotStep, Started, StepSize,
     StoreSettings, StreamStep, load_state, start,
 };
-use oxkeeper_proto::Zxid;
-use oxkeeper_proto::txn::{Payload, Txn, TxnHeader};
+use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn, TxnHeader};
+use oxkeeper_proto::{Acl, OpCode, Zxid};
 use oxkeeper_replica::limits::LimitSettings;
 use oxkeeper_replica::{Input, Now};
 use oxkeeper_state::auth::AuthSettings;
@@ -145,6 +145,67 @@ fn a_stream_whose_tree_is_replaced_under_it_never_comes_to_its_end() {
         assert_eq!(stream.step(100, 100_000, &mut bytes), StreamStep::Outdated);
         assert_eq!(bytes.len(), sent, "nothing of the new tree went out");
     }
+}
+
+/// Applies a transaction to the server's state, without logging it.
+fn apply(server: &Started<MemDisk>, txn: Txn<'_>) {
+    let mut state = server.shared.state.write();
+    let zxid = state.last_zxid().0 + 1;
+    let header = TxnHeader { client_id: 7, cxid: 1, zxid, time_ms: 1, kind: txn.kind() };
+    state.apply(&Payload { header, txn, digest: None }, &mut (), false);
+}
+
+/// Creates `count` znodes of 1 MiB.
+fn create_large_znodes(server: &Started<MemDisk>, count: usize) {
+    let data = vec![7; 1 << 20];
+    for number in 0..count {
+        let create = CreateTxn {
+            op: OpCode::Create,
+            path: format!("/{number}").into(),
+            data: Some(&data),
+            acl: Acl::open_unsafe().into(),
+            mode: CreateMode::Persistent,
+            parent_cversion: -1,
+        };
+        apply(server, Txn::Create(create));
+    }
+}
+
+fn delete_large_znodes(server: &Started<MemDisk>, count: usize) {
+    for number in 0..count {
+        apply(server, Txn::Delete { op: OpCode::Delete, path: format!("/{number}").into() });
+    }
+}
+
+#[test]
+fn a_stalled_stream_or_snapshot_is_given_up_before_it_holds_a_copy_of_a_large_tree() {
+    let mut server = solo(&MemDisk::new("d"));
+    create_large_znodes(&server, 70);
+    let mut job = run(&mut server, vec![Op::Snapshot]).unwrap().1.pop().unwrap();
+    let mut stream =
+        oxkeeper_node::TreeStream::new(server.shared.clone(), server.shared.state_id());
+    let small = StepSize { nodes: 1, bytes: 1, chunk: 1 };
+    assert!(matches!(job.step(small).unwrap(), SnapshotStep::More));
+    assert_eq!(stream.step(1, 1, &mut Vec::new()), StreamStep::More);
+    delete_large_znodes(&server, 70);
+    assert!(matches!(job.step(small).unwrap(), SnapshotStep::Outdated));
+    assert_eq!(stream.step(1, 1, &mut Vec::new()), StreamStep::Outdated);
+}
+
+#[test]
+fn a_snapshot_does_not_pause_while_it_has_a_backlog() {
+    let mut server = solo(&MemDisk::new("d"));
+    create_large_znodes(&server, 6);
+    let mut job = run(&mut server, vec![Op::Snapshot]).unwrap().1.pop().unwrap();
+    let one_znode = StepSize { nodes: 1, bytes: 1, chunk: 1 };
+    assert!(matches!(job.step(one_znode).unwrap(), SnapshotStep::More));
+    delete_large_znodes(&server, 6);
+    let mut pauses = 0;
+    while matches!(job.step(one_znode).unwrap(), SnapshotStep::More) {
+        pauses += 1;
+    }
+    // Nine znodes are left. The first three large ones are written together, the last ends the job.
+    assert_eq!(pauses, 6);
 }
 
 /// A server with 24 transactions, and a snapshot every few of them.
