@@ -32,7 +32,14 @@ impl State {
             }
         }
         self.mark_exact();
+        self.restored = true;
         RestoreRepairs { orphaned_ephemerals: ephemerals - self.ephemerals_count(), lost_acls }
+    }
+
+    /// Whether [`State::prepare_for_restore`] was called on this very value. It is not stored, so
+    /// it is false for a state that was loaded from the disk or received from a leader.
+    pub fn is_restored(&self) -> bool {
+        self.restored
     }
 
     /// Whether the node got its ACL after the backup's ACL table was written. Apache ZooKeeper then

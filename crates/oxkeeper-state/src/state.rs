@@ -66,6 +66,8 @@ pub struct State {
     pub(crate) options: Options,
     pub(crate) digest: u64,
     pub(crate) trust: Trust,
+    /// See [`State::is_restored`].
+    pub(crate) restored: bool,
     mismatches: u64,
     first_mismatch: Option<DigestMismatch>,
     last_mismatch: Option<DigestMismatch>,
@@ -113,6 +115,7 @@ impl State {
             options,
             digest: 0,
             trust: Trust::Exact,
+            restored: false,
             mismatches: 0,
             first_mismatch: None,
             last_mismatch: None,

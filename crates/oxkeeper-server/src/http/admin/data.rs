@@ -1,7 +1,9 @@
-//! Backups over HTTP: a snapshot goes out, a snapshot comes in. What clients ask for, to be sent again. And clients that
-//! are to go elsewhere.
+//! AdminServer commands that move data or clients: `snapshot`, `restore`, `record` and
+//! `shed_connections`.
 //!
 //! Source: `docs/spec/operations.md` 3.5, 3.6.
+
+mod restore;
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -12,25 +14,23 @@ use std::time::{Duration, Instant};
 
 use axum::body::{Body, Bytes};
 use axum::http::StatusCode;
-use http_body_util::BodyExt;
 use hyper::body::Frame;
 use oxkeeper_proto::Zxid;
-use oxkeeper_replica::Input;
-use oxkeeper_replica::replica::Restored;
-use oxkeeper_state::{State, StateLoader};
-use oxkeeper_storage::snapshot_reader::read_stream;
+use oxkeeper_replica::{Shared, StateId};
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
+pub(super) use self::restore::restore;
 use super::{Answer, Http, Request, Running, access, count, is_limited};
 use crate::config::Enabled;
 use crate::disk::Job;
-use crate::driver::Event;
 
 /// Bytes of a snapshot that are sent at once.
 const PIECE: usize = 256 * 1024;
-/// How long a restore may take behind the upload.
-const RESTORE_LIMIT: Duration = Duration::from_mins(30);
+/// Maximum time that a backup waits for a server's tree to become exact.
+const EXACT_LIMIT: Duration = Duration::from_secs(10);
+/// Maximum number of snapshots that are begun for one backup.
+const SNAPSHOT_ATTEMPTS: u32 = 5;
 /// How long clients' requests are kept, unless the query says.
 const RECORDED: Duration = Duration::from_secs(10);
 /// How often they are sent on.
@@ -38,7 +38,8 @@ const RECORDED_EVERY: Duration = Duration::from_millis(100);
 /// Of the request to shed connections.
 const SMALL: usize = 64 * 1024;
 
-/// `GET /commands/snapshot[?streaming=false]`: takes a snapshot, and sends its file.
+/// `GET /commands/snapshot[?streaming=false]`: takes a snapshot that is exact at one zxid, and
+/// sends its file.
 pub(super) async fn snapshot(http: &Http, running: &Running, request: Request) -> Option<Answer> {
     let admin = running.inspector.config().admin.as_ref()?;
     if let Err(answer) = access::check(running, &request, admin.snapshot) {
@@ -63,25 +64,52 @@ pub(super) async fn snapshot(http: &Http, running: &Running, request: Request) -
         |error| {
             count(&stats.snapshot_errors);
             tracing::warn!("the snapshot that an operator has asked for cannot be sent: {error}");
-            Answer::status(StatusCode::INTERNAL_SERVER_ERROR)
+            Answer::error(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
         },
     ))
 }
 
 async fn take_snapshot(running: &Running) -> io::Result<(Zxid, File, u64)> {
-    loop {
+    let shared = &running.port.shared;
+    for _ in 0..SNAPSHOT_ATTEMPTS {
+        let exact = wait_until_exact(shared).await?;
         let (answer, taken) = oneshot::channel();
         running.disk.push(Job::Snapshot(Box::new(move |snapshot| {
             // The asker may have gone.
             let _ = answer.send(snapshot);
         })));
-        // The server ends, or took over another history: that one counts.
-        let Some((zxid, name)) = taken.await.map_err(io::Error::other)? else { continue };
+        // If the state was replaced meanwhile, the file may hold the fuzzy tree of a SNAP.
+        let taken = taken.await.map_err(io::Error::other)?.filter(|_| shared.state_id() == exact);
+        let Some((zxid, name)) = taken else { continue };
         let path = running.inspector.config().data.snapshot_dir().join(name);
         let file = File::open(path)?;
         let len = file.metadata()?.len();
         return Ok((zxid, file, len));
     }
+    Err(io::Error::other(format!(
+        "{SNAPSHOT_ATTEMPTS} snapshots in a row were given up, because this server was \
+         synchronizing or its znodes changed faster than its disk can write them. Try again later"
+    )))
+}
+
+/// Waits until the server has a tree that is exact, and returns the id of that state.
+async fn wait_until_exact(shared: &Shared) -> io::Result<StateId> {
+    let exact = || {
+        let state = shared.state.read();
+        // Zxid -1 is an empty database that has never been synchronized.
+        (state.is_exact() && state.last_zxid() >= Zxid::ZERO).then(|| shared.state_id())
+    };
+    let until = Instant::now() + EXACT_LIMIT;
+    while Instant::now() < until {
+        if let Some(id) = exact() {
+            return Ok(id);
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    Err(io::Error::other(
+        "this server's tree is incomplete until it has synchronized with a leader. Take the \
+         snapshot from a server that serves clients",
+    ))
 }
 
 fn sent(zxid: Zxid, file: Option<File>, len: u64) -> Answer {
@@ -167,117 +195,6 @@ pub(super) fn record(running: &Running, request: Request) -> Option<Answer> {
     let mut answer = Answer::status(StatusCode::OK);
     answer.stream = Some(Body::new(Pieces(taken)));
     Some(answer)
-}
-
-/// `POST /commands/restore`: the snapshot in the body is to be the tree of this server, and of its ensemble.
-pub(super) async fn restore(http: &Http, running: &Running, request: Request) -> Option<Answer> {
-    let config = running.inspector.config();
-    let admin = config.admin.as_ref()?;
-    if let Err(answer) = access::check(running, &request, admin.restore) {
-        return Some(answer);
-    }
-    let stats = &http.shown.stats;
-    if admin.restore == Enabled::Off {
-        return Some(Answer::status(StatusCode::SERVICE_UNAVAILABLE));
-    }
-    if !config.storage.last_zxid_section {
-        return Some(Answer::status(StatusCode::INTERNAL_SERVER_ERROR));
-    }
-    if is_limited(&stats.last_restore, admin.interval) {
-        count(&stats.restores_limited);
-        return Some(Answer::status(StatusCode::TOO_MANY_REQUESTS));
-    }
-    let begun = Instant::now();
-    let restored = async {
-        match http.readiness().await {
-            Ok("leader" | "standalone") => {}
-            Ok(_) => {
-                return Err("restore at the leader: the others get the tree from it".to_owned());
-            }
-            Err(reason) => return Err(reason),
-        }
-        let (state, zxid) = read(running, request.body).await?;
-        adopt(http, running, state).await?;
-        Ok(zxid)
-    };
-    Some(match restored.await {
-        Ok(zxid) => {
-            stats.restore_time.record(begun.elapsed().as_millis() as u64);
-            tracing::info!("restored the snapshot of {zxid} in {} ms", begun.elapsed().as_millis());
-            let mut answer = Answer::status(StatusCode::OK);
-            answer.fields.insert("last_zxid".to_owned(), zxid.0.into());
-            answer
-        }
-        Err(error) => {
-            count(&stats.restore_errors);
-            tracing::warn!("not restored: {error}");
-            Answer::error(StatusCode::INTERNAL_SERVER_ERROR, error)
-        }
-    })
-}
-
-/// Builds the tree, on a thread that may block, while the body comes in.
-async fn read(running: &Running, mut body: Body) -> Result<(Box<State>, Zxid), String> {
-    let (pieces, taken) = mpsc::channel::<Bytes>(2);
-    let config = running.inspector.config();
-    let (options, limit) = (crate::server::state_options(config), config.max_record());
-    let build = tokio::task::spawn_blocking(move || {
-        let mut loader = StateLoader::new(crate::random(), options);
-        let upload = Upload { taken, piece: Bytes::new() };
-        let info = read_stream(upload, "the uploaded snapshot", &mut loader, limit);
-        let info = info.map_err(|error| error.to_string())?;
-        let zxid = info.last_zxid.unwrap_or_default();
-        loader.finish(zxid).map(|state| (Box::new(state), zxid))
-    });
-    while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|error| format!("the upload has broken off: {error}"))?;
-        // Who builds has found something wrong.
-        if let Ok(piece) = frame.into_data()
-            && pieces.send(piece).await.is_err()
-        {
-            break;
-        }
-    }
-    drop(pieces);
-    build.await.map_err(|error| error.to_string())?
-}
-
-struct Upload {
-    taken: mpsc::Receiver<Bytes>,
-    piece: Bytes,
-}
-
-impl Read for Upload {
-    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        while self.piece.is_empty() {
-            match self.taken.blocking_recv() {
-                Some(piece) => self.piece = piece,
-                None => return Ok(0),
-            }
-        }
-        let len = self.piece.len().min(into.len());
-        into[..len].copy_from_slice(&self.piece.split_to(len));
-        Ok(len)
-    }
-}
-
-/// Waits until the server serves with the tree.
-async fn adopt(http: &Http, running: &Running, state: Box<State>) -> Result<(), String> {
-    running.port.mailbox.push(Event::input(Input::Restore(state)));
-    let until = Instant::now() + RESTORE_LIMIT;
-    while Instant::now() < until {
-        tokio::time::sleep(Duration::from_millis(20)).await;
-        let inspector = running.inspector.clone();
-        let restored = tokio::task::spawn_blocking(move || inspector.restored()).await;
-        match restored.ok().flatten() {
-            Some(Restored::GivenUp | Restored::Never) => {
-                return Err("this server does not lead any more: nothing was changed".to_owned());
-            }
-            Some(Restored::Done) if http.readiness().await.is_ok() => return Ok(()),
-            _ => {}
-        }
-    }
-    Err("the tree is taken over, but the server does not serve yet".to_owned())
 }
 
 /// `POST /commands/shed_connections` with `{"percentage": 0-100}` (ZOOKEEPER-5015): so many clients, drawn by lot,
