@@ -48,14 +48,21 @@ impl Vote {
     /// being changed, either counts: the one whose weight grows may be the only one that has the change. But one that had
     /// a weight before goes first, since those who have not heard of the change support no other.
     fn beats(&self, other: &Vote, members: &Membership) -> bool {
-        let has_weight = |config: &EnsembleConfig, vote: &Vote| config.weight(vote.leader) > 0;
-        let may_lead = |vote: &Vote| {
-            let before = has_weight(members.committed(), vote);
-            (before, before || has_weight(members.last_seen(), vote))
-        };
-        may_lead(self).1
-            && (self.peer_epoch, self.zxid, may_lead(self), self.leader)
-                > (other.peer_epoch, other.zxid, may_lead(other), other.leader)
+        self.has_weight(members).1 && self.outranks(other, members)
+    }
+
+    /// The order of [`Vote::beats`], whether or not this candidate has a weight.
+    fn outranks(&self, other: &Vote, members: &Membership) -> bool {
+        (self.peer_epoch, self.zxid, self.has_weight(members), self.leader)
+            > (other.peer_epoch, other.zxid, other.has_weight(members), other.leader)
+    }
+
+    /// Whether the candidate has a weight in the committed configuration, and in that or the
+    /// proposed one.
+    fn has_weight(&self, members: &Membership) -> (bool, bool) {
+        let in_config = |config: &EnsembleConfig| config.weight(self.leader) > 0;
+        let committed = in_config(members.committed());
+        (committed, committed || in_config(members.last_seen()))
     }
 }
 
@@ -388,6 +395,13 @@ impl Election {
         if self.initial.zxid == Zxid(-1) || vote.zxid == Zxid(-1) || vote.round < self.clock {
             return None;
         }
+        // A member that votes for a candidate without weight has logged a reconfiguration that gives
+        // it one. That member votes for no other candidate, so refusing could block the election.
+        let seconded = members.is_dynamic() && from != vote.leader;
+        let wins = |other: &Vote| match seconded {
+            true => vote.outranks(other, members),
+            false => vote.beats(other, members),
+        };
         if self.clock < vote.round {
             self.clock = vote.round;
             self.received.clear();
@@ -396,9 +410,9 @@ impl Election {
             self.wait_ms = QUIET_MS;
             self.resend_at_ms = now_ms + self.wait_ms;
             let mine = Vote { round: self.clock, ..self.initial };
-            self.proposal = if vote.beats(&mine, members) { vote } else { mine };
+            self.proposal = if wins(&mine) { vote } else { mine };
             self.send_to_all(at, out);
-        } else if vote.beats(&self.proposal, members) {
+        } else if wins(&self.proposal) {
             self.settled_at_ms = None;
             self.proposal = vote;
             self.send_to_all(at, out);

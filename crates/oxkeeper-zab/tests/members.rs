@@ -161,3 +161,21 @@ fn members_that_the_log_has_seen_replaced_do_not_decide_alone() {
     assert!(!members.is_quorum(|id| id == 1 || id == 3));
     assert!(members.is_quorum(|id| id != 5));
 }
+
+/// Server 3 leads with weight 0 and proposes to get a weight; only server 2 logs that. Both then
+/// need the vote of server 1, which knows nothing of the change. (Simulator seed 7701725.)
+#[test]
+fn a_candidate_without_weight_is_supported_if_another_member_votes_for_it() {
+    let weights = "\ngroup.1=1:2:3\nweight.1=1\nweight.2=1\nweight.3=0";
+    let text = ensemble(3, 0).to_string() + weights;
+    let mut config = config(1, 3, 0);
+    config.members = Membership::dynamic(EnsembleConfig::parse(&text).unwrap(), None);
+    let mut server = Alone::new(config, 1, 1, &[(1, 1)]);
+    let for_3 = vote(ServerState::Looking, 3, oxkeeper_proto::Zxid::new(1, 5), 1, 1);
+    server.input(Input::Notified { from: 3, notification: for_3.clone() });
+    server.timeout();
+    assert_eq!(server.zab.leader(), None, "its own word is not enough");
+    server.input(Input::Notified { from: 2, notification: for_3 });
+    server.timeout();
+    assert_eq!(server.zab.leader(), Some(3));
+}
