@@ -107,6 +107,9 @@ impl From<&DiskRequest> for Request {
             DiskRequest::SaveSnapshot => Request::SaveSnapshot,
             DiskRequest::Truncate(zxid) => Request::Truncate(*zxid),
             DiskRequest::Reload => Request::Reload,
+            DiskRequest::SaveIdentity(_) | DiskRequest::Replacing(_) | DiskRequest::EndRecovery => {
+                unreachable!("the explored servers ignore ensemble ids")
+            }
         }
     }
 }

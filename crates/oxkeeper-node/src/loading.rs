@@ -113,6 +113,9 @@ pub fn load_state<D: Disk>(
     reached(Milestone::Loaded { replayed: loaded.replayed });
     let recent = loaded.recent.into_iter().map(proposal).collect();
     let mut state = loaded.database.database.into_state();
+    if let Some(end) = loaded.snapshot.as_ref().and_then(|info| info.last_zxid) {
+        state.note_snapshot_end(end);
+    }
     state.set_last_zxid(loaded.last_zxid);
     Ok(LoadedState {
         state,

@@ -3,10 +3,13 @@
 use std::sync::Arc;
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::identity::{EnsembleId, Identity};
 use oxkeeper_proto::{Epochs, Zxid};
 use oxkeeper_replica::{ClientPortSettings, Now, Replica, ReplicaConfig, Shared};
 use oxkeeper_state::state::CONFIG_NODE;
+use oxkeeper_storage::identity::{self, RecoveryRequest, Stored};
 use oxkeeper_storage::{Disk, EpochFiles, StorageError};
+use oxkeeper_zab::IdentityAtStart;
 
 use crate::loading::LoadedState;
 use crate::node::Node;
@@ -50,7 +53,7 @@ pub fn start<D: Disk>(
     now: Now,
 ) -> Result<Started<D>, StorageError> {
     let LoadedState { state, history, contiguous_from, needs_snapshot, .. } = loaded;
-    let NodeSettings { store, clients, replica, zab, watch_seed, random } = settings;
+    let NodeSettings { store, clients, replica, mut zab, watch_seed, mut random } = settings;
     let shared = Arc::new(Shared::new(state, clients, watch_seed));
     if needs_snapshot {
         let job = SnapshotJob::new(
@@ -70,6 +73,9 @@ pub fn start<D: Disk>(
         Some(_) => Some(EpochFiles::new(disk.clone()).load(last)?),
         None => None,
     };
+    if let Some(zab) = &mut zab {
+        zab.members.identity = Some(read_identity(&disk, EnsembleId(random()), now)?);
+    }
     let ends = LogEnds { proven_from: contiguous_from, last: last.max(Zxid::ZERO) };
     let store = Store::new(disk, store, ends, shared.clone(), random)?;
     let mut outputs = Vec::new();
@@ -83,6 +89,35 @@ pub fn start<D: Disk>(
         _ => Replica::solo(shared.clone(), replica, now, &mut outputs),
     };
     Ok(Started { shared, node: Node::new(replica, outputs), store, epochs })
+}
+
+/// Reads the ensemble id and the request of `oxkeeper recover`.
+fn read_identity<D: Disk>(
+    disk: &D,
+    fresh: EnsembleId,
+    now: Now,
+) -> Result<IdentityAtStart, StorageError> {
+    let stored = match identity::read(disk)? {
+        Stored::Identity(identity) => identity,
+        Stored::Missing => Identity::default(),
+        Stored::Damaged => {
+            tracing::warn!(
+                "the file `{}` in the data directory is damaged. This server takes the ensemble id \
+                 from its next leader",
+                identity::ENSEMBLE
+            );
+            Identity::default()
+        }
+    };
+    let request = identity::read_request(disk, now.wall_ms)?;
+    if request == RecoveryRequest::Expired {
+        tracing::warn!(
+            "the request of `oxkeeper recover` is damaged or older than 24 hours, and is dropped. \
+             Run the command again if the ensemble still needs it"
+        );
+        identity::remove_request(disk)?;
+    }
+    Ok(IdentityAtStart { stored, fresh, recover: request == RecoveryRequest::Pending })
 }
 
 /// The members that the tree names after all that is logged: perhaps a change that is not committed yet, of

@@ -10,9 +10,9 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Input, Shared};
 use oxkeeper_storage::{
     CompleteSnapshot, Disk, DiskError, EpochFiles, LogOptions, MarkSync, Purged, Roll, RollPolicy,
-    StorageError, Synced, TxnLog,
+    StorageError, Synced, TxnLog, identity,
 };
-use oxkeeper_zab::{DiskRequest, Input as Z};
+use oxkeeper_zab::{DiskRequest, Input as Z, Lineage};
 
 use crate::loading::{LoadSettings, Milestone, load_state};
 use crate::old_proposals::OldProposals;
@@ -111,6 +111,10 @@ pub struct Store<D: Disk> {
     /// Another one is to follow it.
     snapshot_wanted: bool,
     history: HistoryId,
+    /// How the history that replaces this one is related to it, as the protocol said last.
+    lineage: oxkeeper_storage::Lineage,
+    /// The tree in memory may belong to another history than the files do.
+    replacing: bool,
     /// For thresholds that should differ between members.
     random: Box<dyn FnMut() -> u64 + Send>,
 }
@@ -154,6 +158,8 @@ impl<D: Disk> Store<D> {
             snapshot_running: false,
             snapshot_wanted: false,
             history: HistoryId::default(),
+            lineage: oxkeeper_storage::Lineage::Unknown,
+            replacing: false,
             random,
         })
     }
@@ -166,6 +172,11 @@ impl<D: Disk> Store<D> {
     /// Makes the log's mark durable, beside the queue; to be called once a second.
     pub fn mark_sync(&self) -> Result<MarkSync<D>, StorageError> {
         MarkSync::open(&self.disk)
+    }
+
+    /// The directory, for reading small files in parallel with the queue.
+    pub fn disk(&self) -> D {
+        self.disk.clone()
     }
 
     /// The last zxid taken for the log, durable or not.
@@ -225,8 +236,8 @@ impl<D: Disk> Store<D> {
             Op::Request(request) => self.request(request, done),
             Op::Publish { history, complete } => {
                 self.snapshot_running = false;
-                match complete.filter(|_| history == self.history) {
-                    Some(complete) => publish(*complete, done)?,
+                match complete.filter(|_| history == self.history && !self.replacing) {
+                    Some(complete) => self.publish(*complete, done)?,
                     None => done(Done::Outdated),
                 }
                 if std::mem::take(&mut self.snapshot_wanted) {
@@ -279,10 +290,25 @@ impl<D: Disk> Store<D> {
                 Ok(_) => self.reload(done)?,
                 Err(error @ StorageError::CannotTruncate { .. }) => {
                     tracing::warn!("{error}. Asking the leader for a snapshot instead");
+                    self.replacing = false;
                     answer(Z::TruncateFailed);
                 }
                 Err(error) => return Err(error),
             },
+            DiskRequest::SaveIdentity(identity) => {
+                identity::save(&self.disk, &identity)?;
+                answer(Z::IdentitySaved);
+            }
+            DiskRequest::Replacing(lineage) => {
+                self.lineage = match lineage {
+                    Lineage::Same => oxkeeper_storage::Lineage::Same,
+                    Lineage::Unknown => oxkeeper_storage::Lineage::Unknown,
+                    Lineage::Overruled => oxkeeper_storage::Lineage::Foreign,
+                };
+                self.log.set_lineage(self.lineage);
+                self.replacing = true;
+            }
+            DiskRequest::EndRecovery => identity::remove_request(&self.disk)?,
             DiskRequest::Reload => {
                 self.log.roll()?;
                 self.reload(done)?;
@@ -294,13 +320,14 @@ impl<D: Disk> Store<D> {
     /// A snapshot that must be durable before the protocol goes on: the tree came from the leader.
     fn save_snapshot(&mut self, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
         self.history.0 += 1;
+        self.replacing = false;
         done(Done::SnapshotBegun);
         let SnapshotStep::Complete(complete) = self.snapshot(Purpose::Adoption).run()? else {
             panic!("nobody replaces the state while the role waits for its snapshot");
         };
         let (zxid, replaced) = (complete.zxid(), self.log.appended());
         let name = self.log.adopt(*complete)?;
-        if replaced != zxid {
+        if replaced != zxid || self.lineage != oxkeeper_storage::Lineage::Same {
             self.old_proposals.prove_from(zxid);
         }
         published(zxid, name, done);
@@ -315,6 +342,7 @@ impl<D: Disk> Store<D> {
 
     fn reload(&mut self, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
         self.history.0 += 1;
+        self.replacing = false;
         let loaded = {
             let done = std::cell::RefCell::new(&mut *done);
             let reached = |milestone| (done.borrow_mut())(Done::Reached(milestone));
@@ -322,6 +350,8 @@ impl<D: Disk> Store<D> {
         };
         let last = loaded.history.last_zxid;
         self.log = TxnLog::open(self.disk.clone(), self.settings.log.clone(), last)?;
+        // A snapshot follows each truncation, and replaces the rest of the same history.
+        self.log.set_lineage(self.lineage);
         self.old_proposals.prove_from(loaded.contiguous_from);
         done(Done::Input(Input::Reloaded(Box::new(loaded.state), loaded.history)));
         Ok(())
@@ -346,15 +376,21 @@ impl<D: Disk> Store<D> {
         self.snapshot_running = true;
         done(Done::TakeSnapshot(self.snapshot(Purpose::Periodic)));
     }
-}
 
-fn publish<D: Disk>(
-    complete: CompleteSnapshot<D>,
-    done: &mut impl FnMut(Done<D>),
-) -> Result<(), StorageError> {
-    let zxid = complete.zxid();
-    published(zxid, complete.publish()?, done);
-    Ok(())
+    fn publish(
+        &mut self,
+        complete: CompleteSnapshot<D>,
+        done: &mut impl FnMut(Done<D>),
+    ) -> Result<(), StorageError> {
+        let zxid = complete.zxid();
+        if self.log.appended() < zxid {
+            // The tree is ahead of the log, as on an observer with `syncEnabled=false`. A start
+            // refuses a history that is newer than the epoch files.
+            self.epochs.cover(zxid.epoch())?;
+        }
+        published(zxid, complete.publish()?, done);
+        Ok(())
+    }
 }
 
 fn published<D: Disk>(zxid: Zxid, name: String, done: &mut impl FnMut(Done<D>)) {

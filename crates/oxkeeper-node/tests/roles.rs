@@ -119,6 +119,7 @@ fn vote(from: ServerId, state: ServerState, round: i64) -> Event {
         peer_epoch: 0,
         version: NOTIFICATION_VERSION,
         config: None,
+        identity: None,
     };
     Event::Input(Input::Zab(Z::Notified { from, notification }))
 }

@@ -13,10 +13,12 @@
 //! | [`snapshot`] | snapshot body, on disk and in a SNAP sync | `docs/spec/storage-formats.md` 6 |
 //! | [`quorum`] | election and quorum ports | `docs/spec/quorum-protocol.md` 5, 6, 8 |
 //! | [`ensemble`] | membership text | `docs/spec/quorum-protocol.md` 3 |
+//! | [`identity`] | ensemble ids, between Oxkeeper servers | `docs/spec/quorum-protocol.md` 4.3 |
 //! | [`recording`] | requests kept in a file, to be sent again | `docs/spec/operations.md` 3.6 |
 
 pub mod client;
 pub mod ensemble;
+pub mod identity;
 pub mod ids;
 pub mod jute;
 pub mod quorum;

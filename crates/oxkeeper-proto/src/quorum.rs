@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::client::Id;
+use crate::identity::Identity;
 use crate::jute::{Decode, DecodeError, Encode, Reader, put_buffer, put_int, put_long};
 use crate::{Epoch, ServerId, Zxid, records};
 
@@ -74,6 +75,8 @@ packet_kinds! {
     Handover = 100,
     /// M -> L, before a handover: these sessions (ids) have turned to other servers. Not Apache's.
     Turned = 101,
+    /// Both ways: the sender's [`Identity`]. Only Oxkeeper servers that have sent one get it.
+    Identity = 102,
 }
 
 /// One packet of the quorum port.
@@ -343,6 +346,8 @@ pub struct Notification {
     pub version: i32,
     /// Text of the sender's committed configuration, see [`crate::ensemble`].
     pub config: Option<Bytes>,
+    /// The sender's ensemble. `None` from servers that ignore ensemble ids.
+    pub identity: Option<Identity>,
 }
 
 /// Version of the notification format with configuration text.
@@ -363,7 +368,17 @@ impl Notification {
             2.. => r.buffer()?.map(Bytes::copy_from_slice),
             _ => None,
         };
-        Ok(Notification { state, leader, zxid, election_epoch, peer_epoch, version, config })
+        let identity = if version < 2 { None } else { Identity::decode(r.rest()) };
+        Ok(Notification {
+            state,
+            leader,
+            zxid,
+            election_epoch,
+            peer_epoch,
+            version,
+            config,
+            identity,
+        })
     }
 }
 
@@ -377,6 +392,9 @@ impl Encode for Notification {
         put_long(out, self.peer_epoch);
         put_int(out, self.version);
         put_buffer(out, Some(self.config.as_deref().unwrap_or_default()));
+        if let Some(identity) = &self.identity {
+            identity.encode(out);
+        }
     }
 }
 

@@ -14,10 +14,12 @@ use oxkeeper_node::{
 };
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Histogram, Input, Summary};
+use oxkeeper_storage::identity::{RecoveryRequest, read_request};
 use oxkeeper_storage::{CompleteSnapshot, RealDisk, StorageError, Synced};
 use oxkeeper_zab::{DiskRequest, LogRead, Membership};
 use parking_lot::Mutex;
 
+use crate::clock::Clock;
 use crate::driver::{Event, ExitOnPanic};
 use crate::mailbox::{ForThread, Mailbox};
 
@@ -152,6 +154,7 @@ impl DiskThread {
         let queue = Arc::new(JobQueue::default());
         let old_proposals = store.old_proposals();
         sync_mark(&store, Arc::downgrade(&stats))?;
+        watch_recovery(store.disk(), mailbox.clone(), Arc::downgrade(&stats))?;
         let worker = LogThread {
             store,
             note_members,
@@ -223,6 +226,34 @@ fn sync_mark(store: &Store<RealDisk>, server: Weak<DiskStats>) -> std::io::Resul
         }
     };
     std::thread::Builder::new().name("mark".to_owned()).spawn(work).map(|_| ())
+}
+
+/// How often a running server looks for the request of `oxkeeper recover`.
+const RECOVERY_POLL: Duration = Duration::from_millis(500);
+
+/// Reports the request of `oxkeeper recover` while it exists, and once more when it is gone.
+fn watch_recovery(
+    disk: RealDisk,
+    mailbox: Arc<Mailbox<Event>>,
+    server: Weak<DiskStats>,
+) -> std::io::Result<()> {
+    let work = move || {
+        let clock = Clock::start();
+        // The start may have found a request.
+        let mut was_requested = true;
+        while server.strong_count() > 0 {
+            // A read error changes nothing. The next look may succeed.
+            if let Ok(request) = read_request(&disk, clock.now().wall_ms) {
+                let requested = request == RecoveryRequest::Pending;
+                if std::mem::replace(&mut was_requested, requested) || requested {
+                    let input = oxkeeper_zab::Input::Recovery(requested);
+                    mailbox.push(Event::input(Input::Zab(input)));
+                }
+            }
+            std::thread::sleep(RECOVERY_POLL);
+        }
+    };
+    std::thread::Builder::new().name("recovery".to_owned()).spawn(work).map(|_| ())
 }
 
 /// Idle time after which the log prepares for what comes.

@@ -122,7 +122,7 @@ impl Peers {
     pub fn listen(&mut self, role: RoleId, port: Port) {
         let Some(addresses) = self.addresses(self.config.me, port) else { return };
         let queue = match port {
-            Port::Quorum => DEFAULT_QUEUE_LIMIT,
+            Port::Quorum => self.queue_limit(),
             Port::Observers => self.config.observers.queue_limit,
         };
         let config = ListenerConfig {
@@ -171,7 +171,12 @@ impl Peers {
     }
 
     fn limits(&self) -> LinkLimits {
-        LinkLimits { max_len: self.config.max_len, queue: DEFAULT_QUEUE_LIMIT }
+        LinkLimits { max_len: self.config.max_len, queue: self.queue_limit() }
+    }
+
+    /// Bytes that may wait for one peer. Several packets of the largest size must fit.
+    fn queue_limit(&self) -> usize {
+        DEFAULT_QUEUE_LIMIT.max(self.config.max_len.saturating_mul(4))
     }
 }
 

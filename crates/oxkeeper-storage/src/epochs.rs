@@ -118,6 +118,20 @@ impl<D: Disk> EpochFiles<D> {
         Ok(write_atomically(&self.disk, Place::Snapshots, CURRENT_TMP, &text(epoch))?)
     }
 
+    /// Announces `epoch` before a snapshot of that epoch is published, unless currentEpoch or an
+    /// earlier announcement covers it. A standalone server has no epoch files, and gets none.
+    pub fn cover(&self, epoch: Epoch) -> Result<(), StorageError> {
+        let Some(current) = current_epoch(&self.disk)? else { return Ok(()) };
+        let announced = match self.read(CURRENT_TMP) {
+            Err(StorageError::Epoch { .. }) => None,
+            read => read?,
+        };
+        if announced.unwrap_or(0).max(current) < epoch {
+            self.announce_current(epoch)?;
+        }
+        Ok(())
+    }
+
     fn take_over_temporary(&self, current: Epoch, last: Zxid) -> Result<Epoch, StorageError> {
         match self.read(CURRENT_TMP) {
             Err(error @ StorageError::Disk(_)) => Err(error),

@@ -1,1 +1,189 @@
-//! The identity of the ensemble that a data directory belongs to.
+//! The files `ensemble` and `recover`, next to the epoch files.
+//!
+//! `ensemble` says which ensemble the history in this directory belongs to. `recover` is the
+//! request that `oxkeeper recover` leaves for the server. Source: `docs/spec/storage-formats.md`.
+//!
+//! ```text
+//! oxkeeper ensemble 1                                       oxkeeper recover 1
+//! id <16 hex digits>                                        requested <ms since 1970>
+//! standing confirmed | abandoned | proposed <epoch>         crc32 <8 hex digits>
+//! replaces <16 hex digits>       (any number of lines)
+//! crc32 <8 hex digits>
+//! ```
+
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
+
+use crate::disk::{Disk, Place};
+use crate::error::StorageError;
+use crate::own_file::{self, Content};
+use crate::real_disk::RealDisk;
+
+/// Name of the file with the ensemble id.
+pub const ENSEMBLE: &str = "ensemble";
+/// Name of the file that requests a recovery. Removing it withdraws the request.
+pub const RECOVERY_REQUEST: &str = "recover";
+/// Age at which a request for recovery expires, in ms. A survivor that is started much later must
+/// not overrule an ensemble that has been rebuilt in another way.
+pub const RECOVERY_EXPIRES_MS: u64 = 24 * 60 * 60 * 1000;
+
+const ENSEMBLE_TITLE: &str = "oxkeeper ensemble 1";
+const REQUEST_TITLE: &str = "oxkeeper recover 1";
+
+/// What the file `ensemble` holds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Stored {
+    /// The directory has no id yet.
+    Missing,
+    /// The file is damaged, or has a format that this release does not know.
+    Damaged,
+    /// The identity of the history in this directory.
+    Identity(Identity),
+}
+
+/// Reads the file `ensemble`.
+pub fn read<D: Disk>(disk: &D) -> Result<Stored, StorageError> {
+    Ok(match own_file::read(disk, Place::Snapshots, ENSEMBLE, ENSEMBLE_TITLE)? {
+        Content::Missing => Stored::Missing,
+        Content::Damaged => Stored::Damaged,
+        Content::Lines(lines) => parse(&lines).map_or(Stored::Damaged, Stored::Identity),
+    })
+}
+
+fn parse(lines: &[String]) -> Option<Identity> {
+    let hex = |text: &str| u64::from_str_radix(text, 16).ok().map(EnsembleId);
+    let [id, standing, replaces @ ..] = lines else { return None };
+    let standing = match standing.strip_prefix("standing ")? {
+        "unassigned" => Standing::Unassigned,
+        "confirmed" => Standing::Confirmed,
+        "abandoned" => Standing::Abandoned,
+        other => Standing::Proposed(other.strip_prefix("proposed ")?.parse().ok()?),
+    };
+    let mut identity =
+        Identity { id: hex(id.strip_prefix("id ")?)?, standing, ..Identity::default() };
+    for line in replaces {
+        identity.add_replaced([hex(line.strip_prefix("replaces ")?)?]);
+    }
+    identity.is_valid().then_some(identity)
+}
+
+/// Writes the file `ensemble`. It is durable when this returns.
+pub fn save<D: Disk>(disk: &D, identity: &Identity) -> Result<(), StorageError> {
+    let standing = match identity.standing {
+        Standing::Unassigned => "unassigned".to_owned(),
+        Standing::Proposed(epoch) => format!("proposed {epoch}"),
+        Standing::Confirmed => "confirmed".to_owned(),
+        Standing::Abandoned => "abandoned".to_owned(),
+    };
+    let mut lines = vec![format!("id {}", identity.id), format!("standing {standing}")];
+    lines.extend(identity.replaces.iter().map(|id| format!("replaces {id}")));
+    own_file::write(disk, Place::Snapshots, ENSEMBLE, ENSEMBLE_TITLE, &lines)?;
+    Ok(disk.sync_dir(Place::Snapshots)?)
+}
+
+/// What the file `recover` asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecoveryRequest {
+    /// There is no request.
+    None,
+    /// The server is to recover the ensemble from its own history.
+    Pending,
+    /// The request is damaged or older than [`RECOVERY_EXPIRES_MS`], and is ignored.
+    Expired,
+}
+
+/// Reads the file `recover`. `now_ms` is the wall clock, in ms since 1970.
+pub fn read_request<D: Disk>(disk: &D, now_ms: i64) -> Result<RecoveryRequest, StorageError> {
+    let lines = match own_file::read(disk, Place::Snapshots, RECOVERY_REQUEST, REQUEST_TITLE)? {
+        Content::Missing => return Ok(RecoveryRequest::None),
+        Content::Damaged => Vec::new(),
+        Content::Lines(lines) => lines,
+    };
+    let requested_ms =
+        lines.first().and_then(|line| line.strip_prefix("requested ")?.parse::<i64>().ok());
+    Ok(match requested_ms {
+        Some(at_ms) if now_ms.abs_diff(at_ms) < RECOVERY_EXPIRES_MS => RecoveryRequest::Pending,
+        _ => RecoveryRequest::Expired,
+    })
+}
+
+/// Writes the file `recover`, durably. `now_ms` is the wall clock, in ms since 1970.
+pub fn write_request<D: Disk>(disk: &D, now_ms: i64) -> Result<(), StorageError> {
+    let lines = [format!("requested {now_ms}")];
+    own_file::write(disk, Place::Snapshots, RECOVERY_REQUEST, REQUEST_TITLE, &lines)?;
+    Ok(disk.sync_dir(Place::Snapshots)?)
+}
+
+/// Removes the file `recover`, durably, if it exists.
+pub fn remove_request<D: Disk>(disk: &D) -> Result<(), StorageError> {
+    match disk.remove(Place::Snapshots, RECOVERY_REQUEST) {
+        Ok(()) => Ok(disk.sync_dir(Place::Snapshots)?),
+        Err(error) if error.is_not_found() => Ok(()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Requests a recovery from the server of `snapshot_dir` (`<dataDir>/version-2`), which may be
+/// running.
+pub fn request_recovery(snapshot_dir: &Path) -> Result<(), StorageError> {
+    write_request(&unlocked(snapshot_dir)?, wall_clock_ms())
+}
+
+/// Whether `snapshot_dir` holds a request that the server has not completed, and that has not
+/// expired.
+pub fn is_recovery_requested(snapshot_dir: &Path) -> bool {
+    let request = unlocked(snapshot_dir).and_then(|disk| read_request(&disk, wall_clock_ms()));
+    matches!(request, Ok(RecoveryRequest::Pending))
+}
+
+fn unlocked(snapshot_dir: &Path) -> Result<RealDisk, StorageError> {
+    let data_dir = snapshot_dir.parent().unwrap_or(snapshot_dir);
+    RealDisk::open_unlocked(data_dir, data_dir)
+}
+
+fn wall_clock_ms() -> i64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as i64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn directory() -> (tempfile::TempDir, RealDisk) {
+        let directory = tempfile::tempdir().unwrap();
+        let disk = RealDisk::open(directory.path(), directory.path(), true).unwrap();
+        (directory, disk)
+    }
+
+    #[test]
+    fn every_standing_is_read_back_and_damage_is_reported() {
+        let (directory, disk) = directory();
+        assert_eq!(read(&disk).unwrap(), Stored::Missing);
+        for standing in [Standing::Proposed(7), Standing::Abandoned, Standing::Confirmed] {
+            let replaces = vec![EnsembleId(2), EnsembleId(u64::MAX)];
+            let identity = Identity { id: EnsembleId(1), standing, replaces, recovering: false };
+            save(&disk, &identity).unwrap();
+            assert_eq!(read(&disk).unwrap(), Stored::Identity(identity));
+        }
+        let path = directory.path().join("version-2/ensemble");
+        let text = std::fs::read_to_string(&path).unwrap();
+        assert!(text.starts_with("oxkeeper ensemble 1\nid 0000000000000001\nstanding confirmed\n"));
+        std::fs::write(&path, text.replace("id 0", "id 1")).unwrap();
+        assert_eq!(read(&disk).unwrap(), Stored::Damaged);
+    }
+
+    #[test]
+    fn a_request_reaches_a_locked_directory_and_expires_after_a_day() {
+        let (directory, disk) = directory();
+        let snapshots = directory.path().join("version-2");
+        assert!(!is_recovery_requested(&snapshots));
+        request_recovery(&snapshots).unwrap();
+        assert!(is_recovery_requested(&snapshots));
+        let tomorrow = wall_clock_ms() + RECOVERY_EXPIRES_MS as i64;
+        assert_eq!(read_request(&disk, tomorrow).unwrap(), RecoveryRequest::Expired);
+        remove_request(&disk).unwrap();
+        assert_eq!(read_request(&disk, tomorrow).unwrap(), RecoveryRequest::None);
+    }
+}

@@ -5,11 +5,13 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::identity::{Identity, Standing};
 use oxkeeper_proto::quorum::{NO_VOTE, Notification, ServerState};
 use oxkeeper_proto::{Epoch, Epochs, ServerId, Zxid};
 
 use crate::error::Lost;
 use crate::history::{CommittedLog, HistorySummary};
+use crate::identity::{Identities, Lineage};
 use crate::queue::Unflushed;
 use crate::watermarks::Watermarks;
 use crate::{Config, DiskRequest, Effect, History, Input, LinkId, Membership, Output, Proposal};
@@ -26,6 +28,8 @@ pub enum DiskAnswer {
     AcceptedEpoch(Epoch),
     /// currentEpoch is durable.
     CurrentEpoch(Epoch),
+    /// The identity is durable.
+    Identity,
     /// The snapshot of the adopted tree is durable.
     Snapshot,
     /// The tree was loaded anew.
@@ -52,6 +56,8 @@ pub struct Core {
     pub config: Arc<Config>,
     /// Who belongs to the ensemble.
     pub members: Membership,
+    /// Which ensemble this server and its peers belong to.
+    pub identities: Identities,
     /// Other members are in force since the role was last looked at.
     changed: Option<MembersChanged>,
     /// Highest epoch promised, durable.
@@ -82,6 +88,9 @@ pub struct Core {
     in_memory: Option<Epoch>,
     /// A snapshot was adopted and is not saved yet: tree and disk disagree.
     pub adopted_unsaved: bool,
+    /// The tree came from a leader's snapshot, and may hold parts of transactions that have not
+    /// been applied yet.
+    pub fuzzy: bool,
     /// The log could not be cut where a leader said: only a snapshot can bring this server in line, so
     /// it tells leaders that it has nothing. (It still votes with what it has.)
     pub needs_snapshot: bool,
@@ -105,7 +114,7 @@ impl Hash for Core {
             ..
         } = self;
         let Core { config: _, changed: _, refused_newer: _, said_newer: _, now_ms: _, .. } = self;
-        self.members.hash(hasher);
+        (&self.members, &self.identities, self.fuzzy).hash(hasher);
         (accepted, current, seen_epoch, histories, marks, unflushed, log).hash(hasher);
         (lost_tail, in_memory, adopted_unsaved, needs_snapshot, cutting, disk_pending).hash(hasher);
     }
@@ -113,14 +122,21 @@ impl Hash for Core {
 
 impl Core {
     /// The state as the disk has it.
-    pub fn new(config: Config, epochs: Epochs, history: History, now_ms: u64) -> Core {
+    pub fn new(mut config: Config, epochs: Epochs, history: History, now_ms: u64) -> Core {
         assert!(
             epochs.current <= epochs.accepted,
             "the driver refuses such epoch files: {epochs:?}"
         );
         let limit = config.commit_log_count;
+        let has_transactions = Zxid::ZERO < history.last_zxid || history.lost_tail.is_some();
+        let identities =
+            Identities::new(config.members.identity.take(), epochs.current, has_transactions);
+        if identities.is_abandoned() {
+            config.members.forget_version();
+        }
         let mut core = Core {
             members: config.members.clone(),
+            identities,
             changed: None,
             config: Arc::new(config),
             accepted: epochs.accepted,
@@ -136,6 +152,7 @@ impl Core {
             lost_tail: None,
             in_memory: None,
             adopted_unsaved: false,
+            fuzzy: false,
             needs_snapshot: false,
             cutting: false,
             disk_pending: 0,
@@ -176,6 +193,43 @@ impl Core {
         self.current = self.in_memory.take().expect("it was kept in memory");
         self.prepare_current(epoch, out);
         self.disk(DiskRequest::SaveSnapshot, out);
+    }
+
+    // ---- identity
+
+    /// Stores this server's identity, unless it is unchanged. A recovery in progress goes on.
+    pub fn save_identity(&mut self, identity: Identity, out: &mut Vec<Output>) {
+        let own = &mut self.identities.own;
+        let identity = Identity { recovering: own.recovering, ..identity };
+        if *own == identity {
+            return;
+        }
+        if identity.standing == Standing::Confirmed && own.confirmed() != Some(identity.id) {
+            tracing::info!("the ensemble id is {}", identity.id);
+        }
+        own.clone_from(&identity);
+        self.identities.saving += 1;
+        self.disk(DiskRequest::SaveIdentity(Identity { recovering: false, ..identity }), out);
+    }
+
+    /// Tells the disk that its history is about to be truncated or replaced.
+    pub fn replacing(&self, lineage: Lineage, out: &mut Vec<Output>) {
+        if self.identities.is_enabled() {
+            out.push(Output::Disk(DiskRequest::Replacing(lineage)));
+        }
+    }
+
+    /// Whether only a snapshot can bring this server up to date.
+    pub fn wants_snapshot(&self) -> bool {
+        self.needs_snapshot || self.identities.is_abandoned()
+    }
+
+    /// currentEpoch and the last zxid, as peers are told. An overruled history counts as none.
+    pub fn claimed_history(&self) -> (Epoch, Zxid) {
+        match self.identities.is_abandoned() {
+            true => (0, Zxid::ZERO),
+            false => (self.current, self.marks.applied()),
+        }
     }
 
     // ---- members
@@ -223,10 +277,16 @@ impl Core {
 
     /// A quorum has acknowledged the epoch's history: from now on every member may vote for what comes. Behind
     /// this, and not before, the log grows in this epoch.
-    pub fn serve(&mut self, epoch: Epoch, leading: bool, out: &mut Vec<Output>) {
+    pub fn note_voters(&mut self, out: &mut Vec<Output>) {
         if self.members.serve() {
             out.push(Output::Members(Box::new(self.members.clone())));
         }
+    }
+
+    /// Opens the client port. The tree must be exact.
+    pub fn serve(&mut self, epoch: Epoch, leading: bool, out: &mut Vec<Output>) {
+        self.note_voters(out);
+        self.fuzzy = false;
         out.push(Output::Replica(Effect::StartServing { epoch, leading }));
     }
 
@@ -375,6 +435,10 @@ impl Core {
             Input::CurrentEpochSaved(epoch) => {
                 self.current = self.current.max(epoch);
                 DiskAnswer::CurrentEpoch(epoch)
+            }
+            Input::IdentitySaved => {
+                self.identities.saving -= 1;
+                DiskAnswer::Identity
             }
             Input::SnapshotSaved => {
                 self.adopted_unsaved = false;

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{NO_VOTE, NOTIFICATION_VERSION, Notification, ServerState};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
@@ -116,6 +117,10 @@ pub struct Election {
     askers: BTreeSet<ServerId>,
     /// Who has lost its data, as the operator was told last.
     told_of: Vec<ServerId>,
+    /// This server's identity, which every notification carries.
+    identity: Option<Identity>,
+    /// When members of another ensemble were answered last, in ms. Old entries are dropped.
+    foreign_answers: BTreeMap<ServerId, u64>,
 }
 
 /// Without settings, and what operators were told.
@@ -150,6 +155,8 @@ impl Election {
             early: BTreeMap::new(),
             askers: BTreeSet::new(),
             told_of: Vec::new(),
+            identity: None,
+            foreign_answers: BTreeMap::new(),
         }
     }
 
@@ -175,6 +182,46 @@ impl Election {
     /// tells others of a leader.
     pub fn set_abstains(&mut self, abstains: bool) {
         self.abstains = abstains;
+    }
+
+    /// Sets the identity that notifications carry from now on.
+    pub fn set_identity(&mut self, identity: Option<Identity>) {
+        self.identity = identity;
+    }
+
+    /// Answers a LOOKING member of another ensemble, whose vote is ignored. Each is answered at most
+    /// once in [`QUIET_MS`], because two LOOKING servers would otherwise answer each other for ever.
+    pub fn answer_foreign(
+        &mut self,
+        at: At<'_>,
+        from: ServerId,
+        n: &Notification,
+        (state, current): (ServerState, Vote),
+        out: &mut Vec<Output>,
+    ) {
+        // Its earlier vote may be from a time when it had no data.
+        self.received.remove(&from);
+        self.outside.remove(&from);
+        self.early.remove(&from);
+        self.foreign_answers.retain(|_, at_ms| at.now_ms < *at_ms + QUIET_MS);
+        if n.state == ServerState::Looking as i32 && !self.foreign_answers.contains_key(&from) {
+            self.foreign_answers.insert(from, at.now_ms);
+            let vote = if state == ServerState::Looking { self.proposal } else { current };
+            self.send(at.members, from, state, vote, out);
+        }
+    }
+
+    /// Sends this server's state and current vote to all other voters.
+    pub fn tell_voters(
+        &self,
+        members: &Membership,
+        (state, current): (ServerState, Vote),
+        out: &mut Vec<Output>,
+    ) {
+        let vote = if state == ServerState::Looking { self.proposal } else { current };
+        for voter in members.voters().filter(|id| *id != self.me) {
+            self.send(members, voter, state, vote, out);
+        }
     }
 
     /// Does its vote count, by the members in force or by those that are proposed?
@@ -521,7 +568,8 @@ impl Election {
             tracing::warn!(
                 "no leader yet: servers {blank:?} have no data, but have voted before, perhaps for what is not \
                  here, so their votes do not count until a leader has brought them up to date. {remedy} \
-                 oxkeeper.acceptEmptyVoters=true makes this server go on with what it has"
+                 run `oxkeeper recover` on the member that has the newest data (docs/operations.md, \
+                 \"A majority has lost its data\"). oxkeeper.acceptEmptyVoters=true also lets their votes count"
             );
             self.told_of = blank;
         }
@@ -534,9 +582,7 @@ impl Election {
     fn send_to_all(&mut self, at: At<'_>, out: &mut Vec<Output>) {
         let At { members, now_ms } = at;
         self.told_at_ms = now_ms;
-        for voter in members.voters().filter(|id| *id != self.me) {
-            self.send(members, voter, ServerState::Looking, self.proposal, out);
-        }
+        self.tell_voters(members, (ServerState::Looking, self.proposal), out);
     }
 
     fn send(
@@ -556,6 +602,7 @@ impl Election {
             peer_epoch: vote.peer_epoch,
             version: NOTIFICATION_VERSION,
             config: Some(members.text().clone()),
+            identity: self.identity.clone(),
         };
         out.push(Output::Election(ElectionRequest::Notify { to, notification }));
     }

@@ -1,5 +1,6 @@
 //! What a peer did wrong, and why links and roles end.
 
+use oxkeeper_proto::identity::EnsembleId;
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
 use crate::history::HistorySummary;
@@ -46,6 +47,10 @@ pub enum Misbehaved {
     Silent(u64),
     #[error("a proposal was not acknowledged for {0} ms")]
     Slow(u64),
+    #[error("it belongs to ensemble {theirs}, and this server to ensemble {ours}")]
+    ForeignEnsemble { theirs: EnsembleId, ours: EnsembleId },
+    #[error("it has no confirmed ensemble id, which a recovery requires")]
+    NoEnsembleId,
 }
 
 impl Misbehaved {
@@ -67,6 +72,8 @@ impl Misbehaved {
             | Misbehaved::BehindLearner { .. }
             | Misbehaved::NewerThanLeader { .. }
             | Misbehaved::NewerConfig { .. }
+            | Misbehaved::ForeignEnsemble { .. }
+            | Misbehaved::NoEnsembleId
             | Misbehaved::TooManySyncs(_)
             | Misbehaved::Silent(_)
             | Misbehaved::Slow(_) => false,
@@ -110,6 +117,10 @@ pub enum Lost {
     Leader { leader: ServerId, error: Misbehaved },
     #[error("the log cannot be cut where leader {0} says")]
     CannotCut(ServerId),
+    #[error("an operator has requested a recovery from this server's history")]
+    Recovering,
+    #[error("a recovery on another member has overruled this server's history")]
+    Overruled,
 }
 
 impl Lost {

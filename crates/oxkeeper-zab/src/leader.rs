@@ -4,6 +4,7 @@
 
 mod discovery;
 mod handover;
+mod identity;
 mod members;
 mod requests;
 mod restore;
@@ -11,6 +12,7 @@ mod synchronization;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
@@ -73,6 +75,8 @@ pub struct Leader {
     reported: BTreeSet<ServerId>,
     /// This server's history when it started to lead: no learner may have a newer one.
     summary: HistorySummary,
+    /// The identity that learners are told.
+    identity: Identity,
     epoch_acks: BTreeSet<ServerId>,
     new_leader_acks: BTreeSet<ServerId>,
     /// Its learners.
@@ -114,6 +118,7 @@ impl Leader {
             epoch: core.accepted.max(core.seen_epoch).saturating_add(1),
             reported: BTreeSet::from([core.config.me]),
             summary: core.summary(),
+            identity: Self::first_identity(core),
             epoch_acks: BTreeSet::new(),
             new_leader_acks: BTreeSet::new(),
             links: Links::default(),
@@ -351,6 +356,9 @@ impl Leader {
                 self.go_on_with_handover(core, out);
                 Ok(())
             }
+            (stage, Some(PacketKind::Identity)) if stage != Stage::New => {
+                self.on_identity(core, id, &packet, out)
+            }
             // Says that it is still reading or writing.
             (Stage::NewLeaderSent | Stage::Acknowledged, Some(PacketKind::Ping)) => Ok(()),
             (Stage::UpToDate, _) => Ok(()),
@@ -371,6 +379,7 @@ impl Leader {
             DiskAnswer::Flushed => self.on_flushed(core, out),
             DiskAnswer::AcceptedEpoch(_) => self.on_accepted_saved(core, out),
             DiskAnswer::CurrentEpoch(_) => self.on_current_saved(core, out),
+            DiskAnswer::Identity => self.go_on_with_identity(core, out),
             DiskAnswer::LogRead { link, proposals } => {
                 self.on_log_read(core, link, proposals, out);
             }

@@ -5,12 +5,14 @@
 //! NEWLEADER; each proposal before its own ACK.
 //! Source: `docs/spec/quorum-protocol.md` 9.2, 10.7, 10.8, 11.4, 11.5.
 
+mod identity;
 mod synchronization;
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{LearnerInfo, PROTOCOL_VERSION, Packet, PacketKind, ack_epoch_data};
 use oxkeeper_proto::{Encode, Epoch, ServerId, Zxid};
 
@@ -54,7 +56,7 @@ enum Step {
     SavingCurrent { epoch: Epoch },
     /// Waiting for UPTODATE.
     Acknowledged { epoch: Epoch },
-    /// Serving.
+    /// Up to date, and serving unless `exact_at` is set.
     Broadcast,
 }
 
@@ -74,6 +76,10 @@ pub struct Learner {
     step: Step,
     /// The epoch that the leader has announced; 0 before.
     epoch: Epoch,
+    /// The identity that the leader has announced. `None` if it ignores ensemble ids.
+    leader_identity: Option<Identity>,
+    /// The commit that makes a fuzzy tree exact. Clients are not served before it is applied.
+    exact_at: Option<Zxid>,
     /// How it was synchronized.
     pub sync: Option<SyncKind>,
     /// The members that came with NEWLEADER, in force with UPTODATE.
@@ -118,6 +124,8 @@ impl Learner {
             observer,
             step: Step::Connecting,
             epoch: 0,
+            leader_identity: None,
+            exact_at: None,
             sync: None,
             announced: None,
             remembered: ProposalQueue::default(),
@@ -135,13 +143,18 @@ impl Learner {
 
     /// Serving clients?
     pub fn serving(&self) -> bool {
+        self.is_up_to_date() && self.exact_at.is_none()
+    }
+
+    /// Whether UPTODATE has come.
+    pub fn is_up_to_date(&self) -> bool {
         self.step == Step::Broadcast
     }
 
     /// For operators.
     pub fn phase(&self) -> crate::Phase {
         match self.step {
-            Step::Broadcast => crate::Phase::Broadcast,
+            Step::Broadcast if self.serving() => crate::Phase::Broadcast,
             Step::Connecting | Step::LeaderInfo | Step::SavingAccepted { .. } => {
                 crate::Phase::Discovery
             }
@@ -222,7 +235,9 @@ impl Learner {
             Input::SnapshotReceived => self.on_snapshot_received(core, out),
             // Of observers; or left over from a role that has ended.
             input => {
-                if let Some(observers) = &mut self.observers {
+                if let Some(input) = self.observer_identity(core, input, out)
+                    && let Some(observers) = &mut self.observers
+                {
                     observers.on_observer(core, input, out);
                 }
             }
@@ -232,7 +247,7 @@ impl Learner {
 
     fn is_handover(&self, packet: &Packet) -> bool {
         let names_heir = packet.known_kind() == Some(PacketKind::Handover) && packet.data.is_some();
-        self.serving() && names_heir
+        self.is_up_to_date() && names_heir
     }
 
     /// The leader says whom to follow instead of it: why this role ends.
@@ -286,6 +301,7 @@ impl Learner {
                 return self.on_accepted_saved(core, epoch, out).map_err(|error| self.lost(error));
             }
             DiskAnswer::CurrentEpoch(epoch) => self.on_current_saved(core, epoch, out),
+            DiskAnswer::Identity => self.on_identity_saved(core, out),
             DiskAnswer::Snapshot => self.on_snapshot_saved(core, out),
             DiskAnswer::Reloaded => {
                 return self.on_truncated(core, out).map_err(|error| self.lost(error));
@@ -312,7 +328,11 @@ impl Learner {
             config_version: core.members.committed().version,
         };
         let kind = if self.observer { PacketKind::ObserverInfo } else { PacketKind::FollowerInfo };
-        let packet = Packet::with(kind, Zxid::new(core.accepted, 0), info.to_bytes());
+        let mut data = info.to_bytes();
+        if let Some(identity) = core.identities.claim() {
+            identity.encode(&mut data);
+        }
+        let packet = Packet::with(kind, Zxid::new(core.accepted, 0), data);
         out.push(Output::to_leader(packet));
         self.step = Step::LeaderInfo;
     }
@@ -325,6 +345,9 @@ impl Learner {
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
         self.heard(core);
+        if packet.kind == PacketKind::Identity as i32 && core.identities.is_enabled() {
+            return self.on_identity(core, &packet, out);
+        }
         match self.step {
             Step::Truncating { .. } => {
                 self.hold(packet);
@@ -347,7 +370,11 @@ impl Learner {
                     self.on_log_mode(core, None, packet, out)
                 }
             }
-            Step::Broadcast => self.on_broadcast(core, packet, out),
+            Step::Broadcast => {
+                self.on_broadcast(core, packet, out)?;
+                self.serve_if_exact(core, out);
+                Ok(())
+            }
             Step::Connecting | Step::SavingAccepted { .. } | Step::Receiving { .. } => {
                 Err(unexpected("waiting", &packet))
             }
@@ -367,6 +394,7 @@ impl Learner {
         if MAX_EPOCH < epoch {
             return Err(unexpected("waiting for LEADERINFO", packet));
         }
+        self.check_leader_identity(core)?;
         if epoch < core.accepted {
             // A master may not have heard of the new leader yet.
             if self.master.is_none() {
@@ -380,7 +408,7 @@ impl Learner {
             self.ack_epoch(core, epoch, None, out)?;
         } else {
             // A quorum of ACKEPOCHs must know all that was acknowledged before.
-            let current = core.lost_tail.is_none().then_some(core.current);
+            let current = core.lost_tail.is_none().then_some(core.claimed_history().0);
             self.step = Step::SavingAccepted { epoch, current };
             core.disk(DiskRequest::SaveAcceptedEpoch(epoch), out);
         }
@@ -390,7 +418,7 @@ impl Learner {
     /// Not only a promise, also the history is newer than this leader: the operator must know.
     fn turned_away(&self, core: &mut Core, epoch: Epoch) {
         let (leader, me) = (self.leader, core.config.me);
-        if epoch < core.current && core.refuse_newer(leader, epoch) {
+        if epoch < core.claimed_history().0 && core.refuse_newer(leader, epoch) {
             tracing::error!(
                 "leader {leader} is refused: its epoch {epoch:#x} is older than the history of this \
                  server {me} (epoch {:#x}, last zxid {}; accepted epoch {:#x}). Have other members \
@@ -411,7 +439,7 @@ impl Learner {
     ) -> Result<(), Misbehaved> {
         self.check_leader(core, current)?;
         let data = ack_epoch_data(current);
-        let last = if core.needs_snapshot { Zxid::ZERO } else { core.marks.applied() };
+        let last = if core.wants_snapshot() { Zxid::ZERO } else { core.marks.applied() };
         out.push(Output::to_leader(Packet::with(PacketKind::AckEpoch, last, data)));
         self.step = Step::FirstPacket { epoch };
         Ok(())
@@ -423,6 +451,7 @@ impl Learner {
     fn check_leader(&self, core: &Core, counts: Option<Epoch>) -> Result<(), Misbehaved> {
         let (theirs, ours) = (self.vote.zxid, core.marks.applied());
         let behind = self.vote.peer_epoch == i64::from(core.current) && theirs < ours;
+        let behind = behind && !core.identities.is_abandoned();
         if core.needs_snapshot && counts.is_some() && behind {
             return Err(Misbehaved::BehindLearner { epoch: core.current, theirs, ours });
         }
@@ -461,18 +490,40 @@ impl Learner {
         let mut ack = Packet::bare(PacketKind::Ack, Zxid::new(epoch, 0));
         ack.data = self.together.then_some(Bytes::from_static(TOGETHER));
         out.push(Output::to_leader(ack));
-        core.serve(epoch, false, out);
         self.step = Step::Broadcast;
+        if core.fuzzy {
+            // The snapshot was made before UPTODATE, so it holds nothing beyond the proposals
+            // received so far. Their commits may come behind UPTODATE.
+            self.exact_at = Some(self.last_seen);
+            core.note_voters(out);
+        } else {
+            core.serve(epoch, false, out);
+        }
         for proposal in std::mem::take(&mut self.remembered) {
             self.log(core, proposal, out);
         }
         for zxid in std::mem::take(&mut self.commits) {
             self.commit(core, zxid, None, out)?;
         }
-        if core.config.observers.masters && !self.observer {
-            self.observers = Some(Box::new(ObserverMaster::new(core, epoch, out)));
+        match self.exact_at {
+            Some(_) => self.serve_if_exact(core, out),
+            None => self.serve_observers(core, out),
         }
         Ok(())
+    }
+
+    /// Begins to serve once the commits that a fuzzy tree was waiting for are applied.
+    fn serve_if_exact(&mut self, core: &mut Core, out: &mut Vec<Output>) {
+        if self.exact_at.take_if(|zxid| *zxid <= core.marks.applied()).is_some() {
+            core.serve(self.epoch, false, out);
+            self.serve_observers(core, out);
+        }
+    }
+
+    fn serve_observers(&mut self, core: &Core, out: &mut Vec<Output>) {
+        if core.config.observers.masters && !self.observer {
+            self.observers = Some(Box::new(ObserverMaster::new(core, self.epoch, out)));
+        }
     }
 
     /// Is it proposed and not committed? Apache's leaders announce members that are no more than that with

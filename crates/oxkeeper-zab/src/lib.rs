@@ -22,6 +22,7 @@ mod core;
 mod election;
 mod error;
 mod history;
+mod identity;
 mod leader;
 mod learner;
 mod links;
@@ -37,6 +38,7 @@ mod zab;
 pub use election::Vote;
 pub use error::{CloseReason, Lost, Misbehaved};
 pub use history::HistorySummary;
+pub use identity::{IdentityAtStart, Lineage, RECOVERY_EPOCH_GAP};
 pub use learner::SyncKind;
 pub use links::{LearnerStatus, SyncCounts};
 pub use membership::Membership;
@@ -183,6 +185,8 @@ pub enum Input {
     AcceptedEpochSaved(Epoch),
     /// Answer to [`DiskRequest::SaveCurrentEpoch`].
     CurrentEpochSaved(Epoch),
+    /// Answer to [`DiskRequest::SaveIdentity`].
+    IdentitySaved,
     /// Answer to [`DiskRequest::SaveSnapshot`].
     SnapshotSaved,
     /// Answer to [`DiskRequest::Truncate`] and [`DiskRequest::Reload`]: the tree was loaded anew.
@@ -223,6 +227,13 @@ pub enum Input {
     /// Leader only: the driver holds a tree ready, as behind [`Input::SnapshotReceived`], that is to be the
     /// ensemble's. [`Effect::AdoptSnapshot`] follows, unless the role ends before or gives way.
     Restore,
+    /// As [`Input::Restore`], for a tree with zxids up to this epoch. The ensemble goes on in a
+    /// higher one.
+    RestoreAbove(Epoch),
+
+    // ---- from the operator
+    /// Whether `oxkeeper recover` has left a request on this server's disk. It may be repeated.
+    Recovery(bool),
 }
 
 /// What a server is doing, for operators (`zk_peer_state`, `zabstate`).

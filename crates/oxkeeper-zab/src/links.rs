@@ -2,6 +2,7 @@
 //!
 //! Source: `docs/spec/quorum-protocol.md` 9.3, 10, 12.
 
+mod identity;
 mod link;
 
 use std::collections::BTreeMap;

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::{ServerId, Zxid};
 
-use crate::Voted;
+use crate::{IdentityAtStart, Voted};
 
 /// The configuration in force and, while there is one, the newer one that is proposed or announced.
 #[derive(Clone, Debug)]
@@ -29,6 +29,9 @@ pub struct Membership {
     text: Bytes,
     /// Who of them may have voted, and has forgotten it.
     pub voted: Voted,
+    /// Which ensemble this is, read once by [`Zab::new`](crate::Zab::new). With `None` the server
+    /// ignores ensemble ids, as Apache ZooKeeper does.
+    pub identity: Option<IdentityAtStart>,
 }
 
 /// A version is the zxid that made it: equal ones have equal members.
@@ -67,6 +70,7 @@ impl Membership {
             dynamic,
             text,
             voted: Voted::default(),
+            identity: None,
         }
     }
 
@@ -164,6 +168,16 @@ impl Membership {
     /// if a quorum of the old members elects this server: it came to nothing. True: there was one.
     pub(crate) fn forget_unlogged(&mut self, last: Zxid) -> bool {
         self.proposed.take_if(|proposed| last.0 < proposed.version).is_some()
+    }
+
+    /// Keeps the members but drops their version, so that any established configuration is newer.
+    /// Versions of an overruled ensemble mean nothing in the one that replaces it.
+    pub(crate) fn forget_version(&mut self) {
+        if self.dynamic {
+            Arc::make_mut(&mut self.committed).version = 0;
+            self.text = self.committed.to_string().into();
+            (self.proposed, self.logged) = (None, None);
+        }
     }
 
     /// A leader announces with NEWLEADER what it has seen last. That holds even if this server has seen a

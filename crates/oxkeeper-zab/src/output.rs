@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use oxkeeper_proto::client::Id;
+use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{Notification, Packet};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
-use crate::{CloseReason, LinkId, Membership, Proposal};
+use crate::{CloseReason, Lineage, LinkId, Membership, Proposal};
 
 /// What must be done, in order.
 #[derive(Clone, Debug)]
@@ -131,6 +132,13 @@ pub enum DiskRequest {
     Truncate(Zxid),
     /// Drop the tree and load it anew. Answer: [`Input::Reloaded`](crate::Input::Reloaded).
     Reload,
+    /// Write the identity. Answer: [`Input::IdentitySaved`](crate::Input::IdentitySaved).
+    SaveIdentity(Identity),
+    /// The history is about to be truncated or replaced by one with this lineage. It decides what is
+    /// set aside, and snapshots that are being written are of no use. No answer.
+    Replacing(Lineage),
+    /// Remove the request of `oxkeeper recover`. No answer.
+    EndRecovery,
 }
 
 impl std::fmt::Debug for DiskRequest {
@@ -143,6 +151,11 @@ impl std::fmt::Debug for DiskRequest {
             DiskRequest::SaveSnapshot => write!(f, "save snapshot"),
             DiskRequest::Truncate(zxid) => write!(f, "truncate to {zxid}"),
             DiskRequest::Reload => write!(f, "reload"),
+            DiskRequest::SaveIdentity(identity) => {
+                write!(f, "save ensemble id {} as {:?}", identity.id, identity.standing)
+            }
+            DiskRequest::Replacing(lineage) => write!(f, "expect a history of lineage {lineage:?}"),
+            DiskRequest::EndRecovery => write!(f, "end the recovery"),
         }
     }
 }

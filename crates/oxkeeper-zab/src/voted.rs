@@ -18,12 +18,14 @@ pub struct Voted {
     blank: BTreeMap<ServerId, u64>,
     /// Their votes count all the same, as with Apache's servers.
     lenient: bool,
+    /// Their votes count because an operator has declared the majority lost.
+    recovery: bool,
 }
 
 /// Without times.
 impl Hash for Voted {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        (&self.ids, self.lenient).hash(hasher);
+        (&self.ids, self.lenient, self.recovery).hash(hasher);
         self.blank.keys().for_each(|id| id.hash(hasher));
     }
 }
@@ -31,7 +33,7 @@ impl Hash for Voted {
 impl Voted {
     /// What was noted before this start. `lenient`: every vote counts.
     pub fn new(ids: BTreeSet<ServerId>, lenient: bool) -> Voted {
-        Voted { ids, blank: BTreeMap::new(), lenient }
+        Voted { ids, blank: BTreeMap::new(), lenient, recovery: false }
     }
 
     /// To be noted for later starts.
@@ -64,8 +66,13 @@ impl Voted {
         }
     }
 
+    /// During a recovery, the votes of empty members count.
+    pub(crate) fn set_recovery(&mut self, recovery: bool) {
+        self.recovery = recovery;
+    }
+
     /// Has it lost what it may have acknowledged?
     pub(crate) fn has_forgotten(&self, server: ServerId) -> bool {
-        self.blank.contains_key(&server)
+        !self.recovery && self.blank.contains_key(&server)
     }
 }

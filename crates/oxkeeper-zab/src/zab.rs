@@ -3,6 +3,8 @@
 //! LOOKING, then FOLLOWING, OBSERVING or LEADING, then, when that ends for whatever reason, a stop in
 //! which the disk catches up, and LOOKING again. Source: `docs/spec/quorum-protocol.md` 4.
 
+mod identity;
+
 use std::hash::{Hash, Hasher};
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
@@ -114,6 +116,7 @@ impl Zab {
         out: &mut Vec<Output>,
     ) -> Zab {
         let election = Election::new(config.me, config.fast_election);
+        let recover = config.members.identity.as_ref().is_some_and(|identity| identity.recover);
         let vote = Vote {
             leader: config.me,
             zxid: history.last_zxid,
@@ -137,7 +140,10 @@ impl Zab {
             look_at_ms: now_ms,
             idle_since_ms: now_ms,
         };
-        zab.look(out);
+        zab.on_recovery(recover, out);
+        if !zab.is_recovering() {
+            zab.look(out);
+        }
         zab
     }
 
@@ -193,6 +199,12 @@ impl Zab {
             Role::Learning(learner) => learner.serving(),
             Role::Leading(leader) => leader.serving(),
         }
+    }
+
+    /// Whether the tree is exactly the result of the transactions applied to it, as far as the
+    /// protocol knows. It is not from a SNAP until the server serves, nor while it is overruled.
+    pub fn has_exact_tree(&self) -> bool {
+        !self.core.fuzzy && !self.is_overruled()
     }
 
     /// Leader that serves: zxid of the next proposal; `None` at the counter's end.
@@ -375,6 +387,9 @@ impl Zab {
         self.core.pass_time(now_ms);
         match input {
             Input::Notified { from, notification } => {
+                if !self.admits(from, &notification, out) {
+                    return;
+                }
                 self.core.note_history(from, &notification);
                 self.learn_members(&notification, out);
                 let at = At { members: &self.core.members, now_ms };
@@ -389,6 +404,9 @@ impl Zab {
             }
             Input::ElectionLink { peer, up } => {
                 self.election.set_link(now_ms, peer, up);
+                if !up {
+                    self.forget_peer(peer);
+                }
                 if matches!(self.role, Role::Looking) && !up {
                     // It may have been the only one whose opinion was missing.
                     let elected = self.election.decide(At { members: &self.core.members, now_ms });
@@ -402,10 +420,13 @@ impl Zab {
             | Input::ToLearner(..)
             | Input::StepDown
             | Input::Handover(_)
-            | Input::Restore => self.on_replica(input, out),
+            | Input::Restore
+            | Input::RestoreAbove(_) => self.on_replica(input, out),
+            Input::Recovery(requested) => self.on_recovery(requested, out),
             Input::Flushed(_)
             | Input::AcceptedEpochSaved(_)
             | Input::CurrentEpochSaved(_)
+            | Input::IdentitySaved
             | Input::SnapshotSaved
             | Input::Reloaded(_)
             | Input::TruncateFailed
@@ -413,19 +434,26 @@ impl Zab {
             _ => self.on_peer(input, out),
         }
         self.follow_members(out);
-        self.note_serving();
+        self.note_serving(out);
     }
 
     /// What others may count on.
     ///
     /// After synchronization the vote names the new epoch, so that all members answer joiners alike.
-    fn note_serving(&mut self) {
+    fn note_serving(&mut self, out: &mut Vec<Output>) {
         self.election.set_abstains(self.abstains());
-        if self.serving() {
+        // A learner that waits for a commit before it serves must vouch for its leader already: that
+        // commit may need the member that asks.
+        if self.serving() || matches!(&self.role, Role::Learning(role) if role.is_up_to_date()) {
             self.vote.peer_epoch = i64::from(self.core.current);
+        }
+        if self.serving() {
             self.failures = 0;
             self.clients_wait = false;
             self.aside_until_ms = None;
+            if self.core.identities.is_recovery() {
+                self.end_recovery(out);
+            }
         }
     }
 
@@ -489,7 +517,10 @@ impl Zab {
                 leader.hand_over(&self.core, wanted, out);
             }
             (Role::Leading(leader), Input::Restore) => {
-                leader.restore(&mut self.core, out);
+                leader.restore(&mut self.core, 0, out);
+            }
+            (Role::Leading(leader), Input::RestoreAbove(epoch)) => {
+                leader.restore(&mut self.core, epoch, out);
             }
             (Role::Learning(_), Input::Forward(packet)) if serving => {
                 out.push(Output::to_leader(packet));
@@ -505,7 +536,9 @@ impl Zab {
                     observers.links.send(link, packet, out);
                 }
             }
-            (Role::Learning(_), Input::PingReply { zxid, touches }) if serving => {
+            (Role::Learning(learner), Input::PingReply { zxid, touches })
+                if learner.is_up_to_date() =>
+            {
                 use oxkeeper_proto::quorum::{Packet, PacketKind};
                 out.push(Output::to_leader(Packet::with(PacketKind::Ping, zxid, touches)));
             }
@@ -523,7 +556,8 @@ impl Zab {
             return;
         };
         let newest = self.core.members.committed().version;
-        if !self.core.members.is_dynamic() || text == self.core.members.text() {
+        let members = &self.core.members;
+        if !members.is_dynamic() || text == members.text() || !self.trusts_members(n) {
             return;
         }
         // What cannot be read is ignored; the vote still counts.
@@ -589,6 +623,7 @@ impl Zab {
             out.push(Output::Replica(Effect::StopServing));
         }
         self.election.set_abstains(self.abstains());
+        self.publish_identity();
         if let Some(acknowledged) = self.core.lost_tail {
             tracing::warn!(
                 "this server has acknowledged transactions up to {acknowledged}, and its log ends at \
@@ -598,13 +633,17 @@ impl Zab {
             );
         }
         let at = At { members: &self.core.members, now_ms: self.core.now_ms };
-        let (last, current) = (self.core.marks.applied(), self.core.current);
+        let (current, last) = self.core.claimed_history();
         let elected = self.election.start(at, last, current, out);
         self.elected(elected, out);
     }
 
     fn elected(&mut self, elected: Option<Elected>, out: &mut Vec<Output>) {
         let Some(Elected(vote)) = elected else { return };
+        if self.is_overruled() && vote.leader == self.core.config.me {
+            // Members without data have elected it. It waits for the survivor instead.
+            return self.end_role(Lost::Overruled, out);
+        }
         let observer = self.core.members.observes(self.core.config.me);
         if self.core.is_in_memory() && !observer {
             // Others will count on it: first its disk must have what it tells them.

@@ -83,6 +83,7 @@ fn vote(state: ServerState, leader: ServerId) -> Notification {
         peer_epoch: 0,
         version: NOTIFICATION_VERSION,
         config: None,
+        identity: None,
     }
 }
 

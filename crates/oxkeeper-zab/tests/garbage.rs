@@ -68,6 +68,7 @@ impl Random {
             peer_epoch: number(self),
             version: NOTIFICATION_VERSION,
             config: None,
+            identity: None,
         }
     }
 }
@@ -145,6 +146,7 @@ impl Victim {
             peer_epoch: i64::from(epoch),
             version: NOTIFICATION_VERSION,
             config: None,
+            identity: None,
         };
         let (zxid, next) = (Zxid::new(epoch + 1, 0), Zxid::new(epoch + 1, 1));
         let bare = Packet::bare;

@@ -42,6 +42,7 @@ fn vote(state: ServerState) -> Input {
         peer_epoch: 0,
         version: NOTIFICATION_VERSION,
         config: None,
+        identity: None,
     };
     Input::Notified { from: 2, notification }
 }

@@ -54,3 +54,20 @@ fn only_a_leader_restores() {
     world.pass(4 * TICK_MS);
     assert!(world.all_serve() && world.server(follower).tree.is_empty());
 }
+
+#[test]
+fn the_ensemble_goes_on_in_an_epoch_above_the_backups() {
+    for crashes in [false, true] {
+        let mut world = serving(&Settings::default());
+        let leader = world.leader().unwrap();
+        world.restore_by(leader, oxkeeper_zab::Input::RestoreAbove(70));
+        assert!(world.settle(TICK_MS, |world| !world.server(leader).disk.snapshots.is_empty()));
+        if crashes {
+            world.crash(leader);
+            world.start(leader);
+        }
+        assert!(world.settle(20 * TICK_MS, |world| world.all_serve() && world.all_equal()));
+        assert_eq!(world.server(leader).tree.len(), 1);
+        assert_eq!(world.zab(leader).epoch(), 71);
+    }
+}

@@ -218,3 +218,31 @@ fn a_learner_bears_a_slow_stream_and_a_slow_disk() {
     let out = server.input(Input::CurrentEpochSaved(2));
     assert_eq!(to_leader(&out), [(PacketKind::Ack, Zxid::new(2, 0))]);
 }
+
+/// A leader holds back the commits that it makes during a synchronization until after UPTODATE,
+/// but its snapshot may already contain parts of them.
+#[test]
+fn a_follower_serves_a_snapshot_only_once_the_commits_within_it_are_applied() {
+    use oxkeeper_zab::Effect;
+    let starts = |out: &[Output]| {
+        out.iter().position(|output| matches!(output, Output::Replica(Effect::StartServing { .. })))
+    };
+    let mut server = Alone::follower(1, 1, &[(1, 1)]);
+    server.leader_says(PacketKind::LeaderInfo, Zxid::new(2, 0));
+    server.input(Input::AcceptedEpochSaved(2));
+    server.leader_says(PacketKind::Snap, Zxid::new(2, 5));
+    server.input(Input::SnapshotReceived);
+    server.leader_says(PacketKind::NewLeader, Zxid::new(2, 0));
+    server.proposes(2, 6);
+    server.proposes(2, 7);
+    server.input(Input::SnapshotSaved);
+    server.input(Input::CurrentEpochSaved(2));
+    assert_eq!(starts(&server.leader_says(PacketKind::UpToDate, Zxid(-1))), None);
+    assert_eq!(starts(&server.leader_says(PacketKind::Commit, Zxid::new(2, 6))), None);
+    assert!(!server.zab.serving() && !server.zab.has_exact_tree());
+    let pong = Input::PingReply { zxid: Zxid::new(2, 7), touches: bytes::Bytes::new() };
+    assert_eq!(server.input(pong).len(), 1, "it answers pings while it waits");
+    let out = server.leader_says(PacketKind::Commit, Zxid::new(2, 7));
+    assert_eq!(starts(&out), Some(out.len() - 1), "after the last transaction is applied");
+    assert!(server.zab.serving() && server.zab.has_exact_tree());
+}

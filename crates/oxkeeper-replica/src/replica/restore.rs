@@ -3,8 +3,9 @@
 //! Clients are closed; those whose sessions the tree has may go on with them. The members of the ensemble stay who they
 //! are. Source: `docs/spec/operations.md` 3.5.
 
+use oxkeeper_proto::Zxid;
 use oxkeeper_state::State;
-use oxkeeper_zab::DiskRequest;
+use oxkeeper_zab::{DiskRequest, Lineage};
 
 use super::{Mode, Now, Output, Replica};
 use crate::solo::Solo;
@@ -26,24 +27,34 @@ pub enum Restored {
 }
 
 impl Replica {
-    /// Takes over a tree. Standalone, or leading: else it is given up at once.
+    /// Replaces the tree, if this server is standalone or leads. Every later zxid is in an epoch above
+    /// all zxids of the new tree, because applications use zxids as fencing tokens.
+    ///
+    /// While one restore is in progress, another is dropped, and [`Replica::restored`] goes on to
+    /// report the first.
     pub(super) fn restore(&mut self, now: Now, mut state: Box<State>, out: &mut Vec<Output>) {
-        if !self.is_serving() || !self.leading() {
+        if matches!(self.restored, Restored::Waiting | Restored::Saving) {
+            tracing::info!("a restore is dropped, because another one is in progress");
+            return;
+        }
+        let highest = state.highest_zxid().max(Zxid::ZERO).epoch();
+        if !self.is_serving() || !self.leading() || i32::MAX as u32 - 1 <= highest {
             self.restored = Restored::GivenUp;
             return;
         }
         self.restored = Restored::Waiting;
         let Mode::Solo(solo) = &self.mode else {
             self.received = Some(state);
-            self.zab_input(now, oxkeeper_zab::Input::Restore, out);
+            self.zab_input(now, oxkeeper_zab::Input::RestoreAbove(highest), out);
             return self.check_restore();
         };
-        let zxid = solo.next_zxid();
+        let zxid = solo.next_zxid().max(Zxid::new(highest + 1, 0));
         self.stop_serving(now);
         state.set_last_zxid(zxid);
         self.replace_state(*state);
         self.mode = Mode::Solo(Solo::new(zxid));
         self.restored = Restored::Saving;
+        out.push(Output::Disk(DiskRequest::Replacing(Lineage::Overruled)));
         out.push(Output::Disk(DiskRequest::SaveSnapshot));
     }
 

@@ -44,6 +44,7 @@ fn vote(round: i64) -> Notification {
         peer_epoch: 0,
         version: 2,
         config: Some(Bytes::from_static(b"version=0")),
+        identity: None,
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Source: `docs/spec/quorum-protocol.md` 9.3, 9.4.
 
+use oxkeeper_proto::identity::EnsembleId;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{Epoch, Reader, ServerId, Zxid};
 
@@ -9,7 +10,8 @@ use super::{Leader, Wait};
 use crate::core::Core;
 use crate::error::{CloseReason, Fault, Lost, Misbehaved};
 use crate::history::HistorySummary;
-use crate::links::{Stage, leader_info, learner_info};
+use crate::identity::RECOVERY_EPOCH_GAP;
+use crate::links::{MAX_EPOCH, Stage, leader_info, learner_info};
 use crate::{DiskRequest, LinkId, Output};
 
 impl Leader {
@@ -22,6 +24,8 @@ impl Leader {
     ) -> Result<(), Fault> {
         let info = learner_info(core, packet)?;
         let (server, promised) = (info.server, packet.zxid.epoch());
+        // First, so that a server of another ensemble cannot displace the member with its id.
+        self.greet(core, (id, server), packet, out)?;
         for other in self.links.others_of(server, id) {
             self.close(other, CloseReason::ConnectedAgain(server), out);
         }
@@ -87,6 +91,10 @@ impl Leader {
         // Of the new members, too, while a change is under way: they may have put it in force already, and must
         // not elect another leader with an older epoch than this one.
         if core.members.is_quorum(|id| self.reported.contains(&id)) {
+            if core.identities.is_recovery() {
+                let skipped = self.epoch.saturating_add(RECOVERY_EPOCH_GAP).min(MAX_EPOCH);
+                self.epoch = self.epoch.max(skipped);
+            }
             self.enter(Wait::SavingAccepted);
             core.disk(DiskRequest::SaveAcceptedEpoch(self.epoch), out);
         }
@@ -132,6 +140,12 @@ impl Leader {
         if self.epoch < link.promised {
             return Err(Misbehaved::BrokenPromise { promised: link.promised, got: self.epoch });
         }
+        // Epochs without any transaction under another id are no history of this ensemble.
+        let other_id = link
+            .identity
+            .as_ref()
+            .is_some_and(|theirs| ![EnsembleId::NONE, self.identity.id].contains(&theirs.id));
+        let has_history = current != 0 && !(other_id && packet.zxid <= Zxid::ZERO);
         link.last_zxid = packet.zxid;
         link.stage = Stage::WaitingForSync;
         // Once a quorum has acknowledged the epoch, a newer history is one that was never committed.
@@ -142,7 +156,7 @@ impl Leader {
                 return Err(Misbehaved::NewerThanLeader { server, theirs, ours: self.summary });
             }
             if core.current > 0 {
-                core.tells_of_history(server, current != 0);
+                core.tells_of_history(server, has_history);
             }
             let forgot = core.members.voted.has_forgotten(server);
             if packet.zxid != Zxid(-1) && core.members.is_voter(server) && !forgot {
@@ -163,6 +177,7 @@ impl Leader {
     pub(super) fn check_epoch_acks(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         if core.members.is_quorum(|id| self.epoch_acks.contains(&id)) {
             self.enter(Wait::SavingCurrent);
+            self.enter_epoch_with_identity(core, out);
             core.disk(DiskRequest::SaveCurrentEpoch(self.epoch), out);
         }
     }

@@ -4,31 +4,38 @@
 //! which nobody else can use, and goes to its disk. With that the role ends: whoever has the newest history is
 //! elected, and the others cannot reach it but by a snapshot. If the leader fails before a quorum has the tree, either
 //! all of them go on with it or all of them without.
+//!
+//! Applications use zxids as fencing tokens, so later zxids must be above all that the tree contains.
+//! The leader raises its acceptedEpoch to the tree's highest epoch before it writes the tree. The tree
+//! can reach other members only in a later epoch of this leader, which is therefore higher.
 //! Source: `docs/spec/operations.md` 3.5.
+
+use oxkeeper_proto::Epoch;
 
 use super::Leader;
 use crate::core::{Core, DiskAnswer};
 use crate::error::{CloseReason, Lost};
-use crate::links::{Stage, SyncFor};
+use crate::identity::Lineage;
+use crate::links::{MAX_EPOCH, Stage, SyncFor};
 use crate::{DiskRequest, Effect, LinkId, Output, PortRequest};
 
 /// How far it has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Restore {
-    /// What is proposed must be committed first, until then.
-    Draining { until_ms: u64 },
+    /// What is proposed must be committed first, until then. `above` is the tree's highest epoch.
+    Draining { until_ms: u64, above: Epoch },
     /// The disk is writing the tree.
     Saving,
 }
 
 impl Leader {
     /// Takes over the tree that the driver holds ready. False: this leader cannot now.
-    pub fn restore(&mut self, core: &mut Core, out: &mut Vec<Output>) -> bool {
-        if self.next_zxid(core).is_none() || self.gives_way() {
+    pub fn restore(&mut self, core: &mut Core, above: Epoch, out: &mut Vec<Output>) -> bool {
+        if self.next_zxid(core).is_none() || self.gives_way() || MAX_EPOCH <= above {
             return false;
         }
         let until_ms = core.now_ms + core.ticks_ms(core.config.sync_limit);
-        self.restore = Some(Restore::Draining { until_ms });
+        self.restore = Some(Restore::Draining { until_ms, above });
         out.push(Output::Replica(Effect::Drain));
         self.go_on_with_restore(core, out);
         true
@@ -51,9 +58,7 @@ impl Leader {
     }
 
     pub(super) fn go_on_with_restore(&mut self, core: &mut Core, out: &mut Vec<Output>) {
-        if !matches!(self.restore, Some(Restore::Draining { .. })) {
-            return;
-        }
+        let Some(Restore::Draining { above, .. }) = self.restore else { return };
         let asked = self.syncs.iter().any(|sync| matches!(sync.who, SyncFor::Local));
         if asked || !self.outstanding.is_empty() || !core.disk_idle() {
             return;
@@ -67,6 +72,10 @@ impl Leader {
         // Of learners, whose clients are about to lose them.
         self.syncs.clear();
         out.push(Output::Replica(Effect::StopServing));
+        if core.accepted < above {
+            core.disk(DiskRequest::SaveAcceptedEpoch(above), out);
+        }
+        core.replacing(Lineage::Overruled, out);
         core.adopt_snapshot(zxid, out);
         core.disk(DiskRequest::SaveSnapshot, out);
         self.restore = Some(Restore::Saving);
@@ -75,7 +84,7 @@ impl Leader {
     /// Clients wait, and must not do so for ever.
     pub(super) fn check_drained(&self, core: &Core) -> Result<(), Lost> {
         match self.restore {
-            Some(Restore::Draining { until_ms }) if until_ms <= core.now_ms => {
+            Some(Restore::Draining { until_ms, .. }) if until_ms <= core.now_ms => {
                 Err(Lost::NoQuorumInTime {
                     waiting: "committing what comes before a restored tree",
                 })

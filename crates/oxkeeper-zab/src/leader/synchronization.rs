@@ -96,6 +96,7 @@ impl Leader {
             self.new_leader_acks.insert(server);
         }
         if self.serving() {
+            self.go_on_with_identity(core, out);
             self.up_to_date(core, id, out);
         } else {
             self.check_new_leader_acks(core, out);
@@ -114,6 +115,8 @@ impl Leader {
         assert_eq!(core.current, self.epoch, "currentEpoch is durable before the epoch is served");
         self.committed = Zxid::new(self.epoch, 0);
         core.marks.begin_epoch(self.committed);
+        // Before UPTODATE and any proposal: each server stores the id before it logs in this epoch.
+        self.go_on_with_identity(core, out);
         self.complete_change(core, out);
         core.serve(self.epoch, true, out);
         for id in self.links.at(Stage::Acknowledged) {

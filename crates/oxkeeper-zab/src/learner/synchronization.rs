@@ -21,7 +21,7 @@ impl Learner {
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
         match packet.known_kind() {
-            Some(PacketKind::Diff | PacketKind::Trunc) if core.needs_snapshot => {
+            Some(PacketKind::Diff | PacketKind::Trunc) if core.wants_snapshot() => {
                 return Err(unexpected("waiting for SNAP", packet));
             }
             Some(PacketKind::Diff) => {
@@ -38,6 +38,7 @@ impl Learner {
                 self.within_epoch(packet.zxid)?;
                 self.sync = Some(SyncKind::Trunc);
                 self.step = Step::Truncating { epoch, zxid: packet.zxid };
+                core.replacing(self.lineage(core), out);
                 core.disk(DiskRequest::Truncate(packet.zxid), out);
             }
             // The leader pings as soon as it has a sender for this learner.
@@ -51,7 +52,11 @@ impl Learner {
     pub(super) fn on_snapshot_received(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         self.heard(core);
         if let Step::Receiving { epoch, zxid } = self.step {
+            if !core.is_in_memory() || core.identities.is_abandoned() {
+                core.replacing(self.lineage(core), out);
+            }
             core.adopt_snapshot(zxid, out);
+            core.fuzzy = true;
             self.last_seen = zxid;
             self.step = Step::Synchronizing { epoch, memory: true };
         }
@@ -314,13 +319,15 @@ impl Learner {
     pub(super) fn save_current(&mut self, core: &mut Core, epoch: Epoch, out: &mut Vec<Output>) {
         assert!(core.current <= epoch, "no leader of an older epoch is followed");
         if core.is_in_memory() {
-            if core.members.is_voter(core.config.me) {
-                // By a change that is under way it may be counted on: it must write.
+            if core.members.is_voter(core.config.me) || core.identities.is_abandoned() {
+                // By a change that is under way it may be counted on: it must write. An overruled
+                // history must leave the disk before the new ensemble id is stored.
                 self.step = Step::SavingHistory { epoch, snapshot: true };
                 return core.keep_on_disk(epoch, out);
             }
             core.complete_in_memory(epoch);
         }
+        self.adopt_identity(core, out);
         if core.current == epoch {
             self.step = Step::SavingCurrent { epoch };
             self.on_current_saved(core, epoch, out);

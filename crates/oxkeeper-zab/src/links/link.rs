@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
@@ -152,6 +153,8 @@ pub struct Link {
     pub together: bool,
     /// Of these COMMITs the last, not sent yet.
     pub committed: Option<Zxid>,
+    /// The identity that it has reported. `None` if it ignores ensemble ids.
+    pub identity: Option<Identity>,
     /// Its acceptedEpoch: it follows no older leader.
     pub promised: Epoch,
     /// How it is being synchronized.
@@ -186,6 +189,7 @@ impl Link {
             heeds_handover: false,
             together: false,
             committed: None,
+            identity: None,
             promised: 0,
             sync: None,
             last_zxid: Zxid::ZERO,

@@ -154,6 +154,7 @@ pub fn vote(
         peer_epoch: epoch,
         version: NOTIFICATION_VERSION,
         config: None,
+        identity: None,
     }
 }
 

@@ -22,11 +22,17 @@ pub struct Checker {
     /// Servers that serve, and whether they lead.
     serving: BTreeMap<ServerId, bool>,
     epochs: BTreeMap<ServerId, (Epoch, Epoch)>,
+    /// There is more than one ensemble, so only the rules of single disks hold.
+    pub split: bool,
 }
 
 impl Checker {
     pub fn stopped(&mut self, id: ServerId) {
         self.serving.remove(&id);
+    }
+
+    pub fn lost_disk(&mut self, id: ServerId) {
+        self.epochs.remove(&id);
     }
 
     /// A packet is about to be delivered to a learner.
@@ -56,6 +62,7 @@ impl Checker {
         let server = &servers[&id];
         match output {
             Output::Port(PortRequest::ToLeader(packet)) => self.sent_to_leader(id, packet, server),
+            _ if self.split => {}
             Output::Replica(Effect::StartServing { epoch, leading: true }) => {
                 let other = self.leaders.insert(*epoch, id);
                 assert_eq!(other, None, "epoch {epoch} has two leaders");

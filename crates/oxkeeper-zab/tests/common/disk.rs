@@ -2,8 +2,9 @@
 
 use std::collections::VecDeque;
 
+use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::{Epoch, Zxid};
-use oxkeeper_zab::{History, Input, Proposal};
+use oxkeeper_zab::{History, Input, Lineage, Proposal};
 
 #[derive(Clone, Debug)]
 pub enum DiskOp {
@@ -14,6 +15,9 @@ pub enum DiskOp {
     SaveSnapshot(Zxid, Vec<Proposal>),
     Truncate(Zxid),
     Reload,
+    SaveIdentity(Identity),
+    Replacing(Lineage),
+    EndRecovery,
 }
 
 pub enum Answer {
@@ -33,6 +37,12 @@ pub struct Disk {
     pub acknowledged: Zxid,
     /// Snapshots, oldest first: last zxid and what was applied.
     pub snapshots: Vec<(Zxid, Vec<Proposal>)>,
+    /// The file `ensemble`.
+    pub identity: Identity,
+    /// `oxkeeper recover` has left a request.
+    pub recover: bool,
+    /// The lineage of each TRUNC and SNAP.
+    pub replaced: Vec<Lineage>,
     /// Not yet carried out.
     pub queue: VecDeque<DiskOp>,
 }
@@ -146,7 +156,8 @@ impl Disk {
             }
             DiskOp::SaveSnapshot(zxid, tree) => {
                 // The log belongs to another history now, unless it ends where the snapshot does.
-                if self.log.last().is_some_and(|last| last.zxid != zxid) {
+                let overruled = self.replaced.last() == Some(&Lineage::Overruled);
+                if overruled || self.log.last().is_some_and(|last| last.zxid != zxid) {
                     self.log.clear();
                 }
                 self.snapshots.push((zxid, tree));
@@ -160,6 +171,18 @@ impl Disk {
                 self.acknowledged = self.acknowledged.min(self.last());
                 let (tree, history) = self.load(limit);
                 Answer::Loaded(tree, history)
+            }
+            DiskOp::SaveIdentity(identity) => {
+                self.identity = identity;
+                Answer::Input(Input::IdentitySaved)
+            }
+            DiskOp::Replacing(lineage) => {
+                self.replaced.push(lineage);
+                Answer::Nothing
+            }
+            DiskOp::EndRecovery => {
+                self.recover = false;
+                Answer::Nothing
             }
             DiskOp::Reload => {
                 let (tree, history) = self.load(limit);

@@ -1,14 +1,22 @@
 //! What befalls servers and the connections between them, and how it ends.
 
+use oxkeeper_proto::identity::EnsembleId;
+use oxkeeper_zab::IdentityAtStart;
+
 use super::*;
 
 impl World {
     pub fn start(&mut self, id: ServerId) {
-        let now = self.now;
+        self.starts += 1;
+        let (now, fresh, with_id) =
+            (self.now, EnsembleId(self.starts), self.with_ids.contains(&id));
         let server = self.mut_server(id);
         if server.zab.is_some() {
             return;
         }
+        let Disk { identity, recover, .. } = &server.disk;
+        server.config.members.identity =
+            with_id.then(|| IdentityAtStart { stored: identity.clone(), fresh, recover: *recover });
         let (tree, history) = server.disk.start(server.config.commit_log_count);
         if let Some(logged) = tree.iter().rev().find_map(Proposal::members) {
             server.config.members.recover(logged);
@@ -38,6 +46,16 @@ impl World {
         self.slots.retain(|(from, to), _| *from != id && *to != id);
         self.break_links(|link| link.learner == id || link.leader == id);
         self.election_links();
+    }
+
+    /// A crash after which the server has an empty disk. Returns the old one.
+    pub fn lose_disk(&mut self, id: ServerId) -> Disk {
+        self.crash(id);
+        self.check.lost_disk(id);
+        self.last_sent.retain(|(from, _), _| *from != id);
+        let server = self.mut_server(id);
+        server.config.members.voted = Voted::default();
+        std::mem::take(&mut server.disk)
     }
 
     /// A crash after which the log ends at `keep`, although more was durable.
@@ -79,6 +97,7 @@ impl World {
                         peer_epoch: 1_000,
                         version: NOTIFICATION_VERSION,
                         config: None,
+                        identity: None,
                     };
                     self.input(to, Input::Notified { from, notification });
                 }

@@ -9,6 +9,7 @@ pub mod alone;
 pub mod check;
 pub mod disk;
 mod faults;
+pub mod random;
 pub mod trace;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -154,6 +155,10 @@ pub struct World {
     pub flush_group: usize,
     /// Servers that do not answer that they would follow whom a leader names, as those of the reference.
     pub deaf: BTreeSet<ServerId>,
+    /// Servers that exchange ensemble ids from their next start on. The others ignore them.
+    pub with_ids: BTreeSet<ServerId>,
+    /// Starts so far, from which each takes its fresh ensemble id.
+    starts: u64,
     /// Disks that do nothing for now.
     pub stalled: BTreeSet<ServerId>,
     /// How long the end of a random schedule took.
@@ -237,6 +242,8 @@ impl World {
             no_log_reads: false,
             flush_group: usize::MAX,
             deaf: BTreeSet::new(),
+            with_ids: BTreeSet::new(),
+            starts: 0,
             stalled: BTreeSet::new(),
             recovered_ms: 0,
         }
@@ -554,6 +561,15 @@ impl World {
                 server.disk.queue.push_back(DiskOp::Truncate(zxid))
             }
             Output::Disk(DiskRequest::Reload) => server.disk.queue.push_back(DiskOp::Reload),
+            Output::Disk(DiskRequest::SaveIdentity(identity)) => {
+                server.disk.queue.push_back(DiskOp::SaveIdentity(identity));
+            }
+            Output::Disk(DiskRequest::Replacing(lineage)) => {
+                server.disk.queue.push_back(DiskOp::Replacing(lineage));
+            }
+            Output::Disk(DiskRequest::EndRecovery) => {
+                server.disk.queue.push_back(DiskOp::EndRecovery);
+            }
             Output::Replica(Effect::Apply(proposal)) => {
                 // Applying again what a snapshot had already changes nothing.
                 if server.tree.last().is_none_or(|last| last.zxid < proposal.zxid) {
@@ -632,8 +648,12 @@ impl World {
 
     /// Gives the ensemble another tree, if this server leads it.
     pub fn restore(&mut self, id: ServerId) {
+        self.restore_by(id, Input::Restore);
+    }
+
+    pub fn restore_by(&mut self, id: ServerId, input: Input) {
         self.mut_server(id).restores = true;
-        self.input(id, Input::Restore);
+        self.input(id, input);
         let restores = self.servers[&id].zab.as_ref().is_some_and(Zab::restores);
         self.mut_server(id).restores &= restores;
     }

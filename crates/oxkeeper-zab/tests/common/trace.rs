@@ -105,6 +105,7 @@ impl Trace {
                 format!("disk: cut behind {}", show(*zxid))
             }
             Output::Disk(DiskRequest::Reload) => "disk: load anew".to_owned(),
+            Output::Disk(request) => format!("disk: {request:?}"),
             Output::Replica(Effect::Apply(proposal)) => format!("applies {}", show(proposal.zxid)),
             Output::Replica(Effect::StartServing { epoch, leading }) => {
                 format!("serves epoch {epoch}{}", if *leading { " as leader" } else { "" })

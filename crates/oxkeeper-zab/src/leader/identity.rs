@@ -1,0 +1,162 @@
+//! The leader chooses the ensemble id, in two phases.
+//!
+//! Two different ids must never be confirmed for one history, or its members would lock each other
+//! out. So the leader first proposes an id, and confirms it once a quorum has stored it. Servers
+//! that ignore ids count for neither phase: an ensemble gets its id when a quorum of its voters
+//! exchanges ids. Source: `docs/spec/quorum-protocol.md` 4.3.
+
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::identity::{Identity, Standing};
+use oxkeeper_proto::quorum::Packet;
+
+use super::{Leader, Wait};
+use crate::core::Core;
+use crate::error::Misbehaved;
+use crate::links::Stage;
+use crate::{LinkId, Output, identity};
+
+impl Leader {
+    /// The identity that a new leader announces before it has heard any learner.
+    pub(super) fn first_identity(core: &Core) -> Identity {
+        let own = Identity { recovering: false, ..core.identities.own.clone() };
+        match own.standing {
+            Standing::Confirmed => own,
+            // If another id had been chosen in a later epoch, this server would not be elected.
+            Standing::Proposed(epoch) if core.current <= epoch => own,
+            // No leader has been established yet, so no id can have been chosen.
+            _ if core.current == 0 && core.identities.is_enabled() => Identity {
+                id: core.identities.fresh,
+                standing: Standing::Proposed(0),
+                ..Identity::default()
+            },
+            _ => Identity::default(),
+        }
+    }
+
+    /// Exchanges identities with a learner that has sent its first packet.
+    pub(super) fn greet(
+        &mut self,
+        core: &mut Core,
+        (id, server): (LinkId, ServerId),
+        info: &Packet,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Misbehaved> {
+        if !core.identities.is_enabled() {
+            return Ok(());
+        }
+        self.links.greet(id, info, &self.identity, out)?;
+        let theirs = self.links.get(&id).and_then(|link| link.identity.as_ref());
+        if theirs.is_some_and(|theirs| theirs.recovering && theirs.id == self.identity.id) {
+            core.identities.recovering_peers.insert(server);
+        }
+        Ok(())
+    }
+
+    /// Stores the identity of the new epoch. The caller saves currentEpoch next, so a server that
+    /// has founded an ensemble can never be found without its id.
+    pub(super) fn enter_epoch_with_identity(&mut self, core: &mut Core, out: &mut Vec<Output>) {
+        let mut identity = self.identity.clone();
+        match identity.standing {
+            Standing::Proposed(_) => identity.standing = Standing::Proposed(self.epoch),
+            Standing::Confirmed => {
+                let recovery = core.identities.is_recovery();
+                for theirs in self.links.values().filter_map(|link| link.identity.as_ref()) {
+                    if theirs.confirmed() == Some(identity.id) {
+                        identity.add_replaced(theirs.replaces.iter().copied());
+                    } else if recovery {
+                        identity.add_replaced([theirs.id]);
+                    }
+                }
+                if recovery {
+                    identity.add_replaced(core.identities.foreign.values().copied());
+                }
+            }
+            Standing::Unassigned | Standing::Abandoned => return,
+        }
+        self.set_identity(core, identity, out);
+    }
+
+    /// A learner reports the identity that it has stored.
+    pub(super) fn on_identity(
+        &mut self,
+        core: &mut Core,
+        id: LinkId,
+        packet: &Packet,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Misbehaved> {
+        let theirs = identity::from_packet(packet)?;
+        if let Some(known) = self.links.get_mut(&id).and_then(|link| link.identity.as_mut()) {
+            *known = theirs;
+        }
+        self.go_on_with_identity(core, out);
+        Ok(())
+    }
+
+    /// Proposes or confirms an id if the synchronized learners now allow it.
+    pub(super) fn go_on_with_identity(&mut self, core: &mut Core, out: &mut Vec<Output>) {
+        if self.wait != Wait::Broadcast || !core.identities.is_enabled() {
+            return;
+        }
+        let next = match self.identity.standing {
+            Standing::Unassigned => self.choose_identity(core),
+            Standing::Proposed(_) if self.is_stored_by_quorum(core) => {
+                Some(Identity { standing: Standing::Confirmed, ..self.identity.clone() })
+            }
+            _ => None,
+        };
+        if let Some(identity) = next {
+            self.set_identity(core, identity, out);
+        }
+    }
+
+    /// The id for an ensemble that has a history already, or `None` if too few members can tell
+    /// whether an earlier leader has chosen one.
+    fn choose_identity(&self, core: &Core) -> Option<Identity> {
+        let claims = || self.synchronized().map(|(_, theirs)| theirs).chain([&core.identities.own]);
+        if let Some(confirmed) = claims().find(|claim| claim.confirmed().is_some()) {
+            return Some(Identity { recovering: false, ..confirmed.clone() });
+        }
+        if !self.is_quorum_with(core, |_| true) {
+            return None;
+        }
+        let proposals = claims().filter_map(|claim| match claim.standing {
+            Standing::Proposed(epoch) => Some((epoch, claim.id)),
+            _ => None,
+        });
+        let id = proposals.max().map_or(core.identities.fresh, |(_, id)| id);
+        Some(Identity { id, standing: Standing::Proposed(self.epoch), ..Identity::default() })
+    }
+
+    fn is_stored_by_quorum(&self, core: &Core) -> bool {
+        let stored = |theirs: &Identity| {
+            theirs.id == self.identity.id
+                && [Standing::Proposed(self.epoch), Standing::Confirmed].contains(&theirs.standing)
+        };
+        core.identities.saving == 0 && self.is_quorum_with(core, stored)
+    }
+
+    /// Whether this server and the synchronized learners whose identity is `wanted` are a quorum.
+    fn is_quorum_with(&self, core: &Core, wanted: impl Fn(&Identity) -> bool) -> bool {
+        core.members.is_quorum(|id| {
+            id == core.config.me
+                || self.synchronized().any(|(server, theirs)| server == id && wanted(theirs))
+        })
+    }
+
+    /// The identities of the learners that have this leader's history. The id of any other learner
+    /// may belong to another history.
+    fn synchronized(&self) -> impl Iterator<Item = (ServerId, &Identity)> {
+        let links = self.links.values();
+        links
+            .filter(|link| matches!(link.stage, Stage::Acknowledged | Stage::UpToDate))
+            .filter_map(|link| Some((link.server?, link.identity.as_ref()?)))
+    }
+
+    fn set_identity(&mut self, core: &mut Core, identity: Identity, out: &mut Vec<Output>) {
+        core.save_identity(identity.clone(), out);
+        if self.identity != identity {
+            self.links.announce(&identity, out);
+            self.identity = identity;
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! The learner checks its leader's ensemble id, and adopts it together with the history.
+//!
+//! Source: `docs/spec/quorum-protocol.md` 4.3, 4.4.
+
+use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
+use oxkeeper_proto::quorum::{Packet, PacketKind};
+
+use super::{Learner, Step};
+use crate::core::Core;
+use crate::error::Misbehaved;
+use crate::identity::{self, Lineage};
+use crate::links::Stage;
+use crate::{Input, Output};
+
+impl Learner {
+    /// The leader announces its identity: before LEADERINFO, and whenever it changes.
+    pub(super) fn on_identity(
+        &mut self,
+        core: &mut Core,
+        packet: &Packet,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Misbehaved> {
+        let theirs = identity::from_packet(packet)?;
+        if let Some(ours) = core.identities.own.confirmed()
+            && ![EnsembleId::NONE, ours].contains(&theirs.id)
+        {
+            core.identities.note_foreign(self.serving_server(), theirs.id);
+            return Err(Misbehaved::ForeignEnsemble { theirs: theirs.id, ours });
+        }
+        if let Some(observers) = &self.observers {
+            observers.links.announce(&theirs, out);
+        }
+        self.leader_identity = Some(theirs);
+        if matches!(
+            self.step,
+            Step::SavingCurrent { .. } | Step::Acknowledged { .. } | Step::Broadcast
+        ) {
+            self.adopt_identity(core, out);
+        }
+        Ok(())
+    }
+
+    /// During a recovery, neither the survivor nor an overruled member follows a leader that cannot
+    /// show which ensemble it belongs to.
+    pub(super) fn check_leader_identity(&self, core: &mut Core) -> Result<(), Misbehaved> {
+        let identities = &mut core.identities;
+        let confirmed = self.leader_identity.as_ref().and_then(Identity::confirmed);
+        if confirmed.is_some() || !identities.own.recovering && !identities.is_abandoned() {
+            return Ok(());
+        }
+        let leader = self.serving_server();
+        if identities.own.recovering && identities.refused_leader.replace(leader) != Some(leader) {
+            tracing::error!(
+                "the recovery cannot overrule server {leader}, which leads without an ensemble id, \
+                 as Apache ZooKeeper and older releases do. This server does not follow it, and \
+                 keeps its data. Stop the servers that lost their data, move their new data \
+                 directories away, and start them again one at a time"
+            );
+        }
+        Err(Misbehaved::NoEnsembleId)
+    }
+
+    /// How this server's history is related to the leader's.
+    pub(super) fn lineage(&self, core: &Core) -> Lineage {
+        let ours = core.identities.own.confirmed();
+        let theirs = self.leader_identity.as_ref().and_then(Identity::confirmed);
+        match core.identities.is_abandoned() {
+            true => Lineage::Overruled,
+            false if ours.is_some() && ours == theirs => Lineage::Same,
+            false => Lineage::Unknown,
+        }
+    }
+
+    /// Stores the leader's id. The leader's history must be durable already: after a crash, the id
+    /// must never stand beside the history that was about to be replaced.
+    pub(super) fn adopt_identity(&self, core: &mut Core, out: &mut Vec<Output>) {
+        let Some(theirs) = &self.leader_identity else { return };
+        let confirmed = core.identities.own.confirmed() == Some(theirs.id);
+        let mut identity = match theirs.standing {
+            Standing::Unassigned | Standing::Abandoned => return,
+            _ if confirmed => core.identities.own.clone(),
+            Standing::Confirmed => theirs.clone(),
+            Standing::Proposed(_) => {
+                Identity { standing: Standing::Proposed(self.epoch), ..theirs.clone() }
+            }
+        };
+        identity.add_replaced(theirs.replaces.iter().copied());
+        core.save_identity(identity, out);
+    }
+
+    /// Reports a stored identity, which the leader counts before it confirms a proposed id.
+    pub(super) fn on_identity_saved(&self, core: &Core, out: &mut Vec<Output>) {
+        if self.leader_identity.is_some() && core.identities.saving == 0 {
+            out.push(Output::to_leader(identity::packet(&core.identities.own)));
+        }
+    }
+
+    /// Exchanges identities with the observers of this follower. Returns the input unless it has
+    /// been consumed.
+    pub(super) fn observer_identity(
+        &mut self,
+        core: &Core,
+        input: Input,
+        out: &mut Vec<Output>,
+    ) -> Option<Input> {
+        let (Input::FromLearner(id, packet), Some(observers)) = (&input, &mut self.observers)
+        else {
+            return Some(input);
+        };
+        let links = &mut observers.links;
+        let is_new = links.get(id).is_some_and(|link| link.stage == Stage::New);
+        match packet.known_kind() {
+            // No quorum counts an observer's identity.
+            Some(PacketKind::Identity) => return None,
+            Some(PacketKind::ObserverInfo) if is_new && core.identities.is_enabled() => {
+                let announced = self.leader_identity.clone().unwrap_or_default();
+                if let Err(error) = links.greet(*id, packet, &announced, out) {
+                    links.close(*id, links.blame(*id, error), out);
+                    return None;
+                }
+            }
+            _ => {}
+        }
+        Some(input)
+    }
+}

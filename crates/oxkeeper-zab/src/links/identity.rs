@@ -1,0 +1,45 @@
+//! The exchange of ensemble ids with learners, at a leader or an observer master.
+
+use oxkeeper_proto::identity::{EnsembleId, Identity};
+use oxkeeper_proto::quorum::Packet;
+
+use super::Links;
+use crate::error::Misbehaved;
+use crate::{LinkId, Output, identity};
+
+/// Length of the fields of FOLLOWERINFO and OBSERVERINFO that Apache ZooKeeper defines.
+const LEARNER_INFO_LEN: usize = 20;
+
+impl Links {
+    /// Answers the identity in a learner's first packet with `announced`, if it has one.
+    ///
+    /// # Errors
+    /// The learner belongs to another ensemble. It has been sent the id, and its link must be closed.
+    pub fn greet(
+        &mut self,
+        id: LinkId,
+        info: &Packet,
+        announced: &Identity,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Misbehaved> {
+        let trailer = info.data.as_deref().and_then(|data| data.get(LEARNER_INFO_LEN..));
+        let (Some(link), Some(theirs)) = (self.get_mut(&id), trailer.and_then(Identity::decode))
+        else {
+            return Ok(());
+        };
+        out.push(Output::to_learner(id, identity::packet(announced)));
+        let ours = announced.id;
+        match link.identity.insert(theirs).confirmed() {
+            Some(theirs) if ours != EnsembleId::NONE && ours != theirs => {
+                Err(Misbehaved::ForeignEnsemble { theirs, ours })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Sends a changed identity to every learner that exchanges ensemble ids.
+    pub fn announce(&self, identity: &Identity, out: &mut Vec<Output>) {
+        let capable = self.iter().filter(|(_, link)| link.identity.is_some());
+        out.extend(capable.map(|(id, _)| Output::to_learner(*id, identity::packet(identity))));
+    }
+}

@@ -1,0 +1,209 @@
+//! Ensemble ids in elections, and the recovery of an ensemble that has lost a majority of its disks.
+//!
+//! Source: `docs/spec/quorum-protocol.md` 4.3, 4.4.
+
+use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
+use oxkeeper_proto::quorum::Notification;
+use oxkeeper_proto::{ServerId, Zxid};
+
+use super::{Role, Zab};
+use crate::election::At;
+use crate::error::Lost;
+use crate::identity::Relation;
+use crate::{DiskRequest, Output};
+
+impl Zab {
+    /// The id of this server's ensemble, once a quorum has stored it.
+    pub fn ensemble_id(&self) -> Option<EnsembleId> {
+        self.core.identities.own.confirmed()
+    }
+
+    /// This server's identity, as it tells its peers.
+    pub fn identity(&self) -> &Identity {
+        &self.core.identities.own
+    }
+
+    /// Connected members that belong to another ensemble, and are refused for that reason.
+    pub fn foreign_members(&self) -> Vec<(ServerId, EnsembleId)> {
+        self.core.identities.foreign.iter().map(|(server, id)| (*server, *id)).collect()
+    }
+
+    /// Whether an operator has run `oxkeeper recover` on this server, and it does not serve yet.
+    pub fn is_recovering(&self) -> bool {
+        self.core.identities.own.recovering
+    }
+
+    /// Whether a recovery on another member has overruled this server's history.
+    pub fn is_overruled(&self) -> bool {
+        self.core.identities.is_abandoned()
+    }
+
+    /// Leaders without an ensemble id that the recovery on this server refuses to follow.
+    pub fn refused_without_id(&self) -> Vec<ServerId> {
+        self.core.identities.refused_leader.into_iter().collect()
+    }
+
+    /// Applies the identity in a notification. Returns false if the election must ignore its vote.
+    pub(super) fn admits(
+        &mut self,
+        from: ServerId,
+        n: &Notification,
+        out: &mut Vec<Output>,
+    ) -> bool {
+        self.core.identities.recovering_peers.remove(&from);
+        self.publish_identity();
+        let identities = &mut self.core.identities;
+        let Some(theirs) = n.identity.as_ref().filter(|_| identities.is_enabled()) else {
+            identities.foreign.remove(&from);
+            return true;
+        };
+        let members = &self.core.members;
+        match identities.relation(theirs) {
+            Relation::Overrules if members.is_voter(from) => self.abandon(from, n, out),
+            Relation::Overrules | Relation::Foreign => {
+                // Servers outside the configuration are answered, but not remembered: they can
+                // come under any number of ids.
+                if members.contains(from) {
+                    identities.note_foreign(from, theirs.id);
+                }
+                self.answer_foreign(from, n, out);
+                return false;
+            }
+            Relation::Compatible if theirs.recovering && members.is_voter(from) => {
+                self.join_recovery(from, out);
+            }
+            Relation::Compatible => {}
+        }
+        self.core.identities.foreign.remove(&from);
+        self.publish_identity();
+        true
+    }
+
+    /// Whether the configuration in a notification may replace this server's. Versions are zxids,
+    /// so they can be compared only within one ensemble.
+    pub(super) fn trusts_members(&self, n: &Notification) -> bool {
+        let own = &self.core.identities.own;
+        match &n.identity {
+            Some(theirs) if theirs.standing == Standing::Abandoned => false,
+            Some(theirs) if own.standing == Standing::Abandoned => {
+                theirs.confirmed().is_some_and(|id| id != own.id)
+            }
+            Some(theirs) => !own.recovering || theirs.id == own.id,
+            None => !own.recovering && own.standing != Standing::Abandoned,
+        }
+    }
+
+    /// Sends this server's identity to a member of another ensemble, so that it can report the
+    /// conflict, or abandon its history.
+    fn answer_foreign(&mut self, from: ServerId, n: &Notification, out: &mut Vec<Output>) {
+        let at = At { members: &self.core.members, now_ms: self.core.now_ms };
+        self.election.answer_foreign(at, from, n, (self.state(), self.vote), out);
+    }
+
+    /// Another survivor of this ensemble recovers it. The newest history among the survivors wins,
+    /// so this server must count the votes of empty members too.
+    fn join_recovery(&mut self, from: ServerId, out: &mut Vec<Output>) {
+        if self.is_overruled() {
+            return;
+        }
+        self.core.identities.recovering_peers.insert(from);
+        let confirmed = Identity { standing: Standing::Confirmed, ..self.identity().clone() };
+        self.core.save_identity(confirmed, out);
+    }
+
+    /// Gives up this server's history, because a recovery has overruled it.
+    fn abandon(&mut self, by: ServerId, n: &Notification, out: &mut Vec<Output>) {
+        if self.core.current == 0 && self.core.marks.applied() <= Zxid::ZERO {
+            // An empty server may still have learned the configuration of the overruled ensemble.
+            if n.config.as_ref() != Some(self.core.members.text()) {
+                self.core.members.forget_version();
+            }
+            return;
+        }
+        tracing::warn!(
+            "`oxkeeper recover` has overruled this server's history (ensemble id {}, last zxid {}), \
+             as server {by} reports. This server sets its data aside and takes that of the \
+             recovered ensemble",
+            self.identity().id,
+            self.core.marks.applied()
+        );
+        let id = self.identity().id;
+        let abandoned = Identity { id, standing: Standing::Abandoned, ..Identity::default() };
+        self.core.save_identity(abandoned, out);
+        self.end_recovery(out);
+        self.core.identities.foreign.clear();
+        self.core.members.forget_version();
+        self.next_vote = None;
+        self.end_role(Lost::Overruled, out);
+    }
+
+    /// An operator requests a recovery from this server's history, or has withdrawn the request.
+    pub(super) fn on_recovery(&mut self, requested: bool, out: &mut Vec<Output>) {
+        if requested == self.is_recovering() || !self.core.identities.is_enabled() {
+            return;
+        }
+        if !requested {
+            tracing::warn!("the request for recovery was withdrawn or has expired");
+            return self.end_recovery(out);
+        }
+        if let Err(reason) = self.check_recovery() {
+            tracing::info!("the request for recovery is dropped: {reason}");
+            return out.push(Output::Disk(DiskRequest::EndRecovery));
+        }
+        let mut identity = Identity { standing: Standing::Confirmed, ..self.identity().clone() };
+        if identity.id == EnsembleId::NONE {
+            identity.id = self.core.identities.fresh;
+        }
+        tracing::warn!(
+            "recovering ensemble {} from this server's history (last zxid {}). The votes of empty \
+             members count, and members of any other ensemble set their data aside",
+            identity.id,
+            self.core.marks.applied()
+        );
+        self.core.save_identity(identity, out);
+        self.core.identities.own.recovering = true;
+        self.next_vote = None;
+        self.end_role(Lost::Recovering, out);
+    }
+
+    fn check_recovery(&self) -> Result<(), &'static str> {
+        if self.serving() {
+            Err("this server's ensemble has a quorum")
+        } else if !self.core.members.committed().is_voter(self.core.config.me) {
+            Err("this server is not a participant, so it cannot lead")
+        } else if self.core.marks.applied() <= Zxid::ZERO {
+            Err("this server has no data")
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Ends the recovery, if there is one.
+    pub(super) fn end_recovery(&mut self, out: &mut Vec<Output>) {
+        let identities = &mut self.core.identities;
+        identities.recovering_peers.clear();
+        identities.refused_leader = None;
+        let was_recovering = std::mem::take(&mut identities.own.recovering);
+        self.publish_identity();
+        if was_recovering {
+            out.push(Output::Disk(DiskRequest::EndRecovery));
+            // The election port repeats the last notification on each new connection.
+            self.election.tell_voters(&self.core.members, (self.state(), self.vote), out);
+        }
+    }
+
+    /// The election connection to `peer` has ended: what it said about itself may be out of date.
+    pub(super) fn forget_peer(&mut self, peer: ServerId) {
+        self.core.identities.foreign.remove(&peer);
+        if !matches!(self.role, Role::Leading(_)) {
+            self.core.identities.recovering_peers.remove(&peer);
+        }
+        self.publish_identity();
+    }
+
+    /// Passes the current identity on to the election, and the recovery to the counting of votes.
+    pub(super) fn publish_identity(&mut self) {
+        self.election.set_identity(self.core.identities.claim());
+        self.core.members.voted.set_recovery(self.core.identities.is_recovery());
+    }
+}
