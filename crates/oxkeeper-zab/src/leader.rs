@@ -509,6 +509,7 @@ impl Leader {
     fn commit(&mut self, core: &mut Core, proposal: Proposal, out: &mut Vec<Output>) -> bool {
         let zxid = proposal.zxid;
         assert!(self.committed < zxid && zxid <= self.proposed, "commits leave in zxid order");
+        self.answer_syncs_before(zxid, out);
         self.committed = zxid;
         if core.members.is_dynamic()
             && let Some(members) = proposal.members()

@@ -2,8 +2,8 @@
 //!
 //! Source: `docs/spec/quorum-protocol.md` 13.
 
-use oxkeeper_proto::OpCode;
 use oxkeeper_proto::quorum::{Packet, Request};
+use oxkeeper_proto::{OpCode, Zxid};
 
 use super::{Leader, Sync};
 use crate::core::Core;
@@ -84,6 +84,17 @@ impl Leader {
             }
             self.syncs.pop_front();
             who.done(out);
+        }
+    }
+
+    /// Answers the syncs that arrived before `zxid` was proposed. Call it when `zxid` has a quorum
+    /// and before it is committed, because the reads after these syncs must not see it.
+    ///
+    /// The ACKs show that a quorum followed this leader after the syncs had arrived, so the syncs
+    /// need not wait for the answers to a ping.
+    pub(super) fn answer_syncs_before(&mut self, zxid: Zxid, out: &mut Vec<Output>) {
+        while let Some(sync) = self.syncs.pop_front_if(|sync| sync.after < zxid) {
+            sync.who.done(out);
         }
     }
 
