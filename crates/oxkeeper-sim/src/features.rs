@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use oxkeeper_replica::{EnsembleRules, NewSessions};
+use oxkeeper_replica::{EnsembleRules, FlowLimits, NewSessions};
 use oxkeeper_zab::ObserverRules;
 
 use crate::dice::Dice;
@@ -26,6 +26,16 @@ pub enum Feature {
     ObserverMasters,
     /// Clients restart their xids.
     RestartedXids,
+    /// An operator takes backups.
+    Backups,
+    /// An operator restores backups.
+    Restores,
+    /// Transactions have a small size limit, and requests and sessions reach it.
+    SizeLimits,
+    /// `closeSessionTxn.enabled=false`.
+    UnlistedCloses,
+    /// The client port has small limits for the bytes of requests and replies.
+    BackPressure,
 }
 
 impl Feature {
@@ -37,6 +47,11 @@ impl Feature {
         (Feature::InMemoryObservers, "in-memory-observers", 50),
         (Feature::ObserverMasters, "observer-masters", 50),
         (Feature::RestartedXids, "restarted-xids", 50),
+        (Feature::Backups, "backups", 50),
+        (Feature::Restores, "restores", 30),
+        (Feature::SizeLimits, "size-limits", 30),
+        (Feature::UnlistedCloses, "unlisted-closes", 8),
+        (Feature::BackPressure, "back-pressure", 30),
     ];
 
     /// The feature with this name, or an error that lists the names.
@@ -58,7 +73,7 @@ impl Feature {
         match self {
             Feature::LocalSessions | Feature::ReadOnly => !shape.is_standalone(),
             Feature::InMemoryObservers | Feature::ObserverMasters => shape.may_have_observers(),
-            Feature::RestartedXids => true,
+            _ => true,
         }
     }
 }
@@ -69,6 +84,10 @@ pub struct Features {
     used: BTreeSet<Feature>,
     /// Whether new sessions are global, local, or local until their first ephemeral znode.
     pub new_sessions: NewSessions,
+    /// Maximum bytes of a transaction.
+    pub max_txn_bytes: usize,
+    /// The limits of the client port.
+    pub flow_limits: FlowLimits,
     /// Upper bound of the two observer delays, in ms.
     observer_delay_ms: u64,
 }
@@ -79,6 +98,7 @@ impl Features {
         let mut dice = Dice::new(seed ^ STREAM);
         let local = dice.pick(&[NewSessions::Local, NewSessions::LocalAtFirst]);
         let observer_delay_ms = dice.pick(&[0, 0, 50]);
+        let small_limit = if shape.large_values { 150_000 } else { dice.between(600, 1_500) };
         let mut used = BTreeSet::new();
         for (feature, _, percent) in Feature::ALL {
             let drawn = dice.below(100) < *percent;
@@ -88,7 +108,20 @@ impl Features {
         }
         let new_sessions =
             if used.contains(&Feature::LocalSessions) { local } else { NewSessions::Global };
-        Features { used, new_sessions, observer_delay_ms }
+        let max_txn_bytes =
+            if used.contains(&Feature::SizeLimits) { small_limit as usize } else { 1 << 20 };
+        let mut bytes = |least, most| dice.between(least, most) as usize;
+        let flow_limits = match used.contains(&Feature::BackPressure) {
+            true => FlowLimits {
+                server_bytes: bytes(300, 5_000),
+                connection_bytes: bytes(200, 3_000),
+                light_connection_bytes: bytes(0, 400),
+                light_server_bytes: bytes(0, 1_000),
+                output_bytes: bytes(0, 500),
+            },
+            false => FlowLimits::DEFAULT,
+        };
+        Features { used, new_sessions, max_txn_bytes, flow_limits, observer_delay_ms }
     }
 
     /// Whether the run uses `feature`.
@@ -99,6 +132,12 @@ impl Features {
     /// The features that the run uses.
     pub fn all(&self) -> impl Iterator<Item = Feature> {
         self.used.iter().copied()
+    }
+
+    /// Whether the run may imitate the fuzzy snapshots of Apache ZooKeeper. A closeSession without
+    /// its paths cannot always be replayed exactly over one (ZOOKEEPER-3145).
+    pub fn allow_fuzzy_snapshots(&self) -> bool {
+        !self.has(Feature::UnlistedCloses) && !self.has(Feature::SizeLimits)
     }
 
     /// The replica's settings for these features.

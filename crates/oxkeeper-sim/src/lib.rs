@@ -19,12 +19,14 @@
 //! | [`clock`] | clocks that drift, stand and jump |
 //! | [`plan`] | what the seed decides before the run begins |
 //! | [`faults`] | what goes wrong: processes, network, disks |
+//! | [`backup`] | backups and restores |
 //! | [`clients`] | what they send, what they may see |
 //! | [`check`], [`violation`] | what must hold, by name |
 //! | [`overheard`] | servers that accuse each other |
 //! | [`trace`], [`tell`], [`dice`] | record, its words, and randomness |
 //! | [`run`], [`shrink`] | one seed; a failing one made smaller |
 
+pub mod backup;
 pub mod check;
 pub mod clients;
 pub mod clock;

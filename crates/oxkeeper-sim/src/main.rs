@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use oxkeeper_sim::features::Feature;
+use oxkeeper_sim::run::run_unrecorded;
 use oxkeeper_sim::{Failure, Summary, Wishes, run_seed, shrink};
 
 const USAGE: &str = "\
@@ -132,7 +133,10 @@ fn run_all(args: &Args) -> (Summary, Option<Box<Failure>>) {
             if seed >= args.seeds.end {
                 return;
             }
-            let result = run_seed(seed, &args.wishes, args.verbose);
+            let result = match args.all && !args.verbose {
+                true => run_unrecorded(seed, &args.wishes),
+                false => run_seed(seed, &args.wishes, args.verbose),
+            };
             let Ok(mut outcome) = outcome.lock() else { return };
             match result {
                 Ok(summary) => outcome.0 += &summary,

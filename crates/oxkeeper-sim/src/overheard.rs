@@ -12,6 +12,9 @@ use tracing::{Event, Level, Metadata, Subscriber};
 const OF_DISKS: [&str; 3] =
     ["oxkeeper_node::store", "oxkeeper_node::loading", "oxkeeper_node::old_proposals"];
 
+/// Parts of the warnings that correct servers give: read-only mode, and requests that are too large.
+const EXPECTED: [&str; 2] = ["serving clients that only read", "jute.maxbuffer"];
+
 thread_local! {
     static WARNED: RefCell<Option<String>> = const { RefCell::new(None) };
 }
@@ -49,7 +52,9 @@ impl Subscriber for Listener {
     fn event(&self, event: &Event<'_>) {
         let mut text = Text(String::new());
         event.record(&mut text);
-        WARNED.with_borrow_mut(|warned| _ = warned.get_or_insert(text.0));
+        if !EXPECTED.iter().any(|expected| text.0.contains(expected)) {
+            WARNED.with_borrow_mut(|warned| _ = warned.get_or_insert(text.0));
+        }
     }
 
     fn enter(&self, _: &Id) {}

@@ -142,6 +142,8 @@ impl Plan {
             work_end: faults_end + 4_000_000,
             give_up: 0,
         };
+        plan.work.rules.max_txn_bytes = plan.features.max_txn_bytes;
+        plan.work.rules.lists_ephemerals = !plan.features.has(Feature::UnlistedCloses);
         if plan.shape.joiners.is_some() {
             // The operator. A disk that breaks its promises while others go is one fault too many.
             plan.clients += 1;

@@ -230,6 +230,17 @@ pub struct Failure {
     pub lines: Vec<String>,
 }
 
+/// Runs one seed without recording its events, so a failure has no lines.
+pub fn run_unrecorded(seed: u64, wishes: &Wishes) -> Result<Summary, Box<Failure>> {
+    let mut trace = Trace::new(false, false);
+    match attempt(seed, wishes, &mut trace) {
+        Ok(summary) => Ok(Summary { traces: trace.hash(), ..summary }),
+        Err(violation) => {
+            Err(Box::new(Failure { seed, wishes: wishes.clone(), violation, lines: Vec::new() }))
+        }
+    }
+}
+
 /// Runs one seed. A failing seed is run again to collect its events. `echo`: every event is printed.
 pub fn run_seed(seed: u64, wishes: &Wishes, echo: bool) -> Result<Summary, Box<Failure>> {
     let mut trace = Trace::new(echo, echo);

@@ -51,6 +51,10 @@ pub struct Process {
     pub clients: BTreeMap<ConnId, Accepted>,
     /// For the checks.
     pub seen: Seen,
+    /// When `seen` last changed, in µs.
+    pub changed_at: u64,
+    /// The current step has asked the disk to save a tree that replaces the history.
+    pub installs: bool,
 }
 
 /// How a process ends.
@@ -81,6 +85,11 @@ impl Seen {
 }
 
 impl Process {
+    /// Whether it has no client connection, and nothing waits for its replica.
+    pub fn has_no_clients(&self) -> bool {
+        self.clients.is_empty() && self.mailbox.is_empty()
+    }
+
     /// The replica, between steps.
     pub fn replica(&self) -> &Replica {
         self.node.as_ref().expect("no step is under way").replica()
@@ -216,7 +225,6 @@ impl World<'_> {
     /// It has warned of nothing that it need not.
     fn check_overheard(&self, server: usize) -> Result<(), Violation> {
         match overheard::take() {
-            Some(warning) if warning.contains("serving clients that only read") => Ok(()),
             Some(warning) if !self.may_warn_of_loss(server, &warning) => {
                 Err(Rule::Accusation.broken(format!("s{} says: {warning}", server + 1)))
             }
@@ -239,6 +247,8 @@ impl World<'_> {
                 prepare: PrepareSettings {
                     extended_types: self.plan.work.rules.extended_types,
                     enforce_quota: self.plan.work.rules.enforce_quota,
+                    max_txn_bytes: self.plan.work.rules.max_txn_bytes,
+                    close_session_lists_paths: self.plan.work.rules.lists_ephemerals,
                     ..PrepareSettings::default()
                 },
                 reap_interval_ms: self.plan.work.reap_interval_ms,
@@ -253,6 +263,7 @@ impl World<'_> {
         };
         let Started { shared, node, store, epochs } =
             oxkeeper_node::start(disk, loaded, settings, self.clocks_of_next(server))?;
+        shared.set_flow_limits(self.plan.features.flow_limits);
         let queue = Queue::new(store)?;
         self.servers[server].incarnation += 1;
         self.servers[server].durable = last.max(Zxid::ZERO);
@@ -267,6 +278,8 @@ impl World<'_> {
             mailbox: Vec::new(),
             wake_at: None,
             stopping: false,
+            changed_at: self.now,
+            installs: false,
             queue,
             port: QuorumPort::default(),
             clients: BTreeMap::new(),
@@ -454,6 +467,7 @@ impl World<'_> {
         }
         self.check_overheard(server)?;
         violation.map_or(Ok(()), Err)?;
+        self.follow_restore(server)?;
         self.check_server(server)?;
         self.check_hang(server)?;
         self.probe_exactness(server);
@@ -550,7 +564,10 @@ impl oxkeeper_node::Driver for Surroundings<'_, '_> {
         self.world.send_to_learner(link, packets);
     }
 
-    fn stream(&mut self, link: LinkId, tree: TreeStream) {
+    fn stream(&mut self, link: LinkId, mut tree: TreeStream) {
+        if self.world.imitates_fuzzy() {
+            tree.imitate_fuzzy();
+        }
         self.world.send_tree(link, tree);
     }
 
@@ -574,7 +591,5 @@ impl oxkeeper_node::Driver for Surroundings<'_, '_> {
 
     fn reply(&mut self, client: &Arc<Client>) {
         client.wake();
-        let delay = self.world.dice.below(300);
-        self.world.after(delay, Event::ClientTask { conn: client.id });
     }
 }

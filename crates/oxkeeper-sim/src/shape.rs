@@ -157,7 +157,7 @@ impl Shape {
         let large_values = dice.one_in(10);
         let mut limits = Limits::default();
         let mut outbox = 512 << 20;
-        if !large_values && dice.one_in(6) {
+        if !large_values && dice.one_in(4) {
             limits.queued_bytes = dice.between(6_000, 60_000) as usize;
         }
         // A queue that a DIFF does not fit in would keep its learner out for ever. (The server's holds more

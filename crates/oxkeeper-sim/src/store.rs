@@ -9,21 +9,20 @@ use oxkeeper_node::{
     Store, StoreSettings, load_state,
 };
 use oxkeeper_proto::Zxid;
-use oxkeeper_replica::{Input, Shared};
+use oxkeeper_replica::{Input, Shared, StateId};
 use oxkeeper_state::Options;
 use oxkeeper_storage::{LoadOptions, LogOptions, MarkSync, OnLostTail, StorageError};
 use oxkeeper_zab::DiskRequest;
 use oxkeeper_zab::Input as Z;
 use oxkeeper_zab::{LogRead, Membership};
 
+use crate::backup::BackupProgress;
 use crate::disk::apache::Attic;
 use crate::disk::trust::UnderWay;
 use crate::disk::{FuseDisk, Phase};
 use crate::server::{Death, Mail, Server};
 use crate::violation::Violation;
 use crate::world::{Due, World};
-
-const RECORD_LIMIT: usize = 1 << 20;
 
 /// Work of the log thread.
 #[derive(Debug)]
@@ -45,6 +44,10 @@ pub struct Queue {
     busy_since: u64,
     /// A periodic snapshot being written while transactions go on.
     snapshot: Option<SnapshotJob<FuseDisk>>,
+    /// Backups that an operator has asked for.
+    pub backup: BackupProgress,
+    /// A backup whose file has just been published and is not checked yet.
+    published: Option<(StateId, String)>,
 }
 
 impl Queue {
@@ -58,6 +61,8 @@ impl Queue {
             busy: Vec::new(),
             busy_since: 0,
             snapshot: None,
+            backup: BackupProgress::default(),
+            published: None,
         })
     }
 
@@ -105,7 +110,7 @@ impl World<'_> {
             log: LogOptions {
                 preallocate_kib: self.plan.disk.preallocate_kib,
                 force_sync: self.plan.disk.force_sync,
-                record_limit: RECORD_LIMIT,
+                record_limit: self.plan.features.max_txn_bytes,
             },
             snap_count: self.plan.snap_count,
             snap_size_kib: -1,
@@ -117,7 +122,7 @@ impl World<'_> {
             },
             load: LoadSettings {
                 options: LoadOptions {
-                    record_limit: RECORD_LIMIT,
+                    record_limit: self.plan.features.max_txn_bytes,
                     recent: self.plan.commit_log_count,
                     on_lost_tail: match self.plan.shape.is_standalone() {
                         true => OnLostTail::Refuse,
@@ -199,6 +204,9 @@ impl World<'_> {
         if !self.survives(server, result, "disk queue")? {
             return Ok(());
         }
+        if let Some((state, name)) = self.queue(server).and_then(|queue| queue.published.take()) {
+            self.backup_published(server, state, &name)?;
+        }
         self.start_disk(server);
         let idle = self.queue(server).is_some_and(|queue| queue.is_idle());
         if idle && self.dice.one_in(4) {
@@ -258,8 +266,14 @@ impl World<'_> {
             self.changes_history(server, op);
         }
         let Some(queue) = self.queue(server) else { return Ok(()) };
+        let publishes = matches!(ops.first(), Some(Op::Publish { .. }));
+        let backup = queue.backup.running.take_if(|_| publishes);
         let mut all = Vec::new();
         let result = queue.store.carry_out(ops, &mut |done| all.push(done));
+        queue.published = backup.zip(all.iter().find_map(|done| match done {
+            Done::Published { name, .. } => Some(name.clone()),
+            _ => None,
+        }));
         if result.is_ok() {
             self.has_changed_history(server);
             all.into_iter().for_each(|done| self.done(server, done));
@@ -304,8 +318,13 @@ impl World<'_> {
                 self.note_durable(server, &input);
                 self.mail(server, Mail::Input(input));
             }
-            Done::TakeSnapshot(job) => {
+            Done::TakeSnapshot(mut job) => {
+                let fuzzy = self.imitates_fuzzy();
                 if let Some(queue) = self.queue(server) {
+                    queue.backup.running = queue.backup.wanted.take();
+                    if fuzzy && queue.backup.running.is_none() {
+                        job.imitate_fuzzy();
+                    }
                     queue.snapshot = Some(job);
                 }
                 self.after_for(server, 500, Due::SnapshotStep);
@@ -317,6 +336,11 @@ impl World<'_> {
             Done::Purged(Err(error)) => self.note(|| format!("s{} purge: {error}", server + 1)),
             Done::Synced(_) | Done::SnapshotBegun | Done::Outdated | Done::Reached(_) => {}
         }
+    }
+
+    /// Draws whether a snapshot or SNAP stream is fuzzy, as those of Apache ZooKeeper are.
+    pub fn imitates_fuzzy(&mut self) -> bool {
+        self.plan.features.allow_fuzzy_snapshots() && !self.dice.one_in(3)
     }
 
     /// What an answer says about the disk.

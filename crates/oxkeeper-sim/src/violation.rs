@@ -32,6 +32,10 @@ pub enum Rule {
     AckedIsDurable,
     /// Epoch files only grow, and say no more than the history behind them.
     Epochs,
+    /// A backup is the tree with its ACLs and sessions at exactly one zxid.
+    Backup,
+    /// A restore installs a backup unchanged, and later zxids are in an epoch above the backup's.
+    Restore,
     // ---- clients
     /// An acknowledged write survives.
     Durability,
@@ -58,8 +62,10 @@ pub enum Rule {
     Digest,
     /// A correct server is never accused of breaking the protocol, and warns of nothing.
     Accusation,
-    /// Queues stay within their bounds.
+    /// Queues and transactions stay within their bounds.
     Bounds,
+    /// The traffic of clients alone ends no role and closes no connection.
+    Overload,
     /// A disk that keeps its promises loads without an error, and all of it. After damage a start gives the
     /// history as it was, says what is missing, or refuses with the name of the file: see `disk::loaded`.
     Storage,

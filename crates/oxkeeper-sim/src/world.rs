@@ -6,13 +6,16 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use oxkeeper_node::RoleId;
 use oxkeeper_zab::LogRead;
 
+use crate::backup::Backups;
 use crate::check::Checks;
 use crate::clients::SimClient;
 use crate::clients::aimed::Aimed;
+use crate::clients::port::Woken;
 use crate::dice::Dice;
 use crate::disk::Aims;
 use crate::election_port::ElectionPort;
 use crate::faults::{Ailment, Fault, FaultState};
+use crate::features::Feature;
 use crate::net::{Conn, ConnId, Cut, Network};
 use crate::plan::{Plan, Wishes};
 use crate::run::Summary;
@@ -57,6 +60,10 @@ pub enum Event {
     },
     Strike {
         number: usize,
+    },
+    /// A restore that overlaps with another one.
+    Upload {
+        server: usize,
     },
     FaultsEnd,
     Heal {
@@ -165,10 +172,14 @@ pub struct World<'t> {
     pub net: Network,
     /// Connections.
     pub conns: BTreeMap<ConnId, Conn>,
+    /// Client connections whose tasks are to run.
+    pub woken: Woken,
     /// Election connections.
     pub elections: ElectionPort,
     /// What must hold.
     pub checks: Checks,
+    /// Backups and restores.
+    pub backups: Backups,
     /// Counters.
     pub summary: Summary,
     /// Faults under way.
@@ -201,7 +212,9 @@ impl<'t> World<'t> {
             plan,
             net: Network::default(),
             conns: BTreeMap::new(),
+            woken: Woken::default(),
             elections: ElectionPort::default(),
+            backups: Backups::default(),
             summary: Summary::default(),
             faults: FaultState::default(),
             aims,
@@ -236,6 +249,9 @@ impl<'t> World<'t> {
 
     /// Runs from the first start to the quiet end.
     pub fn run(&mut self) -> Result<(), Violation> {
+        let features: Vec<_> = self.plan.features.all().map(Feature::name).collect();
+        let kind = self.plan.kind();
+        self.note(|| format!("{kind}, with {features:?}"));
         self.inherit()?;
         for server in 0..self.servers.len() {
             let mut delay = self.dice.below(200_000);
@@ -257,6 +273,7 @@ impl<'t> World<'t> {
         while let Some((at, event)) = self.agenda.pop() {
             self.now = at;
             self.handle(event)?;
+            self.schedule_woken();
             if self.now >= next_quiet_check {
                 next_quiet_check = self.now + 200_000;
                 if self.is_quiet() {
@@ -304,6 +321,7 @@ impl<'t> World<'t> {
             Event::ClientTask { conn } => return self.client_task(conn),
             Event::Aimed { client, action } => self.act_aimed(client, action),
             Event::Strike { number } => self.strike(number),
+            Event::Upload { server } => self.upload(server, false),
             Event::FaultsEnd => self.end_faults(),
             Event::Heal { cut } => {
                 self.faults.disturbed = self.now;

@@ -9,6 +9,7 @@ use oxkeeper_proto::{Acl, Encode, ErrorCode, OpCode};
 
 use crate::check::model::{Change, Model, Node, Owner, split};
 use crate::check::quota::{limits_path, number, stats_path};
+use crate::check::size::{Refusal, list_fits};
 use crate::clients::ops::{AclChoice, BEN, Create, Mode, Op};
 
 /// May read data and children.
@@ -26,6 +27,10 @@ pub struct Rules {
     pub extended_types: bool,
     /// `enforceQuota`.
     pub enforce_quota: bool,
+    /// Maximum bytes of a transaction.
+    pub max_txn_bytes: usize,
+    /// `closeSessionTxn.enabled`.
+    pub lists_ephemerals: bool,
 }
 
 /// Whether a session may write, or the error that it gets.
@@ -88,6 +93,8 @@ pub struct Attempt<'m> {
     pub ben: bool,
     /// May the session write, or why not?
     pub standing: Standing,
+    /// The leader has refused the write for its size, and was entitled to.
+    pub(super) refusal: Option<Refusal>,
     /// The state whose usage counts for quotas.
     pub quota_at: i64,
     /// What changes.
@@ -109,6 +116,9 @@ impl Attempt<'_> {
     /// The transaction that the request must become, and the reply that it must get.
     pub fn make<'a>(&mut self, op: &'a Op) -> (Txn<'a>, Reply) {
         let result = match op {
+            // A leader refuses the write of a session that has moved without looking at it.
+            _ if self.standing.any == Err(ErrorCode::SessionMoved) => Err(ErrorCode::SessionMoved),
+            _ if self.refusal == Some(Refusal::Whole) => Err(ErrorCode::BadArguments),
             Op::Multi(ops) => return self.multi(ops),
             Op::Close => Ok(self.close()),
             op => self.one(op),
@@ -247,7 +257,8 @@ impl Attempt<'_> {
         let mut parts = Vec::new();
         let mut body = Vec::new();
         for (nth, op) in ops.iter().enumerate() {
-            match self.one(op) {
+            let fits = ensure(self.refusal != Some(Refusal::Part(nth)), ErrorCode::BadArguments);
+            match fits.and_then(|()| self.one(op)) {
                 Ok((txn, reply)) => {
                     let kind = match op.code() {
                         OpCode::CreateContainer | OpCode::CreateTtl => OpCode::Create2,
@@ -267,7 +278,8 @@ impl Attempt<'_> {
     fn close<'a>(&mut self) -> Done<'a> {
         let paths = self.model.ephemerals(self.session, i64::MAX);
         let paths: Vec<_> = paths.into_iter().map(|path| path.to_owned().into()).collect();
-        (Txn::CloseSession { paths: Some(paths) }, Vec::new())
+        let listed = if list_fits(&paths, self.rules.max_txn_bytes) { paths } else { Vec::new() };
+        (Txn::CloseSession { paths: self.rules.lists_ephemerals.then_some(listed) }, Vec::new())
     }
 
     /// Hard limits, by the usage at [`Attempt::quota_at`].

@@ -2,18 +2,23 @@
 //! `docs/spec/client-protocol.md` says on top of those before it, and is what its reply tells.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
+use bytes::Bytes;
 use oxkeeper_proto::txn::{Payload, Txn, TxnHeader};
 use oxkeeper_proto::{Epoch, ErrorCode, OpCode, Zxid};
 use oxkeeper_replica::NewSessions;
 
 use crate::check::attempt::{Attempt, Reply, Rules, Standing, agree, has_failed};
 use crate::check::history::History;
+use crate::check::image::Image;
 use crate::check::lives::Lives;
 use crate::check::members::{Members, judge};
 use crate::check::model::{Change, Model, Owner, SessionRecord};
+use crate::check::size::refusal;
 use crate::check::writes::{Answer, Asked, WriteId, Writes};
 use crate::clients::ops::{Mode, Op};
+use crate::clients::workload::LAST_OF_SETUP;
 use crate::net::ConnId;
 use crate::violation::{Rule, Violation};
 
@@ -40,6 +45,10 @@ pub struct ClientChecks {
     /// The writes that clients have sent.
     pub writes: Writes,
     turns: BTreeMap<i64, Turns>,
+    /// Backups that a server has installed, by the zxid that it has given them.
+    pub restores: BTreeMap<i64, Rc<Image>>,
+    /// The highest zxid of any backup whose restore is committed.
+    restored: Option<Zxid>,
     /// Epochs of the servers that lead.
     pub epochs: BTreeMap<usize, Epoch>,
     /// State of each of them after its last step.
@@ -106,9 +115,25 @@ impl ClientChecks {
     /// A server begins to lead with a history that ends at or before `begin`: to it all sessions of that time
     /// are as if just heard.
     pub fn begin_to_lead(&mut self, server: usize, now_ms: u64, begin: i64) {
-        let live = self.model.sessions.iter().filter(|(_, record)| record.lives_at(begin));
-        let live = live.map(|(session, record)| (*session, record.timeout_ms));
-        self.lives.leads(server, now_ms, live);
+        self.lives.leads(server, now_ms, self.model.sessions_at(begin));
+    }
+
+    /// A server has installed a backup as `zxid`. It may or may not become committed.
+    pub fn restore_proposed(&mut self, zxid: Zxid, image: Rc<Image>) {
+        self.history.log(zxid, &Bytes::new());
+        let ended = self.lives.global.iter().filter(|session| !image.has_session(**session));
+        self.lives.ending.extend(ended);
+        self.restores.insert(zxid.0, image);
+    }
+
+    fn commit_restore(&mut self, zxid: Zxid, image: &Image) {
+        image.restore(&mut self.model, zxid.0);
+        self.model.keep();
+        self.history.push(zxid, Vec::new());
+        self.restored = self.restored.max(Some(image.zxid));
+        self.setup_done = self.model.get(LAST_OF_SETUP).is_some();
+        let name = if image.foreign { "restore from another ensemble" } else { "restore" };
+        *self.counts.entry(name.to_owned()).or_default() += 1;
     }
 
     /// A leader proposes something: does a session begin or end with it?
@@ -137,6 +162,14 @@ impl ClientChecks {
 
     /// A transaction is committed.
     pub fn commit(&mut self, zxid: Zxid, members: &Members) -> Result<(), Violation> {
+        if let Some(image) = self.restores.get(&zxid.0).cloned() {
+            self.commit_restore(zxid, &image);
+            return Ok(());
+        }
+        if let Some(restored) = self.restored.filter(|restored| zxid.epoch() <= restored.epoch()) {
+            return Err(Rule::Restore
+                .broken(format!("{zxid} is committed after a backup of {restored} was restored")));
+        }
         let bytes = self.history.payload(zxid)?;
         let payload = Payload::decode(&bytes)
             .map_err(|error| Rule::Integrity.broken(format!("{zxid}: {error}")))?;
@@ -157,6 +190,9 @@ impl ClientChecks {
             (Txn::Delete { op: OpCode::DeleteContainer, path }, TxnHeader { client_id: 0, .. }) => {
                 self.reaped(&header, path)?
             }
+            (Txn::Multi(parts), TxnHeader { client_id: 0, .. }) => {
+                self.deleted_again(zxid.0, parts)?
+            }
             // A leader that gives way must have proposed something.
             (Txn::Error(_), TxnHeader { client_id: 0, .. }) if zxid.counter() == 1 => Vec::new(),
             (txn, _) => self.asked_for(&header, txn, members)?,
@@ -168,7 +204,13 @@ impl ClientChecks {
         }
         *self.counts.entry(name_of(&payload)).or_default() += 1;
         self.model.keep();
+        let unlisted = !changes.is_empty()
+            && matches!(&payload.txn, Txn::CloseSession { paths } if paths.iter().all(Vec::is_empty));
         self.history.push(zxid, changes);
+        if unlisted {
+            self.history.last_is_unordered();
+            *self.counts.entry("close without its paths".to_owned()).or_default() += 1;
+        }
         Ok(())
     }
 
@@ -177,8 +219,7 @@ impl ClientChecks {
         header: &TxnHeader,
         timeout_ms: i32,
     ) -> Result<Vec<Change>, Violation> {
-        let created = header.zxid;
-        let record = SessionRecord { timeout_ms, created, closed: None, ephemerals: Vec::new() };
+        let record = SessionRecord::new(timeout_ms, header.zxid);
         match self.model.sessions.insert(header.client_id, record) {
             None => Ok(Vec::new()),
             Some(_) => Err(Rule::Sessions
@@ -200,6 +241,22 @@ impl ClientChecks {
         let mut changes = Vec::new();
         self.model.delete(zxid, path, &mut changes);
         Ok(changes)
+    }
+
+    /// The leader repeats the deletes of a closeSession whose paths did not fit into its record.
+    fn deleted_again(&mut self, zxid: i64, parts: &[Txn<'_>]) -> Result<Vec<Change>, Violation> {
+        for part in parts {
+            match part {
+                Txn::Delete { path, .. } if self.model.get(path).is_none() => {
+                    self.model.delete_again(zxid, path);
+                }
+                _ => {
+                    return Err(Rule::Ephemerals
+                        .broken(format!("{part:?} at {zxid:#x} does not repeat a delete")));
+                }
+            }
+        }
+        Ok(Vec::new())
     }
 
     /// Finds the write that has become this transaction, and applies it to the model.
@@ -359,6 +416,7 @@ impl ClientChecks {
                 session: header.client_id,
                 ben,
                 standing,
+                refusal: refusal(op, txn, self.rules.max_txn_bytes),
                 quota_at,
                 changes: Vec::new(),
             };
@@ -407,6 +465,10 @@ impl ClientChecks {
             for path in paths.iter().flatten() {
                 self.model.delete(header.zxid, path, &mut changes);
             }
+            let unlisted = self.model.ephemerals(header.client_id, i64::MAX);
+            for path in unlisted.into_iter().map(str::to_owned).collect::<Vec<_>>() {
+                self.model.delete(header.zxid, &path, &mut changes);
+            }
         }
         let ephemeral =
             |op: &Op| matches!(op, Op::Create(create) if create.mode == Mode::Ephemeral);
@@ -424,11 +486,7 @@ impl ClientChecks {
 
 /// Whether the leader has refused the write because its session has moved to another server.
 fn says_moved(txn: &Txn<'_>) -> bool {
-    let first = match txn {
-        Txn::Multi(parts) => parts.first(),
-        txn => Some(txn),
-    };
-    matches!(first, Some(Txn::Error(code)) if *code == ErrorCode::SessionMoved.code())
+    matches!(txn, Txn::Error(code) if *code == ErrorCode::SessionMoved.code())
 }
 
 /// What a transaction is counted as.
@@ -439,6 +497,7 @@ fn name_of(payload: &Payload<'_>) -> String {
             None => format!("error {code}"),
         },
         (txn @ Txn::Multi(_), _) if has_failed(txn) => "failed multi".to_owned(),
+        (Txn::Multi(_), _) if payload.header.client_id == 0 => "repeated deletes".to_owned(),
         (Txn::CloseSession { .. }, 0) => "expiry".to_owned(),
         (txn, _) => match OpCode::from_code(txn.kind()) {
             Some(code) => format!("{code:?}"),

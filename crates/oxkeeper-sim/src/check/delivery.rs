@@ -47,6 +47,8 @@ struct FollowedLog {
     announced: Option<Epoch>,
     /// The log that an adopted tree replaces once it is saved.
     replaced: Option<Vec<Entry>>,
+    /// The last zxid of the history that the latest adopted tree has replaced.
+    replaced_last: Option<Zxid>,
 }
 
 impl FollowedLog {
@@ -143,9 +145,23 @@ impl Deliveries {
     pub fn adopts(&mut self, server: usize) {
         let log = self.log(server);
         let old = std::mem::take(&mut log.entries);
+        log.replaced_last = old.last().map(|last| last.zxid).or(log.base);
         log.replaced.get_or_insert(old);
         log.base = None;
         log.begin_role();
+    }
+
+    /// The tree that `server` has just adopted is a backup. It counts as the proposal `zxid`.
+    pub fn restores(&mut self, server: usize, zxid: Zxid) -> Result<(), Violation> {
+        let previous = self.log(server).replaced_last;
+        match self.broadcast.insert(zxid, Broadcast { hash: 0, server, previous }) {
+            None => Ok(()),
+            Some(other) => Err(Rule::Agreement.broken(format!(
+                "s{} restores a backup as {zxid}, which s{} has used already",
+                server + 1,
+                other.server + 1
+            ))),
+        }
     }
 
     /// An adopted tree is on disk; it ends at `last`.

@@ -12,6 +12,7 @@ use oxkeeper_zab::Proposal;
 use crate::check::tree;
 use crate::net::ConnId;
 use crate::server::{Mail, Seen};
+use crate::tell;
 use crate::violation::{Rule, Violation};
 use crate::world::World;
 
@@ -59,6 +60,13 @@ impl World<'_> {
         for zxid in checks.history.logged_until(applied) {
             checks.commit(zxid, &self.checks.members)?;
         }
+        let serves = self.servers[server].process.as_ref().is_some_and(|it| it.seen.serving);
+        if serves && !checks.lives.is_leader(server) {
+            // A restore has ended.
+            let now_ms = self.clocks(server).mono_ms;
+            self.checks.clients.begin_to_lead(server, now_ms, applied.0);
+            self.compare_tree(server)?;
+        }
         self.follow_clock(server)
     }
 
@@ -67,6 +75,7 @@ impl World<'_> {
         let now_ms = self.clocks(0).mono_ms;
         let checks = &mut self.checks.clients;
         checks.history.forget_behind(last);
+        checks.restores.retain(|zxid, _| *zxid <= last.0);
         for zxid in checks.history.logged_until(last) {
             checks.commit(zxid, &self.checks.members)?;
         }
@@ -158,6 +167,11 @@ impl World<'_> {
             )));
         }
         checks.session_proposed(server, now.mono_ms, &proposal.payload)?;
+        self.note(|| {
+            let (zxid, session) = (tell::zxid(proposal.zxid), header.client_id);
+            let (xid, kind) = (header.cxid, OpCode::from_code(header.kind));
+            format!("s{} proposes {zxid}: {kind:?} of {session:#x}, xid {xid}", server + 1)
+        });
         if header.kind == OpCode::CloseSession.code() && header.cxid == 0 {
             self.aim_at_expiry(header.client_id);
         }

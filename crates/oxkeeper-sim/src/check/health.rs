@@ -42,6 +42,20 @@ impl World<'_> {
             && (*paused_until).max(*frozen_until) <= self.now
     }
 
+    /// Checks that a server that served has not left its role over a full queue while nothing was
+    /// wrong. Back-pressure must keep the traffic of clients below the limits of the queues.
+    pub(super) fn check_overload(&self, server: usize, why: &str) -> Result<(), Violation> {
+        let calm_us = self.now - self.faults.disturbed;
+        if !FULL_QUEUES.contains(&why) || calm_us < self.plan.sync_limit_us() {
+            return Ok(());
+        }
+        Err(Rule::Overload.broken(format!(
+            "nothing was wrong for {} ms, and s{} leaves its role: {why}",
+            calm_us / 1000,
+            server + 1
+        )))
+    }
+
     /// Somebody must lead soon in a calm, and all who are there must serve.
     pub fn check_calm(&mut self) -> Result<(), Violation> {
         self.after(LOOK, Event::Calm);
@@ -109,6 +123,12 @@ pub(super) const ZXIDS_USED_UP: &str = "zxids used up";
 /// Why a learner ends its role whose queue is too small for what it lacks; the next time it gets a snapshot.
 pub(super) const TOO_MUCH_QUEUED: &str = "too much queued";
 
+const DISK_TOO_SLOW: &str = "disk too slow";
+const QUORUM_TOO_SLOW: &str = "quorum too slow";
+
+/// The ends of roles that are caused by the bytes in a queue.
+const FULL_QUEUES: [&str; 3] = [DISK_TOO_SLOW, QUORUM_TOO_SLOW, TOO_MUCH_QUEUED];
+
 /// What the end of a role is counted as.
 pub(super) fn name_of(lost: &Lost) -> &'static str {
     match lost {
@@ -121,8 +141,8 @@ pub(super) fn name_of(lost: &Lost) -> &'static str {
         Lost::Restored => "restored",
         Lost::MembersChanged => "members changed",
         Lost::DiskHangs { .. } => "disk hangs",
-        Lost::DiskTooSlow { .. } => "disk too slow",
-        Lost::QuorumTooSlow { .. } => "quorum too slow",
+        Lost::DiskTooSlow { .. } => DISK_TOO_SLOW,
+        Lost::QuorumTooSlow { .. } => QUORUM_TOO_SLOW,
         Lost::TooMuchQueued { .. } => TOO_MUCH_QUEUED,
         Lost::LeaderClosed(_) => "leader closed",
         Lost::Leader { error: Misbehaved::Silent(_), .. } => "leader silent",

@@ -16,6 +16,8 @@ pub struct Committed {
     pub zxid: i64,
     /// What it changed, in order.
     pub changes: Vec<Change>,
+    /// A server may make the changes in any order, because the transaction does not list them.
+    pub unordered: bool,
 }
 
 /// Proposals, and those of them that are committed.
@@ -86,6 +88,13 @@ impl History {
 
     /// It is committed.
     pub fn push(&mut self, zxid: Zxid, changes: Vec<Change>) {
-        self.committed.push(Committed { zxid: zxid.0, changes });
+        self.committed.push(Committed { zxid: zxid.0, changes, unordered: false });
+    }
+
+    /// The changes of the last committed transaction have no defined order.
+    pub fn last_is_unordered(&mut self) {
+        if let Some(last) = self.committed.last_mut() {
+            last.unordered = true;
+        }
     }
 }

@@ -10,11 +10,13 @@ mod exact;
 mod follow;
 mod health;
 pub mod history;
+pub mod image;
 pub mod lives;
 pub mod members;
 pub mod model;
 pub mod quota;
 pub mod reads;
+mod size;
 pub mod tree;
 pub mod watches;
 pub mod writes;
@@ -54,7 +56,7 @@ pub struct Checks {
     /// What was sent on each link to a learner.
     links: BTreeMap<ConnId, SentLast>,
     /// Largest zxid applied by a serving leader.
-    committed: Zxid,
+    pub committed: Zxid,
 }
 
 /// What a link to a learner has carried last.
@@ -93,12 +95,25 @@ impl World<'_> {
     pub fn check_request(&mut self, server: usize, request: &DiskRequest) -> Result<(), Violation> {
         match request {
             DiskRequest::Append(proposal) => {
-                let entry = Entry::of(proposal);
+                let (entry, len) = (Entry::of(proposal), proposal.payload.len());
+                let limit = self.plan.features.max_txn_bytes;
+                if limit < len {
+                    return Err(Rule::Bounds.broken(format!(
+                        "s{} logs {len} bytes as {}, and the limit is {limit}",
+                        server + 1,
+                        entry.zxid
+                    )));
+                }
                 self.trace.mix(&[server as u64, entry.zxid.0 as u64, entry.hash]);
                 self.checks.deliveries.appended(server, proposal)?;
                 self.follow_proposal(server, proposal)?;
             }
-            DiskRequest::SaveSnapshot => self.checks.deliveries.adopts(server),
+            DiskRequest::SaveSnapshot => {
+                self.checks.deliveries.adopts(server);
+                if let Some(process) = &mut self.servers[server].process {
+                    process.installs = true;
+                }
+            }
             _ => {}
         }
         Ok(())
@@ -227,22 +242,32 @@ impl World<'_> {
         let shared = process.shared.clone();
         let state = shared.state.read();
         // The state itself trusts its digest only once a record has confirmed it.
-        let (zxid, digest, exact) = (state.last_zxid(), tree::digest(&state), state.is_exact());
+        let (zxid, digest, exact) = (state.last_zxid(), tree::digest(&state), state.is_verified());
         if let Some(mismatch) = state.last_digest_mismatch() {
             return Err(
                 Rule::Digest.broken(format!("s{}: digest mismatch {mismatch:?}", server + 1))
             );
         }
         let Some(zab) = process.replica().zab() else {
-            process.seen = Seen { state: ServerState::Leading, serving: true };
+            let serving = process.replica().is_serving();
+            let seen = Seen { state: ServerState::Leading, serving };
+            let before = std::mem::replace(&mut process.seen, seen);
+            if before != seen {
+                process.changed_at = self.now;
+            }
             self.trace.mix(&[self.now, server as u64, zxid.0 as u64, digest]);
+            drop(state);
             let durable = self.servers[server].durable;
+            if !serving {
+                // It is saving a restored tree, and has shown at most what was durable before.
+                self.checks.clients.lives.leads_no_more(server);
+                return self.follow_alone(server, durable.min(Zxid(zxid.0 - 1)));
+            }
             self.checks.committed = self.checks.committed.max(zxid);
             if durable < zxid {
                 return Err(Rule::AckedIsDurable
                     .broken(format!("the server shows {zxid}, and {durable} is on its disk")));
             }
-            drop(state);
             return self.follow_alone(server, zxid);
         };
         let damaged = self.faults.damaged.contains(&me);
@@ -257,11 +282,17 @@ impl World<'_> {
         let (epoch, applied) = (zab.epoch(), zab.applied());
         let loss = zab.last_loss().map(health::name_of);
         let before = std::mem::replace(&mut process.seen, seen);
+        if before != seen {
+            process.changed_at = self.now;
+        }
         if before.state != ServerState::Looking
             && seen.state == ServerState::Looking
             && let Some(lost) = loss
         {
             self.summary.count_loss(lost);
+            if before.serving {
+                self.check_overload(server, lost)?;
+            }
             if [health::ZXIDS_USED_UP, health::TOO_MUCH_QUEUED].contains(&lost) {
                 // Where an epoch has few of them, or a queue has room for few, nobody can expect much of a calm.
                 self.faults.disturbed = self.now;
@@ -394,6 +425,11 @@ impl World<'_> {
                 return Err(
                     Rule::Ephemerals.broken(format!("s{id}: ephemerals outlived their sessions"))
                 );
+            }
+            let admitted = process.shared.admitted_bytes();
+            if admitted != 0 && process.has_no_clients() {
+                return Err(Rule::Bounds
+                    .broken(format!("s{id} counts {admitted} bytes of requests without clients")));
             }
             let tree = dump(&state);
             let digest = state.digest();

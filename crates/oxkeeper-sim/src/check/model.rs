@@ -3,7 +3,7 @@
 //! what that gets wrong.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 use std::rc::Rc;
 
 use oxkeeper_proto::client::EventKind;
@@ -125,12 +125,36 @@ pub struct SessionRecord {
     pub closed: Option<i64>,
     /// Every ephemeral that it ever made.
     pub ephemerals: Vec<Rc<str>>,
+    /// The zxids between an end of the session and the restore that brought it back.
+    gaps: Vec<Range<i64>>,
 }
 
 impl SessionRecord {
+    /// A session that the transaction `created` has made.
+    pub fn new(timeout_ms: i32, created: i64) -> SessionRecord {
+        SessionRecord {
+            timeout_ms,
+            created,
+            closed: None,
+            ephemerals: Vec::new(),
+            gaps: Vec::new(),
+        }
+    }
+
+    /// Brings the session back from `zxid` on, if it was closed.
+    pub fn revive(&mut self, zxid: i64) {
+        self.gaps.extend(self.closed.take().map(|closed| closed..zxid));
+    }
+
+    /// The zxid that has closed the session, if it is closed after `zxid`.
+    pub fn closed_by(&self, zxid: i64) -> Option<i64> {
+        let gap = self.gaps.iter().find(|gap| gap.contains(&zxid));
+        gap.map(|gap| gap.start).or(self.closed.filter(|closed| *closed <= zxid))
+    }
+
     /// Is it there after `zxid`, and not closed?
     pub fn lives_at(&self, zxid: i64) -> bool {
-        self.created <= zxid && self.closed.is_none_or(|closed| zxid < closed)
+        self.created <= zxid && self.closed_by(zxid).is_none()
     }
 }
 
@@ -139,6 +163,12 @@ impl SessionRecord {
 struct Version {
     zxid: i64,
     node: Option<Node>,
+}
+
+/// The version of a node that was current after `zxid`.
+fn at(versions: &[Version], zxid: i64) -> Option<&Node> {
+    let after = versions.partition_point(|version| version.zxid <= zxid);
+    versions[..after].last()?.node.as_ref()
 }
 
 /// The tree at every zxid.
@@ -197,9 +227,7 @@ impl Model {
 
     /// The node as it was after `zxid`.
     pub fn at(&self, path: &str, zxid: i64) -> Option<&Node> {
-        let versions = self.nodes.get(path)?;
-        let after = versions.partition_point(|version| version.zxid <= zxid);
-        versions[..after].last()?.node.as_ref()
+        at(self.nodes.get(path)?, zxid)
     }
 
     /// Zxids in `from..=to` at which the node changed.
@@ -218,6 +246,17 @@ impl Model {
         self.nodes
             .iter()
             .filter_map(|(path, versions)| Some((&**path, versions.last()?.node.as_ref()?)))
+    }
+
+    /// All nodes that were there after `zxid`.
+    pub fn all_at(&self, zxid: i64) -> impl Iterator<Item = (&str, &Node)> {
+        self.nodes.iter().filter_map(move |(path, versions)| Some((&**path, at(versions, zxid)?)))
+    }
+
+    /// The sessions that were there after `zxid`, with their timeouts in ms.
+    pub fn sessions_at(&self, zxid: i64) -> impl Iterator<Item = (i64, i32)> {
+        let live = self.sessions.iter().filter(move |(_, record)| record.lives_at(zxid));
+        live.map(|(session, record)| (*session, record.timeout_ms))
     }
 
     /// Paths that ever began with `prefix`.
@@ -315,6 +354,14 @@ impl Model {
         self.put(zxid, above, Some(parent));
         let path = Rc::from(path);
         changes.push(Change { kind: EventKind::NodeDeleted, path, acl, parent_acl });
+    }
+
+    /// Deletes a node again that is gone already, which only raises the pzxid of its parent.
+    pub fn delete_again(&mut self, zxid: i64, path: &str) {
+        let above = split(path).0;
+        if let Some(parent) = self.get(above).cloned() {
+            self.put(zxid, above, Some(Node { pzxid: zxid, ..parent }));
+        }
     }
 
     /// Gives a node that is there other data.

@@ -14,6 +14,11 @@ pub fn digest(state: &State) -> u64 {
 
 /// How the state differs from what the model is now; `None`: in nothing.
 pub fn difference(state: &State, model: &Model) -> Option<String> {
+    difference_at(state, model, i64::MAX)
+}
+
+/// How the state differs from what the model was after `zxid`, or `None` if it does not.
+pub fn difference_at(state: &State, model: &Model, zxid: i64) -> Option<String> {
     let tree = &state.tree;
     let mut open = vec![Tree::ROOT];
     let mut count = 0;
@@ -26,7 +31,7 @@ pub fn difference(state: &State, model: &Model) -> Option<String> {
             continue;
         }
         count += 1;
-        let Some(right) = model.get(path) else {
+        let Some(right) = model.at(path, zxid) else {
             return Some(format!("{path} is there, where nothing is right"));
         };
         let owner = match tree.owner_kind(node) {
@@ -45,11 +50,9 @@ pub fn difference(state: &State, model: &Model) -> Option<String> {
             return Some(format!("{path} has another ACL than {:?}", right.acl));
         }
     }
-    if count != model.live() {
-        let missing = model.all().find(|(path, _)| tree.lookup(path).is_none());
+    if count != model.all_at(zxid).count() {
+        let missing = model.all_at(zxid).find(|(path, _)| tree.lookup(path).is_none());
         return Some(format!("{} is missing", missing.map_or("nothing", |(path, _)| path)));
     }
-    let live = model.sessions.iter().filter(|(_, record)| record.closed.is_none());
-    let live = live.map(|(session, record)| (*session, record.timeout_ms));
-    (!state.sessions().eq(live)).then(|| "the sessions differ".to_owned())
+    (!state.sessions().eq(model.sessions_at(zxid))).then(|| "the sessions differ".to_owned())
 }

@@ -165,6 +165,12 @@ impl Watching {
             return Ok(());
         }
         self.advance(history, zxid);
+        if history.between(zxid - 1, zxid).iter().any(|txn| txn.unordered)
+            && self.due.front().is_some_and(|(first, _)| *first == zxid)
+            && let Some(at) = self.due.iter().position(|due| (due.0, &due.1) == (zxid, &told))
+        {
+            self.due.swap(0, at);
+        }
         match self.due.pop_front() {
             Some(due) if due == (zxid, told.clone()) => Ok(()),
             Some(due) => Err(Rule::Watches

@@ -15,6 +15,8 @@ pub enum Aimed {
     Pipeline,
     /// Sends one write.
     Write,
+    /// Changes ACLs and several znodes in a multi.
+    Change,
     /// Drops the connection with writes in flight, resumes the session on any server, and writes
     /// at once.
     Reconnect {
@@ -31,6 +33,17 @@ impl World<'_> {
                 // Half of them come at the very beginning, where a transfer takes place.
                 let delay = self.dice.below(if nth < 3 { 4_000 } else { us });
                 self.after(delay, Event::Aimed { client, action: Aimed::Pipeline });
+            }
+        }
+    }
+
+    /// Makes clients change ACLs and send multis within the next `us` microseconds, while a backup
+    /// is being written.
+    pub fn aim_changes(&mut self, us: u64) {
+        for client in 0..self.clients.len() {
+            for _ in 0..2 {
+                let delay = self.dice.below(us);
+                self.after(delay, Event::Aimed { client, action: Aimed::Change });
             }
         }
     }
@@ -75,7 +88,11 @@ impl World<'_> {
                 self.summary.count_event("write during an expiry");
                 self.request(client, conn, ops);
             }
-            Aimed::Pipeline | Aimed::Write => {}
+            Aimed::Change if me.working().is_some() => {
+                let ops = me.changes();
+                self.request(client, conn, ops);
+            }
+            Aimed::Pipeline | Aimed::Write | Aimed::Change => {}
             Aimed::Reconnect { times } => self.reconnect(client, times),
         }
     }

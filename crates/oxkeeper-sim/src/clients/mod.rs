@@ -54,6 +54,8 @@ pub struct SimClient {
     large: bool,
     /// Does it make the tree large? Then a SNAP may take several times initLimit.
     fills: bool,
+    /// The size limit of transactions, if the client sends requests that reach it.
+    limit: Option<usize>,
     xids: Xids,
     /// Whether it waits for a reply as long as the connection is open, and pings meanwhile.
     patient: bool,
@@ -71,7 +73,9 @@ impl SimClient {
             false => Xids::PerSession,
         };
         let patient = dice.one_in(2);
+        let limited = plan.features.has(Feature::SizeLimits) && !plan.shape.large_values;
         SimClient {
+            limit: limited.then_some(plan.features.max_txn_bytes),
             xids,
             patient,
             index,
@@ -234,7 +238,8 @@ impl World<'_> {
         let mut password = me.session.password;
         if purpose == Purpose::Intrude {
             password[0] ^= 1;
-        } else if me.session.id != 0 {
+        }
+        if me.session.id != 0 {
             *self.checks.clients.presented.entry(me.session.id).or_default() += 1;
         }
         let request = ConnectRequest {

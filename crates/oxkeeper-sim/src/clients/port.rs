@@ -1,13 +1,14 @@
 //! The client port: bytes to [`Client`], its inputs to the replica, its output to the connection.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
-use oxkeeper_replica::{Client, Connection, Input, Written};
+use oxkeeper_replica::{Client, Connection, Input, Service, Written};
 
+use crate::clients::ops::Op;
 use crate::net::{ConnId, Message};
 use crate::server::Mail;
-use crate::violation::Violation;
+use crate::violation::{Rule, Violation};
 use crate::world::{Due, Event, World};
 
 /// An accepted connection.
@@ -16,6 +17,10 @@ pub struct Accepted {
     /// As the server sees it.
     pub client: Arc<Client>,
     input: Vec<u8>,
+    /// When it was accepted, in µs.
+    opened_at: u64,
+    /// Bytes have arrived since its task last ran.
+    arrived: bool,
 }
 
 /// Address of a client's machine, by its number in the network.
@@ -23,11 +28,20 @@ pub fn address(node: usize) -> IpAddr {
     IpAddr::V4(Ipv4Addr::new(10, 0, 0, node as u8))
 }
 
-/// The world schedules the tasks itself.
-struct Scheduled;
+/// The connections that a server has woken during the current event.
+pub type Woken = Arc<Mutex<Vec<ConnId>>>;
+
+/// A connection whose task the world runs as an event.
+struct Scheduled {
+    conn: ConnId,
+    woken: Woken,
+}
 
 impl Connection for Scheduled {
-    fn wake(&self) {}
+    fn wake(&self) {
+        self.woken.lock().unwrap_or_else(PoisonError::into_inner).push(self.conn);
+    }
+
     fn write(&self, _: &Client) -> Written {
         Written::NotAll
     }
@@ -43,18 +57,32 @@ impl World<'_> {
         match message {
             Message::Opened => {
                 let peer = SocketAddr::new(address(node), 1000);
-                let client = Arc::new(Client::new(id, peer, mono_ms, Arc::new(Scheduled)));
-                process.clients.insert(id, Accepted { client, input: Vec::new() });
+                let task = Arc::new(Scheduled { conn: id, woken: self.woken.clone() });
+                let client = Arc::new(Client::new(id, peer, mono_ms, task));
+                process.clients.insert(
+                    id,
+                    Accepted { client, input: Vec::new(), opened_at: self.now, arrived: false },
+                );
             }
             Message::Bytes(bytes) => {
                 if let Some(accepted) = process.clients.get_mut(&id) {
                     accepted.input.extend(bytes);
+                    accepted.arrived = true;
                 }
                 let delay = self.dice.below(200);
                 self.after(delay, Event::ClientTask { conn: id });
             }
             Message::End => self.unregister(server, id),
             Message::Vote(_) => {}
+        }
+    }
+
+    /// Schedules the tasks of the connections that were woken.
+    pub fn schedule_woken(&mut self) {
+        let woken = std::mem::take(&mut *self.woken.lock().unwrap_or_else(PoisonError::into_inner));
+        for conn in woken {
+            let delay = self.dice.below(300);
+            self.after(delay, Event::ClientTask { conn });
         }
     }
 
@@ -79,6 +107,12 @@ impl World<'_> {
         let progress =
             client.on_input(&process.shared, &accepted.input, mono_ms * 1000, &mut inputs);
         let taken: Vec<u8> = accepted.input.drain(..progress.consumed).collect();
+        if std::mem::take(&mut accepted.arrived) && progress.paused && served {
+            // Pings stay unparsed while the connection is held back.
+            client.keep_alive(mono_ms);
+            self.checks.clients.lives.heard(id, server, incarnation, client.session(), mono_ms);
+            self.summary.count_event("connection held back");
+        }
         if served {
             self.follow_frames(server, id, client.session(), &taken);
         }
@@ -86,6 +120,9 @@ impl World<'_> {
             self.check_read_tree(server)?;
         }
         let closing = client.take_output(&mut output);
+        if closing || progress.close.is_some() {
+            self.check_close(server, id)?;
+        }
         for input in inputs {
             self.mail(server, Mail::Input(input));
         }
@@ -95,11 +132,41 @@ impl World<'_> {
         }
         if !output.is_empty() {
             self.send(id, 0, Message::Bytes(output));
+            if progress.paused {
+                // The task goes on when the socket has taken the output.
+                let delay = self.dice.below(2_000);
+                self.after(delay, Event::ClientTask { conn: id });
+            }
         }
         if closing {
             self.unregister(server, id);
         }
         Ok(())
+    }
+
+    /// Checks that the server has a reason to close a connection with a session. The amount that
+    /// its client sends or reads is no reason.
+    fn check_close(&self, server: usize, id: ConnId) -> Result<(), Violation> {
+        let Some(process) = &self.servers[server].process else { return Ok(()) };
+        let Some(Accepted { client, opened_at, .. }) = process.clients.get(&id) else {
+            return Ok(());
+        };
+        let (session, checks) = (client.session(), &self.checks.clients);
+        let silent_ms = self.clocks(server).mono_ms.saturating_sub(client.heard_ms());
+        let has_reason = session == 0
+            || *opened_at <= process.changed_at
+            || process.shared.service() != Service::Full
+            || client.timeout_ms() as u64 <= silent_ms
+            || checks.lives.ending.contains(&session)
+            || checks.presented.get(&session).is_some_and(|times| *times > 1)
+            || checks.writes.any(session, |asked| matches!(*asked.op, Op::Close));
+        match has_reason {
+            true => Ok(()),
+            false => Err(Rule::Overload.broken(format!(
+                "s{} closes the connection of {session:#x} for no reason",
+                server + 1
+            ))),
+        }
     }
 
     fn unregister(&mut self, server: usize, id: ConnId) {

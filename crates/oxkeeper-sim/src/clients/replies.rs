@@ -237,8 +237,8 @@ impl World<'_> {
             return Err(Rule::Fifo
                 .broken(format!("a write that was sent later was committed at {later:#x}")));
         }
-        let closed = record.and_then(|record| record.closed);
-        if closed.is_some_and(|closed| closed <= zxid) && !(closes && closed == Some(zxid)) {
+        let closed = record.and_then(|record| record.closed_by(zxid));
+        if closed.is_some() && !(closes && closed == Some(zxid)) {
             return Err(Rule::Sessions.broken(format!("its session has ended at {closed:x?}")));
         }
         link.last_zxid = zxid;
@@ -261,6 +261,9 @@ impl World<'_> {
             }
         } else if let Some(write) = write {
             self.summary.writes += 1;
+            if err == ErrorCode::BadArguments.code() && !matches!(*sent.op, Op::Reconfig(_)) {
+                self.summary.count_event("write refused for its size");
+            }
             self.summary.failed_writes += u64::from(err != 0);
             checks.answered(write, zxid, err, body)?;
             checks.acknowledged(self.now, zxid);

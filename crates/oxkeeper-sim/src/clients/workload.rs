@@ -23,7 +23,9 @@ impl WorkPlan {
     /// The settings of a seed.
     pub fn of(seed: u64) -> WorkPlan {
         let mut dice = Dice::new(seed ^ STREAM);
-        let rules = Rules { extended_types: !dice.one_in(4), enforce_quota: !dice.one_in(3) };
+        let (extended_types, enforce_quota) = (!dice.one_in(4), !dice.one_in(3));
+        // The run's features decide the other rules.
+        let rules = Rules { extended_types, enforce_quota, ..Rules::default() };
         let reap_interval_ms = dice.pick(&[200, 200, 700, 60_000]);
         WorkPlan { rules, reap_interval_ms, seed: seed ^ STREAM }
     }
@@ -132,6 +134,11 @@ impl SimClient {
 
     /// What it asks next.
     pub fn next_op(&mut self) -> Op {
+        if let Some(limit) = self.limit
+            && self.dice.one_in(if self.mood == Mood::Flood { 2 } else { 10 })
+        {
+            return self.near_limit(limit);
+        }
         match self.dice.below(100) {
             0..16 => self.set_data_of(Where::Register),
             16..28 => self.get_data(Where::Register),
@@ -165,6 +172,42 @@ impl SimClient {
             0 => self.create_in_tree(),
             _ => self.set_data_of(Where::Register),
         }
+    }
+
+    /// A write that is about as long as a transaction may be, or that brings the closeSession of
+    /// its session closer to that limit.
+    fn near_limit(&mut self, limit: usize) -> Op {
+        let limit = limit as u64;
+        let padded = |client: &mut SimClient, least: u64, most: u64| {
+            let mut data = client.value();
+            data.resize(client.dice.between(least, most) as usize, b'x');
+            Op::SetData { path: register(&mut client.dice), data, version: -1 }
+        };
+        match self.dice.below(10) {
+            0..4 => padded(self, limit - 200, limit),
+            4..6 => {
+                let large = (0..3).map(|_| padded(self, limit / 6, limit / 2)).collect::<Vec<_>>();
+                Op::Multi(large.into_iter().chain([self.create_in_tree()]).collect())
+            }
+            6 => {
+                let check = Op::Check { path: register(&mut self.dice), version: -1 };
+                Op::Multi(vec![check; self.dice.between(limit / 30, limit / 10) as usize])
+            }
+            _ => {
+                let name = "e".repeat(self.dice.between(limit / 8, limit / 3) as usize);
+                let create = Create::plain(format!("/seq/{name}"), "");
+                Op::Create(Create { mode: Mode::Ephemeral, sequential: true, ..create })
+            }
+        }
+    }
+
+    /// Writes that a backup gets wrong unless it is exact: a new ACL, and a multi.
+    pub fn changes(&mut self) -> Vec<Op> {
+        let path = format!("/p/{}", self.dice.below(3));
+        let acl = self.dice.pick(&[AclChoice::Open, AclChoice::Ben, AclChoice::BenWrites]);
+        let create = Op::Create(Create::plain(path.clone(), self.value()));
+        let set = |path: &str| Op::SetData { path: path.into(), data: Vec::new(), version: -1 };
+        vec![create, Op::SetAcl { path, acl, version: -1 }, Op::Multi(vec![set("/r0"), set("/t")])]
     }
 
     /// One or two rounds of a sync, a read and a write of the same znode.

@@ -95,7 +95,10 @@ impl World<'_> {
         }
         pad_logs(&disk, &mut dice);
         end_badly(&disk, &mut dice, durable);
-        if dice.one_in(2) && make_fuzzy(&disk, &mut dice) {
+        if dice.one_in(2)
+            && self.plan.features.allow_fuzzy_snapshots()
+            && make_fuzzy(&disk, &mut dice)
+        {
             self.summary.count_disk("fuzzy snapshot");
         }
         // Where no seam is proven a start may refuse this, so it counts as harm.

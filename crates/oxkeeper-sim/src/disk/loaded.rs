@@ -111,7 +111,7 @@ impl World<'_> {
             );
         }
         let (last, digest) = (loaded.state.last_zxid(), tree::digest(&loaded.state));
-        match self.checks.digest_at(last).filter(|_| loaded.state.is_exact()) {
+        match self.checks.digest_at(last).filter(|_| loaded.state.is_verified()) {
             Some(known) if known != digest => Err(Rule::Storage.broken(format!(
                 "{whom} loads a wrong tree: digest {digest:x} at {last}, others have {known:x}"
             ))),

@@ -14,6 +14,7 @@ pub use process::ProcessFault;
 
 use std::collections::BTreeSet;
 
+use crate::backup::BackupAction;
 use crate::net::ConnId;
 use crate::server::Server;
 use crate::world::{Event, World};
@@ -26,6 +27,7 @@ pub enum Fault {
     Network(NetworkFault),
     Disk(DiskFault),
     Clock(ClockFault),
+    Backup(BackupAction),
 }
 
 impl Fault {
@@ -36,6 +38,7 @@ impl Fault {
             Fault::Network(fault) => fault.kind(),
             Fault::Disk(fault) => fault.kind(),
             Fault::Clock(fault) => fault.kind(),
+            Fault::Backup(action) => action.kind(),
         }
     }
 }
@@ -110,6 +113,7 @@ impl World<'_> {
             Fault::Network(fault) => self.strike_network(fault),
             Fault::Disk(fault) => self.strike_disk(fault),
             Fault::Clock(fault) => self.strike_clock(fault),
+            Fault::Backup(action) => self.strike_backup(action),
         }
     }
 

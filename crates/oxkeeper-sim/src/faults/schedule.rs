@@ -1,5 +1,6 @@
 //! When what goes wrong: storms and calm.
 
+use crate::backup::BackupAction;
 use crate::dice::Dice;
 use crate::disk::Phase;
 use crate::faults::{ClockFault, DiskFault, Fault, NetworkFault, ProcessFault, Strike};
@@ -129,8 +130,25 @@ fn draw_for_features(seed: u64, plan: &Plan) -> Vec<Strike> {
             faults.push(Fault::Network(NetworkFault::draw_long_isolation(&mut dice, plan)));
         }
     }
+    let restores = plan.features.has(Feature::Restores);
+    if restores || plan.features.has(Feature::Backups) {
+        for _ in 0..dice.between(2, 8) {
+            faults.push(Fault::Backup(BackupAction::draw_backup(&mut dice, plan)));
+        }
+    }
+    if restores {
+        for _ in 0..dice.between(1, 3) {
+            faults.push(Fault::Backup(BackupAction::draw_restore(&mut dice)));
+        }
+    }
     let strike = |fault| Strike { at: dice.between(FIRST, plan.faults_end), fault };
-    faults.into_iter().map(strike).collect()
+    let mut strikes: Vec<_> = faults.into_iter().map(strike).collect();
+    if restores && dice.one_in(3) {
+        // A restore into a new ensemble, as soon as that has a leader.
+        let fault = Fault::Backup(BackupAction::Restore { foreign: true, overlapping: 0 });
+        strikes.push(Strike { at: 0, fault });
+    }
+    strikes
 }
 
 /// Who led before the run began is missing when it does.
