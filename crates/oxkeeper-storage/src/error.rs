@@ -60,21 +60,26 @@ pub enum LogProblem {
 }
 
 impl LogProblem {
-    fn advice(&self) -> String {
+    fn advice(&self, file: &str) -> String {
         let advice = match self {
             LogProblem::TooLong { len, .. } => return raise_the_limit(*len),
             LogProblem::ShortHeader { .. } => {
-                "The file holds no transaction: if it is the newest log, move it away and start again."
+                "The file holds no transaction: if it is the newest log, move it away and start \
+                 again. If it once had transactions, a single server needs \
+                 -Doxkeeper.acceptLostTail=true for one start, and goes on without them."
             }
             LogProblem::LoneCheck => {
                 "Apache ZooKeeper 3.8 wrote it for a check that a client sent alone. It changes \
-                 nothing; start once with the rescue setting -Doxkeeper.skipLoneChecks=true, which \
-                 skips such records, or restore the directory from another member."
+                 nothing; start with the rescue setting -Doxkeeper.skipLoneChecks=true, which skips \
+                 such records, until the server has written its next snapshot. Or restore the directory from another member."
             }
             _ => {
-                "In an ensemble: move this member's version-2 directories away and let it copy the \
-                 data from the others. A single server: restore a backup, or cut the log there and \
-                 lose what follows."
+                return format!(
+                    "In an ensemble whose other members are serving: move this member's version-2 \
+                     directories away and let it copy the data from the others. A single server: \
+                     restore a backup, or run `oxkeeper log repair {file}`, which prints the steps \
+                     to go on without the damaged record and what follows it."
+                );
             }
         };
         advice.to_owned()
@@ -190,7 +195,7 @@ pub enum StorageError {
         reason: String,
     },
     /// A log file cannot be read further.
-    #[error("{file}, byte {offset}: {problem}. {}", .problem.advice())]
+    #[error("{file}, byte {offset}: {problem}. {}", .problem.advice(.file))]
     Log {
         /// Path of the file.
         file: String,
@@ -202,7 +207,7 @@ pub enum StorageError {
     /// A transaction is missing between two records.
     #[error(
         "{file}, byte {offset}: the log goes from {previous} to {found}; {} (a log file was removed \
-         or damaged). In an ensemble: move this member's \
+         or damaged). In an ensemble whose other members are serving: move this member's \
          version-2 directories away and let it copy the data from the others. A single server: \
          put the missing file back, or restore a backup",
         missing(*.known)
@@ -244,7 +249,7 @@ pub enum StorageError {
     /// Acknowledged transactions are gone from the end of the history.
     #[error(
         "{0}. A log file was removed, cut or damaged: put it back, or restore a backup. If there is \
-         none, start once with oxkeeper.acceptLostTail=true: the server goes on without these \
+         none, start once with -Doxkeeper.acceptLostTail=true: the server goes on without these \
          transactions, and what is left of them is kept beside the log"
     )]
     LostTail(LostTail),
@@ -274,7 +279,7 @@ pub enum StorageError {
     #[error(
         "no valid snapshot found in {directory}, but {log} has transactions: a snapshot is missing. \
          Put it back. If this directory comes from a version that wrote no first snapshot, start \
-         once with snapshot.trust.empty=true"
+         once with snapshot.trust.empty=true in zoo.cfg"
     )]
     NoSnapshot {
         /// The snapshot directory.
@@ -285,7 +290,7 @@ pub enum StorageError {
     /// An epoch file contradicts the history.
     #[error(
         "{file}: {problem}. The epoch files of another directory, or an older copy? Do not edit \
-         them by guess: move this member's version-2 directories away and let it copy the data"
+         them by guess: if the other members are serving, move this member's version-2 directories away and let it copy the data"
     )]
     Epoch {
         /// Path of the file.
