@@ -205,11 +205,22 @@ impl<D: Disk> LogReader<D> {
 /// that the kernel shows although the disk does not have them. A server that votes or leads with
 /// them must own them first. `end`: where the records end.
 pub fn settle<D: Disk>(disk: &D, name: &str, end: u64, cut: bool) -> Result<(), StorageError> {
+    settle_with_limit(disk, name, end, cut, DEFAULT_RECORD_LIMIT)
+}
+
+/// As [`settle`], for a log whose last record may be as long as `record_limit`.
+pub(crate) fn settle_with_limit<D: Disk>(
+    disk: &D,
+    name: &str,
+    end: u64,
+    cut: bool,
+    record_limit: usize,
+) -> Result<(), StorageError> {
     let file = disk.open_for_write(Place::Logs, name)?;
     if cut {
         file.set_len(end)?;
     }
-    let unsure = (BATCH_LIMIT + DEFAULT_RECORD_LIMIT) as u64;
+    let unsure = BATCH_LIMIT.saturating_add(record_limit.max(DEFAULT_RECORD_LIMIT)) as u64;
     let start = end.saturating_sub(unsure);
     let mut bytes = vec![0; (end - start) as usize];
     let len = file.read_at(&mut bytes, start)?;

@@ -10,7 +10,7 @@ use crate::disk::{Disk, DiskFile, Place};
 use crate::error::StorageError;
 use crate::load::{LoadOptions, OnLostTail};
 use crate::log_file::{BATCH_LIMIT, EndOfLog, RECORD_OVERHEAD};
-use crate::log_reader::{LogReader, settle};
+use crate::log_reader::{LogReader, settle_with_limit};
 use crate::names;
 use crate::tail::{self, Behind};
 
@@ -204,7 +204,7 @@ impl<D: Disk> EndOfHistory<'_, D> {
             .unfinished()
             .iter()
             .any(|unfinished| unfinished.newest && unfinished.end == EndOfLog::Torn);
-        settle(self.disk, name, *end, torn || torn_record)
+        settle_with_limit(self.disk, name, *end, torn || torn_record, self.options.record_limit)
     }
 
     fn remove_empty_newest(&self, warnings: &mut Vec<String>) -> Result<(), StorageError> {
