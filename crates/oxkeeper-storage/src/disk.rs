@@ -102,6 +102,44 @@ pub trait Disk: Clone + Send {
     fn sync_dir(&self, place: Place) -> Result<(), DiskError>;
     /// Removes the `initialize` marker beside the log directory; says whether it was there.
     fn take_initialize(&self) -> Result<bool, DiskError>;
+    /// Gives a file the second name `to`, which must not exist, in the same directory. The two names
+    /// may share their bytes, so neither may be changed in place afterwards. The default copies.
+    fn link(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
+        copy_file(self, place, from, to)
+    }
+    /// The time in milliseconds since 1970, for notes to operators; `None` without a clock.
+    fn now_ms(&self) -> Option<i64> {
+        None
+    }
+}
+
+/// Copies a file within a directory. The name is durable after the next [`Disk::sync_dir`].
+pub(crate) fn copy_file<D: Disk>(
+    disk: &D,
+    place: Place,
+    from: &str,
+    to: &str,
+) -> Result<(), DiskError> {
+    let source = disk.open(place, from)?;
+    copy_bytes(&source, &disk.create(place, to)?, source.len()?)
+}
+
+/// Copies the first `len` bytes of `source` into the empty file `target` and syncs that.
+pub(crate) fn copy_bytes(
+    source: &impl DiskFile,
+    target: &impl DiskFile,
+    len: u64,
+) -> Result<(), DiskError> {
+    const CHUNK: u64 = 1 << 20;
+    let mut buffer = vec![0; len.min(CHUNK) as usize];
+    for offset in (0..len).step_by(CHUNK as usize) {
+        let chunk = &mut buffer[..(len - offset).min(CHUNK) as usize];
+        if source.read_at(chunk, offset)? < chunk.len() {
+            return Err(DiskError::new("read", source.path(), io::ErrorKind::UnexpectedEof.into()));
+        }
+        target.write_at(chunk, offset)?;
+    }
+    target.sync().map(drop)
 }
 
 /// Writes a small file so that after a crash it is either the old or the new one: temporary name,

@@ -12,6 +12,8 @@
 //! | [`log_file`], [`log_reader`], `log_batch` | reading one log file, all of them, and long ones on a thread | 4 |
 //! | [`log_cut`] | TRUNC | 5.3 |
 //! | `adoption` | a leader's snapshot replaces the history | 10.6 |
+//! | [`set_aside`] | keeping the history that a TRUNC or SNAP replaces | 10.9 |
+//! | [`identity`] | the ensemble that the directory belongs to | 10.10 |
 //! | [`acknowledged`], [`seams`] | what the log itself cannot say of its end and its seams | 10.4, 10.5 |
 //! | [`log_range`] | old proposals for a DIFF | quorum-protocol 10.4 |
 //! | [`snapshot_writer`], [`snapshot_reader`], [`container`] | snapshots | 6 |
@@ -22,7 +24,7 @@
 //! | [`purge`](mod@purge) | removing what is no longer needed | 11 |
 //!
 //! Invariants of absence: nothing here retries a failed write or sync, starts to write before it is
-//! asked, or knows what a znode is.
+//! asked, or applies a transaction.
 
 pub mod acknowledged;
 mod adoption;
@@ -51,6 +53,7 @@ pub mod real_disk;
 mod replay;
 pub mod roll;
 pub mod seams;
+pub mod set_aside;
 pub mod snapshot_reader;
 pub mod snapshot_writer;
 mod tail;

@@ -14,3 +14,14 @@ pub enum Lineage {
     /// being replaced by a restore. All of it is kept.
     Foreign,
 }
+
+impl Lineage {
+    /// The word for it in files and in JSON.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Lineage::Same => "same",
+            Lineage::Unknown => "unknown",
+            Lineage::Foreign => "foreign",
+        }
+    }
+}

@@ -4,11 +4,15 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::payload_zxid;
 
 use crate::acknowledged::MarkWriter;
-use crate::disk::{Disk, DiskFile, Place};
+use crate::disk::{Disk, DiskFile, Place, copy_bytes};
 use crate::error::{LogProblem, StorageError};
+use crate::lineage::Lineage;
 use crate::log_file::{LogFile, Step};
 use crate::log_reader::{LogReader, log_files};
+use crate::names::TEMPORARY;
+use crate::set_aside::{self, Cause, Replacement};
 use crate::snapshot_reader::{looks_valid, snapshot_files};
+use crate::tail::last_byte;
 
 /// What a cut has left.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +28,7 @@ pub(crate) fn truncate<D: Disk>(
     disk: &D,
     zxid: Zxid,
     record_limit: usize,
+    lineage: Lineage,
     mark: &mut MarkWriter<D>,
 ) -> Result<Truncated, StorageError> {
     let snapshots = snapshot_files(disk)?;
@@ -50,7 +55,10 @@ pub(crate) fn truncate<D: Disk>(
         return Err(StorageError::CannotTruncate { zxid, reason });
     }
 
-    // Before anything goes: what goes was acknowledged and is missed by nobody.
+    let cause = Cause::Trunc;
+    set_aside::keep(disk, &Replacement { cause, zxid, snapshot: None, lineage, record_limit })?;
+
+    // The durable watermark is lowered first, or a crash would make the cut look like a lost tail.
     let acknowledged = mark.mark();
     mark.set(acknowledged.zxid.min(zxid), acknowledged.epoch)?;
     let mut removed = Vec::new();
@@ -112,6 +120,14 @@ fn cut_file<D: Disk>(
         end = log.position();
     }
     let file = disk.open_for_write(Place::Logs, name)?;
+    if set_aside::shares_log(disk, name)? && last_byte(&file, end)?.is_some() {
+        // A set-aside entry keeps the whole file, and the history goes on with a shorter copy.
+        let temporary = format!("{TEMPORARY}{name}");
+        copy_bytes(&file, &disk.create(Place::Logs, &temporary)?, end)?;
+        disk.rename(Place::Logs, &temporary, name)?;
+        disk.sync_dir(Place::Logs)?;
+        return Ok(last);
+    }
     file.set_len(end)?;
     file.sync()?;
     Ok(last)

@@ -27,6 +27,7 @@ use crate::log_cut::{self, Truncated};
 use crate::log_file::{BATCH_LIMIT, DEFAULT_RECORD_LIMIT, HEADER, RECORD_OVERHEAD, put_record};
 use crate::names;
 use crate::seams::Seams;
+use crate::set_aside::{self, Cause, Replacement};
 use crate::snapshot_writer::CompleteSnapshot;
 
 /// Zeros are written ahead in steps of this size: a step costs less than half a millisecond more
@@ -36,6 +37,9 @@ const STEP: u64 = 256 << 10;
 const LONG: usize = 48 << 10;
 /// How far ahead [`TxnLog::prepare`] goes while nobody waits.
 const AHEAD: u64 = 4 << 20;
+/// A batch buffer that has grown beyond this many bytes is freed after use, so that a burst does not
+/// pin memory. Writing so much takes far longer than allocating it again.
+const MAX_KEPT_BATCH: usize = 8 << 20;
 /// Name of a file that is being prepared.
 const SPARE: &str = "tmp-next-log";
 
@@ -111,6 +115,7 @@ impl<D: Disk> TxnLog<D> {
     pub fn open(disk: D, options: LogOptions, last: Zxid) -> Result<Self, StorageError> {
         let mut seams = Seams::read(&disk)?.unwrap_or_default();
         seams.prune(&disk)?;
+        set_aside::remove_incomplete(&disk)?;
         let durable = if options.force_sync { last } else { Zxid::ZERO };
         let mark = MarkWriter::open(&disk, durable, current_epoch(&disk)?.unwrap_or(0))?;
         Ok(TxnLog {
@@ -237,7 +242,8 @@ impl<D: Disk> TxnLog<D> {
         self.mark.set(durable, epoch).map_err(|error| self.poison(error.into()))
     }
 
-    /// TRUNC: keeps everything up to and including `zxid`; deletes what is newer, logs and snapshots.
+    /// TRUNC: keeps everything up to and including `zxid`; removes what is newer, logs and
+    /// snapshots, after the history has been [set aside](crate::set_aside).
     ///
     /// Refused with [`StorageError::CannotTruncate`], and nothing touched, if no snapshot at or below
     /// `zxid` is left to replay from, or no record of it. Every step is durable before the next,
@@ -246,7 +252,7 @@ impl<D: Disk> TxnLog<D> {
     pub fn truncate(&mut self, zxid: Zxid) -> Result<Truncated, StorageError> {
         self.roll()?;
         let limit = self.options.record_limit;
-        match log_cut::truncate(&self.disk, zxid, limit, &mut self.mark) {
+        match log_cut::truncate(&self.disk, zxid, limit, self.lineage, &mut self.mark) {
             Ok(cut) => {
                 self.begin_at(cut.last);
                 Ok(cut)
@@ -259,14 +265,33 @@ impl<D: Disk> TxnLog<D> {
     /// Gives a snapshot of a state that came from the leader its name, and makes it the whole history:
     /// every other snapshot and every log goes, and this log goes on behind it. Returns the name.
     ///
-    /// If the log ends with the snapshot's zxid it is the same history, and nothing goes. A crash
-    /// leaves the old history or the new one, which the next [`load`](crate::load::load) completes.
-    /// What was appended and not synced is forgotten.
+    /// The old history is [set aside](crate::set_aside) first, unless the snapshot is known to contain
+    /// it. If the log ends with the snapshot's zxid, and there is no evidence that the histories
+    /// differ, nothing is removed. A crash leaves the old history or the new one, which the next
+    /// [`load`](crate::load::load) completes. What was appended and not synced is forgotten.
     pub fn adopt(&mut self, snapshot: CompleteSnapshot<D>) -> Result<String, StorageError> {
         self.check_poison()?;
-        let same = snapshot.zxid() == self.synced && self.batch.is_empty();
+        let differs = self.set_aside_for(&snapshot).map_err(|error| self.poison(error))?;
+        let same = snapshot.zxid() == self.synced && self.batch.is_empty() && !differs;
         let adopted = if same { self.publish(snapshot) } else { self.replace_history(snapshot) };
         adopted.map_err(|error| self.poison(error))
+    }
+
+    /// Sets the history aside if need be. Returns whether there is evidence that `snapshot` belongs
+    /// to a different history.
+    fn set_aside_for(&mut self, snapshot: &CompleteSnapshot<D>) -> Result<bool, StorageError> {
+        // An entry shares the bytes of the present file, so later records go into a new one.
+        if let Some(open) = self.file.take().filter(|_| !self.options.force_sync) {
+            open.file.sync()?;
+        }
+        let replacement = Replacement {
+            cause: Cause::Snap,
+            zxid: snapshot.zxid(),
+            snapshot: Some(snapshot.temporary_name()),
+            lineage: self.lineage,
+            record_limit: self.options.record_limit,
+        };
+        Ok(set_aside::keep(&self.disk, &replacement)?.is_some_and(|entry| entry.needs_attention()))
     }
 
     fn publish(&mut self, snapshot: CompleteSnapshot<D>) -> Result<String, StorageError> {
@@ -293,6 +318,9 @@ impl<D: Disk> TxnLog<D> {
     }
 
     fn forget_batch(&mut self) {
+        if self.batch.capacity() > MAX_KEPT_BATCH {
+            self.batch = Vec::new();
+        }
         self.batch.clear();
         self.parts.clear();
         self.batch_records = 0;
@@ -393,5 +421,27 @@ impl<D: Disk> TxnLog<D> {
             _ => return Ok(false),
         }
         Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use oxkeeper_proto::txn::{Payload, Txn, TxnHeader};
+
+    use super::*;
+    use crate::MemDisk;
+
+    #[test]
+    fn the_batch_buffer_gives_back_the_memory_of_a_burst() {
+        let mut log = TxnLog::open(MemDisk::new("a"), LogOptions::default(), Zxid::ZERO).unwrap();
+        for zxid in 1..=20 {
+            let header = TxnHeader { client_id: 7, cxid: 1, zxid, time_ms: 0, kind: -1 };
+            let mut payload = Vec::new();
+            Payload { header, txn: Txn::Error(-101), digest: None }.encode(&mut payload);
+            payload.resize(1_000_000, 1);
+            log.append(Zxid(zxid), &payload).unwrap();
+        }
+        assert_eq!(log.sync().unwrap().records, 20);
+        assert!(log.batch.capacity() <= 8 << 20, "{}", log.batch.capacity());
     }
 }

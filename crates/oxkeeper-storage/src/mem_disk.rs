@@ -234,6 +234,18 @@ impl Disk for MemDisk {
         Ok(())
     }
 
+    fn link(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
+        self.change("link", place, from)?;
+        let mut inner = self.lock();
+        let directory = inner.directory(place);
+        let Some(&inode) = directory.visible.get(from) else {
+            drop(inner);
+            return Err(self.error("link", place, from, io::ErrorKind::NotFound));
+        };
+        directory.change(Rename { from: None, to: Some(to.into()), inode });
+        Ok(())
+    }
+
     fn take_initialize(&self) -> Result<bool, DiskError> {
         Ok(std::mem::take(&mut self.lock().initialize))
     }

@@ -13,10 +13,14 @@ pub const TEMPORARY: &str = "tmp-";
 pub const TEMPORARY_ADOPTED: &str = "tmp-adopted-";
 /// Beginning of the names of bytes that were cut from a damaged log. No reader looks at them.
 pub const DAMAGED: &str = "damaged.";
+/// Beginning of the names of the files of a history that was [set aside](crate::set_aside).
+pub const SET_ASIDE: &str = "set-aside.";
 
 /// Whether Apache's servers have such a file: not what is only prepared, nor the small files of our own.
 pub fn is_common(name: &str) -> bool {
-    !name.starts_with(TEMPORARY) && ![ACKNOWLEDGED, SEAMS, ADOPTING].contains(&name)
+    !name.starts_with(TEMPORARY)
+        && !name.starts_with(SET_ASIDE)
+        && ![ACKNOWLEDGED, SEAMS, ADOPTING, "ensemble"].contains(&name)
 }
 
 /// Name of the log whose first record is `first`.

@@ -5,10 +5,10 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use crate::direct_file::DirectFile;
-use crate::disk::{Disk, DiskError, DiskFile, Place};
+use crate::disk::{Disk, DiskError, DiskFile, Place, copy_file};
 use crate::error::StorageError;
 
 /// Name of the lock file. Apache looks at no such name.
@@ -227,6 +227,24 @@ impl Disk for RealDisk {
 
     fn sync_dir(&self, place: Place) -> Result<(), DiskError> {
         sync_directory(self.directory(place))
+    }
+
+    fn link(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
+        let directory = self.directory(place);
+        // If `from` is a symbolic link, the file that it points to is the one to keep.
+        let source = directory.join(from).canonicalize();
+        match source.and_then(|source| fs::hard_link(source, directory.join(to))) {
+            Ok(()) => Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+                Err(DiskError::new("link", self.path(place, to), error))
+            }
+            // File systems without hard links refuse with many different codes.
+            Err(_) => copy_file(self, place, from, to),
+        }
+    }
+
+    fn now_ms(&self) -> Option<i64> {
+        SystemTime::UNIX_EPOCH.elapsed().ok()?.as_millis().try_into().ok()
     }
 
     fn take_initialize(&self) -> Result<bool, DiskError> {

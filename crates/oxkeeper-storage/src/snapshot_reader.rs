@@ -89,6 +89,18 @@ pub fn read_snapshot<D: Disk>(
     Ok(info)
 }
 
+/// Reads the snapshot `name` on this thread, so that reading ends as soon as `sink` refuses a node.
+pub(crate) fn read_in_order<D: Disk>(
+    disk: &D,
+    name: &str,
+    sink: &mut impl SnapshotSink,
+    max_len: usize,
+) -> Result<SnapshotInfo, StorageError> {
+    let source = FileSource { file: disk.open(Place::Snapshots, name)?, offset: 0 };
+    let source = Unpacker::new(Compression::of_name(name), source);
+    read_stream(source, &disk.path(Place::Snapshots, name), sink, max_len)
+}
+
 fn read_file<D: Disk>(
     disk: &D,
     name: &str,

@@ -195,6 +195,11 @@ impl<D: Disk> CompleteSnapshot<D> {
         names::snapshot(self.0.zxid, self.0.compression)
     }
 
+    /// The name it has until it is published.
+    pub(crate) fn temporary_name(&self) -> &str {
+        &self.0.temporary
+    }
+
     /// What tells this file from another one of its name.
     pub(crate) fn stamp(&self) -> Result<Stamp, DiskError> {
         self.0.file.as_ref().map_or_else(|| Ok(Stamp::default()), Stamp::of)

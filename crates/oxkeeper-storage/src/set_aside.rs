@@ -1,0 +1,343 @@
+//! History that a TRUNC or a SNAP replaces is set aside, because it may hold the last copy of
+//! committed writes. Source: `docs/spec/storage-formats.md` 10.9.
+//!
+//! ```text
+//! set-aside.<n>.note             why and when; the entry exists once this file does
+//! set-aside.<n>.snapshot.<zxid>  in the snapshot directory
+//! set-aside.<n>.log.<zxid>       in the log directory
+//! set-aside.<n>.incomplete       the note, while the entry is being made or removed
+//! ```
+//!
+//! The files are hard links, so an entry needs no free space, and it is complete and durable before
+//! the first file of the history is changed. No server, purge or tool takes these names for logs or
+//! snapshots. [`extract`] turns an entry into a data directory.
+
+mod evidence;
+mod note;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use oxkeeper_proto::Zxid;
+
+pub(crate) use self::evidence::Replacement;
+use self::evidence::Survey;
+use self::note::Note;
+pub use self::note::{Cause, Evidence};
+use crate::disk::{Disk, DiskError, DiskFile, Place, copy_bytes};
+use crate::error::StorageError;
+use crate::lineage::Lineage;
+use crate::log_reader::{files_from, log_files};
+use crate::names::{self, SET_ASIDE, TEMPORARY};
+use crate::real_disk::RealDisk;
+use crate::snapshot_reader::{looks_valid, snapshot_files};
+
+const NOTE: &str = "note";
+const INCOMPLETE: &str = "incomplete";
+/// Number of routine entries kept of those that a TRUNC made. They share most of their files.
+const MAX_ROUTINE_TRUNCS: usize = 2;
+/// Number of routine entries kept of those that a SNAP made. Each holds a whole tree.
+const MAX_ROUTINE_SNAPS: usize = 1;
+/// Of the entries that need attention, this many of the oldest and of the newest are kept.
+const MAX_ATTENTION_AT_EACH_END: usize = 4;
+/// Number of snapshots in a routine entry: the newest, and one in case that is damaged.
+const ROUTINE_SNAPSHOTS: usize = 2;
+
+/// One history that was set aside.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Entry {
+    /// Identifies the entry in its directory. A later entry has a higher number.
+    pub number: u64,
+    /// Path of the entry's note, in the snapshot directory.
+    pub path: String,
+    /// Zxid of the oldest snapshot in the entry.
+    pub first: Zxid,
+    /// Last zxid of the history. The entry holds the effect of every write up to it.
+    pub last: Zxid,
+    /// Total length of the files. Some may be shared with the live history or other entries.
+    pub bytes: u64,
+    /// When the entry was made, in milliseconds since 1970, if the disk has a clock.
+    pub time_ms: Option<i64>,
+    /// The operation that replaced the history; `None` if the note is unreadable.
+    pub cause: Option<Cause>,
+    /// The zxid of the leader's snapshot, or the one to which the log was truncated.
+    pub replaced_by: Zxid,
+    /// What was known about the two histories.
+    pub lineage: Lineage,
+    /// Why the new history probably lacks committed writes; `None` for a routine entry.
+    pub evidence: Option<Evidence>,
+    /// Identifies the history, so that a repeated attempt does not set it aside twice.
+    fingerprint: u32,
+}
+
+impl Entry {
+    /// Whether an operator should look at the entry: it may be the last copy of committed writes.
+    pub fn needs_attention(&self) -> bool {
+        self.evidence.is_some()
+    }
+
+    /// Says in a clause, without a full stop, why the entry is kept.
+    pub fn reason(&self) -> &'static str {
+        self.evidence.map_or("nothing suggests that a committed write was lost", Evidence::explain)
+    }
+}
+
+/// Lists the entries, oldest first. Reads only their notes, and is safe while a server runs.
+pub fn list<D: Disk>(disk: &D) -> Result<Vec<Entry>, StorageError> {
+    let names = Names::read(disk)?;
+    let complete = names.numbers().into_iter().filter(|number| !names.has(*number, INCOMPLETE));
+    let mut entries = Vec::new();
+    for number in complete {
+        match Note::read(disk, &name_of(number, NOTE))? {
+            Some(note) => entries.push(note.entry(number, note_path(disk, number))),
+            None => entries.extend(without_note(disk, number)?),
+        }
+    }
+    Ok(entries)
+}
+
+/// As [`list`], for the configured `dataDir` and `dataLogDir`. Takes no lock.
+pub fn list_in(data_dir: &Path, log_dir: &Path) -> Result<Vec<Entry>, StorageError> {
+    list(&RealDisk::open_unlocked(data_dir, log_dir)?)
+}
+
+/// Copies an entry's snapshots and logs to `target` under their original names. If `target` was
+/// empty, it is then a data directory that [`load`](crate::load::load) opens.
+pub fn extract<D: Disk, T: Disk>(disk: &D, number: u64, target: &T) -> Result<(), StorageError> {
+    let mut files = Names::read(disk)?.data_files(number);
+    if let Some(note) = Note::read(disk, &name_of(number, NOTE))? {
+        // The note's list also has the files that are missing, which must be an error.
+        files = note.files.into_iter().map(|(name, _)| name).collect();
+    }
+    for name in files {
+        let place = place_of(&name);
+        let source = disk.open(place, &name_of(number, &name))?;
+        let temporary = format!("{TEMPORARY}{name}");
+        copy_bytes(&source, &target.create(place, &temporary)?, source.len()?)?;
+        target.rename(place, &temporary, &name)?;
+    }
+    Ok(sync_both(target)?)
+}
+
+/// Removes an entry for good. After a crash it is either whole or not listed.
+pub fn remove<D: Disk>(disk: &D, number: u64) -> Result<(), StorageError> {
+    let (note, incomplete) = (name_of(number, NOTE), name_of(number, INCOMPLETE));
+    ignore_missing(disk.rename(Place::Snapshots, &note, &incomplete))?;
+    disk.sync_dir(Place::Snapshots)?;
+    for name in Names::read(disk)?.data_files(number) {
+        ignore_missing(disk.remove(place_of(&name), &name_of(number, &name)))?;
+    }
+    sync_both(disk)?;
+    ignore_missing(disk.remove(Place::Snapshots, &incomplete))?;
+    Ok(disk.sync_dir(Place::Snapshots)?)
+}
+
+/// Removes the entries that a crash left half made or half removed.
+pub(crate) fn remove_incomplete<D: Disk>(disk: &D) -> Result<(), StorageError> {
+    let names = Names::read(disk)?;
+    let numbers = names.numbers().into_iter();
+    numbers.filter(|number| names.has(*number, INCOMPLETE)).try_for_each(|n| remove(disk, n))
+}
+
+/// Whether an entry may share the bytes of the log `name`, which then must not change in place.
+pub(crate) fn shares_log<D: Disk>(disk: &D, name: &str) -> Result<bool, DiskError> {
+    Ok(disk.list(Place::Logs)?.iter().filter_map(|file| parse(file)).any(|(_, file)| file == name))
+}
+
+/// Sets the history aside, durably, unless `replacement` is known to lose nothing of it.
+///
+/// The caller must not append to any existing log afterwards.
+pub(crate) fn keep<D: Disk>(
+    disk: &D,
+    replacement: &Replacement<'_>,
+) -> Result<Option<Entry>, StorageError> {
+    let Some(survey) = Survey::of(disk, replacement)? else { return Ok(None) };
+    let Replacement { cause, zxid, lineage, .. } = *replacement;
+    let Survey { last, evidence, fingerprint } = survey;
+    let entries = list(disk)?;
+    // A crash between this function and the replacement makes the leader ask again.
+    let repeated = |entry: &&Entry| {
+        (entry.last, entry.fingerprint) == (last, fingerprint)
+            && (entry.needs_attention() || evidence.is_none())
+    };
+    if let Some(entry) = entries.last().filter(repeated) {
+        return Ok(Some(entry.clone()));
+    }
+
+    let files = files_to_keep(disk, evidence.is_some())?;
+    let time_ms = disk.now_ms();
+    let note = Note { cause, zxid, lineage, evidence, last, fingerprint, time_ms, files };
+    let number = Names::read(disk)?.numbers().last().map_or(1, |last| last.saturating_add(1));
+    let incomplete = name_of(number, INCOMPLETE);
+    note.write(disk, &incomplete)?;
+    disk.sync_dir(Place::Snapshots)?;
+    for (name, _) in &note.files {
+        disk.link(place_of(name), name, &name_of(number, name))?;
+    }
+    sync_both(disk)?;
+    disk.rename(Place::Snapshots, &incomplete, &name_of(number, NOTE))?;
+    disk.sync_dir(Place::Snapshots)?;
+
+    let entry = note.entry(number, note_path(disk, number));
+    log_new(disk, &entry);
+    prune(disk, &[entries, vec![entry.clone()]].concat())?;
+    Ok(Some(entry))
+}
+
+/// Names and lengths of all snapshots and logs, or of those that a start from one of the newest
+/// snapshots reads.
+fn files_to_keep<D: Disk>(disk: &D, all: bool) -> Result<Vec<(String, u64)>, StorageError> {
+    let (mut snapshots, mut logs) = (snapshot_files(disk)?, log_files(disk)?);
+    if !all {
+        let mut valid = Vec::new();
+        for (zxid, name) in snapshots {
+            if valid.len() < ROUTINE_SNAPSHOTS && looks_valid(disk, &name)? {
+                valid.push((zxid, name));
+            }
+        }
+        if let Some((oldest, _)) = valid.last() {
+            logs = files_from(logs, Zxid(oldest.0.saturating_add(1)));
+        }
+        snapshots = valid;
+    }
+    let mut files = Vec::new();
+    for (_, name) in snapshots.into_iter().rev().chain(logs) {
+        let len = disk.open(place_of(&name), &name)?.len()?;
+        files.push((name, len));
+    }
+    Ok(files)
+}
+
+fn log_new<D: Disk>(disk: &D, entry: &Entry) {
+    let Entry { number, path, last, replaced_by, .. } = entry;
+    let kept = format!(
+        "The history up to {last} is being replaced by one that ends at {replaced_by}, and is set \
+         aside as entry {number} ({path}): {}",
+        entry.reason()
+    );
+    if entry.needs_attention() {
+        let mut directories = disk.path(Place::Snapshots, "");
+        if !disk.one_directory() {
+            directories += &format!(" --log-dir {}", disk.path(Place::Logs, ""));
+        }
+        tracing::warn!(
+            "{kept}. It may be the last copy of committed writes. To see how to open it, run \
+             `oxkeeper log set-aside list {directories}`"
+        );
+    } else {
+        tracing::info!("{kept}");
+    }
+}
+
+/// Removes the entries beyond the limits. Routine entries and those that need attention are
+/// counted apart, so the former never push out the latter.
+fn prune<D: Disk>(disk: &D, entries: &[Entry]) -> Result<(), StorageError> {
+    // The first history that a leader without an id replaced is the one that nothing vouches for.
+    let first_unknown = entries.iter().find(|entry| entry.lineage == Lineage::Unknown);
+    let is_routine = |entry: &&Entry| !entry.needs_attention() && Some(*entry) != first_unknown;
+    for (cause, kept) in [(Cause::Trunc, MAX_ROUTINE_TRUNCS), (Cause::Snap, MAX_ROUTINE_SNAPS)] {
+        let routine = entries.iter().filter(is_routine).filter(|entry| entry.cause == Some(cause));
+        for entry in routine.rev().skip(kept) {
+            remove(disk, entry.number)?;
+        }
+    }
+    let attention: Vec<&Entry> = entries.iter().filter(|entry| entry.needs_attention()).collect();
+    let newest = attention.len().saturating_sub(MAX_ATTENTION_AT_EACH_END);
+    for entry in attention[..newest].iter().skip(MAX_ATTENTION_AT_EACH_END) {
+        tracing::warn!(
+            "Removing set-aside entry {} (history up to {}) to bound the space: only the oldest and \
+             the newest {MAX_ATTENTION_AT_EACH_END} entries that need attention are kept",
+            entry.number,
+            entry.last
+        );
+        remove(disk, entry.number)?;
+    }
+    Ok(())
+}
+
+/// Describes an entry whose note is missing or unreadable, from the names of its files. `None` if
+/// the entry is being removed by another process.
+fn without_note<D: Disk>(disk: &D, number: u64) -> Result<Option<Entry>, StorageError> {
+    let names = Names::read(disk)?;
+    let files = names.data_files(number);
+    if files.is_empty() || names.has(number, INCOMPLETE) {
+        return Ok(None);
+    }
+    let len = |name: &String| disk.open(place_of(name), &name_of(number, name))?.len();
+    let zxids =
+        files.iter().filter_map(|name| names::snapshot_zxid(name).or(names::log_zxid(name)));
+    Ok(Some(Entry {
+        number,
+        path: note_path(disk, number),
+        first: zxids.clone().min().unwrap_or_default(),
+        last: zxids.max().unwrap_or_default(),
+        bytes: files.iter().filter_map(|name| len(name).ok()).sum(),
+        time_ms: None,
+        cause: None,
+        replaced_by: Zxid::ZERO,
+        lineage: Lineage::Unknown,
+        evidence: Some(Evidence::UnreadableNote),
+        fingerprint: 0,
+    }))
+}
+
+/// The files of all entries in both directories, as pairs of entry number and inner name.
+struct Names(BTreeSet<(u64, String)>);
+
+impl Names {
+    fn read<D: Disk>(disk: &D) -> Result<Self, DiskError> {
+        let mut all = disk.list(Place::Snapshots)?;
+        if !disk.one_directory() {
+            all.extend(disk.list(Place::Logs)?);
+        }
+        let parsed = all.iter().filter_map(|name| parse(name));
+        Ok(Names(parsed.map(|(number, name)| (number, name.to_owned())).collect()))
+    }
+
+    fn numbers(&self) -> BTreeSet<u64> {
+        self.0.iter().map(|(number, _)| *number).collect()
+    }
+
+    fn has(&self, number: u64, name: &str) -> bool {
+        self.0.contains(&(number, name.to_owned()))
+    }
+
+    fn data_files(&self, number: u64) -> Vec<String> {
+        let files = self.0.iter().filter(|(at, name)| *at == number && is_data_file(name));
+        files.map(|(_, name)| name.clone()).collect()
+    }
+}
+
+fn name_of(number: u64, name: &str) -> String {
+    format!("{SET_ASIDE}{number}.{name}")
+}
+
+fn note_path<D: Disk>(disk: &D, number: u64) -> String {
+    disk.path(Place::Snapshots, &name_of(number, NOTE))
+}
+
+fn parse(name: &str) -> Option<(u64, &str)> {
+    let (number, name) = name.strip_prefix(SET_ASIDE)?.split_once('.')?;
+    Some((number.parse().ok()?, name))
+}
+
+fn is_data_file(name: &str) -> bool {
+    !name.contains('/') && names::log_zxid(name).or(names::snapshot_zxid(name)).is_some()
+}
+
+fn place_of(name: &str) -> Place {
+    if names::log_zxid(name).is_some() { Place::Logs } else { Place::Snapshots }
+}
+
+fn sync_both<D: Disk>(disk: &D) -> Result<(), DiskError> {
+    disk.sync_dir(Place::Snapshots)?;
+    if disk.one_directory() { Ok(()) } else { disk.sync_dir(Place::Logs) }
+}
+
+fn ignore_missing(result: Result<(), DiskError>) -> Result<(), DiskError> {
+    match result {
+        Err(error) if error.is_not_found() => Ok(()),
+        result => result,
+    }
+}

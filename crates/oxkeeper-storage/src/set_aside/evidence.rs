@@ -1,0 +1,270 @@
+//! Decides whether a history that is about to be replaced must be set aside, and whether there is
+//! evidence that the new history lacks committed writes.
+//!
+//! A server does not record which transactions were committed, and under [`Lineage::Unknown`] equal
+//! zxids need not mean equal transactions. So the evidence is circumstantial. Without any, the
+//! history is still set aside, but as a routine entry that later ones push out.
+
+use std::collections::BTreeSet;
+
+use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
+use oxkeeper_proto::txn::{CreateMode, Payload, Txn};
+use oxkeeper_proto::{Acl, Epoch, Zxid};
+
+use super::note::{Cause, Evidence};
+use crate::disk::{Disk, Place, read_small};
+use crate::epochs::current_epoch;
+use crate::error::StorageError;
+use crate::lineage::Lineage;
+use crate::log_reader::LogReader;
+use crate::snapshot_reader::{looks_valid, read_in_order, snapshot_files};
+use crate::snapshot_writer::Stamp;
+
+/// `oxkeeper recover` continues at least this many epochs above the history that it overrules.
+const RECOVERY_EPOCH_GAP: Epoch = 1000;
+/// A leader without a quorum steps down long before its uncommitted proposals span this time.
+const MAX_UNCOMMITTED_SPAN_MS: i64 = 10 * 60 * 1000;
+
+/// A TRUNC or SNAP that is about to happen.
+#[derive(Clone, Copy)]
+pub(crate) struct Replacement<'a> {
+    pub cause: Cause,
+    /// Where the new history ends.
+    pub zxid: Zxid,
+    /// The present file name of the leader's snapshot, for a SNAP.
+    pub snapshot: Option<&'a str>,
+    pub lineage: Lineage,
+    pub record_limit: usize,
+}
+
+/// The findings about a history that must be set aside.
+pub(super) struct Survey {
+    pub last: Zxid,
+    pub evidence: Option<Evidence>,
+    pub fingerprint: u32,
+}
+
+impl Survey {
+    /// Examines the history on `disk`. `None` if it is empty or the replacement contains all of it.
+    pub fn of<D: Disk>(disk: &D, new: &Replacement<'_>) -> Result<Option<Survey>, StorageError> {
+        let mut old = OldHistory::read(disk, new)?;
+        let last = old.last;
+        if !old.has_records && last <= Zxid::ZERO && !old.has_znodes {
+            return Ok(None);
+        }
+        let foreign = new.lineage == Lineage::Foreign;
+        if new.cause == Cause::Trunc && last <= new.zxid && !foreign {
+            return Ok(None);
+        }
+        let old_epoch = last.max(Zxid::ZERO).epoch().max(current_epoch(disk)?.unwrap_or(0));
+        let new_epoch = new.zxid.max(Zxid::ZERO).epoch().max(accepted_epoch(disk)?);
+        let evidence = if foreign {
+            Some(Evidence::Foreign)
+        } else if new_epoch.saturating_sub(old_epoch) >= RECOVERY_EPOCH_GAP && last != new.zxid {
+            Some(Evidence::Recovered)
+        } else if old.tail.looks_committed || new.zxid < old.snapshot {
+            // A snapshot holds applied transactions, and only committed ones are applied.
+            Some(Evidence::CommittedTail)
+        } else if new.lineage == Lineage::Unknown && old.is_unrelated_to(disk, new)? {
+            Some(Evidence::UnrelatedTree)
+        } else {
+            None
+        };
+        // Within one ensemble an epoch has one leader, whose later state contains its earlier one.
+        let continued = last <= new.zxid && last.max(Zxid::ZERO).epoch() == new.zxid.epoch();
+        if new.lineage == Lineage::Same && continued && evidence.is_none() {
+            return Ok(None);
+        }
+        let fingerprint = std::mem::take(&mut old.fingerprint).finalize();
+        Ok(Some(Survey { last, evidence, fingerprint }))
+    }
+}
+
+/// The epoch of the leader that asks for the replacement, or 0.
+fn accepted_epoch<D: Disk>(disk: &D) -> Result<Epoch, StorageError> {
+    match read_small(disk, Place::Snapshots, "acceptedEpoch", 16) {
+        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).trim().parse().unwrap_or(0)),
+        Err(error) if error.is_not_found() => Ok(0),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// A summary of the newest snapshot and the log after it.
+#[derive(Default)]
+struct OldHistory {
+    last: Zxid,
+    /// Zxid of the newest snapshot.
+    snapshot: Zxid,
+    has_records: bool,
+    /// Whether the snapshot has a znode of a client.
+    has_znodes: bool,
+    /// The latest time of any transaction or znode seen.
+    time_ms: i64,
+    /// How many children of the root were ever created.
+    root_creates: i32,
+    tail: Tail,
+    fingerprint: crc32fast::Hasher,
+}
+
+impl OldHistory {
+    fn read<D: Disk>(disk: &D, new: &Replacement<'_>) -> Result<Self, StorageError> {
+        let mut old = OldHistory::default();
+        let mut snapshot = None;
+        for (zxid, name) in snapshot_files(disk)? {
+            if looks_valid(disk, &name)? {
+                let stamp = Stamp::of(&disk.open(Place::Snapshots, &name)?)?;
+                old.fingerprint.update(stamp.as_str().as_bytes());
+                (old.snapshot, old.last, snapshot) = (zxid, zxid, Some(name));
+                break;
+            }
+        }
+        match old.read_log(disk, new) {
+            // A damaged log is a reason to keep the files, not to refuse the leader's history.
+            Err(StorageError::Log { .. }) => old.has_records = true,
+            result => result?,
+        }
+        let Some(name) = snapshot else { return Ok(old) };
+        // The log has the latest time. Without one, only the whole snapshot can tell it.
+        let whole = !old.has_records && new.lineage == Lineage::Unknown;
+        let read = visit(disk, &name, new.record_limit, |node| {
+            if is_root(&node.path) {
+                old.root_creates = old.root_creates.max(node.stat.cversion);
+            } else if !is_system(&node.path) {
+                old.has_znodes = true;
+                old.time_ms = old.time_ms.max(node.stat.mtime).max(node.stat.ctime);
+            }
+            whole || !old.has_znodes
+        })?;
+        old.has_znodes |= !read;
+        Ok(old)
+    }
+
+    fn read_log<D: Disk>(&mut self, disk: &D, new: &Replacement<'_>) -> Result<(), StorageError> {
+        let from = Zxid(self.snapshot.0.saturating_add(1));
+        let mut reader = LogReader::new(disk.clone(), from, new.record_limit)?;
+        while let Some(record) = reader.next_record()? {
+            (self.last, self.has_records) = (record.zxid, true);
+            self.fingerprint.update(record.payload);
+            let Ok(payload) = Payload::decode(record.payload) else { continue };
+            self.time_ms = self.time_ms.max(payload.header.time_ms);
+            self.count_root_creates(&payload.txn);
+            if new.zxid < record.zxid {
+                self.tail.add(record.zxid, &payload);
+            }
+        }
+        Ok(())
+    }
+
+    fn count_root_creates(&mut self, txn: &Txn<'_>) {
+        match txn {
+            Txn::Create(create) if is_top_level(&create.path) => {
+                self.root_creates = self.root_creates.max(create.parent_cversion);
+            }
+            Txn::Multi(parts) => parts.iter().for_each(|part| self.count_root_creates(part)),
+            _ => {}
+        }
+    }
+
+    /// Whether the leader's snapshot contradicts this history. Usually its first znode is one that
+    /// this history created, which ends the search.
+    fn is_unrelated_to<D: Disk>(
+        &self,
+        disk: &D,
+        new: &Replacement<'_>,
+    ) -> Result<bool, StorageError> {
+        let Some(name) = new.snapshot else { return Ok(false) };
+        let (mut shared, mut zxid_reused) = (false, false);
+        // The root's count of creates, less those that happened after this history ended.
+        let mut earlier_root_creates = 0_i64;
+        let read = visit(disk, name, new.record_limit, |node| {
+            let created = Zxid(node.stat.czxid);
+            if is_root(&node.path) {
+                earlier_root_creates += i64::from(node.stat.cversion);
+            } else if is_system(&node.path) {
+                // Every ensemble has these.
+            } else if created <= self.last {
+                shared = node.stat.ctime <= self.time_ms;
+                zxid_reused |= !shared;
+            } else if created <= new.zxid && is_top_level(&node.path) {
+                earlier_root_creates -= 1;
+            }
+            !shared
+        })?;
+        let creates_missing = earlier_root_creates < i64::from(self.root_creates);
+        Ok(read && !shared && (zxid_reused || creates_missing))
+    }
+}
+
+/// The transactions above the zxid where the new history ends.
+#[derive(Default)]
+struct Tail {
+    /// Epoch and time of the first one.
+    first: Option<(Epoch, i64)>,
+    /// The sessions that were created in the tail and have no other transaction yet.
+    new_sessions: BTreeSet<i64>,
+    looks_committed: bool,
+}
+
+impl Tail {
+    fn add(&mut self, zxid: Zxid, payload: &Payload<'_>) {
+        if self.looks_committed {
+            return;
+        }
+        let (session, time_ms) = (payload.header.client_id, payload.header.time_ms);
+        let (epoch, since) = *self.first.get_or_insert((zxid.epoch(), time_ms));
+        // A leader proposes only after a quorum has committed the earlier epochs in its log.
+        self.looks_committed =
+            epoch < zxid.epoch() || time_ms.saturating_sub(since) > MAX_UNCOMMITTED_SPAN_MS;
+        if let Txn::CreateSession { .. } = payload.txn {
+            self.new_sessions.insert(session);
+        } else if self.new_sessions.remove(&session) {
+            // A client writes only after its session is committed. The exceptions are an expiry,
+            // and the ephemeral create (or its error) that upgrades a local session.
+            self.looks_committed |= match &payload.txn {
+                Txn::Create(create) => create.mode != CreateMode::Ephemeral,
+                Txn::CloseSession { .. } | Txn::Multi(_) | Txn::Error(_) => false,
+                _ => true,
+            };
+        }
+    }
+}
+
+/// Shows the znodes of a snapshot to `look` until it returns false. Returns false if the snapshot
+/// is damaged before that point.
+fn visit<D: Disk>(
+    disk: &D,
+    name: &str,
+    limit: usize,
+    look: impl FnMut(&NodeRecord<'_>) -> bool,
+) -> Result<bool, StorageError> {
+    struct Visitor<F> {
+        look: F,
+        stopped: bool,
+    }
+    impl<F: FnMut(&NodeRecord<'_>) -> bool> SnapshotSink for Visitor<F> {
+        fn session(&mut self, _: i64, _: i32) {}
+        fn acl(&mut self, _: i64, _: Vec<Acl>) {}
+        fn node(&mut self, node: NodeRecord<'_>) -> Result<(), String> {
+            self.stopped = !(self.look)(&node);
+            if self.stopped { Err(String::new()) } else { Ok(()) }
+        }
+    }
+    let mut visitor = Visitor { look, stopped: false };
+    match read_in_order(disk, name, &mut visitor, limit) {
+        Ok(_) => Ok(true),
+        Err(StorageError::Snapshot { .. }) => Ok(visitor.stopped),
+        Err(error) => Err(error),
+    }
+}
+
+fn is_root(path: &str) -> bool {
+    path.is_empty() || path == "/"
+}
+
+fn is_system(path: &str) -> bool {
+    path.strip_prefix("/zookeeper").is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+fn is_top_level(path: &str) -> bool {
+    path.rfind('/') == Some(0)
+}
