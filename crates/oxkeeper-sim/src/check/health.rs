@@ -139,6 +139,8 @@ pub(super) fn name_of(lost: &Lost) -> &'static str {
         Lost::HandedOver(_) => "handed over",
         Lost::SteppedAside => "stepped aside",
         Lost::Restored => "restored",
+        Lost::Recovering => "recovering",
+        Lost::Overruled => "overruled",
         Lost::MembersChanged => "members changed",
         Lost::DiskHangs { .. } => "disk hangs",
         Lost::DiskTooSlow { .. } => DISK_TOO_SLOW,
