@@ -14,6 +14,8 @@ from harness import Ensemble, unavailable
 PARTNER = "apache-3.9.5"
 TICK_S = 0.5
 BAD_VERSION = -103
+# Without fsync, a follower acknowledges a write sooner than it answers a second ping.
+SETTINGS = {"syncLimit": 40, "forceSync": "no"}
 
 
 @pytest.fixture(scope="module", params=["apache leads", "apache follows"])
@@ -23,7 +25,7 @@ def group(request, kind, tmp_path_factory):
         pytest.fail(reason)
     kinds = [kind] * 5
     kinds[4 if request.param == "apache leads" else 0] = PARTNER
-    group = Ensemble(kinds, tmp_path_factory.mktemp("order"), {"syncLimit": 40})
+    group = Ensemble(kinds, tmp_path_factory.mktemp("order"), SETTINGS)
     # The first three servers need each other for a quorum, and the highest id among them wins.
     for batch in [(4, 3, 2), (1, 0)]:
         for index in batch:

@@ -379,8 +379,11 @@ impl Replica {
         }
     }
 
-    /// Notes when a search for a leader begins and ends.
+    /// Notes when a search for a leader begins and ends, and ends read-only mode when it must.
     fn note_election(&mut self, now: Now) {
+        if self.service == Service::ReadOnly && !self.has_exact_tree() {
+            self.stop_serving(now);
+        }
         let Mode::Ensemble(zab) = &self.mode else { return };
         let looking = zab.state() == oxkeeper_proto::quorum::ServerState::Looking;
         match (looking, self.looking_since_ms) {
@@ -467,7 +470,7 @@ impl Replica {
     /// Whether the tree is the state after one zxid, rather than that of a fuzzy snapshot whose
     /// overlapping transactions are still missing.
     fn has_exact_tree(&self) -> bool {
-        self.shared.state.read().is_exact()
+        self.zab().is_none_or(Zab::has_exact_tree) && self.shared.state.read().is_exact()
     }
 
     /// A deadline has passed.
