@@ -130,11 +130,12 @@ fn says_moved(outcome: &Outcome) -> bool {
 
 impl Inner {
     /// Closes the connection because the result of `request` arrived before that of an earlier
-    /// request. The leader decides that order, so this can be a peer's fault. After the close, the
-    /// client knows that the outcome of its open requests is unknown.
+    /// request. The replica answers in order, so this is a bug, and debug builds panic. A release
+    /// build keeps serving, because a client could otherwise use the bug to end the server.
     fn out_of_order(&mut self, client: &Client, request: std::fmt::Arguments<'_>) {
         tracing::error!("{client:?} is closed: {request} was completed out of order");
         self.phase = ConnectionPhase::Closing;
+        debug_assert!(false, "{request} of {client:?} was completed out of order");
     }
 
     /// Answers the requests at the front of the queue that are not in flight, or defers them until

@@ -1,5 +1,7 @@
 //! Back-pressure by bytes, on requests and on replies. The tests play the replica.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use oxkeeper_state::apply::Outcome;
 
 use super::*;
@@ -261,8 +263,10 @@ fn a_result_out_of_order_closes_the_connection() {
     let shared = small_server();
     let [mut first, mut second] = [2, 3].map(|id| Peer::new(&shared, id));
     first.send(1, OpCode::Sync, 0).send(1, OpCode::SetData, 0).run(&shared);
-    first.complete(&shared, 2);
+    let panics = |complete: &dyn Fn()| catch_unwind(AssertUnwindSafe(complete)).is_err();
+    assert_eq!(panics(&|| first.complete(&shared, 2)), cfg!(debug_assertions));
     second.send(1, OpCode::SetData, 0).send(1, OpCode::Sync, 0).run(&shared);
-    second.client.complete_sync(&shared, &shared.state.read(), 0);
+    let complete_sync = || second.client.complete_sync(&shared, &shared.state.read(), 0);
+    assert_eq!(panics(&complete_sync), cfg!(debug_assertions));
     assert!(first.client.is_closing() && second.client.is_closing());
 }
