@@ -148,7 +148,9 @@ impl Outbox {
             Ok(written) => {
                 let rest = buffer.slice(written..);
                 sending.bytes += rest.len();
-                if sending.bytes > self.limit.saturating_add(sending.allowance) {
+                // One packet always passes, however far `jute.maxbuffer` is raised.
+                let limit = self.limit.saturating_add(sending.allowance);
+                if sending.bytes > limit.max(rest.len()) {
                     let text = format!("it does not read: {} bytes are waiting", sending.bytes);
                     return self.fail(&mut sending, text);
                 }
