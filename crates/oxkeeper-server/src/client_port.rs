@@ -5,40 +5,38 @@
 //! completes a write puts the reply into the socket itself, unless there are very many ([`Socket`]).
 //! Source: `docs/spec/client-protocol.md` 2.
 
-use std::cell::RefCell;
+mod liveness;
+mod task;
+
 use std::collections::{HashMap, HashSet};
-use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use oxkeeper_proto::SessionId;
 use oxkeeper_proto::client::Id;
-use oxkeeper_replica::{Client, Connection, Input, Login, Service, Shared, Written};
+use oxkeeper_replica::{Client, Connection, Input, Service, Shared, Written};
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::yield_now;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use crate::clock::Clock;
 use crate::crowd::Closer;
-use crate::door::{self, Door};
+use crate::descriptors::{FileLimit, PortKind};
+use crate::door::{self, Door, Refusals};
 use crate::driver::Event;
-use crate::identities::{Exchange, Identities};
+use crate::identities::Identities;
 use crate::logging::connection_line;
 use crate::mailbox::Mailbox;
 use crate::recorder::{Recorder, Recording};
-use crate::stream::{ReadHalf, Stream, WriteHalf};
+use crate::stream::{Stream, WriteHalf};
+use task::Task;
 
-/// Bytes read at once.
-const READ_AT_ONCE: usize = 64 * 1024;
 /// Longer output buffers are given back as soon as they are empty, all others every [`REST_EVERY`].
 /// So what a burst on thousands of connections needs is used by one after the other.
 const KEPT: usize = 256;
@@ -46,10 +44,6 @@ const KEPT: usize = 256;
 const REST_EVERY: Duration = Duration::from_secs(5);
 /// Connections that do so without a pause.
 const REST_AT_ONCE: usize = 256;
-/// Room for more requests than this is not kept.
-const MANY_INPUTS: usize = 16;
-/// A client that is being closed gets this long to read what is left for it.
-const CLOSE_GRACE: Duration = Duration::from_secs(2);
 /// Idle connections are looked for on a grid as wide as the time without a session, but not more often
 /// than the first of these and not less often than the second (`docs/spec/client-protocol.md` 2.3).
 const GRID: (Duration, Duration) = (Duration::from_millis(100), Duration::from_hours(24));
@@ -183,9 +177,17 @@ impl ClientPort {
     /// Accepts connections for ever. Run one per listener, and [`Self::reap_idle`] once.
     pub async fn accept(self: Arc<Self>, listener: TcpListener, door: Door) {
         let closer = Closer::start();
-        let admit =
-            |socket, peer| self.clone().accepted(socket, peer, door.clone(), closer.clone());
-        door::accept(listener, "client", admit).await;
+        let mut refusals = Refusals::new("client");
+        let admit = |socket, peer| {
+            let limit = FileLimit::current();
+            if limit.admits(PortKind::Client, &socket) {
+                self.clone().accepted(socket, peer, door.clone(), closer.clone());
+            } else {
+                self.shared.meters.connection_rejected.fetch_add(1, Ordering::Relaxed);
+                refusals.log(format_args!("/{peer} is refused: {limit}"));
+            }
+        };
+        door::accept_all(listener, "client", admit).await;
     }
 
     fn accepted(self: Arc<Self>, tcp: TcpStream, peer: SocketAddr, door: Door, closer: Closer) {
@@ -236,8 +238,7 @@ impl ClientPort {
         };
         let (read_half, write_half) = stream.into_split();
         socket.writer.lock().half = Some(write_half);
-        let (input, inputs, login) = (Vec::new(), Vec::new(), Exchange::default());
-        Task { port: self, client, socket, read_half, input, inputs, login }.run().await
+        Task::new(self, client, socket, read_half).run().await
     }
 
     /// Lets a connection in, and knows its certificate from then on. The error says why not.
@@ -494,6 +495,21 @@ impl Writer {
         Ok(left + self.write_taken()?)
     }
 
+    /// Writes to a full socket without waiting until it is reported as writable, which happens only
+    /// when a large part of its buffer is free. Returns whether it took any bytes, which shows that
+    /// the client reads.
+    fn probe(&mut self) -> io::Result<bool> {
+        let half = self.half.as_ref().ok_or(io::ErrorKind::NotConnected)?;
+        // The replica's thread may have written the rest meanwhile.
+        if self.output.is_empty() {
+            return Ok(true);
+        }
+        let written = half.probe_write(&self.output[self.written..])?;
+        self.written += written.unwrap_or(0);
+        self.write_taken()?;
+        Ok(written.is_some())
+    }
+
     fn write_taken(&mut self) -> io::Result<usize> {
         let before = self.written;
         while self.written < self.output.len() {
@@ -518,220 +534,6 @@ fn empty(buffer: &mut Vec<u8>) {
     buffer.clear();
     if KEPT < buffer.capacity() {
         *buffer = Vec::new();
-    }
-}
-
-thread_local! {
-    /// Where input arrives, whoever sends it; from here it is moved to its connection.
-    static ARRIVAL: RefCell<Box<[u8]>> = RefCell::new(vec![0; READ_AT_ONCE].into());
-}
-
-/// Appends what has arrived to `input`; says how many bytes that was, 0 at the end.
-fn poll_read(
-    half: &mut ReadHalf,
-    input: &mut Vec<u8>,
-    context: &mut Context<'_>,
-) -> Poll<io::Result<usize>> {
-    ARRIVAL.with_borrow_mut(|arrival| {
-        let mut arrival = ReadBuf::new(arrival);
-        ready!(Pin::new(half).poll_read(context, &mut arrival))?;
-        input.extend_from_slice(arrival.filled());
-        Poll::Ready(Ok(arrival.filled().len()))
-    })
-}
-
-/// One connection's task.
-struct Task<'a> {
-    port: &'a ClientPort,
-    client: &'a Arc<Client>,
-    socket: &'a Socket,
-    read_half: ReadHalf,
-    /// Received, not yet consumed.
-    input: Vec<u8>,
-    /// Requests to the replica; empty between batches, kept for its memory.
-    inputs: Vec<Input>,
-    login: Exchange,
-}
-
-impl Task<'_> {
-    /// Serves until the connection ends; says why it did.
-    async fn run(&mut self) -> String {
-        match self.four_letter_word().await {
-            Ok(false) => {}
-            Ok(true) => return WORD_ANSWERED.to_owned(),
-            Err(reason) => return reason,
-        }
-        self.port.wait_for_service().await;
-        // The first frame asks for a session.
-        let mut greeted = false;
-        loop {
-            let since_us = self.port.clock.mono_us();
-            let progress =
-                self.client.on_input(&self.port.shared, &self.input, since_us, &mut self.inputs);
-            if greeted {
-                let requests = &self.input[..progress.consumed];
-                self.port.recorder.note(self.client.id, since_us, requests);
-            }
-            greeted |= progress.consumed > 0;
-            match progress.consumed == self.input.len() {
-                // Most connections are idle most of the time.
-                true => self.input = Vec::new(),
-                false => drop(self.input.drain(..progress.consumed)),
-            }
-            if !self.inputs.is_empty() {
-                self.port.mailbox.extend(self.inputs.drain(..).map(Event::input));
-                if MANY_INPUTS < self.inputs.capacity() {
-                    self.inputs = Vec::new();
-                }
-            }
-            if let Some(reason) = progress.close {
-                return reason;
-            }
-            let answered = match progress.login {
-                Some(token) => {
-                    Box::pin(self.log_in(token)).await;
-                    true
-                }
-                None => false,
-            };
-            let wrote = match self.write().await {
-                Ok(bytes) => bytes > 0,
-                Err(reason) => return reason,
-            };
-            if progress.reads > 0 {
-                let took_us = self.port.clock.mono_us() - since_us;
-                self.port.shared.meters.read_latency.record(took_us, progress.reads);
-            }
-            // What was in the way may have been the output that is written now.
-            if progress.paused && (wrote || answered) {
-                continue;
-            }
-            if let Err(reason) = self.wait(progress.paused).await {
-                return reason;
-            }
-        }
-    }
-
-    /// A token of the client's login.
-    async fn log_in(&mut self, token: Vec<u8>) {
-        let (port, peer) = (self.port, self.client.peer);
-        let session = self.client.session();
-        let login = self.login.step(&port.identities, token).await.unwrap_or_else(|error| {
-            tracing::warn!("Client /{peer} failed to SASL authenticate: {error}");
-            Login::Failed
-        });
-        if let Login::Done { ids, .. } = &login {
-            let names: Vec<_> = ids.iter().map(|id| format!("{}:{}", id.scheme, id.id)).collect();
-            tracing::info!("Session {session:#x}: adding SASL authorization {}", names.join(", "));
-        }
-        self.client.on_login(&port.shared, login);
-    }
-
-    /// Waits for input (unless paused) or a wake-up.
-    async fn wait(&mut self, paused: bool) -> Result<(), String> {
-        let Task { read_half, input, .. } = self;
-        tokio::select! {
-            biased;
-            () = self.socket.notify.notified() => Ok(()),
-            read = poll_fn(|context| poll_read(read_half, input, context)), if !paused => match read {
-                Ok(0) => Err(END_OF_INPUT.to_owned()),
-                Ok(_) => Ok(()),
-                Err(error) => Err(error.to_string()),
-            },
-        }
-    }
-
-    /// Writes all output; says how many bytes that was, or why it was the last. A client that does not
-    /// read holds up only itself; once the server wants to close it, it gets [`CLOSE_GRACE`].
-    async fn write(&mut self) -> Result<usize, String> {
-        let mut deadline: Option<Instant> = None;
-        let (mut written, mut woken) = (0, false);
-        loop {
-            {
-                let mut writer = self.socket.writer.lock();
-                written += writer.write(self.client).map_err(|error| error.to_string())?;
-                if writer.output.is_empty() {
-                    if writer.closing {
-                        return Err(CLOSED_HERE.to_owned());
-                    }
-                    break;
-                }
-            }
-            let late = async {
-                match deadline {
-                    Some(deadline) => sleep_until(deadline).await,
-                    None => std::future::pending().await,
-                }
-            };
-            tokio::select! {
-                biased;
-                ready = self.read_half.writable() => {
-                    ready.map_err(|error| error.to_string())?;
-                }
-                () = self.socket.notify.notified(), if deadline.is_none() => {
-                    woken = true;
-                    if self.client.is_closing() {
-                        deadline = Some(Instant::now() + CLOSE_GRACE);
-                    }
-                },
-                () = late => return Err("client does not read; closed".to_owned()),
-            }
-        }
-        if woken {
-            // The wake-up was for what has been queued since.
-            self.socket.notify.notify_one();
-        }
-        Ok(written)
-    }
-
-    /// Reads the first four bytes; answers if they are a four-letter word.
-    async fn four_letter_word(&mut self) -> Result<bool, String> {
-        let mut needed = 4;
-        loop {
-            while self.input.len() < needed {
-                self.wait(false).await?;
-                if self.client.is_closing() {
-                    return Err(NO_SESSION.to_owned());
-                }
-            }
-            let word = [self.input[0], self.input[1], self.input[2], self.input[3]];
-            match self.port.words.extra(word) {
-                None if word[0] == door::TLS_HANDSHAKE => return Err(SPEAKS_TLS.to_owned()),
-                None => return Ok(false),
-                Some(extra) if self.input.len() < 4 + extra => needed = 4 + extra,
-                Some(extra) => {
-                    let answer = self.port.words.answer(
-                        word,
-                        &self.input[4..4 + extra],
-                        self.client.peer,
-                        self.port,
-                    );
-                    Box::pin(self.answer_and_close(&answer)).await;
-                    return Ok(true);
-                }
-            }
-        }
-    }
-
-    /// Writes the answer to a word. Then the connection no longer counts; it stays only until the
-    /// client has read, since unread input at close would reset it and lose the answer.
-    async fn answer_and_close(&mut self, answer: &[u8]) {
-        let half = self.socket.writer.lock().half.take();
-        let mut half = half.expect("nobody else takes it");
-        let write = async {
-            half.write_all(answer).await?;
-            half.shutdown().await
-        };
-        let written = timeout(CLOSE_GRACE, write).await;
-        self.port.unregister(self.client);
-        if matches!(written, Ok(Ok(())))
-            && let Ok(_lingering) = self.port.lingering.try_acquire()
-        {
-            let mut rest = [0; 512];
-            let drain =
-                async { while self.read_half.read(&mut rest).await.is_ok_and(|n| n > 0) {} };
-            let _ = timeout(CLOSE_GRACE, drain).await;
-        }
     }
 }
 

@@ -18,10 +18,11 @@ use rustls::{ClientConfig, ServerConfig};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
 
 use crate::crowd::Pace;
+use crate::descriptors::{FileLimit, PortKind};
 use crate::stream::Stream;
 
 #[cfg(test)]
@@ -31,13 +32,64 @@ mod tests;
 /// version, 0 or 255.
 pub const TLS_HANDSHAKE: u8 = 0x16;
 
-/// Accepts connections for ever. `admit` must not wait.
+/// The shortest time between two log lines about the connections that a port cannot take.
+const LOG_REFUSALS_EVERY: Duration = Duration::from_secs(10);
+
+/// Logs connections that a port cannot take, at a limited rate because their clients retry.
+#[derive(Debug)]
+pub struct Refusals {
+    purpose: &'static str,
+    logged: Option<Instant>,
+    /// Refusals since the last log line.
+    skipped: u64,
+}
+
+impl Refusals {
+    /// `purpose` names the port.
+    pub fn new(purpose: &'static str) -> Refusals {
+        Refusals { purpose, logged: None, skipped: 0 }
+    }
+
+    /// Logs one refusal, or only counts it if another was logged recently.
+    pub fn log(&mut self, reason: fmt::Arguments<'_>) {
+        if self.logged.is_some_and(|logged| logged.elapsed() < LOG_REFUSALS_EVERY) {
+            self.skipped += 1;
+            return;
+        }
+        self.logged = Some(Instant::now());
+        let more = match std::mem::take(&mut self.skipped) {
+            0 => String::new(),
+            skipped => format!(" ({skipped} more since the last such message)"),
+        };
+        tracing::warn!("cannot accept a connection on the {} port: {reason}{more}", self.purpose);
+    }
+}
+
+/// Accepts connections to a port for peers or HTTP for ever, and refuses those that would take the
+/// file descriptors reserved for the disk. `admit` must not wait.
 pub async fn accept(
     listener: TcpListener,
     purpose: &'static str,
     mut admit: impl FnMut(TcpStream, SocketAddr),
 ) {
-    let mut pace = Pace::default();
+    let mut refusals = Refusals::new(purpose);
+    let admit = |socket, from| {
+        let limit = FileLimit::current();
+        match limit.admits(PortKind::Internal, &socket) {
+            true => admit(socket, from),
+            false => refusals.log(format_args!("/{from} is refused: {limit}")),
+        }
+    };
+    accept_all(listener, purpose, admit).await;
+}
+
+/// Accepts connections for ever. `admit` must not wait, and must check [`FileLimit::admits`].
+pub async fn accept_all(
+    listener: TcpListener,
+    purpose: &'static str,
+    mut admit: impl FnMut(TcpStream, SocketAddr),
+) {
+    let (mut pace, mut failures) = (Pace::default(), Refusals::new(purpose));
     loop {
         match listener.accept().await {
             Ok((socket, from)) => {
@@ -48,7 +100,10 @@ pub async fn accept(
             }
             Err(error) => {
                 // Descriptors exhausted, most likely: others may be closed meanwhile.
-                tracing::warn!("cannot accept a connection on the {purpose} port: {error}");
+                match error.raw_os_error() == Some(rustix::io::Errno::MFILE.raw_os_error()) {
+                    true => failures.log(format_args!("{}", FileLimit::current())),
+                    false => failures.log(format_args!("{error}")),
+                }
                 sleep(Duration::from_millis(100)).await;
             }
         }
@@ -57,6 +112,8 @@ pub async fn accept(
 
 /// Connections that have not said yet who they are. Beyond its size the oldest is closed: who has something to say
 /// says it at once, so those who are silent cannot keep him out.
+///
+/// It holds fewer than its size when file descriptors are scarce ([`FileLimit::max_unidentified`]).
 #[derive(Debug)]
 pub struct Lobby {
     size: usize,
@@ -72,7 +129,8 @@ impl Lobby {
     /// One more, and the task that waits for its word.
     pub fn enter(&mut self, connection: u64, task: AbortHandle) {
         self.waiting.retain(|(_, task)| !task.is_finished());
-        if self.waiting.len() >= self.size
+        let size = self.size.min(FileLimit::current().max_unidentified());
+        while self.waiting.len() >= size
             && let Some((_, oldest)) = self.waiting.pop_front()
         {
             oldest.abort();

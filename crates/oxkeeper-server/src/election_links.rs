@@ -34,6 +34,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, info, warn};
 
+use crate::descriptors::FileLimit;
 use crate::door::{self, Lobby};
 use crate::listen::{BindError, Opening, Patience};
 use crate::logging::election;
@@ -562,7 +563,9 @@ impl Actor {
 
     fn admits(&self, peer: ServerId) -> bool {
         let strangers = self.peers.keys().filter(|id| !self.members.contains(**id)).count();
-        self.members.contains(peer) || self.peers.contains_key(&peer) || strangers < MAX_STRANGERS
+        // An unknown server can ask to be dialled, which takes a descriptor from the disk's reserve.
+        let limit = || MAX_STRANGERS.min(FileLimit::current().max_unidentified());
+        self.members.contains(peer) || self.peers.contains_key(&peer) || strangers < limit()
     }
 
     fn install(&mut self, id: ServerId, stream: Stream) {

@@ -8,6 +8,7 @@
 //! | `audit` | who changed what |
 //! | `client_port`, `words`, `view` | clients, four-letter words |
 //! | `crowd` | thousands of clients that come or go at once |
+//! | `descriptors` | the reserve of file descriptors for the disk and for peers |
 //! | `recorder` | what clients ask for, kept to be sent again |
 //! | `http` | health and metrics |
 //! | `listen` | ports to listeners |
@@ -25,6 +26,7 @@ mod client_port;
 mod clock;
 pub mod config;
 mod crowd;
+mod descriptors;
 mod disk;
 mod door;
 mod driver;

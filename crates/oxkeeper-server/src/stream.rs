@@ -113,6 +113,22 @@ impl WriteHalf {
         }
     }
 
+    /// Continues a [`WriteHalf::try_write`] that would have blocked, and asks the kernel even if it
+    /// has not reported the socket as writable since.
+    ///
+    /// Returns `None` if the socket took nothing, or else how many of `bytes` count as written.
+    /// Over TLS that is 0: the next `try_write` reports them.
+    pub fn probe_write(&self, bytes: &[u8]) -> io::Result<Option<usize>> {
+        let written = match self {
+            WriteHalf::Plain(half) => socket2::SockRef::from(half.as_ref()).send(bytes).map(Some),
+            WriteHalf::Tls(half) => half.probe_write().map(|sent| (sent > 0).then_some(0)),
+        };
+        match written {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
+            written => written,
+        }
+    }
+
     /// Waits until another attempt to write makes sense.
     pub async fn writable(&self) -> io::Result<()> {
         self.socket().writable().await

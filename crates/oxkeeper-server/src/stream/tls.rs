@@ -79,6 +79,13 @@ impl WriteHalf {
         self.0.write(buffers)
     }
 
+    /// Offers the waiting ciphertext to the socket, whether or not that was reported as writable.
+    /// Returns how many bytes it took.
+    pub(super) fn probe_write(&self) -> io::Result<usize> {
+        let socket = socket2::SockRef::from(&self.0.socket);
+        self.0.state.lock().connection.write_tls(&mut &*socket)
+    }
+
     pub(super) fn poll_write(
         &mut self,
         cx: &mut Context<'_>,

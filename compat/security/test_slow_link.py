@@ -1,0 +1,13 @@
+"""A slow link over TLS."""
+
+import pytest
+import slow_link
+from security.test_clients import secure
+
+
+def test_only_a_client_that_reads_keeps_its_session(kind, tmp_path, authority):
+    if kind != "oxkeeper":
+        pytest.skip("Apache ZooKeeper queues replies without a limit")
+    server, _, port = secure(kind, tmp_path, authority, **slow_link.SETTINGS)
+    context = authority.context(authority.issue("ann"))
+    slow_link.check_only_the_reader_survives(server.client_port, port, context)

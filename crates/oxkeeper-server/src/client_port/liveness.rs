@@ -1,0 +1,68 @@
+//! Decides whether a client is alive while the server does not parse its pings.
+//!
+//! A connection's task stops taking input when back-pressure holds it or its socket is full. It
+//! then looks for other evidence several times per session timeout:
+//!
+//! | the task waits for | the client counts as alive if |
+//! |---|---|
+//! | the server | bytes have arrived, or the input buffer is full, so that none can arrive |
+//! | the socket | the socket has taken bytes, or bytes have arrived and it took some recently |
+//!
+//! So a silent client expires although it is held back, unless it has left a full buffer of
+//! requests, and a client that pings but never reads expires after twice its timeout.
+
+use std::pin::Pin;
+use std::time::Duration;
+
+use oxkeeper_proto::OpCode;
+use oxkeeper_replica::Client;
+use tokio::time::{Instant, Sleep, sleep};
+
+/// Checks per session timeout.
+const CHECKS_PER_TIMEOUT: u32 = 8;
+/// The shortest and the longest time between two checks.
+const CHECK_PERIOD: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(500));
+/// Bytes beyond the next request that a waiting task reads in order to notice pings.
+const READ_AHEAD: usize = 64 << 10;
+/// A request of more bytes than this may need longer than a ping interval on a slow link.
+const LONG_REQUEST: usize = 4 << 10;
+
+/// The timer of a connection's checks. It keeps running across wake-ups, so that frequent wake-ups
+/// cannot postpone a check, and it is allocated only when a connection first waits.
+#[derive(Default)]
+pub(super) struct CheckTimer(Option<Pin<Box<Sleep>>>);
+
+impl CheckTimer {
+    /// Waits until the next check is due; for ever if the connection has no session.
+    pub async fn due(&mut self, client: &Client) {
+        if client.session() == 0 {
+            return std::future::pending().await;
+        }
+        let period = (timeout(client) / CHECKS_PER_TIMEOUT).clamp(CHECK_PERIOD.0, CHECK_PERIOD.1);
+        let timer = self.0.get_or_insert_with(|| Box::pin(sleep(period)));
+        timer.as_mut().await;
+        timer.as_mut().reset(Instant::now() + period);
+    }
+}
+
+/// The client's session timeout.
+pub(super) fn timeout(client: &Client) -> Duration {
+    Duration::from_millis(client.timeout_ms().max(0) as u64)
+}
+
+/// Whether a waiting task must leave further input in the socket.
+pub(super) fn input_is_full(input: &[u8], max_buffer: usize) -> bool {
+    input.len() >= next_frame_len(input).min(max_buffer) + READ_AHEAD
+}
+
+/// Whether `input` begins with a long request, whose parts count as heartbeats because the client
+/// cannot send a ping in the middle of it. Authentication never counts as a heartbeat.
+pub(super) fn begins_long_request(input: &[u8]) -> bool {
+    let op = || Some(i32::from_be_bytes(*input.get(8..)?.first_chunk()?));
+    next_frame_len(input) > LONG_REQUEST
+        && op().is_some_and(|op| op != OpCode::Auth.code() && op != OpCode::Sasl.code())
+}
+
+fn next_frame_len(input: &[u8]) -> usize {
+    input.first_chunk().map_or(0, |prefix| u32::from_be_bytes(*prefix) as usize)
+}
