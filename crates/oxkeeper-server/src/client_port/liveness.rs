@@ -5,11 +5,11 @@
 //!
 //! | the task waits for | the client counts as alive if |
 //! |---|---|
-//! | the server | bytes have arrived, or the input buffer is full, so that none can arrive |
+//! | the server | bytes have arrived, or a whole request waits to be taken |
 //! | the socket | the socket has taken bytes, or bytes have arrived and it took some recently |
 //!
-//! So a silent client expires although it is held back, unless it has left a full buffer of
-//! requests, and a client that pings but never reads expires after twice its timeout.
+//! So the timeout of a dead client starts when the server has taken its last request, and a client
+//! that pings but never reads expires after twice its timeout.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -53,6 +53,11 @@ pub(super) fn timeout(client: &Client) -> Duration {
 /// Whether a waiting task must leave further input in the socket.
 pub(super) fn input_is_full(input: &[u8], max_buffer: usize) -> bool {
     input.len() >= next_frame_len(input).min(max_buffer) + READ_AHEAD
+}
+
+/// Whether `input` holds a complete request, which the client's pings cannot overtake.
+pub(super) fn has_whole_request(input: &[u8]) -> bool {
+    input.len().checked_sub(4).is_some_and(|available| available >= next_frame_len(input))
 }
 
 /// Whether `input` begins with a long request, whose parts count as heartbeats because the client

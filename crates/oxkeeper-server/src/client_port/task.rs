@@ -206,7 +206,8 @@ impl<'a> Task<'a> {
                 () = self.checks.due(self.client) => {}
                 () = self.socket.notify.notified() => return Ok(()),
             }
-            if self.read_ahead().await || self.input_is_full() {
+            let arrived = self.read_ahead().await;
+            if arrived || self.input_end.is_none() && liveness::has_whole_request(&self.input) {
                 self.keep_alive();
             }
         }
