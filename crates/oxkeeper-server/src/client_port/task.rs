@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use oxkeeper_replica::{Client, Input, Login, Progress};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::liveness::{self, CheckTimer};
@@ -21,6 +22,8 @@ use crate::stream::ReadHalf;
 
 /// Bytes read at once.
 const READ_AT_ONCE: usize = 64 * 1024;
+/// After writing more bytes than this at once, a task with more to do lets other tasks run.
+const LONG_WRITE: usize = 256 << 10;
 /// Room for more requests than this is not kept.
 const MANY_INPUTS: usize = 16;
 /// A client that is being closed gets this long to read what is left for it.
@@ -121,7 +124,7 @@ impl<'a> Task<'a> {
     async fn turn(&mut self) -> Result<(), String> {
         let since_us = self.port.clock.mono_us();
         let progress = self.take_input(since_us).await?;
-        let (wrote, complete) = self.write()?;
+        let (written, complete) = self.write()?;
         if progress.reads > 0 {
             let took_us = self.port.clock.mono_us() - since_us;
             self.port.shared.meters.read_latency.record(took_us, progress.reads);
@@ -129,9 +132,15 @@ impl<'a> Task<'a> {
         if !complete {
             return Box::pin(self.write_slowly()).await;
         }
+        if progress.paused && written > LONG_WRITE {
+            // A client that reads as fast as its replies are built never makes this task wait. Its
+            // pings are not parsed meanwhile, and other tasks need the thread.
+            self.keep_alive();
+            yield_now().await;
+        }
         match progress.paused {
             // What was in the way may have been the output that is written now, or the login.
-            true if wrote || progress.login.is_some() => Ok(()),
+            true if written > 0 || progress.login.is_some() => Ok(()),
             true => self.wait_for_server().await,
             false => self.wait_for_input().await,
         }
@@ -213,15 +222,15 @@ impl<'a> Task<'a> {
         }
     }
 
-    /// Writes what the socket takes at once. Returns whether it took any bytes, and whether it took
+    /// Writes what the socket takes at once. Returns how many bytes it took, and whether that was
     /// all. The error says why this output was the last.
-    fn write(&self) -> Result<(bool, bool), String> {
+    fn write(&self) -> Result<(usize, bool), String> {
         let mut writer = self.socket.writer.lock();
         let written = writer.write(self.client).map_err(|error| error.to_string())?;
         if writer.output.is_empty() && writer.closing {
             return Err(CLOSED_HERE.to_owned());
         }
-        Ok((written > 0, writer.output.is_empty()))
+        Ok((written, writer.output.is_empty()))
     }
 
     /// Writes the output that a full socket has left. No input is taken meanwhile, so a client that
@@ -237,8 +246,8 @@ impl<'a> Task<'a> {
             if self.client.awaits_admission() {
                 self.take_input(self.port.clock.mono_us()).await?;
             }
-            let (wrote, complete) = self.write()?;
-            if progressed || wrote {
+            let (written, complete) = self.write()?;
+            if progressed || written > 0 {
                 blocked.progressed = Instant::now();
                 self.keep_alive();
             }
