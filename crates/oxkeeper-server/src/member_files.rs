@@ -8,10 +8,11 @@
 //! The log thread writes them, in its turn: what was proposed is in a file before it is acknowledged.
 //! Source: `docs/spec/storage-formats.md` 10.2, `docs/spec/operations.md` 1.9.
 
-use std::fs::{self, File, Permissions};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
+use oxkeeper_files::Access;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_zab::Membership;
@@ -70,8 +71,9 @@ impl MemberFiles {
     fn back_up(&self) -> Written {
         let failed = |error| (self.config.clone(), error);
         let text = fs::read(&self.config).map_err(failed)?;
-        let mode = fs::metadata(&self.config).map_err(failed)?.permissions();
-        replace_with(self.beside(".bak"), &text, Some(mode))
+        // zoo.cfg may hold passwords.
+        let original = fs::metadata(&self.config).map_err(failed)?;
+        replace_with(self.beside(".bak"), &text, Access::Like(&original))
     }
 
     fn write(&mut self, members: &Membership) -> Written {
@@ -85,7 +87,7 @@ impl MemberFiles {
         let next = self.beside(".dynamic.next");
         match members.proposed() {
             Some(proposed) => replace(next, dynamic_text(proposed, true).as_bytes()),
-            None => match fs::remove_file(&next) {
+            None => match remove(&next) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => Err((next, error)),
                 _ => Ok(()),
             },
@@ -98,12 +100,11 @@ impl MemberFiles {
         let old = fs::read(&self.config).map_err(failed)?;
         let old = parse_properties(&self.config.display().to_string(), &old)
             .map_err(|error| failed(io::Error::other(error.to_string())))?;
-        let dynamic = fs::canonicalize(dynamic).map_err(|error| (dynamic.to_owned(), error))?;
+        let dynamic = absolute(dynamic).map_err(|error| (dynamic.to_owned(), error))?;
         let own = members.servers.get(&self.me);
         let has_client = own.is_some_and(|spec| spec.client.is_some());
         let text = static_text(&old, has_client, &dynamic.display().to_string());
-        let mode = fs::metadata(&self.config).map_err(failed)?.permissions();
-        replace_with(self.config.clone(), text.as_bytes(), Some(mode))
+        replace(self.config.clone(), text.as_bytes())
     }
 }
 
@@ -132,32 +133,31 @@ fn static_text(old: &[Property], has_client: bool, dynamic: &str) -> String {
     text + &format!("dynamicConfigFile={dynamic}\n")
 }
 
-/// Writes a file beside its place and gives it its name, durably.
-pub(crate) fn replace(path: PathBuf, text: &[u8]) -> Written {
-    replace_with(path, text, None)
+/// Resolves the directory of `path` but not the file itself, whose name carries the version.
+fn absolute(path: &Path) -> io::Result<PathBuf> {
+    let directory = path.parent().filter(|parent| *parent != Path::new(""));
+    let directory = fs::canonicalize(directory.unwrap_or(Path::new(".")))?;
+    Ok(directory.join(path.file_name().unwrap_or_default()))
 }
 
-/// As [`replace`]; `mode` says who may read it: zoo.cfg may have passwords.
-fn replace_with(path: PathBuf, text: &[u8], mode: Option<Permissions>) -> Written {
-    let write = || {
-        let mut temporary = path.clone().into_os_string();
-        temporary.push(".tmp");
-        let mut file = File::create(&temporary)?;
-        if let Some(mode) = mode {
-            file.set_permissions(mode)?;
-        }
-        file.write_all(text)?;
-        file.sync_all()?;
-        fs::rename(&temporary, &path)?;
-        let directory = path.parent().filter(|parent| *parent != Path::new(""));
-        File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
-    };
-    write().map_err(|error| (path.clone(), error))
+/// Removes the regular file that `path` leads to. A symbolic link stays for the next write.
+fn remove(path: &Path) -> io::Result<()> {
+    oxkeeper_files::regular_target(path)?.map_or(Ok(()), fs::remove_file)
+}
+
+/// Replaces a file atomically and durably, keeping its mode, its owner and any link to it.
+pub(crate) fn replace(path: PathBuf, text: &[u8]) -> Written {
+    replace_with(path, text, Access::Keep(0o666))
+}
+
+fn replace_with(path: PathBuf, text: &[u8], access: Access<'_>) -> Written {
+    oxkeeper_files::replace(&path, text, access).map_err(|error| (path, error))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt;
+    use std::fs::Permissions;
+    use std::os::unix::fs::{PermissionsExt, symlink};
 
     use super::*;
 
@@ -181,6 +181,20 @@ mod tests {
     fn the_static_file_is_written_as_apache_writes_it() {
         let old = parse_properties("zoo.cfg", OLD.as_bytes()).unwrap();
         assert_eq!(static_text(&old, true, "/zk/s1/zoo.cfg.dynamic.100000023"), NEW);
+    }
+
+    #[test]
+    fn configuration_files_that_are_symbolic_links_stay_links() {
+        let directory = tempfile::tempdir().unwrap();
+        let at = |name| directory.path().join(name);
+        fs::write(at("static"), "tickTime=500\nserver.1=h1:1:2\n").unwrap();
+        symlink("static", at("zoo.cfg")).unwrap();
+        symlink("members", at("zoo.cfg.dynamic.100000000")).unwrap();
+        let mut files = MemberFiles::new(&at("zoo.cfg"), 1, None);
+        files.changed(&Membership::dynamic(config(&[1, 2], 0x1_0000_0000), None));
+        assert!(at("zoo.cfg").is_symlink() && at("zoo.cfg.dynamic.100000000").is_symlink());
+        assert!(fs::read_to_string(at("static")).unwrap().ends_with("cfg.dynamic.100000000\n"));
+        assert!(fs::read_to_string(at("members")).unwrap().contains("server.2="));
     }
 
     #[test]

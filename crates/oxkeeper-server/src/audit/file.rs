@@ -42,17 +42,22 @@ pub(super) struct RotatingFile {
     path: PathBuf,
     file: File,
     len: u64,
+    /// False for a FIFO, a device or an open descriptor, which must not be renamed.
+    rotates: bool,
 }
 
 impl RotatingFile {
     pub(super) fn open(path: &Path) -> io::Result<RotatingFile> {
         let file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
         let len = file.metadata()?.len();
-        Ok(RotatingFile { path: path.to_owned(), file, len })
+        // The file that a symbolic link points to is rotated, and the link stays.
+        let target = oxkeeper_files::regular_target(path)?;
+        let rotates = target.is_some();
+        Ok(RotatingFile { path: target.unwrap_or_else(|| path.to_owned()), file, len, rotates })
     }
 
     fn write(&mut self, line: &[u8]) -> io::Result<()> {
-        if self.len > 0 && MAX_BYTES < self.len + line.len() as u64 {
+        if self.rotates && self.len > 0 && MAX_BYTES < self.len + line.len() as u64 {
             self.rotate()?;
         }
         self.file.write_all(line)?;
@@ -68,8 +73,9 @@ impl RotatingFile {
             }
         }
         fs::rename(&self.path, self.older(1))?;
+        let old = self.file.metadata()?;
         *self = RotatingFile::open(&self.path)?;
-        Ok(())
+        oxkeeper_files::copy_access(&old, &self.file)
     }
 
     fn older(&self, number: u32) -> PathBuf {
@@ -82,6 +88,30 @@ impl RotatingFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rotation_keeps_a_symbolic_link() {
+        let dir = tempfile::tempdir().unwrap();
+        let link = dir.path().join("link");
+        std::os::unix::fs::symlink("real", &link).unwrap();
+        let mut file = RotatingFile::open(&link).unwrap();
+        file.len = MAX_BYTES;
+        file.write(b"line").unwrap();
+        assert!(link.is_symlink() && dir.path().join("real.1").exists());
+        assert_eq!(fs::read(link).unwrap(), b"line");
+    }
+
+    #[test]
+    fn a_fifo_is_not_rotated() {
+        let dir = tempfile::tempdir().unwrap();
+        let fifo = dir.path().join("fifo");
+        assert!(std::process::Command::new("mkfifo").arg(&fifo).status().unwrap().success());
+        let _reader = OpenOptions::new().read(true).write(true).open(&fifo).unwrap();
+        let mut file = RotatingFile::open(&fifo).unwrap();
+        file.len = MAX_BYTES;
+        file.write(b"line").unwrap();
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
 
     #[test]
     fn a_long_file_gives_way_and_the_oldest_goes() {

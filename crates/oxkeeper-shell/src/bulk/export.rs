@@ -1,11 +1,10 @@
 //! `export`: a subtree into a file.
 
-use std::fs::{File, OpenOptions};
 use std::io::{self, BufWriter, Write};
-use std::os::unix::fs::OpenOptionsExt;
-use std::path::PathBuf;
+use std::path::Path;
 
 use oxkeeper_client::{Acl, Stat};
+use oxkeeper_files::{Access, Output};
 
 use super::Progress;
 use super::file::{Writer, Znode};
@@ -13,32 +12,15 @@ use super::look::known;
 use crate::fail::{Done, Fail};
 use crate::run::Run;
 
-/// Where the file is written: under another name until it is whole.
-enum Target {
-    Stdout,
-    File { part: PathBuf, name: PathBuf },
-}
-
-impl Target {
-    fn open(name: Option<&String>) -> io::Result<(Target, Box<dyn Write>)> {
-        let Some(name) = name.filter(|name| *name != "-") else {
-            return Ok((Target::Stdout, Box::new(BufWriter::new(io::stdout()))));
-        };
-        let (part, name) = (PathBuf::from(format!("{name}.part")), PathBuf::from(name));
-        // What the ACLs keep from others is nobody else's here, either.
-        let mut options = OpenOptions::new();
-        options.write(true).create(true).truncate(true).mode(0o600);
-        let file = options.open(&part)?;
-        Ok((Target::File { part, name }, Box::new(BufWriter::with_capacity(1 << 20, file))))
-    }
-
-    fn finish(self) -> io::Result<()> {
-        if let Target::File { part, name } = self {
-            File::open(&part)?.sync_all()?;
-            std::fs::rename(part, name)?;
-        }
-        Ok(())
-    }
+/// Opens the named file, which must be committed when it is complete, or else stdout.
+fn open(name: Option<&String>) -> io::Result<(Option<Output>, Box<dyn Write>)> {
+    let Some(name) = name.filter(|name| *name != "-") else {
+        return Ok((None, Box::new(BufWriter::new(io::stdout()))));
+    };
+    // The file holds data that ACLs keep from other users.
+    let output = Output::open(Path::new(name), Access::Secret)?;
+    let writer = BufWriter::with_capacity(1 << 20, output.handle()?);
+    Ok((Some(output), Box::new(writer)))
 }
 
 /// Writes the znodes of a subtree as they are, one after the other, into a file or to stdout.
@@ -50,7 +32,7 @@ pub async fn run(run: &Run<'_>) -> Done {
         _ => Fail::Text(format!("{about}: {error}")),
     };
     let (paths, mut refused) = run.own_paths(top).await?;
-    let (target, out) = Target::open(name).map_err(failed)?;
+    let (target, out) = open(name).map_err(failed)?;
     let mut writer = Writer::new(out, run.p.has("b"), top).map_err(failed)?;
     let progress = Progress::new(paths.len(), "what was written is not whole, and cannot be used");
     let (mut ephemerals, mut hidden) = (0, 0);
@@ -75,7 +57,7 @@ pub async fn run(run: &Run<'_>) -> Done {
     run.each(paths, ask, take).await?;
     drop(progress);
     let count = writer.end().map_err(failed)?;
-    target.finish().map_err(failed)?;
+    target.map_or(Ok(()), Output::commit).map_err(failed)?;
     run.show.note(&format!("{count} znodes exported"));
     if ephemerals > 0 {
         run.show.note(&format!("{ephemerals} ephemeral znodes left out: they belong to a session"));

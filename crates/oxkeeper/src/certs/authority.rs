@@ -8,6 +8,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use oxkeeper_files::Access;
 use oxkeeper_security::certificate::Certificate;
 use oxkeeper_security::store::{self, StoreKind};
 use rcgen::{
@@ -202,9 +203,9 @@ fn refuse_existing(path: &Path) -> Result<(), Failure> {
 fn put(path: &Path, text: &str, reader: Reader, overwrite: bool) -> Result<(), Failure> {
     let cannot =
         |error: std::io::Error| Failure::new(format!("cannot write {}: {error}", path.display()));
-    let mode = match reader {
-        Reader::Owner => 0o600,
-        Reader::All => 0o644,
+    let (mode, access) = match reader {
+        Reader::Owner => (0o600, Access::Secret),
+        Reader::All => (0o644, Access::Keep(0o644)),
     };
     let create = |path: &Path| {
         let mut file = File::options().write(true).create_new(true).mode(mode).open(path)?;
@@ -214,11 +215,5 @@ fn put(path: &Path, text: &str, reader: Reader, overwrite: bool) -> Result<(), F
     if !overwrite {
         return create(path).map_err(cannot);
     }
-    let new = path.with_extension(format!("{}.new", std::process::id()));
-    let written = create(&new).and_then(|()| fs::rename(&new, path));
-    if written.is_err() {
-        // What cannot be written cannot be removed either, or is not there.
-        let _ = fs::remove_file(&new);
-    }
-    written.map_err(cannot)
+    oxkeeper_files::replace(path, text.as_bytes(), access).map_err(cannot)
 }

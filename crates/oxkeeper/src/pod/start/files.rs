@@ -257,22 +257,10 @@ fn write_all(dir: &Path, files: &[(&str, String)]) -> io::Result<()> {
 /// Gives `path` this text: a reader sees the old or the new, never a part. What is right already is
 /// left alone.
 pub fn write(path: &Path, text: &str) -> io::Result<()> {
-    if fs::read(path).is_ok_and(|found| found == text.as_bytes()) {
+    if path.is_file() && fs::read(path).is_ok_and(|found| found == text.as_bytes()) {
         return Ok(());
     }
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".tmp");
-    let temporary = PathBuf::from(temporary);
-    let written = fs::File::create(&temporary).and_then(|mut file| {
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)
-    });
-    if written.is_err() {
-        // What cannot be written cannot be removed either, or is not there.
-        let _ = fs::remove_file(&temporary);
-    }
-    written
+    oxkeeper_files::replace(path, text.as_bytes(), oxkeeper_files::Access::Keep(0o666))
 }
 
 /// Makes a directory for this user alone; one that is there must be such a directory.
