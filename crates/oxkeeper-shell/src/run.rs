@@ -25,8 +25,8 @@ use crate::fail::{Done, Fail, is_lost, unless};
 use crate::format::{check_path, join, parent, parse_acl};
 
 const CONFIG: &str = "/zookeeper/config";
-/// Data that no server takes by default; an endless input is given up here.
-const MAX_DATA: u64 = 64 << 20;
+/// Longest data that is read from a file, so that an endless input ends with an error.
+const MAX_DATA: u64 = 256 << 20;
 
 /// A command with a session.
 pub struct Run<'a> {
@@ -128,12 +128,15 @@ impl Run<'_> {
             name => std::fs::File::open(name).map(|file| Box::new(file) as Box<dyn Read>),
         };
         let mut data = Vec::new();
-        let read = source.and_then(|source| source.take(MAX_DATA).read_to_end(&mut data));
+        let read = source.and_then(|source| source.take(MAX_DATA + 1).read_to_end(&mut data));
         read.map_err(|error| {
             format!(
                 "{name}: {error}\n  {word} names a file; for data that begins with @ write @{word}"
             )
         })?;
+        if data.len() as u64 > MAX_DATA {
+            return Err(format!("{name} is longer than {} MiB", MAX_DATA >> 20).into());
+        }
         Ok(data.into())
     }
 

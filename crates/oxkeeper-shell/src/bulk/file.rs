@@ -30,8 +30,8 @@ const VERSION: u32 = 1;
 const MAGIC: &[u8; 8] = b"OXKTREE1";
 /// How gzip begins.
 const GZIP: &[u8; 2] = &[0x1f, 0x8b];
-/// No znode is larger.
-const MAX_RECORD: usize = 64 << 20;
+/// Longest record that is read: the client's longest frame, and some more for the path and ACL.
+const MAX_RECORD: usize = 260 << 20;
 
 /// A znode as it is kept in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
