@@ -16,7 +16,7 @@ use oxkeeper_client::{
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::compare::connect;
-use super::trees::{self, Depth, Printer, Side, is_system};
+use super::trees::{self, Depth, Printer, Side, is_system, next_sequence};
 use crate::failure::Failure;
 use crate::ops::{block_on, show};
 use crate::servers::ServersArgs;
@@ -27,8 +27,8 @@ For ClickHouse Keeper, RaftKeeper and whoever else speaks ZooKeeper's client pro
 joined server by server. Apache's servers are better replaced in place: `oxkeeper migrate plan`.
 
 It copies, then follows. Stop the clients of the source when it says that it has caught up: once
-nothing changes any more for the time of --quiet, it compares both trees, says that they are equal,
-and ends. Then start the clients with the new servers.
+nothing changes any more for the time of --quiet, it compares the data, ACL and next sequence number
+of every znode, says that the trees are equal, and ends. Then start the clients with the new servers.
 
 Not carried over: sessions and their ephemeral znodes, zxids, versions and times; whether a znode is
 a container or has a time to live; what is below /zookeeper. Sequence numbers go on where they were.
@@ -68,6 +68,10 @@ const TELL: Duration = Duration::from_secs(5);
 const COUNTER: &str = "oxkeeper-import-counter";
 /// How often in one transaction.
 const COUNTS: i64 = 250;
+/// Most bytes in one such transaction, well below the default `jute.maxbuffer`.
+const MAX_COUNT_BYTES: usize = 256 << 10;
+/// The import fails when the same znodes still differ after being copied again this many times.
+const MAX_REPEATS: u32 = 3;
 
 /// Runs it.
 pub fn run(args: &ImportArgs) -> Result<ExitCode, Failure> {
@@ -92,6 +96,7 @@ async fn import(args: &ImportArgs, source: &Client, target: &Client) -> Result<E
             .hint("--over replaces them: what the source does not have is deleted"));
     }
     let mut copy = Copy::begin(source, target, args.watch_each).await.map_err(failed)?;
+    let (mut differing, mut repeats) = (Vec::new(), 0);
     loop {
         copy.follow(args.quiet).await.map_err(failed)?;
         copy.count_up().await.map_err(failed)?;
@@ -102,13 +107,26 @@ async fn import(args: &ImportArgs, source: &Client, target: &Client) -> Result<E
             copy.tell_refused();
             return Ok(ExitCode::FAILURE);
         }
-        if compared.differences.is_empty() && compared.busy.is_empty() {
+        // The comparison misses a change to a znode that it had read already.
+        source.sync("/").await.map_err(failed)?;
+        copy.hear_pending().map_err(failed)?;
+        if compared.differences.is_empty() && compared.busy.is_empty() && copy.is_even() {
             let znodes = show::counted(compared.znodes, "znode");
             show::print(&format!("equal: {znodes}. Start the clients with {} now.\n", args.to));
             return Ok(ExitCode::SUCCESS);
         }
-        // Something has changed since.
-        copy.change(compared.differences.into_iter().map(|difference| difference.path));
+        let paths: Vec<_> = compared.differences.into_iter().map(|found| found.path).collect();
+        let is_stuck = !paths.is_empty() && paths == differing && copy.is_even();
+        repeats = if is_stuck { repeats + 1 } else { 0 };
+        if repeats == MAX_REPEATS {
+            for path in paths.iter().take(20) {
+                eprintln!("not equal: {}", path.escape_debug());
+            }
+            eprintln!("copying again does not help with {}", show::counted(paths.len(), "znode"));
+            return Ok(ExitCode::FAILURE);
+        }
+        differing.clone_from(&paths);
+        copy.change(paths);
         copy.change(compared.busy);
     }
 }
@@ -160,7 +178,7 @@ impl<'a> Copy<'a> {
             changed: BTreeSet::new(),
             listed,
             refused: BTreeMap::new(),
-            parents: BTreeSet::new(),
+            parents: BTreeSet::from(["/".to_owned()]),
             copied: 0,
             told: Instant::now(),
         })
@@ -177,9 +195,7 @@ impl<'a> Copy<'a> {
     async fn follow(&mut self, quiet: Duration) -> Result<(), Error> {
         let (mut since, mut is_first) = (Instant::now(), true);
         loop {
-            while let Ok(event) = self.events.try_recv() {
-                self.hear(event)?;
-            }
+            self.hear_pending()?;
             if self.is_even() {
                 if is_first {
                     eprintln!(
@@ -209,6 +225,13 @@ impl<'a> Copy<'a> {
         }
     }
 
+    fn hear_pending(&mut self) -> Result<(), Error> {
+        while let Ok(event) = self.events.try_recv() {
+            self.hear(event)?;
+        }
+        Ok(())
+    }
+
     fn is_even(&self) -> bool {
         self.changed.is_empty() && self.listed.is_empty()
     }
@@ -216,10 +239,14 @@ impl<'a> Copy<'a> {
     fn hear(&mut self, event: Event) -> Result<(), Error> {
         match event {
             Event::Changed { kind, path, .. } if !is_system(&path) => {
-                match kind {
-                    EventKind::NodeChildrenChanged => drop(self.listed.entry(path).or_default()),
-                    _ => drop(self.changed.insert(path)),
-                };
+                // A child that is ephemeral, or gone again, is not copied but has used a number.
+                if kind == EventKind::NodeChildrenChanged {
+                    self.parents.insert(path.clone());
+                    self.listed.entry(path).or_default();
+                } else {
+                    self.parents.insert(parent_of(&path).to_owned());
+                    self.changed.insert(path);
+                }
             }
             // A watch on the whole tree does not tell what it missed.
             Event::State(State::Connected) if !self.watches_each => {
@@ -288,7 +315,7 @@ impl<'a> Copy<'a> {
             let there = content(there.0.await, there.1.await);
             let here = content(here.0.await, here.1.await).map(|here| here.map(|(here, _)| here));
             if let Ok(Some((_, stat))) = &there
-                && created(stat) > 0
+                && next_sequence(stat) > 0
             {
                 self.parents.insert(path.clone());
             }
@@ -388,7 +415,7 @@ impl<'a> Copy<'a> {
                 .collect();
             for (path, there, here) in asked {
                 let (Some(there), Some(here)) = (there.await?, here.await?) else { continue };
-                let missing = created(&there) - created(&here);
+                let missing = i64::from(next_sequence(&there)) - i64::from(next_sequence(&here));
                 if missing > 0
                     && let Err(error) = self.count(path, missing).await
                 {
@@ -405,10 +432,12 @@ impl<'a> Copy<'a> {
     async fn count(&self, parent: &str, mut missing: i64) -> Result<(), Error> {
         let path = format!("{}/{COUNTER}", parent.trim_end_matches('/'));
         let acl = Acl::open_unsafe();
+        // A create and a delete take the path twice and less than 100 other bytes.
+        let most = (MAX_COUNT_BYTES / (2 * path.len() + 100)).clamp(1, COUNTS as usize) as i64;
         while missing > 0 {
             let mut replies = Vec::new();
             while missing > 0 && replies.len() < 16 {
-                let counts = missing.min(COUNTS);
+                let counts = missing.min(most);
                 missing -= counts;
                 let pair = [
                     Operation::Create {
@@ -453,13 +482,23 @@ fn content(
         (Err(error), _) | (_, Err(error)) if error == gone => Ok(None),
         (Err(error), _) | (_, Err(error)) => Err(error),
         (Ok((_, stat)), Ok(_)) if stat.ephemeral_owner != 0 => Ok(None),
+        // A copy of such an ACL would look equal and lock its users out.
+        (_, Ok((acl, _))) if acl.iter().any(hides_digest) => Err(Error::Refused(ErrorCode::NoAuth)),
         (Ok((data, stat)), Ok((acl, _))) => Ok(Some((Content { data, acl }, stat))),
     }
 }
 
-/// How many children it has ever had: each that comes and each that goes moves the version that is shown.
-fn created(stat: &Stat) -> i64 {
-    (i64::from(stat.cversion) + i64::from(stat.num_children)) / 2
+/// Servers show the digest of a password only to a client that may change the ACL.
+fn hides_digest(entry: &Acl) -> bool {
+    entry.id.scheme == "digest" && entry.id.id.ends_with(":x")
+}
+
+/// The path of a znode's parent; the root is its own.
+fn parent_of(path: &str) -> &str {
+    path.rsplit_once('/')
+        .map(|(parent, _)| parent)
+        .filter(|parent| !parent.is_empty())
+        .unwrap_or("/")
 }
 
 /// Has the connection or the session ended?

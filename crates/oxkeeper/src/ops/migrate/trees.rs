@@ -28,6 +28,7 @@ pub enum Depth {
     /// Data, ACL, and whether it is ephemeral: two ensembles can be equal in that.
     Content,
     /// The same without ephemeral znodes, and without the servers' own below `/zookeeper`: what can be copied.
+    /// In addition, no side's next sequence number may be below that of the first.
     Copied,
     /// Data, versions, zxids, times and owners: servers of one ensemble have them in common. Of the ACL only its version,
     /// which saves a request.
@@ -43,6 +44,21 @@ pub struct Print {
     moved: (i64, i64),
     /// Its data may not be read.
     hidden: bool,
+    /// The number that its next sequential child gets; 0 unless the depth is [`Depth::Copied`].
+    next_sequence: u32,
+}
+
+impl Print {
+    /// Whether `other` agrees with this znode of the first side.
+    fn is_matched_by(&self, other: &Print) -> bool {
+        self.hash == other.hash && self.next_sequence <= other.next_sequence
+    }
+}
+
+/// The number that the next sequential child of a znode gets: how many children it has ever had.
+pub fn next_sequence(stat: &Stat) -> u32 {
+    // Each create and each delete raises the cversion that clients see, which may have wrapped.
+    stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2
 }
 
 /// Znodes by path.
@@ -140,8 +156,10 @@ impl Open {
 
     /// None: it is equal now.
     fn seen(self, row: Row) -> Option<Open> {
-        let hash = |print: &Option<Print>| print.map(|print| print.hash);
-        let is_equal = row.iter().all(|print| hash(print) == hash(&row[0]));
+        let is_equal = row.iter().all(|other| match (&row[0], other) {
+            (Some(first), Some(other)) => first.is_matched_by(other),
+            (first, other) => first.is_none() && other.is_none(),
+        });
         let stays = row == self.row;
         (!is_equal).then_some(Open { path: self.path, row, stays })
     }
@@ -155,7 +173,9 @@ fn unequal(trees: &[Prints], hasher: &DefaultHashBuilder) -> Vec<String> {
     let Some((first, others)) = trees.split_first() else { return Vec::new() };
     // In any order, and quicker than looking for each of the one in the other.
     let sum = |tree: &Prints| {
-        let parts = tree.iter().map(|(path, print)| hasher.hash_one((path, print.hash)));
+        let parts = tree
+            .iter()
+            .map(|(path, print)| hasher.hash_one((path, print.hash, print.next_sequence)));
         parts.fold(tree.len() as u64, u64::wrapping_add)
     };
     let whole = sum(first);
@@ -163,7 +183,7 @@ fn unequal(trees: &[Prints], hasher: &DefaultHashBuilder) -> Vec<String> {
     let mut found = HashSet::new();
     for other in others {
         for (path, print) in first {
-            if other.get(path).is_none_or(|other| other.hash != print.hash) {
+            if other.get(path).is_none_or(|other| !print.is_matched_by(other)) {
                 found.insert(path.as_ref());
             }
         }
@@ -205,7 +225,8 @@ impl Printer {
         let mut acl: Vec<_> = acl.iter().map(Encode::to_bytes).collect();
         acl.sort_unstable();
         let hash = self.hasher.hash_one((data, stat_part, acl));
-        Print { hash, moved: (stat.mzxid, stat.pzxid), hidden: data.is_none() }
+        let next_sequence = if self.depth == Depth::Copied { next_sequence(stat) } else { 0 };
+        Print { hash, moved: (stat.mzxid, stat.pzxid), hidden: data.is_none(), next_sequence }
     }
 
     fn wants_acl(&self) -> bool {
@@ -358,4 +379,24 @@ fn read_still(state: &State, printer: &Printer) -> Prints {
         }
     }
     prints
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_differs_if_its_next_sequence_number_is_lower() {
+        let printer = Printer::new(Depth::Copied);
+        let tree = |cversion| {
+            let print = printer.print(Some(None), &Stat { cversion, ..Stat::default() }, &[]);
+            Prints::from([("/queue".into(), print)])
+        };
+        for (copy, differs) in [(6, true), (206, false), (300, false)] {
+            let trees = [tree(206), tree(copy)];
+            assert_eq!(unequal(&trees, &printer.hasher).len(), usize::from(differs));
+            let row = trees.iter().map(|tree| Some(tree["/queue"])).collect();
+            assert_eq!(Open::new("/queue".to_owned()).seen(row).is_some(), differs);
+        }
+    }
 }
