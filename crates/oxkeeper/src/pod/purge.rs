@@ -17,14 +17,18 @@ use crate::time;
 
 const AFTER_HELP: &str = "\
 Keeps the newest COUNT snapshots, at least 3, and the logs that they need; prints what it removes. A
-server on the same data may run. Where the data are stands in zoo.cfg, which is found as
-`oxkeeper control` does, or is given before -n. A server does the same by itself with the keys
-autopurge.purgeInterval and autopurge.snapRetainCount.
+server may be running on the same data. Name the data directories before -n, or name zoo.cfg or its
+directory with --config. Otherwise zoo.cfg is looked for as `oxkeeper control` does, then in the
+current directory, ./conf, /etc/zookeeper/conf and /etc/zookeeper. A server purges by itself with the
+keys autopurge.purgeInterval and autopurge.snapRetainCount.
 
 Examples:
-  oxkeeper purge -n 3
-  oxkeeper purge --config /etc/zookeeper -n 5
-  oxkeeper purge /var/lib/zookeeper/log /var/lib/zookeeper/data -n 3";
+  oxkeeper purge --config /etc/zookeeper/zoo.cfg -n 3
+  oxkeeper purge /var/lib/zookeeper/log /var/lib/zookeeper/data -n 5";
+
+/// Where zoo.cfg is looked for if the scripts' own search finds none.
+const USUAL_CONFIGS: [&str; 4] =
+    ["zoo.cfg", "conf/zoo.cfg", "/etc/zookeeper/conf/zoo.cfg", "/etc/zookeeper/zoo.cfg"];
 
 const USAGE: &str = "\
 Usage: zkCleanup.sh [--config <conf-dir>] [dataLogDir [snapDir]] -n count
@@ -52,8 +56,10 @@ pub fn run(args: PurgeArgs) -> ExitCode {
 
 /// Does what `words` say.
 pub fn main(mut words: Vec<String>) -> ExitCode {
+    let named = words.first().is_some_and(|word| word == "--config")
+        || ["ZOOCFGDIR", "ZOOCFG"].iter().any(|name| std::env::var_os(name).is_some());
     let request = Script::begin(&mut words)
-        .and_then(|script| parse(&words, || configured(&script.config(None))));
+        .and_then(|script| parse(&words, || configured(&find_config(&script, named)?)));
     let request = match request {
         Ok(request) => request,
         Err(text) => {
@@ -72,6 +78,24 @@ pub fn main(mut words: Vec<String>) -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Finds zoo.cfg. If the user has `named` a location, no other one is tried.
+fn find_config(script: &Script, named: bool) -> Result<PathBuf, String> {
+    if script.conf_dir.is_file() {
+        return Ok(script.conf_dir.clone());
+    }
+    let file = script.config(None);
+    if named || file.exists() {
+        return Ok(file);
+    }
+    USUAL_CONFIGS.iter().map(PathBuf::from).find(|file| file.is_file()).ok_or_else(|| {
+        format!(
+            "{} does not exist, and no zoo.cfg is in the current directory or /etc/zookeeper. Name \
+             the file with --config, or name the data directories",
+            file.display()
+        )
+    })
 }
 
 /// What to remove from.
