@@ -5,6 +5,7 @@ use oxkeeper_proto::{DecodeError, Epoch, Zxid};
 
 use crate::disk::DiskError;
 use crate::lost_tail::LostTail;
+use crate::names::shell_word;
 
 /// Why a record of a log cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -74,6 +75,7 @@ impl LogProblem {
                  such records, until the server has written its next snapshot. Or restore the directory from another member."
             }
             _ => {
+                let file = shell_word(file);
                 return format!(
                     "In an ensemble whose other members are serving: move this member's version-2 \
                      directories away and let it copy the data from the others. A single server: \
@@ -89,8 +91,7 @@ impl LogProblem {
 /// What helps when something whole is too long. The slack is as large as `jute.maxbuffer` by default.
 fn raise_the_limit(len: usize) -> String {
     format!(
-        "Nothing is damaged: start with the process property jute.maxbuffer={} or more \
-         (-Djute.maxbuffer=...), on all members",
+        "Nothing is damaged: start with -Djute.maxbuffer={} or more, on all members",
         len.div_ceil(2)
     )
 }

@@ -20,7 +20,7 @@ pub const SET_ASIDE: &str = "set-aside.";
 pub fn is_common(name: &str) -> bool {
     !name.starts_with(TEMPORARY)
         && !name.starts_with(SET_ASIDE)
-        && ![ACKNOWLEDGED, SEAMS, ADOPTING, "ensemble"].contains(&name)
+        && ![ACKNOWLEDGED, SEAMS, ADOPTING, "ensemble", "recover"].contains(&name)
 }
 
 /// Name of the log whose first record is `first`.
@@ -36,6 +36,13 @@ pub fn snapshot(zxid: Zxid, compression: Compression) -> String {
 /// Name of what stood in `log` from `offset` on, behind a hole.
 pub fn damaged(log: &str, offset: u64) -> String {
     format!("{DAMAGED}{log}.{offset}")
+}
+
+/// A path as one word of a shell command that a message prints.
+pub fn shell_word(path: &str) -> String {
+    let path = if path.starts_with('-') { format!("./{path}") } else { path.to_owned() };
+    let plain = path.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+:@,".contains(c));
+    if plain { path } else { format!("'{}'", path.replace('\'', r"'\''")) }
 }
 
 /// The zxid in a log's name, or `None` if the name is not a log's.

@@ -120,6 +120,14 @@ pub fn extract<D: Disk, T: Disk>(disk: &D, number: u64, target: &T) -> Result<()
     Ok(sync_both(target)?)
 }
 
+/// The paths of the files that an entry's note lists and that are not there.
+pub fn missing_files<D: Disk>(disk: &D, number: u64) -> Result<Vec<String>, StorageError> {
+    let names = Names::read(disk)?;
+    let listed = Note::read(disk, &name_of(number, NOTE))?.map(|note| note.files);
+    let missing = listed.iter().flatten().filter(|(name, _)| !names.has(number, name));
+    Ok(missing.map(|(name, _)| disk.path(place_of(name), &name_of(number, name))).collect())
+}
+
 /// Removes an entry for good. After a crash it is either whole or not listed.
 pub fn remove<D: Disk>(disk: &D, number: u64) -> Result<(), StorageError> {
     let (note, incomplete) = (name_of(number, NOTE), name_of(number, INCOMPLETE));
@@ -156,12 +164,15 @@ pub(crate) fn keep<D: Disk>(
     let Replacement { cause, zxid, lineage, .. } = *replacement;
     let Survey { last, evidence, fingerprint } = survey;
     let entries = list(disk)?;
-    // A crash between this function and the replacement makes the leader ask again.
-    let repeated = |entry: &&Entry| {
-        (entry.last, entry.fingerprint) == (last, fingerprint)
+    let has_it_already = |entry: &&Entry| {
+        // A crash between this function and the replacement makes the leader ask again.
+        let repeated = (entry.last, entry.fingerprint) == (last, fingerprint);
+        // A snapshot follows each TRUNC, and replaces what that has left of the same history.
+        let truncated = entry.cause == Some(Cause::Trunc) && entry.replaced_by == last;
+        (repeated || truncated && cause == Cause::Snap)
             && (entry.needs_attention() || evidence.is_none())
     };
-    if let Some(entry) = entries.last().filter(repeated) {
+    if let Some(entry) = entries.last().filter(has_it_already) {
         return Ok(Some(entry.clone()));
     }
 
@@ -217,9 +228,10 @@ fn log_new<D: Disk>(disk: &D, entry: &Entry) {
         entry.reason()
     );
     if entry.needs_attention() {
-        let mut directories = disk.path(Place::Snapshots, "");
+        let mut directories = names::shell_word(&disk.path(Place::Snapshots, ""));
         if !disk.one_directory() {
-            directories += &format!(" --log-dir {}", disk.path(Place::Logs, ""));
+            directories +=
+                &format!(" --log-dir {}", names::shell_word(&disk.path(Place::Logs, "")));
         }
         tracing::warn!(
             "{kept}. It may be the last copy of committed writes. To see how to open it, run \

@@ -206,14 +206,23 @@ fn routine_entries_are_bounded_and_never_push_out_the_first_or_one_with_evidence
     let disk = old_history(true);
     adopt(&disk, Lineage::Unknown, |disk| related(disk, z(2, 1)));
     adopt(&disk, Lineage::Foreign, |disk| related(disk, z(3, 1)));
-    for epoch in 4..24 {
+    for epoch in 4..10 {
         adopt(&disk, Lineage::Unknown, |disk| related(disk, z(epoch, 1)));
         write(&disk, z(epoch, 1), [z(epoch, 2), z(epoch, 3)]);
         log_of(&disk, Lineage::Unknown).truncate(z(epoch, 2)).unwrap();
+        write(&disk, z(epoch, 2), [z(epoch, 3)]);
     }
-    assert_eq!(numbers(&disk), [1, 2, 40, 41, 42]);
+    assert_eq!(numbers(&disk), [1, 2, 12, 13, 14]);
     assert_eq!(evidence(&disk), [None, Some(Evidence::Foreign), None, None, None]);
-    assert!(disk.list(Place::Logs).unwrap().len() < 10);
+    assert!(disk.list(Place::Logs).unwrap().len() < 12);
+}
+
+#[test]
+fn the_snapshot_after_a_truncation_makes_no_second_entry() {
+    let disk = old_history(false);
+    log_of(&disk, Lineage::Foreign).truncate(z(1, 2)).unwrap();
+    adopt(&disk, Lineage::Foreign, |disk| related(disk, z(2, 1)));
+    assert_eq!(numbers(&disk), [1]);
 }
 
 #[test]
