@@ -69,10 +69,17 @@ pub fn newest(kind: Kind, word: &Path) -> Result<PathBuf, Failure> {
 /// Where the next log beside this one begins. `None`: this is the newest, and only there may a batch be
 /// torn.
 pub fn next_log(path: &Path) -> Option<Zxid> {
-    let zxid = Kind::Log.zxid(path)?;
+    later_logs(path).first().map(|(zxid, _)| *zxid)
+}
+
+/// The logs in the same directory that begin after this one, oldest first.
+pub fn later_logs(path: &Path) -> Vec<(Zxid, PathBuf)> {
+    let Some(zxid) = Kind::Log.zxid(path) else { return Vec::new() };
     let siblings = fs::read_dir(beside(path)).into_iter().flatten().flatten();
-    let logs = siblings.filter_map(|entry| Kind::Log.zxid(&entry.path()));
-    logs.filter(|other| zxid < *other).min()
+    let logs = siblings.filter_map(|entry| Some((Kind::Log.zxid(&entry.path())?, entry.path())));
+    let mut later: Vec<_> = logs.filter(|(other, _)| zxid < *other).collect();
+    later.sort();
+    later
 }
 
 /// The newest snapshot beside this log, if it is of the state after `zxid` or later.

@@ -9,7 +9,7 @@
 //! | [`digest`] | `oxkeeper digest` |
 //!
 //! Files are read front to back by the readers of `oxkeeper-storage`, the ones that a server starts
-//! with. Nothing here changes or removes a file that it reads.
+//! with. Only `log set-aside remove` changes or removes a file that was there.
 
 pub mod digest;
 pub mod files;
@@ -18,6 +18,7 @@ pub mod output;
 pub mod snapshot;
 pub mod toolkit;
 
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::ValueEnum;
@@ -71,6 +72,11 @@ fn opt_zxid_text<S: Serializer>(zxid: &Option<Zxid>, serializer: S) -> Result<S:
         Some(zxid) => serializer.collect_str(zxid),
         None => serializer.serialize_none(),
     }
+}
+
+/// A path as one word of a printed shell command.
+fn shell_word(path: &Path) -> String {
+    oxkeeper_storage::names::shell_word(&path.to_string_lossy())
 }
 
 /// A number of bytes for people: `712 B`, `3.4 MB`.

@@ -2,7 +2,9 @@
 
 mod dump;
 mod repair;
+mod repair_steps;
 mod scan;
+mod set_aside;
 mod verify;
 
 use std::path::PathBuf;
@@ -15,7 +17,7 @@ use crate::failure::Failure;
 
 const AFTER_HELP: &str = "\
 FILE is a log (log.*), or a directory (dataDir, dataLogDir, or the version-2 in it) for all logs in
-it. A server may run on the same files. Nothing that is read is ever changed.
+it. A server may run on the same files. Only `set-aside remove` changes a file that is there.
 
 Exit code: 0 all is whole, 1 something is damaged, 2 wrong arguments or a file that cannot be read.
 
@@ -41,6 +43,8 @@ enum Task {
     Verify(VerifyArgs),
     /// Save what is whole of a damaged log into a new file beside it
     Repair(RepairArgs),
+    /// List, extract or remove the histories that a leader or a restore has replaced
+    SetAside(set_aside::SetAsideArgs),
 }
 
 #[derive(Args, Debug)]
@@ -85,5 +89,6 @@ pub fn run(args: &LogArgs) -> Result<Verdict, Failure> {
         Task::Dump(args) => dump::run(args),
         Task::Verify(args) => verify::run(args),
         Task::Repair(args) => repair::run(args),
+        Task::SetAside(args) => set_aside::run(args),
     }
 }

@@ -11,8 +11,9 @@ use oxkeeper_storage::error::LogProblem;
 use oxkeeper_storage::log_file::{DEFAULT_RECORD_LIMIT, HEADER, LogFile, RECORD_END, put_record};
 
 use super::RepairArgs;
+use super::repair_steps::steps;
 use super::scan::{Ending, Why, consequence, scan};
-use crate::data::files::Watched;
+use crate::data::files::{Kind, Watched};
 use crate::data::output::Out;
 use crate::data::{Verdict, count};
 use crate::failure::Failure;
@@ -38,13 +39,18 @@ pub fn run(args: &RepairArgs) -> Result<Verdict, Failure> {
     if let Some(consequence) = consequence(path) {
         out.line(consequence);
     }
+    let highest = ending.behind.as_ref().map(|behind| behind.last).max(ending.last);
     if ending.last.is_none() && !args.accept_damaged {
         out.line("No whole record stands before that, so there is nothing to save.");
+        if Kind::Log.zxid(path).is_some() {
+            out.line(steps(path, None, highest));
+        }
         return Ok(Verdict::Wrong);
     }
     let target = args.to.clone().unwrap_or_else(|| beside(path));
     let saved = save(path, &target, args.accept_damaged)?;
     out.line(saved.text(path, &target));
+    out.line(steps(path, Some(target.as_path()).filter(|_| saved.records > 0), highest));
     Ok(Verdict::Fine)
 }
 
@@ -84,10 +90,7 @@ impl Saved {
             );
         }
         text += &format!(
-            ".\n{} is as it was. What stands behind the damage is in it alone.\n\
-             A member of an ensemble needs no repair: with its version-2 directories moved away it \
-             copies all data from the others. A single server reads the new file when that has the \
-             old one's name, and has then lost what is not in it.",
+            ".\n{} is unchanged, and only it has the records after the damage.",
             path.display()
         );
         text
@@ -107,6 +110,8 @@ fn save(path: &Path, target: &Path, accept_damaged: bool) -> Result<Saved, Failu
     let mut log = LogFile::new(Watched::open(path)?, false, DEFAULT_RECORD_LIMIT)
         .map_err(|error| Failure::usage(error.to_string()))?;
     let file = OpenOptions::new().write(true).create_new(true).open(target).map_err(failed)?;
+    // The server must be able to write the new file, even if root has run this command.
+    path.metadata().and_then(|old| oxkeeper_files::copy_access(&old, &file)).map_err(failed)?;
     let mut out = BufWriter::with_capacity(1 << 20, file);
     out.write_all(&HEADER).map_err(failed)?;
     let (mut saved, mut record) = (Saved::default(), Vec::new());
@@ -136,7 +141,6 @@ fn save(path: &Path, target: &Path, accept_damaged: bool) -> Result<Saved, Failu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::data::files::Kind;
 
     #[test]
     fn no_server_takes_the_new_file_for_a_log() {

@@ -61,6 +61,11 @@ pub fn consequence(path: &Path) -> Option<String> {
     let next = files::next_log(path)?;
     let before = Zxid(next.0 - 1);
     Some(match files::snapshot_of(path, before) {
+        // A start reads the log that ends exactly at its snapshot, to find the first record after it.
+        Some(snapshot) if Kind::Snapshot.zxid(&snapshot) == Some(before) => format!(
+            "{} holds all of this log, so `oxkeeper log repair` loses nothing.",
+            snapshot.display()
+        ),
         Some(snapshot) => format!(
             "No start needs this log as long as {} is whole: that holds all of it.",
             snapshot.display()
@@ -113,7 +118,7 @@ pub fn scan(
     let before = last.or(Kind::Log.zxid(path).map(|first| Zxid(first.0 - 1)));
     let file = Watched::open(path)?;
     let before = before.unwrap_or(Zxid::ZERO);
-    let behind = look_behind_in(file, why.offset, before, DEFAULT_RECORD_LIMIT);
+    let behind = look_behind_in(file, why.offset, before, files::LONGEST);
     Ok(Ending { last, behind: behind.map_err(|error| Failure::usage(error.to_string()))?, ..why })
 }
 
