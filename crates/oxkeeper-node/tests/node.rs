@@ -1,62 +1,16 @@
 //! The disk queue, and streams of a tree, on a disk in memory.
 #![allow(clippy::unwrap_used)]
 
-use oxkeeper_node::{
-    Done, LoadSettings, NodeSettings, Op, SnapshotSettings, SnapshotStep, Started, StepSize,
-    StoreSettings, StreamStep, load_state, start,
-};
+mod common;
+
+use common::{NOW, names, solo, store_settings};
+use oxkeeper_node::{Done, Op, SnapshotStep, Started, StepSize, StreamStep, load_state};
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn, TxnHeader};
 use oxkeeper_proto::{Acl, OpCode, Zxid};
-use oxkeeper_replica::limits::LimitSettings;
-use oxkeeper_replica::{Input, Now};
-use oxkeeper_state::auth::AuthSettings;
-use oxkeeper_state::prepare::PrepareSettings;
-use oxkeeper_state::{Options, State};
-use oxkeeper_storage::{Compression, Disk, LoadOptions, LogOptions, MemDisk, Place, StorageError};
+use oxkeeper_replica::Input;
+use oxkeeper_state::State;
+use oxkeeper_storage::{MemDisk, StorageError};
 use oxkeeper_zab::{DiskRequest, History, Input as Z, Proposal};
-
-fn store_settings() -> StoreSettings {
-    StoreSettings {
-        log: LogOptions { preallocate_kib: 4, ..LogOptions::default() },
-        snap_count: 4,
-        snap_size_kib: -1,
-        log_size_kib: -1,
-        snapshot_size_factor: 0.33,
-        snapshot: SnapshotSettings { compression: Compression::None, last_zxid_section: true },
-        load: LoadSettings { options: LoadOptions::default(), seed: 1, state: Options::default() },
-    }
-}
-
-const NOW: Now = Now::from_ms(1, 1_700_000_000_000);
-
-/// A standalone server on `disk`.
-fn solo(disk: &MemDisk) -> Started<MemDisk> {
-    let loaded = load_state(disk, &store_settings().load, &|_| {}).unwrap();
-    let settings = NodeSettings {
-        store: store_settings(),
-        clients: oxkeeper_replica::ClientPortSettings {
-            server: 1,
-            tick_ms: 2000,
-            min_session_timeout_ms: 4000,
-            max_session_timeout_ms: 40_000,
-            auth: AuthSettings::default(),
-            activity: true,
-            limits: LimitSettings::default(),
-        },
-        replica: oxkeeper_replica::ReplicaConfig {
-            prepare: PrepareSettings::default(),
-            reap_interval_ms: 60_000,
-            reap_per_minute: 10_000,
-            leader_serves: true,
-            ensemble: oxkeeper_replica::EnsembleRules::default(),
-            audit: None,
-        },
-        zab: None,
-        watch_seed: 1,
-        random: Box::new(|| 0),
-    };
-    start(disk.clone(), loaded, settings, NOW).unwrap()
-}
 
 /// A transaction that changes nothing.
 fn proposal(counter: u32) -> Proposal {
@@ -249,11 +203,6 @@ fn a_purge_decides_by_what_is_there_when_its_turn_comes() {
     // The cut would have needed an older snapshot, which is gone: it was refused.
     let loaded = load_state(&disk, &store_settings().load, &|_| {}).unwrap();
     assert_eq!(loaded.history.last_zxid, Zxid::new(0, 24));
-}
-
-fn names(disk: &MemDisk, prefix: &str) -> Vec<String> {
-    let names = disk.list(Place::Snapshots).unwrap().into_iter();
-    names.filter(|name| name.starts_with(prefix)).collect()
 }
 
 fn replace_tree(server: &mut Started<MemDisk>) {
