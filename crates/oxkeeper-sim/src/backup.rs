@@ -132,11 +132,14 @@ impl World<'_> {
 
     /// Sends a backup to `server` for a restore, whether that server leads or not.
     pub fn upload(&mut self, server: usize, foreign: bool) {
+        if self.servers[server].foreign {
+            return;
+        }
         let taken = &self.backups.taken;
         let (mut state, image) = if foreign || taken.is_empty() {
             let accepted = self.servers.iter().map(|server| server.trust.accepted).max();
             let epoch = accepted.unwrap_or(0).max(self.checks.committed.epoch());
-            let image = Image::foreign(epoch + self.dice.pick(&[1, 2, 7, 5_000]), &mut self.dice);
+            let image = Image::foreign(epoch + self.dice.pick(&[1, 2, 7, 100]), &mut self.dice);
             (image.to_state(), Rc::new(image))
         } else {
             let backup = &taken[self.dice.below(taken.len() as u64) as usize];
@@ -160,7 +163,7 @@ impl World<'_> {
         let me = &self.servers[server];
         let unchanged = me.process.as_ref().is_some_and(|it| it.shared.state_id() == asked_in);
         // The AdminServer discards a backup whose state was replaced.
-        if !unchanged || me.trust.harm.is_some() {
+        if !unchanged || me.foreign || me.trust.harm.is_some() {
             return Ok(());
         }
         let disk = MemDisk::new("backup");
@@ -195,11 +198,10 @@ impl World<'_> {
     /// After each step of a server, tells the checkers of a backup that it has just installed.
     pub fn follow_restore(&mut self, server: usize) -> Result<(), Violation> {
         let Some(process) = &mut self.servers[server].process else { return Ok(()) };
-        if !process.installs || process.replica().restored() != Restored::Saving {
-            process.installs = false;
+        let installs = std::mem::take(&mut process.installs);
+        if !installs || process.replica().restored() != Restored::Saving {
             return Ok(());
         }
-        process.installs = false;
         let state = process.shared.state.read();
         let (zxid, digest) = (state.last_zxid(), tree::digest(&state));
         let Some((_, image)) = self.backups.uploaded.iter().rfind(|(known, _)| *known == digest)

@@ -36,6 +36,8 @@ pub enum Feature {
     UnlistedCloses,
     /// The client port has small limits for the bytes of requests and replies.
     BackPressure,
+    /// A majority of disks is lost, and an operator runs `oxkeeper recover`.
+    Recover,
 }
 
 impl Feature {
@@ -52,6 +54,7 @@ impl Feature {
         (Feature::SizeLimits, "size-limits", 30),
         (Feature::UnlistedCloses, "unlisted-closes", 8),
         (Feature::BackPressure, "back-pressure", 30),
+        (Feature::Recover, "recover", 30),
     ];
 
     /// The feature with this name, or an error that lists the names.
@@ -73,6 +76,7 @@ impl Feature {
         match self {
             Feature::LocalSessions | Feature::ReadOnly => !shape.is_standalone(),
             Feature::InMemoryObservers | Feature::ObserverMasters => shape.may_have_observers(),
+            Feature::Recover => !shape.is_standalone() && shape.joiners.is_none(),
             _ => true,
         }
     }

@@ -20,6 +20,7 @@
 //! | [`plan`] | what the seed decides before the run begins |
 //! | [`faults`] | what goes wrong: processes, network, disks |
 //! | [`backup`] | backups and restores |
+//! | [`disaster`] | the loss of a majority of disks, and `oxkeeper recover` |
 //! | [`clients`] | what they send, what they may see |
 //! | [`check`], [`violation`] | what must hold, by name |
 //! | [`overheard`] | servers that accuse each other |
@@ -31,6 +32,7 @@ pub mod check;
 pub mod clients;
 pub mod clock;
 pub mod dice;
+pub mod disaster;
 pub mod disk;
 pub mod election_port;
 pub mod faults;

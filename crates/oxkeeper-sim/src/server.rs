@@ -123,6 +123,10 @@ pub struct Server {
     pub fuzzy_until: Zxid,
     /// The machine does not run before this, in µs.
     pub frozen_until: u64,
+    /// No process starts before this, in µs.
+    pub down_until: u64,
+    /// After the loss of a majority of disks, it does not have the survivors' ensemble id.
+    pub foreign: bool,
     /// The machine's.
     pub clock: Clock,
 }
@@ -143,6 +147,8 @@ impl Server {
             paused_until: 0,
             fuzzy_until: Zxid::ZERO,
             frozen_until: 0,
+            down_until: 0,
+            foreign: false,
             clock: Clock::new(index, drift),
         }
     }
@@ -177,6 +183,11 @@ impl World<'_> {
         if self.servers[server].is_up() {
             return Ok(());
         }
+        if self.now < self.servers[server].down_until {
+            self.after(self.servers[server].down_until - self.now, Event::Restart { server });
+            return Ok(());
+        }
+        self.classify_at_start(server);
         let retired = self.servers[server].incarnation > 0 && self.is_outsider(server);
         if retired && self.now < self.plan.faults_end && self.dice.one_in(2) {
             // Nobody needs it for now.
@@ -208,6 +219,7 @@ impl World<'_> {
                 return Ok(());
             }
             self.check_loaded(server, loaded)?;
+            self.check_kept()?;
         }
         let Trust { accepted, current, .. } = self.servers[server].trust;
         let started = loaded.and_then(|loaded| self.start(server, loaded));
@@ -467,6 +479,7 @@ impl World<'_> {
         }
         self.check_overheard(server)?;
         violation.map_or(Ok(()), Err)?;
+        self.classify(server)?;
         self.follow_restore(server)?;
         self.check_server(server)?;
         self.check_hang(server)?;

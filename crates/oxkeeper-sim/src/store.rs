@@ -200,9 +200,13 @@ impl World<'_> {
             }
             self.check_op(server, op)?;
         }
+        let replaces = busy.iter().any(|op| matches!(phase(op), Phase::Cut | Phase::Adoption));
         let result = self.carry_out(server, busy);
         if !self.survives(server, result, "disk queue")? {
             return Ok(());
+        }
+        if replaces {
+            self.check_kept()?;
         }
         if let Some((state, name)) = self.queue(server).and_then(|queue| queue.published.take()) {
             self.backup_published(server, state, &name)?;
@@ -293,7 +297,8 @@ impl World<'_> {
             Op::Request(DiskRequest::SaveSnapshot) => {
                 let shared = self.shared(server);
                 let zxid = shared.map_or(Zxid::ZERO, |shared| shared.state.read().last_zxid());
-                if self.plan.disk.apache {
+                // Apache ZooKeeper would keep the files of another ensemble only by mistake.
+                if self.plan.disk.apache && self.disaster.is_none() {
                     let disk = &self.servers[server].disk.mem;
                     self.servers[server].attic = Attic::of(disk, durable, zxid);
                 }

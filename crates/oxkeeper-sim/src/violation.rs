@@ -32,6 +32,12 @@ pub enum Rule {
     AckedIsDurable,
     /// Epoch files only grow, and say no more than the history behind them.
     Epochs,
+    /// A committed write is always on some disk that was not lost, in its history or set aside.
+    Kept,
+    /// A member with data never takes the id or the history of another ensemble unasked.
+    Identity,
+    /// A recovered ensemble has all committed writes of the survivor on which `recover` ran.
+    Recovery,
     /// A backup is the tree with its ACLs and sessions at exactly one zxid.
     Backup,
     /// A restore installs a backup unchanged, and later zxids are in an epoch above the backup's.

@@ -12,6 +12,7 @@ use crate::clients::SimClient;
 use crate::clients::aimed::Aimed;
 use crate::clients::port::Woken;
 use crate::dice::Dice;
+use crate::disaster::Disaster;
 use crate::disk::Aims;
 use crate::election_port::ElectionPort;
 use crate::faults::{Ailment, Fault, FaultState};
@@ -65,6 +66,8 @@ pub enum Event {
     Upload {
         server: usize,
     },
+    /// The operator runs `oxkeeper recover`.
+    Recover,
     FaultsEnd,
     Heal {
         cut: Cut,
@@ -180,6 +183,8 @@ pub struct World<'t> {
     pub checks: Checks,
     /// Backups and restores.
     pub backups: Backups,
+    /// The loss of a majority of disks, once it has happened.
+    pub disaster: Option<Disaster>,
     /// Counters.
     pub summary: Summary,
     /// Faults under way.
@@ -215,6 +220,7 @@ impl<'t> World<'t> {
             woken: Woken::default(),
             elections: ElectionPort::default(),
             backups: Backups::default(),
+            disaster: None,
             summary: Summary::default(),
             faults: FaultState::default(),
             aims,
@@ -322,6 +328,7 @@ impl<'t> World<'t> {
             Event::Aimed { client, action } => self.act_aimed(client, action),
             Event::Strike { number } => self.strike(number),
             Event::Upload { server } => self.upload(server, false),
+            Event::Recover => self.recover(),
             Event::FaultsEnd => self.end_faults(),
             Event::Heal { cut } => {
                 self.faults.disturbed = self.now;

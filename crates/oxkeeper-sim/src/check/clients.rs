@@ -160,6 +160,21 @@ impl ClientChecks {
         }
     }
 
+    /// Forgets the transactions after `last`, by committing those up to it once more.
+    pub fn roll_back(&mut self, last: Zxid, members: &Members) -> Result<(), Violation> {
+        let counts = std::mem::take(&mut self.counts);
+        (self.model, self.restored) = Default::default();
+        self.writes.forget_commits();
+        self.turns.clear();
+        self.acked.clear();
+        for zxid in self.history.take_committed().into_iter().take_while(|zxid| *zxid <= last) {
+            self.commit(zxid, members)?;
+        }
+        self.setup_done = self.model.get(LAST_OF_SETUP).is_some();
+        self.counts = counts;
+        Ok(())
+    }
+
     /// A transaction is committed.
     pub fn commit(&mut self, zxid: Zxid, members: &Members) -> Result<(), Violation> {
         if let Some(image) = self.restores.get(&zxid.0).cloned() {

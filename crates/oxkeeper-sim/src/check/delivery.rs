@@ -141,6 +141,42 @@ impl Deliveries {
         Ok(())
     }
 
+    /// A server of another ensemble asks for an append.
+    pub fn appended_elsewhere(&mut self, server: usize, proposal: &Proposal) {
+        self.log(server).entries.push(Entry::of(proposal));
+    }
+
+    /// Whether a leader has been established in `epoch`.
+    pub fn has_leader(&self, epoch: Epoch) -> bool {
+        self.leaders.contains_key(&epoch)
+    }
+
+    /// The epoch of the last NEWLEADER that `server` has sent.
+    pub fn announced(&self, server: usize) -> Option<Epoch> {
+        self.logs.get(&server)?.announced
+    }
+
+    /// The last committed zxid in the history of `server`, of the part up to `until`.
+    pub fn last_committed_in(&self, server: usize, until: Zxid) -> Zxid {
+        let Some(log) = self.logs.get(&server) else { return Zxid::ZERO };
+        let mut logged = log.entries.iter().map(|entry| entry.zxid);
+        let mut at = logged.rfind(|zxid| *zxid <= until).or(log.base).unwrap_or_default();
+        loop {
+            let known = self.committed.partition_point(|entry| entry.zxid <= at);
+            let last = self.committed[..known].last().map_or(Zxid::ZERO, |entry| entry.zxid);
+            match self.broadcast.get(&at).and_then(|broadcast| broadcast.previous) {
+                Some(previous) if last != at => at = previous,
+                _ => return last,
+            }
+        }
+    }
+
+    /// Forgets that anything after `last` was committed, and that anyone has led from `epoch` on.
+    pub fn roll_back(&mut self, last: Zxid, epoch: Epoch) {
+        self.committed.retain(|entry| entry.zxid <= last);
+        self.leaders.retain(|led, _| *led <= last.epoch().min(epoch - 1));
+    }
+
     /// A role asks to save an adopted tree in the place of log and snapshots.
     pub fn adopts(&mut self, server: usize) {
         let log = self.log(server);

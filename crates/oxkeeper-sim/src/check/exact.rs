@@ -26,7 +26,7 @@ impl World<'_> {
     /// Whether the server accepts clients although its tree is not exact.
     fn offers_inexact_tree(&self, server: usize) -> bool {
         let me = &self.servers[server];
-        let Some(process) = &me.process else { return false };
+        let Some(process) = me.process.as_ref().filter(|_| !me.foreign) else { return false };
         let state = process.shared.state.read();
         let doubtful = match process.shared.service() {
             Service::None => false,

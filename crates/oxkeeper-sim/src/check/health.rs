@@ -19,6 +19,7 @@ impl World<'_> {
     /// a quorum. Who is down or cut off from all others does not disturb.
     fn is_calm(&self) -> bool {
         self.net.slow == 0
+            && !self.awaits_operator()
             && self.can_agree(|id| {
                 let server = (id - 1) as usize;
                 self.is_there(server) && !self.is_blank(server)

@@ -86,6 +86,11 @@ impl History {
         })
     }
 
+    /// Forgets what is committed, and returns the zxids of it.
+    pub fn take_committed(&mut self) -> Vec<Zxid> {
+        self.committed.drain(..).map(|txn| Zxid(txn.zxid)).collect()
+    }
+
     /// It is committed.
     pub fn push(&mut self, zxid: Zxid, changes: Vec<Change>) {
         self.committed.push(Committed { zxid: zxid.0, changes, unordered: false });

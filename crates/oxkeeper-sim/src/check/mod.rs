@@ -11,6 +11,7 @@ mod follow;
 mod health;
 pub mod history;
 pub mod image;
+mod kept;
 pub mod lives;
 pub mod members;
 pub mod model;
@@ -79,6 +80,14 @@ impl Checks {
         self.digests.get(&zxid.0).map(|digest| digest.value)
     }
 
+    /// Forgets that anything after `last` was committed, because a recovered ensemble goes on
+    /// without it in `epoch`.
+    pub fn roll_back(&mut self, last: Zxid, epoch: Epoch) -> Result<(), Violation> {
+        self.committed = self.committed.min(last);
+        self.deliveries.roll_back(last, epoch);
+        self.clients.roll_back(last, &self.members)
+    }
+
     /// Nothing was observed yet.
     pub fn new(plan: &Plan) -> Checks {
         let members = Members::new(plan.ensemble.clone());
@@ -93,7 +102,11 @@ impl Checks {
 impl World<'_> {
     /// A role asks its disk for something.
     pub fn check_request(&mut self, server: usize, request: &DiskRequest) -> Result<(), Violation> {
+        self.check_source(server, request)?;
         match request {
+            DiskRequest::Append(proposal) if self.servers[server].foreign => {
+                self.checks.deliveries.appended_elsewhere(server, proposal);
+            }
             DiskRequest::Append(proposal) => {
                 let (entry, len) = (Entry::of(proposal), proposal.payload.len());
                 let limit = self.plan.features.max_txn_bytes;
@@ -171,6 +184,9 @@ impl World<'_> {
         link: ConnId,
         packet: &Packet,
     ) -> Result<(), Violation> {
+        if self.servers[server].foreign {
+            return Ok(());
+        }
         let process = self.servers[server].process.as_ref();
         let master = process.is_some_and(|process| process.port.is_master());
         let deliveries = &mut self.checks.deliveries;
@@ -180,7 +196,12 @@ impl World<'_> {
                 self.summary.count_event("observer served by a master");
             }
             Some(PacketKind::NewLeader) => deliveries.announces(server, packet.zxid.epoch()),
-            Some(PacketKind::UpToDate) => return deliveries.lets_serve(server),
+            Some(PacketKind::UpToDate) => {
+                if let Some(epoch) = deliveries.announced(server) {
+                    self.leader_established(server, epoch)?;
+                }
+                return self.checks.deliveries.lets_serve(server);
+            }
             Some(PacketKind::Commit | PacketKind::CommitAndActivate) => {
                 return self.check_commit(server, link, packet.zxid);
             }
@@ -216,6 +237,9 @@ impl World<'_> {
                 "s{} saves currentEpoch {epoch} while {appended} is only durable to {durable}",
                 server + 1
             )));
+        }
+        if self.servers[server].foreign {
+            return Ok(());
         }
         if leading {
             // Counter 0 is no transaction: the history is the one that epoch began with.
@@ -304,6 +328,12 @@ impl World<'_> {
             }
         }
         self.trace.mix(&[self.now, server as u64, zxid.0 as u64, digest]);
+        if self.servers[server].foreign {
+            self.checks.deliveries.idle(server);
+            self.checks.clients.epochs.remove(&server);
+            self.checks.clients.lives.leads_no_more(server);
+            return Ok(());
+        }
         if serving && (exact || fuzzy_until <= zxid) {
             let known =
                 *self.checks.digests.entry(zxid.0).or_insert(Digest { value: digest, server });
@@ -329,7 +359,8 @@ impl World<'_> {
             (true, leads) => deliveries.delivers(server, applied, leads)?,
             (false, false) => deliveries.follows(server, applied)?,
             (false, true) => {
-                deliveries.leads(server, epoch, applied)?;
+                self.leader_established(server, epoch)?;
+                self.checks.deliveries.leads(server, epoch, applied)?;
                 self.check_new_leader(server, epoch)?;
             }
         }
@@ -354,6 +385,10 @@ impl World<'_> {
             return Ok(());
         }
         self.checks.committed = zxid;
+        if self.awaits_recovery() {
+            // It has counted acknowledgements of disks that are lost now.
+            return Ok(());
+        }
         let durable = |id: ServerId| self.servers[(id - 1) as usize].told() >= zxid;
         let members = self.checks.members.until(zxid.0);
         if !members.is_quorum(durable) {
@@ -373,6 +408,7 @@ impl World<'_> {
             let Some(process) = &server.process else { return false };
             let state = process.shared.state.read();
             if !process.replica().is_serving()
+                || server.foreign
                 || !process.queue.is_idle()
                 || state.sessions().len() > 0
                 || process.replica().outstanding_proposals() > 0
@@ -416,6 +452,7 @@ impl World<'_> {
     /// What must hold when all is quiet.
     pub fn check_end(&mut self) -> Result<(), Violation> {
         self.check_trees()?;
+        self.check_kept()?;
         let mut first: Option<(u64, Vec<Vec<u8>>)> = None;
         for (index, server) in self.servers.iter().enumerate() {
             let Some(process) = &server.process else { continue };

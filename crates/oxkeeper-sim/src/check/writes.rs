@@ -125,6 +125,17 @@ impl Writes {
         flow.writes[id.nth].answers.last().map(|answer| answer.zxid)
     }
 
+    /// Forgets which writes were committed, and what had been acknowledged when they were sent.
+    pub fn forget_commits(&mut self) {
+        for flow in self.flows.values_mut() {
+            flow.committed = 0;
+            for write in &mut flow.writes {
+                write.answers.clear();
+                write.asked.acked_before = 0;
+            }
+        }
+    }
+
     fn flow(&mut self, id: WriteId) -> &mut Flow {
         self.flows.get_mut(&id.conn).expect("`sent` has made the id")
     }

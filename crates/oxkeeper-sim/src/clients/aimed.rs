@@ -2,7 +2,7 @@
 //! Random traffic would hit these windows too rarely.
 
 use crate::clients::ops::Op;
-use crate::clients::session::{Purpose, Session};
+use crate::clients::session::Purpose;
 use crate::world::{Event, World};
 
 /// Minimum time between two visits to a server whose tree is not exact, in µs.
@@ -63,8 +63,7 @@ impl World<'_> {
         }
         self.faults.visited = self.now;
         let client = 1;
-        self.hang_up_all(client);
-        self.clients[client].session = Session::default();
+        self.forget_session(client);
         if let Some(conn) = self.dial_to(client, server, Purpose::Work, Some(true)) {
             self.request(client, conn, vec![Op::Exists { path: "/r0".to_owned(), watch: false }]);
         }
@@ -103,6 +102,9 @@ impl World<'_> {
             self.summary.count_event("reconnect with a write in flight");
         }
         self.hang_up_all(client);
+        if self.clients[client].session.foreign {
+            return;
+        }
         let Some(conn) = self.dial_server(client, Purpose::Work) else { return };
         self.begin(client, conn);
         let me = &mut self.clients[client];

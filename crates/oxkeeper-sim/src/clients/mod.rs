@@ -224,6 +224,12 @@ impl World<'_> {
         if self.is_blocked(node, server, Kind::Client) || !self.servers[server].is_up() {
             return None;
         }
+        if self.clients[client].session.foreign {
+            self.forget_session(client);
+            if purpose != Purpose::Work {
+                return None;
+            }
+        }
         let incarnation = self.servers[server].incarnation;
         let conn =
             self.connect(Kind::Client, [node, server], [0, incarnation], [RoleId::default(); 2]);
@@ -269,7 +275,14 @@ impl World<'_> {
         }
     }
 
-    fn hang_up_all(&mut self, client: usize) {
+    /// The client closes its connections and starts again as if it had never seen the ensemble.
+    pub fn forget_session(&mut self, client: usize) {
+        self.hang_up_all(client);
+        self.clients[client].session = Session::default();
+    }
+
+    /// The client closes all its connections.
+    pub fn hang_up_all(&mut self, client: usize) {
         for link in std::mem::take(&mut self.clients[client].links) {
             self.close_end(link.conn, 0);
         }
@@ -339,7 +352,7 @@ impl World<'_> {
         if !me.session.held.is_empty() {
             ops.push(Op::SetWatches { seen: me.session.told, watches: me.session.held.list() });
         }
-        if !self.checks.clients.setup_done {
+        if !self.checks.clients.setup_done || me.session.foreign {
             ops.extend(setup());
         }
         self.request(client, conn, ops);

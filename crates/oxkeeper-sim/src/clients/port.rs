@@ -98,6 +98,11 @@ impl World<'_> {
             self.after(delay, Event::ClientTask { conn: id });
             return Ok(());
         }
+        let foreign = self.servers[server].foreign;
+        if foreign && let Some(link) = self.clients[conn.nodes[0] - self.servers.len()].link_of(id)
+        {
+            link.foreign = true;
+        }
         let mono_ms = self.clocks(server).mono_ms;
         let Some(process) = &mut self.servers[server].process else { return Ok(()) };
         let Some(accepted) = process.clients.get_mut(&id) else { return Ok(()) };
@@ -120,7 +125,7 @@ impl World<'_> {
             self.check_read_tree(server)?;
         }
         let closing = client.take_output(&mut output);
-        if closing || progress.close.is_some() {
+        if (closing || progress.close.is_some()) && !foreign {
             self.check_close(server, id)?;
         }
         for input in inputs {

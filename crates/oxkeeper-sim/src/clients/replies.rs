@@ -31,6 +31,9 @@ impl World<'_> {
     /// A frame has arrived on a connection that the client may have given up since.
     pub fn frame(&mut self, client: usize, conn: ConnId, frame: &[u8]) -> Result<(), Violation> {
         let Some(link) = self.clients[client].link_of(conn) else { return Ok(()) };
+        if link.foreign {
+            return self.foreign_frame(client, conn, frame);
+        }
         if !link.established {
             return self.connected(client, conn, frame);
         }
@@ -51,6 +54,35 @@ impl World<'_> {
         }
         self.reply(client, conn, &sent, header, body)
             .map_err(|broken| broken.by(format_args!("{:?} answered {header:x?}", sent.op)))
+    }
+
+    /// A frame of a foreign server, which no model describes.
+    fn foreign_frame(
+        &mut self,
+        client: usize,
+        conn: ConnId,
+        frame: &[u8],
+    ) -> Result<(), Violation> {
+        let me = &mut self.clients[client];
+        let is_new = me.session.id == 0;
+        let Some(link) = me.link_of(conn) else { return Ok(()) };
+        if link.established {
+            let header = ReplyHeader::decode(&mut Reader::new(frame)).map_err(unreadable)?;
+            if header.xid != XID_NOTIFICATION {
+                link.sent.pop_front();
+                link.waits_since = self.now;
+            }
+            return Ok(());
+        }
+        let response = ConnectResponse::from_bytes(frame).map_err(unreadable)?;
+        if response.timeout_ms <= 0 || !is_new {
+            self.forget_session(client);
+            return Ok(());
+        }
+        link.established = true;
+        me.session = Session { id: response.session, foreign: true, ..Session::default() };
+        self.begin(client, conn);
+        Ok(())
     }
 
     fn notified(

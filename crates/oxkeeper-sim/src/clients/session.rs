@@ -70,6 +70,8 @@ pub struct Link {
     pub read_only: bool,
     /// The server shows a state that the model does not know, so replies are not compared with it.
     pub unchecked: bool,
+    /// The server was foreign when it handled the connection; see [`crate::disaster`].
+    pub foreign: bool,
     /// What its server must tell.
     pub watching: Watching,
 }
@@ -90,6 +92,7 @@ impl Link {
             waits_since: now,
             read_only: false,
             unchecked: false,
+            foreign: false,
             watching: Watching::new(ben),
         }
     }
@@ -108,6 +111,8 @@ pub struct Session {
     pub id: i64,
     /// The server that has created it.
     pub maker: usize,
+    /// It belongs to an ensemble that empty servers have formed, and is never resumed.
+    pub foreign: bool,
     /// Needed to resume it.
     pub password: [u8; 16],
     /// Largest zxid seen on any connection.

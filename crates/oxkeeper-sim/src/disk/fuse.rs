@@ -237,6 +237,10 @@ impl Disk for FuseDisk {
         self.fuse.spend("rename", from)?;
         self.mem.rename(place, from, to)
     }
+    fn link(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
+        self.fuse.spend("link", from)?;
+        self.mem.link(place, from, to)
+    }
     fn remove(&self, place: Place, name: &str) -> Result<(), DiskError> {
         self.fuse.spend("remove", name)?;
         self.mem.remove(place, name)

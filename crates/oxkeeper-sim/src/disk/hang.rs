@@ -66,7 +66,7 @@ impl World<'_> {
         let chosen = self.dice.one_in(8);
         let Some(leader) = leader_of(&self.servers).filter(|_| chosen) else { return };
         // Those who have lost something do not vote: a quorum must be left without them and this one.
-        if !self.others_suffice(leader) {
+        if !self.others_suffice(leader) || self.servers.iter().any(|server| server.foreign) {
             return;
         }
         self.note(|| format!("the disk of s{}, which leads, hangs for good", leader + 1));

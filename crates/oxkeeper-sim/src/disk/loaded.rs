@@ -96,6 +96,9 @@ impl World<'_> {
 
     /// What was loaded is what was proposed, and the tree is the one that all others have there.
     fn check_history(&self, server: usize, loaded: &LoadedState) -> Result<(), Violation> {
+        if self.servers[server].foreign {
+            return Ok(());
+        }
         let whom = format!("s{}", server + 1);
         for proposal in &loaded.history.recent {
             let mut hasher = DefaultHasher::new();

@@ -65,6 +65,9 @@ pub struct Trust {
     pub given_up: bool,
 }
 
+/// Parts of the warnings that servers give after the loss of a majority of disks.
+const OF_RECOVERY: [&str; 3] = ["oxkeeper recover", "recovering ensemble", "lost their data"];
+
 /// A server that ends so often over a damaged directory will not do better the next time.
 const PATIENCE: u32 = 4;
 
@@ -81,6 +84,7 @@ impl World<'_> {
     /// another, which then has nothing to stand in with.
     pub fn may_harm(&self, server: usize) -> bool {
         self.plan.disk.harm
+            && self.disaster.is_none()
             && self.servers.iter().any(|any| any.trust.current > 0)
             && self.now < self.plan.faults_end
             && self.servers[server].trust.harm.is_none()
@@ -221,11 +225,21 @@ impl World<'_> {
         let forgot = |server: &Server| {
             server.trust.harm.as_ref().is_some_and(|harm| harm.kind == HarmKind::Forgot)
         };
+        let of_recovery = |text: &&str| warning.contains(text);
+        let harmed = self.servers[server].trust.harm.is_some();
+        // Apache ZooKeeper names snapshots after epochs without transactions, which then look
+        // like committed history that the leader lacks.
+        let may_lose_history = self.disaster.is_some()
+            || self.plan.heritage.is_some()
+            || !self.checks.clients.restores.is_empty()
+            || harmed;
         warning.contains("have voted before")
+            || may_lose_history && warning.contains("is set aside as entry")
+            || harmed && warning.contains("is damaged")
+            || self.disaster.is_some() && OF_RECOVERY.iter().any(of_recovery)
             || warning.contains("Have other members lost their data?")
                 && self.servers.iter().any(forgot)
-            || self.servers[server].trust.harm.is_some()
-                && warning.contains("has acknowledged transactions")
+            || harmed && warning.contains("has acknowledged transactions")
     }
 
     /// What an operator does with a directory that no server starts on. False: nothing can be done yet.

@@ -28,6 +28,7 @@ pub enum Fault {
     Disk(DiskFault),
     Clock(ClockFault),
     Backup(BackupAction),
+    LoseMajority,
 }
 
 impl Fault {
@@ -39,6 +40,7 @@ impl Fault {
             Fault::Disk(fault) => fault.kind(),
             Fault::Clock(fault) => fault.kind(),
             Fault::Backup(action) => action.kind(),
+            Fault::LoseMajority => "loss of a majority of disks",
         }
     }
 }
@@ -114,6 +116,7 @@ impl World<'_> {
             Fault::Disk(fault) => self.strike_disk(fault),
             Fault::Clock(fault) => self.strike_clock(fault),
             Fault::Backup(action) => self.strike_backup(action),
+            Fault::LoseMajority => self.lose_majority(),
         }
     }
 

@@ -143,6 +143,10 @@ fn draw_for_features(seed: u64, plan: &Plan) -> Vec<Strike> {
     }
     let strike = |fault| Strike { at: dice.between(FIRST, plan.faults_end), fault };
     let mut strikes: Vec<_> = faults.into_iter().map(strike).collect();
+    if plan.features.has(Feature::Recover) {
+        let at = dice.between(FIRST, plan.faults_end * 2 / 3);
+        strikes.push(Strike { at, fault: Fault::LoseMajority });
+    }
     if restores && dice.one_in(3) {
         // A restore into a new ensemble, as soon as that has a leader.
         let fault = Fault::Backup(BackupAction::Restore { foreign: true, overlapping: 0 });

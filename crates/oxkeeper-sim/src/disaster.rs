@@ -1,0 +1,267 @@
+//! The loss of a majority of disks, followed by `oxkeeper recover` on a survivor.
+//!
+//! The empty servers may form an ensemble of their own and take writes. A server counts as
+//! *foreign* from the loss until it has the survivors' ensemble id. The rules about the committed
+//! history ignore foreign servers and their clients, but the writes that they commit must stay on
+//! some disk ([`crate::check::kept`]).
+//!
+//! When the recovered ensemble has its first leader, the checkers forget the committed writes that
+//! this leader lacks. It must have all that were on the disk on which `recover` ran.
+
+use oxkeeper_proto::identity::EnsembleId;
+use oxkeeper_proto::{Epoch, ServerId, Zxid};
+use oxkeeper_storage::identity::{self, Stored};
+use oxkeeper_zab::{DiskRequest, Input as Z};
+
+use crate::disk::Trust;
+use crate::disk::apache::Attic;
+use crate::faults::Fault;
+use crate::net::Kind;
+use crate::server::Death;
+use crate::violation::{Rule, Violation};
+use crate::world::{Event, World};
+
+/// Interval at which the request for recovery is repeated, as the server does, in µs.
+const REPEAT: u64 = 500_000;
+/// Time after which a loss that cannot take place now is tried again, in µs.
+const RETRY: u64 = 200_000;
+/// Longest time that a server stays down after the loss, in µs.
+const LONGEST_PAUSE: u64 = 4_000_000;
+
+/// A loss of a majority of disks.
+#[derive(Debug)]
+pub struct Disaster {
+    /// The id of the ensemble that has lost its disks.
+    id: EnsembleId,
+    /// Whether each server has lost its disk.
+    pub lost: Vec<bool>,
+    /// The server on which the operator runs `recover`.
+    survivor: usize,
+    /// The last committed zxid on the survivor's disk.
+    survived: Zxid,
+    /// Whether the operator has run `recover`.
+    requested: bool,
+    /// The first epoch of the recovered ensemble, once it has a leader.
+    pub recovered: Option<Epoch>,
+    /// The last zxid that the ensemble of the empty servers has committed.
+    pub foreign_committed: Zxid,
+    /// The last committed zxid that the recovered ensemble lacks and another survivor had.
+    pub overruled: Zxid,
+}
+
+impl World<'_> {
+    /// Whether a majority of disks is lost and the ensemble has not been recovered yet.
+    pub fn awaits_recovery(&self) -> bool {
+        self.disaster.as_ref().is_some_and(|disaster| disaster.recovered.is_none())
+    }
+
+    /// Whether a majority of disks is lost and the operator has not acted yet.
+    pub fn awaits_operator(&self) -> bool {
+        self.awaits_recovery() && self.disaster.as_ref().is_some_and(|it| !it.requested)
+    }
+
+    /// The confirmed ensemble id on a server's disk.
+    fn stored_id(&self, server: usize) -> Option<EnsembleId> {
+        match identity::read(&self.servers[server].disk.mem.copy()) {
+            Ok(Stored::Identity(identity)) => identity.confirmed(),
+            _ => None,
+        }
+    }
+
+    /// Replaces the disks of enough voters by empty ones that the others have no quorum.
+    pub fn lose_majority(&mut self) {
+        let Some(disaster) = self.draw_disaster() else {
+            return self.after(RETRY, Event::Again { fault: Fault::LoseMajority });
+        };
+        self.summary.count_event("majority of disks lost");
+        self.note(|| format!("a majority of disks is lost: {disaster:?}"));
+        let quorum_links = self.conns.iter().filter(|(_, conn)| conn.kind == Kind::Quorum);
+        for link in quorum_links.map(|(id, _)| *id).collect::<Vec<_>>() {
+            // Otherwise a surviving leader might bring the empty servers up to date unaided.
+            self.reset(link);
+            self.give_up(link, 1);
+        }
+        let initialize = self.dice.one_in(2);
+        for (server, lost) in disaster.lost.iter().enumerate() {
+            let stops = *lost || self.dice.one_in(2);
+            if stops && self.servers[server].is_up() {
+                self.crash(server, Death::Kill);
+            }
+            let pause = self.dice.pick(&[0, LONGEST_PAUSE / 8, LONGEST_PAUSE]);
+            let down_until = (self.now + self.dice.below(pause)).min(self.plan.faults_end);
+            let foreign = *lost || self.stored_id(server) != Some(disaster.id);
+            let me = &mut self.servers[server];
+            (me.down_until, me.foreign) = (down_until, foreign);
+            if *lost {
+                me.disk.mem.replace_by_empty();
+                if initialize {
+                    me.disk.mem.put_initialize();
+                }
+                (me.durable, me.trust, me.attic) = (Zxid::ZERO, Trust::default(), Attic::default());
+                me.files.voted.clear();
+            }
+        }
+        self.disaster = Some(disaster);
+        // Clients that have seen nothing are accepted by an ensemble of the empty servers.
+        self.forget_session(0);
+        self.forget_session(1);
+        let delay = self.dice.between(10_000, LONGEST_PAUSE * 3 / 2);
+        self.after(delay.min(self.plan.faults_end - self.now), Event::Recover);
+        self.plan.give_up += self.plan.service_within_us();
+    }
+
+    /// Chooses the disks to lose. Returns `None` if the loss would exceed what `recover` promises
+    /// to survive: a disk is damaged already, or the survivor has no ensemble id yet.
+    fn draw_disaster(&mut self) -> Option<Disaster> {
+        let all = 0..self.servers.len();
+        let ensemble = self.plan.ensemble.clone();
+        let id_of = |server: usize| server as ServerId + 1;
+        let voters: Vec<_> = all.clone().filter(|at| ensemble.is_voter(id_of(*at))).collect();
+        if self.servers.iter().any(|server| server.trust.harm.is_some())
+            || !voters.iter().all(|voter| self.is_remembered(*voter))
+        {
+            return None;
+        }
+        let survivor = self.dice.pick(&voters);
+        let id = self.stored_id(survivor)?;
+        let mut lost = vec![false; self.servers.len()];
+        for server in all.filter(|server| *server != survivor) {
+            let unconfirmed = voters.contains(&server) && self.stored_id(server) != Some(id);
+            lost[server] = unconfirmed || !self.dice.one_in(3);
+        }
+        let me = &self.servers[survivor];
+        let can_lead = ensemble.weights.get(&id_of(survivor)) != Some(&0)
+            && me.durable > Zxid::ZERO
+            && me.trust.under_way.is_none();
+        if !can_lead || ensemble.is_quorum(|id| !lost[id as usize - 1]) {
+            return None;
+        }
+        Some(Disaster {
+            id,
+            lost,
+            survivor,
+            survived: self.checks.deliveries.last_committed_in(survivor, me.durable),
+            requested: false,
+            recovered: None,
+            foreign_committed: Zxid::ZERO,
+            overruled: Zxid::ZERO,
+        })
+    }
+
+    /// Runs `oxkeeper recover` on the survivor, again and again until the ensemble has a leader.
+    pub fn recover(&mut self) {
+        let Some(disaster) = self.disaster.as_mut().filter(|it| it.recovered.is_none()) else {
+            return;
+        };
+        let survivor = disaster.survivor;
+        if !std::mem::replace(&mut disaster.requested, true) {
+            if disaster.foreign_committed > Zxid::ZERO {
+                self.summary.count_event("recover after the empty servers took writes");
+            }
+            self.faults.disturbed = self.now;
+            self.note(|| format!("an operator runs recover on s{}", survivor + 1));
+        }
+        let wall_ms = self.clocks(survivor).wall_ms;
+        if identity::write_request(&self.servers[survivor].disk.mem, wall_ms).is_ok() {
+            self.zab_input(survivor, Z::Recovery(true));
+        }
+        self.after(REPEAT, Event::Recover);
+    }
+
+    /// Decides from its disk whether a server that is about to start is foreign.
+    pub fn classify_at_start(&mut self, server: usize) {
+        if let Some(disaster) = &self.disaster {
+            self.servers[server].foreign = self.stored_id(server) != Some(disaster.id);
+        }
+    }
+
+    /// Decides after a step whether a server is foreign, and notes what a foreign leader commits.
+    pub fn classify(&mut self, server: usize) -> Result<(), Violation> {
+        let me = &mut self.servers[server];
+        let (Some(disaster), Some(process)) = (&mut self.disaster, &me.process) else {
+            return Ok(());
+        };
+        let Some(zab) = process.replica().zab() else { return Ok(()) };
+        let foreign = zab.ensemble_id() != Some(disaster.id);
+        if foreign && !me.foreign && !disaster.lost[server] && me.durable > Zxid::ZERO {
+            return Err(Rule::Identity
+                .broken(format!("s{} has given up the id of its ensemble", server + 1)));
+        }
+        me.foreign = foreign;
+        let leads = zab.serving() && zab.leader() == Some(server as ServerId + 1);
+        if foreign && leads && zab.applied().counter() != 0 {
+            disaster.foreign_committed = disaster.foreign_committed.max(zab.applied());
+        }
+        Ok(())
+    }
+
+    /// Checks that a survivor changes its history only for a leader of its own ensemble.
+    pub fn check_source(&self, server: usize, request: &DiskRequest) -> Result<(), Violation> {
+        let me = &self.servers[server];
+        let survivor = self.disaster.as_ref().is_some_and(|it| !it.lost[server]) && !me.foreign;
+        let changes = matches!(
+            request,
+            DiskRequest::Append(_) | DiskRequest::Truncate(_) | DiskRequest::SaveSnapshot
+        );
+        let link = me.process.as_ref().and_then(|process| process.port.leader());
+        let Some(link) = link.filter(|_| survivor && changes).and_then(|id| self.conns.get(&id))
+        else {
+            return Ok(());
+        };
+        let leader = &self.servers[link.nodes[1]];
+        match leader.foreign && leader.is_running(link.incarnations[1]) {
+            false => Ok(()),
+            true => Err(Rule::Identity.broken(format!(
+                "s{} asks its disk to {request:?} for s{}, which is of another ensemble",
+                server + 1,
+                link.nodes[1] + 1
+            ))),
+        }
+    }
+
+    /// A server that is not foreign is established as the leader of `epoch`. If it is the first one
+    /// after `recover`, the committed history becomes that server's.
+    pub fn leader_established(&mut self, server: usize, epoch: Epoch) -> Result<(), Violation> {
+        let Some(disaster) = self.disaster.as_mut().filter(|it| it.recovered.is_none()) else {
+            return Ok(());
+        };
+        if self.checks.deliveries.has_leader(epoch) {
+            return Ok(());
+        }
+        disaster.recovered = Some(epoch);
+        if !disaster.requested {
+            return Ok(());
+        }
+        let deliveries = &self.checks.deliveries;
+        let last = deliveries.last_committed_in(server, Zxid(i64::MAX));
+        if last < disaster.survived {
+            return Err(Rule::Recovery.broken(format!(
+                "s{} leads the recovered ensemble with the writes up to {last}, but s{} had {}",
+                server + 1,
+                disaster.survivor + 1,
+                disaster.survived
+            )));
+        }
+        let survivors = self
+            .servers
+            .iter()
+            .enumerate()
+            .filter(|(at, other)| !disaster.lost[*at] && !other.foreign);
+        let newest = survivors.map(|(at, other)| deliveries.last_committed_in(at, other.durable));
+        disaster.overruled = newest.filter(|zxid| last < *zxid).max().unwrap_or_default();
+        self.summary.count_event("ensemble recovered");
+        if last < self.checks.committed {
+            self.summary.count_event("recovery without the last committed writes");
+        }
+        self.note(|| format!("the recovered ensemble has the writes up to {last}"));
+        for other in (0..self.servers.len()).filter(|other| *other != server) {
+            // A server that has stood still since the loss would go on to apply forgotten writes.
+            let me = &self.servers[other];
+            if !me.foreign && me.process.as_ref().is_some_and(|process| process.seen.serving) {
+                self.crash(other, Death::Kill);
+            }
+        }
+        (0..self.clients.len()).for_each(|client| self.hang_up_all(client));
+        self.checks.roll_back(last, epoch)
+    }
+}
