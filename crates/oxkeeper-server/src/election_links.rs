@@ -563,7 +563,7 @@ impl Actor {
 
     fn admits(&self, peer: ServerId) -> bool {
         let strangers = self.peers.keys().filter(|id| !self.members.contains(**id)).count();
-        // An unknown server can ask to be dialled, which takes a descriptor from the disk's reserve.
+        // An unknown server can ask to be dialled, which may use the disk's file descriptors.
         let limit = || MAX_STRANGERS.min(FileLimit::current().max_unidentified());
         self.members.contains(peer) || self.peers.contains_key(&peer) || strangers < limit()
     }
