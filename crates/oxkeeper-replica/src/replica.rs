@@ -11,6 +11,7 @@ mod clients;
 mod in_flight;
 mod lag;
 mod local;
+mod moves;
 mod pause;
 mod restore;
 mod resumed;
@@ -44,9 +45,9 @@ use backlog::Backlog;
 use in_flight::{InFlight, PendingSync};
 use lag::FollowerLag;
 pub use local::NewSessions;
+use moves::Moves;
 use pause::Pause;
 pub use restore::Restored;
-use resumed::ObservedSessions;
 use work::Work;
 
 /// A server that has found no leader for so long serves those that only read, if it may; a tick if that is longer.
@@ -239,8 +240,8 @@ pub struct Replica {
     syncs_done: u64,
     /// Learner: resumed connections that have not passed their barrier, with their waiting work.
     resumed: Map<WatcherId, Vec<Work>>,
-    /// Observer master: where the sessions are served that were resumed through this server.
-    observed: ObservedSessions,
+    /// Sessions that have moved between this server and others.
+    moves: Moves,
     /// Leader or standalone server: work that waits while the server is congested.
     backlog: Backlog,
     /// Leader: how far its slowest follower is behind.
@@ -350,7 +351,7 @@ impl Replica {
             syncs: VecDeque::new(),
             syncs_done: 0,
             resumed: Map::default(),
-            observed: ObservedSessions::default(),
+            moves: Moves::default(),
             backlog: Backlog::default(),
             lag: FollowerLag::default(),
             revalidating: Map::default(),

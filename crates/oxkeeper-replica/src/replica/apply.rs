@@ -215,7 +215,7 @@ impl Replica {
     fn session_closed(&mut self, header: &TxnHeader) {
         let session = header.client_id;
         self.tracker.remove(session);
-        self.observed.forget(session);
+        self.moves.owners.remove(&session);
         if let Some(client) = self.sessions.remove(&session) {
             self.close_client(&client);
         }

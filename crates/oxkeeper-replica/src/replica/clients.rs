@@ -79,7 +79,7 @@ impl Replica {
             self.refuse(&client);
         } else if self.leading() {
             if self.tracker.touch(session, Some(timeout_ms), now.mono_ms) {
-                self.tracker.set_owner(session, Owner::Local);
+                self.move_session(now, session, Owner::Local, out);
                 self.establish(now, &client, session, timeout_ms);
             } else {
                 self.refuse(&client);
@@ -162,6 +162,7 @@ impl Replica {
 
     pub(super) fn on_disconnected(&mut self, client: &Arc<Client>) {
         self.clients.remove(&client.id);
+        self.moves.left.remove(&client.id);
         let session = client.session();
         if self.sessions.get(&session).is_some_and(|current| current.id == client.id) {
             self.sessions.remove(&session);
@@ -258,7 +259,12 @@ impl Replica {
         let packet = request_packet(request, Some(ids.clone()));
         let asked = Some(Asked { op, body, ids });
         let kind = InFlightKind::Write(Write { closes, not_before: Zxid::ZERO, instead, asked });
-        self.remember(session, InFlight { xid, client, kind });
+        if !closes && self.moves.left.contains(&client.id) {
+            // The leader fails the write with `SessionMoved`, which would close the connection too.
+            self.let_go(session);
+        } else {
+            self.remember(session, InFlight { xid, client, kind });
+        }
         self.zab_input(now, oxkeeper_zab::Input::Forward(packet), out);
     }
 

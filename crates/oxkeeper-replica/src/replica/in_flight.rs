@@ -94,7 +94,8 @@ impl InFlight {
                 // client may use xid 0 as well.
                 let opens = header.kind == OpCode::CreateSession.code();
                 let closes = header.kind == OpCode::CloseSession.code();
-                let kind_fits = !opens && (write.closes || !closes);
+                let failed = header.kind == OpCode::Error.code();
+                let kind_fits = !opens && (closes == write.closes || failed);
                 self.xid == header.cxid && kind_fits && write.not_before.0 <= header.zxid
             }
             InFlightKind::Sync { .. } | InFlightKind::Decided(_) => false,

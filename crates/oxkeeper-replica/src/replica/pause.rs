@@ -9,14 +9,12 @@ use std::sync::Arc;
 
 use oxkeeper_proto::client::Id;
 use oxkeeper_proto::ids::session_password;
-use oxkeeper_proto::quorum::{Packet, PacketKind};
-use oxkeeper_proto::{Decode, Encode, ErrorCode, ServerId, SessionId, Zxid};
+use oxkeeper_proto::{Decode, ErrorCode, ServerId, SessionId};
 
 use oxkeeper_state::prepare::may_change_members;
-use oxkeeper_zab::LinkId;
 
 use super::in_flight::{Answer, Asked, InFlight, InFlightKind};
-use super::resumed::{ObservedSessions, SYNC_ROOT};
+use super::resumed::SYNC_ROOT;
 use super::work::Work;
 use super::{Input, Mode, Now, Output, Replica, Revalidating};
 use crate::client::Client;
@@ -76,20 +74,6 @@ impl Replica {
         self.zab().is_some_and(oxkeeper_zab::Zab::gives_way)
     }
 
-    /// What a connection asks for after its session has turned to another one must not be done: without an owner,
-    /// the next leader could not tell.
-    pub(super) fn tell_turned(&mut self, now: Now, links: &[LinkId], out: &mut Vec<Output>) {
-        for link in links {
-            let mut data = Vec::new();
-            let turned = self.tracker.turned_from(Owner::Learner(*link));
-            turned.for_each(|session| session.encode(&mut data));
-            if !data.is_empty() {
-                let packet = Packet::with(PacketKind::Turned, Zxid::ZERO, data);
-                self.zab_input(now, oxkeeper_zab::Input::ToLearner(*link, packet), out);
-            }
-        }
-    }
-
     /// Clients' requests wait from now on: nothing more is proposed here.
     pub(super) fn pause(&mut self, now: Now) {
         self.unavailable_since_ms = now.mono_ms;
@@ -106,6 +90,7 @@ impl Replica {
     pub(super) fn pause_between_roles(&mut self, now: Now) {
         self.apply_committed(now);
         self.pause(now);
+        self.close_left_connections();
         // These leave the queues now, so that no transaction of the next role can answer them.
         let unanswered = self.unanswered(now);
         let pause = self.pause.as_mut().expect("the pause began above");
@@ -155,7 +140,15 @@ impl Replica {
         if !std::mem::take(&mut self.resumes) {
             return;
         }
+        let master = self.zab().and_then(oxkeeper_zab::Zab::observer_master);
+        if master.is_some_and(|master| Some(master) != self.leader()) {
+            // An observer master cannot tell which sessions have moved since the transfer.
+            return self.close_clients();
+        }
         let pause = self.pause.take().expect("only a pause is resumed");
+        if !self.leading() {
+            self.require_barriers();
+        }
         for work in pause.waiting {
             self.admit(now, work, out);
         }
@@ -174,9 +167,7 @@ impl Replica {
             work.extend(requests.into_iter().filter(here).map(InFlight::into_work));
         }
         self.syncs.clear();
-        // No barrier is needed any more: all that the last leader accepted is applied.
         work.extend(std::mem::take(&mut self.resumed).into_values().flatten());
-        self.observed = ObservedSessions::default();
         for (session, waiting) in std::mem::take(&mut self.revalidating) {
             let password = Some(session_password(session));
             work.extend(waiting.into_iter().filter_map(|asks| match asks {

@@ -7,20 +7,15 @@
 //! the leader later fails with `SessionMoved`, which closes a connection and never answers it.
 //! Source: `docs/spec/client-protocol.md` 3.3.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use oxkeeper_proto::quorum::{Packet, PacketKind, Request};
-use oxkeeper_proto::{Encode, OpCode, SessionId, Zxid};
+use oxkeeper_proto::SessionId;
 use oxkeeper_state::watch::WatcherId;
-use oxkeeper_zab::LinkId;
 
 use super::work::Work;
-use super::{Input, Mode, Now, Output, Replica};
-use crate::Map;
+use super::{Input, Now, Output, Replica};
 use crate::client::Client;
-use crate::session::Owner;
 
 /// The record of a sync request for the path `/`.
 pub(super) const SYNC_ROOT: Bytes = Bytes::from_static(b"\0\0\0\x01/");
@@ -38,6 +33,12 @@ impl Replica {
         if self.clients.contains_key(&client.id) {
             self.resumed.insert(client.id, Vec::new());
         }
+    }
+
+    /// Puts a barrier before the next request of each connection that this learner has kept through
+    /// a leadership transfer. The new leader reports moved sessions before it answers a barrier.
+    pub(super) fn require_barriers(&mut self) {
+        self.resumed.extend(self.sessions.values().map(|client| (client.id, Vec::new())));
     }
 
     /// Keeps the work of a connection that has not passed its barrier, and returns any other work.
@@ -82,90 +83,5 @@ impl Replica {
         for work in waiting {
             self.admit(now, work, out);
         }
-    }
-
-    /// Records where a session is served that was resumed at this follower or at one of its
-    /// observers.
-    pub(super) fn note_resumed_at(&mut self, session: SessionId, owner: Owner) {
-        if self.zab().is_some_and(|zab| zab.learners().next().is_some()) {
-            self.observed.owners.insert(session, owner);
-        } else {
-            self.observed.forget(session);
-        }
-    }
-
-    /// Inspects a packet that an observer sent to this follower. Returns false if it must be
-    /// dropped, because it is a write of a session that has left that observer.
-    pub(super) fn admits_observer_packet(
-        &mut self,
-        now: Now,
-        link: LinkId,
-        packet: &Packet,
-        out: &mut Vec<Output>,
-    ) -> bool {
-        // Only Oxkeeper puts data into the ACK of UPTODATE.
-        if packet.known_kind() == Some(PacketKind::Ack)
-            && packet.data.as_ref().is_some_and(|data| !data.is_empty())
-            && let Mode::Ensemble(zab) = &self.mode
-        {
-            let links = &mut self.observed.oxkeeper_links;
-            links.retain(|known| zab.learners().any(|learner| learner.link == *known));
-            links.insert(link);
-        }
-        let Some((session, owner)) = self.observed.moved_session(link, packet) else { return true };
-        if self.observed.oxkeeper_links.contains(&link) {
-            self.close_connection_at(now, Owner::Learner(link), session, out);
-            return false;
-        }
-        // An Apache ZooKeeper observer stalls unless each of its writes gets a transaction. That
-        // transaction must not answer a request of the session's current connection.
-        self.close_connection_at(now, owner, session, out);
-        true
-    }
-
-    /// Closes the connection that serves a session at this server or at one of its observers.
-    fn close_connection_at(
-        &mut self,
-        now: Now,
-        server: Owner,
-        session: SessionId,
-        out: &mut Vec<Output>,
-    ) {
-        match server {
-            Owner::Local => self.let_go(session),
-            Owner::Learner(link) => {
-                let turned = Packet::with(PacketKind::Turned, Zxid::ZERO, session.to_bytes());
-                self.zab_input(now, oxkeeper_zab::Input::ToLearner(link, turned), out);
-            }
-        }
-    }
-}
-
-/// Where the sessions are served that were resumed through an observer master. The leader cannot
-/// tell the master and its observers apart, because they share one link, so the master detects the
-/// late writes of their earlier connections itself.
-#[derive(Debug, Default)]
-pub(super) struct ObservedSessions {
-    owners: Map<SessionId, Owner>,
-    /// The links of the observers that are Oxkeeper servers and understand TURNED.
-    oxkeeper_links: BTreeSet<LinkId>,
-}
-
-impl ObservedSessions {
-    /// Forgets where a session is served.
-    pub fn forget(&mut self, session: SessionId) {
-        self.owners.remove(&session);
-    }
-
-    /// If the packet is a write of a session that is served elsewhere, returns session and owner.
-    fn moved_session(&self, link: LinkId, packet: &Packet) -> Option<(SessionId, Owner)> {
-        if self.owners.is_empty() || packet.known_kind() != Some(PacketKind::Request) {
-            return None;
-        }
-        let Request { session, op, .. } = Request::decode(packet.data.as_deref()?).ok()?;
-        let owner = *self.owners.get(&session)?;
-        // Every sync must be answered, and a leader accepts a closeSession from any server.
-        let exempt = [OpCode::Sync.code(), OpCode::CloseSession.code()].contains(&op);
-        (!exempt && owner != Owner::Learner(link)).then_some((session, owner))
     }
 }

@@ -7,8 +7,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use oxkeeper_proto::client::Id;
 use oxkeeper_proto::quorum::{
-    Packet, PacketKind, Request, RevalidateReply, RevalidateRequest, decode_touches, decode_turned,
-    put_touch,
+    Packet, PacketKind, Request, RevalidateReply, RevalidateRequest, decode_touches, put_touch,
 };
 use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, SessionId, Zxid};
 use oxkeeper_state::State;
@@ -18,7 +17,7 @@ use oxkeeper_zab::{DiskRequest, Effect, LinkId, PortRequest};
 use super::acks::Timed;
 use super::clients::Requester;
 use super::local::UNKNOWN;
-use super::resumed::ObservedSessions;
+use super::moves::Moves;
 use super::{Mode, Now, Output, Replica, Revalidating};
 use crate::client::Client;
 use crate::session::Owner;
@@ -47,8 +46,7 @@ impl Replica {
             }
         }
         if let oxkeeper_zab::Input::FromLearner(link, packet) = &input
-            && !self.leading()
-            && !self.admits_observer_packet(now, *link, packet, out)
+            && !self.admits_learner_packet(now, *link, packet, out)
         {
             return;
         }
@@ -132,13 +130,10 @@ impl Replica {
                 self.stop_serving(now);
             }
             Effect::Drain => self.pause(now),
-            Effect::Farewell(links) => self.tell_turned(now, &links, out),
-            Effect::Turned(sessions) => {
-                for session in decode_turned(&sessions) {
-                    self.let_go(session);
-                    self.abandon_in_flight(session);
-                }
+            Effect::Farewell(links) => {
+                links.into_iter().for_each(|link| self.send_all_turned(now, link, out));
             }
+            Effect::Turned(sessions) => self.on_turned(now, &sessions, out),
             Effect::Pause => self.pause_between_roles(now),
             Effect::SyncDone => {
                 self.apply_committed(now);
@@ -262,7 +257,7 @@ impl Replica {
     }
 
     /// Closes all connections, and forgets what they have asked for.
-    fn close_clients(&mut self) {
+    pub(super) fn close_clients(&mut self) {
         self.drop_waiting_work();
         self.local.reset(std::iter::empty(), 0);
         for (_, client) in std::mem::take(&mut self.clients) {
@@ -273,7 +268,7 @@ impl Replica {
         self.in_flight.clear();
         self.syncs.clear();
         self.resumed.clear();
-        self.observed = ObservedSessions::default();
+        self.moves = Moves::default();
         self.revalidating.clear();
         self.touched.clear();
         self.unreported_touches.clear();
@@ -330,7 +325,7 @@ impl Replica {
         }
         let valid = self.tracker.touch(session, Some(request.timeout_ms), now.mono_ms);
         if valid {
-            self.tracker.set_owner(session, Owner::Learner(link));
+            self.move_session(now, session, Owner::Learner(link), out);
             // The client has left this server, if it was here.
             self.let_go(session);
         }
@@ -359,13 +354,13 @@ impl Replica {
         }
         match first {
             Revalidating::Client { client, timeout_ms } if reply.valid => {
-                self.note_resumed_at(reply.session, Owner::Local);
+                self.move_session(now, reply.session, Owner::Local, out);
                 self.resume_at_learner(now, &client, reply.session, timeout_ms);
             }
             Revalidating::Client { client, .. } => self.refuse(&client),
             Revalidating::Observer(link) => {
                 if reply.valid {
-                    self.note_resumed_at(reply.session, Owner::Learner(link));
+                    self.move_session(now, reply.session, Owner::Learner(link), out);
                 }
                 let packet = Packet::with(PacketKind::Revalidate, Zxid(-1), data.clone());
                 self.zab_input(now, oxkeeper_zab::Input::ToLearner(link, packet), out);

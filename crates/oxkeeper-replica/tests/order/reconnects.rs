@@ -56,6 +56,31 @@ fn an_observer_master_drops_a_late_write_of_a_session_that_has_left_the_observer
 }
 
 #[test]
+fn a_connection_that_its_session_has_left_never_gets_the_result_of_the_new_one() {
+    for rules in ["ensemble 3 observers 1", "ensemble 3 observers 1 masters"] {
+        let moves = [1, 2, 4].into_iter().flat_map(|from| (1..=4).map(move |to| (from, to)));
+        for (from, to) in moves.filter(|(from, to)| from != to) {
+            let mut world = with_client(rules, from);
+            run(&mut world, &format!("B resumes {to} as A | B: sync | hold | B counts from 9"));
+            run(&mut world, "B: set /a new | A counts from 9 | A: set /none x | release");
+            let heard = heard(&mut world, "A");
+            assert!(heard.iter().all(|line| !line.contains("->")), "{rules}, {from} to {to}");
+            assert_eq!(heard[0], "is closed");
+        }
+    }
+}
+
+#[test]
+fn a_learner_hears_of_a_move_that_happened_while_it_joined_the_next_leader() {
+    let mut world = with_client("ensemble 3 observers 1", 4);
+    run(&mut world, "C connects 3 | hold 1 2 | C: create /c c | handover 3 2 | mute 4");
+    run(&mut world, "release 1 2 | B resumes 1 as A | B: sync | hold 1 2 3 | B counts from 9");
+    run(&mut world, "B: set /a new | A counts from 9 | A: set /none x | unmute 4 | release");
+    assert_eq!(heard(&mut world, "B"), [RESUMED, "sync -> ok", "set /a new -> ok"]);
+    assert_eq!(heard(&mut world, "A"), ["is closed"]);
+}
+
+#[test]
 fn a_session_expiry_does_not_answer_a_write_with_xid_0() {
     let mut world = start("ensemble 3");
     run(&mut world, "A connects 1 400 | mute 1 | A counts from 0 | A: set /none x | pass 700");

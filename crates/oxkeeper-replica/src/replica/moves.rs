@@ -1,0 +1,164 @@
+//! Tells a learner that a session has moved away from it, and acts on that news.
+//!
+//! The connection that a session has left may stay open. A write on it fails, but the learner would
+//! answer it with any transaction of the new connection that has the same xid. So the leader, or
+//! the observer master, sends TURNED to the previous server before any such transaction. The old
+//! connection can still read, and is closed when it writes.
+//! Source: `docs/spec/client-protocol.md` 3.3.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use oxkeeper_proto::quorum::{Packet, PacketKind, Request, decode_turned};
+use oxkeeper_proto::{Encode, OpCode, SessionId, Zxid};
+use oxkeeper_state::watch::WatcherId;
+use oxkeeper_zab::LinkId;
+
+use super::{Mode, Now, Output, Replica};
+use crate::Map;
+use crate::session::Owner;
+
+/// What a server knows about moved sessions during one role.
+#[derive(Debug, Default)]
+pub(super) struct Moves {
+    /// Learner: its open connections whose sessions have moved to another server.
+    pub left: BTreeSet<WatcherId>,
+    /// Observer master: where the sessions are served that were resumed through it. The leader
+    /// cannot tell a master and its observers apart, because they share one link.
+    pub owners: Map<SessionId, Owner>,
+    /// The links of the learners that are Oxkeeper servers and understand TURNED.
+    oxkeeper_links: BTreeSet<LinkId>,
+}
+
+impl Moves {
+    /// If an observer's packet is a write of a session that is served elsewhere, returns the
+    /// session and its owner.
+    fn late_write(&self, link: LinkId, packet: &Packet) -> Option<(SessionId, Owner)> {
+        if self.owners.is_empty() || packet.known_kind() != Some(PacketKind::Request) {
+            return None;
+        }
+        let Request { session, op, .. } = Request::decode(packet.data.as_deref()?).ok()?;
+        let owner = *self.owners.get(&session)?;
+        // Every sync must be answered, and a leader accepts a closeSession from any server.
+        let exempt = [OpCode::Sync.code(), OpCode::CloseSession.code()].contains(&op);
+        (!exempt && owner != Owner::Learner(link)).then_some((session, owner))
+    }
+}
+
+impl Replica {
+    /// Records that a session was resumed at this server or at one of its learners, and tells the
+    /// learner that served it before. If that one is unknown, all other learners are told.
+    pub(super) fn move_session(
+        &mut self,
+        now: Now,
+        session: SessionId,
+        to: Owner,
+        out: &mut Vec<Output>,
+    ) {
+        let from = if self.leading() {
+            let from = self.tracker.owner(session);
+            self.tracker.set_owner(session, to);
+            from
+        } else if self.zab().is_some_and(|zab| zab.learners().next().is_some()) {
+            self.moves.owners.insert(session, to)
+        } else {
+            self.moves.owners.remove(&session)
+        };
+        let may_have_it = |link: &LinkId| {
+            let learner = Owner::Learner(*link);
+            learner != to && from.is_none_or(|from| from == learner)
+        };
+        let links = self.moves.oxkeeper_links.iter().copied().filter(may_have_it);
+        for link in links.collect::<Vec<_>>() {
+            self.send_turned(now, link, session.to_bytes().into(), out);
+        }
+    }
+
+    /// Tells a learner of this leader about all sessions that were resumed elsewhere in this role.
+    pub(super) fn send_all_turned(&mut self, now: Now, link: LinkId, out: &mut Vec<Output>) {
+        let sessions: Vec<_> = self.tracker.turned_from(Owner::Learner(link)).collect();
+        let per_packet = self.shared.settings.limits.max_buffer / size_of::<SessionId>();
+        for sessions in sessions.chunks(per_packet.max(1)) {
+            let mut data = Vec::new();
+            sessions.iter().for_each(|session| session.encode(&mut data));
+            self.send_turned(now, link, data.into(), out);
+        }
+    }
+
+    fn send_turned(&mut self, now: Now, link: LinkId, sessions: Bytes, out: &mut Vec<Output>) {
+        let packet = Packet::with(PacketKind::Turned, Zxid::ZERO, sessions);
+        self.zab_input(now, oxkeeper_zab::Input::ToLearner(link, packet), out);
+    }
+
+    /// Handles the data of a TURNED packet: these sessions have moved away from this learner.
+    pub(super) fn on_turned(&mut self, now: Now, sessions: &Bytes, out: &mut Vec<Output>) {
+        for session in decode_turned(sessions) {
+            self.moves.left.extend(self.sessions.get(&session).map(|client| client.id));
+            if self.config.audit.is_none() {
+                self.abandon_in_flight(session);
+                continue;
+            }
+            // A write that the leader took before the move must still reach the audit log.
+            for request in self.in_flight.get(&session).into_iter().flatten() {
+                request.client.close();
+                Self::queue_wake(&mut self.woken, &request.client);
+            }
+        }
+        for link in self.moves.oxkeeper_links.clone() {
+            self.send_turned(now, link, sessions.clone(), out);
+        }
+    }
+
+    /// Closes the connections whose sessions have moved away, and forgets all moves. Call it when a
+    /// role ends and clients stay: the next leader does not know who owns a session.
+    pub(super) fn close_left_connections(&mut self) {
+        for connection in std::mem::take(&mut self.moves).left {
+            let session = self.clients.get(&connection).map(|client| client.session());
+            let serves = |session: &SessionId| {
+                self.sessions.get(session).is_some_and(|current| current.id == connection)
+            };
+            if let Some(session) = session.filter(serves) {
+                self.let_go(session);
+            }
+        }
+    }
+
+    /// Inspects a learner's packet before the protocol gets it. Returns false if it must be
+    /// dropped, because it is an observer's write for a session that has left that observer.
+    pub(super) fn admits_learner_packet(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        packet: &Packet,
+        out: &mut Vec<Output>,
+    ) -> bool {
+        // Only Oxkeeper puts data into the ACK of UPTODATE.
+        if packet.data.as_ref().is_some_and(|data| !data.is_empty())
+            && packet.known_kind() == Some(PacketKind::Ack)
+        {
+            self.on_oxkeeper_learner(now, link, out);
+        }
+        let Some((session, owner)) = self.moves.late_write(link, packet) else { return true };
+        if self.moves.oxkeeper_links.contains(&link) {
+            self.send_turned(now, link, session.to_bytes().into(), out);
+            return false;
+        }
+        // An Apache ZooKeeper observer stalls unless each of its writes gets a transaction. That
+        // transaction must not answer a request of the session's current connection.
+        match owner {
+            Owner::Local => self.let_go(session),
+            Owner::Learner(link) => self.send_turned(now, link, session.to_bytes().into(), out),
+        }
+        true
+    }
+
+    fn on_oxkeeper_learner(&mut self, now: Now, link: LinkId, out: &mut Vec<Output>) {
+        let Mode::Ensemble(zab) = &self.mode else { return };
+        let links = &mut self.moves.oxkeeper_links;
+        links.retain(|known| zab.learners().any(|learner| learner.link == *known));
+        if links.insert(link) {
+            // It may have kept its clients through a leadership transfer, and missed some moves.
+            self.send_all_turned(now, link, out);
+        }
+    }
+}
