@@ -151,7 +151,11 @@ impl Replica {
         }
         let read_only = self.service == Service::ReadOnly;
         client.establish(&self.shared, session, timeout_ms, read_only, now.mono_ms);
-        self.sessions.insert(session, client.clone());
+        // A connection that has just ended takes neither the session nor its timeout. Reporting it
+        // to the leader would set the session's timeout to zero.
+        if client.session() == session {
+            self.sessions.insert(session, client.clone());
+        }
         Self::queue_wake(&mut self.woken, client);
     }
 

@@ -81,6 +81,18 @@ fn a_learner_hears_of_a_move_that_happened_while_it_joined_the_next_leader() {
 }
 
 #[test]
+fn a_connection_that_ends_during_its_handshake_does_not_shorten_the_session() {
+    let mut world = start("ensemble 3");
+    run(&mut world, "A connects 1 1000 | mute 2 | A resumes 2 1000");
+    world.vanish_unnoticed("A");
+    run(&mut world, "unmute 2 | A resumes 3 1000");
+    for _ in 0..10 {
+        run(&mut world, "pass 300 | A: ping");
+    }
+    assert_eq!(heard(&mut world, "A")[2..], ["ping -> ok"; 10]);
+}
+
+#[test]
 fn a_session_expiry_does_not_answer_a_write_with_xid_0() {
     let mut world = start("ensemble 3");
     run(&mut world, "A connects 1 400 | mute 1 | A counts from 0 | A: set /none x | pass 700");

@@ -537,6 +537,14 @@ impl World {
         self.disconnected(open);
     }
 
+    /// The connection breaks, and the replica hears of it only when another client connects.
+    pub fn vanish_unnoticed(&mut self, name: &str) {
+        let someone = self.clients.get_mut(name).expect("a known client");
+        let open = someone.open.take().expect("the client is connected");
+        open.client.disconnected(self.replica(open.server).shared());
+        self.late.push((open.server, Input::Disconnected(open.client)));
+    }
+
     fn disconnected(&mut self, open: Open) {
         let Some(replica) = &self.servers[&open.server].replica else { return };
         open.client.disconnected(replica.shared());
