@@ -168,6 +168,20 @@ def test_files_that_are_put_back_start_the_server(tmp_path, clients):
     assert len(served(server.start(), clients)) == 8
 
 
+def test_a_snapshot_that_no_log_makes_up_for_is_restored_as_the_error_says(tmp_path, clients):
+    server = filled(tmp_path, clients, starts=2, snapCount=4)
+    newest = max(server.data.glob("version-2/snapshot.*"), key=lambda path: int(path.suffix[1:], 16))
+    logs(server.data)[0].unlink()
+    for snapshot in server.data.glob("version-2/snapshot.*"):
+        if snapshot.name not in (newest.name, "snapshot.0"):
+            snapshot.unlink()
+    backup = newest.read_bytes()
+    newest.write_bytes(backup[:30])
+    assert "Restore that file from a backup" in refusal(server.start())
+    newest.write_bytes(backup)
+    assert len(served(server.start(), clients)) == 8
+
+
 def test_a_log_without_a_snapshot_is_trusted_as_the_error_says(tmp_path, clients):
     server = filled(tmp_path, clients)
     (server.data / "version-2/snapshot.0").unlink()
@@ -228,6 +242,27 @@ def test_a_member_with_its_directory_moved_away_copies_the_data(tmp_path, client
         assert "move this member's version-2 directories away" in refusal(member.start())
         (member.data / "version-2").rename(member.directory / name)
         assert name in served(member.start(), clients)
+
+
+def test_members_that_all_lack_the_end_of_the_log_start_as_the_warning_says(tmp_path, clients):
+    group = harness.Ensemble(["oxkeeper"] * 3, tmp_path).start()
+    client = clients.open(group)
+    for name in ("/kept", "/lost"):
+        client.create(name)
+    client.stop()
+    for member in group:
+        served(member, clients)
+    group.kill_all()
+    for member in group:
+        for log in logs(member.data):
+            if (offset := log.read_bytes().find(b"/lost")) >= 0:
+                os.truncate(log, offset)
+        member.start()
+    for member in group:
+        found = harness.until(lambda m=member: re.search(r"each once with (\S+=true)", m.log_text()), 30, "advice")
+        member.stop()
+        start_with(member, f"-D{found.group(1)}")
+    assert [served(member, clients) for member in group] == [["kept"]] * 3
 
 
 def test_a_replaced_history_opens_as_documented(tmp_path, clients):
