@@ -210,7 +210,7 @@ fn routine_entries_are_bounded_and_never_push_out_the_first_or_one_with_evidence
         adopt(&disk, Lineage::Unknown, |disk| related(disk, z(epoch, 1)));
         write(&disk, z(epoch, 1), [z(epoch, 2), z(epoch, 3)]);
         log_of(&disk, Lineage::Unknown).truncate(z(epoch, 2)).unwrap();
-        write(&disk, z(epoch, 2), [z(epoch, 3)]);
+        write(&disk, z(epoch, 2), [z(epoch, 3), z(epoch, 4)]);
     }
     assert_eq!(numbers(&disk), [1, 2, 12, 13, 14]);
     assert_eq!(evidence(&disk), [None, Some(Evidence::Foreign), None, None, None]);
