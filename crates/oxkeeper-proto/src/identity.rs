@@ -9,6 +9,10 @@ use crate::jute::{Encode, Reader, put_int, put_long};
 
 /// Marks the bytes as an identity of format version 1. Later versions may only append fields.
 const MAGIC: &[u8; 4] = b"OXI1";
+/// Bit of the flags for [`Identity::recovering`].
+const RECOVERING: u8 = 1;
+/// Bit of the flags for [`Identity::founded`].
+const FOUNDED: u8 = 2;
 
 /// A random number that an ensemble gets when it first forms.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -47,6 +51,9 @@ pub struct Identity {
     pub id: EnsembleId,
     /// How firm the id is.
     pub standing: Standing,
+    /// The id is as old as the history, so a history without this id is not part of the ensemble's.
+    /// An ensemble that got its id in an upgrade cannot say that.
+    pub founded: bool,
     /// Ensembles that a recovery of this one has overruled, oldest first. Their members abandon
     /// their history when they meet this ensemble.
     pub replaces: Vec<EnsembleId>,
@@ -89,7 +96,7 @@ impl Identity {
     pub fn decode(bytes: &[u8]) -> Option<Identity> {
         let mut r = Reader::new(bytes.strip_prefix(MAGIC)?);
         let id = EnsembleId(r.long().ok()? as u64);
-        let &[standing, recovering, count] = r.take(3).ok()? else { return None };
+        let &[standing, flags, count] = r.take(3).ok()? else { return None };
         let epoch = r.int().ok()? as Epoch;
         let standing = match standing {
             0 => Standing::Unassigned,
@@ -98,8 +105,9 @@ impl Identity {
             3 => Standing::Abandoned,
             _ => return None,
         };
-        let recovering = recovering != 0 && standing == Standing::Confirmed;
-        let mut identity = Identity { id, standing, replaces: Vec::new(), recovering };
+        let recovering = flags & RECOVERING != 0 && standing == Standing::Confirmed;
+        let founded = flags & FOUNDED != 0;
+        let mut identity = Identity { id, standing, founded, replaces: Vec::new(), recovering };
         for _ in 0..count {
             identity.add_replaced([EnsembleId(r.long().ok()? as u64)]);
         }
@@ -117,7 +125,9 @@ impl Encode for Identity {
         };
         out.extend_from_slice(MAGIC);
         put_long(out, self.id.0 as i64);
-        out.extend_from_slice(&[standing, u8::from(self.recovering), self.replaces.len() as u8]);
+        let flag = |set: bool, bit: u8| if set { bit } else { 0 };
+        let flags = flag(self.recovering, RECOVERING) | flag(self.founded, FOUNDED);
+        out.extend_from_slice(&[standing, flags, self.replaces.len() as u8]);
         put_int(out, epoch as i32);
         self.replaces.iter().for_each(|id| put_long(out, id.0 as i64));
     }
@@ -133,6 +143,7 @@ mod tests {
             id: EnsembleId(u64::MAX),
             standing: Standing::Confirmed,
             replaces: vec![EnsembleId(7)],
+            founded: true,
             recovering: true,
         };
         let mut bytes = identity.to_bytes();

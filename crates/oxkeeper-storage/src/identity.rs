@@ -7,6 +7,7 @@
 //! oxkeeper ensemble 1                                       oxkeeper recover 1
 //! id <16 hex digits>                                        requested <ms since 1970>
 //! standing confirmed | abandoned | proposed <epoch>         crc32 <8 hex digits>
+//! origin founded | upgraded
 //! replaces <16 hex digits>       (any number of lines)
 //! crc32 <8 hex digits>
 //! ```
@@ -54,15 +55,15 @@ pub fn read<D: Disk>(disk: &D) -> Result<Stored, StorageError> {
 
 fn parse(lines: &[String]) -> Option<Identity> {
     let hex = |text: &str| u64::from_str_radix(text, 16).ok().map(EnsembleId);
-    let [id, standing, replaces @ ..] = lines else { return None };
+    let [id, standing, origin, replaces @ ..] = lines else { return None };
     let standing = match standing.strip_prefix("standing ")? {
         "unassigned" => Standing::Unassigned,
         "confirmed" => Standing::Confirmed,
         "abandoned" => Standing::Abandoned,
         other => Standing::Proposed(other.strip_prefix("proposed ")?.parse().ok()?),
     };
-    let mut identity =
-        Identity { id: hex(id.strip_prefix("id ")?)?, standing, ..Identity::default() };
+    let (id, founded) = (hex(id.strip_prefix("id ")?)?, origin == "origin founded");
+    let mut identity = Identity { id, standing, founded, ..Identity::default() };
     for line in replaces {
         identity.add_replaced([hex(line.strip_prefix("replaces ")?)?]);
     }
@@ -78,6 +79,7 @@ pub fn save<D: Disk>(disk: &D, identity: &Identity) -> Result<(), StorageError> 
         Standing::Abandoned => "abandoned".to_owned(),
     };
     let mut lines = vec![format!("id {}", identity.id), format!("standing {standing}")];
+    lines.push(format!("origin {}", if identity.founded { "founded" } else { "upgraded" }));
     lines.extend(identity.replaces.iter().map(|id| format!("replaces {id}")));
     own_file::write(disk, Place::Snapshots, ENSEMBLE, ENSEMBLE_TITLE, &lines)?;
     Ok(disk.sync_dir(Place::Snapshots)?)
@@ -163,7 +165,8 @@ mod tests {
         assert_eq!(read(&disk).unwrap(), Stored::Missing);
         for standing in [Standing::Proposed(7), Standing::Abandoned, Standing::Confirmed] {
             let replaces = vec![EnsembleId(2), EnsembleId(u64::MAX)];
-            let identity = Identity { id: EnsembleId(1), standing, replaces, recovering: false };
+            let (id, founded) = (EnsembleId(1), standing == Standing::Confirmed);
+            let identity = Identity { id, standing, founded, replaces, recovering: false };
             save(&disk, &identity).unwrap();
             assert_eq!(read(&disk).unwrap(), Stored::Identity(identity));
         }

@@ -226,10 +226,16 @@ impl Core {
 
     /// currentEpoch and the last zxid, as peers are told. An overruled history counts as none.
     pub fn claimed_history(&self) -> (Epoch, Zxid) {
-        match self.identities.is_abandoned() {
+        match self.only_follows() {
             true => (0, Zxid::ZERO),
             false => (self.current, self.marks.applied()),
         }
+    }
+
+    /// Whether this server votes as an empty one for the sake of a recovery, and must not lead.
+    pub fn only_follows(&self) -> bool {
+        let untrusted = self.marks.applied() < Zxid::ZERO;
+        self.identities.is_abandoned() || untrusted && self.identities.helps_recovery
     }
 
     // ---- members

@@ -66,6 +66,9 @@ pub struct Identities {
     pub foreign: BTreeMap<ServerId, EnsembleId>,
     /// Members of this ensemble on which an operator has run `oxkeeper recover`.
     pub recovering_peers: BTreeSet<ServerId>,
+    /// This server is empty and may not create a database (zxid -1), but votes as an empty one
+    /// because it has heard of a recovery.
+    pub helps_recovery: bool,
     /// A leader without this ensemble's id that a recovery refuses to follow.
     pub refused_leader: Option<ServerId>,
 }

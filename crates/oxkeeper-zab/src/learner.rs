@@ -439,7 +439,7 @@ impl Learner {
     ) -> Result<(), Misbehaved> {
         self.check_leader(core, current)?;
         let data = ack_epoch_data(current);
-        let last = if core.wants_snapshot() { Zxid::ZERO } else { core.marks.applied() };
+        let last = if core.wants_snapshot() { Zxid::ZERO } else { core.claimed_history().1 };
         out.push(Output::to_leader(Packet::with(PacketKind::AckEpoch, last, data)));
         self.step = Step::FirstPacket { epoch };
         Ok(())

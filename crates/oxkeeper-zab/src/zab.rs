@@ -640,7 +640,7 @@ impl Zab {
 
     fn elected(&mut self, elected: Option<Elected>, out: &mut Vec<Output>) {
         let Some(Elected(vote)) = elected else { return };
-        if self.is_overruled() && vote.leader == self.core.config.me {
+        if self.core.only_follows() && vote.leader == self.core.config.me {
             // Members without data have elected it. It waits for the survivor instead.
             return self.end_role(Lost::Overruled, out);
         }

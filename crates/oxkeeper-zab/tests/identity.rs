@@ -327,3 +327,32 @@ fn of_two_recoveries_with_different_ids_one_wins_for_good() {
     world.ids().into_iter().for_each(|id| world.start(id));
     assert_all_serve(&mut world, &history);
 }
+
+/// Its zxids also occur in the new ensemble's log, so a DIFF would leave it with another tree.
+#[test]
+fn a_survivor_without_an_id_gets_a_snapshot_from_an_ensemble_that_began_empty() {
+    let mut world = serving(&Settings::default(), &[]);
+    lose(&mut world, &[2, 3]);
+    world.with_ids.extend([1, 2, 3]);
+    form_another(&mut world, &[2, 3], 1);
+    let history = world.server(2).tree.clone();
+    world.start(1);
+    assert_all_serve(&mut world, &history);
+    assert_eq!(world.server(1).disk.replaced, [Lineage::Unknown]);
+}
+
+/// With `zookeeper.db.autocreate=false` an empty server starts at zxid -1, and has no vote.
+#[test]
+fn empty_servers_that_may_not_create_a_database_take_part_in_a_recovery() {
+    let mut world = serving(&Settings::default(), &[1, 2, 3]);
+    let history = lose(&mut world, &[2, 3]);
+    for id in [2, 3] {
+        world.servers.get_mut(&id).unwrap().disk.untrusted = true;
+        world.start(id);
+    }
+    world.start(1);
+    world.pass(10_000);
+    assert_eq!(world.leader(), None);
+    recover(&mut world, 1);
+    assert_all_serve(&mut world, &history);
+}

@@ -5,9 +5,9 @@
 //! that ignore ids count for neither phase: an ensemble gets its id when a quorum of its voters
 //! exchanges ids. Source: `docs/spec/quorum-protocol.md` 4.3.
 
-use oxkeeper_proto::ServerId;
 use oxkeeper_proto::identity::{Identity, Standing};
 use oxkeeper_proto::quorum::Packet;
+use oxkeeper_proto::{ServerId, Zxid};
 
 use super::{Leader, Wait};
 use crate::core::Core;
@@ -27,6 +27,7 @@ impl Leader {
             _ if core.current == 0 && core.identities.is_enabled() => Identity {
                 id: core.identities.fresh,
                 standing: Standing::Proposed(0),
+                founded: core.marks.applied() <= Zxid::ZERO,
                 ..Identity::default()
             },
             _ => Identity::default(),

@@ -118,6 +118,11 @@ impl Zab {
             if n.config.as_ref() != Some(self.core.members.text()) {
                 self.core.members.forget_version();
             }
+            let abstained = self.core.claimed_history().1 < Zxid::ZERO;
+            self.core.identities.helps_recovery = true;
+            if abstained && matches!(self.role, Role::Looking) {
+                self.look(out);
+            }
             return;
         }
         tracing::warn!(

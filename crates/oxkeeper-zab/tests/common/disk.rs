@@ -37,6 +37,8 @@ pub struct Disk {
     pub acknowledged: Zxid,
     /// Snapshots, oldest first: last zxid and what was applied.
     pub snapshots: Vec<(Zxid, Vec<Proposal>)>,
+    /// While it is empty, it loads as zxid -1 (`zookeeper.db.autocreate=false`).
+    pub untrusted: bool,
     /// The file `ensemble`.
     pub identity: Identity,
     /// `oxkeeper recover` has left a request.
@@ -63,7 +65,9 @@ impl Disk {
             );
             self.current = epoch;
         }
-        (tree, history)
+        let untrusted = self.untrusted && history.last_zxid == Zxid::ZERO;
+        let last_zxid = if untrusted { Zxid(-1) } else { history.last_zxid };
+        (tree, History { last_zxid, ..history })
     }
 
     /// The tree and history as they would be loaded.
