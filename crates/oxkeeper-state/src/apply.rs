@@ -7,7 +7,7 @@
 use oxkeeper_proto::client::EventKind;
 use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_proto::txn::{CreateTxn, DIGEST_VERSION, Payload, Txn, TxnHeader};
-use oxkeeper_proto::{Acl, ErrorCode, OpCode, Stat, Zxid};
+use oxkeeper_proto::{Acl, ErrorCode, OpCode, SessionId, Stat, Zxid};
 
 use crate::digest::node_digest;
 use crate::state::State;
@@ -90,6 +90,11 @@ pub enum Outcome {
     /// already or no longer possible.
     Failed(i32),
 }
+
+/// Maximum number of unlisted ephemerals that a closeSession deletes in the order of their paths.
+/// More are deleted as they lie in memory, because sorting them and looking each one up would
+/// stall the server several times as long.
+const MAX_SORTED_EPHEMERALS: usize = 10_000;
 
 const NO_NODE: Outcome = Outcome::Failed(ErrorCode::NoNode as i32);
 const NODE_EXISTS: Outcome = Outcome::Failed(ErrorCode::NodeExists as i32);
@@ -247,6 +252,20 @@ impl State {
             self.change_stat(parent, parent_path, |stat| stat.pzxid = zxid.0);
         }
         let Some(node) = self.tree.child(parent, name) else { return NO_NODE };
+        self.remove(zxid, node, path, name, changes);
+        Outcome::Deleted
+    }
+
+    /// Removes `node`, which is at `path` and is called `name`. The parent's pzxid is not changed.
+    fn remove(
+        &mut self,
+        zxid: Zxid,
+        node: NodeId,
+        path: &str,
+        name: &str,
+        changes: &mut dyn Changes,
+    ) {
+        let parent_path = &path[..path.len() - name.len() - 1];
         self.report(changes, zxid, EventKind::NodeDeleted, path, node);
         self.quota_deleted(path, parent_path, name, self.tree.data(node).map_or(0, <[u8]>::len));
         let mut doomed = vec![];
@@ -260,7 +279,6 @@ impl State {
         }
         self.forget(node, path);
         self.tree.remove(node);
-        Outcome::Deleted
     }
 
     /// Takes a node that is about to go out of all that is derived from the tree.
@@ -360,10 +378,35 @@ impl State {
             self.delete(context.zxid, path.as_ref(), context.changes);
         }
         if self.ephemerals.contains_key(&session) {
-            for path in self.ephemerals(session) {
-                self.delete(context.zxid, &path, context.changes);
-            }
+            self.delete_ephemerals(context.zxid, session, context.changes);
         }
         Outcome::SessionClosed
+    }
+
+    /// Deletes all ephemerals of a session: a few in the order of their paths, many in slot order.
+    fn delete_ephemerals(&mut self, zxid: Zxid, session: SessionId, changes: &mut dyn Changes) {
+        if self.ephemerals.get(&session).is_some_and(|slots| slots.len() <= MAX_SORTED_EPHEMERALS) {
+            for path in self.ephemerals(session) {
+                self.delete(zxid, &path, changes);
+            }
+            return;
+        }
+        let (mut path, mut last_parent, mut prefix_len) = (String::new(), None, 0);
+        for slot in self.ephemerals.remove(&session).unwrap_or_default() {
+            // In a replay it may have gone together with an ancestor.
+            let Some(node) = self.tree.at_slot(slot) else { continue };
+            let parent = self.tree.parent(node);
+            if parent == last_parent {
+                path.truncate(prefix_len);
+                path.push_str(self.tree.name(node));
+                self.remove(zxid, node, &path, &path[prefix_len..], changes);
+            } else {
+                // The first of a run of siblings also raises the parent's pzxid.
+                path.clear();
+                self.tree.push_path(node, &mut path);
+                (last_parent, prefix_len) = (parent, path.len() - self.tree.name(node).len());
+                self.delete(zxid, &path, changes);
+            }
+        }
     }
 }
