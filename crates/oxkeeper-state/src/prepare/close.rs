@@ -118,7 +118,8 @@ impl Prepare {
     /// server itself. It must be proposed.
     ///
     /// # Panics
-    /// If [`Prepare::has_repeated_deletes`] is false.
+    /// If [`Prepare::has_repeated_deletes`] is false, or if `state` has been replaced since the
+    /// close and has a znode at one of the paths.
     pub fn repeated_deletes(&mut self, state: &State, zxid: Zxid, time_ms: i64) -> Bytes {
         self.overlay.settle(state);
         let mut size = Size::new(self.settings.max_txn_bytes);
@@ -127,6 +128,7 @@ impl Prepare {
         while let Some(path) =
             self.repeated.pop_front_if(|path| size.try_reserve(delete_bytes(path)))
         {
+            assert!(!self.overlay.exists(state, &path), "a repeated delete finds no znode");
             deletes.push(Txn::Delete { op: OpCode::Delete, path: Cow::Owned(path) });
         }
         assert!(!deletes.is_empty(), "a delete is waiting, and each one fits into a transaction");

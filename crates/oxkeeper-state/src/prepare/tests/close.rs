@@ -8,7 +8,7 @@ use oxkeeper_proto::{OpCode, Zxid};
 use super::world::*;
 use crate::prepare::close::{Ephemeral, to_repeat};
 use crate::prepare::{PrepareSettings, Prepared};
-use crate::{Options, Outcome, State, StateLoader, Walk};
+use crate::{Change, Changes, Options, Outcome, State, StateLoader, Walk};
 
 const LIMIT: usize = 256;
 const OTHER: i64 = SESSION + 1;
@@ -191,4 +191,36 @@ fn without_close_session_txn_the_digest_follows_the_header() {
     assert!(Payload::decode(&log[0]).unwrap().digest.is_some());
     world.apply(&log[0]);
     assert_eq!(world.state.ephemerals_count(), 0);
+}
+
+/// Above 10,000 ephemerals, applying the close takes another route.
+#[test]
+fn a_very_large_close_reports_each_deletion_once_and_updates_each_parent() {
+    struct Deleted(Vec<String>);
+    impl Changes for Deleted {
+        fn changed(&mut self, change: &Change<'_>) {
+            self.0.push(change.path.to_owned());
+        }
+    }
+    let mut world = World::new();
+    PARENTS.iter().for_each(|parent| world.make(parent));
+    let parents = ["", "/a", "/b", "/c"];
+    let mut paths: Vec<_> = (0..12_000).map(|n| format!("{}/e{n}", parents[n / 7 % 4])).collect();
+    let creates: Vec<_> =
+        paths.iter().map(|path| (OpCode::Create, create(path, None, 1))).collect();
+    world.run(OpCode::Multi, &multi(&creates));
+    world.prepare.settings_mut().max_txn_bytes = LIMIT;
+    let log = propose(&mut world, SESSION, OpCode::CloseSession, &[]);
+    let (close, mut deleted) = (Payload::decode(&log[0]).unwrap(), Deleted(Vec::new()));
+    world.state.apply(&close, &mut deleted, false);
+    for parent in ["/", "/a", "/b", "/c"] {
+        assert_eq!(world.stat(parent).pzxid, close.header.zxid, "{parent}");
+    }
+    for payload in &log[1..] {
+        world.state.apply(&Payload::decode(payload).unwrap(), &mut deleted, false);
+    }
+    assert_eq!((world.state.digest_mismatches(), world.state.ephemerals_count()), (0, 0));
+    paths.sort_unstable();
+    deleted.0.sort_unstable();
+    assert!(deleted.0 == paths, "{} deletions were reported", deleted.0.len());
 }
