@@ -38,9 +38,12 @@ def ephemeral(parent: str, number: int) -> str:
 def fill(client: rawclient.Client, parent: str, count: int) -> None:
     """Creates `parent` with `count` ephemeral children."""
     client.call(*ops.create(parent)).ok()
+    # All paths have the same length, so one encoded request serves as a template.
+    first = ephemeral(parent, 0)
+    before, after = ops.create(first, flags=ops.EPHEMERAL)[1].split(first.encode())
     for start in range(0, count, BATCH):
-        numbers = range(start, min(start + BATCH, count))
-        creates = [ops.create(ephemeral(parent, number), flags=ops.EPHEMERAL) for number in numbers]
+        paths = (ephemeral(parent, number).encode() for number in range(start, min(start + BATCH, count)))
+        creates = [(ops.CREATE, before + path + after) for path in paths]
         assert client.call(*ops.multi(creates), timeout=WAIT_S).ok()[0].err == ops.OK
 
 
