@@ -36,7 +36,7 @@ def records(server):
 
 @pytest.mark.parametrize("expire", [False, True], ids=["close", "expiry"])
 def test_a_session_with_many_ephemerals_ends(mixed, expire):
-    steps.close_large_session(mixed, f"/many-{expire}", MANY, expire, timeout_ms=4000 if expire else 40000)
+    steps.close_large_session(mixed, f"/many-{expire}", MANY, expire, timeout_ms=4000)
     assert "Unexpected extra paths" not in mixed[0].log_text()
 
 

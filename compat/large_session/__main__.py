@@ -8,7 +8,7 @@ import harness
 
 from . import steps
 
-DEFAULT_LIMITS: dict[str, object] = {"tickTime": 2000, "initLimit": 10, "syncLimit": 5, "preAllocSize": 65536}
+DEFAULT_LIMITS: dict[str, object] = {"tickTime": 2000, "initLimit": 10, "preAllocSize": 65536, "maxSessionTimeout": 120000}
 SESSION_TIMEOUT_MS = 20000
 
 
@@ -16,10 +16,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="compat.large_session", description=__doc__)
     parser.add_argument("--ephemerals", type=int, default=1_000_000, help="ephemerals of the session")
     parser.add_argument("--partner", default="apache-3.9.5", choices=harness.KINDS, help="kind of the second follower")
+    parser.add_argument("--sync-limit", type=int, default=5, help="syncLimit; a debug build needs more than the default")
     args = parser.parse_args()
+    settings = {**DEFAULT_LIMITS, "syncLimit": args.sync_limit}
     with tempfile.TemporaryDirectory(prefix="oxkeeper-large-session-") as directory:
         try:
-            group = steps.start_mixed("oxkeeper", args.partner, Path(directory), DEFAULT_LIMITS)
+            group = steps.start_mixed("oxkeeper", args.partner, Path(directory), settings)
             for parent, expire in ("/closed", False), ("/expired", True):
                 seconds = steps.close_large_session(group, parent, args.ephemerals, expire, SESSION_TIMEOUT_MS)
                 cause = f"the connection was lost (timeout {SESSION_TIMEOUT_MS // 1000} s)" if expire else "the request"

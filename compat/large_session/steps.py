@@ -60,12 +60,13 @@ def assert_no_mismatch(group: Ensemble) -> None:
 def close_large_session(group: Ensemble, parent: str, count: int, expire: bool, timeout_ms: int) -> float:
     """Fills and ends a session, then checks watches, the parent's stat and digests on every server.
 
-    An explicit close goes through the partner. Returns the seconds from the close request, or from the loss of the
-    connection, until every server has applied the close.
+    An explicit close goes through the partner; `timeout_ms` is that of a session that expires. Returns the seconds from
+    the close request, or from the loss of the connection, until every server has applied the close.
     """
-    owner = connect(group[2] if expire else group[0], timeout_ms)
+    # The owner sends no pings while it waits for the reply to its close.
+    owner = connect(group[2], timeout_ms) if expire else connect(group[0], WAIT_S * 1000)
     fill(owner, parent, count)
-    watchers = [connect(server) for server in group]
+    watchers = [connect(server, WAIT_S * 1000) for server in group]
     watched = [ephemeral(parent, number) for number in (0, count // 2, count - 1)]
     for watcher in watchers:
         assert synced_stat(watcher, parent).numChildren == count
