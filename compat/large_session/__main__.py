@@ -19,19 +19,20 @@ def main() -> None:
     parser.add_argument("--sync-limit", type=int, default=5, help="syncLimit; a debug build needs more than the default")
     args = parser.parse_args()
     settings = {**DEFAULT_LIMITS, "syncLimit": args.sync_limit}
-    with tempfile.TemporaryDirectory(prefix="oxkeeper-large-session-") as directory:
-        try:
-            group = steps.start_mixed("oxkeeper", args.partner, Path(directory), settings)
-            for parent, expire in ("/closed", False), ("/expired", True):
-                seconds = steps.close_large_session(group, parent, args.ephemerals, expire, SESSION_TIMEOUT_MS)
-                cause = f"the connection was lost (timeout {SESSION_TIMEOUT_MS // 1000} s)" if expire else "the request"
-                print(f"{args.ephemerals} ephemerals were gone on all servers {seconds:.1f} s after {cause}", flush=True)
-        except BaseException:
-            for server in harness.RUNNING:
-                print(f"--- {server}\n{server.log_tail()}")
-            raise
-        finally:
-            harness.end_all()
+    # Each round gets new servers: Apache ZooKeeper keeps its last 500 transactions in memory.
+    for expire in False, True:
+        with tempfile.TemporaryDirectory(prefix="oxkeeper-large-session-") as directory:
+            try:
+                group = steps.start_mixed("oxkeeper", args.partner, Path(directory), settings)
+                seconds = steps.close_large_session(group, "/e", args.ephemerals, expire, SESSION_TIMEOUT_MS)
+            except BaseException:
+                for server in harness.RUNNING:
+                    print(f"--- {server}\n{server.log_tail()}")
+                raise
+            finally:
+                harness.end_all()
+        cause = f"the connection was lost (timeout {SESSION_TIMEOUT_MS // 1000} s)" if expire else "the request"
+        print(f"{args.ephemerals} ephemerals were gone on all servers {seconds:.1f} s after {cause}", flush=True)
 
 
 if __name__ == "__main__":

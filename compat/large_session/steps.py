@@ -60,11 +60,11 @@ def assert_no_mismatch(group: Ensemble) -> None:
 def close_large_session(group: Ensemble, parent: str, count: int, expire: bool, timeout_ms: int) -> float:
     """Fills and ends a session, then checks watches, the parent's stat and digests on every server.
 
-    An explicit close goes through the partner; `timeout_ms` is that of a session that expires. Returns the seconds from
+    The owner uses the partner; `timeout_ms` is its timeout if it is to expire. Returns the seconds from
     the close request, or from the loss of the connection, until every server has applied the close.
     """
     # The owner sends no pings while it waits for the reply to its close.
-    owner = connect(group[2], timeout_ms) if expire else connect(group[0], WAIT_S * 1000)
+    owner = connect(group[0], timeout_ms if expire else WAIT_S * 1000)
     fill(owner, parent, count)
     watchers = [connect(server, WAIT_S * 1000) for server in group]
     watched = [ephemeral(parent, number) for number in (0, count // 2, count - 1)]
