@@ -17,6 +17,7 @@ use oxkeeper_replica::{Client, NewSessions, Replica, Service};
 use oxkeeper_storage::names;
 use oxkeeper_zab::{LearnerStatus, Phase, SyncCounts, SyncKind, Zab};
 
+use self::identity::Identity;
 use crate::client_port::{ClientPort, Words};
 use crate::clock::Clock;
 use crate::config::ServerConfig;
@@ -29,11 +30,13 @@ use crate::metrics::Metric;
 use crate::peers::Peers;
 use crate::security::Followed;
 use crate::server::new_sessions;
+use crate::words::report::Report;
 use crate::words::{
     self, Bucket, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Environment, Mode,
     Observer, Place, ServerView, Sessions, Summary, WatchSummary, Watches, Word,
 };
 
+mod identity;
 mod metrics;
 
 /// How long a busy replica may take to answer before the server counts as not serving.
@@ -77,6 +80,9 @@ struct Role {
     refused_newer_histories: u64,
     /// Acknowledged transactions are gone: no vote until a leader has brought this member up to date.
     lost_tail: bool,
+    identity: Identity,
+    /// This member leads or follows a quorum.
+    in_quorum: bool,
     /// Who belongs to the ensemble.
     members: Option<Arc<EnsembleConfig>>,
     leader: Option<ServerId>,
@@ -134,14 +140,17 @@ impl Inspector {
         patience: Duration,
     ) -> Option<Result<&'static str, String>> {
         let look = |replica: &Replica, _: &Surroundings| {
-            (replica.is_serving(), replica.mode_name(), peer_state(replica))
+            let identity = replica.zab().map(Identity::of).unwrap_or_default();
+            (replica.is_serving(), replica.mode_name(), peer_state(replica), identity)
         };
-        let (serving, mode, peer_state) = self.ask(patience, look)?;
+        let (serving, mode, peer_state, identity) = self.ask(patience, look)?;
         let state = peer_state.unwrap_or_default();
         Some(match (serving, mode) {
             (true, Some(mode)) if port.shared.service() == Service::Full => Ok(mode),
             (true, _) => Err("this leader does not serve clients (leaderServes=no)".to_owned()),
-            (false, None) => Err(format!("no quorum yet, looking for a leader ({state})")),
+            (false, None) => Err(identity
+                .why_not_ready()
+                .unwrap_or_else(|| format!("no quorum yet, looking for a leader ({state})"))),
             (false, Some(_)) => Err(format!("not synchronized with a quorum yet ({state})")),
         })
     }
@@ -288,6 +297,8 @@ fn look_without_sessions(replica: &Replica, surroundings: &Surroundings) -> Role
         elections: zab.map_or(0, |zab| zab.elections()),
         refused_newer_histories: zab.map_or(0, |zab| zab.refused_newer_histories()),
         lost_tail: zab.is_some_and(|zab| zab.lost_tail().is_some()),
+        identity: zab.map(Identity::of).unwrap_or_default(),
+        in_quorum: zab.is_some_and(Zab::serving),
         members: zab.map(|zab| zab.members().committed().clone()),
         leader: zab.and_then(Zab::leader),
         phase: zab.map_or("", |zab| phase_name(zab.phase())),
@@ -419,6 +430,10 @@ impl ServerView for View<'_> {
 
     fn metrics(&self) -> Vec<Metric> {
         self.gather_metrics()
+    }
+
+    fn report(&self) -> Option<Report> {
+        tokio::task::block_in_place(|| self.gather_report())
     }
 
     fn place(&self) -> Option<Place> {

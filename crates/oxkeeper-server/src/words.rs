@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 mod format;
+pub mod report;
 #[cfg(test)]
 mod tests;
 mod view;
@@ -71,6 +72,8 @@ words! {
     Isro = b"isro",
     /// Metrics.
     Mntr = b"mntr",
+    /// Ensemble identity and the condition of the data, as JSON; see [`report`].
+    Oxst = b"oxst",
     /// Is the process alive?
     Ruok = b"ruok",
     /// Resets statistics of the server.
@@ -99,8 +102,8 @@ pub struct Whitelist {
 }
 
 impl Whitelist {
-    /// Reads the setting: names with commas between them, or `*`. Without setting only `srvr` is
-    /// answered, which always is.
+    /// Reads the setting: names with commas between them, or `*`. `srvr` and `oxst` are answered
+    /// whatever it says.
     pub fn parse(setting: Option<&str>) -> Whitelist {
         let names: BTreeSet<String> =
             setting.unwrap_or("").split(',').map(|name| name.trim().to_owned()).collect();
@@ -109,7 +112,7 @@ impl Whitelist {
 
     /// May this word be answered?
     pub fn allows(&self, word: Word) -> bool {
-        self.all || word == Word::Srvr || self.names.contains(word.name())
+        self.all || matches!(word, Word::Srvr | Word::Oxst) || self.names.contains(word.name())
     }
 }
 
@@ -129,6 +132,9 @@ pub fn answer(
     match word {
         Word::TelnetClose => return None,
         Word::Ruok => return Some("imok".to_owned()),
+        Word::Oxst => {
+            return Some(view.report().map_or_else(|| format!("{NOT_SERVING}\n"), |r| r.text()));
+        }
         Word::Envi => return Some(format::environment(&view.environment())),
         Word::Gtmk => return Some(view.trace_mask().to_string()),
         Word::Stmk => {
@@ -181,7 +187,7 @@ fn answer_serving(word: Word, view: &dyn ServerView) -> String {
         Word::Wchc => format::watches_by_session(&view.watches()),
         Word::Wchp => format::watches_by_path(&view.watches()),
         Word::Wchs => format::watch_summary(&view.watch_summary()),
-        Word::Ruok | Word::Envi | Word::Gtmk | Word::Stmk | Word::TelnetClose => {
+        Word::Ruok | Word::Oxst | Word::Envi | Word::Gtmk | Word::Stmk | Word::TelnetClose => {
             unreachable!("answered whether serving or not")
         }
     }

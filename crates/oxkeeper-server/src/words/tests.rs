@@ -372,6 +372,7 @@ fn only_srvr_is_allowed_without_a_setting() {
             format!("{} is not executed because it is not in the whitelist.\n", word.name());
         reply == expected
     };
+    assert!(!refused(None, Word::Oxst));
     assert!(!refused(None, Word::Srvr) && refused(None, Word::Ruok));
     assert!(!refused(Some(""), Word::Srvr) && refused(Some(""), Word::Mntr));
     let some = Some(" ruok, mntr ,nonsense");

@@ -8,6 +8,7 @@ use oxkeeper_proto::{ServerId, SessionId, Zxid};
 use oxkeeper_replica::activity::Activity;
 use oxkeeper_replica::client::statistics::{Latency, Lengths};
 
+use super::report::Report;
 use crate::config::{Compat, ServerConfig};
 use crate::metrics::Metric;
 use crate::quorum_links::LearnerConnection;
@@ -48,6 +49,10 @@ pub trait ServerView {
     /// Is the Prometheus provider configured? It changes the forms that `mntr` shows.
     fn prometheus(&self) -> bool {
         false
+    }
+    /// For `oxst`; `None` if the server is too busy to tell.
+    fn report(&self) -> Option<Report> {
+        None
     }
     /// For `leader` and `zabstate`.
     fn place(&self) -> Option<Place> {
