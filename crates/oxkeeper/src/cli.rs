@@ -27,6 +27,7 @@ Five minutes:
 Before a start, and when something is wrong:
   oxkeeper check zoo.cfg               configuration, disks, names, ports
   oxkeeper debug bundle                all that helps to understand a fault, without secrets
+  oxkeeper recover zoo.cfg             a majority has lost its data: continue from this member's
 
 In a pod:
   oxkeeper start --servers=3           writes zoo.cfg by the host name, runs the server
@@ -80,6 +81,7 @@ enum Command {
     Top(ops::top::TopArgs),
     Sessions(ops::sessions::SessionsArgs),
     Watches(ops::sessions::WatchesArgs),
+    Recover(ops::recover::RecoverArgs),
     Check(ops::check::CheckArgs),
     CheckConfig(ops::check::CheckConfigArgs),
     Migrate(Box<ops::migrate::MigrateArgs>),
@@ -152,6 +154,7 @@ pub fn main() -> ExitCode {
         Command::Top(args) => return exit(ops::top::run(&args)),
         Command::Sessions(args) => return exit(ops::sessions::sessions(&args)),
         Command::Watches(args) => return exit(ops::sessions::watches(&args)),
+        Command::Recover(args) => return exit(ops::recover::run(&args)),
         Command::Check(args) => return exit(ops::check::run(&args)),
         Command::CheckConfig(args) => return exit(ops::check::config_only(args)),
         Command::Migrate(args) => return exit(ops::migrate::run(&args)),

@@ -332,8 +332,8 @@ const EXITS: &[Entry] = &[
         "TXNLOG_ERROR_TAKING_SNAPSHOT",
         "A snapshot could not be written.",
         "The disk is full, or failed.",
-        "Make room: `oxkeeper purge` removes what no start needs, `oxkeeper snapshot big` shows what fills \
-         the snapshots.",
+        "Make room: `oxkeeper purge LOGDIR DATADIR -n 3` removes the files that no start needs, and \
+         `oxkeeper snapshot big DATADIR` shows what fills the snapshots.",
     ),
     entry(
         12,
@@ -347,7 +347,8 @@ const EXITS: &[Entry] = &[
         "QUORUM_PACKET_ERROR",
         "The leader's data could not be taken over.",
         "Logs that are missing or damaged, so that they cannot be cut where the leader says.",
-        "Move this member's version-2 directories away and start it: it copies the data.",
+        "Make sure that the other members serve. Then move this member's version-2 directories away \
+         and start it: it copies the data (docs/operations.md, \"Replacing a member's data\").",
     ),
     entry(
         14,

@@ -7,6 +7,10 @@ use oxkeeper_proto::Zxid;
 
 use super::source::{Ensemble, Server};
 
+mod identity;
+
+pub use identity::ensembles;
+
 /// Transactions that a member may lack that the leader had before. A busy follower has a few on their way.
 const MAX_LAG: u64 = 1000;
 /// ms that one in a hundred writes to the log may take. Members wait for each other's disks.
@@ -31,6 +35,7 @@ pub fn lag(server: &Server, leader: Option<&Server>) -> Option<u64> {
 /// Everything that is wrong: whose fault, and what.
 pub fn diagnose(ensemble: &Ensemble) -> Vec<(String, String)> {
     let mut found = Vec::new();
+    found.extend(identity::split(ensemble).map(|text| ("ensemble".to_owned(), text)));
     let leaders: Vec<_> =
         ensemble.servers.iter().filter(|server| server.mode() == Some("leader")).collect();
     if let [one, two, ..] = &leaders[..] {
@@ -45,6 +50,7 @@ pub fn diagnose(ensemble: &Ensemble) -> Vec<(String, String)> {
         let texts = of_server(server, ensemble.leader());
         found.extend(texts.into_iter().map(|text| (server.name(), text)));
     }
+    found.extend(identity::digests(ensemble));
     found
 }
 
@@ -52,6 +58,8 @@ fn of_server(server: &Server, leader: Option<&Server>) -> Vec<String> {
     let mut found = Vec::new();
     if let Some(silence) = &server.silence {
         found.push(format!("no answer: {silence}"));
+    } else if let Some(why) = identity::why_not_serving(server) {
+        found.push(why);
     } else if server.mode().is_none() {
         found.push(match server.phase.as_deref() {
             Some("synchronization") => {
@@ -85,7 +93,8 @@ fn of_metrics(server: &Server) -> Vec<String> {
             "its disk is slow: one write to the log in a hundred takes {ms:.0} ms or more"
         ));
     }
-    if count("lost_tail").is_some() {
+    let report = server.report.as_ref();
+    if count("lost_tail").is_some() || report.is_some_and(|report| report.lost_tail) {
         found.push(
             "acknowledged transactions are gone from the end of its log: it has no vote until the leader has brought \
              it up to date"
@@ -93,7 +102,9 @@ fn of_metrics(server: &Server) -> Vec<String> {
         );
     }
     // Apache's servers also count some when they join under writes, and never forget them.
-    if let Some(times) = count("digest_mismatches_count").filter(|_| server.is_ours()) {
+    // The mismatches of a server that gives a report are described by `identity::digests`.
+    let is_unreported = server.is_ours() && report.is_none();
+    if let Some(times) = count("digest_mismatches_count").filter(|_| is_unreported) {
         found.push(format!(
             "its data differ from the leader's: {times} digest mismatches since its start"
         ));

@@ -1,11 +1,14 @@
-//! Commands that show and examine ensembles: ours, Apache's, and mixed ones. They are clients only.
+//! Commands that show and examine ensembles: ours, Apache's, and mixed ones. They are clients,
+//! except `check` and `recover`, which also work on the files of the server on this machine.
 //!
 //! | module | what it does |
 //! |---|---|
 //! | `admin`, `answers` | an AdminServer's commands; what it and four-letter words answer, as values |
+//! | `report` | an Oxkeeper server's ensemble id and the condition of its data |
 //! | `source` | who belongs to an ensemble, and what each server tells |
 //! | `diagnosis` | what is wrong with it, in words |
 //! | `status`, `sessions`, `activity`, `top`, `check`, `bundle` | the commands |
+//! | `recover` | brings an ensemble back after a majority has lost its data |
 //! | `migrate` | from Apache ZooKeeper to Oxkeeper, and back |
 //! | `show` | tables, numbers, stdout |
 
@@ -16,6 +19,8 @@ pub mod bundle;
 pub mod check;
 mod diagnosis;
 pub mod migrate;
+pub mod recover;
+mod report;
 pub mod sessions;
 mod show;
 mod source;

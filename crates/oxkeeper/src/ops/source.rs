@@ -1,7 +1,8 @@
 //! Who belongs to an ensemble, and what each server tells: one value for every kind of server and every way to ask it.
 //!
-//! An AdminServer is asked first, then the client port with four-letter words, of which `srvr` is always allowed. All
-//! servers are asked at the same time, and none holds up the others for longer than [`Source::limit`].
+//! An AdminServer is asked first, then the client port with four-letter words, of which `srvr` is always allowed, and
+//! at Oxkeeper's servers `oxst`. All servers are asked at the same time, and none holds up the
+//! others for longer than [`Source::limit`].
 
 use std::collections::BTreeSet;
 use std::io;
@@ -16,6 +17,7 @@ use tokio::time::timeout;
 
 use super::admin::{Admin, AdminError, Answer, DEFAULT_PORT, Place};
 use super::answers::{self, Connection, Dump, Metrics, SessionId, Summary};
+use super::report::{self, Report};
 use crate::four_letter;
 use crate::members::{Way, client_address};
 
@@ -84,7 +86,7 @@ pub enum Untold {
 /// One server, as far as it tells.
 #[derive(Clone, Debug, Default)]
 pub struct Server {
-    /// None where no configuration of an ensemble could be read.
+    /// None if neither the configuration of an ensemble nor the server itself tells it.
     pub id: Option<ServerId>,
     /// Where its clients connect; none: the configuration does not say.
     pub address: Option<HostPort>,
@@ -92,6 +94,8 @@ pub struct Server {
     /// Why it does not answer.
     pub silence: Option<String>,
     pub summary: Summary,
+    /// Its answer to `oxst`; `None` from Apache ZooKeeper and from releases without that command.
+    pub report: Option<Report>,
     /// Empty if it does not tell.
     pub metrics: Metrics,
     /// What it does between two elections and in them, as its AdminServer says: `election`, `synchronization`, ….
@@ -168,11 +172,18 @@ impl Source {
             return alone();
         }
         let Some(config) = self.config(&asked).await else { return alone() };
+        self.members(config, asked).await
+    }
+
+    /// The members of `config` and where their clients connect. `first` is the client address of
+    /// one of them. Where the configuration leaves an address open, the named servers are tried.
+    pub async fn members(self: &Arc<Self>, config: EnsembleConfig, first: HostPort) -> Ensemble {
+        let named = self.connect.servers.iter().cloned();
         let told = match config.servers.values().all(|spec| spec.client.is_some()) {
             true => Vec::new(),
-            false => all(named().map(|at| self.clone().who_is(at))).await,
+            false => all(named.map(|at| self.clone().who_is(at))).await,
         };
-        let way = Way { first: asked, access: self.access.clone() };
+        let way = Way { first, access: self.access.clone() };
         let servers = config.servers.iter().map(|(id, spec)| Server {
             id: Some(*id),
             address: told
@@ -193,6 +204,9 @@ impl Source {
         let (introduced, admins) = tokio::join!(all(asked), self.find_admins(&found.servers));
         servers = introduced;
         for (server, (admin, phase)) in servers.iter_mut().zip(admins) {
+            // Without an AdminServer, the report tells whether a synchronization is under way.
+            let reported = server.report.as_ref().and_then(|report| report.phase.clone());
+            let phase = phase.or(reported.filter(|phase| phase == "synchronization"));
             (server.admin, server.phase) = (admin, phase);
         }
         let asked = servers.into_iter().map(|server| self.clone().examine(server));
@@ -304,16 +318,27 @@ impl Source {
         let asked = four_letter::ask_any(&self.access, &address, "conf");
         let conf = timeout(self.limit, asked).await.ok().and_then(Result::ok).unwrap_or_default();
         let id = conf.lines().find_map(|line| line.strip_prefix("serverId="));
-        (id.and_then(|id| id.parse().ok()), address)
+        let id = match id.and_then(|id| id.parse().ok()) {
+            Some(id) => Some(id),
+            None => self.introduce(Server::at(address.clone())).await.id,
+        };
+        (id, address)
     }
 
-    /// What it says first.
-    async fn introduce(self: Arc<Self>, mut server: Server) -> Server {
-        if let Some(address) = &server.address {
-            match self.srvr(address).await {
-                Ok(summary) => server.summary = summary,
-                Err(error) => server.silence = Some(error),
-            }
+    /// Asks a server the commands that need no whitelist: `srvr` and `oxst`.
+    pub async fn introduce(self: Arc<Self>, mut server: Server) -> Server {
+        let Some(address) = &server.address else { return server };
+        match self.srvr(address).await {
+            Ok(summary) => server.summary = summary,
+            Err(error) => server.silence = Some(error),
+        }
+        // Apache ZooKeeper logs a warning for an unknown command, so it is not asked. A server
+        // that does not serve does not tell its version, though.
+        if server.silence.is_none() && server.summary.version.as_deref().is_none_or(is_ours) {
+            let asked = four_letter::ask_any(&self.access, address, report::COMMAND);
+            let answer = timeout(self.limit, asked).await.ok().and_then(Result::ok);
+            server.report = answer.and_then(|answer| Report::read(&answer));
+            server.id = server.id.or(server.report.as_ref().and_then(|report| report.server_id));
         }
         server
     }

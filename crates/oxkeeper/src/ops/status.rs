@@ -8,7 +8,8 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 
-use super::diagnosis::{diagnose, fsync_p99, lag};
+use super::diagnosis::{diagnose, ensembles, fsync_p99, lag};
+use super::report::SetAside;
 use super::source::{Ensemble, Server, Source};
 use super::{AskArgs, block_on, show};
 use crate::failure::Failure;
@@ -18,6 +19,10 @@ const AFTER_HELP: &str = "\
 Works with Apache ZooKeeper too. What a server does not tell is shown as -. LAG: transactions that
 the member lacks; FSYNC: ms that one write to the log in a hundred takes; MEMORY: of the process
 if it runs on this machine, else the part of a Java heap that is in use.
+
+Below the table are the ensemble id, the problems (marked with !), and histories that members have
+set aside. Members of different ensembles, a recovery in progress and differing digests are
+problems. A history that was set aside is not, and does not change the exit code.
 
 Exit codes: 0 all is well; 1 it serves, but something is wrong; 2 wrong arguments; 3 nobody
 serves.
@@ -94,6 +99,8 @@ pub struct Status {
     serves: bool,
     /// What the ensemble can bear; none if it is none.
     margin: Option<String>,
+    /// The id that the members share; none if they have no id or belong to several ensembles.
+    ensemble_id: Option<String>,
     servers: Vec<Row>,
     problems: Vec<Problem>,
     /// How more would be seen.
@@ -122,6 +129,11 @@ struct Row {
     fsync_max_ms: Option<f64>,
     memory_bytes: Option<u64>,
     version: Option<String>,
+    ensemble_id: Option<String>,
+    /// Whether a recovery from this member's data is in progress.
+    recovering: bool,
+    /// Histories that this member has replaced and kept.
+    set_aside: Vec<SetAside>,
 }
 
 impl Status {
@@ -132,8 +144,10 @@ impl Status {
         let problems = diagnose(ensemble).into_iter().map(|(of, text)| Problem { of, text });
         let is_all_known = ensemble.servers.iter().all(Server::is_known);
         let config = ensemble.config.as_ref().filter(|_| is_all_known);
+        let ids: Vec<_> = ensembles(ensemble).into_keys().collect();
         Status {
             serves: ensemble.serves(),
+            ensemble_id: ids.first().filter(|_| ids.len() == 1).map(|id| (*id).to_owned()),
             margin: config.map(|config| members::margin(config, serves)),
             servers: ensemble
                 .servers
@@ -190,16 +204,19 @@ impl Row {
             (None, None) if !server.is_known() => "-",
             (None, None) => "not serving",
         };
+        let report = server.report.clone().unwrap_or_default();
+        // A member without a quorum answers `srvr` with no figures, but reports what it has.
+        let zxid = summary.zxid.or(report.zxid.map(|zxid| zxid.0));
         Row {
             id: server.id,
             address: server.address.as_ref().map(ToString::to_string),
             role: role.to_owned(),
-            epoch: summary.zxid.map(|zxid| zxid.epoch()),
-            zxid: summary.zxid.map(|zxid| zxid.to_string()),
+            epoch: zxid.map(|zxid| zxid.epoch()),
+            zxid: zxid.map(|zxid| zxid.to_string()),
             lag: lag(server, leader).filter(|_| matches!(role, "follower" | "observer")),
             clients: summary.clients,
             watches: metrics.count("watch_count"),
-            znodes: summary.znodes,
+            znodes: summary.znodes.or(server.report.as_ref().map(|report| report.znodes)),
             fsync_p99_ms: fsync_p99(server),
             fsync_max_ms: metrics
                 .seen("fsynctime")
@@ -207,7 +224,34 @@ impl Row {
                 .and_then(|_| metrics.number("max_fsynctime")),
             memory_bytes: server.memory,
             version: summary.version.clone(),
+            ensemble_id: report.ensemble_id,
+            recovering: report.recovering,
+            set_aside: report.set_aside,
         }
+    }
+
+    /// One line for each history that needs attention, and one for all others together.
+    fn set_aside_notes(&self) -> Vec<String> {
+        let id = show::or_dash(self.id);
+        let (important, routine): (Vec<_>, Vec<_>) =
+            self.set_aside.iter().partition(|history| history.needs_attention);
+        let describe = |SetAside { number, reason, zxid, bytes, .. }: &SetAside| {
+            format!(
+                "Server {id} has set aside history {number} (up to zxid {}, {}): {reason}. See \
+                 docs/operations.md, \"History was set aside\".",
+                zxid.0,
+                show::bytes(*bytes)
+            )
+        };
+        let mut notes: Vec<_> = important.into_iter().map(describe).collect();
+        if !routine.is_empty() {
+            let bytes = show::bytes(routine.iter().map(|history| history.bytes).sum());
+            notes.push(format!(
+                "Server {id} has set aside {bytes} of replaced history as a precaution; no action \
+                 is needed."
+            ));
+        }
+        notes
     }
 
     fn cells(&self) -> Vec<String> {
@@ -248,8 +292,14 @@ impl std::fmt::Display for Status {
             None if self.serves => writeln!(f, "It serves.")?,
             None => writeln!(f, "Nobody serves.")?,
         }
+        if let Some(id) = &self.ensemble_id {
+            writeln!(f, "Ensemble id: {id}")?;
+        }
         for problem in &self.problems {
             writeln!(f, "! {}: {}", problem.of, problem.text)?;
+        }
+        for note in self.servers.iter().flat_map(Row::set_aside_notes) {
+            writeln!(f, "{note}")?;
         }
         self.hints.iter().try_for_each(|hint| writeln!(f, "{hint}"))
     }

@@ -152,7 +152,7 @@ fn space(of: &'static str, dir: &Path, snapshots: &Path) -> Option<Finding> {
     let files = files.filter(|file| file.file_name().to_string_lossy().starts_with("snapshot."));
     let largest = files.filter_map(|file| Some(file.metadata().ok()?.len())).max().unwrap_or(0);
     let what = format!("{} of {} are free", show::bytes(free), show::bytes(all));
-    let remedy = "let the server remove old files (autopurge.purgeInterval=1), or make room; `oxkeeper purge` while it is stopped";
+    let remedy = "let the server remove old files (autopurge.purgeInterval=1), or remove them now: `oxkeeper purge LOGDIR DATADIR -n 3`";
     Some(match free {
         free if free < (2 * largest).max(LEAST_FREE / 8) => Finding::problem(
             of,
