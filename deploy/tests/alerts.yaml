@@ -79,3 +79,38 @@ tests:
         summary: The data of zk-1 differ from what the leader says they are.
         description: Move clients to other members, and keep the volume of this one for whoever looks for the cause.
         runbook: docs/operations.md, "Digests do not match"
+- name: an empty pair forms an ensemble, and is set aside by a recovery
+  interval: 15s
+  input_series:
+  - {series: 'foreign_members{job="zk", namespace="a", pod="zk-0"}', values: 0x3 2x20 0x60}
+  - {series: 'recovering{job="zk", namespace="a", pod="zk-0"}', values: 0x20 1x3 0x60}
+  - {series: 'recovering{job="zk", namespace="b", pod="zk-0"}', values: 1x80}
+  - {series: 'set_aside_histories{job="zk", namespace="a", pod="zk-1"}', values: 0x24 1x60}
+  alert_rule_test:
+  - {alertname: ZooKeeperEnsembleSplit, eval_time: 90s, exp_alerts: []}
+  - alertname: ZooKeeperEnsembleSplit
+    eval_time: 3m
+    exp_alerts:
+    - exp_labels: {job: zk, namespace: a, pod: zk-0, severity: critical}
+      exp_annotations:
+        summary: zk-0 refuses 2 members that belong to another ensemble.
+        description: Clients may be served by an ensemble that started empty. Delete no volume before you know which member has the data.
+        runbook: docs/operations.md, "Members belong to different ensembles"
+  - {alertname: ZooKeeperRecoveryPending, eval_time: 9m, exp_alerts: []}
+  - alertname: ZooKeeperRecoveryPending
+    eval_time: 16m
+    exp_alerts:
+    - exp_labels: {job: zk, namespace: b, pod: zk-0, severity: warning}
+      exp_annotations:
+        summary: The recovery from the data of zk-0 has not finished.
+        description: It needs a running majority of the members. The log of this member says what it waits for.
+        runbook: docs/operations.md, "A majority has lost its data"
+  - {alertname: ZooKeeperHistorySetAside, eval_time: 5m, exp_alerts: []}
+  - alertname: ZooKeeperHistorySetAside
+    eval_time: 8m
+    exp_alerts:
+    - exp_labels: {job: zk, namespace: a, pod: zk-1, severity: warning}
+      exp_annotations:
+        summary: zk-1 has set aside a history that may hold the last copy of committed writes.
+        description: This is expected after a recovery or a restore. Look at the history, and remove it when you do not need it.
+        runbook: docs/operations.md, "History was set aside"

@@ -29,6 +29,9 @@ spec:
       protocol: TCP
     - port: 3888
       protocol: TCP
+    # `oxkeeper status` and `oxkeeper recover` in one pod ask the other members.
+    - port: 2181
+      protocol: TCP
   - from:
     - podSelector:
         matchLabels:
@@ -61,6 +64,9 @@ spec:
     - port: 2888
       protocol: TCP
     - port: 3888
+      protocol: TCP
+    # `oxkeeper status` and `oxkeeper recover` in one pod ask the other members.
+    - port: 2181
       protocol: TCP
 ---
 # Source: oxkeeper/templates/poddisruptionbudget.yaml

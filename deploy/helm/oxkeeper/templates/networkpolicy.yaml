@@ -23,6 +23,9 @@ spec:
       protocol: TCP
     - port: {{ int .Values.ports.election }}
       protocol: TCP
+    # `oxkeeper status` and `oxkeeper recover` in one pod ask the other members.
+    - port: {{ int .Values.ports.client }}
+      protocol: TCP
   - from:
     {{- with .Values.networkPolicy.clients }}
     {{- toYaml . | nindent 4 }}
@@ -65,5 +68,8 @@ spec:
     - port: {{ int .Values.ports.server }}
       protocol: TCP
     - port: {{ int .Values.ports.election }}
+      protocol: TCP
+    # `oxkeeper status` and `oxkeeper recover` in one pod ask the other members.
+    - port: {{ int .Values.ports.client }}
       protocol: TCP
 {{- end }}

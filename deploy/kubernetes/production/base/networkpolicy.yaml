@@ -24,6 +24,9 @@ spec:
       protocol: TCP
     - port: 3888
       protocol: TCP
+    # `oxkeeper status` and `oxkeeper recover` in one pod ask the other members.
+    - port: 2181
+      protocol: TCP
   # Clients are pods of this namespace with this label. For those of another one, add its namespaceSelector.
   - from:
     - podSelector:
@@ -58,4 +61,7 @@ spec:
     - port: 2888
       protocol: TCP
     - port: 3888
+      protocol: TCP
+    # `oxkeeper status` and `oxkeeper recover` in one pod ask the other members.
+    - port: 2181
       protocol: TCP

@@ -69,6 +69,34 @@ spec:
         summary: "{{ $labels.pod }} has lost acknowledged transactions, and has no vote until a leader has brought it up to date."
         description: It copies them by itself when a majority of the others serves. Keep the volumes of all members until then, and look for what damaged its disk.
         runbook: docs/operations.md, "A member does not come back"
+    - alert: ZooKeeperEnsembleSplit
+      # The members that a server refuses because they have another ensemble id.
+      expr: foreign_members{job="zk"} > 0
+      for: 1m
+      labels:
+        severity: critical
+      annotations:
+        summary: "{{ $labels.pod }} refuses {{ $value }} members that belong to another ensemble."
+        description: Clients may be served by an ensemble that started empty. Delete no volume before you know which member has the data.
+        runbook: docs/operations.md, "Members belong to different ensembles"
+    - alert: ZooKeeperRecoveryPending
+      expr: recovering{job="zk"} == 1
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: "The recovery from the data of {{ $labels.pod }} has not finished."
+        description: It needs a running majority of the members. The log of this member says what it waits for.
+        runbook: docs/operations.md, "A majority has lost its data"
+    - alert: ZooKeeperHistorySetAside
+      # Histories that are set aside as a mere precaution are not counted.
+      expr: set_aside_histories{job="zk"} > 0
+      labels:
+        severity: warning
+      annotations:
+        summary: "{{ $labels.pod }} has set aside a history that may hold the last copy of committed writes."
+        description: This is expected after a recovery or a restore. Look at the history, and remove it when you do not need it.
+        runbook: docs/operations.md, "History was set aside"
     - alert: ZooKeeperCertificateEnds
       expr: tls_certificate_seconds_left{job="zk"} < 14 * 86400
       for: 1h
