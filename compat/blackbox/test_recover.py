@@ -97,6 +97,17 @@ def test_an_empty_pair_never_destroys_the_survivors_data(site, survivor):
     assert again["outcome"] == "not-needed" and again["copy"] is None, again
 
 
+def test_a_survivor_without_an_id_sets_its_history_aside_instead_of_getting_a_diff(site, survivor):
+    """The pair is further in the same epoch, so the survivor's last zxid looks like one of its own."""
+    (survivor.data / "version-2/ensemble").unlink()
+    site.form(site[1:])
+    write(site[1], *(f"/stray-{n}" for n in range(10)))
+    survivor.start()
+    site.wait_for_data(["/stray-0"], absent=["/precious"])
+    assert [kept["needs_attention"] for kept in report(survivor)["set_aside"]] == [True]
+    assert has_in_files(survivor.data, "/precious", "set-aside.*")
+
+
 def test_recover_shows_what_it_has_and_does_nothing_without_a_yes(site, survivor):
     before = files(survivor)
     for answer in ("", "no\n", "\n", "yesterday\n"):
