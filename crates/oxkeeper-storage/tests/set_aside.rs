@@ -177,8 +177,9 @@ fn a_truncation_needs_attention_only_with_evidence_of_a_commit() {
         log.sync().unwrap();
         write(disk, z(1, 7), [z(1, 8)]);
     };
-    let cases: [(Prepare, _); 5] = [
+    let cases: [(Prepare, _); 6] = [
         (|_| {}, None),
+        (|disk| put_snapshot(disk, z(2, 0)), None),
         (session, Some(Evidence::CommittedTail)),
         (|disk| write(disk, z(1, 6), [z(2, 1)]), Some(Evidence::CommittedTail)),
         (|disk| put_snapshot(disk, z(1, 6)), Some(Evidence::CommittedTail)),

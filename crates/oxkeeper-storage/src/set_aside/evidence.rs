@@ -58,11 +58,13 @@ impl Survey {
         }
         let old_epoch = last.max(Zxid::ZERO).epoch().max(current_epoch(disk)?.unwrap_or(0));
         let new_epoch = new.zxid.max(Zxid::ZERO).epoch().max(accepted_epoch(disk)?);
+        // A snapshot named after the start of an epoch has no transaction of that epoch.
+        let only_named_later = new.lineage == Lineage::Same && old.snapshot.counter() == 0;
         let evidence = if foreign {
             Some(Evidence::Foreign)
         } else if new_epoch.saturating_sub(old_epoch) >= RECOVERY_EPOCH_GAP && last != new.zxid {
             Some(Evidence::Recovered)
-        } else if old.tail.looks_committed || new.zxid < old.snapshot {
+        } else if old.tail.looks_committed || new.zxid < old.snapshot && !only_named_later {
             // A snapshot holds applied transactions, and only committed ones are applied.
             Some(Evidence::CommittedTail)
         } else if new.lineage == Lineage::Unknown && old.is_unrelated_to(disk, new)? {
