@@ -9,6 +9,7 @@ use oxkeeper_proto::{Decode, Epoch, OpCode, Reader, Zxid};
 use oxkeeper_replica::Input;
 use oxkeeper_zab::Proposal;
 
+use crate::check::output::{frames, op_of};
 use crate::check::tree;
 use crate::net::ConnId;
 use crate::server::{Mail, Seen};
@@ -247,16 +248,8 @@ impl World<'_> {
     }
 
     /// A server has taken these frames from a client's connection.
-    pub fn follow_frames(&mut self, server: usize, conn: ConnId, session: i64, mut frames: &[u8]) {
-        let mut sign_of_life = false;
-        while let Some((len, rest)) = frames.split_first_chunk::<4>() {
-            let (frame, rest) = rest.split_at(u32::from_be_bytes(*len) as usize);
-            let mut reader = Reader::new(frame);
-            let op = reader.int().and_then(|_| reader.int()).unwrap_or_default();
-            sign_of_life |= ![OpCode::Auth.code(), OpCode::Sasl.code()].contains(&op);
-            frames = rest;
-        }
-        if sign_of_life {
+    pub fn follow_frames(&mut self, server: usize, conn: ConnId, session: i64, taken: &[u8]) {
+        if frames(taken).any(|frame| !matches!(op_of(frame), Some(OpCode::Auth | OpCode::Sasl))) {
             let (incarnation, now) = (self.servers[server].incarnation, self.clocks(server));
             let lives = &mut self.checks.clients.lives;
             lives.heard(conn, server, incarnation, session, now.mono_ms);

@@ -15,6 +15,7 @@ mod kept;
 pub mod lives;
 pub mod members;
 pub mod model;
+pub mod output;
 pub mod quota;
 pub mod reads;
 mod size;

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use oxkeeper_replica::{Client, Connection, Input, Service, Written};
 
+use crate::check::output::Replies;
 use crate::clients::ops::Op;
 use crate::net::{ConnId, Message};
 use crate::server::Mail;
@@ -21,6 +22,7 @@ pub struct Accepted {
     opened_at: u64,
     /// Bytes have arrived since its task last ran.
     arrived: bool,
+    replies: Replies,
 }
 
 /// Address of a client's machine, by its number in the network.
@@ -61,7 +63,13 @@ impl World<'_> {
                 let client = Arc::new(Client::new(id, peer, mono_ms, task));
                 process.clients.insert(
                     id,
-                    Accepted { client, input: Vec::new(), opened_at: self.now, arrived: false },
+                    Accepted {
+                        client,
+                        input: Vec::new(),
+                        opened_at: self.now,
+                        arrived: false,
+                        replies: Replies::default(),
+                    },
                 );
             }
             Message::Bytes(bytes) => {
@@ -112,6 +120,13 @@ impl World<'_> {
         let progress =
             client.on_input(&process.shared, &accepted.input, mono_ms * 1000, &mut inputs);
         let taken: Vec<u8> = accepted.input.drain(..progress.consumed).collect();
+        let closing = client.take_output(&mut output);
+        if served {
+            accepted.replies.taken(&taken);
+        }
+        let limit = self.plan.features.flow_limits.output_bytes;
+        let checked = accepted.replies.check(&output, limit);
+        checked.map_err(|broken| broken.by(format_args!("s{}", server + 1)))?;
         if std::mem::take(&mut accepted.arrived) && progress.paused && served {
             // Pings stay unparsed while the connection is held back.
             client.keep_alive(mono_ms);
@@ -124,7 +139,6 @@ impl World<'_> {
         if progress.reads > 0 {
             self.check_read_tree(server)?;
         }
-        let closing = client.take_output(&mut output);
         if (closing || progress.close.is_some()) && !foreign {
             self.check_close(server, id)?;
         }
@@ -177,6 +191,8 @@ impl World<'_> {
     fn unregister(&mut self, server: usize, id: ConnId) {
         let Some(process) = &mut self.servers[server].process else { return };
         if let Some(accepted) = process.clients.remove(&id) {
+            let client = &accepted.client;
+            self.trace.line(self.now, || format!("s{} has closed {client:?}", server + 1));
             self.checks.clients.lives.ended(id);
             accepted.client.disconnected(&process.shared);
             self.mail(server, Mail::Input(Input::Disconnected(accepted.client)));
