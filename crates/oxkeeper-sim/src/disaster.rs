@@ -81,18 +81,21 @@ impl World<'_> {
             self.reset(link);
             self.give_up(link, 1);
         }
-        let initialize = self.dice.one_in(2);
-        for (server, lost) in disaster.lost.iter().enumerate() {
-            let stops = *lost || self.dice.one_in(2);
+        let initialize = !self.dice.one_in(3);
+        for (server, lost) in disaster.lost.iter().copied().enumerate() {
+            let stops = lost || self.dice.one_in(2);
             if stops && self.servers[server].is_up() {
                 self.crash(server, Death::Kill);
             }
-            let pause = self.dice.pick(&[0, LONGEST_PAUSE / 8, LONGEST_PAUSE]);
+            let pause = match lost {
+                true => self.dice.pick(&[0, 0, LONGEST_PAUSE / 8, LONGEST_PAUSE]),
+                false => self.dice.pick(&[0, LONGEST_PAUSE / 8, LONGEST_PAUSE]),
+            };
             let down_until = (self.now + self.dice.below(pause)).min(self.plan.faults_end);
-            let foreign = *lost || self.stored_id(server) != Some(disaster.id);
+            let foreign = lost || self.stored_id(server) != Some(disaster.id);
             let me = &mut self.servers[server];
             (me.down_until, me.foreign) = (down_until, foreign);
-            if *lost {
+            if lost {
                 me.disk.mem.replace_by_empty();
                 if initialize {
                     me.disk.mem.put_initialize();
@@ -122,12 +125,14 @@ impl World<'_> {
         {
             return None;
         }
-        let survivor = self.dice.pick(&voters);
+        let behind = voters.iter().min_by_key(|voter| self.servers[**voter].durable);
+        let any = self.dice.pick(&voters);
+        let survivor = behind.copied().filter(|_| self.dice.one_in(2)).unwrap_or(any);
         let id = self.stored_id(survivor)?;
         let mut lost = vec![false; self.servers.len()];
         for server in all.filter(|server| *server != survivor) {
             let unconfirmed = voters.contains(&server) && self.stored_id(server) != Some(id);
-            lost[server] = unconfirmed || !self.dice.one_in(3);
+            lost[server] = unconfirmed || !self.dice.one_in(4);
         }
         let me = &self.servers[survivor];
         let can_lead = ensemble.weights.get(&id_of(survivor)) != Some(&0)

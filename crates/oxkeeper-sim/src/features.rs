@@ -1,5 +1,5 @@
-//! The optional features of the product that a run uses. Each is drawn independently of the others
-//! and of the faults.
+//! The optional features of the product that a run uses. Any of them can occur together, and
+//! with any fault.
 
 use std::collections::BTreeSet;
 
@@ -44,7 +44,7 @@ impl Feature {
     /// Every feature with its name on the command line and in the summary, and the percentage of
     /// runs that use it if their ensemble can.
     const ALL: &[(Feature, &str, u64)] = &[
-        (Feature::LocalSessions, "local-sessions", 33),
+        (Feature::LocalSessions, "local-sessions", 25),
         (Feature::ReadOnly, "read-only", 40),
         (Feature::InMemoryObservers, "in-memory-observers", 50),
         (Feature::ObserverMasters, "observer-masters", 50),
@@ -109,6 +109,10 @@ impl Features {
             if (drawn || wishes.features.contains(feature)) && feature.is_possible(shape) {
                 used.insert(*feature);
             }
+        }
+        // Read-only mode accepts only local sessions.
+        if used.contains(&Feature::ReadOnly) && dice.one_in(2) {
+            used.insert(Feature::LocalSessions);
         }
         let new_sessions =
             if used.contains(&Feature::LocalSessions) { local } else { NewSessions::Global };

@@ -49,6 +49,8 @@ pub struct ClientChecks {
     pub restores: BTreeMap<i64, Rc<Image>>,
     /// The highest zxid of any backup whose restore is committed.
     restored: Option<Zxid>,
+    /// The zxid that must repeat the deletes of a closeSession that could not list them.
+    must_repeat: Option<i64>,
     /// Epochs of the servers that lead.
     pub epochs: BTreeMap<usize, Epoch>,
     /// State of each of them after its last step.
@@ -192,6 +194,12 @@ impl ClientChecks {
         if header.zxid != zxid.0 {
             return Err(Rule::Integrity.broken(format!("{zxid} has {:#x} inside", header.zxid)));
         }
+        let repeats = matches!(payload.txn, Txn::Multi(_)) && header.client_id == 0;
+        if self.must_repeat == Some(zxid.0) && !repeats {
+            return Err(Rule::Ephemerals.broken(format!(
+                "{zxid} does not repeat the deletes of the closeSession before it"
+            )));
+        }
         let changes = match (&payload.txn, header) {
             (Txn::CreateSession { timeout_ms }, _) => self.session_created(&header, *timeout_ms)?,
             (Txn::CloseSession { .. }, TxnHeader { cxid: 0, .. }) => {
@@ -205,9 +213,7 @@ impl ClientChecks {
             (Txn::Delete { op: OpCode::DeleteContainer, path }, TxnHeader { client_id: 0, .. }) => {
                 self.reaped(&header, path)?
             }
-            (Txn::Multi(parts), TxnHeader { client_id: 0, .. }) => {
-                self.deleted_again(zxid.0, parts)?
-            }
+            (Txn::Multi(parts), _) if repeats => self.deleted_again(zxid.0, parts)?,
             // A leader that gives way must have proposed something.
             (Txn::Error(_), TxnHeader { client_id: 0, .. }) if zxid.counter() == 1 => Vec::new(),
             (txn, _) => self.asked_for(&header, txn, members)?,
@@ -224,6 +230,7 @@ impl ClientChecks {
         self.history.push(zxid, changes);
         if unlisted {
             self.history.last_is_unordered();
+            self.must_repeat = self.rules.lists_ephemerals.then_some(zxid.0 + 1);
             *self.counts.entry("close without its paths".to_owned()).or_default() += 1;
         }
         Ok(())

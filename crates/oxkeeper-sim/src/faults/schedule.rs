@@ -144,7 +144,11 @@ fn draw_for_features(seed: u64, plan: &Plan) -> Vec<Strike> {
     let strike = |fault| Strike { at: dice.between(FIRST, plan.faults_end), fault };
     let mut strikes: Vec<_> = faults.into_iter().map(strike).collect();
     if plan.features.has(Feature::Recover) {
-        let at = dice.between(FIRST, plan.faults_end * 2 / 3);
+        let at = dice.between(2 * FIRST, plan.faults_end / 2);
+        // The isolated server misses the last writes, and often is the survivor.
+        let (server, us) = (dice.below(plan.servers() as u64) as usize, dice.between(0, 300_000));
+        let fault = Fault::Network(NetworkFault::Isolate { server, us, clients: false });
+        strikes.push(Strike { at: at - us, fault });
         strikes.push(Strike { at, fault: Fault::LoseMajority });
     }
     if restores && dice.one_in(3) {
