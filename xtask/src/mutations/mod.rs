@@ -8,9 +8,12 @@
 mod build;
 mod checkers;
 mod copy;
+mod limits;
 mod node;
+mod order;
 mod replica;
 mod report;
+mod snapshots;
 mod state;
 mod storage;
 mod zab;
@@ -75,7 +78,15 @@ pub struct Test(pub &'static str, pub &'static str, pub &'static str);
 
 /// All rows, by layer.
 fn all() -> impl Iterator<Item = &'static Mutation> {
-    let others = [storage::MUTATIONS, state::MUTATIONS, replica::MUTATIONS, node::MUTATIONS];
+    let others = [
+        storage::MUTATIONS,
+        state::MUTATIONS,
+        replica::MUTATIONS,
+        node::MUTATIONS,
+        order::MUTATIONS,
+        limits::MUTATIONS,
+        snapshots::MUTATIONS,
+    ];
     zab::TABLES.into_iter().chain(others).flatten()
 }
 

@@ -96,8 +96,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A periodic snapshot of a history that was cut or replaced meanwhile gets no name.",
         edits: &[edit(
             STORE,
-            "                match complete.filter(|_| history == self.history) {\n",
-            "                match complete.filter(|_| history == self.history || !self.snapshot_running) {\n",
+            "|_| history == self.history && !self.replacing",
+            "|_| history == self.history || !self.snapshot_running",
         )],
         blind: &[],
         test: node("a_snapshot_of_a_history_that_was_replaced_gets_no_name"),

@@ -4,7 +4,8 @@ use super::{Mutation, Test, edit};
 
 const SESSION: &str = "crates/oxkeeper-replica/src/session.rs";
 const REQUEST: &str = "crates/oxkeeper-replica/src/client/request.rs";
-const CLIENT: &str = "crates/oxkeeper-replica/src/client.rs";
+const REPLIES: &str = "crates/oxkeeper-replica/src/client/replies.rs";
+const IN_FLIGHT: &str = "crates/oxkeeper-replica/src/replica/in_flight.rs";
 const APPLY: &str = "crates/oxkeeper-replica/src/replica/apply.rs";
 const ROLES: &str = "crates/oxkeeper-replica/src/replica/roles.rs";
 const SOLO: &str = "crates/oxkeeper-replica/src/solo.rs";
@@ -41,7 +42,7 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "a-new-session-answers-any-request",
         bugs: &[],
         rule: "The transaction that makes a local session global answers no request, whatever its number.",
-        edits: &[edit(APPLY, " && connects == opens\n", " && (opens || !connects)\n")],
+        edits: &[edit(IN_FLIGHT, "let kind_fits = !opens && (", "let kind_fits = opens || (")],
         blind: &[],
         test: COURSES,
         expected: "",
@@ -120,9 +121,9 @@ pub const MUTATIONS: &[Mutation] = &[
             ),
             edit(
                 APPLY,
-                "            self.audit_write(header.client_id, &client, kind, outcome);\n        }\n        \
+                "            self.answer_in_turn(now, state, header.client_id);\n        }\n        \
                  if header.kind == OpCode::CloseSession.code() {\n",
-                "            self.audit_write(header.client_id, &client, kind, outcome);\n        }\n        \
+                "            self.answer_in_turn(now, state, header.client_id);\n        }\n        \
                  for (client, zxid, kind, path) in LATE.take() {\n            \
                  client.notify(&self.shared, zxid, kind, &path);\n            \
                  Self::queue_wake(&mut self.woken, &client);\n        }\n        \
@@ -131,7 +132,7 @@ pub const MUTATIONS: &[Mutation] = &[
             edit(
                 APPLY,
                 "const SLICE: usize = 64;\n",
-                "const SLICE: usize = 64;\n\ntype Late = (Arc<Client>, oxkeeper_proto::Zxid, EventKind, String);\n\
+                "const SLICE: usize = 64;\n\ntype Late = (std::sync::Arc<Client>, oxkeeper_proto::Zxid, EventKind, String);\n\
                  thread_local! {\n    static LATE: std::cell::RefCell<Vec<Late>> = const { \
                  std::cell::RefCell::new(Vec::new()) };\n}\n",
             ),
@@ -172,10 +173,9 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "Nothing follows the reply that ends a connection.",
         edits: &[edit(
-            CLIENT,
-            "        while !self.is_closing()\n            && let Some(Waiting { since_us, request }) = \
-             self.pending.pop_decided()\n",
-            "        while let Some(Waiting { since_us, request }) = self.pending.pop_decided()\n",
+            REPLIES,
+            "        while !self.is_closing() && !self.pending.is_empty() {\n",
+            "        while !self.pending.is_empty() {\n",
         )],
         blind: &[],
         test: COURSES,

@@ -6,6 +6,8 @@ const ACL: &str = "crates/oxkeeper-state/src/acl.rs";
 const APPLY: &str = "crates/oxkeeper-state/src/apply.rs";
 const WALK: &str = "crates/oxkeeper-state/src/walk.rs";
 const ATTEMPT: &str = "crates/oxkeeper-state/src/prepare/attempt.rs";
+const CLOSE: &str = "crates/oxkeeper-state/src/prepare/close.rs";
+const FROZEN: &str = "crates/oxkeeper-state/src/tree/frozen.rs";
 const CREATE: &str = "crates/oxkeeper-state/src/prepare/create.rs";
 const NOTIFY: &str = "crates/oxkeeper-state/src/watch/notify.rs";
 const SET_WATCHES: &str = "crates/oxkeeper-state/src/serve/set_watches.rs";
@@ -77,9 +79,9 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[4846],
         rule: "No node of a snapshot names an ACL that its table lacks.",
         edits: &[edit(
-            WALK,
-            "        if newer { OPEN_ACL_ID } else { id }\n",
-            "        if newer { id.max(OPEN_ACL_ID) } else { id }\n",
+            FROZEN,
+            "            Mutation::Stat | Mutation::Acl => {\n",
+            "            Mutation::Acl => {}\n            Mutation::Stat => {\n",
         )],
         blind: &[],
         test: walk("a_snapshot_taken_amid_transactions_replays_to_the_live_state"),
@@ -232,9 +234,9 @@ pub const MUTATIONS: &[Mutation] = &[
                 "        if self.ephemerals.contains_key(&session) && session == 0 {\n",
             ),
             edit(
-                ATTEMPT,
-                "            paths.push(Cow::Owned(path));\n",
-                "            drop(path);\n",
+                CLOSE,
+                "ephemerals.into_iter().map(|node| node.path.into())",
+                "ephemerals.into_iter().take(0).map(|node| node.path.into())",
             ),
         ],
         blind: &[],

@@ -81,7 +81,11 @@ fn sources(mutation: &Mutation) -> Vec<PathBuf> {
     if mutation.test.1 == "lib" {
         return below(package.join("src"));
     }
-    vec![package.join("tests").join(format!("{}.rs", mutation.test.1))]
+    // A test in a module of a test program is in that module's folder.
+    match mutation.test.2.split_once("::") {
+        Some((module, _)) => below(package.join("tests").join(module)),
+        None => vec![package.join("tests").join(format!("{}.rs", mutation.test.1))],
+    }
 }
 
 fn below(directory: PathBuf) -> Vec<PathBuf> {

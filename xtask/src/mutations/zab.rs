@@ -3,6 +3,7 @@
 mod broadcast;
 mod elections;
 mod members;
+mod recovery;
 mod synchronization;
 
 use super::{Edit, Mutation, Test, edit};
@@ -75,5 +76,10 @@ pub const SCOPES: [(&str, &str); 9] = [
 ];
 
 /// Elections, then what follows them.
-pub const TABLES: [&[Mutation]; 4] =
-    [elections::MUTATIONS, members::MUTATIONS, synchronization::MUTATIONS, broadcast::MUTATIONS];
+pub const TABLES: [&[Mutation]; 5] = [
+    elections::MUTATIONS,
+    members::MUTATIONS,
+    recovery::MUTATIONS,
+    synchronization::MUTATIONS,
+    broadcast::MUTATIONS,
+];

@@ -165,9 +165,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "The vote for the newer history wins: by epoch, then by zxid, then by id.",
         edits: &[edit(
             ELECTION,
-            "            && (self.peer_epoch, self.zxid, may_lead(self), self.leader)\n                > \
-             (other.peer_epoch, other.zxid, may_lead(other), other.leader)\n",
-            "            && (self.zxid, may_lead(self), self.leader) > (other.zxid, may_lead(other), other.leader)\n",
+            "(self.peer_epoch, self.zxid, self.has_weight(members), self.leader)\n            > (other.peer_epoch, ",
+            "(self.zxid, self.has_weight(members), self.leader) > (",
         )],
         blind: &[],
         test: Test("zab", "rules", "a_newer_epoch_beats_a_longer_log"),
@@ -185,7 +184,7 @@ pub const MUTATIONS: &[Mutation] = &[
             ),
             edit(
                 LEARNER,
-                "            let current = core.lost_tail.is_none().then_some(core.current);\n",
+                "            let current = core.lost_tail.is_none().then_some(core.claimed_history().0);\n",
                 "            let current = Some(core.current);\n",
             ),
         ],
