@@ -12,7 +12,16 @@ import harness
 import pytest
 from harness import standalone, until
 from lost_disks.campaign import Run
-from lost_disks.site import LIMIT_S, Site, clone, files, has_in_files, paths, report, write
+from lost_disks.site import (
+    LIMIT_S,
+    Site,
+    clone,
+    files,
+    has_in_files,
+    paths,
+    report,
+    write,
+)
 from security.certificates import Authority
 
 

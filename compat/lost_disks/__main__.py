@@ -21,7 +21,7 @@ def play(run: Run) -> bool:
     start = time.monotonic()
     try:
         run.play(directory)
-    except Exception:
+    except Exception:  # noqa: BLE001  (every failure is reported, and the other runs go on)
         steps = "; ".join(run.steps)
         print(f"run {run.number} FAILED, see {directory}: {steps}\n{traceback.format_exc()}", flush=True)
         return False

@@ -41,6 +41,7 @@ def shell(site: Site, server: Server, script: str, code: int = 0, **variables: s
     """Runs a block on a member's machine, answers yes, and expects exit code `code`. Returns the output."""
     done = subprocess.run(
         ["sh", "-ec", script],
+        check=False,
         input="yes\n",
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

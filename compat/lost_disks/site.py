@@ -6,7 +6,7 @@ import shutil
 import subprocess
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 import harness
 import rawclient as wire
@@ -31,7 +31,7 @@ class Site(Ensemble):
             del server.settings["4lw.commands.whitelist"]
             server.write_config()
 
-    def __enter__(self) -> "Site":
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -51,8 +51,9 @@ class Site(Ensemble):
     def run(self, *words: object, answer: str = "") -> subprocess.CompletedProcess[str]:
         """Runs `oxkeeper` with `answer` on its standard input."""
         command = [str(harness.binary()), *map(str, words)]
+        variables = self.environment()
         return subprocess.run(
-            command, input=answer, capture_output=True, text=True, timeout=2 * LIMIT_S, env=self.environment()
+            command, check=False, input=answer, capture_output=True, text=True, timeout=2 * LIMIT_S, env=variables
         )
 
     def status(self) -> dict[str, Any]:
