@@ -105,7 +105,9 @@ impl Features {
         let small_limit = if shape.large_values { 150_000 } else { dice.between(600, 1_500) };
         let mut used = BTreeSet::new();
         for (feature, _, percent) in Feature::ALL {
-            let drawn = dice.below(100) < *percent;
+            // Few runs are standalone, and a standalone server restores in its own way.
+            let favored = *feature == Feature::Restores && shape.is_standalone();
+            let drawn = dice.below(100) < if favored { 80 } else { *percent };
             if (drawn || wishes.features.contains(feature)) && feature.is_possible(shape) {
                 used.insert(*feature);
             }

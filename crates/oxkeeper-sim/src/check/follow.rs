@@ -7,7 +7,7 @@ use oxkeeper_proto::quorum::{Packet, PacketKind, RevalidateRequest};
 use oxkeeper_proto::txn::Payload;
 use oxkeeper_proto::{Decode, Epoch, OpCode, Reader, Zxid};
 use oxkeeper_replica::Input;
-use oxkeeper_zab::Proposal;
+use oxkeeper_zab::{Proposal, Zab};
 
 use crate::check::output::{frames, op_of};
 use crate::check::tree;
@@ -89,10 +89,12 @@ impl World<'_> {
         let now_ms = self.clocks(server).mono_ms;
         let Some(process) = &self.servers[server].process else { return Ok(()) };
         let applied = process.shared.state.read().last_zxid();
-        let gives_way = process.replica().gives_way();
+        let replica = process.replica();
+        let drains = replica.gives_way() || replica.zab().is_some_and(Zab::restores);
         let checks = &mut self.checks.clients;
         checks.stood.insert(server, applied.0);
-        if gives_way {
+        checks.lives.congestion(server, now_ms, replica.is_congested());
+        if drains {
             // It proposes nothing any more, and no end of a session.
             return Ok(());
         }

@@ -27,6 +27,8 @@ struct Life {
     perhaps_ms: u64,
     timeout_ms: u64,
     closing: bool,
+    /// Its timeout ended while the leader held proposals back, so its expiry may come late.
+    overdue: bool,
 }
 
 /// A client's connection to a learner.
@@ -72,6 +74,8 @@ pub struct Lives {
     reports: BTreeMap<ConnId, VecDeque<Report>>,
     /// Sessions whose end was proposed.
     pub ending: BTreeSet<i64>,
+    /// Leaders that held proposals back after their last step.
+    congested: BTreeSet<usize>,
     /// Sessions whose creation was proposed. All others are local sessions.
     pub global: BTreeSet<i64>,
     /// Reports of observers that each observer master has yet to pass on, each with the number of
@@ -268,7 +272,7 @@ impl Lives {
                 ))),
             };
         };
-        if own_account && now_ms <= life.known_ms + life.timeout_ms {
+        if own_account && !life.overdue && now_ms <= life.known_ms + life.timeout_ms {
             return Err(Rule::Sessions.broken(format!(
                 "s{} lets {session:#x} expire {} ms after it was heard; its timeout is {} ms",
                 server + 1,
@@ -282,6 +286,21 @@ impl Lives {
         }
         life.closing = true;
         Ok(())
+    }
+
+    /// Notes after each step of a leader whether it holds proposals back. Expiries and
+    /// revalidations then wait with the requests.
+    pub fn congestion(&mut self, server: usize, now_ms: u64, congested: bool) {
+        let before = self.congested.remove(&server);
+        if congested {
+            self.congested.insert(server);
+        } else if !before {
+            return;
+        }
+        for life in self.leaders.get_mut(&server).into_iter().flat_map(BTreeMap::values_mut) {
+            life.overdue |= life.known_ms + life.timeout_ms < now_ms;
+            life.perhaps_ms = now_ms;
+        }
     }
 
     /// A leader has looked at its clock: no session is overdue. Beside the tick that it may take to see it, a
@@ -306,7 +325,7 @@ impl Lives {
 impl Life {
     fn new(now_ms: u64, timeout_ms: i32) -> Life {
         let timeout_ms = timeout_ms.max(0) as u64;
-        Life { known_ms: now_ms, perhaps_ms: now_ms, timeout_ms, closing: false }
+        Life { known_ms: now_ms, perhaps_ms: now_ms, timeout_ms, closing: false, overdue: false }
     }
 }
 

@@ -5,12 +5,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use oxkeeper_replica::{Client, Connection, Input, Service, Written};
 
-use crate::check::output::Replies;
+use crate::check::output::{Replies, frames};
 use crate::clients::ops::Op;
 use crate::net::{ConnId, Message};
 use crate::server::Mail;
 use crate::violation::{Rule, Violation};
 use crate::world::{Due, Event, World};
+
+/// Upper bound of the bytes that a server counts for a request in addition to its frame.
+const REQUEST_OVERHEAD: usize = 400;
 
 /// An accepted connection.
 #[derive(Debug)]
@@ -136,6 +139,7 @@ impl World<'_> {
         if served {
             self.follow_frames(server, id, client.session(), &taken);
         }
+        self.check_admitted(server, &taken)?;
         if progress.reads > 0 {
             self.check_read_tree(server)?;
         }
@@ -161,6 +165,23 @@ impl World<'_> {
             self.unregister(server, id);
         }
         Ok(())
+    }
+
+    /// Checks the bytes of the requests in flight on a server that has just taken these frames.
+    /// The request that crosses a limit is still admitted.
+    fn check_admitted(&mut self, server: usize, taken: &[u8]) -> Result<(), Violation> {
+        let longest = &mut self.checks.longest_request;
+        *longest = frames(taken).map(<[u8]>::len).fold(*longest, usize::max);
+        let Some(process) = &self.servers[server].process else { return Ok(()) };
+        let limits = self.plan.features.flow_limits;
+        let most = limits.server_bytes + limits.light_server_bytes + *longest + REQUEST_OVERHEAD;
+        match process.shared.admitted_bytes() {
+            bytes if bytes <= most => Ok(()),
+            bytes => Err(Rule::Bounds.broken(format!(
+                "s{} has {bytes} bytes of requests in flight, and {most} are allowed",
+                server + 1
+            ))),
+        }
     }
 
     /// Checks that the server has a reason to close a connection with a session. The amount that
