@@ -8,7 +8,7 @@ use std::rc::Rc;
 use oxkeeper_node::Op;
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::replica::Restored;
-use oxkeeper_replica::{Input, StateId};
+use oxkeeper_replica::{Input, Service, StateId};
 use oxkeeper_state::{Options, State, StateLoader};
 use oxkeeper_storage::{MemDisk, Place, read_snapshot};
 
@@ -121,7 +121,8 @@ impl World<'_> {
     fn ask_for_backup(&mut self, server: usize) {
         let Some(process) = &mut self.servers[server].process else { return };
         let state = process.shared.state.read();
-        if !state.is_exact() || state.last_zxid() < Zxid::ZERO {
+        let serves = process.replica().service() != Service::None;
+        if !serves || !state.is_exact() || state.last_zxid() < Zxid::ZERO {
             return;
         }
         drop(state);
@@ -179,7 +180,7 @@ impl World<'_> {
         }
         let checks = &self.checks.clients;
         if !checks.history.is_state(zxid.0) && !self.checks.deliveries.is_begin(zxid) {
-            // A server without a leader also holds proposals that may never be committed.
+            // A server in read-only mode also holds proposals that may never be committed.
             self.summary.count_event("backup at an uncommitted zxid");
             return match self.is_inexact(&state) {
                 true => Err(wrong(format!("it is not the tree after {zxid}"))),

@@ -334,7 +334,12 @@ impl World<'_> {
                 }
                 self.after_for(server, 500, Due::SnapshotStep);
             }
-            Done::Published { .. } => self.summary.snapshots += 1,
+            Done::Published { zxid, .. } => {
+                self.summary.snapshots += 1;
+                let uncommitted =
+                    zxid.counter() != 0 && !self.checks.clients.history.is_state(zxid.0);
+                self.servers[server].trust.misleading |= uncommitted;
+            }
             Done::Purged(Ok(purged)) => {
                 self.summary.purged += (purged.snapshots.len() + purged.logs.len()) as u64;
             }

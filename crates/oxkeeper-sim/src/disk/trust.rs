@@ -63,6 +63,9 @@ pub struct Trust {
     pub refusals: u32,
     /// Its directory is to be replaced by an empty one, as soon as others vouch.
     pub given_up: bool,
+    /// It has written a snapshot of proposals that were not committed then. If they are cut off
+    /// later, the server cannot tell that no committed write is among them.
+    pub misleading: bool,
 }
 
 /// Parts of the warnings that servers give after the loss of a majority of disks.
@@ -228,10 +231,12 @@ impl World<'_> {
         let of_recovery = |text: &&str| warning.contains(text);
         let harmed = self.servers[server].trust.harm.is_some();
         // Apache ZooKeeper names snapshots after epochs without transactions, which then look
-        // like committed history that the leader lacks.
+        // like committed history that the leader lacks. So do proposals that seem to span hours.
         let may_lose_history = self.disaster.is_some()
             || self.plan.heritage.is_some()
             || !self.checks.clients.restores.is_empty()
+            || self.servers[server].trust.misleading
+            || self.faults.clock_jumped
             || harmed;
         warning.contains("have voted before")
             || may_lose_history && warning.contains("is set aside as entry")

@@ -68,6 +68,8 @@ pub struct FaultState {
     pub isolate_after_snap: Option<u64>,
     /// When a client was last sent to a server whose tree is not exact.
     pub visited: u64,
+    /// Whether any wall clock has jumped.
+    pub clock_jumped: bool,
     /// The link whose tree is made slowly.
     pub slow_stream: Option<ConnId>,
     /// When something went wrong, or right, last.
@@ -114,7 +116,10 @@ impl World<'_> {
             Fault::Process(fault) => self.strike_process(fault),
             Fault::Network(fault) => self.strike_network(fault),
             Fault::Disk(fault) => self.strike_disk(fault),
-            Fault::Clock(fault) => self.strike_clock(fault),
+            Fault::Clock(fault) => {
+                self.faults.clock_jumped = true;
+                self.strike_clock(fault);
+            }
             Fault::Backup(action) => self.strike_backup(action),
             Fault::LoseMajority => self.lose_majority(),
         }
