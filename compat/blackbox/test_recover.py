@@ -117,6 +117,33 @@ def test_a_survivor_without_an_id_sets_its_history_aside_instead_of_getting_a_di
     assert has_in_files(survivor.data, "/precious", "set-aside.*")
 
 
+def test_a_member_whose_digest_differs_sets_its_history_aside_although_the_ids_are_equal(site, tmp_path):
+    site.start()
+    for server in site:
+        server.kill()
+    with Site(tmp_path / "twin") as twin:
+        for source, server in zip(site, twin, strict=True):
+            clone(source.data, server)
+        for group, path in ((twin, "/twin"), (site, "/real")):
+            group.start()
+            write(group[0], path)
+            for server in group.followers() + [group.leader()]:
+                server.stop()
+    clone(twin[0].data, site[0])
+    site.form(site[1:])
+    site.form(site[:1])
+    write(site[0], "/next")
+    until(lambda: "digest" in site[0].log_text().lower().partition("error")[2], 20, "it logs the mismatch")
+    for server in site:
+        server.kill()
+        server.settings["forceSnapshotSync"] = "true"
+    site.form(site[1:])
+    site.form(site[:1])
+    site.wait_for_data(["/real"], absent=["/twin"])
+    assert [kept["needs_attention"] for kept in report(site[0])["set_aside"]] == [True]
+    assert has_in_files(site[0].data, "/twin", "set-aside.*")
+
+
 def test_recover_shows_what_it_has_and_does_nothing_without_a_yes(site, survivor):
     before = files(survivor)
     for answer in ("", "no\n", "\n", "yesterday\n"):

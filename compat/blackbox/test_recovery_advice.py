@@ -27,7 +27,9 @@ def run(server, line):
     if words[0] == "oxkeeper":
         words[0] = str(harness.binary().resolve())
     environment = {key: value for key, value in os.environ.items() if not key.startswith("ZOOCFG")}
-    return subprocess.run(words, cwd=server.directory, env=environment, capture_output=True, text=True, timeout=60)
+    return subprocess.run(
+        words, check=False, cwd=server.directory, env=environment, capture_output=True, text=True, timeout=60
+    )
 
 
 def follow(server, lines):

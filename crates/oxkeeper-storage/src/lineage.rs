@@ -10,8 +10,8 @@ pub enum Lineage {
     /// no id yet.
     #[default]
     Unknown,
-    /// The local history belongs to another ensemble, was overruled by `oxkeeper recover`, or is
-    /// being replaced by a restore. All of it is kept.
+    /// The local history belongs to another ensemble, has a digest mismatch, was overruled by
+    /// `oxkeeper recover`, or is being replaced by a restore. All of it is kept.
     Foreign,
 }
 

@@ -36,7 +36,8 @@ pub enum Lineage {
     Same,
     /// One of them has no confirmed id.
     Unknown,
-    /// An operator has overruled the old history, by a recovery or a restore.
+    /// The old history is known to differ: an operator has overruled it by a recovery or a restore,
+    /// or its digests do not match the leader's.
     Overruled,
 }
 

@@ -12,7 +12,7 @@ use oxkeeper_proto::quorum::{
 use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, SessionId, Zxid};
 use oxkeeper_state::State;
 use oxkeeper_state::prepare::{Prepare, SessionCheck};
-use oxkeeper_zab::{DiskRequest, Effect, LinkId, PortRequest};
+use oxkeeper_zab::{DiskRequest, Effect, Lineage, LinkId, PortRequest};
 
 use super::acks::Timed;
 use super::clients::Requester;
@@ -95,10 +95,17 @@ impl Replica {
                     }
                     out.push(Output::Port(request));
                 }
-                Z::Disk(request) => {
-                    if let DiskRequest::SaveSnapshot = request {
+                Z::Disk(mut request) => {
+                    match &mut request {
                         // It reads the tree: what was committed before must be in it.
-                        self.apply_committed(now);
+                        DiskRequest::SaveSnapshot => self.apply_committed(now),
+                        // Whatever the ids say, this tree holds something that the leader's lacks.
+                        DiskRequest::Replacing(lineage)
+                            if self.shared.state.read().first_digest_mismatch().is_some() =>
+                        {
+                            *lineage = Lineage::Overruled;
+                        }
+                        _ => {}
                     }
                     out.push(Output::Disk(request));
                 }

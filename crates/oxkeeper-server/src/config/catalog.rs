@@ -250,7 +250,7 @@ keys! {
     "ssl.*" Property Word "" "" Used "Keys and certificates for clients (`ssl.keyStore.location` …), and for servers (`ssl.quorum.keyStore.location` …): docs/security.md";
     "oxkeeper.ssl.*" Process Word "" "" Used "Files with revoked certificates: docs/security.md";
     // Looking at it.
-    "4lw.commands.whitelist" Property List "srvr" "" Used "Four-letter words that are answered; `*`: all";
+    "4lw.commands.whitelist" Property List "srvr" "" Used "Four-letter commands that are answered, or `*` for all. `srvr` and `oxst` are always answered";
     "admin.enableServer" Property Switch "" "" Used "The AdminServer. True opens its port, false closes it; without either it is open if `admin.serverPort` is written";
     "admin.serverPort" Property Port "8080" "" Used "Its port, with `/livez` and `/readyz`";
     "admin.serverAddress" Property Host "0.0.0.0" "" Used "The address of that port";
