@@ -317,7 +317,8 @@ impl World<'_> {
             && let Some(lost) = loss
         {
             self.summary.count_loss(lost);
-            if before.serving {
+            // A leader does not wait for observers, so a burst may overrun their queues.
+            if before.serving && before.state != ServerState::Observing {
                 self.check_overload(server, lost)?;
             }
             if [health::ZXIDS_USED_UP, health::TOO_MUCH_QUEUED].contains(&lost) {
