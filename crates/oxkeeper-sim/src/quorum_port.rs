@@ -208,12 +208,20 @@ impl World<'_> {
                 self.note(|| format!("s{} gets a proposal without its end", node + 1));
             }
             if let PortEvent::SnapshotReceived(_) = event {
-                self.snapshot_received(node);
+                self.snapshot_received(id, node);
             }
+            let revalidates = matches!(&event, PortEvent::FromLeader(packets) if packets.iter().any(is_revalidation));
             self.mail(node, Mail::Port { role, event });
+            if revalidates && self.dice.one_in(20) {
+                self.end_handshakes(node);
+            }
         }
         Ok(())
     }
+}
+
+fn is_revalidation(packet: &Packet) -> bool {
+    packet.known_kind() == Some(PacketKind::Revalidate)
 }
 
 /// The transaction that a packet carries, if its last byte belongs to the record.

@@ -57,7 +57,7 @@ pub struct Checks {
     leaders: BTreeMap<Epoch, (usize, u64)>,
     /// What was sent on each link to a learner.
     links: BTreeMap<ConnId, SentLast>,
-    /// Bytes of the longest request that a server has taken.
+    /// Bytes of the longest request that a client has sent.
     pub longest_request: usize,
     /// Largest zxid applied by a serving leader.
     pub committed: Zxid,

@@ -326,7 +326,9 @@ impl World<'_> {
             let next = if me.xids == Xids::PerSession { session.xid } else { link.next_xid };
             let xid = op.xid(next);
             link.next_xid += i32::from(xid == next);
+            let before = bytes.len();
             op.put(&mut bytes, xid);
+            self.checks.longest_request = self.checks.longest_request.max(bytes.len() - before);
             *self.summary.requests.entry(op.name()).or_default() += 1;
             let op = Rc::new(op);
             let write = op.is_write().then(|| {

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use oxkeeper_replica::{Client, Connection, Input, Service, Written};
 
-use crate::check::output::{Replies, frames};
+use crate::check::output::Replies;
 use crate::clients::ops::Op;
 use crate::net::{ConnId, Message};
 use crate::server::Mail;
@@ -139,7 +139,7 @@ impl World<'_> {
         if served {
             self.follow_frames(server, id, client.session(), &taken);
         }
-        self.check_admitted(server, &taken)?;
+        self.check_admitted(server)?;
         if progress.reads > 0 {
             self.check_read_tree(server)?;
         }
@@ -167,14 +167,13 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Checks the bytes of the requests in flight on a server that has just taken these frames.
-    /// The request that crosses a limit is still admitted.
-    fn check_admitted(&mut self, server: usize, taken: &[u8]) -> Result<(), Violation> {
-        let longest = &mut self.checks.longest_request;
-        *longest = frames(taken).map(<[u8]>::len).fold(*longest, usize::max);
+    /// Checks the bytes of the requests in flight on a server. The request that crosses a limit is
+    /// still admitted.
+    fn check_admitted(&self, server: usize) -> Result<(), Violation> {
+        let longest = self.checks.longest_request;
         let Some(process) = &self.servers[server].process else { return Ok(()) };
         let limits = self.plan.features.flow_limits;
-        let most = limits.server_bytes + limits.light_server_bytes + *longest + REQUEST_OVERHEAD;
+        let most = limits.server_bytes + limits.light_server_bytes + longest + REQUEST_OVERHEAD;
         match process.shared.admitted_bytes() {
             bytes if bytes <= most => Ok(()),
             bytes => Err(Rule::Bounds.broken(format!(
@@ -206,6 +205,17 @@ impl World<'_> {
                 "s{} closes the connection of {session:#x} for no reason",
                 server + 1
             ))),
+        }
+    }
+
+    /// Ends the connections of a server that are still waiting for their session. Each is closing
+    /// before the replica handles what is in its mailbox now.
+    pub fn end_handshakes(&mut self, server: usize) {
+        let Some(process) = &self.servers[server].process else { return };
+        let waiting = process.clients.iter().filter(|(_, it)| it.client.session() == 0);
+        for id in waiting.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.summary.count_event("connection ended as its session arrived");
+            self.unregister(server, id);
         }
     }
 

@@ -241,8 +241,9 @@ impl World<'_> {
         warning.contains("have voted before")
             || may_lose_history && warning.contains("is set aside as entry")
             || harmed && warning.contains("is damaged")
-            // A disk that lies about everything may keep files of two histories.
-            || forgot(&self.servers[server]) && warning.contains("Digest mismatch")
+            // A damaged directory may hold parts of two histories. Other rules check that the
+            // server does not go on with such a tree.
+            || harmed && warning.contains("Digest mismatch")
             || self.disaster.is_some() && OF_RECOVERY.iter().any(of_recovery)
             || warning.contains("Have other members lost their data?")
                 && self.servers.iter().any(forgot)

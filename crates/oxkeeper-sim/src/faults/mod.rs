@@ -142,6 +142,7 @@ impl World<'_> {
         self.faults.to_damage.clear();
         self.faults.strand_stream = None;
         self.faults.slow_stream = None;
+        self.faults.isolate_after_snap = None;
         self.narrow_at_the_end();
         self.faults.disturbed = self.now;
         for server in &mut self.servers {

@@ -53,8 +53,9 @@ pub enum NetworkFault {
     /// Everything that learners send to the leader takes `extra` µs longer, while clients send
     /// pipelines of syncs, reads and writes.
     Lag { extra: u64, us: u64 },
-    /// The next learner that receives a SNAP is cut off from the other servers right afterwards.
-    IsolateAfterSnap { us: u64 },
+    /// The next learner that receives a SNAP, while clients write, is cut off from the other
+    /// servers right afterwards. `restarts` is killed first, so that it may need one.
+    IsolateAfterSnap { restarts: usize, us: u64 },
 }
 
 impl NetworkFault {
@@ -131,7 +132,7 @@ impl NetworkFault {
         let server = dice.below(plan.servers() as u64) as usize;
         match dice.one_in(3) {
             true => NetworkFault::Isolate { server, us, clients: false },
-            false => NetworkFault::IsolateAfterSnap { us },
+            false => NetworkFault::IsolateAfterSnap { restarts: server, us },
         }
     }
 
@@ -225,7 +226,10 @@ impl World<'_> {
                 }
                 self.aim_pipelines(us);
             }
-            NetworkFault::IsolateAfterSnap { us } => self.faults.isolate_after_snap = Some(us),
+            NetworkFault::IsolateAfterSnap { restarts, us } => {
+                self.faults.isolate_after_snap = Some(us);
+                self.strike_process(ProcessFault::Crash { server: restarts, power: false });
+            }
             NetworkFault::Slow { us } => self.net.slow = us,
             NetworkFault::Far { from, to, extra, us } => {
                 self.net.lines.set_far(from, to, extra);
@@ -303,6 +307,10 @@ impl World<'_> {
         if leader_of(&self.servers) != Some(leader) {
             return;
         }
+        if self.faults.isolate_after_snap.is_some() {
+            self.faults.slow_stream = Some(link);
+            self.aim_changes(20_000);
+        }
         let Some(us) = self.faults.strand_stream.take() else { return };
         self.note(|| {
             format!("s{} is on its own with s{}, which gets its tree", leader + 1, learner + 1)
@@ -317,11 +325,12 @@ impl World<'_> {
         self.faults.slow_stream = Some(link);
     }
 
-    /// A learner has read a SNAP to its end.
-    pub fn snapshot_received(&mut self, server: usize) {
-        if let Some(us) = self.faults.isolate_after_snap.take() {
+    /// A learner has read the SNAP on `link` to its end.
+    pub fn snapshot_received(&mut self, link: ConnId, server: usize) {
+        let slow = self.faults.slow_stream == Some(link);
+        if let Some(us) = self.faults.isolate_after_snap.take_if(|_| slow) {
             let fault = Fault::Network(NetworkFault::Isolate { server, us, clients: false });
-            let delay = self.dice.below(5_000);
+            let delay = self.dice.below(3_000);
             self.after(delay, Event::Again { fault });
         }
     }
