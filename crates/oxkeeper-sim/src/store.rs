@@ -336,9 +336,8 @@ impl World<'_> {
             }
             Done::Published { zxid, .. } => {
                 self.summary.snapshots += 1;
-                let uncommitted =
-                    zxid.counter() != 0 && !self.checks.clients.history.is_state(zxid.0);
-                self.servers[server].trust.misleading |= uncommitted;
+                let committed = self.checks.clients.history.is_state(zxid.0);
+                self.servers[server].trust.misleading |= !committed;
             }
             Done::Purged(Ok(purged)) => {
                 self.summary.purged += (purged.snapshots.len() + purged.logs.len()) as u64;

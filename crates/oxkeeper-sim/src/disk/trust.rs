@@ -63,8 +63,8 @@ pub struct Trust {
     pub refusals: u32,
     /// Its directory is to be replaced by an empty one, as soon as others vouch.
     pub given_up: bool,
-    /// It has written a snapshot of proposals that were not committed then. If they are cut off
-    /// later, the server cannot tell that no committed write is among them.
+    /// It has named a snapshot after a zxid that is no committed transaction. If a leader's history
+    /// ends before that zxid, the server cannot always tell that no committed write is lost.
     pub misleading: bool,
 }
 
