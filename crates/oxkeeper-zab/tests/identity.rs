@@ -1,5 +1,6 @@
 //! Ensemble ids, and the recovery from a lost majority.
 //! Source: `docs/spec/quorum-protocol.md` 4.3, 4.4.
+#![allow(clippy::unwrap_used)]
 
 mod common;
 
