@@ -54,6 +54,8 @@ pub struct Identity {
     /// The id is as old as the history, so a history without this id is not part of the ensemble's.
     /// An ensemble that got its id in an upgrade cannot say that.
     pub founded: bool,
+    /// A random number that names the last recovery in this history, or 0 if there was none.
+    pub recovery: u64,
     /// Ensembles that a recovery of this one has overruled, oldest first. Their members abandon
     /// their history when they meet this ensemble.
     pub replaces: Vec<EnsembleId>,
@@ -68,6 +70,12 @@ impl Identity {
     /// The id, if it is confirmed.
     pub fn confirmed(&self) -> Option<EnsembleId> {
         (self.standing == Standing::Confirmed).then_some(self.id)
+    }
+
+    /// Whether this history has gone through a recovery that the `leader`'s may lack. Two recoveries
+    /// from different survivors can use the same zxids for different transactions.
+    pub fn is_forked_from(&self, leader: &Identity) -> bool {
+        self.id == leader.id && ![0, leader.recovery].contains(&self.recovery)
     }
 
     /// Adds overruled ensembles. Above [`Identity::MAX_REPLACED`], the oldest are dropped.
@@ -98,6 +106,7 @@ impl Identity {
         let id = EnsembleId(r.long().ok()? as u64);
         let &[standing, flags, count] = r.take(3).ok()? else { return None };
         let epoch = r.int().ok()? as Epoch;
+        let recovery = r.long().ok()? as u64;
         let standing = match standing {
             0 => Standing::Unassigned,
             1 => Standing::Proposed(epoch),
@@ -107,7 +116,8 @@ impl Identity {
         };
         let recovering = flags & RECOVERING != 0 && standing == Standing::Confirmed;
         let founded = flags & FOUNDED != 0;
-        let mut identity = Identity { id, standing, founded, replaces: Vec::new(), recovering };
+        let mut identity =
+            Identity { id, standing, founded, recovery, replaces: Vec::new(), recovering };
         for _ in 0..count {
             identity.add_replaced([EnsembleId(r.long().ok()? as u64)]);
         }
@@ -129,6 +139,7 @@ impl Encode for Identity {
         let flags = flag(self.recovering, RECOVERING) | flag(self.founded, FOUNDED);
         out.extend_from_slice(&[standing, flags, self.replaces.len() as u8]);
         put_int(out, epoch as i32);
+        put_long(out, self.recovery as i64);
         self.replaces.iter().for_each(|id| put_long(out, id.0 as i64));
     }
 }
@@ -144,6 +155,7 @@ mod tests {
             standing: Standing::Confirmed,
             replaces: vec![EnsembleId(7)],
             founded: true,
+            recovery: 9,
             recovering: true,
         };
         let mut bytes = identity.to_bytes();

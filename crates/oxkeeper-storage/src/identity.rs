@@ -8,6 +8,7 @@
 //! id <16 hex digits>                                        requested <ms since 1970>
 //! standing confirmed | abandoned | proposed <epoch>         crc32 <8 hex digits>
 //! origin founded | upgraded
+//! recovery <16 hex digits>
 //! replaces <16 hex digits>       (any number of lines)
 //! crc32 <8 hex digits>
 //! ```
@@ -55,7 +56,7 @@ pub fn read<D: Disk>(disk: &D) -> Result<Stored, StorageError> {
 
 fn parse(lines: &[String]) -> Option<Identity> {
     let hex = |text: &str| u64::from_str_radix(text, 16).ok().map(EnsembleId);
-    let [id, standing, origin, replaces @ ..] = lines else { return None };
+    let [id, standing, origin, recovery, replaces @ ..] = lines else { return None };
     let standing = match standing.strip_prefix("standing ")? {
         "unassigned" => Standing::Unassigned,
         "confirmed" => Standing::Confirmed,
@@ -63,7 +64,8 @@ fn parse(lines: &[String]) -> Option<Identity> {
         other => Standing::Proposed(other.strip_prefix("proposed ")?.parse().ok()?),
     };
     let (id, founded) = (hex(id.strip_prefix("id ")?)?, origin == "origin founded");
-    let mut identity = Identity { id, standing, founded, ..Identity::default() };
+    let EnsembleId(recovery) = hex(recovery.strip_prefix("recovery ")?)?;
+    let mut identity = Identity { id, standing, founded, recovery, ..Identity::default() };
     for line in replaces {
         identity.add_replaced([hex(line.strip_prefix("replaces ")?)?]);
     }
@@ -80,6 +82,7 @@ pub fn save<D: Disk>(disk: &D, identity: &Identity) -> Result<(), StorageError> 
     };
     let mut lines = vec![format!("id {}", identity.id), format!("standing {standing}")];
     lines.push(format!("origin {}", if identity.founded { "founded" } else { "upgraded" }));
+    lines.push(format!("recovery {:016x}", identity.recovery));
     lines.extend(identity.replaces.iter().map(|id| format!("replaces {id}")));
     own_file::write(disk, Place::Snapshots, ENSEMBLE, ENSEMBLE_TITLE, &lines)?;
     Ok(disk.sync_dir(Place::Snapshots)?)
@@ -166,7 +169,8 @@ mod tests {
         for standing in [Standing::Proposed(7), Standing::Abandoned, Standing::Confirmed] {
             let replaces = vec![EnsembleId(2), EnsembleId(u64::MAX)];
             let (id, founded) = (EnsembleId(1), standing == Standing::Confirmed);
-            let identity = Identity { id, standing, founded, replaces, recovering: false };
+            let identity =
+                Identity { id, standing, founded, recovery: 3, replaces, recovering: false };
             save(&disk, &identity).unwrap();
             assert_eq!(read(&disk).unwrap(), Stored::Identity(identity));
         }

@@ -65,7 +65,8 @@ pub struct Identities {
     pub fresh: EnsembleId,
     /// Connected members of other ensembles.
     pub foreign: BTreeMap<ServerId, EnsembleId>,
-    /// Members of this ensemble on which an operator has run `oxkeeper recover`.
+    /// Members of this ensemble on which an operator has run `oxkeeper recover`, and that vote for
+    /// no newer history than this server's.
     pub recovering_peers: BTreeSet<ServerId>,
     /// This server is empty and may not create a database (zxid -1), but votes as an empty one
     /// because it has heard of a recovery.

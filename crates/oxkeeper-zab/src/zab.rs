@@ -552,9 +552,9 @@ impl Zab {
     /// A server that looks for a leader takes over newer members from whoever tells of them; one that has a
     /// leader hears of them from that.
     fn learn_members(&mut self, n: &Notification, out: &mut Vec<Output>) {
-        let Some(text) = n.config.as_deref().filter(|_| matches!(self.role, Role::Looking)) else {
-            return;
-        };
+        let overruled = self.is_overruled() && matches!(self.role, Role::Stopping);
+        let looks = overruled || matches!(self.role, Role::Looking);
+        let Some(text) = n.config.as_deref().filter(|_| looks) else { return };
         let newest = self.core.members.committed().version;
         let members = &self.core.members;
         if !members.is_dynamic() || text == members.text() || !self.trusts_members(n) {

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use common::random::Random;
 use common::{Settings, World};
 use oxkeeper_proto::identity::{EnsembleId, Standing};
+use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_proto::{ServerId, Zxid};
 use oxkeeper_zab::{Input, Lineage, Membership, Proposal, RECOVERY_EPOCH_GAP};
 
@@ -356,4 +357,62 @@ fn empty_servers_that_may_not_create_a_database_take_part_in_a_recovery() {
     assert_eq!(world.leader(), None);
     recover(&mut world, 1);
     assert_all_serve(&mut world, &history);
+}
+
+#[test]
+fn an_older_survivor_does_not_lead_the_recovery_that_a_newer_one_has_requested() {
+    let mut world = serving(&Settings { voters: 5, ..Settings::default() }, &[1, 2, 3, 4, 5]);
+    world.crash(2);
+    write(&mut world, 2);
+    let history = lose(&mut world, &[3, 4, 5]);
+    recover(&mut world, 1);
+    world.start(1);
+    world.start(2);
+    world.pass(1_000);
+    // Server 1 falls silent, and server 2 starts a new round that the empty servers join.
+    (2..=5).for_each(|id| assert!(world.cut.insert((1, id))));
+    let notification = common::alone::vote(ServerState::Looking, 3, Zxid::ZERO, 50, 0);
+    world.input(2, Input::Notified { from: 3, notification });
+    world.mute_links = true;
+    [3, 4].into_iter().for_each(|id| world.start(id));
+    world.pass(10_000);
+    assert_eq!(world.leader(), None);
+    world.mute_links = false;
+    world.heal();
+    assert_all_serve(&mut world, &history);
+}
+
+/// Both recoveries skip to the same epoch, so equal zxids name different transactions.
+#[test]
+fn the_survivor_of_another_recovery_gets_a_snapshot_and_keeps_its_history() {
+    let mut world = serving(&Settings::default(), &[1, 2, 3]);
+    let before = lose(&mut world, &[3]);
+    recover(&mut world, 1);
+    [1, 3].into_iter().for_each(|id| world.start(id));
+    assert_all_serve(&mut world, &before);
+    write(&mut world, 2);
+    lose(&mut world, &[3]);
+    recover(&mut world, 2);
+    [2, 3].into_iter().for_each(|id| world.start(id));
+    assert_all_serve(&mut world, &before);
+    write(&mut world, 5);
+    let history = world.server(2).tree.clone();
+    world.start(1);
+    assert_all_serve(&mut world, &history);
+    assert_eq!(world.server(1).disk.replaced.last(), Some(&Lineage::Overruled));
+}
+
+#[test]
+fn recover_overrules_an_ensemble_that_has_removed_the_survivor() {
+    let mut world = serving(&Settings { dynamic: true, ..Settings::default() }, &[1, 2, 3]);
+    let history = lose(&mut world, &[2, 3]);
+    form_another(&mut world, &[2, 3], 1);
+    let mut pair = common::ensemble(3, 0);
+    pair.servers.remove(&1);
+    assert!(world.change_members(world.leader().unwrap(), &pair));
+    world.pass(1_000);
+    recover(&mut world, 1);
+    world.start(1);
+    assert_all_serve(&mut world, &history);
+    assert!(world.zab(2).members().is_voter(1));
 }

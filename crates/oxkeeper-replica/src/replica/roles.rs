@@ -330,6 +330,11 @@ impl Replica {
             let packet = Packet::with(PacketKind::Revalidate, Zxid(-1), data.clone());
             return self.zab_input(now, oxkeeper_zab::Input::Forward(packet), out);
         }
+        if self.service == Service::None {
+            // A restored tree is being saved, and its sessions are not tracked yet. The role ends
+            // next, and the learner then closes the connection.
+            return;
+        }
         let valid = self.tracker.touch(session, Some(request.timeout_ms), now.mono_ms);
         if valid {
             self.move_session(now, session, Owner::Learner(link), out);

@@ -25,7 +25,7 @@ impl Leader {
         let info = learner_info(core, packet)?;
         let (server, promised) = (info.server, packet.zxid.epoch());
         // First, so that a server of another ensemble cannot displace the member with its id.
-        self.greet(core, (id, server), packet, out)?;
+        self.greet(core, id, packet, out)?;
         for other in self.links.others_of(server, id) {
             self.close(other, CloseReason::ConnectedAgain(server), out);
         }
@@ -146,12 +146,13 @@ impl Leader {
             .as_ref()
             .is_some_and(|theirs| ![EnsembleId::NONE, self.identity.id].contains(&theirs.id));
         let has_history = current != 0 && !(other_id && packet.zxid <= Zxid::ZERO);
-        // Equal zxids prove nothing about a history that began before this ensemble was founded. A
-        // learner that claims no history gets a SNAP, and sets its own aside.
-        let unrelated = link
-            .identity
-            .as_ref()
-            .is_some_and(|theirs| self.identity.founded && theirs.id != self.identity.id);
+        // Equal zxids prove nothing about a history that began before this ensemble was founded, or
+        // that went through another recovery. A learner that claims no history gets a SNAP, and sets
+        // its own aside.
+        let unrelated = link.identity.as_ref().is_some_and(|theirs| {
+            let ours = &self.identity;
+            ours.founded && theirs.id != ours.id || theirs.is_forked_from(ours)
+        });
         let unrelated = unrelated && Zxid::ZERO < core.marks.applied();
         link.last_zxid = if unrelated { packet.zxid.min(Zxid::ZERO) } else { packet.zxid };
         link.stage = Stage::WaitingForSync;

@@ -37,20 +37,15 @@ impl Leader {
     /// Exchanges identities with a learner that has sent its first packet.
     pub(super) fn greet(
         &mut self,
-        core: &mut Core,
-        (id, server): (LinkId, ServerId),
+        core: &Core,
+        id: LinkId,
         info: &Packet,
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
         if !core.identities.is_enabled() {
             return Ok(());
         }
-        self.links.greet(id, info, &self.identity, out)?;
-        let theirs = self.links.get(&id).and_then(|link| link.identity.as_ref());
-        if theirs.is_some_and(|theirs| theirs.recovering && theirs.id == self.identity.id) {
-            core.identities.recovering_peers.insert(server);
-        }
-        Ok(())
+        self.links.greet(id, info, &self.identity, out)
     }
 
     /// Stores the identity of the new epoch. The caller saves currentEpoch next, so a server that
@@ -69,6 +64,8 @@ impl Leader {
                     }
                 }
                 if recovery {
+                    identity.recovery =
+                        core.identities.fresh.0.wrapping_mul(self.epoch.into()).max(1);
                     identity.add_replaced(core.identities.foreign.values().copied());
                 }
             }

@@ -24,7 +24,10 @@ impl Learner {
         if let Some(ours) = core.identities.own.confirmed()
             && ![EnsembleId::NONE, ours].contains(&theirs.id)
         {
-            core.identities.note_foreign(self.serving_server(), theirs.id);
+            // A leader that only proposes an id may never get a quorum for it.
+            if theirs.confirmed().is_some() {
+                core.identities.note_foreign(self.serving_server(), theirs.id);
+            }
             return Err(Misbehaved::ForeignEnsemble { theirs: theirs.id, ours });
         }
         if let Some(observers) = &self.observers {
@@ -64,7 +67,8 @@ impl Learner {
     pub(super) fn lineage(&self, core: &Core) -> Lineage {
         let ours = core.identities.own.confirmed();
         let theirs = self.leader_identity.as_ref().and_then(Identity::confirmed);
-        match core.identities.is_abandoned() {
+        let forked = |theirs: &Identity| core.identities.own.is_forked_from(theirs);
+        match core.identities.is_abandoned() || self.leader_identity.as_ref().is_some_and(forked) {
             true => Lineage::Overruled,
             false if ours.is_some() && ours == theirs => Lineage::Same,
             false => Lineage::Unknown,
@@ -78,7 +82,7 @@ impl Learner {
         let confirmed = core.identities.own.confirmed() == Some(theirs.id);
         let mut identity = match theirs.standing {
             Standing::Unassigned | Standing::Abandoned => return,
-            _ if confirmed => core.identities.own.clone(),
+            _ if confirmed => Identity { recovery: theirs.recovery, ..core.identities.own.clone() },
             Standing::Confirmed => theirs.clone(),
             Standing::Proposed(_) => {
                 Identity { standing: Standing::Proposed(self.epoch), ..theirs.clone() }

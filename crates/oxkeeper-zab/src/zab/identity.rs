@@ -9,6 +9,7 @@ use oxkeeper_proto::{ServerId, Zxid};
 use super::{Role, Zab};
 use crate::election::At;
 use crate::error::Lost;
+use crate::history::HistorySummary;
 use crate::identity::Relation;
 use crate::{DiskRequest, Output};
 
@@ -59,7 +60,10 @@ impl Zab {
         };
         let members = &self.core.members;
         match identities.relation(theirs) {
-            Relation::Overrules if members.is_voter(from) => self.abandon(from, n, out),
+            // The overruled ensemble may have removed the survivor from its configuration.
+            Relation::Overrules if members.is_voter(from) || members.is_dynamic() => {
+                self.abandon(from, n, out);
+            }
             Relation::Overrules | Relation::Foreign => {
                 // Servers outside the configuration are answered, but not remembered: they can
                 // come under any number of ids.
@@ -70,7 +74,7 @@ impl Zab {
                 return false;
             }
             Relation::Compatible if theirs.recovering && members.is_voter(from) => {
-                self.join_recovery(from, out);
+                self.join_recovery(from, n, out);
             }
             Relation::Compatible => {}
         }
@@ -101,12 +105,14 @@ impl Zab {
     }
 
     /// Another survivor of this ensemble recovers it. The newest history among the survivors wins,
-    /// so this server must count the votes of empty members too.
-    fn join_recovery(&mut self, from: ServerId, out: &mut Vec<Output>) {
+    /// so this server counts the votes of empty members too, unless it knows of a newer one.
+    fn join_recovery(&mut self, from: ServerId, n: &Notification, out: &mut Vec<Output>) {
         if self.is_overruled() {
             return;
         }
-        self.core.identities.recovering_peers.insert(from);
+        if (HistorySummary { epoch: n.peer_epoch, last: n.zxid }) <= self.core.summary() {
+            self.core.identities.recovering_peers.insert(from);
+        }
         let confirmed = Identity { standing: Standing::Confirmed, ..self.identity().clone() };
         self.core.save_identity(confirmed, out);
     }

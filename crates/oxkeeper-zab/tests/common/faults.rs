@@ -131,6 +131,9 @@ impl World {
 
     /// Election connections follow the network.
     fn election_links(&mut self) {
+        if self.mute_links {
+            return;
+        }
         let ids = self.ids();
         for &a in &ids {
             for &b in &ids {

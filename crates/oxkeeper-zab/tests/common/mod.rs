@@ -157,6 +157,8 @@ pub struct World {
     pub deaf: BTreeSet<ServerId>,
     /// Servers that exchange ensemble ids from their next start on. The others ignore them.
     pub with_ids: BTreeSet<ServerId>,
+    /// No server hears that an election connection has come or gone.
+    pub mute_links: bool,
     /// Starts so far, from which each takes its fresh ensemble id.
     starts: u64,
     /// Disks that do nothing for now.
@@ -243,6 +245,7 @@ impl World {
             flush_group: usize::MAX,
             deaf: BTreeSet::new(),
             with_ids: BTreeSet::new(),
+            mute_links: false,
             starts: 0,
             stalled: BTreeSet::new(),
             recovered_ms: 0,
