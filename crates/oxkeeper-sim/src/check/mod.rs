@@ -317,8 +317,8 @@ impl World<'_> {
             && let Some(lost) = loss
         {
             self.summary.count_loss(lost);
-            // A leader does not wait for observers, so a burst may overrun their queues.
-            if before.serving && before.state != ServerState::Observing {
+            // A leader waits only for voters, so a burst may overrun the queues of other learners.
+            if before.serving && self.checks.members.newest().is_voter(server as ServerId + 1) {
                 self.check_overload(server, lost)?;
             }
             if [health::ZXIDS_USED_UP, health::TOO_MUCH_QUEUED].contains(&lost) {
