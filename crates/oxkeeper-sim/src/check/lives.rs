@@ -72,7 +72,7 @@ pub struct Lives {
     reported: BTreeMap<(usize, u64), u64>,
     /// By link from a learner to its leader.
     reports: BTreeMap<ConnId, VecDeque<Report>>,
-    /// Sessions whose end was proposed.
+    /// Sessions whose end was proposed, or may be waiting to be proposed.
     pub ending: BTreeSet<i64>,
     /// Leaders that held proposals back after their last step.
     congested: BTreeSet<usize>,
@@ -297,8 +297,11 @@ impl Lives {
         } else if !before {
             return;
         }
-        for life in self.leaders.get_mut(&server).into_iter().flat_map(BTreeMap::values_mut) {
-            life.overdue |= life.known_ms + life.timeout_ms < now_ms;
+        for (session, life) in self.leaders.get_mut(&server).into_iter().flatten() {
+            if life.known_ms + life.timeout_ms < now_ms {
+                life.overdue = true;
+                self.ending.insert(*session);
+            }
             life.perhaps_ms = now_ms;
         }
     }
