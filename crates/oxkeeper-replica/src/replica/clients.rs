@@ -86,6 +86,7 @@ impl Replica {
             }
         } else {
             client.revalidates.store(session, Ordering::Relaxed);
+            self.begin_move(now, session, Owner::Local, out);
             let asks = Revalidating::Client { client, timeout_ms };
             self.revalidating.entry(session).or_default().push(asks);
             let data = RevalidateRequest { session, timeout_ms }.to_bytes();

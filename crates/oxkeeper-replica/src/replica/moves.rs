@@ -74,6 +74,22 @@ impl Replica {
         }
     }
 
+    /// Records the move at an observer master before it sends REVALIDATE. From that packet on the
+    /// leader accepts every write of the session from this link, so a late write of an earlier
+    /// connection at one of the observers must not follow it.
+    pub(super) fn begin_move(
+        &mut self,
+        now: Now,
+        session: SessionId,
+        to: Owner,
+        out: &mut Vec<Output>,
+    ) {
+        // An attempt to resume a local session of another server fails, and leaves it where it is.
+        if self.shared.state.read().session(session).is_some() {
+            self.move_session(now, session, to, out);
+        }
+    }
+
     /// Tells a learner of this leader about all sessions that were resumed elsewhere in this role.
     pub(super) fn send_all_turned(&mut self, now: Now, link: LinkId, out: &mut Vec<Output>) {
         let sessions: Vec<_> = self.tracker.turned_from(Owner::Learner(link)).collect();

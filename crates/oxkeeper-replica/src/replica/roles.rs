@@ -327,6 +327,7 @@ impl Replica {
         let session = request.session;
         if !self.leading() {
             self.revalidating.entry(session).or_default().push(Revalidating::Observer(link));
+            self.begin_move(now, session, Owner::Learner(link), out);
             let packet = Packet::with(PacketKind::Revalidate, Zxid(-1), data.clone());
             return self.zab_input(now, oxkeeper_zab::Input::Forward(packet), out);
         }

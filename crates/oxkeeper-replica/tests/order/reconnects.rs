@@ -56,6 +56,16 @@ fn an_observer_master_drops_a_late_write_of_a_session_that_has_left_the_observer
 }
 
 #[test]
+fn an_observer_master_drops_a_late_write_while_it_asks_the_leader_about_the_session() {
+    let mut world = with_client("ensemble 3 observers 1 masters", 4);
+    let master = world.replica(4).zab().and_then(|zab| zab.observer_master()).expect("a master");
+    run(&mut world, "mute 4 | A: set /a late | B resumes 3 as A | B: set /a new");
+    run(&mut world, &format!("mute {master} | C resumes {master} as A | unmute 4 | unmute"));
+    run(&mut world, "C: sync; get /a");
+    assert_eq!(heard(&mut world, "C"), [RESUMED, "sync -> ok", "get /a -> \"new\""]);
+}
+
+#[test]
 fn a_connection_that_its_session_has_left_never_gets_the_result_of_the_new_one() {
     for rules in ["ensemble 3 observers 1", "ensemble 3 observers 1 masters"] {
         let moves = [1, 2, 4].into_iter().flat_map(|from| (1..=4).map(move |to| (from, to)));
