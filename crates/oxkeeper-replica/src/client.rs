@@ -468,7 +468,9 @@ impl Inner {
 
     fn cut_off_slow_reader(&mut self, client: &Client) {
         let bytes = self.out.unpaced_len();
-        tracing::warn!("{client:?} is closed: it has left {bytes} bytes unread");
+        tracing::warn!(
+            "{client:?} is closed: {bytes} bytes of notifications and replies wait for it"
+        );
         self.cut_off();
     }
 

@@ -37,6 +37,10 @@ use crate::recorder::{Recorder, Recording};
 use crate::stream::{Stream, WriteHalf};
 use task::Task;
 
+/// `SO_RCVBUF` of a client's socket. Linux would grow it to 6 MiB, and some hundred clients that are
+/// held back would then use up the kernel's TCP memory, which also stalls the links to the peers.
+const RECEIVE_BUFFER_BYTES: usize = 128 * 1024;
+
 /// Longer output buffers are given back as soon as they are empty, all others every [`REST_EVERY`].
 /// So what a burst on thousands of connections needs is used by one after the other.
 const KEPT: usize = 256;
@@ -201,6 +205,10 @@ impl ClientPort {
             return;
         }
         connection_line!("Accepted socket connection from /{peer}");
+        if let Err(error) = socket2::SockRef::from(&tcp).set_recv_buffer_size(RECEIVE_BUFFER_BYTES)
+        {
+            tracing::debug!(%peer, %error, "cannot limit the receive buffer");
+        }
         if self.limits.keepalive
             && let Err(error) = socket2::SockRef::from(&tcp).set_keepalive(true)
         {
