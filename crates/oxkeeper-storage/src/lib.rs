@@ -71,7 +71,7 @@ pub use log_reader::{LogReader, LogRecord};
 pub use log_writer::{LogOptions, Synced, TxnLog};
 pub use lost_tail::LostTail;
 pub use mem_disk::MemDisk;
-pub use purge::{Purged, purge};
+pub use purge::{Purged, purge, purge_verified};
 pub use read_only_disk::ReadOnlyDisk;
 pub use real_disk::{RealDisk, RealFile};
 pub use roll::{Roll, RollPolicy};

@@ -3,7 +3,7 @@
 use crate::disk::{Disk, Place};
 use crate::error::StorageError;
 use crate::log_reader::log_files;
-use crate::snapshot_reader::{looks_valid, snapshot_files};
+use crate::snapshot_reader::{Nowhere, looks_valid, read_snapshot, snapshot_files};
 
 /// Fewest snapshots that are kept.
 pub const MIN_RETAIN: usize = 3;
@@ -24,15 +24,36 @@ pub struct Purged {
 /// neither a cut nor an adoption is under way. What [`seams`](crate::seams) says of the logs that go is
 /// dropped when the next log begins.
 pub fn purge<D: Disk>(disk: &D, retain: usize) -> Result<Purged, StorageError> {
+    purge_if(disk, retain, |_| true)
+}
+
+/// As [`purge`], but also keeps the newest snapshot whose checksums are right, and removes nothing
+/// if there is none. It reads a whole snapshot, which takes too long for the log thread.
+/// `max_len` is the longest string or buffer accepted.
+pub fn purge_verified<D: Disk>(
+    disk: &D,
+    retain: usize,
+    max_len: usize,
+) -> Result<Purged, StorageError> {
+    purge_if(disk, retain, |name| read_snapshot(disk, name, &mut Nowhere, max_len).is_ok())
+}
+
+fn purge_if<D: Disk>(
+    disk: &D,
+    retain: usize,
+    is_intact: impl Fn(&str) -> bool,
+) -> Result<Purged, StorageError> {
     let mut purged = Purged::default();
     let snapshots = snapshot_files(disk)?;
     let (mut oldest, mut kept) = (None, 0);
+    let mut has_intact = false;
     for (zxid, name) in &snapshots {
-        if kept < retain.max(MIN_RETAIN) && looks_valid(disk, name)? {
+        if (kept < retain.max(MIN_RETAIN) || !has_intact) && looks_valid(disk, name)? {
             (oldest, kept) = (Some(*zxid), kept + 1);
+            has_intact = has_intact || is_intact(name);
         }
     }
-    let Some(oldest) = oldest else { return Ok(purged) };
+    let Some(oldest) = oldest.filter(|_| has_intact) else { return Ok(purged) };
     for (_, name) in snapshots.into_iter().filter(|(zxid, _)| *zxid < oldest).rev() {
         disk.remove(Place::Snapshots, &name)?;
         purged.snapshots.push(name);

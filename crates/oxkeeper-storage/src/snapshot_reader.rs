@@ -154,7 +154,7 @@ fn too_long_or<D: Disk>(
 }
 
 /// Takes a snapshot that is only checked.
-struct Nowhere;
+pub(crate) struct Nowhere;
 
 impl SnapshotSink for Nowhere {
     fn session(&mut self, _: i64, _: i32) {}

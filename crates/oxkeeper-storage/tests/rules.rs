@@ -87,6 +87,23 @@ fn zookeeper_3231_purge_counts_only_valid_snapshots() {
 }
 
 #[test]
+fn a_verified_purge_keeps_the_newest_snapshot_whose_checksum_is_right() {
+    let disk = history(50, &[10, 20, 30, 40]);
+    for zxid in [5, 15, 25, 35, 45] {
+        put_snapshot(&disk, Zxid(zxid));
+    }
+    for name in ["snapshot.19", "snapshot.23", "snapshot.2d"] {
+        let mut bytes = disk.bytes(Place::Snapshots, name).unwrap();
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        disk.put(Place::Snapshots, name, &bytes);
+    }
+    let purged = oxkeeper_storage::purge_verified(&disk, 3, 1 << 20).unwrap();
+    assert_eq!(purged.snapshots, ["snapshot.0", "snapshot.5"]);
+    assert_eq!(load_state(&disk).unwrap().1.last_zxid, Zxid(50));
+}
+
+#[test]
 fn purge_without_a_valid_snapshot_removes_nothing() {
     let disk = history(20, &[10]);
     disk.remove(Place::Snapshots, "snapshot.0").unwrap();

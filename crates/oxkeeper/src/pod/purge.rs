@@ -149,7 +149,8 @@ fn purge(request: &Request) -> Result<String, String> {
     // Without a lock: a server may hold it, and never needs what is removed.
     let disk = RealDisk::open_unlocked(&request.data_dir, &request.log_dir)
         .map_err(|error| error.to_string())?;
-    let purged = oxkeeper_storage::purge(&disk, request.keep).map_err(|error| error.to_string())?;
+    let purged = oxkeeper_storage::purge_verified(&disk, request.keep, crate::data::files::LONGEST)
+        .map_err(|error| error.to_string())?;
     let lines = |dir: &Path, times: &BTreeMap<String, String>, names: &[String]| -> String {
         let line = |name: &String| {
             let date = times.get(name).map_or("", String::as_str);
