@@ -16,12 +16,14 @@ from lost_disks.site import (
     LIMIT_S,
     Site,
     clone,
+    connect,
     files,
     has_in_files,
     paths,
     report,
     write,
 )
+from rawclient import ops
 from security.certificates import Authority
 
 
@@ -190,6 +192,26 @@ def test_recover_refuses_what_it_cannot_recover_from(site, survivor, tmp_path):
     log.write_bytes(log.read_bytes().replace(b"/precious", b"/preciouS"))
     assert "cannot be used for a recovery" in refusal(survivor)
     assert site.run("recover", tmp_path / "missing.cfg").returncode == 2
+
+
+def test_recover_refuses_a_survivor_of_weight_0(site, survivor):
+    survivor.settings |= {"group.1": "1:2:3", "weight.1": 0, "weight.2": 1, "weight.3": 1}
+    survivor.start()
+    until(lambda: report(survivor), LIMIT_S, "the survivor runs")
+    done = site.run("recover", "--yes", survivor.config)
+    assert done.returncode == 1 and "weight 0" in done.stderr, done
+
+
+def test_recover_reads_znodes_that_only_the_servers_flags_allow(site):
+    for server in site:
+        server.jvm_flags = ["-Djute.maxbuffer=8000000"]
+    site.start()
+    with connect(site[0]) as client:
+        client.call(*ops.create("/large", b"x" * 5_000_000)).ok()
+    write(site[0], "/precious")
+    site.lose_all_but(site[0])
+    site[0].kill()
+    assert site.recover(site[0])["outcome"] == "requested"
 
 
 def test_recover_leaves_a_stopped_member_of_a_healthy_ensemble_alone(site):

@@ -158,8 +158,10 @@ fn voting_member(config: &ServerConfig) -> Result<&QuorumConfig, Failure> {
         return Err(Failure::new("this is the configuration of a standalone server")
             .hint("A standalone server has no majority to lose. Start it, or restore a backup."));
     };
-    if quorum.role == Role::Observer {
-        let what = format!("server {} is an observer, which cannot lead a recovery", quorum.me);
+    let is_observer = quorum.role == Role::Observer;
+    if is_observer || quorum.members.committed().weight(quorum.me) == 0 {
+        let kind = if is_observer { "an observer" } else { "a participant of weight 0" };
+        let what = format!("server {} is {kind}, which cannot lead a recovery", quorum.me);
         return Err(Failure::new(what).hint(
             "If no participant has data left: stop this server and an empty participant, copy the \
              version-2\ndirectories to the participant, and run `oxkeeper recover` there.",

@@ -80,7 +80,8 @@ impl History {
             trust_empty: config.storage.trust_empty_snapshot,
             autocreate: false,
             skip_lone_checks: config.storage.skip_lone_checks,
-            record_limit: config.max_record(),
+            // The server may get a higher `jute.maxbuffer` from flags that this command cannot see.
+            record_limit: config.max_record().max(crate::data::files::LONGEST),
             recent: 0,
             on_lost_tail: match config.storage.accept_lost_tail {
                 true => OnLostTail::Accept,
