@@ -12,7 +12,7 @@ use tracing::{Event, Level, Metadata, Subscriber};
 const OF_DISKS: [&str; 3] =
     ["oxkeeper_node::store", "oxkeeper_node::loading", "oxkeeper_node::old_proposals"];
 
-/// Parts of the warnings that correct servers give: read-only mode, and requests that are too large.
+/// Parts of the warnings that correct servers give: read-only mode, and oversized requests.
 const EXPECTED: [&str; 2] = ["serving clients that only read", "jute.maxbuffer"];
 
 thread_local! {

@@ -102,7 +102,7 @@ impl Plan {
         MAX_TIMEOUT_MS as u64 * 1100 + self.service_within_us()
     }
 
-    /// When nothing is wrong, a request is answered or its connection is closed after this many µs.
+    /// When nothing is wrong, a request is answered or its connection closed within this many µs.
     /// An observer master and then its observer may each need syncLimit to notice a dead leader.
     pub fn answer_within_us(&self) -> u64 {
         let hops = if self.features.has(Feature::ObserverMasters) { 2 } else { 1 };

@@ -210,7 +210,7 @@ impl World<'_> {
             if let PortEvent::SnapshotReceived(_) = event {
                 self.snapshot_received(id, node);
             }
-            let revalidates = matches!(&event, PortEvent::FromLeader(packets) if packets.iter().any(is_revalidation));
+            let revalidates = is_revalidation(&event);
             self.mail(node, Mail::Port { role, event });
             if revalidates && self.dice.one_in(20) {
                 self.end_handshakes(node);
@@ -220,8 +220,10 @@ impl World<'_> {
     }
 }
 
-fn is_revalidation(packet: &Packet) -> bool {
-    packet.known_kind() == Some(PacketKind::Revalidate)
+/// Whether the event brings the leader's answer to a REVALIDATE.
+fn is_revalidation(event: &PortEvent) -> bool {
+    let PortEvent::FromLeader(packets) = event else { return false };
+    packets.iter().any(|packet| packet.known_kind() == Some(PacketKind::Revalidate))
 }
 
 /// The transaction that a packet carries, if its last byte belongs to the record.

@@ -225,8 +225,10 @@ impl ClientChecks {
         }
         *self.counts.entry(name_of(&payload)).or_default() += 1;
         self.model.keep();
-        let unlisted = !changes.is_empty()
-            && matches!(&payload.txn, Txn::CloseSession { paths } if paths.iter().all(Vec::is_empty));
+        let unlisted = match &payload.txn {
+            Txn::CloseSession { paths } => !changes.is_empty() && paths.iter().all(Vec::is_empty),
+            _ => false,
+        };
         self.history.push(zxid, changes);
         if unlisted {
             self.history.last_is_unordered();

@@ -31,7 +31,7 @@ impl World<'_> {
             if !disks.any(|at| self.has_set_aside(at, &holds)) {
                 let whose = if lost { "the empty servers" } else { "the ensemble" };
                 return Err(Rule::Kept.broken(format!(
-                    "{whose} committed {zxid}, and no disk has it, neither in its history nor set aside"
+                    "{whose} committed {zxid}, and no history or set-aside entry has it"
                 )));
             }
             self.summary.count_event("last copy found in set-aside history");

@@ -17,7 +17,7 @@ impl World<'_> {
             return;
         }
         self.summary.count_disk("hangs");
-        // Disk work is already postponed to the end of an earlier hang, so this one cannot shorten it.
+        // Disk work waits for the end of an earlier hang, so this one must not shorten it.
         let until = if killed { u64::MAX } else { self.now + us };
         self.servers[server].hangs_until = self.servers[server].hangs_until.max(until);
         let incarnation = self.servers[server].incarnation;
