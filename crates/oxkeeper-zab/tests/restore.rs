@@ -71,3 +71,13 @@ fn the_ensemble_goes_on_in_an_epoch_above_the_backups() {
         assert_eq!(world.zab(leader).epoch(), 71);
     }
 }
+
+#[test]
+fn the_others_go_on_if_the_leaders_disk_hangs_during_a_restore() {
+    let mut world = serving(&Settings::default());
+    let leader = world.leader().unwrap();
+    world.stalled.insert(leader);
+    world.restore(leader);
+    let others_serve = |world: &World| world.leader().is_some_and(|next| next != leader);
+    assert!(world.settle(70 * TICK_MS, others_serve));
+}

@@ -19,13 +19,17 @@ use crate::identity::Lineage;
 use crate::links::{MAX_EPOCH, Stage, SyncFor};
 use crate::{DiskRequest, Effect, LinkId, Output, PortRequest};
 
+/// The disk may take this many times initLimit to write the tree. That is generous, because a restore
+/// that runs out of time is dropped, but a disk that hangs must not keep the ensemble from serving.
+const SAVING_INIT_LIMITS: u64 = 5;
+
 /// How far it has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Restore {
     /// What is proposed must be committed first, until then. `above` is the tree's highest epoch.
     Draining { until_ms: u64, above: Epoch },
-    /// The disk is writing the tree.
-    Saving,
+    /// The disk is writing the tree, and has until then.
+    Saving { until_ms: u64 },
 }
 
 impl Leader {
@@ -48,7 +52,7 @@ impl Leader {
 
     /// A learner connected.
     pub fn connected(&mut self, core: &Core, link: LinkId, out: &mut Vec<Output>) {
-        match self.restore == Some(Restore::Saving) {
+        match self.saves_restored_tree() {
             true => out.push(Output::Port(PortRequest::CloseLearner {
                 link,
                 reason: CloseReason::Restoring,
@@ -78,7 +82,12 @@ impl Leader {
         core.replacing(Lineage::Overruled, out);
         core.adopt_snapshot(zxid, out);
         core.disk(DiskRequest::SaveSnapshot, out);
-        self.restore = Some(Restore::Saving);
+        let until_ms = core.now_ms + core.ticks_ms(SAVING_INIT_LIMITS * core.config.init_limit);
+        self.restore = Some(Restore::Saving { until_ms });
+    }
+
+    fn saves_restored_tree(&self) -> bool {
+        matches!(self.restore, Some(Restore::Saving { .. }))
     }
 
     /// Clients wait, and must not do so for ever.
@@ -89,6 +98,10 @@ impl Leader {
                     waiting: "committing what comes before a restored tree",
                 })
             }
+            Some(Restore::Saving { until_ms }) if until_ms <= core.now_ms => {
+                let ms = core.ticks_ms(SAVING_INIT_LIMITS * core.config.init_limit);
+                Err(Lost::DiskHangs { oldest: core.marks.applied(), ms })
+            }
             _ => Ok(()),
         }
     }
@@ -96,6 +109,6 @@ impl Leader {
     /// The disk has the tree: the others are to have it.
     pub(super) fn check_restored(&self, answer: &DiskAnswer) -> Result<(), Lost> {
         let saved = matches!(answer, DiskAnswer::Snapshot);
-        if saved && self.restore == Some(Restore::Saving) { Err(Lost::Restored) } else { Ok(()) }
+        if saved && self.saves_restored_tree() { Err(Lost::Restored) } else { Ok(()) }
     }
 }
