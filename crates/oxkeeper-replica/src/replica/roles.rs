@@ -170,11 +170,10 @@ impl Replica {
 
     pub(super) fn replace_state(&mut self, state: State) {
         // Clients would miss what lies between the two states, and the new one may not be exact.
-        if self.service == Service::ReadOnly {
+        // Closing them ends the pause, so new clients must be refused until the next role serves.
+        if self.service == Service::ReadOnly || self.is_paused() {
             self.service = Service::None;
             self.shared.set_service(Service::None);
-            self.close_clients();
-        } else if self.is_paused() {
             self.close_clients();
         }
         let old = {

@@ -1,4 +1,4 @@
-//! Read-only mode serves an exact tree or none.
+//! A server serves an exact tree or none, also in read-only mode and during a transfer.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::Service;
@@ -17,4 +17,15 @@ fn a_server_without_a_leader_serves_no_fuzzy_tree() {
         run(&mut world, "pass 3000");
         assert_eq!(world.replica(1).service(), service);
     }
+}
+
+#[test]
+fn a_learner_that_gets_a_snapshot_during_a_transfer_serves_nobody_until_it_is_up_to_date() {
+    let mut world = with_client("ensemble 3 snapshots local-sessions observers 1", 3);
+    run(&mut world, "hold 4 | handover 3 2");
+    assert_eq!(world.replica(4).service(), Service::Full, "clients wait through the transfer");
+    run(&mut world, "mute 4 | release 4 | hold 4 | unmute 4");
+    assert_eq!(world.replica(4).service(), Service::None);
+    run(&mut world, "release 4");
+    assert!(world.replica(4).is_serving());
 }
