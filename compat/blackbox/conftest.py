@@ -92,6 +92,13 @@ def _end_servers():
                 server.wait_exit(5)
 
 
+@pytest.fixture(scope="module", autouse=True)
+def _ports_of_the_module():
+    """The suite needs more ports than the range has, so each module gives its own back."""
+    with harness.borrowed_ports():
+        yield
+
+
 @pytest.fixture
 def clients():
     """Opens kazoo clients that are closed at the end of the test."""
