@@ -416,3 +416,24 @@ fn recover_overrules_an_ensemble_that_has_removed_the_survivor() {
     assert_all_serve(&mut world, &history);
     assert!(world.zab(2).members().is_voter(1));
 }
+
+/// Servers 2 and 3 are a quorum that does not know the id. (Simulator seed 9201233.)
+#[test]
+fn a_leader_without_an_id_waits_for_a_slow_learner_that_has_one() {
+    let mut world = serving(&Settings::default(), &[1, 2, 3]);
+    let id = the_id(&world);
+    world.ids().into_iter().for_each(|id| world.crash(id));
+    for id in [2, 3] {
+        world.servers.get_mut(&id).unwrap().disk.identity = Default::default();
+    }
+    world.stalled.extend([1, 2]);
+    world.ids().into_iter().for_each(|id| world.start(id));
+    world.pass(600);
+    world.stalled.remove(&2);
+    world.pass(200);
+    assert_eq!(world.leader(), Some(3));
+    world.stalled.clear();
+    assert!(world.settle(LONG_MS, World::all_serve));
+    world.pass(100);
+    assert_eq!(the_id(&world), id);
+}

@@ -5,14 +5,14 @@
 //! that ignore ids count for neither phase: an ensemble gets its id when a quorum of its voters
 //! exchanges ids. Source: `docs/spec/quorum-protocol.md` 4.3.
 
-use oxkeeper_proto::identity::{Identity, Standing};
+use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
 use oxkeeper_proto::quorum::Packet;
 use oxkeeper_proto::{ServerId, Zxid};
 
 use super::{Leader, Wait};
 use crate::core::Core;
 use crate::error::Misbehaved;
-use crate::links::Stage;
+use crate::links::{Link, Stage};
 use crate::{LinkId, Output, identity};
 
 impl Leader {
@@ -114,7 +114,12 @@ impl Leader {
         if let Some(confirmed) = claims().find(|claim| claim.confirmed().is_some()) {
             return Some(Identity { recovering: false, ..confirmed.clone() });
         }
-        if !self.is_quorum_with(core, |_| true) {
+        // A member that has lost its disk counts for the quorum once it is synchronized, but has
+        // forgotten the id. So wait for the connected members that know one.
+        let knows_an_id =
+            |link: &&Link| link.identity.as_ref().is_some_and(|it| it.id != EnsembleId::NONE);
+        let is_awaited = self.links.values().filter(knows_an_id).any(|link| !is_synchronized(link));
+        if is_awaited || !self.is_quorum_with(core, |_| true) {
             return None;
         }
         let proposals = claims().filter_map(|claim| match claim.standing {
@@ -146,7 +151,7 @@ impl Leader {
     fn synchronized(&self) -> impl Iterator<Item = (ServerId, &Identity)> {
         let links = self.links.values();
         links
-            .filter(|link| matches!(link.stage, Stage::Acknowledged | Stage::UpToDate))
+            .filter(|link| is_synchronized(link))
             .filter_map(|link| Some((link.server?, link.identity.as_ref()?)))
     }
 
@@ -157,4 +162,8 @@ impl Leader {
             self.identity = identity;
         }
     }
+}
+
+fn is_synchronized(link: &Link) -> bool {
+    matches!(link.stage, Stage::Acknowledged | Stage::UpToDate)
 }
