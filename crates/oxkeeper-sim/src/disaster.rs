@@ -138,6 +138,13 @@ impl World<'_> {
         let can_lead = ensemble.weights.get(&id_of(survivor)) != Some(&0)
             && me.durable > Zxid::ZERO
             && me.trust.under_way.is_none();
+        // The commits that would make such a tree exact are lost with the majority.
+        let is_fuzzy = |(server, lost): (&crate::server::Server, &bool)| {
+            !lost && server.durable < server.fuzzy_until
+        };
+        if self.servers.iter().zip(&lost).any(is_fuzzy) {
+            return None;
+        }
         if !can_lead || ensemble.is_quorum(|id| !lost[id as usize - 1]) {
             return None;
         }

@@ -437,3 +437,19 @@ fn a_leader_without_an_id_waits_for_a_slow_learner_that_has_one() {
     world.pass(100);
     assert_eq!(the_id(&world), id);
 }
+
+/// It votes for the survivor's sake, and must not help to create a database. (Seed 9300643.)
+#[test]
+fn a_server_that_may_not_create_a_database_founds_no_ensemble_when_the_survivor_fails() {
+    let mut world = serving(&Settings::default(), &[1, 2, 3]);
+    lose(&mut world, &[2, 3]);
+    world.servers.get_mut(&2).unwrap().disk.untrusted = true;
+    recover(&mut world, 1);
+    world.stalled.insert(1);
+    [1, 2].into_iter().for_each(|id| world.start(id));
+    world.pass(1_000);
+    world.crash(1);
+    world.start(3);
+    world.pass(LONG_MS);
+    assert_eq!(world.leader(), None);
+}

@@ -43,14 +43,14 @@ impl Learner {
         Ok(())
     }
 
-    /// During a recovery, neither the survivor nor an overruled member follows a leader that cannot
-    /// show which ensemble it belongs to.
+    /// During a recovery, neither the survivor nor a member that waits for it follows a leader that
+    /// cannot show which ensemble it belongs to.
     pub(super) fn check_leader_identity(&self, core: &mut Core) -> Result<(), Misbehaved> {
-        let identities = &mut core.identities;
         let confirmed = self.leader_identity.as_ref().and_then(Identity::confirmed);
-        if confirmed.is_some() || !identities.own.recovering && !identities.is_abandoned() {
+        if confirmed.is_some() || !core.identities.own.recovering && !core.only_follows() {
             return Ok(());
         }
+        let identities = &mut core.identities;
         let leader = self.serving_server();
         if identities.own.recovering && identities.refused_leader.replace(leader) != Some(leader) {
             tracing::error!(
