@@ -58,7 +58,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "lib",
             "client::tests::back_pressure::large_reads_behind_a_write_are_answered_as_the_client_reads",
         ),
-        expected: "",
+        expected: "Bounds",
     },
     Mutation {
         name: "transaction-size-is-not-checked",
@@ -75,7 +75,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "lib",
             "prepare::tests::sizes::a_request_succeeds_exactly_if_its_transaction_fits",
         ),
-        expected: "",
+        expected: "Bounds",
     },
     Mutation {
         name: "close-session-lists-every-path",
@@ -92,7 +92,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "lib",
             "prepare::tests::close::a_large_session_ends_in_one_transaction_that_fits",
         ),
-        expected: "",
+        expected: "Bounds",
     },
     Mutation {
         name: "acls-have-a-constant-limit",

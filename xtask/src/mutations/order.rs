@@ -27,7 +27,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "scenarios",
             "order::pipelines::requests_that_the_old_leader_never_got_keep_their_order",
         ),
-        expected: "Fifo",
+        expected: "Assertion",
     },
     Mutation {
         name: "a-write-overtakes-a-waiting-sync",
@@ -47,7 +47,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "scenarios",
             "order::pipelines::a_write_does_not_overtake_a_sync_that_waits_for_a_quorum",
         ),
-        expected: "Fifo, Liveness",
+        expected: "Assertion",
     },
     Mutation {
         name: "a-draining-leader-takes-requests",
@@ -81,7 +81,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "scenarios",
             "order::reconnects::a_write_never_gets_the_result_of_an_earlier_connection",
         ),
-        expected: "Fifo, Linearizability",
+        expected: "Fifo",
     },
     Mutation {
         name: "an-earlier-proposal-answers-a-write",
@@ -98,7 +98,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "scenarios",
             "order::reconnects::a_write_never_gets_the_result_of_an_earlier_connection",
         ),
-        expected: "Fifo, Linearizability",
+        expected: "Fifo",
     },
     Mutation {
         name: "an-expiry-answers-xid-0",
@@ -115,7 +115,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "scenarios",
             "order::reconnects::a_session_expiry_does_not_answer_a_write_with_xid_0",
         ),
-        expected: "Fifo, Linearizability",
+        expected: "Sessions",
     },
     Mutation {
         name: "a-learner-is-not-told-of-a-move",
@@ -179,6 +179,6 @@ pub const MUTATIONS: &[Mutation] = &[
             "scenarios",
             "order::read_only::a_server_without_a_leader_serves_no_fuzzy_tree",
         ),
-        expected: "",
+        expected: "ExactTree",
     },
 ];

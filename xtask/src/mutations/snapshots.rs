@@ -36,7 +36,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "walk",
             "an_acl_that_changes_during_a_snapshot_is_never_written_as_open",
         ),
-        expected: "Digest",
+        expected: "Backup",
     },
     Mutation {
         name: "backup-is-fuzzy",
@@ -53,7 +53,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "walk",
             "a_snapshot_taken_amid_transactions_is_exactly_the_state_at_its_beginning",
         ),
-        expected: "Storage, Digest",
+        expected: "Storage",
     },
     Mutation {
         name: "digest-mismatch-is-not-logged",

@@ -31,7 +31,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "identity",
             "a_survivor_never_follows_the_ensemble_that_empty_servers_formed",
         ),
-        expected: "Durability",
+        expected: "Identity",
     },
     Mutation {
         name: "ensemble-id-is-chosen-without-a-quorum",
@@ -58,6 +58,23 @@ pub const MUTATIONS: &[Mutation] = &[
         blind: &[],
         test: Test("zab", "identity", "recover_brings_the_ensemble_back_in_any_order"),
         expected: "Liveness",
+    },
+    Mutation {
+        name: "replaced-history-is-deleted",
+        bugs: &[],
+        rule: "A history that a SNAP replaces is set aside if it may hold the last copy of a write.",
+        edits: &[edit(
+            super::LOG_WRITER,
+            "        let differs = self.set_aside_for(&snapshot).map_err(|error| self.poison(error))?;\n",
+            "        let differs = true;\n",
+        )],
+        blind: &[],
+        test: Test(
+            "storage",
+            "set_aside",
+            "a_leader_with_a_different_tree_is_noticed_whatever_its_zxid",
+        ),
+        expected: "Kept",
     },
     Mutation {
         name: "candidate-without-weight-is-never-supported",
@@ -87,7 +104,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "slow_snapshots",
             "a_follower_serves_a_snapshot_only_once_the_commits_within_it_are_applied",
         ),
-        expected: "Digest, MonotonicRead",
+        expected: "Accusation",
     },
     Mutation {
         name: "restore-stays-in-a-low-epoch",
@@ -96,7 +113,7 @@ pub const MUTATIONS: &[Mutation] = &[
         edits: &[edit(RESTORE, "if core.accepted < above {", "if core.accepted < above.min(1) {")],
         blind: &[],
         test: Test("zab", "restore", "the_ensemble_goes_on_in_an_epoch_above_the_backups"),
-        expected: "Epochs",
+        expected: "Restore",
     },
     Mutation {
         name: "second-restore-disturbs-the-first",
