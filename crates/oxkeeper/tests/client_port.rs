@@ -88,10 +88,14 @@ fn an_answered_word_takes_no_place_from_others() {
     }
     let text = server.ask(b"srvr").unwrap();
     assert!(text.contains("\nConnections: 1\n"), "{text}");
-    // Without an answer it counts.
-    let _silent = [server.connect().unwrap(), server.connect().unwrap()];
-    std::thread::sleep(Duration::from_millis(200));
-    assert!(server.ask(b"ruok").map_or(true, |text| text.is_empty()));
+    // Without an answer it counts. One of these may be refused while the last command still counts.
+    let mut silent = vec![server.connect().unwrap()];
+    let refuses = |_| {
+        silent.push(server.connect().unwrap());
+        std::thread::sleep(Duration::from_millis(200));
+        server.ask(b"ruok").map_or(true, |text| text.is_empty())
+    };
+    assert!((0..3).any(refuses));
 }
 
 #[test]
