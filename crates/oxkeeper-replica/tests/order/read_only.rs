@@ -21,11 +21,15 @@ fn a_server_without_a_leader_serves_no_fuzzy_tree() {
 
 #[test]
 fn a_learner_that_gets_a_snapshot_during_a_transfer_serves_nobody_until_it_is_up_to_date() {
-    let mut world = with_client("ensemble 3 snapshots local-sessions observers 1", 3);
-    run(&mut world, "hold 4 | handover 3 2");
-    assert_eq!(world.replica(4).service(), Service::Full, "clients wait through the transfer");
-    run(&mut world, "mute 4 | release 4 | hold 4 | unmute 4");
-    assert_eq!(world.replica(4).service(), Service::None);
-    run(&mut world, "release 4");
-    assert!(world.replica(4).is_serving());
+    let mut world = with_client("ensemble 3 snapshots", 3);
+    world.lines.clear();
+    run(&mut world, "handover 3 2");
+    let of_1: Vec<_> = world.lines.iter().filter(|line| line.starts_with("1 ")).collect();
+    let expected = [
+        "1 has received a tree of 1",
+        "1 is follower and does not serve",
+        "1 saves a snapshot",
+        "1 is follower and serves",
+    ];
+    assert_eq!(of_1, expected);
 }

@@ -51,11 +51,16 @@ pub struct PurgeArgs {
 
 /// `oxkeeper purge …`
 pub fn run(args: PurgeArgs) -> ExitCode {
-    main(args.args)
+    carry_out(args.args, true)
 }
 
-/// Does what `words` say.
-pub fn main(mut words: Vec<String>) -> ExitCode {
+/// `zkCleanup.sh …`. It makes only the quick check of snapshots, as Apache ZooKeeper's script does.
+pub fn main(words: Vec<String>) -> ExitCode {
+    carry_out(words, false)
+}
+
+/// Does what `words` say. `verify`: also keep the newest snapshot whose checksums are right.
+fn carry_out(mut words: Vec<String>, verify: bool) -> ExitCode {
     let named = words.first().is_some_and(|word| word == "--config")
         || ["ZOOCFGDIR", "ZOOCFG"].iter().any(|name| std::env::var_os(name).is_some());
     let request = Script::begin(&mut words)
@@ -68,7 +73,7 @@ pub fn main(mut words: Vec<String>) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    match purge(&request) {
+    match purge(&request, verify) {
         Ok(lines) => {
             print!("{lines}");
             ExitCode::SUCCESS
@@ -143,14 +148,17 @@ pub(super) fn configured(file: &Path) -> Result<(PathBuf, PathBuf), String> {
 }
 
 /// Removes, and gives a line per file.
-fn purge(request: &Request) -> Result<String, String> {
+fn purge(request: &Request, verify: bool) -> Result<String, String> {
     let (data, log) = (request.data_dir.join("version-2"), request.log_dir.join("version-2"));
     let times = [dates(&data), dates(&log)];
     // Without a lock: a server may hold it, and never needs what is removed.
     let disk = RealDisk::open_unlocked(&request.data_dir, &request.log_dir)
         .map_err(|error| error.to_string())?;
-    let purged = oxkeeper_storage::purge_verified(&disk, request.keep, crate::data::files::LONGEST)
-        .map_err(|error| error.to_string())?;
+    let purged = match verify {
+        true => oxkeeper_storage::purge_verified(&disk, request.keep, crate::data::files::LONGEST),
+        false => oxkeeper_storage::purge(&disk, request.keep),
+    };
+    let purged = purged.map_err(|error| error.to_string())?;
     let lines = |dir: &Path, times: &BTreeMap<String, String>, names: &[String]| -> String {
         let line = |name: &String| {
             let date = times.get(name).map_or("", String::as_str);
