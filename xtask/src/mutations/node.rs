@@ -28,13 +28,13 @@ pub const MUTATIONS: &[Mutation] = &[
             ),
             edit(
                 PURGE,
-                "    let Some(oldest) = oldest else { return Ok(purged) };\n",
-                "    let Some(oldest) = oldest else { return Ok(purged) };\n    \
+                "    let Some(oldest) = oldest.filter(|_| has_intact) else { return Ok(purged) };\n",
+                "    let Some(oldest) = oldest.filter(|_| has_intact) else { return Ok(purged) };\n    \
                  let Some(oldest) = begun.replace(oldest) else { return Ok(purged) };\n",
             ),
             edit(
                 "crates/oxkeeper-storage/src/lib.rs",
-                "pub use purge::{Purged, purge};",
+                "pub use purge::{Purged, purge, purge_verified};",
                 "pub use purge::{Purged, purge, purge_begun};",
             ),
             edit(

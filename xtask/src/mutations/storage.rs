@@ -54,8 +54,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A purge counts only snapshots that can be read.",
         edits: &[edit(
             PURGE,
-            "        if kept < retain.max(MIN_RETAIN) && looks_valid(disk, name)? {\n",
-            "        if kept < retain.max(MIN_RETAIN) {\n",
+            "        if (kept < retain.max(MIN_RETAIN) || !has_intact) && looks_valid(disk, name)? {\n",
+            "        if kept < retain.max(MIN_RETAIN) || !has_intact {\n",
         )],
         blind: &[],
         test: rules("zookeeper_3231_purge_counts_only_valid_snapshots"),

@@ -26,7 +26,7 @@ fn a_learner_that_gets_a_snapshot_during_a_transfer_serves_nobody_until_it_is_up
     run(&mut world, "handover 3 2");
     let of_1: Vec<_> = world.lines.iter().filter(|line| line.starts_with("1 ")).collect();
     let expected = [
-        "1 has received a tree of 1",
+        "1 has received a tree of 2",
         "1 is follower and does not serve",
         "1 saves a snapshot",
         "1 is follower and serves",
