@@ -19,12 +19,17 @@ pub const MUTATIONS: &[Mutation] = &[
         edits: &[
             edit(
                 PURGE,
-                "pub fn purge<D: Disk>(disk: &D, retain: usize) -> Result<Purged, StorageError> {\n",
-                "pub fn purge<D: Disk>(disk: &D, retain: usize) -> Result<Purged, StorageError> {\n    \
-                 purge_begun(disk, retain, &mut Some(oxkeeper_proto::Zxid(i64::MAX)))\n}\n\n\
+                "    purge_if(disk, retain, |_| true)\n",
+                "    purge_begun(disk, retain, &mut Some(oxkeeper_proto::Zxid(i64::MAX)))\n}\n\n\
                  /// As a thread of its own does, which is slow.\npub fn purge_begun<D: Disk>(\n    disk: &D,\n    \
                  retain: usize,\n    begun: &mut Option<oxkeeper_proto::Zxid>,\n\
-                 ) -> Result<Purged, StorageError> {\n",
+                 ) -> Result<Purged, StorageError> {\n    purge_if(disk, retain, begun, |_| true)\n",
+            ),
+            edit(PURGE, "retain, |name|", "retain, &mut None, |name|"),
+            edit(
+                PURGE,
+                "    is_intact: impl",
+                "    begun: &mut Option<oxkeeper_proto::Zxid>,\n    is_intact: impl",
             ),
             edit(
                 PURGE,
@@ -35,7 +40,7 @@ pub const MUTATIONS: &[Mutation] = &[
             edit(
                 "crates/oxkeeper-storage/src/lib.rs",
                 "pub use purge::{Purged, purge, purge_verified};",
-                "pub use purge::{Purged, purge, purge_begun};",
+                "pub use purge::{Purged, purge, purge_begun, purge_verified};",
             ),
             edit(
                 STORE,
