@@ -453,3 +453,19 @@ fn a_server_that_may_not_create_a_database_founds_no_ensemble_when_the_survivor_
     world.pass(LONG_MS);
     assert_eq!(world.leader(), None);
 }
+
+/// It may hold the last copy of writes that the survivor lacked. (Seed 9407779.)
+#[test]
+fn a_member_that_has_missed_the_recovery_keeps_its_history() {
+    let mut world = serving(&Settings::default(), &[1, 2, 3]);
+    world.crash(1);
+    write(&mut world, 2);
+    world.start(1);
+    let history = lose(&mut world, &[3]);
+    recover(&mut world, 1);
+    [1, 3].into_iter().for_each(|id| world.start(id));
+    assert_all_serve(&mut world, &history);
+    world.start(2);
+    assert_all_serve(&mut world, &history);
+    assert_eq!(world.server(2).disk.replaced.last(), Some(&Lineage::Overruled));
+}

@@ -67,7 +67,9 @@ impl Learner {
     pub(super) fn lineage(&self, core: &Core) -> Lineage {
         let ours = core.identities.own.confirmed();
         let theirs = self.leader_identity.as_ref().and_then(Identity::confirmed);
-        let forked = |theirs: &Identity| core.identities.own.is_forked_from(theirs);
+        // A recovery that this server has missed may lack writes that it has.
+        let own = &core.identities.own;
+        let forked = |theirs: &Identity| own.id == theirs.id && own.recovery != theirs.recovery;
         match core.identities.is_abandoned() || self.leader_identity.as_ref().is_some_and(forked) {
             true => Lineage::Overruled,
             false if ours.is_some() && ours == theirs => Lineage::Same,
