@@ -14,6 +14,10 @@ use crate::identity::RECOVERY_EPOCH_GAP;
 use crate::links::{MAX_EPOCH, Stage, leader_info, learner_info};
 use crate::{DiskRequest, LinkId, Output};
 
+/// A leader whose quorum depends on empty members waits at least this long for the others. A learner
+/// dials every 100 ms, so with a shorter tick it could miss one attempt after the other.
+const MIN_WAIT_FOR_OTHERS_MS: u64 = 200;
+
 impl Leader {
     pub(super) fn on_info(
         &mut self,
@@ -195,7 +199,8 @@ impl Leader {
         let voted = &core.members.voted;
         let came = |id| self.epoch_acks.contains(&id) || voted.has_forgotten(id);
         if self.wait == Wait::EpochAcks && core.members.is_quorum(came) {
-            self.wait_deadline_ms = self.wait_deadline_ms.min(core.now_ms + core.config.tick_ms);
+            let wait_ms = core.config.tick_ms.max(MIN_WAIT_FOR_OTHERS_MS);
+            self.wait_deadline_ms = self.wait_deadline_ms.min(core.now_ms + wait_ms);
         }
     }
 
