@@ -224,7 +224,7 @@ impl Core {
         self.needs_snapshot || self.identities.is_abandoned()
     }
 
-    /// currentEpoch and the last zxid, as peers are told. An overruled history counts as none.
+    /// The currentEpoch and last zxid sent to peers. An overruled history counts as none.
     pub fn claimed_history(&self) -> (Epoch, Zxid) {
         match self.only_follows() {
             true => (0, Zxid::ZERO),

@@ -75,7 +75,7 @@ pub struct Leader {
     reported: BTreeSet<ServerId>,
     /// This server's history when it started to lead: no learner may have a newer one.
     summary: HistorySummary,
-    /// The identity that learners are told.
+    /// The identity that this leader announces to its learners.
     identity: Identity,
     epoch_acks: BTreeSet<ServerId>,
     new_leader_acks: BTreeSet<ServerId>,

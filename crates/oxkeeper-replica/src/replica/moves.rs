@@ -47,7 +47,7 @@ impl Moves {
 
 impl Replica {
     /// Records that a session was resumed at this server or at one of its learners, and tells the
-    /// learner that served it before. If that one is unknown, all other learners are told.
+    /// learner that served it before. If that one is unknown, it notifies all other learners.
     pub(super) fn move_session(
         &mut self,
         now: Now,
