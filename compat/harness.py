@@ -1,6 +1,7 @@
 """Servers of any kind as processes on loopback.
 
-A kind is "oxkeeper", "apache-3.9.5" or "apache-3.8.6" (jars in compat/.cache), or "apache-3.8.0" (Debian's package).
+A kind is "oxkeeper"; "apache-3.9.7", "apache-3.9.5" or "apache-3.8.6" (jars in compat/.cache); or "apache-3.8.0"
+(Debian's package). Apache ZooKeeper 3.9.7 is the reference.
 All kinds are started with the same zoo.cfg, so a test written once runs against each.
 
 Every server is a process group of its own and is signalled by its pid only. `RUNNING` lists what is alive, so that
@@ -26,7 +27,7 @@ DEBIAN_JARS = Path("/usr/share/java")
 NETTY = [f"netty-{part}" for part in ("handler", "buffer", "common", "codec", "transport")]
 ZKCLI = Path("/usr/share/zookeeper/bin/zkCli.sh")
 
-JARS = {kind: CACHE / f"zookeeper-{kind.removeprefix('apache-')}" for kind in ("apache-3.9.5", "apache-3.8.6")}
+JARS = {f"apache-{version}": CACHE / f"zookeeper-{version}" for version in ("3.9.7", "3.9.5", "3.8.6")}
 #: The release before this one: `compat/upgrade`.
 PREVIOUS = "oxkeeper-previous"
 KINDS = ("oxkeeper", *JARS, "apache-3.8.0", PREVIOUS)

@@ -1,6 +1,6 @@
 """Servers with an AdminServer.
 
-python -m pytest compat/admin [--kinds oxkeeper,apache-3.9.5]
+python -m pytest compat/admin [--kinds oxkeeper,apache-3.9.7]
 """
 
 import sys

@@ -37,8 +37,8 @@ def fill(server, count, name="n"):
     client.stop()
 
 
-@pytest.mark.parametrize("to", ["oxkeeper", "apache-3.9.5"])
-@pytest.mark.parametrize("source", ["oxkeeper", "apache-3.9.5"])
+@pytest.mark.parametrize("to", ["oxkeeper", "apache-3.9.7"])
+@pytest.mark.parametrize("source", ["oxkeeper", "apache-3.9.7"])
 def test_a_snapshot_of_either_kind_is_restored_by_the_other(source, to, tmp_path):
     first = single(source, tmp_path / "first")
     fill(first, 50)

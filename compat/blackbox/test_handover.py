@@ -5,7 +5,7 @@ from clients import differences
 from harness import Ensemble, standalone, unavailable
 from population import populate, shown
 
-APACHE = ("apache-3.8.0", "apache-3.9.5")
+APACHE = ("apache-3.8.0", "apache-3.9.7")
 # Rolls the log and takes snapshots every 50 to 100 transactions.
 SNAP_COUNT = 100
 

@@ -12,7 +12,7 @@ from harness import Ensemble, four_letter_word, unavailable, until
 from population import populate, shown
 from writers import Writers
 
-PARTNERS = ("apache-3.9.5", "apache-3.8.0")
+PARTNERS = ("apache-3.9.7", "apache-3.8.0")
 # More than the 500 proposals that a leader keeps in memory.
 FAR_BEHIND = 700
 MISMATCHES = re.compile(r"zk_digest_mismatches_count\s+(\d+)")
@@ -76,7 +76,7 @@ def lost_by_partner(server, own, logged):
     """Transactions that a server of 3.8.0 has lost from amid its own log, and all others have.
 
     A follower of 3.8.0 applies what is committed before its own log has it, and keeps that tree when it loses
-    its leader. The next leader then sends what is behind; a kill takes what the log never got. With 3.9.5 no such loss is accepted.
+    its leader. The next leader then sends what is behind; a kill takes what the log never got. With 3.9 no such loss is accepted.
     """
     if server.kind != "apache-3.8.0":
         return []
@@ -93,7 +93,11 @@ def write(server, root, count):
         client.close()
 
 
-@either_role
+@pytest.mark.parametrize(
+    "partner, ours_leads",
+    [*((partner, leads) for partner in PARTNERS for leads in (False, True)), ("apache-3.9.5", True)],
+    indirect=["partner"],
+)
 def test_reads_and_writes_go_through_both_kinds(kind, partner, ours_leads, clients, tmp_path):
     group = Mixed(kind, partner, tmp_path, ours_leads)
     staying = [populate(server, number, writes=30) for number, server in enumerate(group)]

@@ -11,7 +11,7 @@ import pytest
 import rawclient
 from harness import Ensemble, unavailable
 
-PARTNER = "apache-3.9.5"
+PARTNER = "apache-3.9.7"
 TICK_S = 0.5
 BAD_VERSION = -103
 # Without fsync, a follower acknowledges a write sooner than it answers a second ping.

@@ -16,7 +16,7 @@ import rawclient
 from harness import Ensemble, unavailable, until
 from rawclient import ops
 
-APACHE = ("apache-3.8.0", "apache-3.9.5")
+APACHE = ("apache-3.8.0", "apache-3.9.7")
 SETTINGS = {"snapCount": 100000, "preAllocSize": 64}
 WRITES = 20
 LOG_HEADER, RECORD_HEADER = 16, 12

@@ -15,7 +15,7 @@ from lost_disks.runbook import blocks, kubectl, shell
 from lost_disks.site import LIMIT_S, Site, clone, has_in_files, paths, report, write
 
 OPERATIONS, KUBERNETES = "operations.md", "kubernetes/production.md"
-APACHE = "apache-3.9.5"
+APACHE = "apache-3.9.7"
 (MOVE_AWAY,) = blocks(OPERATIONS, "Replacing a member's data")
 FIND, RECOVER, CHECK, ACCEPT_EMPTY_VOTERS = blocks(OPERATIONS, "A majority has lost its data")
 

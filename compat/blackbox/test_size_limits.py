@@ -9,7 +9,7 @@ from harness import standalone
 from large_session import steps
 from rawclient import Out, ops
 
-PARTNER = "apache-3.9.5"
+PARTNER = "apache-3.9.7"
 #: jute.maxbuffer plus jute.maxbuffer.extrasize, by default.
 RECORD_LIMIT = 2 * 0xFFFFF
 #: The paths of this many ephemerals do not fit into one record.

@@ -16,7 +16,7 @@ SETTINGS = {"tickTime": 500, "minSessionTimeout": 15000, "maxSessionTimeout": 40
             "enforceQuota": "true", "forceSync": "no"}
 PROPERTIES = {"zookeeper.DigestAuthenticationProvider.superDigest": ops.SUPER_DIGEST,
               "znode.container.checkIntervalMs": "86400000"}
-REFERENCE = "apache-3.9.5"
+REFERENCE = "apache-3.9.7"
 LABELS = ("reference", "target")
 SHRINK_S = 90
 CONTEXT = 6

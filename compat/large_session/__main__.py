@@ -15,7 +15,7 @@ SESSION_TIMEOUT_MS = 20000
 def main() -> None:
     parser = argparse.ArgumentParser(prog="compat.large_session", description=__doc__)
     parser.add_argument("--ephemerals", type=int, default=1_000_000, help="ephemerals of the session")
-    parser.add_argument("--partner", default="apache-3.9.5", choices=harness.KINDS, help="kind of the second follower")
+    parser.add_argument("--partner", default="apache-3.9.7", choices=harness.KINDS, help="kind of the second follower")
     parser.add_argument("--sync-limit", type=int, default=5, help="syncLimit; a debug build needs more than the default")
     args = parser.parse_args()
     settings = {**DEFAULT_LIMITS, "syncLimit": args.sync_limit}

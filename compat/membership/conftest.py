@@ -1,8 +1,8 @@
 """Changes of who serves whom: dynamic reconfiguration, read-only mode, local sessions.
 
-    compat/.cache/venv/bin/python -m pytest compat/membership --kinds apache-3.9.5            proves the tests
+    compat/.cache/venv/bin/python -m pytest compat/membership --kinds apache-3.9.7            proves the tests
     compat/.cache/venv/bin/python -m pytest compat/membership --kinds oxkeeper                 tests our server
-    compat/.cache/venv/bin/python -m pytest compat/membership --kinds apache-3.9.5,oxkeeper,mixed
+    compat/.cache/venv/bin/python -m pytest compat/membership --kinds apache-3.9.7,oxkeeper,mixed
 """
 
 import sys
@@ -22,7 +22,7 @@ from blackbox.conftest import (  # noqa: E402,F401  (fixtures and hooks that wor
     pytest_terminal_summary,
 )
 
-OURS, APACHE = "oxkeeper", "apache-3.9.5"
+OURS, APACHE = "oxkeeper", "apache-3.9.7"
 #: One of ours among Apache's, and one of Apache's among ours. The last of an ensemble leads first.
 MIXED = (f"{APACHE}+{APACHE}+{OURS}", f"{OURS}+{OURS}+{APACHE}")
 

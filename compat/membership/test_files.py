@@ -1,4 +1,4 @@
-"""The same changes of members leave the same bytes behind as with Apache ZooKeeper 3.9.5."""
+"""The same changes of members leave the same bytes behind as with Apache ZooKeeper 3.9.7."""
 
 import shutil
 
@@ -7,7 +7,7 @@ import pytest
 from group import Group, member_lines
 from harness import until
 
-REFERENCE = "apache-3.9.5"
+REFERENCE = "apache-3.9.7"
 
 
 class Twin(Group):

@@ -5,7 +5,7 @@ import rawclient as wire
 from group import Group, connect, member_lines
 from harness import unavailable, until
 
-REFERENCE = "apache-3.9.5"
+REFERENCE = "apache-3.9.7"
 #: By id: O is one of ours, A one of the reference. The second leads at first, then the first.
 ARRANGEMENTS = ("OAA", "AOA", "OOA", "AOO")
 

@@ -27,7 +27,7 @@ def arguments():
     parser.add_argument("--waits", action="store_true", help="print how long clients waited in each step")
     parser.add_argument("--keep", action="store_true", help="keep logs and data also where nothing is found")
     parser.add_argument("--chaos", type=float, metavar="MINUTES", help="the long run instead of the matrix")
-    parser.add_argument("--with", dest="partner", default="apache-3.9.5", choices=harness.KINDS, help="its partner")
+    parser.add_argument("--with", dest="partner", default="apache-3.9.7", choices=harness.KINDS, help="its partner")
     return parser.parse_args()
 
 

@@ -9,7 +9,7 @@ from membership.group import Group
 from security.certificates import Authority
 from security.guarded import JAAS
 
-RELEASES = ("3.8.0", "3.8.6", "3.9.5")
+RELEASES = ("3.8.0", "3.8.6", "3.9.5", "3.9.7")
 #: Whether the leader is replaced after all others, so that Apache's leads as long as possible, or before them.
 LEADER_LAST, LEADER_FIRST = ORDERS = ("leader-last", "leader-first")
 #: Three voters, or five and an observer.

@@ -21,10 +21,11 @@ SEED, LOAD_S = 1, 0.3
 @pytest.mark.parametrize(
     "cell, kinds",
     [
-        (cells.Cell("3.9.5", cells.LEADER_LAST, cells.SMALL, cells.PLAIN), [OURS, "apache-3.9.5"]),
+        (cells.Cell("3.9.7", cells.LEADER_LAST, cells.SMALL, cells.PLAIN), [OURS, "apache-3.9.7"]),
+        (cells.Cell("3.9.5", cells.LEADER_LAST, cells.SMALL, cells.SASL), [OURS]),
         (cells.Cell("3.8.6", cells.LEADER_FIRST, cells.SMALL, cells.TLS), [OURS]),
     ],
-    ids=["3.9.5, there and back", "3.8.6 over TLS, there"],
+    ids=["3.9.7, there and back", "3.9.5 with SASL, there", "3.8.6 over TLS, there"],
 )
 def test_an_ensemble_of_apache_is_replaced_and_nothing_is_lost(cell, kinds, tmp_path):
     if reason := harness.unavailable(cell.kind) or harness.unavailable(OURS):

@@ -103,9 +103,9 @@ def test_a_configuration_of_apaches_is_explained(run, tmp_path, name):
 
 def test_an_ensemble_is_taken_over_as_the_plan_says(run, tmp_path):
     """Check, plan, then each member in the order of the plan, with `verify` after each."""
-    group = harness.Ensemble(["apache-3.9.5"] * 3, tmp_path).start()
+    group = harness.Ensemble(["apache-3.9.7"] * 3, tmp_path).start()
     said = run("migrate", "check", group.hosts)
-    assert said.code == 0 and "Apache ZooKeeper 3.9.5 works beside Oxkeeper" in said.text, said
+    assert said.code == 0 and "Apache ZooKeeper 3.9.7 works beside Oxkeeper" in said.text, said
     plan = run("migrate", "plan", "--connect", group.hosts, "--on", "kubernetes").text
     order = [int(id) for id in re.findall(r"^## \d\. server (\d)", plan, re.MULTILINE)]
     assert sorted(order) == [1, 2, 3] and group[order[-1] - 1] is group.leader(), plan
@@ -155,7 +155,7 @@ def test_a_member_with_other_data_is_found(run, tmp_path):
 
 
 def test_a_directory_is_compared_as_it_is(run, tmp_path):
-    server = harness.standalone("apache-3.9.5", tmp_path / "apache").start().wait_serving()
+    server = harness.standalone("apache-3.9.7", tmp_path / "apache").start().wait_serving()
     write(server, *((f"/n{number}", b"x") for number in range(50)))
     server.kill()
     copy = harness.standalone("oxkeeper", tmp_path / "copy")
@@ -173,7 +173,7 @@ def test_a_directory_is_compared_as_it_is(run, tmp_path):
 
 @pytest.mark.parametrize("watching", [[], ["--watch-each"]], ids=["one watch", "a watch on each"])
 def test_a_copy_follows_until_the_source_is_quiet(run, tmp_path, watching):
-    source = harness.standalone("apache-3.9.5", tmp_path / "source").start().wait_serving()
+    source = harness.standalone("apache-3.9.7", tmp_path / "source").start().wait_serving()
     target = harness.standalone("oxkeeper", tmp_path / "target").start().wait_serving()
     client = KazooClient(hosts=source.address)
     client.start()

@@ -143,7 +143,7 @@ def test_all_identities_of_a_client_are_told_and_no_password(kind, tmp_path, cli
 
 
 def test_every_server_tells_of_ephemerals_and_one_of_what_its_client_does(kinds, tmp_path, clients):
-    if not set(kinds) <= {"oxkeeper", "apache-3.9.5"}:
+    if not set(kinds) <= {"oxkeeper", "apache-3.9.5", "apache-3.9.7"}:
         pytest.skip("no audit log on standard output")
     group = Ensemble(kinds, tmp_path, {"audit.enable": "true"})
     for server in group:

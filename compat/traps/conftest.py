@@ -1,6 +1,6 @@
 """Servers and clients for the trap tests.
 
-    python3 -m pytest compat/traps --kinds apache-3.9.5     proves the tests
+    python3 -m pytest compat/traps --kinds apache-3.9.7     proves the tests
     python3 -m pytest compat/traps --kinds oxkeeper         tests our server
     python3 -m pytest compat/traps --target 127.0.0.1:2181  tests a running server
 

@@ -2,8 +2,8 @@
 //!
 //! From Debian: `zookeeper` (the 3.8.0 server and `zkCli.sh`; it brings a JRE), Maven, Python with venv, runc and
 //! iproute2 for containers, Prometheus. From PyPI, into `compat/.cache/venv`: kazoo and pytest. From Maven Central, into
-//! `compat/.cache/zookeeper-<version>`: Apache ZooKeeper 3.9.5 and 3.8.6 with what they need at run time
-//! (`compat/apache/pom.xml`).
+//! `compat/.cache/zookeeper-<version>`: Apache ZooKeeper 3.9.7, 3.9.5 and 3.8.6 with what they need at run
+//! time (`compat/apache/pom.xml`).
 //! From crates.io, into `compat/.cache/tools`: cargo-deny.
 
 use std::fs;
@@ -39,8 +39,9 @@ const KERBEROS: [(&str, &str); 6] = [
     ("libclang-dev", "/usr/share/doc/libclang-dev"),
 ];
 
-/// The versions of Apache ZooKeeper that come from Maven Central.
-const APACHE: [&str; 2] = ["3.9.5", "3.8.6"];
+/// The versions of Apache ZooKeeper that come from Maven Central. The first is the reference of the
+/// differential, migration and mixed tests.
+const APACHE: [&str; 3] = ["3.9.7", "3.9.5", "3.8.6"];
 
 /// The chore: installs whatever is missing.
 pub fn run() -> Outcome {
@@ -54,7 +55,7 @@ pub fn python() -> PathBuf {
     compat_cache().join("venv/bin/python")
 }
 
-/// Where the jars of Apache ZooKeeper 3.9.5 are.
+/// The directory with the jars of Apache ZooKeeper 3.9.5, which the benchmarks measure.
 pub fn apache_jars() -> PathBuf {
     jars("3.9.5")
 }

@@ -23,7 +23,7 @@ LIMITS = {"tickTime": 2000, "initLimit": 10, "syncLimit": 5}
 def arguments():
     parser = argparse.ArgumentParser(prog="compat.migration.applications", description=__doc__)
     parser.add_argument("application", choices=APPLICATIONS)
-    parser.add_argument("--apache", default="apache-3.9.5", choices=[kind for kind in harness.KINDS if kind != OURS])
+    parser.add_argument("--apache", default="apache-3.9.7", choices=[kind for kind in harness.KINDS if kind != OURS])
     parser.add_argument("--kill", action="store_true", help="end each server by SIGKILL before its program changes")
     parser.add_argument("--keep", action="store_true", help="keep all directories and logs")
     return parser.parse_args()

@@ -21,7 +21,7 @@ pub fn judge(version: &str, members: &str) -> Finding {
     }
     let what = format!("{members}: Apache ZooKeeper {version}");
     let update =
-        "first bring Apache's servers to 3.8.6 or 3.9.5, one at a time, as its release notes say";
+        "first bring Apache's servers to 3.8.8 or 3.9.7, one at a time, as its release notes say";
     match numbers(version) {
         None => {
             Finding::warning(OF, format!("{members}: {version}, which is no known release"), update)
@@ -34,10 +34,10 @@ pub fn judge(version: &str, members: &str) -> Finding {
             ),
             update,
         ),
-        Some([3, 8, _] | [3, 9, 2..=6]) => {
+        Some([3, 8, _] | [3, 9, 2..=7]) => {
             Finding::ok(OF, format!("{what} works beside Oxkeeper in one ensemble"))
         }
-        Some(numbers) if [3, 9, 6] < numbers => Finding::warning(
+        Some(numbers) if [3, 9, 7] < numbers => Finding::warning(
             OF,
             format!("{what} is newer than what this release was tested with"),
             "look for a newer Oxkeeper, or try it with a copy of the data first",
@@ -65,6 +65,8 @@ mod tests {
             ("3.8.6", Level::Ok),
             ("3.9.1", Level::Warning),
             ("3.9.5", Level::Ok),
+            ("3.9.7", Level::Ok),
+            ("3.9.8", Level::Warning),
             ("3.10.0", Level::Warning),
             ("3.9.5-oxkeeper-0.1.0", Level::Ok),
             ("unknown", Level::Warning),
