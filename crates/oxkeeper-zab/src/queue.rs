@@ -18,8 +18,11 @@ pub const MAX_QUEUED_BYTES: usize = 512 << 20;
 /// What a proposal takes beside its payload, about.
 const OVERHEAD: usize = 100;
 
-fn cost(proposal: &Proposal) -> usize {
-    proposal.payload.len() + OVERHEAD
+impl Proposal {
+    /// The bytes that this proposal counts against [`crate::Limits::queued_bytes`] in any queue.
+    pub fn queued_bytes(&self) -> usize {
+        self.payload.len() + OVERHEAD
+    }
 }
 
 /// Proposals in zxid order.
@@ -31,13 +34,13 @@ pub struct ProposalQueue {
 
 impl ProposalQueue {
     pub fn push_back(&mut self, proposal: Proposal) {
-        self.bytes += cost(&proposal);
+        self.bytes += proposal.queued_bytes();
         self.proposals.push_back(proposal);
     }
 
     pub fn pop_front(&mut self) -> Option<Proposal> {
         let proposal = self.proposals.pop_front()?;
-        self.bytes -= cost(&proposal);
+        self.bytes -= proposal.queued_bytes();
         Some(proposal)
     }
 
@@ -103,7 +106,7 @@ pub struct Unflushed {
 
 impl Unflushed {
     pub fn appended(&mut self, proposal: &Proposal, at_ms: u64) {
-        let bytes = cost(proposal);
+        let bytes = proposal.queued_bytes();
         self.bytes += bytes;
         self.appends.push_back(Append { zxid: proposal.zxid, bytes, at_ms });
     }

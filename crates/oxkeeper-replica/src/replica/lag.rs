@@ -49,7 +49,8 @@ impl FollowerLag {
     /// Records a new proposal.
     pub fn proposed(&mut self, proposal: &Proposal, queue_limit: usize, now_ms: u64) {
         self.proposed = proposal.zxid;
-        let bytes = proposal.payload.len();
+        // Counted as the follower's queues count it, so that they have room for the allowed lag.
+        let bytes = proposal.queued_bytes();
         if queue_limit / LARGE_PER_QUEUE < bytes {
             self.bytes += bytes;
             let counter = proposal.zxid.counter();

@@ -47,6 +47,17 @@ fn a_burst_waits_for_slow_disks() {
     }
 }
 
+/// The fixed cost of a queue entry is larger than the payload of these proposals.
+#[test]
+fn a_burst_of_tiny_writes_waits_for_a_slow_follower() {
+    let mut world = with_client("ensemble 3 queue-limit 10000", 1);
+    run(&mut world, "hold 2");
+    run(&mut world, &format!("A: {}", ["delete /none"; 200].join("; ")));
+    run(&mut world, "release 2");
+    assert_no_role_ended(&world);
+    assert_eq!(heard(&mut world, "A").len(), 200);
+}
+
 #[test]
 fn a_burst_goes_on_once_a_hanging_follower_is_given_up() {
     let mut world = with_client(SMALL_QUEUES, 1);
