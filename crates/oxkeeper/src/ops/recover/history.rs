@@ -27,6 +27,9 @@ pub struct History {
     /// When the last transaction was made, in ms since 1970. If only a snapshot holds it, this is
     /// the latest change of a znode.
     pub last_time_ms: Option<i64>,
+    /// The zxid up to which the snapshot holds changes, if the log ends before it. The tree is then
+    /// a mixture of several states, for example with half of a multi.
+    pub fuzzy_until: Option<Zxid>,
     /// Counted as `srvr` does; `None` if the tree was not built.
     pub znodes: Option<u64>,
     /// The files that a start needs: the newest valid snapshot, the logs from there on, and the
@@ -96,10 +99,11 @@ impl History {
         let make = || Survey {
             tree: build_tree.then(|| StateDatabase::new(0, state_options)),
             last_time_ms: 0,
+            snapshot_end: Zxid::ZERO,
         };
         let loaded = oxkeeper_storage::load(&disk, &options, make)?;
         let epochs = EpochFiles::new(disk.clone()).load(loaded.last_zxid)?;
-        let Survey { tree, mut last_time_ms } = loaded.database;
+        let Survey { tree, mut last_time_ms, snapshot_end } = loaded.database;
         if loaded.replayed == 0 {
             last_time_ms = logged_time(&disk, loaded.last_zxid, &options).unwrap_or(last_time_ms);
         }
@@ -111,6 +115,7 @@ impl History {
             },
             last_zxid: loaded.last_zxid,
             last_time_ms: (last_time_ms > 0).then_some(last_time_ms),
+            fuzzy_until: (loaded.last_zxid < snapshot_end).then_some(snapshot_end),
             znodes: tree.map(|tree| tree.into_state().tree.len() as u64 + 1),
             files: needed_files(&disk, snapshot)?,
             current_epoch: epochs.current,
@@ -184,10 +189,13 @@ fn needed_files(
     Ok(files)
 }
 
-/// Notes the time of the latest change, and passes everything on to the tree if there is one.
+/// Notes the time of the latest change and the end of the snapshot, and passes everything on to
+/// the tree if there is one.
 struct Survey {
     tree: Option<StateDatabase>,
     last_time_ms: i64,
+    /// The highest zxid in the stats and the digest section of the snapshot.
+    snapshot_end: Zxid,
 }
 
 impl SnapshotSink for Survey {
@@ -205,6 +213,7 @@ impl SnapshotSink for Survey {
 
     fn node(&mut self, node: NodeRecord<'_>) -> Result<(), String> {
         self.last_time_ms = self.last_time_ms.max(node.stat.mtime);
+        self.snapshot_end = self.snapshot_end.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
         self.tree.as_mut().map_or(Ok(()), |tree| tree.node(node))
     }
 }
@@ -215,6 +224,7 @@ impl Database for Survey {
         zxid: Zxid,
         digest: Option<SnapshotDigest>,
     ) -> Result<(), String> {
+        self.snapshot_end = self.snapshot_end.max(digest.map_or(zxid, |digest| digest.zxid));
         self.tree.as_mut().map_or(Ok(()), |tree| tree.snapshot_loaded(zxid, digest))
     }
 

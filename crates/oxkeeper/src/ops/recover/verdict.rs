@@ -56,6 +56,14 @@ pub fn decide(members: &Members, history: &History, is_requested: bool) -> Verdi
     }
 
     let mut warnings = Vec::new();
+    if let Some(end) = history.fuzzy_until {
+        warnings.push(format!(
+            "This member was still catching up: its snapshot holds some changes up to zxid {end}, \
+             but its log ends at {}. The recovered tree may have only parts of the transactions in \
+             between, such as half of a multi. Prefer another survivor or a backup.",
+            history.last_zxid
+        ));
+    }
     let is_foreign = |server: &Server| members.ensemble_of(server).is_some() && !is_own(server);
     let foreign: Vec<_> = members.others.iter().filter(|other| is_foreign(other)).collect();
     if !foreign.is_empty() {
@@ -198,12 +206,16 @@ mod tests {
 
     /// The verdict about server 1 of ensemble `aa` at zxid 0x100000005, as text.
     fn verdict(own: Server, others: Vec<Server>) -> String {
+        verdict_with(own, others, None)
+    }
+
+    fn verdict_with(own: Server, others: Vec<Server>, fuzzy_until: Option<Zxid>) -> String {
         let line = |id| format!("server.{id}=zk-{id}:1:2:participant\n");
         let text: String = (1..=others.len() + 1).map(line).collect();
         let config = EnsembleConfig::parse(&text).unwrap();
         let members = Members { config, me: 1, is_running: own.report.is_some(), own, others };
         let (ensemble_id, last_zxid) = (Some("aa".to_owned()), Zxid::new(1, 5));
-        let history = History { ensemble_id, last_zxid, ..History::default() };
+        let history = History { ensemble_id, last_zxid, fuzzy_until, ..History::default() };
         match decide(&members, &history, false) {
             Verdict::NotNeeded => "not needed".to_owned(),
             Verdict::Refused(failure) => format!("refused: {}", failure.what),
@@ -224,6 +236,13 @@ mod tests {
         let said = verdict(down(1), vec![up(2, "aa", 9, false), down(3), down(4), down(5)]);
         assert!(said.starts_with("recover: This ensemble has newer data at server 2."), "{said}");
         assert!(said.contains("Nothing is known of the data of servers 3, 4 and 5"), "{said}");
+    }
+
+    #[test]
+    fn a_survivor_with_a_fuzzy_tree_gets_a_warning() {
+        let said = verdict_with(down(1), vec![down(2), down(3)], Some(Zxid::new(1, 9)));
+        assert!(said.contains("up to zxid 0x100000009, but its log ends at 0x100000005"), "{said}");
+        assert!(!verdict(down(1), vec![down(2), down(3)]).contains("catching up"));
     }
 
     #[test]
