@@ -156,6 +156,18 @@ def test_a_lost_end_of_the_log_is_accepted_as_the_error_says(tmp_path, clients):
     assert served_for_good(server, clients) == FIRST_LOG
 
 
+@pytest.mark.parametrize("extra", [0, 9], ids=["at the end of a record", "inside a record"])
+def test_the_log_tools_report_a_truncated_newest_log(tmp_path, clients, extra):
+    server = filled(tmp_path, clients)
+    (log,) = logs(server.data)
+    assert "acknowledged" not in run(server, f"oxkeeper log verify {log}").stdout
+    os.truncate(log, 16 + sum(13 + len(payload) for _, _, payload in list(log_records(log))[:3]) + extra)
+    assert "has acknowledged transactions up to" in run(server, f"oxkeeper log verify {log}").stdout
+    refusal(server.start())
+    follow(server, commands(run(server, f"oxkeeper log repair {log}").stdout))
+    assert served_for_good(server, clients) == FIRST_LOG[:2]
+
+
 def test_files_that_are_put_back_start_the_server(tmp_path, clients):
     server = filled(tmp_path, clients, starts=2)
     snapshot = server.data / "version-2/snapshot.0"

@@ -1,6 +1,7 @@
 //! `oxkeeper log`: what stands in transaction logs, whether it is whole, and what can be saved.
 
 mod dump;
+mod missing_end;
 mod repair;
 mod repair_steps;
 mod scan;

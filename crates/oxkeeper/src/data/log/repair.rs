@@ -10,13 +10,19 @@ use oxkeeper_storage::StorageError;
 use oxkeeper_storage::error::LogProblem;
 use oxkeeper_storage::log_file::{DEFAULT_RECORD_LIMIT, HEADER, LogFile, RECORD_END, put_record};
 
-use super::RepairArgs;
 use super::repair_steps::steps;
 use super::scan::{Ending, Why, consequence, scan};
+use super::{RepairArgs, missing_end};
 use crate::data::files::{Kind, Watched};
 use crate::data::output::Out;
 use crate::data::{Verdict, count};
 use crate::failure::Failure;
+
+/// The steps for a log that has lost its end and has no other damage.
+const WITHOUT_END: &str = "\
+The records that are left need no repair. A member of an ensemble gets the others from its leader.
+For a single server, restore the log from a backup, or accept the loss for one start:
+  oxkeeper server -Doxkeeper.acceptLostTail=true zoo.cfg";
 
 /// Writes the new file, and tells what is in it and what is not.
 pub fn run(args: &RepairArgs) -> Result<Verdict, Failure> {
@@ -27,12 +33,16 @@ pub fn run(args: &RepairArgs) -> Result<Verdict, Failure> {
             Failure::usage(what).hint("Name the damaged log; `oxkeeper log verify` finds it.")
         );
     }
+    let acknowledged = missing_end::acknowledged(path);
     let ending =
         scan(path, |_, _, payload| Payload::decode(payload).map(drop).map_err(LogProblem::Record))?;
     // All of it appears at the end, when the new file is there.
     let mut out = Out::new();
     let Some(problem) = ending.problem() else {
-        out.line(format_args!("{} is whole{}", path.display(), unfinished(&ending)));
+        match missing_end::describe(path, ending.last, acknowledged) {
+            Some(loss) => out.line(format_args!("{}: {loss}\n{WITHOUT_END}", path.display())),
+            None => out.line(format_args!("{} is whole{}", path.display(), unfinished(&ending))),
+        }
         return Ok(Verdict::Fine);
     };
     out.line(format_args!("{}: {problem}", path.display()));

@@ -6,8 +6,8 @@ use oxkeeper_proto::{DecodeError, OpCode, Zxid};
 use oxkeeper_storage::error::LogProblem;
 use serde::Serialize;
 
-use super::VerifyArgs;
 use super::scan::{Why, consequence, scan};
+use super::{VerifyArgs, missing_end};
 use crate::data::files::{self, Kind};
 use crate::data::output::Out;
 use crate::data::{Format, Verdict, count, opt_zxid_text, size};
@@ -34,6 +34,9 @@ struct Report {
     unfinished: bool,
     /// What is wrong, in words.
     problems: Vec<String>,
+    /// Says that the log ends before the last acknowledged transaction.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<String>,
 }
 
 /// Checks all files, in the order in which a server reads them.
@@ -94,6 +97,7 @@ impl Order<'_> {
 fn verify(path: &Path, previous: Option<Zxid>) -> Result<Report, Failure> {
     let mut order = Order { path, previous, problems: Vec::new(), more: 0 };
     let (mut records, mut first) = (0, None);
+    let acknowledged = missing_end::acknowledged(path);
     let ending = scan(path, |offset, header, _| {
         known(header.kind)?;
         let zxid = Zxid(header.zxid);
@@ -124,6 +128,7 @@ fn verify(path: &Path, previous: Option<Zxid>) -> Result<Report, Failure> {
         bytes: ending.offset,
         unfinished: ending.why == Why::Unfinished,
         problems,
+        warning: missing_end::describe(path, ending.last, acknowledged),
     })
 }
 
@@ -157,7 +162,7 @@ impl Report {
                 self.bytes
             );
         }
-        for problem in &self.problems {
+        for problem in self.problems.iter().chain(&self.warning) {
             text += &format!("\n  {problem}");
         }
         text
