@@ -137,13 +137,18 @@ fn kerberos(args: &TestArgs) -> Outcome {
     crate::tools::run(pytest("compat/security/test_kerberos.py", args)?.env("OXKEEPER_BIN", server))
 }
 
-/// Beside servers of the release before this one, which is built from this repository's own history.
+/// Opens the data of every earlier release, and forms ensembles with the latest of them. The
+/// releases are built from this repository's own history.
 fn upgrade(args: &TestArgs) -> Outcome {
-    let named = fs::read_to_string(root().join("compat/upgrade/previous"))?;
-    let commit = named.split_whitespace().next().unwrap_or_default();
-    let previous = earlier::build(commit, "quick")?;
-    let mut pytest = pytest("compat/upgrade", args)?;
-    crate::tools::run(pytest.env("OXKEEPER_PREVIOUS_BIN", previous))
+    let suites = [("older", "compat/upgrade/test_directories.py"), ("previous", "compat/upgrade")];
+    for (list, suite) in suites {
+        let releases = fs::read_to_string(root().join("compat/upgrade").join(list))?;
+        for commit in releases.lines().filter_map(|line| line.split_whitespace().next()) {
+            let server = earlier::build(commit, "quick")?;
+            crate::tools::run(pytest(suite, args)?.env("OXKEEPER_PREVIOUS_BIN", server))?;
+        }
+    }
+    Ok(())
 }
 
 /// Dependencies: licenses, sources, versions. Advisories need a database from a host of their own (`deny.toml`).
