@@ -69,6 +69,27 @@ fn an_epoch_is_not_acknowledged_by_who_has_forgotten_its_promises() {
     assert!(enters(server.ack_epoch(2, Zxid::new(1, 1), Some(1))));
 }
 
+/// A learner dials every 100 ms, whatever the tick is.
+#[test]
+fn a_leader_with_a_short_tick_waits_for_the_next_dial_of_a_member_with_data() {
+    let mut config = config(3, 3, 0);
+    config.members.voted = Voted::new(BTreeSet::from([1, 2, 3]), false);
+    (config.tick_ms, config.init_limit) = (20, 100);
+    let mut server = Alone::new(config, 1, 1, &[(1, 1)]);
+    let notification = vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1);
+    server.input(Input::Notified { from: 1, notification });
+    server.timeout();
+    server.info(1, 2, 0);
+    server.input(Input::AcceptedEpochSaved(2));
+    server.ack_epoch(1, Zxid::ZERO, Some(0));
+    let began = server.now;
+    while server.zab.state() == ServerState::Leading {
+        server.timeout();
+    }
+    let waited = server.now - began;
+    assert!((101..1000).contains(&waited), "{waited} ms");
+}
+
 #[test]
 fn who_serves_notes_with_whom() {
     let mut server = Alone::new_leader_sent();
