@@ -3,6 +3,7 @@
 //! Source: `docs/spec/operations.md` 4.
 
 mod exposition;
+mod help;
 mod still;
 
 use std::fmt;
@@ -22,7 +23,7 @@ pub struct Metric {
     pub label: Option<String>,
     /// Value.
     pub value: MetricValue,
-    /// What there is to say beside its name.
+    /// The HELP text, for a metric that `help.rs` does not list.
     pub help: Option<&'static str>,
 }
 
@@ -153,7 +154,8 @@ impl Metric {
     fn doubles(&self, tell: &mut impl FnMut(&str, Number)) {
         let name = self.name;
         let labels = |quantile: Option<&str>| {
-            let key = self.label.as_ref().map(|label| format!("key=\"{label}\""));
+            let key = self.label.as_deref().map(exposition::escaped);
+            let key = key.map(|label| format!("key=\"{label}\""));
             let quantile = quantile.map(|quantile| format!("quantile=\"{quantile}\""));
             let labels: Vec<_> = key.into_iter().chain(quantile).collect();
             if labels.is_empty() { String::new() } else { format!("{{{}}}", labels.join(",")) }
@@ -223,6 +225,12 @@ mod tests {
                 "sum_app_read_per_namespace 3",
             ]
         );
+    }
+
+    #[test]
+    fn a_namespace_cannot_break_out_of_its_label() {
+        let metrics = [Metric::integer("used", 1).of("a\"b\\")];
+        assert_eq!(shown(&metrics, true), [r#"used{key="a\"b\\"} 1.0"#]);
     }
 
     #[test]

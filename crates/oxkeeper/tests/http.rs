@@ -1,4 +1,4 @@
-//! Health and metrics of a standalone server, over its ports.
+//! Health and metrics of running servers, over their ports.
 
 #![allow(clippy::unwrap_used)]
 
@@ -24,7 +24,10 @@ const PROMETHEUS: &str = "metricsProvider.className=org.apache.zookeeper.metrics
                           PrometheusMetricsProvider\nmetricsProvider.httpHost=127.0.0.1";
 
 fn start(client: u16, more: &str) -> Server {
-    let data = tempfile::tempdir().unwrap();
+    start_in(tempfile::tempdir().unwrap(), client, more)
+}
+
+fn start_in(data: tempfile::TempDir, client: u16, more: &str) -> Server {
     let file = data.path().join("zoo.cfg");
     let text = format!(
         "dataDir={}\nclientPort={client}\nclientPortAddress=127.0.0.1\n\
@@ -79,7 +82,10 @@ fn parse(text: &str) -> BTreeMap<String, f64> {
     let (mut family, mut kind) = ("", "");
     while let Some(line) = lines.next() {
         if let Some(help) = line.strip_prefix("# HELP ") {
-            family = help.split_once(' ').expect("a help text").0;
+            let sentence;
+            (family, sentence) = help.split_once(' ').expect("a help text");
+            let is_sentence = sentence.starts_with(char::is_uppercase) && sentence.ends_with('.');
+            assert!(is_sentence, "explain {family} in metrics/help.rs of the server: {line}");
             let rest = lines.next().unwrap().strip_prefix(&format!("# TYPE {family} "));
             kind = rest.expect("a type behind each help");
             assert!(["gauge", "counter", "summary", "histogram"].contains(&kind), "{line}");
@@ -94,8 +100,8 @@ fn parse(text: &str) -> BTreeMap<String, f64> {
         assert!(name_is_valid(name), "{line}");
         let of_family = match kind {
             "summary" => name.strip_prefix(family).is_some_and(|suffix| match suffix {
-                "" => label.is_some_and(|label| label.starts_with("quantile=\"")),
-                "_count" | "_sum" => label.is_none(),
+                "" => label.is_some_and(|label| label.contains("quantile=\"")),
+                "_count" | "_sum" => label.is_none_or(|label| label.starts_with("key=\"")),
                 _ => false,
             }),
             "histogram" => name.strip_prefix(family).is_some_and(|suffix| match suffix {
@@ -189,6 +195,65 @@ fn a_standalone_server_shows_health_and_metrics_until_it_is_told_to_stop() {
     let pid = server.process.id().to_string();
     assert!(Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());
     assert_eq!(server.process.wait().unwrap().code(), Some(143));
+}
+
+/// Runs `promtool check metrics`. It may object to names, which are Apache ZooKeeper's and cannot
+/// change, and to nothing else.
+fn check_with_promtool(text: &str) {
+    /// The exit code for a text that parses and breaks a convention.
+    const LINT_PROBLEMS: i32 = 3;
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    file.write_all(text.as_bytes()).unwrap();
+    let input = file.reopen().unwrap();
+    let output = match Command::new("promtool").args(["check", "metrics"]).stdin(input).output() {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            // Written past the test harness, which hides the output of a test that passes.
+            let note = "skipped: promtool is not installed; run `cargo xtask install`";
+            return writeln!(std::io::stderr(), "{note}").unwrap();
+        }
+        output => output.unwrap(),
+    };
+    let findings = String::from_utf8_lossy(&output.stderr);
+    assert!(matches!(output.status.code(), Some(0 | LINT_PROBLEMS)), "{findings}");
+    for finding in findings.lines() {
+        assert!(finding.contains("suffix") || finding.contains("metric names"), "{finding}");
+    }
+}
+
+#[test]
+fn leader_follower_and_observer_export_valid_metrics() {
+    let port = |id: u16, offset: u16| 21600 + 10 * id + offset;
+    let members: String = [(1, "participant"), (2, "participant"), (3, "observer")]
+        .map(|(id, role)| format!("server.{id}=127.0.0.1:{}:{}:{role}\n", port(id, 1), port(id, 2)))
+        .concat();
+    let _servers = [1, 2, 3].map(|id| {
+        let data = tempfile::tempdir().unwrap();
+        std::fs::write(data.path().join("myid"), id.to_string()).unwrap();
+        let more = format!(
+            "{members}initLimit=10\nsyncLimit=5\nadmin.serverPort={}\n{PROMETHEUS}\n\
+             metricsProvider.httpPort={}",
+            port(id, 3),
+            port(id, 4)
+        );
+        start_in(data, port(id, 0), &more)
+    });
+    [1, 2, 3].into_iter().for_each(|id| wait_until_ready(port(id, 3)));
+    let mut roles = Vec::new();
+    for id in [1, 2, 3] {
+        // A write on each server gives the families with labels their samples.
+        let connect = format!("127.0.0.1:{}", port(id, 0));
+        let mut create = Command::new(env!("CARGO_BIN_EXE_oxkeeper"));
+        create.args(["shell", "--connect", &connect, "create", &format!("/a\"b\\{id}")]);
+        let created = create.output().unwrap();
+        assert!(created.status.success(), "{created:?}");
+
+        let text = get(port(id, 4), "/metrics").unwrap().1;
+        assert!(parse(&text).keys().any(|key| key.starts_with("write_per_namespace_sum{key=")));
+        check_with_promtool(&text);
+        roles.push(get(port(id, 3), "/readyz").unwrap().1);
+    }
+    roles.sort();
+    assert_eq!(roles, ["ready: follower\n", "ready: leader\n", "ready: observer\n"]);
 }
 
 #[test]

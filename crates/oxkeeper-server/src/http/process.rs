@@ -10,29 +10,30 @@ use crate::words::MemoryLimit;
 /// Ticks a second in `/proc/self/stat` and `/proc/stat`: part of the kernel's interface.
 const TICKS: f64 = 100.0;
 
-/// What dashboards look for, and only a Java machine has.
-const NO_JAVA: &[(&str, &str)] = &[
-    ("jvm_buffer_pool_capacity_bytes", "gauge"),
-    ("jvm_buffer_pool_used_buffers", "gauge"),
-    ("jvm_buffer_pool_used_bytes", "gauge"),
-    ("jvm_classes_loaded", "gauge"),
-    ("jvm_classes_loaded_total", "counter"),
-    ("jvm_classes_unloaded_total", "counter"),
-    ("jvm_gc_collection_seconds", "summary"),
-    ("jvm_info", "gauge"),
-    ("jvm_memory_bytes_committed", "gauge"),
-    ("jvm_memory_bytes_init", "gauge"),
-    ("jvm_memory_pool_allocated_bytes_total", "counter"),
-    ("jvm_memory_pool_bytes_committed", "gauge"),
-    ("jvm_memory_pool_bytes_init", "gauge"),
-    ("jvm_memory_pool_bytes_max", "gauge"),
-    ("jvm_memory_pool_bytes_used", "gauge"),
-    ("jvm_threads_daemon", "gauge"),
-    ("jvm_threads_deadlocked", "gauge"),
-    ("jvm_threads_deadlocked_monitor", "gauge"),
-    ("jvm_threads_peak", "gauge"),
-    ("jvm_threads_started_total", "counter"),
-    ("jvm_threads_state", "gauge"),
+/// Name, type and meaning of the metrics that dashboards look for and only a JVM has.
+#[rustfmt::skip]
+const NO_JAVA: &[(&str, &str, &str)] = &[
+    ("jvm_buffer_pool_capacity_bytes", "gauge", "Capacity of the JVM's buffer pools in bytes"),
+    ("jvm_buffer_pool_used_buffers", "gauge", "Buffers in use in the JVM's buffer pools"),
+    ("jvm_buffer_pool_used_bytes", "gauge", "Bytes in use in the JVM's buffer pools"),
+    ("jvm_classes_loaded", "gauge", "Classes currently loaded in the JVM"),
+    ("jvm_classes_loaded_total", "counter", "Classes loaded since the JVM started"),
+    ("jvm_classes_unloaded_total", "counter", "Classes unloaded since the JVM started"),
+    ("jvm_gc_collection_seconds", "summary", "Time spent in garbage collection in seconds"),
+    ("jvm_info", "gauge", "Version information of the JVM"),
+    ("jvm_memory_bytes_committed", "gauge", "Committed size of the JVM's memory in bytes"),
+    ("jvm_memory_bytes_init", "gauge", "Initial size of the JVM's memory in bytes"),
+    ("jvm_memory_pool_allocated_bytes_total", "counter", "Bytes ever allocated in the JVM's memory pools"),
+    ("jvm_memory_pool_bytes_committed", "gauge", "Committed size of the JVM's memory pools in bytes"),
+    ("jvm_memory_pool_bytes_init", "gauge", "Initial size of the JVM's memory pools in bytes"),
+    ("jvm_memory_pool_bytes_max", "gauge", "Maximum size of the JVM's memory pools in bytes"),
+    ("jvm_memory_pool_bytes_used", "gauge", "Bytes in use in the JVM's memory pools"),
+    ("jvm_threads_daemon", "gauge", "Daemon threads of the JVM"),
+    ("jvm_threads_deadlocked", "gauge", "JVM threads deadlocked on monitors or locks"),
+    ("jvm_threads_deadlocked_monitor", "gauge", "JVM threads deadlocked on monitors"),
+    ("jvm_threads_peak", "gauge", "Highest number of JVM threads"),
+    ("jvm_threads_started_total", "counter", "Threads started by the JVM"),
+    ("jvm_threads_state", "gauge", "JVM threads by state"),
 ];
 
 /// What `/proc` says; what it does not say is left out.
@@ -81,8 +82,9 @@ pub(super) fn families() -> Vec<Family> {
     let used_help = "Resident memory of the process in bytes.";
     families.extend(heap("jvm_memory_bytes_used", used_help, bytes("VmRSS:")));
     families.extend(heap("jvm_memory_bytes_max", max_help, max));
-    families.extend(NO_JAVA.iter().map(|(name, kind)| {
-        let family = Family::new(*name, "always 0: there is no Java machine", kind);
+    families.extend(NO_JAVA.iter().map(|(name, kind, meaning)| {
+        let help = format!("{meaning}. Always 0: Oxkeeper does not run on Java.");
+        let family = Family::new(*name, help, kind);
         match *kind {
             "summary" => family.with("_count", Vec::new(), 0.0).with("_sum", Vec::new(), 0.0),
             _ => family.with("", Vec::new(), 0.0),

@@ -1,9 +1,10 @@
 //! The Prometheus text format, as the reference writes it: a comma behind the last label, numbers as
 //! doubles, counters without `_total`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-use super::{Metric, MetricValue};
+use super::{Metric, MetricValue, help};
 
 /// Metrics of one name.
 #[derive(Clone, Debug, PartialEq)]
@@ -64,37 +65,26 @@ const LABELLED: [(&str, &str); 10] = [
 ];
 
 impl Scrape {
-    /// The registry's metrics; the reference's help is the name again.
+    /// Groups the metrics into one family per name, in the order in which the names first appear.
+    ///
+    /// The text format allows each series once, so a metric that repeats a name and a label is
+    /// left out. That happens if a top-level znode is called `*`, like the overflow namespace.
     pub fn new(metrics: &[Metric]) -> Scrape {
-        let mut scrape = Scrape::default();
-        for metric in metrics {
-            scrape.add(metric);
+        let mut groups: Vec<Vec<&Metric>> = Vec::new();
+        let (mut indexes, mut series) = (BTreeMap::new(), BTreeSet::new());
+        for metric in metrics.iter().filter(|metric| series.insert((metric.name, &metric.label))) {
+            let index = *indexes.entry(metric.name).or_insert_with(|| {
+                groups.push(Vec::new());
+                groups.len() - 1
+            });
+            groups[index].push(metric);
         }
-        for (name, kind) in LABELLED {
-            if !scrape.families.iter().any(|family| family.name == name) {
-                scrape.families.push(Family::new(name, name, kind));
-            }
-        }
-        scrape
-    }
-
-    fn add(&mut self, metric: &Metric) {
-        let (kind, name) = match &metric.value {
-            MetricValue::Integer(_) | MetricValue::Real(_) => ("gauge", metric.name.to_owned()),
-            MetricValue::Counter(_) => ("counter", metric.name.to_owned()),
-            MetricValue::Basic(_) | MetricValue::Advanced(_) => ("summary", metric.name.to_owned()),
-            MetricValue::Times(_) => ("histogram", format!("{}_seconds", metric.name)),
+        let family = |group: &Vec<&Metric>| {
+            group.iter().fold(group[0].empty_family(), |family, metric| metric.lines(family))
         };
-        // Those of one name follow each other.
-        if self.families.last().is_none_or(|family| family.name != name) {
-            let help = match metric.help {
-                Some(help) => format!("{name}: {help}"),
-                None => name.clone(),
-            };
-            self.families.push(Family::new(name, help, kind));
-        }
-        let Some(family) = self.families.pop() else { return };
-        self.families.push(metric.lines(family));
+        let unused = LABELLED.into_iter().filter(|(name, _)| !indexes.contains_key(name));
+        let unused = unused.map(|(name, kind)| Family::new(name, help_text(name), kind));
+        Scrape { families: groups.iter().map(family).chain(unused).collect() }
     }
 
     /// Names counters as later releases do.
@@ -134,12 +124,28 @@ impl Scrape {
     }
 }
 
-/// Anybody may choose the name of a znode.
-fn escaped(label: &str) -> String {
+/// Escapes a label's value, which may be the name of a znode that a client chose.
+pub(super) fn escaped(label: &str) -> String {
     label.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
+/// A metric without a text of its own repeats its name, as in Apache ZooKeeper.
+fn help_text(name: &str) -> String {
+    help::of(name).unwrap_or_else(|| name.to_owned())
+}
+
 impl Metric {
+    fn empty_family(&self) -> Family {
+        let (kind, suffix) = match &self.value {
+            MetricValue::Integer(_) | MetricValue::Real(_) => ("gauge", ""),
+            MetricValue::Counter(_) => ("counter", ""),
+            MetricValue::Basic(_) | MetricValue::Advanced(_) => ("summary", ""),
+            MetricValue::Times(_) => ("histogram", "_seconds"),
+        };
+        let help = self.help.map_or_else(|| help_text(self.name), str::to_owned);
+        Family::new(format!("{}{suffix}", self.name), help, kind)
+    }
+
     fn lines(&self, family: Family) -> Family {
         let labels = || self.label.iter().map(|label| ("key", label.clone())).collect::<Vec<_>>();
         let with = |key, value: String| {
@@ -207,9 +213,9 @@ mod tests {
 
     fn text(metrics: &[Metric], names: &[String]) -> String {
         let text = Scrape::new(metrics).text(names);
-        // Without what has no numbers.
+        // Without the HELP lines, and without families that have no samples.
         let families = text.split("# HELP ").filter(|family| family.lines().count() > 2);
-        families.map(|family| format!("# HELP {family}")).collect()
+        families.map(|family| family.split_once('\n').unwrap().1).collect()
     }
 
     #[test]
@@ -226,22 +232,36 @@ mod tests {
         ];
         assert_eq!(
             text(&metrics, &[]),
-            "# HELP znode_count znode_count\n# TYPE znode_count gauge\nznode_count 7.0\n\
-             # HELP commit_count commit_count\n# TYPE commit_count counter\ncommit_count 0.0\n\
-             # HELP fsynctime fsynctime\n# TYPE fsynctime summary\n\
+            "# TYPE znode_count gauge\nznode_count 7.0\n\
+             # TYPE commit_count counter\ncommit_count 0.0\n\
+             # TYPE fsynctime summary\n\
              fsynctime{quantile=\"0.5\",} 2.0\nfsynctime_count 1.0\nfsynctime_sum 2.0\n\
-             # HELP readlatency readlatency\n# TYPE readlatency summary\n\
+             # TYPE readlatency summary\n\
              readlatency{quantile=\"0.5\",} NaN\nreadlatency{quantile=\"0.9\",} NaN\n\
              readlatency{quantile=\"0.99\",} NaN\nreadlatency_count 0.0\nreadlatency_sum 0.0\n\
-             # HELP quota_exceeded_error_per_namespace quota_exceeded_error_per_namespace\n\
              # TYPE quota_exceeded_error_per_namespace counter\n\
              quota_exceeded_error_per_namespace{key=\"a\\\"b\",} 1.0\n\
              quota_exceeded_error_per_namespace{key=\"c\",} 2.0\n"
         );
         assert_eq!(
             text(&metrics, &wanted("name[]=fsynctime_sum&x=1&name%5B%5D=commit%5fcount")),
-            "# HELP commit_count commit_count\n# TYPE commit_count counter\ncommit_count 0.0\n\
-             # HELP fsynctime fsynctime\n# TYPE fsynctime summary\nfsynctime_sum 2.0\n"
+            "# TYPE commit_count counter\ncommit_count 0.0\n\
+             # TYPE fsynctime summary\nfsynctime_sum 2.0\n"
+        );
+    }
+
+    #[test]
+    fn interleaved_metrics_form_one_family_per_name_and_one_sample_per_label() {
+        let metrics = [
+            Metric::integer("queue_bytes", 1).of("a"),
+            Metric::integer("queue_limit_bytes", 2).of("a"),
+            Metric::integer("queue_bytes", 3).of("b"),
+            Metric::integer("queue_bytes", 4).of("a"),
+        ];
+        assert_eq!(
+            text(&metrics, &[]),
+            "# TYPE queue_bytes gauge\nqueue_bytes{key=\"a\",} 1.0\nqueue_bytes{key=\"b\",} 3.0\n\
+             # TYPE queue_limit_bytes gauge\nqueue_limit_bytes{key=\"a\",} 2.0\n"
         );
     }
 
