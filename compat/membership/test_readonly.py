@@ -1,5 +1,6 @@
 """Read-only mode: a server that has lost its quorum still shows its tree (client-protocol.md 17.1)."""
 
+import re
 import time
 
 import pytest
@@ -93,6 +94,19 @@ def test_a_server_that_is_left_alone_becomes_read_only_after_a_while(kinds, surv
     assert server.mode() == "read-only"
     assert "zk_server_state\tread-only\n" in four_letter_word(server.client_port, "mntr")
     bring_back(group)
+
+
+def test_read_only_mode_allows_isro_and_logs_when_it_begins_and_ends(kinds, tmp_path):
+    group = Group(kinds, tmp_path, **{"4lw.commands.whitelist": "srvr"})
+    for server in group:
+        server.jvm_flags += [READ_ONLY_FLAG]
+    group.start()
+    server = group[0]
+    isolate(group, server)
+    bring_back(group)
+    if server.kind == "oxkeeper":
+        pattern = re.compile("Read-only server started.*Read-only server stopped", re.S)
+        until(lambda: pattern.search(server.log_text()), 10, "the log has both lines")
 
 
 def test_an_observer_that_is_left_alone_becomes_read_only_too(kinds, tmp_path):

@@ -14,7 +14,7 @@ use oxkeeper_node::node::FEW;
 use oxkeeper_node::{Node, PortEvent, RoleId, TreeStream};
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::quorum::Notification;
-use oxkeeper_replica::{Client, Input, Replica};
+use oxkeeper_replica::{Client, Input, Replica, Service};
 use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership};
 use parking_lot::Mutex;
 use tokio::task::{block_in_place, yield_now};
@@ -88,6 +88,8 @@ pub struct Driver {
     pub calm: Arc<AtomicBool>,
     /// The end has been asked for, and comes at this time at the latest.
     pub ends_by: Option<Instant>,
+    /// Whether the server was in read-only mode after the last step.
+    pub read_only: bool,
 }
 
 /// Disk and peers.
@@ -201,11 +203,30 @@ impl Driver {
             }
         }
         self.node.finish(now, &mut self.surroundings);
+        self.log_read_only_mode();
         // Nobody stands in for a task that is about to end.
         let calm = self.node.is_calm() && self.ends_by.is_none();
         self.calm.store(calm, Ordering::Relaxed);
         let in_time = |by: Instant| Instant::now() < by;
         self.ends_by.is_none_or(|by| in_time(by) && self.node.replica().gives_way())
+    }
+
+    /// Logs the beginning and the end of read-only mode. Tools wait for "Read-only server
+    /// started", which is Apache ZooKeeper's line.
+    fn log_read_only_mode(&mut self) {
+        let read_only = self.node.replica().service() == Service::ReadOnly;
+        match (std::mem::replace(&mut self.read_only, read_only), read_only) {
+            (false, true) => tracing::info!(
+                target: "oxkeeper_server::ReadOnlyZooKeeperServer",
+                "Read-only server started"
+            ),
+            (true, false) => tracing::info!(
+                target: "oxkeeper_server::ReadOnlyZooKeeperServer",
+                "Read-only server stopped: read-only clients are disconnected, and this member is \
+                 rejoining the ensemble"
+            ),
+            _ => {}
+        }
     }
 
     /// Lets queued log writes finish, and closes the peers' connections.

@@ -352,7 +352,14 @@ impl Server {
         let surroundings =
             Surroundings { disk, election, peers, writers, clients: plain.clone(), me };
         let clients = std::iter::once(plain).chain(secure).collect();
-        let driver = Driver { node, clock, surroundings, calm: Arc::default(), ends_by: None };
+        let driver = Driver {
+            node,
+            clock,
+            surroundings,
+            calm: Arc::default(),
+            ends_by: None,
+            read_only: false,
+        };
         let events = mailbox.clone();
         let driver = runtime.spawn(driver::run(driver, events));
         http.show(inspector, port.clone(), queue);

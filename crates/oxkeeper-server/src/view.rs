@@ -103,13 +103,14 @@ struct Role {
 impl Inspector {
     /// For a server with this configuration.
     pub fn new(
-        config: ServerConfig,
+        mut config: ServerConfig,
         mailbox: Arc<Mailbox<Event>>,
         disk: Arc<DiskStats>,
         clock: Clock,
         certificates: Vec<Arc<Followed>>,
         admin: Arc<AdminStats>,
     ) -> Inspector {
+        config.words = config.words.with_read_only_mode(config.rules.read_only_mode);
         let trace_mask = AtomicI64::new(words::DEFAULT_TRACE_MASK);
         Inspector { config, mailbox, disk, clock, certificates, admin, trace_mask }
     }

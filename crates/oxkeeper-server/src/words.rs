@@ -110,6 +110,15 @@ impl Whitelist {
         Whitelist { all: names.contains("*"), names }
     }
 
+    /// Adds `isro` if read-only mode is enabled, as Apache ZooKeeper does. Read-only clients poll
+    /// it to find a server that accepts writes.
+    pub fn with_read_only_mode(mut self, enabled: bool) -> Whitelist {
+        if enabled {
+            self.names.insert(Word::Isro.name().to_owned());
+        }
+        self
+    }
+
     /// May this word be answered?
     pub fn allows(&self, word: Word) -> bool {
         self.all || matches!(word, Word::Srvr | Word::Oxst) || self.names.contains(word.name())

@@ -364,6 +364,15 @@ fn envi_tells_the_version_that_kazoo_parses() {
 }
 
 #[test]
+fn read_only_mode_adds_isro_to_any_whitelist() {
+    for setting in [None, Some(""), Some("ruok")] {
+        let whitelist = |enabled| Whitelist::parse(setting).with_read_only_mode(enabled);
+        assert!(whitelist(true).allows(Word::Isro) && !whitelist(true).allows(Word::Mntr));
+        assert!(!whitelist(false).allows(Word::Isro));
+    }
+}
+
+#[test]
 fn only_srvr_is_allowed_without_a_setting() {
     let sample = Sample::new();
     let refused = |setting: Option<&str>, word: Word| {
