@@ -48,6 +48,44 @@ tests:
         summary: The ensemble in a does not have exactly one leader.
         description: None is an election that does not end. Two for longer than a scrape are two ensembles.
         runbook: docs/operations.md, "No quorum"
+- name: a standalone server (a) and an ensemble of one (b) are healthy
+  interval: 15s
+  input_series:
+  - {series: 'up{job="zk", namespace="a", pod="zk-0"}', values: 1x40}
+  - {series: 'up{job="zk", namespace="b", pod="zk-0"}', values: 1x40}
+  - {series: 'quorum_size{job="zk", namespace="b", pod="zk-0"}', values: 1x40}
+  - {series: 'leader_uptime{job="zk", namespace="b", pod="zk-0"}', values: 1+1x40}
+  - {series: 'synced_followers{job="zk", namespace="b", pod="zk-0"}', values: 0x40}
+  promql_expr_test:
+  - {expr: ALERTS, eval_time: 9m, exp_samples: []}
+- name: an ensemble that is scaled down from three members to one is healthy
+  interval: 15s
+  input_series:
+  - {series: 'up{job="zk", namespace="a", pod="zk-0"}', values: 1x40}
+  - {series: 'up{job="zk", namespace="a", pod="zk-1"}', values: 1x8 stale}
+  - {series: 'up{job="zk", namespace="a", pod="zk-2"}', values: 1x8 stale}
+  - {series: 'quorum_size{job="zk", namespace="a", pod="zk-0"}', values: 3x4 1x36}
+  - {series: 'leader_uptime{job="zk", namespace="a", pod="zk-0"}', values: 1+1x40}
+  - {series: 'synced_followers{job="zk", namespace="a", pod="zk-0"}', values: 2x4 0x36}
+  promql_expr_test:
+  - {expr: ALERTS, eval_time: 9m, exp_samples: []}
+- name: the last pod of three has no leader (a), two servers run standalone (b), and all members are down (c)
+  interval: 15s
+  input_series:
+  - {series: 'up{job="zk", namespace="a", pod="zk-0"}', values: 1x40}
+  - {series: 'quorum_size{job="zk", namespace="a", pod="zk-0"}', values: 3x40}
+  - {series: 'up{job="zk", namespace="b", pod="zk-0"}', values: 1x40}
+  - {series: 'up{job="zk", namespace="b", pod="zk-1"}', values: 1x40}
+  - {series: 'up{job="zk", namespace="c", pod="zk-0"}', values: 1x4 0x36}
+  - {series: 'quorum_size{job="zk", namespace="c", pod="zk-0"}', values: 3x4 stale}
+  promql_expr_test:
+  - expr: count by (alertname, namespace) (ALERTS{alertstate="firing", severity="critical"})
+    eval_time: 9m
+    exp_samples:
+    - {labels: '{alertname="ZooKeeperNotOneLeader", namespace="a"}', value: 1}
+    - {labels: '{alertname="ZooKeeperMajorityDown", namespace="a"}', value: 1}
+    - {labels: '{alertname="ZooKeeperNotOneLeader", namespace="b"}', value: 1}
+    - {labels: '{alertname="ZooKeeperMajorityDown", namespace="c"}', value: 1}
 - name: writes become slow late in the life of a server, and fast again
   interval: 15s
   input_series:

@@ -7,6 +7,7 @@
 Source: docs/spec/kubernetes.md 1, 2, 6, 7, 8, 10, 11, docs/spec/operations.md 4.
 """
 
+import functools
 import http.server
 import itertools
 import json
@@ -32,9 +33,12 @@ SNAPSHOTS = pathlib.Path(__file__).parent / "snapshots"
 HELM = os.environ.get("HELM") or shutil.which("helm")
 KUBECTL = shutil.which("kubectl")
 # Flags of start-zookeeper that the specification names in a sentence, and ours.
-OUR_FLAGS = {"--admin_port", "--metrics_port", "--log_format"}
+OUR_FLAGS = {"--admin_port", "--metrics_port", "--log_format", "--quorum_sasl", "--quorum_principal"}
 # What Prometheus and kubelet measure of us.
 FOREIGN = {"up", "kubelet_volume_stats_available_bytes", "kubelet_volume_stats_capacity_bytes"}
+SCALING = "scaling.enabled=true,scaling.passwordSecret=zk-super"
+SASL = "sasl.jaasSecret=zk-jaas,sasl.clients=required"
+KERBEROS = f"{SASL},sasl.kerberos.keytabSecret=zk-keytab,sasl.kerberos.configMap=krb5"
 
 KUSTOMIZATIONS = sorted(
     str(file.parent.relative_to(PRODUCTION))
@@ -54,16 +58,18 @@ def run(*words):
 
 def helm(*words):
     if not HELM:
-        pytest.skip("helm is not here: `go install helm.sh/helm/v3/cmd/helm@v3.19.0`")
+        pytest.skip("helm is not here: `cargo xtask test deploy` installs it")
     return subprocess.run([HELM, *words], capture_output=True, text=True, timeout=120)
 
 
+@functools.cache
 def rendered(values):
     done = helm("template", "zk", str(CHART), "--kube-version", "1.30.0", "-f", str(CHART / f"ci/{values}-values.yaml"))
     assert done.returncode == 0, done.stderr
     return done.stdout
 
 
+@functools.cache
 def text(name):
     if name == "tutorial":
         return TUTORIAL.read_text()
@@ -184,6 +190,17 @@ def test_ports_of_services_policies_and_probes_are_ports_of_the_container(name):
     for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
         if "httpGet" in container.get(probe, {}):
             assert container[probe]["httpGet"]["port"] in ports
+
+
+@pytest.mark.parametrize("name", [name for name in PRODUCTION_SETS if name != "helm:small"])
+def test_members_reach_each_other_on_the_quorum_election_and_client_ports(name):
+    stateful, _, spec = pod(name)
+    ports = {one["name"]: one["containerPort"] for one in spec["containers"][0]["ports"]}
+    members = [{"podSelector": stateful["spec"]["selector"]}]
+    (policy,) = of_kind(name, "NetworkPolicy")
+    for direction, side in (("ingress", "from"), ("egress", "to")):
+        (rule,) = [rule for rule in policy["spec"][direction] if rule.get(side) == members]
+        assert {one["port"] for one in rule["ports"]} == {ports["server"], ports["leader-election"], ports["client"]}
 
 
 @pytest.mark.parametrize("name", SETS)
@@ -323,7 +340,10 @@ def test_the_rendering_is_the_one_on_record(values, request):
     if request.config.getoption("--update"):
         snapshot.parent.mkdir(exist_ok=True)
         snapshot.write_text(found)
-    assert snapshot.read_text() == found, "after a wanted change: python -m pytest deploy/tests --update"
+    # Helm 4 puts blank lines between documents where Helm 3 does not.
+    assert list(filter(None, snapshot.read_text().splitlines())) == list(filter(None, found.splitlines())), (
+        "after a wanted change: python -m pytest deploy/tests --update"
+    )
 
 
 @pytest.mark.parametrize(
@@ -347,6 +367,14 @@ def test_the_rendering_is_the_one_on_record(values, request):
         ("tls.mode=only", "set tls.issuerRef"),
         ("tls.mode=only,tls.secret=a,tls.issuerRef.name=b", "one of them"),
         ("tls.mode=only,tls.secret=a,scaling.enabled=true,scaling.passwordSecret=b", "Use tls.mode=both"),
+        ("sasl.clients=required", "set sasl.jaasSecret"),
+        ("sasl.jaasSecret=a", "set sasl.clients or sasl.quorum"),
+        ("sasl.jaasSecret=a,sasl.quorum=yes", "/sasl/quorum"),
+        (f"{SASL},sasl.kerberos.keytabSecret=b", "set sasl.kerberos.configMap"),
+        (f"{SASL},sasl.kerberos.configMap=b", "set sasl.kerberos.keytabSecret"),
+        (f"{KERBEROS},{SCALING},sasl.kerberos.quorumPrincipal=zk/_HOST", "not a member yet"),
+        (f"{SASL},extraEnv[0].name=SERVER_JVMFLAGS", "into server.properties"),
+        ("extraVolumes[0].name=datadir", "datadir is reserved"),
     ],
 )
 def test_a_wrong_value_is_refused_by_its_name(wrong, named):
@@ -373,24 +401,37 @@ class Cluster(http.server.BaseHTTPRequestHandler):
 
     members = 3
     started_by = ["start-zookeeper"]
+    # Helm 4 looks up every kind that the chart renders.
+    kinds = {
+        "v1": {"Service": "services", "ServiceAccount": "serviceaccounts"},
+        "apps/v1": {"StatefulSet": "statefulsets"},
+        "policy/v1": {"PodDisruptionBudget": "poddisruptionbudgets"},
+        "networking.k8s.io/v1": {"NetworkPolicy": "networkpolicies"},
+    }
 
     def do_GET(self):
-        group = {"groupVersion": "apps/v1", "version": "v1"}
-        kind = {"name": "statefulsets", "kind": "StatefulSet", "namespaced": True, "verbs": ["get"]}
-        one = {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "zk"}}
+        metadata = {
+            "name": "zk",
+            "labels": {"app.kubernetes.io/managed-by": "Helm"},
+            "annotations": {"meta.helm.sh/release-name": "zk", "meta.helm.sh/release-namespace": "west"},
+        }
+        one = {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata}
         template = {"spec": {"containers": [{"name": "kubernetes-zookeeper", "command": self.started_by}]}}
         answers = {
             "/version": {"major": "1", "minor": "34", "gitVersion": "v1.34.0"},
             "/api": {"kind": "APIVersions", "versions": ["v1"]},
-            "/api/v1": {"kind": "APIResourceList", "groupVersion": "v1", "resources": []},
-            "/apis": {
-                "kind": "APIGroupList",
-                "groups": [{"name": "apps", "versions": [group], "preferredVersion": group}],
-            },
-            "/apis/apps/v1": {"kind": "APIResourceList", "groupVersion": "apps/v1", "resources": [kind]},
+            "/apis": {"kind": "APIGroupList", "groups": []},
             "/apis/apps/v1/namespaces/west/statefulsets/zk": one
             | {"spec": {"replicas": self.members, "template": template}},
         }
+        for version, kinds in self.kinds.items():
+            listed = [{"name": name, "kind": kind, "namespaced": True, "verbs": ["get"]} for kind, name in kinds.items()]
+            path = "/api/v1" if version == "v1" else f"/apis/{version}"
+            answers[path] = {"kind": "APIResourceList", "groupVersion": version, "resources": listed}
+            if version != "v1":
+                only = {"groupVersion": version, "version": "v1"}
+                group = {"name": version.removesuffix("/v1"), "versions": [only], "preferredVersion": only}
+                answers["/apis"]["groups"].append(group)
         found = answers.get(self.path.split("?")[0])
         body = json.dumps(found or {"kind": "Status", "status": "Failure", "reason": "NotFound", "code": 404}).encode()
         self.send_response(200 if found else 404)
@@ -422,6 +463,7 @@ def upgrade(tmp_path, values, **cluster):
             )
         )
         words = ["--dry-run=server", "--kubeconfig", str(config), "-n", "west", "--set", values]
+        words.append("--disable-openapi-validation")
         done = helm("template", "zk", str(CHART), "--kube-version", "1.30.0", *words)
         server.shutdown()
     return done
@@ -434,6 +476,76 @@ def test_the_number_of_members_of_an_ensemble_that_runs_cannot_be_changed(tmp_pa
         assert done.returncode != 0 and f"the ensemble has {members} members" in done.stderr, done.stderr
     else:
         assert done.returncode == 0 and f"--servers={wanted}\n" in done.stdout, done.stderr
+
+
+SCALABLE = ["start-zookeeper", "--servers=3", "--reconfig=true"]
+
+
+@pytest.mark.parametrize("members, wanted", [(3, 5), (5, 3)])
+def test_with_scaling_the_number_of_pods_changes_and_no_pod_restarts(tmp_path, members, wanted):
+    def stateful_set(replicas):
+        done = upgrade(tmp_path, f"{SCALING},replicas={replicas}", members=members, started_by=SCALABLE)
+        assert done.returncode == 0, done.stderr
+        return next(one for one in yaml.safe_load_all(done.stdout) if one and one["kind"] == "StatefulSet")["spec"]
+
+    assert stateful_set(wanted) == stateful_set(members) | {"replicas": wanted}
+
+
+@pytest.mark.parametrize(
+    "started_by, values, named",
+    [
+        (SCALABLE[:2], f"{SCALING},replicas=5", "Roll out scaling.enabled first"),
+        (SCALABLE[:2], f"{SCALING},scaling.firstMembers=1", "scaling.firstMembers must be 3"),
+        (SCALABLE, f"{SCALING},replicas=5,scaling.firstMembers=5", "scaling.firstMembers must be 3"),
+        (SCALABLE, "replicas=5", "--reuse-values"),
+        (SCALABLE[:2], f"{SASL},sasl.quorum=login", "the members are at disabled"),
+        ([*SCALABLE[:2], "--quorum_sasl=required"], "replicas=3", "the members are at required"),
+    ],
+)
+def test_an_upgrade_that_would_split_the_ensemble_is_refused(tmp_path, started_by, values, named):
+    done = upgrade(tmp_path, values, started_by=started_by)
+    assert done.returncode != 0 and named in done.stderr, done.stderr
+
+
+def test_scaling_and_the_first_step_of_quorum_sasl_can_be_turned_on_while_the_ensemble_runs(tmp_path):
+    done = upgrade(tmp_path, f"{SCALING},{SASL},sasl.quorum=accept", started_by=SCALABLE[:2])
+    assert "--reconfig=true\n" in done.stdout and "--quorum_sasl=accept\n" in done.stdout, done.stderr
+
+
+def environment(values):
+    done = helm("template", "zk", str(CHART), "--kube-version", "1.30.0", "--set", values)
+    assert done.returncode == 0, done.stderr
+    (stateful,) = [one for one in yaml.safe_load_all(done.stdout) if one and one["kind"] == "StatefulSet"]
+    return {one["name"]: one.get("value") for one in stateful["spec"]["template"]["spec"]["containers"][0]["env"]}
+
+
+@pytest.mark.parametrize("name", ["helm:sasl", "helm:everything"])
+def test_every_sasl_file_that_the_server_and_the_tools_are_given_is_mounted(name):
+    spec = pod(name)[2]
+    (volume,) = [one for one in spec["volumes"] if one["name"] == "sasl"]
+    sources = [source for one in volume["projected"]["sources"] for source in one.values()]
+    mounted = {item["path"] for source in sources for item in source["items"]}
+    variables = {one["name"]: one.get("value") for one in spec["containers"][0]["env"]}
+    assert set(re.findall(r"/etc/zookeeper/sasl/([\w.]+)", str(variables))) == mounted - {"zookeeper.keytab"}
+    assert "-Dzookeeper.sessionRequireClientSASLAuth=true" in variables["SERVER_JVMFLAGS"].split()
+    assert "OXKEEPER_JAAS" in variables, "`oxkeeper members scale` must log in"
+
+
+def test_own_properties_and_variables_win_over_those_of_sasl():
+    own = r"server.properties.zookeeper\.sasl\.serverconfig=Own,extraEnv[0].name=OXKEEPER_JAAS,extraEnv[0].value=/own"
+    variables = environment(f"{SASL},{own}")
+    assert re.findall(r"serverconfig=(\S+)", variables["SERVER_JVMFLAGS"]) == ["Own"]
+    assert variables["OXKEEPER_JAAS"] == "/own"
+
+
+def test_the_scale_command_finds_a_client_port_that_is_not_the_default():
+    assert environment(f"{SCALING},ports.client=2281")["OXKEEPER_CONNECT"] == "127.0.0.1:2281"
+
+
+def test_the_values_of_a_release_from_before_sasl_still_render():
+    """`helm upgrade --reuse-values` does not add the defaults of new values."""
+    absent = "sasl=null,extraVolumes=null,extraVolumeMounts=null,networkPolicy.extraEgress=null"
+    assert list(environment(f"{SCALING},{absent}")) == ["ZK_SUPER_PASSWORD"]
 
 
 @pytest.mark.parametrize(

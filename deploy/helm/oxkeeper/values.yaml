@@ -45,6 +45,25 @@ tls:
   # ConfigMap with ca.crt, in place of the one above: several authorities, while one follows the other.
   trustBundle: ""
 
+# Logins by password (DIGEST-MD5) or Kerberos. The files are mounted in /etc/zookeeper/sasl.
+sasl:
+  jaasSecret: ""     # Secret with the JAAS file
+  jaasKey: jaas.conf # its key in that Secret
+  # Key of a second JAAS file in that Secret, for commands that run in the pods. Empty: they use the first file.
+  toolsJaasKey: ""
+  # disabled, optional or required. Logins need the section Server. With required, the server refuses clients that do
+  # not log in, and commands in the pods, such as `oxkeeper members scale`, log in with the section Client.
+  clients: disabled
+  # Logins between members, with the sections QuorumServer and QuorumLearner: disabled, accept, login or required.
+  # A new ensemble starts with required. A running one takes one step per `helm upgrade` and rollout.
+  quorum: disabled
+  # Kerberos needs the image with the tag suffix -kerberos. In the JAAS file, ${pod.host} is the pod's name in DNS.
+  kerberos:
+    keytabSecret: ""     # Secret with a keytab for all pods, mounted as /etc/zookeeper/sasl/zookeeper.keytab
+    keytabKey: zookeeper.keytab
+    configMap: ""        # ConfigMap with the key krb5.conf
+    quorumPrincipal: ""  # quorum.auth.kerberos.servicePrincipal, such as zkquorum/_HOST
+
 # zoo.cfg
 server:
   tickTime: 2000     # ms
@@ -99,6 +118,8 @@ priorityClassName: ""
 podAnnotations: {}
 podLabels: {}
 extraEnv: []             # [{name: …, value: …}]
+extraVolumes: []         # volumes of the pod: [{name: …, secret: {secretName: …}}]
+extraVolumeMounts: []    # mounts of the server's container: [{name: …, mountPath: …}]
 
 serviceAccount:
   create: true
@@ -112,6 +133,8 @@ networkPolicy:
   # Who may scrape and ask for health: a list of NetworkPolicy peers. Empty: namespaces labelled
   # zookeeper-monitoring=true.
   monitoring: []
+  # More NetworkPolicy egress rules, for example for a server with certificate revocation lists.
+  extraEgress: []
 
 # For the Prometheus operator: one of the two monitors, and the alerts, which look for its job.
 podMonitor: {enabled: false, interval: 30s, labels: {}}

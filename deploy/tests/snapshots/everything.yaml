@@ -58,6 +58,15 @@ spec:
       protocol: UDP
     - port: 53
       protocol: TCP
+  # The Kerberos KDC, wherever it is.
+  - ports:
+    - port: 88
+      protocol: UDP
+    - port: 88
+      protocol: TCP
+  - ports:
+    - port: 80
+      protocol: TCP
   # Peers. Without this rule a policy that denies the rest looks like an election that never ends.
   - to:
     - podSelector:
@@ -1115,6 +1124,8 @@ spec:
         - --log_format=pattern
         - --cluster_domain=cluster.local
         - --tls=both
+        - --quorum_sasl=required
+        - --quorum_principal=zkquorum/coordination-0.coordination-hs.default.svc.cluster.local
         - "--whitelist=srvr,ruok,mntr"
         env:
         - name: ZK_SUPER_PASSWORD
@@ -1122,6 +1133,22 @@ spec:
             secretKeyRef:
               name: zk-super
               key: password
+        - name: POD_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: SERVER_JVMFLAGS
+          value: "-Djava.security.auth.login.config=/etc/zookeeper/sasl/jaas.conf -Djava.security.krb5.conf=/etc/zookeeper/sasl/krb5.conf -Dpod.host=$(POD_NAME).coordination-hs.default.svc.cluster.local -Dzookeeper.authProvider.sasl=org.apache.zookeeper.server.auth.SASLAuthenticationProvider -Dzookeeper.sasl.serverconfig=Server -Dzookeeper.sessionRequireClientSASLAuth=true"
+        - name: CLIENT_JVMFLAGS
+          value: "-Djava.security.auth.login.config=/etc/zookeeper/sasl/tools.conf"
+        - name: KRB5RCACHEDIR
+          value: "/tmp"
+        - name: KRB5_CONFIG
+          value: "/etc/zookeeper/sasl/krb5.conf"
+        - name: OXKEEPER_CONNECT
+          value: "$(POD_NAME).coordination-hs.default.svc.cluster.local:2181"
+        - name: OXKEEPER_JAAS
+          value: "/etc/zookeeper/sasl/tools.conf"
         - name: TZ
           value: UTC
         ports:
@@ -1182,6 +1209,11 @@ spec:
         - name: tls
           mountPath: /etc/zookeeper/tls
           readOnly: true
+        - name: sasl
+          mountPath: /etc/zookeeper/sasl
+          readOnly: true
+        - mountPath: /var/log/zookeeper
+          name: audit
       volumes:
       # Generated at each start.
       - name: conf
@@ -1204,6 +1236,27 @@ spec:
               name: authorities
               items:
               - {key: ca.crt, path: ca.crt}
+      # The server reads the JAAS file when it starts: restart the pods after changing it.
+      - name: sasl
+        projected:
+          defaultMode: 0440
+          sources:
+          - secret:
+              name: "coordination-jaas"
+              items:
+              - {key: "jaas.conf", path: jaas.conf}
+              - {key: "tools.conf", path: tools.conf}
+          - secret:
+              name: "coordination-keytab"
+              items:
+              - {key: "zookeeper.keytab", path: zookeeper.keytab}
+          - configMap:
+              name: "krb5"
+              items:
+              - {key: krb5.conf, path: krb5.conf}
+      - emptyDir:
+          sizeLimit: 1Gi
+        name: audit
   volumeClaimTemplates:
   - metadata:
       name: datadir
@@ -1273,10 +1326,11 @@ spec:
         description: All members are gone, or Prometheus does not reach port 7000 (network policy, PodMonitor).
         runbook: docs/operations.md, "No quorum"
     - alert: ZooKeeperMajorityDown
-      # The size that the ensemble last reported, as nobody may be left to report it.
+      # Earlier sizes count only if no member is left to report one: the ensemble may have been scaled down.
       expr: |
         sum by (namespace) (up{job="coordination"})
-          <= max by (namespace) (max_over_time(quorum_size{job="coordination"}[1h])) / 2
+          <= (max by (namespace) (quorum_size{job="coordination"})
+            or max by (namespace) (last_over_time(quorum_size{job="coordination"}[1h]))) / 2
       for: 1m
       labels:
         severity: critical
@@ -1285,8 +1339,10 @@ spec:
         description: Without a majority nothing can be written or read.
         runbook: docs/operations.md, "No quorum"
     - alert: ZooKeeperNotOneLeader
+      # A single replica is a standalone server, which has no leader and reports no quorum_size.
       expr: |
         count by (namespace) (up{job="coordination"} == 1)
+          and on (namespace) (count by (namespace) (up{job="coordination"}) > 1 or count by (namespace) (quorum_size{job="coordination"}))
           unless on (namespace) count by (namespace) (leader_uptime{job="coordination"} > 0) == 1
       for: 1m
       labels:

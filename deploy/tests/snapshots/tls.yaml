@@ -429,10 +429,11 @@ spec:
         description: All members are gone, or Prometheus does not reach port 7000 (network policy, PodMonitor).
         runbook: docs/operations.md, "No quorum"
     - alert: ZooKeeperMajorityDown
-      # The size that the ensemble last reported, as nobody may be left to report it.
+      # Earlier sizes count only if no member is left to report one: the ensemble may have been scaled down.
       expr: |
         sum by (namespace) (up{job="zk"})
-          <= max by (namespace) (max_over_time(quorum_size{job="zk"}[1h])) / 2
+          <= (max by (namespace) (quorum_size{job="zk"})
+            or max by (namespace) (last_over_time(quorum_size{job="zk"}[1h]))) / 2
       for: 1m
       labels:
         severity: critical
@@ -441,8 +442,10 @@ spec:
         description: Without a majority nothing can be written or read.
         runbook: docs/operations.md, "No quorum"
     - alert: ZooKeeperNotOneLeader
+      # A single replica is a standalone server, which has no leader and reports no quorum_size.
       expr: |
         count by (namespace) (up{job="zk"} == 1)
+          and on (namespace) (count by (namespace) (up{job="zk"}) > 1 or count by (namespace) (quorum_size{job="zk"}))
           unless on (namespace) count by (namespace) (leader_uptime{job="zk"} > 0) == 1
       for: 1m
       labels:

@@ -14,6 +14,8 @@ networkPolicy:
     podSelector: {matchLabels: {zookeeper-client: "true"}}
   monitoring:
   - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
+  extraEgress:
+  - ports: [{port: 80, protocol: TCP}]
 nodeSelector: {disk: ssd}
 tolerations:
 - {key: dedicated, operator: Equal, value: coordination, effect: NoSchedule}
@@ -21,5 +23,18 @@ podLabels: {team: infra}
 podAnnotations: {example.com/owner: infra}
 extraEnv:
 - {name: TZ, value: UTC}
+extraVolumes:
+- {name: audit, emptyDir: {sizeLimit: 1Gi}}
+extraVolumeMounts:
+- {name: audit, mountPath: /var/log/zookeeper}
+sasl:
+  jaasSecret: coordination-jaas
+  toolsJaasKey: tools.conf
+  clients: required
+  quorum: required
+  kerberos:
+    keytabSecret: coordination-keytab
+    configMap: krb5
+    quorumPrincipal: zkquorum/coordination-0.coordination-hs.default.svc.cluster.local
 serviceAccount: {annotations: {example.com/role: none}}
 server: {extraFlags: ["--whitelist=srvr,ruok,mntr"]}

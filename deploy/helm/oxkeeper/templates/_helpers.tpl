@@ -37,13 +37,6 @@ could get one name. */}}
 {{- fail (printf "server.minSessionTimeout (%d) is more than server.maxSessionTimeout (%d)" (int64 .minSessionTimeout) (int64 .maxSessionTimeout)) -}}
 {{- end -}}
 {{- end -}}
-{{- if .Values.server.properties -}}
-{{- range .Values.extraEnv -}}
-{{- if eq .name "SERVER_JVMFLAGS" -}}
-{{- fail "extraEnv: server.properties are in SERVER_JVMFLAGS already; write all of them there" -}}
-{{- end -}}
-{{- end -}}
-{{- end -}}
 {{- if and .Values.podMonitor.enabled .Values.serviceMonitor.enabled -}}
 {{- fail "podMonitor and serviceMonitor would both scrape each member, and the alerts would count it twice: enable one" -}}
 {{- end -}}
@@ -53,25 +46,13 @@ could get one name. */}}
 {{- if le (int .Values.terminationGracePeriodSeconds) (int .Values.preStopSleepSeconds) -}}
 {{- fail "terminationGracePeriodSeconds must be more than preStopSleepSeconds, which is a part of it" -}}
 {{- end -}}
-{{- /* Empty when no cluster is asked. A set of no pods is one that was stopped for the change. */ -}}
-{{- $found := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "oxkeeper.fullname" .) -}}
-{{- if $found -}}
-{{- $now := int $found.spec.replicas -}}
-{{- if and (ne $now 0) (ne $now (int .Values.replicas)) -}}
-{{- fail (printf "replicas: the ensemble has %d members; %d rolled out one by one could make two majorities. Stop it first (docs/kubernetes/production.md, \"Changing the number of members\")" $now (int .Values.replicas)) -}}
-{{- end -}}
-{{- $steps := dict "plain" 0 "accept" 1 "both" 2 "only" 3 -}}
-{{- $was := "plain" -}}
-{{- range dig "spec" "template" "spec" "containers" (list) $found -}}
-{{- range .command -}}
-{{- if hasPrefix "--tls=" . -}}{{- $was = trimPrefix "--tls=" . -}}{{- end -}}
+{{- range .Values.extraVolumes -}}
+{{- if has .name (list "datadir" "logdir" "conf" "tmp" "tls" "sasl") -}}
+{{- fail (printf "extraVolumes: the name %s is reserved for a volume of the chart" .name) -}}
 {{- end -}}
 {{- end -}}
-{{- $far := sub (get $steps .Values.tls.mode) (get $steps $was) -}}
-{{- if and (ne $now 0) (or (gt $far 1) (lt $far -1)) -}}
-{{- fail (printf "tls.mode: the members are at %s, and would not understand those at %s. Go step by step: plain, accept, both, only" $was .Values.tls.mode) -}}
-{{- end -}}
-{{- end -}}
+{{- include "oxkeeper.checkSasl" . -}}
+{{- include "oxkeeper.checkUpgrade" . -}}
 {{- end -}}
 
 {{/* What selects the pods. Never more than this: selectors cannot be changed. */}}

@@ -59,6 +59,17 @@ spec:
       protocol: UDP
     - port: 53
       protocol: TCP
+  {{- if (include "oxkeeper.sasl" . | fromYaml).kerberos.keytabSecret }}
+  # The Kerberos KDC, wherever it is.
+  - ports:
+    - port: 88
+      protocol: UDP
+    - port: 88
+      protocol: TCP
+  {{- end }}
+  {{- with .Values.networkPolicy.extraEgress }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
   # Peers. Without this rule a policy that denies the rest looks like an election that never ends.
   - to:
     - podSelector:

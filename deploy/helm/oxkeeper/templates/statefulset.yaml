@@ -2,6 +2,7 @@
 {{- $name := include "oxkeeper.fullname" . }}
 {{- $server := .Values.server }}
 {{- $tls := ne .Values.tls.mode "plain" }}
+{{- $sasl := include "oxkeeper.sasl" . | fromYaml }}
 {{- $probe := ternary "{port: admin, scheme: HTTPS" "{port: admin" (eq .Values.tls.mode "only") }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -137,29 +138,18 @@ spec:
         {{- if $tls }}
         - --tls={{ .Values.tls.mode }}
         {{- end }}
+        {{- if ne $sasl.quorum "disabled" }}
+        - --quorum_sasl={{ $sasl.quorum }}
+        {{- end }}
+        {{- with $sasl.kerberos.quorumPrincipal }}
+        - --quorum_principal={{ . }}
+        {{- end }}
         {{- range $server.extraFlags }}
         - {{ . | quote }}
         {{- end }}
-        {{- if or $server.properties .Values.extraEnv .Values.scaling.enabled }}
+        {{- with include "oxkeeper.env" . | trim }}
         env:
-        {{- if .Values.scaling.enabled }}
-        - name: ZK_SUPER_PASSWORD
-          valueFrom:
-            secretKeyRef:
-              name: {{ .Values.scaling.passwordSecret }}
-              key: password
-        {{- end }}
-        {{- with $server.properties }}
-        - name: SERVER_JVMFLAGS
-          {{- $words := list }}
-          {{- range $key, $value := . }}
-          {{- $words = append $words (printf "-D%s=%s" $key $value) }}
-          {{- end }}
-          value: {{ join " " $words | quote }}
-        {{- end }}
-        {{- with .Values.extraEnv }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- . | nindent 8 }}
         {{- end }}
         ports:
         - name: client
@@ -217,6 +207,14 @@ spec:
           mountPath: /etc/zookeeper/tls
           readOnly: true
         {{- end }}
+        {{- if $sasl.jaasSecret }}
+        - name: sasl
+          mountPath: /etc/zookeeper/sasl
+          readOnly: true
+        {{- end }}
+        {{- with .Values.extraVolumeMounts }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       volumes:
       # Generated at each start.
       - name: conf
@@ -242,6 +240,33 @@ spec:
               items:
               {{- end }}
               - {key: ca.crt, path: ca.crt}
+      {{- end }}
+      {{- if $sasl.jaasSecret }}
+      # The server reads the JAAS file when it starts: restart the pods after changing it.
+      - name: sasl
+        projected:
+          defaultMode: 0440
+          sources:
+          - secret:
+              name: {{ quote $sasl.jaasSecret }}
+              items:
+              - {key: {{ quote $sasl.jaasKey }}, path: jaas.conf}
+              {{- with $sasl.toolsJaasKey }}
+              - {key: {{ quote . }}, path: tools.conf}
+              {{- end }}
+          {{- if $sasl.kerberos.keytabSecret }}
+          - secret:
+              name: {{ quote $sasl.kerberos.keytabSecret }}
+              items:
+              - {key: {{ quote $sasl.kerberos.keytabKey }}, path: zookeeper.keytab}
+          - configMap:
+              name: {{ quote $sasl.kerberos.configMap }}
+              items:
+              - {key: krb5.conf, path: krb5.conf}
+          {{- end }}
+      {{- end }}
+      {{- with .Values.extraVolumes }}
+      {{- toYaml . | nindent 6 }}
       {{- end }}
   volumeClaimTemplates:
   {{- include "oxkeeper.claim" (dict "name" "datadir" "volume" .Values.storage.data) | nindent 2 }}

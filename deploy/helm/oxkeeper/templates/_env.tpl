@@ -1,0 +1,47 @@
+{{/* The environment of the server's container as a YAML list, or nothing. server.properties and
+extraEnv take precedence over what the chart derives from other values. */}}
+{{- define "oxkeeper.env" -}}
+{{- $sasl := include "oxkeeper.sasl" . | fromYaml -}}
+{{- $properties := include "oxkeeper.saslProperties" . | fromYaml -}}
+{{- range $key, $value := .Values.server.properties -}}
+{{- $_ := set $properties $key $value -}}
+{{- end -}}
+{{- $variables := include "oxkeeper.saslVariables" . | fromYaml -}}
+{{- if and .Values.scaling.enabled (ne (int .Values.ports.client) 2181) (not $variables.OXKEEPER_CONNECT) -}}
+{{- $_ := set $variables "OXKEEPER_CONNECT" (printf "127.0.0.1:%d" (int .Values.ports.client)) -}}
+{{- end -}}
+{{- range .Values.extraEnv -}}
+{{- if and $properties (eq .name "SERVER_JVMFLAGS") -}}
+{{- fail "extraEnv: the chart sets SERVER_JVMFLAGS for server.properties and sasl. Put all properties into server.properties" -}}
+{{- end -}}
+{{- $_ := unset $variables .name -}}
+{{- end -}}
+{{- if .Values.scaling.enabled }}
+- name: ZK_SUPER_PASSWORD
+  valueFrom:
+    secretKeyRef:
+      name: {{ .Values.scaling.passwordSecret }}
+      key: password
+{{- end }}
+{{- if $sasl.kerberos.keytabSecret }}
+- name: POD_NAME
+  valueFrom:
+    fieldRef:
+      fieldPath: metadata.name
+{{- end }}
+{{- with $properties }}
+- name: SERVER_JVMFLAGS
+  {{- $words := list }}
+  {{- range $key, $value := . }}
+  {{- $words = append $words (printf "-D%s=%s" $key $value) }}
+  {{- end }}
+  value: {{ join " " $words | quote }}
+{{- end }}
+{{- range $name, $value := $variables }}
+- name: {{ $name }}
+  value: {{ quote $value }}
+{{- end }}
+{{- with .Values.extraEnv }}
+{{ toYaml . }}
+{{- end }}
+{{- end -}}
