@@ -1,5 +1,8 @@
 use super::*;
+use mock::{Dns, Reply};
 use tokio::time::sleep;
+
+mod mock;
 
 fn at(host: &str, port: u16) -> HostPort {
     HostPort { host: host.to_owned(), port }
@@ -22,36 +25,10 @@ async fn a_refusal_is_told_at_once() {
     assert!(start.elapsed() < Duration::from_secs(1));
 }
 
-/// A DNS server on loopback, and files that name it. The search domain is `svc.test`.
-struct Dns {
-    dir: tempfile::TempDir,
-}
-
-impl Dns {
-    /// Resolver files always name port 53, so the server's port is put in by the test's own
-    /// address: 127.0.0.x, where x is free for each test.
-    fn files(&self) -> (std::path::PathBuf, std::path::PathBuf) {
-        (self.dir.path().join("hosts"), self.dir.path().join("resolv.conf"))
-    }
-
-    fn new(hosts: &str, resolv_conf: &str) -> Dns {
-        let dns = Dns { dir: tempfile::tempdir().unwrap() };
-        let (hosts_file, resolv_file) = dns.files();
-        std::fs::write(hosts_file, hosts).unwrap();
-        std::fs::write(resolv_file, resolv_conf).unwrap();
-        dns
-    }
-
-    async fn resolve(&self, host: &str, limit: Duration) -> io::Result<Vec<SocketAddr>> {
-        let (hosts, resolv_conf) = self.files();
-        let files = Files { hosts: &hosts, resolv_conf: &resolv_conf };
-        resolve_with(&at(host, 9), files, limit).await
-    }
-}
-
 #[tokio::test]
 async fn a_name_in_the_hosts_file_needs_no_dns() {
     let dns = Dns::new("# x\n10.1.2.3 zk-0.zk-hs.test ZK-0 # zk-1\nfd00::3\tzk-0\n", "");
+    dns.serve(1, Reply::Names(&[]));
     let found = dns.resolve("zk-0", LIMIT).await.unwrap();
     assert_eq!(found, ["10.1.2.3:9".parse().unwrap(), "[fd00::3]:9".parse().unwrap()]);
     assert_eq!(dns.resolve("zk-0.zk-hs.test.", LIMIT).await.unwrap().len(), 1);
@@ -61,53 +38,20 @@ async fn a_name_in_the_hosts_file_needs_no_dns() {
 
 #[tokio::test]
 async fn localhost_resolves_without_any_file() {
-    let files = Files { hosts: Path::new("/nowhere"), resolv_conf: Path::new("/nowhere") };
+    let dns = Dns::new("", "");
+    dns.serve(1, Reply::Code(mock::REFUSED));
+    let (hosts, resolv_conf) = (Path::new("/nowhere"), Path::new("/nowhere"));
+    let files = Files { hosts, resolv_conf, port: dns.port };
     let found = resolve_with(&at("localhost", 9), files, LIMIT).await.unwrap();
     assert_eq!(found, ["127.0.0.1:9".parse().unwrap(), "[::1]:9".parse().unwrap()]);
     let error = resolve_with(&at("elsewhere", 9), files, LIMIT).await.unwrap_err();
     assert!(error.to_string().contains("/nowhere"), "{error}");
 }
 
-/// Answers questions for `svc.test` on 127.0.0.53-like addresses at port 53, if this machine lets
-/// the test open that port.
-fn answer(ip: &str, names: &'static [(&'static str, [u8; 4])]) -> bool {
-    let Ok(socket) = std::net::UdpSocket::bind((ip, 53)) else { return false };
-    std::thread::spawn(move || {
-        let mut packet = [0; 512];
-        while let Ok((len, from)) = socket.recv_from(&mut packet) {
-            let (mut at, mut name) = (12, String::new());
-            while packet[at] != 0 {
-                let label = &packet[at + 1..=at + usize::from(packet[at])];
-                name.push_str(&String::from_utf8_lossy(label).to_ascii_lowercase());
-                name.push('.');
-                at += 1 + label.len();
-            }
-            let (kind, end) = (packet[at + 2], at + 5);
-            assert!(end <= len);
-            let known = names.iter().find(|(known, _)| *known == name);
-            let hit = known.filter(|_| kind == 1);
-            let mut reply = packet[..2].to_vec();
-            // A response, recursion available; NXDOMAIN if the name is not known.
-            reply.extend([0x81, if known.is_some() { 0x80 } else { 0x83 }, 0, 1, 0]);
-            reply.extend([u8::from(hit.is_some()), 0, 0, 0, 0]);
-            reply.extend(&packet[12..end]);
-            if let Some((_, ip)) = hit {
-                reply.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 30, 0, 4]);
-                reply.extend(ip);
-            }
-            let _ = socket.send_to(&reply, from);
-        }
-    });
-    true
-}
-
 #[tokio::test]
 async fn search_domains_are_tried_and_a_name_that_is_nowhere_is_told_at_once() {
-    if !answer("127.0.0.77", &[("zk-1.svc.test.", [10, 0, 0, 7])]) {
-        eprintln!("port 53 is not ours: not tested here");
-        return;
-    }
     let dns = Dns::new("", "nameserver 127.0.0.77\nsearch other.test svc.test\noptions ndots:5\n");
+    dns.serve(77, Reply::Names(&[("zk-1.svc.test.", [10, 0, 0, 7])]));
     let start = std::time::Instant::now();
     let found = dns.resolve("zk-1", LIMIT).await.unwrap();
     assert_eq!(found, ["10.0.0.7:9".parse().unwrap()]);
@@ -117,19 +61,98 @@ async fn search_domains_are_tried_and_a_name_that_is_nowhere_is_told_at_once() {
     assert!(error.to_string().contains("zk-2"), "{error}");
     assert!(start.elapsed() < Duration::from_secs(2), "{:?}", start.elapsed());
     // The file is read at each use.
-    std::fs::write(dns.files().1, "nameserver 127.0.0.77\n").unwrap();
+    std::fs::write(dns.resolv_conf(), "nameserver 127.0.0.77\n").unwrap();
     assert!(dns.resolve("zk-1", LIMIT).await.is_err());
 }
 
 #[tokio::test]
 async fn a_silent_dns_server_is_told_within_the_limit() {
-    // Holds the port and says nothing; where port 53 is not ours the refusal is told instead.
-    let _silent = std::net::UdpSocket::bind("127.0.0.78:53");
     let dns = Dns::new("", "nameserver 127.0.0.78\n");
+    dns.serve(78, Reply::Silence);
     let start = std::time::Instant::now();
     let error = dns.resolve("zk-1.svc.test", Duration::from_millis(500)).await.unwrap_err();
     assert!(error.to_string().contains("zk-1.svc.test"), "{error}");
     assert!(start.elapsed() < Duration::from_secs(2), "{:?}", start.elapsed());
+}
+
+const ZK: &[(&str, [u8; 4])] = &[("zk.b.test.", [10, 0, 0, 1])];
+const TWO_SERVERS: &str =
+    "nameserver 127.0.0.2\nnameserver 127.0.0.3\nsearch a.test b.test\noptions timeout:1\n";
+
+async fn assert_finds_zk(dns: &Dns) {
+    assert_eq!(dns.resolve("zk", LIMIT).await.unwrap(), [SocketAddr::from(([10, 0, 0, 1], 9))]);
+}
+
+#[tokio::test]
+async fn the_first_server_decides_even_if_the_second_is_faster() {
+    let dns = Dns::new("", &TWO_SERVERS.replace("timeout:1", ""));
+    let first = dns.serve(2, Reply::Slow(ZK));
+    let second = dns.serve(3, Reply::Names(&[("other.", [10, 0, 0, 2])]));
+    assert_finds_zk(&dns).await;
+    assert_eq!(first.asked(), ["zk.a.test.", "zk.b.test."]);
+    assert_eq!(dns.resolve("other.", LIMIT).await.unwrap_err().kind(), io::ErrorKind::NotFound);
+    assert_eq!(second.asked(), [""; 0]);
+}
+
+#[tokio::test]
+async fn the_second_server_is_asked_if_the_first_fails() {
+    for reply in [Reply::Code(mock::SERVFAIL), Reply::Code(mock::REFUSED), Reply::Referral] {
+        let dns = Dns::new("", TWO_SERVERS);
+        dns.serve(2, reply);
+        dns.serve(3, Reply::Names(ZK));
+        assert_finds_zk(&dns).await;
+    }
+}
+
+#[tokio::test]
+async fn a_lookup_waits_for_a_silent_server_only_once() {
+    let dns = Dns::new("", TWO_SERVERS);
+    let first = dns.serve(2, Reply::Silence);
+    dns.serve(3, Reply::Names(ZK));
+    assert_finds_zk(&dns).await;
+    assert_eq!(first.asked(), ["zk.a.test."]);
+}
+
+#[tokio::test]
+async fn a_closed_port_is_noticed_without_a_timeout() {
+    let dns = Dns::new("", "nameserver 127.0.0.2\n");
+    let error = dns.resolve("zk.test.", LIMIT).await.unwrap_err().to_string();
+    assert!(error.contains("127.0.0.2: Connection refused"), "{error}");
+    let dns = Dns::new("", TWO_SERVERS);
+    dns.serve(3, Reply::Names(ZK));
+    assert_finds_zk(&dns).await;
+}
+
+#[tokio::test]
+async fn without_a_nameserver_line_this_machine_is_asked() {
+    let dns = Dns::new("", "search b.test\n");
+    dns.serve(1, Reply::Names(ZK));
+    assert_finds_zk(&dns).await;
+}
+
+#[tokio::test]
+async fn a_truncated_response_is_fetched_over_tcp() {
+    let dns = Dns::new("", TWO_SERVERS);
+    dns.serve(2, Reply::OverTcp(ZK));
+    assert_finds_zk(&dns).await;
+}
+
+#[tokio::test]
+async fn a_response_to_another_query_is_ignored() {
+    let dns = Dns::new("", TWO_SERVERS);
+    dns.serve(2, Reply::AfterStrays(ZK));
+    assert_finds_zk(&dns).await;
+}
+
+#[tokio::test]
+async fn the_name_of_an_address_comes_from_the_hosts_file_or_its_ptr_record() {
+    let dns = Dns::new("10.0.0.1 first second\n10.0.0.1 third\n", TWO_SERVERS);
+    assert_eq!(dns.names_of("10.0.0.2").await, [""; 0]);
+    dns.serve(3, Reply::Pointer);
+    for (ip, name) in [("::ffff:10.0.0.1", "first"), ("::1", "localhost"), ("10.0.0.2", "zk.test")]
+    {
+        assert_eq!(dns.names_of(ip).await, [name]);
+    }
 }
 
 #[tokio::test]
@@ -162,11 +185,8 @@ async fn names_with_underscores_resolve_wherever_the_underscores_stand() {
         ("zoo_1.my_net.test.", [10, 0, 0, 4]),
         ("zoo_1.xn--bung-zra.test.", [10, 0, 0, 5]),
     ];
-    if !answer("127.0.0.79", NAMES) {
-        eprintln!("port 53 is not ours: not tested here");
-        return;
-    }
     let dns = Dns::new("", "nameserver 127.0.0.79\nsearch other_net.test my_net.test\n");
+    dns.serve(79, Reply::Names(NAMES));
     for (host, last) in [
         ("my_stack_zoo_1", 1),
         ("my_stack_zoo_1.", 1),
