@@ -9,6 +9,7 @@
 //! | `client_port`, `words`, `view` | clients, four-letter words |
 //! | `crowd` | thousands of clients that come or go at once |
 //! | `descriptors` | the reserve of file descriptors for the disk and for peers |
+//! | [`control_group`] | the memory limit of a container or a systemd unit |
 //! | `recorder` | what clients ask for, kept to be sent again |
 //! | `http` | health and metrics |
 //! | `listen` | ports to listeners |
@@ -25,6 +26,7 @@ mod client_listeners;
 mod client_port;
 mod clock;
 pub mod config;
+pub mod control_group;
 mod crowd;
 mod descriptors;
 mod disk;

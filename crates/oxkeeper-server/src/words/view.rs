@@ -10,6 +10,7 @@ use oxkeeper_replica::client::statistics::{Latency, Lengths};
 
 use super::report::Report;
 use crate::config::{Compat, ServerConfig};
+use crate::control_group::{self, GroupMemory};
 use crate::metrics::Metric;
 use crate::quorum_links::LearnerConnection;
 
@@ -330,27 +331,17 @@ struct Memory {
 }
 
 impl Memory {
-    /// Looks at the machine and, for a process in a container, at the limit of its control group.
+    /// Reads the memory of the machine and the limit of this process's control group.
     fn look() -> Memory {
-        let read = |path: &str| std::fs::read_to_string(path).ok();
-        let number = |path: &str| read(path)?.trim().parse::<u64>().ok();
-        let machine = read("/proc/meminfo").unwrap_or_default();
+        let machine = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
         let of_machine = |key: &str| {
             let line = machine.lines().find_map(|line| line.strip_prefix(key))?;
             line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()?.checked_mul(1024)
         };
         let (free, total) = (of_machine("MemAvailable:"), of_machine("MemTotal:"));
-        // Version 2 of control groups, then version 1. No limit is `max` or a number beyond all memory.
-        let group = [
-            ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory.current"),
-            (
-                "/sys/fs/cgroup/memory/memory.limit_in_bytes",
-                "/sys/fs/cgroup/memory/memory.usage_in_bytes",
-            ),
-        ];
-        let limit = group.iter().find_map(|(limit, used)| Some((number(limit)?, number(used)?)));
-        match limit.filter(|(limit, _)| total.is_none_or(|total| *limit < total)) {
-            Some((limit, used)) => {
+        let group = control_group::own_memory();
+        match group.filter(|group| total.is_none_or(|total| group.limit < total)) {
+            Some(GroupMemory { limit, used, .. }) => {
                 let left = limit.saturating_sub(used);
                 let free = Some(free.map_or(left, |free| free.min(left)));
                 Memory { free, max: Some(limit), total }

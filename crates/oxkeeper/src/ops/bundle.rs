@@ -231,7 +231,7 @@ fn add_config(bundle: &mut Bundle, path: Option<&Path>, entries: &[Property]) ->
     let lines = entries.iter().map(|entry| format!("{}={}\n", entry.key, secrets::shown(entry)));
     bundle.add("config/zoo.cfg", &lines.collect::<String>())?;
     let value = |key: &str| {
-        entries.iter().rev().find(|entry| entry.key.trim() == key).map(|entry| entry.value.trim())
+        entries.iter().rev().find(|entry| entry.key == key).map(|entry| entry.value.as_str())
     };
     if let Some(dynamic) = value("dynamicConfigFile") {
         bundle.add_file("config/dynamic", Path::new(dynamic))?;
@@ -281,7 +281,18 @@ fn add_process(bundle: &mut Bundle, path: Option<&Path>) -> io::Result<()> {
             bundle.note("process: missing, no server of this configuration runs here".to_owned())
         }
     }
-    let group = control_group(pid.unwrap_or_else(std::process::id));
+    let pid = pid.unwrap_or_else(std::process::id);
+    let limit = match oxkeeper_server::control_group::memory_of(pid) {
+        Some(memory) => format!(
+            "limit {} bytes\nused {} bytes\nset in {}\n",
+            memory.limit,
+            memory.used,
+            memory.directory.display()
+        ),
+        None => "no limit\n".to_owned(),
+    };
+    bundle.add("cgroup/memory-limit.txt", &limit)?;
+    let group = control_group(pid);
     for fact in ["memory.max", "memory.current", "memory.events", "cpu.max", "cpu.stat", "pids.max"]
     {
         bundle.add_file(&format!("cgroup/{fact}"), &group.join(fact))?;
@@ -409,7 +420,9 @@ impl Bundle {
             file.seek(SeekFrom::Start(skipped))?;
             let mut bytes = Vec::new();
             file.take(LONGEST as u64).read_to_end(&mut bytes)?;
-            io::Result::Ok((skipped, String::from_utf8_lossy(&bytes).into_owned()))
+            let decoded = oxkeeper_files::text::decode(&bytes).map(|decoded| decoded.text);
+            let text = decoded.unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
+            io::Result::Ok((skipped, text))
         };
         match read() {
             Ok((skipped, text)) => {
