@@ -18,8 +18,9 @@ use axum::routing::{MethodFilter, any, get, on};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 
+use self::endpoint::METRICS_IDLE_LIMIT;
 use crate::client_port::ClientPort;
-use crate::config::{AdminConfig, ServerConfig};
+use crate::config::ServerConfig;
 use crate::disk::JobQueue;
 use crate::door::Door;
 use crate::listen::{self, BindError};
@@ -126,11 +127,12 @@ impl Http {
             .build()?;
         let inside = runtime.enter();
         let mut endpoints = Vec::new();
-        if let Some(AdminConfig { address, url, .. }) = &config.admin {
+        if let Some(admin) = &config.admin {
+            let (address, url) = (&admin.address, &admin.url);
             let listeners = listen::bind(address, BACKLOG, "admin").map_err(HttpError::Admin)?;
             tracing::info!("Started AdminServer on address {address} and command URL {url}");
             tracing::info!("health checks at http://{address}/livez and /readyz");
-            let routes = |one| (one, doors.admin.clone(), http.health_routes());
+            let routes = |one| (one, doors.admin.clone(), http.health_routes(), admin.idle);
             endpoints.extend(listeners.into_iter().map(routes));
         }
         if let Some(prometheus) = &config.prometheus {
@@ -143,7 +145,7 @@ impl Http {
                 let listeners =
                     listen::bind(address, BACKLOG, "metrics").map_err(HttpError::Metrics)?;
                 tracing::info!("metrics at {scheme}://{address}/metrics");
-                let routes = |one| (one, door.clone(), http.metrics_routes());
+                let routes = |one| (one, door.clone(), http.metrics_routes(), METRICS_IDLE_LIMIT);
                 endpoints.extend(listeners.into_iter().map(routes));
             }
         }
@@ -273,11 +275,11 @@ impl Http {
 }
 
 async fn run(
-    endpoints: Vec<(TcpListener, Door, Router)>,
+    endpoints: Vec<(TcpListener, Door, Router, Duration)>,
     rotation: Option<impl Future<Output = ()>>,
 ) {
-    for (listener, door, routes) in endpoints {
-        tokio::spawn(endpoint::serve(listener, door, routes));
+    for (listener, door, routes, idle_limit) in endpoints {
+        tokio::spawn(endpoint::serve(listener, door, routes, idle_limit));
     }
     match rotation {
         Some(rotation) => rotation.await,

@@ -15,13 +15,14 @@ use crate::door::{self, Door, Lobby};
 /// Connections at once. One more, and the oldest is closed: silent connections must not keep a health
 /// check out.
 pub(super) const MAX_CONNECTIONS: usize = 512;
-/// Time for the head of a request; also how long a connection may be idle before it.
-const HEAD_LIMIT: Duration = Duration::from_secs(30);
+/// Idle limit of the metrics ports, which have no setting for it.
+pub(super) const METRICS_IDLE_LIMIT: Duration = Duration::from_secs(30);
 /// Bytes of a request's head, and of answers that wait to be sent.
 const BUFFER: usize = 16 * 1024;
 
-/// Serves `routes` for ever.
-pub(super) async fn serve(listener: TcpListener, door: Door, routes: Router) {
+/// Serves `routes` for ever. A connection is closed if it takes longer than `idle_limit` to send the
+/// head of its next request. Zero means no limit.
+pub(super) async fn serve(listener: TcpListener, door: Door, routes: Router, idle_limit: Duration) {
     let mut open = Lobby::new(MAX_CONNECTIONS);
     let mut next = 0;
     let admit = |socket, from: SocketAddr| {
@@ -39,7 +40,7 @@ pub(super) async fn serve(listener: TcpListener, door: Door, routes: Router) {
             let routes = routes.layer(Extension(caller));
             let connection = http1::Builder::new()
                 .timer(TokioTimer::new())
-                .header_read_timeout(HEAD_LIMIT)
+                .header_read_timeout(Some(idle_limit).filter(|limit| !limit.is_zero()))
                 .max_buf_size(BUFFER)
                 .serve_connection(TokioIo::new(stream), TowerToHyperService::new(routes));
             if let Err(error) = connection.await {

@@ -9,13 +9,17 @@ use crate::config::Invocation;
 
 /// A server that has opened its ports and goes no further.
 fn loading(admin: u16, metrics: u16) -> Result<Http, HttpError> {
+    loading_with(admin, metrics, "")
+}
+
+fn loading_with(admin: u16, metrics: u16, settings: &str) -> Result<Http, HttpError> {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("zoo.cfg");
     let text = format!(
         "dataDir={}\nadmin.serverAddress=127.0.0.1\nadmin.serverPort={admin}\n\
          metricsProvider.className=org.apache.zookeeper.metrics.prometheus.\
          PrometheusMetricsProvider\nmetricsProvider.httpHost=127.0.0.1\n\
-         metricsProvider.httpPort={metrics}\n",
+         metricsProvider.httpPort={metrics}\n{settings}",
         dir.path().display()
     );
     std::fs::write(&file, text).unwrap();
@@ -96,6 +100,20 @@ fn silent_and_garbled_connections_keep_nobody_out() {
     assert_eq!(ask(21015, "GET", "/livez").0, 200);
     // Amid so many a SYN may be lost, which is sent again after a second.
     assert!(begun.elapsed() < Duration::from_secs(5));
+}
+
+#[test]
+fn an_idle_connection_is_closed_after_the_admin_idle_timeout() {
+    let _http = loading_with(21021, 21022, "admin.idleTimeout=300").unwrap();
+    for request in ["", "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"] {
+        let mut stream = TcpStream::connect("127.0.0.1:21021").unwrap();
+        // The default of 30 s would outlast this.
+        stream.set_read_timeout(Some(Duration::from_secs(15))).unwrap();
+        stream.write_all(request.as_bytes()).unwrap();
+        stream.read_to_end(&mut Vec::new()).unwrap();
+    }
+    let _unlimited = loading_with(21023, 21024, "admin.idleTimeout=0").unwrap();
+    assert_eq!(ask(21023, "GET", "/livez").0, 200);
 }
 
 #[test]
