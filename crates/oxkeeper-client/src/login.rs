@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use oxkeeper_proto::jute::put_buffer;
 use oxkeeper_proto::{Encode, OpCode, Reader};
-use oxkeeper_security::jaas::{JaasError, JaasFile};
+use oxkeeper_security::jaas::{JaasError, JaasFile, source};
 use oxkeeper_security::sasl::digest_md5::{CLIENT_PORT, Randomness};
 use oxkeeper_security::sasl::{self, Md5, SaslClientSettings, SaslError, SettingsError, Step};
 use thiserror::Error;
@@ -79,13 +79,12 @@ impl Login {
         if !is("zookeeper.sasl.client", true) {
             return Ok(None);
         }
-        // Java takes a URL too, and a second `=` in front for "this file alone".
-        let file = file.trim_start_matches('=');
-        let file = Path::new(file.strip_prefix("file:").unwrap_or(file));
+        let file =
+            source::path(&file, |name| property(name).or_else(|| source::standard_property(name)));
         let section = property("zookeeper.sasl.clientconfig").unwrap_or_else(|| SECTION.to_owned());
         let md5 =
             if is("zookeeper.fips-mode", true) { Md5::ForbiddenByFipsMode } else { Md5::Allowed };
-        let mut login = Login::of_section(file, &section, md5, property)?;
+        let mut login = Login::of_section(&file, &section, md5, property)?;
         login.principal = property("zookeeper.server.principal");
         login.realm = property("zookeeper.server.realm");
         if let Some(service) = property("zookeeper.sasl.client.username") {
@@ -101,10 +100,11 @@ impl Login {
         property: impl Fn(&str) -> Option<String>,
     ) -> Result<Login, LoginError> {
         let path = path.to_owned();
-        let text = match std::fs::read_to_string(&path) {
+        let text = match source::read(&path) {
             Ok(text) => text,
             Err(error) => return Err(LoginError::File { path, error }),
         };
+        let property = |name: &str| property(name).or_else(|| source::standard_property(name));
         let file = match JaasFile::parse(&text, property) {
             Ok(file) => file,
             Err(error) => return Err(LoginError::Jaas { path, error }),

@@ -5,11 +5,13 @@
 //! and the same line numbers. UTF-32, binary data and files that mix UTF-16 with another encoding
 //! are refused with an error that names the cause.
 
+use std::borrow::Cow;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::{fmt, fs};
 
-const BYTE_ORDER_MARK: char = '\u{feff}';
+/// The byte-order mark, in UTF-8.
+const MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// The encoding that a file was found to have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,40 +123,66 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
 ///
 /// Fails for UTF-32, for damaged UTF-16 and for binary data.
 pub fn decode(bytes: &[u8]) -> Result<Text, Error> {
-    let (bytes, mut encoding) = match utf16(bytes)? {
-        Some(text) => (text.into_bytes(), Encoding::Utf16),
-        None => (bytes.to_vec(), Encoding::Utf8),
-    };
+    let (bytes, encoding) = normalize(bytes)?;
     let (mut text, mut non_utf8_lines) = (String::with_capacity(bytes.len()), Vec::new());
-    let (mut line, mut previous) = (1, '\n');
-    for chunk in bytes.utf8_chunks() {
-        for next in chunk.valid().chars() {
-            match next {
-                '\0' => return Err(Error::Nul { line }),
-                // Files that were joined with `cat` have a mark at the start of each part.
-                BYTE_ORDER_MARK if matches!(previous, '\n' | '\r' | BYTE_ORDER_MARK) => {
-                    if encoding == Encoding::Utf8 {
-                        encoding = Encoding::Utf8WithMark;
-                    }
-                }
-                '\n' if previous == '\r' => {}
-                '\n' | '\r' => {
-                    text.push('\n');
-                    line += 1;
-                }
-                other => text.push(other),
-            }
-            previous = next;
+    for (line, number) in bytes.split_inclusive(|byte| *byte == b'\n').zip(1..) {
+        if str::from_utf8(line).is_err() {
+            non_utf8_lines.push(number);
         }
-        for byte in chunk.invalid() {
-            previous = char::from(*byte);
-            text.push(previous);
-            if non_utf8_lines.last() != Some(&line) {
-                non_utf8_lines.push(line);
-            }
+        for chunk in line.utf8_chunks() {
+            text.push_str(chunk.valid());
+            text.extend(chunk.invalid().iter().copied().map(char::from));
         }
     }
     Ok(Text { text, encoding, non_utf8_lines })
+}
+
+/// Decodes a file that holds only a password or token. Line breaks around it are dropped, and
+/// spaces are kept.
+///
+/// # Errors
+///
+/// Fails as [`decode`] does, and if the secret is not valid UTF-8.
+pub fn secret(bytes: &[u8]) -> Result<String, Error> {
+    Ok(decode(bytes)?.utf8_except(|_| false)?.trim_matches('\n').to_owned())
+}
+
+/// Returns the bytes that the file would have as UTF-8 with LF line endings and without byte-order
+/// marks, and the encoding that it has. Bytes that are not valid UTF-8 are kept as they are.
+///
+/// # Errors
+///
+/// Fails for UTF-32, for damaged UTF-16 and for binary data.
+pub fn normalize(bytes: &[u8]) -> Result<(Cow<'_, [u8]>, Encoding), Error> {
+    let (bytes, mut encoding) = match utf16(bytes)? {
+        Some(text) => (Cow::Owned(text.into_bytes()), Encoding::Utf16),
+        None => (Cow::Borrowed(bytes), Encoding::Utf8),
+    };
+    if !bytes.iter().any(|byte| matches!(*byte, 0 | b'\r' | 0xef)) {
+        return Ok((bytes, encoding));
+    }
+    let mut clean = Vec::with_capacity(bytes.len());
+    let (mut rest, mut line) = (&bytes[..], 1);
+    while !rest.is_empty() {
+        // Files that were joined with `cat` have a mark at the start of each part.
+        while let Some(unmarked) = rest.strip_prefix(MARK) {
+            rest = unmarked;
+            if encoding == Encoding::Utf8 {
+                encoding = Encoding::Utf8WithMark;
+            }
+        }
+        let end = rest.iter().position(|byte| matches!(byte, 0 | b'\r' | b'\n'));
+        let (content, ending) = rest.split_at(end.unwrap_or(rest.len()));
+        clean.extend_from_slice(content);
+        rest = match ending {
+            [] => break,
+            [0, ..] => return Err(Error::Nul { line }),
+            [b'\r', b'\n', next @ ..] | [_, next @ ..] => next,
+        };
+        clean.push(b'\n');
+        line += 1;
+    }
+    Ok((Cow::Owned(clean), encoding))
 }
 
 /// Decodes `bytes` if they are UTF-16. Without a byte-order mark, UTF-16 is recognized by the zero
@@ -254,5 +282,13 @@ mod tests {
         }
         let bytes = [b"a=1\n".to_vec(), little("b=2\n")].concat();
         assert_eq!(decode(&bytes), Err(Error::Nul { line: 2 }));
+    }
+
+    #[test]
+    fn a_secret_loses_its_line_breaks_and_keeps_its_spaces() {
+        for bytes in [b" pw ".to_vec(), "\u{feff} pw \r\n\r\n".into(), little("\u{feff} pw \r\n")] {
+            assert_eq!(secret(&bytes).unwrap(), " pw ");
+        }
+        assert_eq!(secret(b"gr\xf6\xdfe"), Err(Error::NotUtf8 { line: 1 }));
     }
 }

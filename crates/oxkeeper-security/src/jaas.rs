@@ -12,6 +12,7 @@
 //! Source: `docs/spec/operations.md` 8.2, `javax.security.auth.login.Configuration`.
 
 mod lexer;
+pub mod source;
 
 use std::collections::BTreeMap;
 
@@ -44,6 +45,17 @@ pub enum Problem {
     /// A character that has no meaning outside of quotes.
     #[error("text with '{0}' here must stand in double quotes (comments are // and /* */)")]
     NeedsQuotes(char),
+    /// A name or value has bytes that are not UTF-8. Comments may have them.
+    #[error("the text here is not valid UTF-8; save the file as UTF-8")]
+    NotUtf8,
+    /// A character that comes with text pasted from a document, and that Java would make a part of
+    /// the name or value.
+    #[error(
+        "the character U+{:04X} here is a typographic quote or an invisible character; write a \
+         plain double quote or space",
+        u32::from(*.0)
+    )]
+    Typographic(char),
     /// Behind the class stands none of the four flags.
     #[error("behind a module's class stands required, requisite, sufficient or optional")]
     UnknownFlag,
@@ -100,13 +112,13 @@ pub enum Flag {
 pub enum OptionValue {
     /// May be shown.
     Plain(String),
-    /// That of `user_NAME`, and of a key with `password` in it.
+    /// That of a key for which [`crate::secret::is_secret`] holds, such as `user_NAME`.
     Secret(Secret),
 }
 
 impl OptionValue {
     fn new(key: &str, text: String) -> OptionValue {
-        if key.starts_with("user_") || key.to_ascii_lowercase().contains("password") {
+        if crate::secret::is_secret(key) {
             OptionValue::Secret(Secret::new(text))
         } else {
             OptionValue::Plain(text)
@@ -122,7 +134,19 @@ impl OptionValue {
     }
 }
 
+impl Section {
+    /// Returns the section's first `Krb5LoginModule`.
+    pub fn kerberos_module(&self) -> Option<&Module> {
+        self.modules.iter().find(|module| module.is_named("Krb5LoginModule"))
+    }
+}
+
 impl Module {
+    /// Returns true if the module's class has this name, in any package.
+    pub fn is_named(&self, name: &str) -> bool {
+        self.class.rsplit('.').next() == Some(name)
+    }
+
     /// An option's text, secret or not.
     pub fn option(&self, key: &str) -> Option<&str> {
         self.options.get(key).map(OptionValue::reveal)

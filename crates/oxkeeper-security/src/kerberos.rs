@@ -2,11 +2,13 @@
 //!
 //! Source: `docs/spec/client-protocol.md` 12, `docs/spec/quorum-protocol.md` 16.5, `docs/spec/operations.md` 8.2.
 
+mod profile;
 mod rules;
 
 use std::fmt;
 use std::net::IpAddr;
 
+pub use self::profile::{Profile, default_realm};
 pub use self::rules::{RuleError, Rules};
 
 /// A principal in its parts, or a short name that has but one.
@@ -92,19 +94,6 @@ pub fn quorum_service_principal(configured: &str, host: &str) -> String {
 pub fn principal_host<'a>(written: &'a str, canonical: Option<&'a str>) -> &'a str {
     // The name service answers with the address itself if that has no name.
     canonical.filter(|name| name.parse::<IpAddr>().is_err()).unwrap_or(written)
-}
-
-/// The `default_realm` of a `krb5.conf`, which the rule `DEFAULT` is about.
-pub fn default_realm(krb5_conf: &str) -> Option<&str> {
-    let mut section = "";
-    krb5_conf.lines().map(str::trim).find_map(|line| {
-        if line.starts_with('[') {
-            section = line;
-        }
-        let (key, value) = line.split_once('=')?;
-        (section == "[libdefaults]" && key.trim_end() == "default_realm")
-            .then(|| value.trim_start())
-    })
 }
 
 #[cfg(test)]

@@ -41,16 +41,25 @@ impl<'a> Lexer<'a> {
             let at = self.next;
             let token = match self.bump() {
                 None => Token::End,
-                Some('\0'..=' ') => continue,
+                Some('\0'..=' ' | '\u{feff}') => continue,
                 Some('/') => {
                     self.comment().ok_or((Problem::NeedsQuotes('/'), at))?;
                     continue;
                 }
                 Some(mark @ ('{' | '}' | ';' | '=')) => Token::Mark(mark),
                 Some('"') => Token::Text(self.quoted()),
-                Some(first) if starts_word(first) => Token::Text(self.word(first)),
+                Some(first) if starts_word(first) => {
+                    let word = self.word(first);
+                    if let Some(c) = word.chars().find(|c| is_typographic(*c)) {
+                        return Err((Problem::Typographic(c), at));
+                    }
+                    Token::Text(word)
+                }
                 Some(other) => return Err((Problem::NeedsQuotes(other), at)),
             };
+            if matches!(&token, Token::Text(text) if text.contains(char::REPLACEMENT_CHARACTER)) {
+                return Err((Problem::NotUtf8, at));
+            }
             return Ok((token, at));
         }
     }
@@ -141,4 +150,8 @@ fn starts_word(c: char) -> bool {
 
 fn continues_word(c: char) -> bool {
     starts_word(c) || c.is_ascii_digit() || matches!(c, '.' | '-')
+}
+
+fn is_typographic(c: char) -> bool {
+    c.is_whitespace() || matches!(c, '\u{2018}'..='\u{201f}' | '\u{200b}' | '\u{feff}')
 }

@@ -12,9 +12,11 @@ use crate::secret::Secret;
 /// A JAAS section by which nobody can log in.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SettingsError {
-    /// A class that is not known here.
+    /// A Java class, in a section that has neither passwords nor a Kerberos module.
     #[error(
-        "JAAS section '{section}': there is no login module {class} here, only DigestLoginModule and Krb5LoginModule"
+        "JAAS section '{section}': the login module {class} is a Java class, which cannot run \
+         here. Use Krb5LoginModule, or write the passwords as options: user_NAME=\"...\" to accept \
+         logins, username=\"...\" and password=\"...\" to log in"
     )]
     UnknownModule {
         /// Name of the section.
@@ -122,8 +124,9 @@ impl SaslServerSettings {
         port: Port,
         md5: Md5,
     ) -> Result<SaslServerSettings, SettingsError> {
-        let login = match mechanism(section, md5)? {
-            Mechanism::DigestMd5 => ServerLogin::DigestMd5 { users: users(section) },
+        let users = users(section);
+        let login = match mechanism(section, !users.is_empty(), md5)? {
+            Mechanism::DigestMd5 => ServerLogin::DigestMd5 { users },
             Mechanism::Gssapi(module) => {
                 let login = KerberosLogin::of_acceptor(module);
                 ServerLogin::Gssapi(login.map_err(|problem| option_error(section, problem))?)
@@ -189,9 +192,9 @@ impl SaslClientSettings {
         service: Service,
         md5: Md5,
     ) -> Result<SaslClientSettings, SettingsError> {
-        let login = match mechanism(section, md5)? {
+        let option = |key| section.modules.iter().find_map(|module| module.option(key));
+        let login = match mechanism(section, option("password").is_some(), md5)? {
             Mechanism::DigestMd5 => {
-                let option = |key| section.modules.iter().find_map(|module| module.option(key));
                 let (Some(user), Some(password)) = (option("username"), option("password")) else {
                     return Err(option_error(
                         section,
@@ -227,20 +230,27 @@ enum Mechanism<'a> {
     Gssapi(&'a Module),
 }
 
-/// Kerberos where a module of it is named, else passwords.
-fn mechanism(section: &Section, md5: Md5) -> Result<Mechanism<'_>, SettingsError> {
-    let is = |class: &str, name: &str| class.rsplit('.').next() == Some(name);
-    let unknown = |class: &str| !is(class, "DigestLoginModule") && !is(class, "Krb5LoginModule");
-    if let Some(module) = section.modules.iter().find(|module| unknown(&module.class)) {
-        let (section, class) = (section.name.clone(), module.class.clone());
-        return Err(SettingsError::UnknownModule { section, class });
+/// Chooses Kerberos if the section has its module, and otherwise passwords.
+///
+/// Apache ZooKeeper takes passwords from the options of any module, such as Kafka's
+/// `PlainLoginModule`, and never asks the module about a client. Without passwords, an unknown
+/// module must get its credentials from Java code, so the section is refused.
+fn mechanism(
+    section: &Section,
+    has_passwords: bool,
+    md5: Md5,
+) -> Result<Mechanism<'_>, SettingsError> {
+    if let Some(module) = section.kerberos_module() {
+        return Ok(Mechanism::Gssapi(module));
     }
-    match section.modules.iter().find(|module| is(&module.class, "Krb5LoginModule")) {
-        Some(module) => Ok(Mechanism::Gssapi(module)),
-        None if md5 == Md5::ForbiddenByFipsMode => {
-            Err(SettingsError::FipsMode(section.name.clone()))
+    let unknown = section.modules.iter().find(|module| !module.is_named("DigestLoginModule"));
+    match unknown {
+        Some(module) if !has_passwords => {
+            let (section, class) = (section.name.clone(), module.class.clone());
+            Err(SettingsError::UnknownModule { section, class })
         }
-        None => Ok(Mechanism::DigestMd5),
+        _ if md5 == Md5::ForbiddenByFipsMode => Err(SettingsError::FipsMode(section.name.clone())),
+        _ => Ok(Mechanism::DigestMd5),
     }
 }
 

@@ -10,6 +10,8 @@ Client { org.apache.zookeeper.server.auth.DigestLoginModule required username="b
 Super { org.apache.zookeeper.server.auth.DigestLoginModule required username="super" password="new"; };
 Nobody { org.apache.zookeeper.server.auth.DigestLoginModule required; };
 Kerberos { com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true; };
+Kafka { org.apache.kafka.common.security.plain.PlainLoginModule required
+        username="admin" password="pw" user_admin="pw"; };
 Other { com.example.PlainLoginModule required; };
 "#;
 
@@ -61,6 +63,18 @@ fn a_user_of_the_section_comes_in_under_its_name() {
 }
 
 #[test]
+fn passwords_are_taken_from_the_options_of_any_module() {
+    let file = JaasFile::parse(FILE, |_| None).unwrap();
+    let server = |name| {
+        SaslServerSettings::from_section(file.section(name).unwrap(), quorum_port(), Md5::Allowed)
+    };
+    let ids = log_in(server("Kafka").unwrap(), &client("Kafka", QUORUM_PORT).unwrap());
+    assert_eq!(ids.unwrap().0, AuthorizedId("admin".to_owned()));
+    assert!(log_in(server("Kafka").unwrap(), &client("Client", QUORUM_PORT).unwrap()).is_err());
+    assert!(matches!(server("Other"), Err(SettingsError::UnknownModule { .. })));
+}
+
+#[test]
 fn the_super_password_replaces_that_of_the_section() {
     let settings = server(quorum_port());
     let client = client("Super", QUORUM_PORT).unwrap();
@@ -101,10 +115,7 @@ fn sections_by_which_nobody_can_log_in_say_what_to_do() {
         error("Nobody"),
         "JAAS section 'Nobody': it must have username=\"...\" and password=\"...\""
     );
-    assert!(
-        error("Other")
-            .contains("no login module com.example.PlainLoginModule here, only DigestLoginModule")
-    );
+    assert!(error("Other").contains("com.example.PlainLoginModule is a Java class"));
     #[cfg(not(feature = "gssapi"))]
     assert!(error("Kerberos").contains("cargo build --release -p oxkeeper --features gssapi"));
 }
