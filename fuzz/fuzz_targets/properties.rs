@@ -14,7 +14,9 @@ fuzz_target!(|data: &[u8]| {
     let mut config = EnsembleConfig::default();
     for entry in entries {
         assert!((1..=lines).contains(&(entry.line as usize)));
-        assert!(entry.key == entry.key.trim() && entry.value == entry.value.trim());
+        let (key, value) = (properties::escape_key(&entry.key), properties::escape(&entry.value));
+        let again = properties::parse(format!("{key}={value}").as_bytes()).unwrap();
+        assert_eq!((&again[0].key, &again[0].value), (&entry.key, &entry.value));
         let _ = config.set(&entry.key, &entry.value, data.len() % 2 == 0);
     }
 });

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use oxkeeper_files::text;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
 
@@ -22,6 +23,7 @@ mod data;
 mod http;
 mod invocation;
 mod keys;
+mod logins;
 mod membership;
 mod numbers;
 mod problems;
@@ -33,6 +35,7 @@ mod security;
 mod settings;
 mod shown;
 mod storage;
+mod surprises;
 #[cfg(test)]
 mod tests;
 
@@ -42,6 +45,7 @@ pub use compat::Compat;
 pub use data::DataConfig;
 pub use http::{AdminConfig, Enabled, PrometheusConfig};
 pub use invocation::{Form, Invocation};
+pub use membership::read_my_id;
 pub use numbers::decode_long;
 pub use problems::{Level, LoadError, Warning};
 pub use quorum::{ObserverConfig, QuorumConfig};
@@ -50,6 +54,8 @@ pub use security::{AdminTls, PeerLogins, SecurityConfig};
 pub use settings::Place;
 use settings::{Setting, Settings};
 pub use storage::StorageConfig;
+use surprises::PropertiesFile;
+pub use surprises::encoding_warning;
 
 /// Everything a server needs to know to run.
 #[derive(Clone, Debug)]
@@ -114,16 +120,32 @@ impl ServerConfig {
         let file = path.display().to_string();
         let bytes = fs::read(path)
             .map_err(|source| LoadError::Unreadable { path: file.clone(), source })?;
-        let entries = parse_properties(&file, &bytes)?;
-        let settings = Settings::new(file.clone(), entries.clone(), properties);
-        warn_if_relative(&settings, &file);
+        let parsed = PropertiesFile::parse(&file, &bytes)?;
+        let (mut config, warnings) = ServerConfig::load_parsed(file, &parsed, properties)
+            .map_err(|error| parsed.explain(error))?;
+        config.file = Some(path.to_owned());
+        // Secrets are recognized only in decoded text.
+        config.text =
+            text::normalize(&bytes).map(|(text, _)| shown::text(&text)).unwrap_or_default();
+        Ok((config, warnings))
+    }
+
+    fn load_parsed(
+        file: String,
+        parsed: &PropertiesFile,
+        properties: &[(String, String)],
+    ) -> Result<(ServerConfig, Vec<Warning>), LoadError> {
+        parsed.check_data_directories()?;
+        let entries = parsed.properties();
+        let settings = Settings::new(file, entries.clone(), properties);
+        parsed.warnings().into_iter().for_each(|warning| settings.warn(warning));
+        warn_if_relative(&settings, &settings.file);
         keys::check(&settings)?;
         let mut config = read_single(&settings)?;
-        config.file = Some(path.to_owned());
-        config.text = shown::text(&bytes);
         quorum::read(&settings, &entries, &mut config)?;
         config.security = security::read(&settings, config.secure_client.is_some())?;
         secret_files::check(&settings);
+        keys::check_families(&settings);
         if config.client.is_none() && config.secure_client.is_none() {
             let text = "clientPort is not set: no client can connect to this server";
             settings.warn(Warning::warn(text));
@@ -145,6 +167,7 @@ impl ServerConfig {
         let mut config = read_single(&settings)?;
         config.security = security::read(&settings, false)?;
         secret_files::check(&settings);
+        keys::check_families(&settings);
         Ok((config, settings.take_warnings()))
     }
 
@@ -157,16 +180,6 @@ impl ServerConfig {
     pub fn max_record(&self) -> usize {
         self.clients.max_buffer.saturating_add(self.clients.extra_size)
     }
-}
-
-pub(crate) fn parse_properties(
-    file: &str,
-    bytes: &[u8],
-) -> Result<Vec<properties::Property>, LoadError> {
-    properties::parse(bytes).map_err(|error| {
-        let hint = "Write \\u and four hexadecimal digits, or two backslashes for one";
-        LoadError::at(file, error.line, error.to_string(), hint)
-    })
 }
 
 fn warn_if_relative(settings: &Settings, path: &str) {

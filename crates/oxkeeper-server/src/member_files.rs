@@ -17,8 +17,7 @@ use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_zab::Membership;
 
-use crate::config::parse_properties;
-use crate::properties::Property;
+use crate::properties::{self, Property, escape, escape_key};
 
 mod java_map;
 
@@ -98,8 +97,7 @@ impl MemberFiles {
     fn point_to(&self, dynamic: &Path, members: &EnsembleConfig) -> Written {
         let failed = |error| (self.config.clone(), error);
         let old = fs::read(&self.config).map_err(failed)?;
-        let old = parse_properties(&self.config.display().to_string(), &old)
-            .map_err(|error| failed(io::Error::other(error.to_string())))?;
+        let old = properties::parse(&old).map_err(|error| failed(io::Error::other(error)))?;
         let dynamic = absolute(dynamic).map_err(|error| (dynamic.to_owned(), error))?;
         let own = members.servers.get(&self.me);
         let has_client = own.is_some_and(|spec| spec.client.is_some());
@@ -118,6 +116,9 @@ fn dynamic_text(config: &EnsembleConfig, with_version: bool) -> String {
 }
 
 /// The settings of zoo.cfg that are not about members, in the order in which Java's map has them.
+///
+/// Apache ZooKeeper writes them without escapes, which changes a value with a backslash or a
+/// non-ASCII character at the next start. Here they are escaped.
 fn static_text(old: &[Property], has_client: bool, dynamic: &str) -> String {
     let moved = ["server.", "group", "weight", "dynamicConfigFile", "peerType"];
     let goes = |key: &str| {
@@ -127,10 +128,10 @@ fn static_text(old: &[Property], has_client: bool, dynamic: &str) -> String {
     let mut text = String::new();
     for (key, value) in java_map::entries(old.iter().map(|entry| (&*entry.key, &*entry.value))) {
         if !goes(key) {
-            text += &format!("{key}={value}\n");
+            text += &format!("{}={}\n", escape_key(key), escape(value));
         }
     }
-    text + &format!("dynamicConfigFile={dynamic}\n")
+    text + &format!("dynamicConfigFile={}\n", escape(dynamic))
 }
 
 /// Resolves the directory of `path` but not the file itself, whose name carries the version.
@@ -179,7 +180,7 @@ mod tests {
 
     #[test]
     fn the_static_file_is_written_as_apache_writes_it() {
-        let old = parse_properties("zoo.cfg", OLD.as_bytes()).unwrap();
+        let old = properties::parse(OLD.as_bytes()).unwrap();
         assert_eq!(static_text(&old, true, "/zk/s1/zoo.cfg.dynamic.100000023"), NEW);
     }
 
@@ -241,5 +242,27 @@ mod tests {
         let mut files = MemberFiles::new(&cfg, 1, Some(0x1_0000_0000));
         files.changed(&Membership::dynamic(config(&[1, 2], 0x1_0000_0000), None));
         assert_eq!(read("zoo.cfg.dynamic.100000000").unwrap(), by_hand, "nothing has changed");
+    }
+
+    #[test]
+    fn rewriting_zoo_cfg_changes_no_value() {
+        let kept = "dataDir=/größe\r\nssl.keyStore.password=a\\\\b\\u20ac\r\ntickTime=500\r\n";
+        let text = format!("\u{feff}{kept}server.1=h1:1:2\r\n");
+        let values = |bytes: &[u8]| -> std::collections::BTreeMap<_, _> {
+            let entries = properties::parse(bytes).unwrap();
+            entries.into_iter().map(|entry| (entry.key, entry.value)).collect()
+        };
+        for bytes in [text.encode_utf16().flat_map(u16::to_le_bytes).collect(), text.into_bytes()] {
+            let directory = tempfile::Builder::new().prefix("größe").tempdir().unwrap();
+            let cfg = directory.path().join("zoo.cfg");
+            fs::write(&cfg, bytes).unwrap();
+            let mut files = MemberFiles::new(&cfg, 1, None);
+            for version in [1, 2] {
+                files.changed(&Membership::dynamic(config(&[1, 2], version), None));
+                let mut rewritten = values(&fs::read(&cfg).unwrap());
+                assert!(Path::new(&rewritten.remove("dynamicConfigFile").unwrap()).is_file());
+                assert_eq!(rewritten, values(kept.as_bytes()));
+            }
+        }
     }
 }

@@ -91,7 +91,8 @@ fn pipe(runtime: &Runtime, settings: Settings, json: bool) -> u8 {
             code = 1;
             break;
         };
-        text.push_str(&next);
+        // A script that was saved on Windows may begin with a byte-order mark.
+        text.push_str(if text.is_empty() { next.trim_start_matches('\u{feff}') } else { &next });
         if text.trim_start().starts_with('#') {
             text.clear();
         } else if line::is_open(&text) {

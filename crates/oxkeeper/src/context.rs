@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use oxkeeper_client::Access;
+use oxkeeper_files::text;
 use serde::{Deserialize, Serialize};
 
 use crate::access::AccessArgs;
@@ -93,12 +94,12 @@ impl Context {
     pub fn access(&self) -> Result<Access, Failure> {
         let access = self.access.access()?;
         let read = |file: &PathBuf| {
-            let text = fs::read_to_string(file);
+            let text = fs::read(file).and_then(|bytes| Ok(text::secret(&bytes)?));
             text.map_err(|error| Failure::usage(format!("{}: {error}", file.display())))
         };
         let auth = match (&self.auth, &self.auth_file) {
             (Some(auth), _) => auth.clone(),
-            (None, Some(file)) => read(file)?.trim_end_matches(['\n', '\r']).to_owned(),
+            (None, Some(file)) => read(file)?,
             (None, None) => return Ok(access),
         };
         let (scheme, proof) = auth.split_once(':').ok_or_else(|| {
@@ -129,15 +130,15 @@ impl Kept {
         let Some(path) = path() else { return Ok(Kept::default()) };
         let about =
             |error: &dyn std::fmt::Display| Failure::new(format!("{}: {error}", path.display()));
-        let text = match fs::read_to_string(&path) {
-            Ok(text) => text,
+        let bytes = match fs::read(&path) {
+            Ok(bytes) => bytes,
             // In a container the home may be another user's.
             Err(error) if matches!(error.kind(), NotFound | PermissionDenied | NotADirectory) => {
                 return Ok(Kept::default());
             }
             Err(error) => return Err(about(&error)),
         };
-        let kept: Kept = toml::from_str(&text).map_err(|error| about(&error.message()))?;
+        let kept = Kept::parse(&bytes).map_err(|error| about(&error))?;
         let has_password = kept.context.values().any(|context| context.auth.is_some());
         let mode = fs::metadata(&path).map_err(|error| about(&error))?.permissions().mode();
         match has_password && mode & 0o077 != 0 {
@@ -145,6 +146,20 @@ impl Kept {
                 .hint(format!("chmod 600 {}", path.display()))),
             false => Ok(kept),
         }
+    }
+
+    /// Parses the file. The error does not quote the line, which could hold a password.
+    fn parse(bytes: &[u8]) -> Result<Kept, String> {
+        let is_comment = |line: &str| line.trim_start().starts_with('#');
+        let text = text::decode(bytes).and_then(|text| text.utf8_except(is_comment));
+        let text = text.map_err(|error| error.to_string())?;
+        toml::from_str(&text).map_err(|error| {
+            let before = error.span().and_then(|span| text.get(..span.start));
+            match before {
+                Some(before) => format!("line {}: {}", before.split('\n').count(), error.message()),
+                None => error.message().to_owned(),
+            }
+        })
     }
 
     /// All or nothing, and nobody else's.
@@ -280,5 +295,19 @@ mod tests {
         let read: Kept = toml::from_str(&fs::read_to_string(&path).unwrap()).unwrap();
         assert_eq!(read.context["x"].connect, "a:1");
         assert_eq!(read.current, kept.current);
+    }
+
+    #[test]
+    fn contexts_are_read_as_editors_save_them() {
+        let text = "\u{feff}current = \"a\"\r\n\r\n[context.a]\r\nconnect = \"zk:1\"\r\n";
+        let utf16 = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [utf16, [text.as_bytes(), b"# gr\xf6\xdfe \x93x\x94\r\n"].concat()] {
+            let kept = Kept::parse(&bytes).unwrap();
+            assert_eq!(kept.current.as_deref(), Some("a"));
+            assert_eq!(kept.context["a"].connect, "zk:1");
+        }
+        let error = Kept::parse(b"\ncurrent = \"gr\xf6\xdfe\"").err().unwrap();
+        assert!(error.starts_with("line 2 is not valid UTF-8"), "{error}");
+        assert!(Kept::parse(b"\n\ncurrent = a").err().unwrap().starts_with("line 3: "));
     }
 }

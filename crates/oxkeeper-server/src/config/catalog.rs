@@ -226,7 +226,12 @@ keys! {
     "ensembleAuthName" Property List "" "" Used "Names of this ensemble: a client that names another is turned away";
     "java.security.auth.login.config" Process Path "" "" Used "The JAAS file, with logins of clients and servers";
     "java.security.krb5.conf" Process Path "/etc/krb5.conf" "" Used "Settings of Kerberos";
-    "kerberos.*" Property Switch "false" "" Used "What of a principal makes the user";
+    "java.security.krb5.realm" Process Word "" "" Used "The default realm for the rule `DEFAULT` of `security.auth_to_local`, instead of the one in krb5.conf. As in Java, it counts only together with `java.security.krb5.kdc`";
+    "java.security.krb5.kdc" Process Host "" "" Used "Makes `java.security.krb5.realm` count. The Kerberos library takes the address of the KDC from krb5.conf, not from here";
+    "kerberos.removeHostFromPrincipal" Property Switch "false" "" Used "Leave `/host` out of the id that ACLs use for a principal";
+    "kerberos.removeRealmFromPrincipal" Property Switch "false" "" Used "Leave `@REALM` out of the id that ACLs use for a principal";
+    "kerberos.canonicalizeHostNames" Property Switch "false" "" Missing "Host names are taken as the `server.N` lines have them. Write there the names that the principals have";
+    "kerberos.minReLoginTimeMs" Property Number "60000" "ms" Idle "Tickets come from the keytab when they are needed";
     "security.auth_to_local" Property Word "DEFAULT" "" Used "Rules that make users of principals";
     "requireKerberosConfig" Property Switch "false" "" Missing "Stop the start without a configuration of Kerberos";
     "kinit" Property Path "" "" Idle "Tickets come from the keytab";
@@ -236,7 +241,6 @@ keys! {
     "quorum.auth.learner.saslLoginContext" File Word "QuorumLearner" "" Used "The section of the JAAS file for this server's login";
     "quorum.auth.server.saslLoginContext" File Word "QuorumServer" "" Used "The section for those of others";
     "quorum.auth.kerberos.servicePrincipal" File Word "zkquorum/localhost" "" Used "Whom this server expects there; `_HOST` is the other's name";
-    "quorum.auth.*" File Word "" "" Used "Logins between servers";
     "audit.enable" Property Switch "false" "" Used "Tell who has changed what, in the log";
     "audit.impl.class" Property Class "" "" Used "How; the server writes it itself";
     "oxkeeper.audit.file" Process Path "" "" Used "In this file instead";
@@ -244,8 +248,8 @@ keys! {
     // TLS.
     "sslQuorum" File Switch "false" "" Used "Servers speak TLS with each other";
     "portUnification" File Switch "false" "" Used "And take others that do not yet";
-    "sslQuorumReloadCertFiles" File Switch "false" "" Used "Changed keys and certificates are always taken over";
-    "client.certReload" Property Switch "false" "" Used "Changed keys and certificates are always taken over";
+    "sslQuorumReloadCertFiles" File Switch "false" "" Idle "Changed keys and certificates are always taken over";
+    "client.certReload" Property Switch "false" "" Idle "Changed keys and certificates are always taken over";
     "fips-mode" Property Switch "true" "" Used "This server logs in at others without MD5";
     "ssl.*" Property Word "" "" Used "Keys and certificates for clients (`ssl.keyStore.location` …), and for servers (`ssl.quorum.keyStore.location` …): docs/security.md";
     "oxkeeper.ssl.*" Process Word "" "" Used "Files with revoked certificates: docs/security.md";
@@ -255,7 +259,7 @@ keys! {
     "admin.serverPort" Property Port "8080" "" Used "Its port, with `/livez` and `/readyz`";
     "admin.serverAddress" Property Host "0.0.0.0" "" Used "The address of that port";
     "admin.commandURL" Property Word "/commands" "" Used "Where its commands are";
-    "admin.idleTimeout" Property Number "30000" "ms" Used "Of silence, after which a connection there is closed";
+    "admin.idleTimeout" Property Number "30000" "ms" Used "A connection to the AdminServer is closed if it sends no request for this long; 0: never";
     "admin.portUnification" Property Switch "false" "" Used "It speaks TLS as well, with the keys of `ssl.quorum.*`";
     "admin.forceHttps" Property Switch "false" "" Used "It speaks TLS alone";
     "admin.needClientAuth" Property Switch "false" "" Used "Only with a certificate";

@@ -44,6 +44,38 @@ pub(super) fn check(settings: &Settings) -> Result<(), LoadError> {
         }
     }
     check_flags_of_quorum_sasl(settings)?;
+    for (key, setting) in given(settings) {
+        if let Some(warning) = comment(key, setting) {
+            settings.warn(warning);
+        }
+        check_switch(settings, key, setting);
+    }
+    Ok(())
+}
+
+/// Reports keys of a family such as `ssl.*` that nothing has read. The catalog cannot tell a
+/// misspelled one from a real one, so this must run after all settings have been read.
+pub(super) fn check_families(settings: &Settings) {
+    let looked_up = settings.looked_up.borrow();
+    let is_family = |found: &Key| found.state == State::Used && found.name.ends_with(".*");
+    for (key, Setting { place, .. }) in given(settings) {
+        if looked_up.contains(key) || !catalog::find(key).is_some_and(is_family) {
+            continue;
+        }
+        let distance = |other: &String| {
+            strsim::damerau_levenshtein(&other.to_lowercase(), &key.to_lowercase())
+        };
+        settings.warn(match looked_up.iter().map(|other| (distance(other), other)).min() {
+            Some((..=2, close)) => Warning::warn(format!(
+                "{place}: unknown key {key} is ignored; did you mean {close}?"
+            )),
+            _ => Warning::info(format!("{place}: {key} is not used with this configuration")),
+        });
+    }
+}
+
+/// The settings that are meant for this server, by the key that they have in the file.
+fn given(settings: &Settings) -> impl Iterator<Item = (&str, &Setting)> {
     let properties = settings.properties.iter().filter_map(|(name, setting)| {
         let bare = name.strip_prefix("zookeeper.");
         let ours = name.starts_with("oxkeeper.")
@@ -52,13 +84,23 @@ pub(super) fn check(settings: &Settings) -> Result<(), LoadError> {
         // Covered by the file's entry, which wins.
         (!settings.entries.contains_key(key)).then_some((key, setting))
     });
-    let entries = settings.entries.iter().map(|(key, setting)| (key.as_str(), setting));
-    for (key, setting) in entries.chain(properties) {
-        if let Some(warning) = comment(key, setting) {
-            settings.warn(warning);
+    settings.entries.iter().map(|(key, setting)| (key.as_str(), setting)).chain(properties)
+}
+
+/// Warns about a switch with a value such as `yes`, which Java reads without a complaint.
+fn check_switch(settings: &Settings, key: &str, setting: &Setting) {
+    if key == "admin.enableServer" {
+        if !setting.is_true() && setting.text != "false" {
+            settings.warn(Warning::warn(format!(
+                "{}: only the exact text false turns {key} off, as in Apache ZooKeeper",
+                setting.place
+            )));
         }
+    } else if catalog::find(key)
+        .is_some_and(|key| key.kind == Kind::Switch && key.state == State::Used)
+    {
+        settings.is_on(setting, key);
     }
-    Ok(())
 }
 
 /// The reference's own check, which comes before the question whether SASL is there.

@@ -7,11 +7,13 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use oxkeeper_files::text;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{ConfigError, EnsembleConfig, HostPort, Role};
 
 use super::properties;
 use super::settings::{Place, Setting, Settings};
+use super::surprises::PropertiesFile;
 use super::{LoadError, Warning};
 use crate::names;
 
@@ -41,10 +43,14 @@ pub(super) fn read(
             format!("Move it to {}, or remove dynamicConfigFile", dynamic.text),
         ));
     }
-    read_dynamic(dynamic, multi)
+    read_dynamic(settings, dynamic, multi)
 }
 
-fn read_dynamic(setting: &Setting, multi: bool) -> Result<Membership, LoadError> {
+fn read_dynamic(
+    settings: &Settings,
+    setting: &Setting,
+    multi: bool,
+) -> Result<Membership, LoadError> {
     let file = &setting.text;
     let bytes = fs::read(file).map_err(|error| {
         setting.wrong(
@@ -52,7 +58,9 @@ fn read_dynamic(setting: &Setting, multi: bool) -> Result<Membership, LoadError>
             "Correct the path or the file's permissions",
         )
     })?;
-    let entries = super::parse_properties(file, &bytes)?;
+    let parsed = PropertiesFile::parse(file, &bytes)?;
+    parsed.warnings().into_iter().for_each(|warning| settings.warn(warning));
+    let entries = parsed.properties();
     for entry in &entries {
         let (message, hint) = match entry.key.as_str() {
             "version" => (
@@ -67,7 +75,8 @@ fn read_dynamic(setting: &Setting, multi: bool) -> Result<Membership, LoadError>
         };
         return Err(LoadError::at(file, entry.line, message, hint));
     }
-    let mut membership = parse(file, entries.iter(), multi)?;
+    let mut membership =
+        parse(file, entries.iter(), multi).map_err(|error| parsed.explain(error))?;
     let name = Path::new(file).file_name().and_then(|name| name.to_str()).unwrap_or("");
     let suffix = name.rsplit_once('.').map_or("", |(_, suffix)| suffix);
     membership.ensemble.version = i64::from_str_radix(suffix, 16).unwrap_or(0);
@@ -83,7 +92,7 @@ pub(super) fn read_next(settings: &Settings) -> Result<Option<EnsembleConfig>, L
         let message = format!("cannot read the proposed members: {error}");
         LoadError::of_file(&file, message, hint)
     };
-    match fs::read_to_string(&file) {
+    match text::read(&file) {
         Ok(text) => EnsembleConfig::parse(&text).map(Some).map_err(|error| wrong(&error)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(wrong(&error)),
@@ -318,24 +327,30 @@ pub(super) fn peer_type(settings: &Settings) -> Result<Option<Role>, LoadError> 
     }
 }
 
-/// The id in `<dataDir>/myid`; `None` if there is no such file.
-pub(super) fn read_my_id(data_dir: &Path) -> Result<Option<ServerId>, LoadError> {
+/// Reads the id on the first non-blank line of `<data_dir>/myid`. Returns `None` if there is no
+/// such file.
+pub fn read_my_id(data_dir: &Path) -> Result<Option<ServerId>, LoadError> {
+    const HINT: &str = "The file must hold only this server's number, the N of its server.N line";
     let path = data_dir.join("myid");
     let file = path.display().to_string();
-    let bytes = match fs::read(&path) {
-        Ok(bytes) => bytes,
+    let text = match text::read(&path) {
+        Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         // `dataDir` itself is judged later.
         Err(error) if error.kind() == io::ErrorKind::NotADirectory => return Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+            return Err(LoadError::of_file(&file, error.to_string(), HINT));
+        }
         Err(error) => {
             let hint = "Make the file readable for this process";
             return Err(LoadError::of_file(&file, format!("cannot read it: {error}"), hint));
         }
     };
-    let text = String::from_utf8_lossy(&bytes);
-    let line = text.lines().next().unwrap_or("");
-    line.trim().parse().map(Some).map_err(|_| {
-        let hint = "The file must hold this server's number, the N of its server.N line";
-        LoadError::of_file(&file, format!("serverid {line} is not a number"), hint)
+    let Some(line) = text.lines().map(str::trim).find(|line| !line.is_empty()) else {
+        return Err(LoadError::of_file(&file, "the file is empty", HINT));
+    };
+    line.parse().map(Some).map_err(|_| {
+        let message = format!("serverid {} is not a number", line.escape_debug());
+        LoadError::of_file(&file, message, HINT)
     })
 }

@@ -1,9 +1,11 @@
 //! Java's properties text: the format of zoo.cfg and of dynamic configuration files.
 //!
+//! Unlike Java, the parser also accepts byte-order marks and UTF-16, and reads such a file as it
+//! would read the same text saved as plain UTF-8.
+//!
 //! Source: `docs/spec/operations.md` 1.1.
 
-use std::iter::Peekable;
-use std::vec::IntoIter;
+use oxkeeper_files::text;
 
 /// One `key = value` of a file, without blanks around either.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,67 +26,87 @@ pub struct MalformedEscape {
     pub line: u32,
 }
 
-/// Reads a file, whose bytes are ISO-8859-1. Entries come in the file's order, repetitions included.
-pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, MalformedEscape> {
-    let mut properties = Vec::new();
-    let mut lines = natural_lines(bytes).into_iter().peekable();
-    while let Some((line, text)) = logical_line(&mut lines) {
+/// The reason why a file cannot be parsed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ParseError {
+    /// An escape is malformed.
+    #[error("line {}: {}", .0.line, .0)]
+    Escape(#[from] MalformedEscape),
+    /// The file is not text in a supported encoding.
+    #[error(transparent)]
+    Encoding(#[from] text::Error),
+}
+
+/// An entry together with the form in which the file has it.
+pub(super) struct Written {
+    pub(super) property: Property,
+    /// The value before its escapes are resolved.
+    pub(super) raw_value: String,
+    /// The lines that a backslash has joined to the first one.
+    pub(super) joined: Vec<String>,
+}
+
+/// Parses a file. As in Java, each byte is one ISO 8859-1 character. Entries come in the order of
+/// the file, repetitions included.
+pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, ParseError> {
+    Ok(parse_written(bytes)?.into_iter().map(|entry| entry.property).collect())
+}
+
+/// Parses a file as [`parse`] does, and keeps the written form of each entry.
+pub(super) fn parse_written(bytes: &[u8]) -> Result<Vec<Written>, ParseError> {
+    let (bytes, _) = text::normalize(bytes)?;
+    let mut lines = (1..).zip(bytes.split(|byte| *byte == b'\n')).map(|(number, line)| {
+        let chars = line.iter().copied().map(char::from);
+        (number, chars.skip_while(|c| is_blank(*c)).collect::<Vec<_>>())
+    });
+    let mut entries = Vec::new();
+    while let Some((line, mut text)) = lines.next() {
+        if matches!(text.first(), None | Some('#' | '!')) {
+            continue;
+        }
+        let mut joined = Vec::new();
+        while ends_in_odd_backslashes(&text) {
+            text.pop();
+            let Some((_, more)) = lines.next() else { break };
+            joined.push(more.iter().collect());
+            text.extend(more);
+        }
+        if text.is_empty() {
+            continue;
+        }
         let (key, value) = split(&text);
-        let unescape = |text: &[char]| unescape(text).ok_or(MalformedEscape { line });
-        properties.push(Property {
-            key: unescape(key)?.trim().to_owned(),
-            value: unescape(value)?.trim().to_owned(),
-            line,
-        });
+        // Java trims only ASCII. `str::trim` would also cut the last byte off a UTF-8 "à" or "Å".
+        let read = |text: &[char]| match unescape(text) {
+            Some(text) => Ok(text.trim_matches(|c| c <= ' ').to_owned()),
+            None => Err(MalformedEscape { line }),
+        };
+        let property = Property { key: read(key)?, value: read(value)?, line };
+        entries.push(Written { property, raw_value: value.iter().collect(), joined });
     }
-    Ok(properties)
+    Ok(entries)
+}
+
+/// Escapes a value, so that both [`parse`] and Java read it back unchanged.
+pub fn escape(value: &str) -> String {
+    let mut escaped = String::with_capacity(value.len());
+    for unit in value.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(b'\\') => escaped.push_str(r"\\"),
+            Ok(byte @ b' '..=b'~') => escaped.push(char::from(byte)),
+            _ => escaped.push_str(&format!("\\u{unit:04x}")),
+        }
+    }
+    escaped
+}
+
+/// Escapes a key. Unlike a value, it ends at a separator and could begin a comment.
+pub fn escape_key(key: &str) -> String {
+    let special = [" ", "=", ":", "#", "!"];
+    special.iter().fold(escape(key), |key, c| key.replace(c, &format!("\\{c}")))
 }
 
 fn is_blank(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\x0c')
-}
-
-/// Lines with their numbers, without leading blanks; ended by `\n`, `\r` or `\r\n`.
-fn natural_lines(bytes: &[u8]) -> Vec<(u32, Vec<char>)> {
-    let mut lines = vec![(1, Vec::new())];
-    let mut previous = 0;
-    for &byte in bytes {
-        match byte {
-            b'\n' if previous == b'\r' => {}
-            b'\n' | b'\r' => {
-                let number = lines.len() as u32 + 1;
-                lines.push((number, Vec::new()));
-            }
-            // Every byte is the character of that number.
-            _ => match lines.last_mut() {
-                Some((_, line)) if line.is_empty() && is_blank(char::from(byte)) => {}
-                Some((_, line)) => line.push(char::from(byte)),
-                None => {}
-            },
-        }
-        previous = byte;
-    }
-    lines
-}
-
-/// The next entry, joined from its lines; comments and empty lines are skipped.
-fn logical_line(lines: &mut Peekable<IntoIter<(u32, Vec<char>)>>) -> Option<(u32, Vec<char>)> {
-    loop {
-        let (number, mut text) = lines.next()?;
-        if matches!(text.first(), None | Some('#' | '!')) {
-            continue;
-        }
-        while ends_in_odd_backslashes(&text) {
-            text.pop();
-            match lines.next() {
-                Some((_, more)) => text.extend(more),
-                None => break,
-            }
-        }
-        if !text.is_empty() {
-            return Some((number, text));
-        }
-    }
 }
 
 fn ends_in_odd_backslashes(text: &[char]) -> bool {
@@ -184,7 +206,7 @@ mod tests {
     fn escapes_are_resolved_and_unknown_ones_lose_their_backslash() {
         check(r"dataDir=C:\zk\\x", &[("dataDir", r"C:zk\x", 1)]);
         check(r"a\=b\:c\ d=\#\!\t.\u0041\uD83D\uDE00", &[("a=b:c d", "#!\t.A😀", 1)]);
-        assert_eq!(parse(b"x=1\ny=\\u12"), Err(MalformedEscape { line: 2 }));
+        assert_eq!(parse(b"x=1\ny=\\u12"), Err(MalformedEscape { line: 2 }.into()));
     }
 
     #[test]
@@ -197,5 +219,17 @@ mod tests {
     #[test]
     fn repetitions_are_kept_in_order() {
         check("a=1\na=2", &[("a", "1", 1), ("a", "2", 2)]);
+    }
+
+    #[test]
+    fn the_last_byte_of_a_utf8_character_is_not_trimmed() {
+        check("a=/à\nb=/Å ", &[("a", "/\u{c3}\u{a0}", 1), ("b", "/\u{c3}\u{85}", 2)]);
+    }
+
+    #[test]
+    fn escaped_text_is_read_back_unchanged() {
+        for text in [r"C:\new\u12\", "größe 😀", "a\nb=c", "#a=b:c d", "=x"] {
+            check(&format!("{}={}", escape_key(text), escape(text)), &[(text, text, 1)]);
+        }
     }
 }

@@ -3,19 +3,16 @@
 //! Source: `docs/spec/operations.md` 1.5, 8; `docs/spec/client-protocol.md` 11 to 13; `docs/spec/quorum-protocol.md`
 //! 16.4, 16.5.
 
-use std::fs;
 use std::sync::Arc;
 
 use oxkeeper_proto::client::Id;
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_security::certificate::ClientId;
-use oxkeeper_security::jaas::{JaasFile, Section};
-use oxkeeper_security::kerberos::{Naming, Rules, default_realm};
-use oxkeeper_security::sasl::{self, Md5, SaslClientSettings, SaslServerSettings, digest_md5};
-use oxkeeper_security::secret::Secret;
+use oxkeeper_security::sasl::{self, SaslClientSettings, SaslServerSettings, digest_md5};
 use oxkeeper_security::tls::{ClientAuth, Scope, TlsSettings};
 use oxkeeper_state::auth::{AuthSettings, DigestAlgorithm};
 
+use super::logins::{self, Jaas};
 use super::settings::{Setting, Settings};
 use super::{LoadError, Warning};
 
@@ -81,15 +78,19 @@ pub(super) fn read(settings: &Settings, secure_client: bool) -> Result<SecurityC
     let tls = |scope, wanted: bool| wanted.then(|| read_tls(settings, scope)).transpose();
     let clients = tls(Scope::Client, secure_client || clients_either)?;
     let peers = tls(Scope::Quorum, calls_tls || peers_either)?;
-    let logins = client_logins(settings, &jaas)?;
+    let logins = logins::of_clients(settings, &jaas)?;
+    let auth = read_auth(settings, clients.is_some(), logins.is_some())?;
+    if logins.is_none() {
+        jaas.report_missing_server_section(settings, auth.sasl_enabled)?;
+    }
     Ok(SecurityConfig {
-        auth: read_auth(settings, clients.is_some(), logins.is_some())?,
+        auth,
         client_id: ClientId::read(|key| text(settings, key)).map_err(refused)?,
         clients,
         clients_either,
         logins,
         super_logins: super_logins(settings),
-        krb5_conf: settings.process("java.security.krb5.conf").map(|setting| setting.text.clone()),
+        krb5_conf: logins::krb5_conf(settings),
         peers,
         calls_tls,
         peers_either,
@@ -138,11 +139,11 @@ pub(super) fn read_secure_client(settings: &Settings) -> Result<Option<HostPort>
     Ok(Some(HostPort { host: host.to_owned(), port }))
 }
 
-fn text(settings: &Settings, key: &str) -> Option<String> {
+pub(super) fn text(settings: &Settings, key: &str) -> Option<String> {
     settings.property(key).or_else(|| settings.process(key)).map(|setting| setting.text.clone())
 }
 
-fn refused(error: impl std::fmt::Display) -> LoadError {
+pub(super) fn refused(error: impl std::fmt::Display) -> LoadError {
     LoadError::Security(error.to_string())
 }
 
@@ -262,96 +263,6 @@ impl Providers {
     }
 }
 
-/// A JAAS file, if one is named.
-struct Jaas {
-    file: JaasFile,
-    path: Option<String>,
-    /// For who proves a password here.
-    proving: Md5,
-    /// For whose password is checked here.
-    checking: Md5,
-}
-
-impl Jaas {
-    fn read(settings: &Settings) -> Result<Jaas, LoadError> {
-        let forbidden = |counts| match settings.flag("fips-mode") && counts {
-            true => Md5::ForbiddenByFipsMode,
-            false => Md5::Allowed,
-        };
-        let (proving, checking) =
-            (forbidden(true), forbidden(super::compat::read(settings)?.logins_obey_fips));
-        let Some(named) = settings.process("java.security.auth.login.config") else {
-            return Ok(Jaas { file: JaasFile::default(), path: None, proving, checking });
-        };
-        // Java takes a URL too, and a second `=` in front for "this file alone".
-        let path = named.text.trim_start_matches('=');
-        let path = path.strip_prefix("file:").unwrap_or(path);
-        let wrong = |message: String| {
-            named.wrong(message, "It must be a JAAS file that this process may read")
-        };
-        let text = fs::read_to_string(path).map_err(|error| wrong(format!("{path}: {error}")))?;
-        let property =
-            |name: &str| settings.properties.get(name).map(|property| property.text.clone());
-        let file =
-            JaasFile::parse(&text, property).map_err(|error| wrong(format!("{path}: {error}")))?;
-        Ok(Jaas { file, path: Some(path.to_owned()), proving, checking })
-    }
-
-    /// The section that a setting names, or its default. One that is asked for by name must be there.
-    fn section(
-        &self,
-        settings: &Settings,
-        key: &str,
-        default: &str,
-    ) -> Result<Option<&Section>, LoadError> {
-        let named = settings.property(key);
-        let name = named.map_or(default, |setting| &setting.text);
-        match (self.file.section(name), named) {
-            (None, Some(setting)) => {
-                Err(setting.wrong(self.lacks(name), "Add the section, or correct its name"))
-            }
-            (found, _) => Ok(found),
-        }
-    }
-
-    fn lacks(&self, name: &str) -> String {
-        let place = self.path.as_ref().map_or(String::new(), |path| format!(" in '{path}'"));
-        format!("No JAAS configuration section named '{name}' was found{place}")
-    }
-}
-
-fn client_logins(
-    settings: &Settings,
-    jaas: &Jaas,
-) -> Result<Option<Arc<SaslServerSettings>>, LoadError> {
-    let Some(section) = jaas.section(settings, "sasl.serverconfig", "Server")? else {
-        return Ok(None);
-    };
-    let port = sasl::Port::Client(naming(settings)?);
-    let mut logins =
-        SaslServerSettings::from_section(section, port, jaas.checking).map_err(refused)?;
-    if let Some(password) = text(settings, "SASLAuthenticationProvider.superPassword") {
-        logins = logins.with_super_password(Secret::new(password));
-    }
-    Ok(Some(Arc::new(logins)))
-}
-
-/// How principals become ids.
-fn naming(settings: &Settings) -> Result<Naming, LoadError> {
-    let named = settings.process("java.security.krb5.conf").map(|setting| setting.text.clone());
-    // The library takes several files there; the first one decides.
-    let files = named.or_else(|| std::env::var("KRB5_CONFIG").ok());
-    let first = files.as_ref().and_then(|files| files.split(':').next());
-    let krb5 = fs::read_to_string(first.unwrap_or("/etc/krb5.conf")).unwrap_or_default();
-    let rules =
-        settings.property("security.auth_to_local").map_or("DEFAULT", |setting| &setting.text);
-    Ok(Naming {
-        rules: Rules::parse(rules, default_realm(&krb5).unwrap_or_default()).map_err(refused)?,
-        remove_host: settings.flag("kerberos.removeHostFromPrincipal"),
-        remove_realm: settings.flag("kerberos.removeRealmFromPrincipal"),
-    })
-}
-
 fn super_logins(settings: &Settings) -> Vec<(String, String)> {
     let properties = settings.properties.iter();
     let properties = properties.filter_map(|(key, s)| Some((key.strip_prefix("zookeeper.")?, s)));
@@ -384,12 +295,6 @@ fn peer_logins(settings: &Settings, jaas: &Jaas) -> Result<PeerLogins, LoadError
         }
         false => None,
     };
-    if settings.flag("kerberos.canonicalizeHostNames") {
-        settings.warn(Warning::warn(
-            "kerberos.canonicalizeHostNames=true: names are taken as the server.N lines have them; write there what \
-             the principals have",
-        ));
-    }
     let accepts = section("quorum.auth.server.saslLoginContext", "QuorumServer")?;
     let nobody = sasl::Port::Quorum { hosts: Vec::new() };
     let accepts =

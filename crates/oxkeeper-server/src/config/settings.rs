@@ -1,7 +1,7 @@
 //! Settings by name, from the file and from process properties, each with the place it comes from.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
@@ -87,6 +87,8 @@ pub(super) struct Settings {
     /// Process properties by full name.
     pub(super) properties: BTreeMap<String, Setting>,
     warnings: RefCell<Vec<Warning>>,
+    /// The keys that have been looked up, whether they are set or not.
+    pub(super) looked_up: RefCell<BTreeSet<String>>,
 }
 
 impl Settings {
@@ -101,6 +103,7 @@ impl Settings {
             entries: BTreeMap::new(),
             properties: BTreeMap::new(),
             warnings: RefCell::default(),
+            looked_up: RefCell::default(),
         };
         for Property { key, value, line } in entries {
             let place = Place::Line(settings.file.clone(), line);
@@ -119,8 +122,12 @@ impl Settings {
         settings
     }
 
+    /// Records a warning, unless a setting that is read twice has already caused it.
     pub(super) fn warn(&self, warning: Warning) {
-        self.warnings.borrow_mut().push(warning);
+        let mut warnings = self.warnings.borrow_mut();
+        if !warnings.contains(&warning) {
+            warnings.push(warning);
+        }
     }
 
     pub(super) fn take_warnings(&self) -> Vec<Warning> {
@@ -137,6 +144,7 @@ impl Settings {
 
     /// A key of the file; an empty value counts.
     pub(super) fn get(&self, key: &str) -> Option<&Setting> {
+        self.looked_up.borrow_mut().insert(key.to_owned());
         self.entries.get(key)
     }
 
@@ -273,7 +281,8 @@ impl Settings {
         on.is_some()
     }
 
-    fn is_on(&self, setting: &Setting, key: &str) -> bool {
+    /// Returns true for the text `true`, and warns if the text is not `false` either.
+    pub(super) fn is_on(&self, setting: &Setting, key: &str) -> bool {
         if !setting.is_true() && !setting.text.eq_ignore_ascii_case("false") {
             let place = &setting.place;
             self.warn(Warning::warn(format!(

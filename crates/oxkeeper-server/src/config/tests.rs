@@ -4,6 +4,10 @@ use oxkeeper_proto::jute::DEFAULT_MAX_BUFFER;
 use oxkeeper_storage::Compression;
 use std::path::PathBuf;
 
+mod logins;
+mod saved_files;
+mod usage;
+
 /// A directory with a zoo.cfg, a data directory and perhaps a `myid`.
 struct Lab {
     dir: tempfile::TempDir,

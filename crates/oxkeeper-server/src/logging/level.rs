@@ -37,11 +37,12 @@ pub(super) fn filter(
 /// name; a file that is missing or odd asks for nothing; INFO if nobody asks.
 fn configured(directory: Option<&Path>, properties: &[(String, String)]) -> LevelFilter {
     let mut values = Values::default();
-    let read = |name: &str| directory.and_then(|dir| std::fs::read(dir.join(name)).ok());
-    if let Some(bytes) = read("log4j.properties") {
-        values.add_log4j(&String::from_utf8_lossy(&bytes));
-    } else if let Some(bytes) = read("logback.xml") {
-        values.add_logback(&String::from_utf8_lossy(&bytes));
+    let read =
+        |name: &str| directory.and_then(|dir| oxkeeper_files::text::read(dir.join(name)).ok());
+    if let Some(text) = read("log4j.properties") {
+        values.add_log4j(&text);
+    } else if let Some(text) = read("logback.xml") {
+        values.add_logback(&text);
     }
     for (name, value) in properties {
         values.set(name, value);

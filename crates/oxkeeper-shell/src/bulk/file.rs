@@ -20,6 +20,7 @@ use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use oxkeeper_client::{Acl, CreateMode};
+use oxkeeper_files::text;
 use oxkeeper_proto::jute::{put_bool, put_buffer, put_long, put_string, put_vec};
 use oxkeeper_proto::{DecodeError, Reader};
 use serde::{Deserialize, Serialize};
@@ -201,22 +202,29 @@ pub fn read(source: impl Read) -> Result<(String, Vec<Znode>), String> {
 const CUT: &str = "the file has no end: it was cut, or its export was interrupted";
 const FOREIGN: &str = "this is no file of `export`";
 
-fn read_lines(source: impl BufRead) -> Result<(String, Vec<Znode>), String> {
-    let mut lines = source.lines();
-    let mut next = || lines.next().transpose().map_err(|error| error.to_string());
-    let begin: Begin =
-        serde_json::from_str(&next()?.unwrap_or_default()).map_err(|_| FOREIGN.to_owned())?;
+fn read_lines(mut source: impl Read) -> Result<(String, Vec<Znode>), String> {
+    let mut bytes = Vec::new();
+    source.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+    let (bytes, _) = text::normalize(&bytes).map_err(|error| format!("{FOREIGN}: {error}"))?;
+    let lines = bytes.split(|byte| *byte == b'\n').zip(1..);
+    let mut lines = lines.filter(|(line, _)| !line.trim_ascii().is_empty());
+    let begin = lines.next().and_then(|(line, _)| serde_json::from_slice(line).ok());
+    let begin: Begin = begin.ok_or(FOREIGN)?;
     if begin.version != VERSION {
         return Err(format!("version {} of the file is not known here", begin.version));
     }
     let mut znodes = Vec::new();
-    while let Some(line) = next()? {
-        if let Ok(End { end }) = serde_json::from_str(&line) {
-            return whole(begin.subtree, znodes, end);
+    while let Some((line, at)) = lines.next() {
+        let line =
+            str::from_utf8(line).map_err(|_| text::Error::NotUtf8 { line: at }.to_string())?;
+        if let Ok(End { end }) = serde_json::from_str(line) {
+            return match lines.find(|(line, _)| serde_json::from_slice::<Begin>(line).is_ok()) {
+                Some((_, at)) => Err(format!("line {at}: a second export begins; split the file")),
+                None => whole(begin.subtree, znodes, end),
+            };
         }
-        let at = znodes.len() + 2;
         let wrong = |what: String| format!("line {at}: {what}");
-        let line: Line = serde_json::from_str(&line).map_err(|error| wrong(error.to_string()))?;
+        let line: Line = serde_json::from_str(line).map_err(|error| wrong(error.to_string()))?;
         znodes.push(line.znode().map_err(wrong)?);
     }
     Err(CUT.to_owned())
@@ -322,6 +330,20 @@ mod tests {
                 assert!(read(&file[..len]).is_err(), "{is_binary} {len}");
             }
         }
+    }
+
+    #[test]
+    fn json_lines_are_read_as_editors_and_shells_save_them() {
+        let clean = String::from_utf8(written(false, &znodes())).unwrap();
+        let saved = format!("\u{feff}\r\n{}", clean.replace('\n', "\r\n\r\n"));
+        for file in [saved.encode_utf16().flat_map(u16::to_le_bytes).collect(), saved.into_bytes()]
+        {
+            assert_eq!(read(file.as_slice()).unwrap(), ("/app".to_owned(), znodes()));
+        }
+        let error = read(clean.repeat(2).as_bytes()).unwrap_err();
+        assert!(error.starts_with("line 8: a second export begins"), "{error}");
+        let latin1 = b"{\"subtree\":\"/a\",\"version\":1}\n\n{\"path\":\"/\xf6\",\"acl\":[]}\n";
+        assert!(read(&latin1[..]).unwrap_err().starts_with("line 3 is not valid UTF-8"));
     }
 
     #[test]

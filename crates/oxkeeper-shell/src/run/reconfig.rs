@@ -52,7 +52,7 @@ impl Run<'_> {
 
 /// The members that a configuration file names.
 fn members_of(file: &str) -> Result<String, Fail> {
-    let text = std::fs::read_to_string(file).map_err(|error| match error.kind() {
+    let text = oxkeeper_files::text::read(file).map_err(|error| match error.kind() {
         ErrorKind::NotFound => format!("Error processing {file}{file} (No such file or directory)"),
         _ => format!("Error processing {file}{file} ({error})"),
     })?;

@@ -258,7 +258,10 @@ pub fn write(members: &[Member], certificates: Option<&Certificates>) -> Result<
             fs::write(&path, text)
                 .map_err(|error| Failure::new(format!("cannot write {}: {error}", path.display())))
         };
-        if let Ok(text) = fs::read_to_string(member.config()) {
+        if member.config().exists() {
+            let text = oxkeeper_files::text::read(member.config()).map_err(|error| {
+                Failure::new(format!("cannot read {}: {error}", member.config().display()))
+            })?;
             let with_ports = with_ports(&text, member);
             if with_ports != text {
                 put(member.config(), with_ports)?;
@@ -337,7 +340,7 @@ fn config_text(member: &Member, data_dir: &Path, members: &[Member]) -> String {
 
 /// A path as zoo.cfg has it: in the Java properties form, in which a backslash escapes.
 pub fn value_of(path: &Path) -> String {
-    path.display().to_string().replace('\\', "\\\\")
+    oxkeeper_server::properties::escape(&path.to_string_lossy())
 }
 
 /// Holds the directory for one running ensemble; let go with the process.

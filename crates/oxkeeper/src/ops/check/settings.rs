@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
-use oxkeeper_server::config::{Form, Invocation, Level as Loudness, ServerConfig, Warning};
+use oxkeeper_server::config::{self, Form, Invocation, Level as Loudness, ServerConfig, Warning};
 use oxkeeper_server::properties::{self, Property};
 
 use super::Finding;
@@ -91,6 +91,9 @@ fn load_as_first(invocation: &Invocation, path: &Path) -> Result<Loaded, String>
     let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let text = fs::read(path).map_err(|error| failed(&error))?;
     let entries = properties::parse(&text).map_err(|error| failed(&error))?;
+    // A line is appended to the copy, so it cannot keep the encoding of the original.
+    let encoding_warning = config::encoding_warning(&path.display().to_string(), &text);
+    let (text, _) = oxkeeper_files::text::normalize(&text).map_err(|error| failed(&error))?;
     // Only this user may enter it: the copy may have passwords in it.
     let dir = tempfile::tempdir().map_err(|error| failed(&error))?;
     let copy = dir.path().join("zoo.cfg");
@@ -104,6 +107,7 @@ fn load_as_first(invocation: &Invocation, path: &Path) -> Result<Loaded, String>
     for warning in &mut warnings {
         warning.text = original(&warning.text);
     }
+    warnings.splice(..0, encoding_warning);
     // The copy names the directory twice, and the server says so.
     let lines = text.iter().filter(|byte| **byte == b'\n').count();
     let said = format!(" line {}: dataDir was set in", lines + 3);
@@ -135,7 +139,7 @@ fn write_copy(
     let dir = copy.parent().ok_or("it has no directory")?;
     fs::write(dir.join("myid"), first.to_string())?;
     // The last of several entries counts.
-    let own = format!("\n\ndataDir={}\n", dir.display()).into_bytes();
+    let own = format!("\n\ndataDir={}\n", properties::escape(&dir.to_string_lossy())).into_bytes();
     fs::write(copy, [text, &own].concat())?;
     // Whether others may read the passwords in it is a matter of the original.
     Ok(fs::set_permissions(copy, path.metadata()?.permissions())?)
@@ -143,7 +147,7 @@ fn write_copy(
 
 fn value(entries: &[Property], key: &str) -> Option<String> {
     let entry = entries.iter().rev().find(|entry| entry.key.trim() == key)?;
-    Some(entry.value.trim().to_owned()).filter(|value| !value.is_empty())
+    Some(entry.value.clone()).filter(|value| !value.is_empty())
 }
 
 fn summary(path: &Path, config: &ServerConfig) -> String {

@@ -1,0 +1,163 @@
+//! Checks that no setting which the catalog lists as working is parsed and then dropped.
+//!
+//! A setting takes two steps. The first test shows that its value reaches a field of
+//! [`ServerConfig`], and the second that the server reads every such field.
+
+use super::*;
+use crate::config::catalog::{KEYS, Key, Kind, State};
+
+/// Everything that a configuration means, without the copies of its text that are kept for display.
+pub(super) fn fingerprint(config: ServerConfig) -> String {
+    format!("{:?}", ServerConfig { text: String::new(), properties: BTreeMap::new(), ..config })
+}
+
+/// A member with every optional feature turned on, since many settings count only with one.
+const EVERYTHING: &str = "\
+    secureClientPort=2281\nsslQuorum=true\nadmin.serverPort=8081\nadmin.portUnification=true\n\
+    metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n\
+    metricsProvider.httpsPort=7001\naudit.enable=true\nenforce.auth.enabled=true\n\
+    enforce.auth.schemes=digest\njava.security.auth.login.config=@/jaas\nfips-mode=false\n\
+    java.security.krb5.realm=A\njava.security.krb5.kdc=kdc\nquorum.auth.enableSasl=true\n\
+    quorum.auth.learnerRequireSasl=true\n\
+    authProvider.1=org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider\n";
+
+/// Settings whose only effect is that a wrong value stops the start.
+const ONLY_VALIDATED: [&str; 3] = ["electionAlg", "peerType", "audit.impl.class"];
+
+/// A real key for `key`, which may be a family, and values of which one must make a difference.
+fn samples(key: &Key) -> (&'static str, &'static [&'static str]) {
+    let values: &[&str] = match (key.name, key.kind) {
+        ("ssl.*", _) => return ("ssl.clientAuth", &["want"]),
+        ("metricsProvider.ssl.*", _) => {
+            return ("metricsProvider.ssl.need.client.auth", &["false"]);
+        }
+        ("oxkeeper.ssl.*", _) => return ("oxkeeper.ssl.crl.files", &["/crl"]),
+        ("X509AuthenticationProvider.*", _) => {
+            return ("X509AuthenticationProvider.clientCertIdType", &["SAN"]);
+        }
+        ("authProvider*", _) => {
+            return (
+                "authProvider.2",
+                &["org.apache.zookeeper.server.auth.SASLAuthenticationProvider"],
+            );
+        }
+        ("superUser*", _) => return ("superUser.1", &["ann"]),
+        ("security.auth_to_local", _) => &["RULE:[1:$1]"],
+        ("oxkeeper.compat", _) => &["3.10"],
+        (_, Kind::Switch) => &["true", "false"],
+        (_, Kind::Number | Kind::Port) => &["7777", "0.5"],
+        (_, Kind::Path) => &["@/members"],
+        _ => &["Other", "yes", "no", "7", "gz", "json", "SHA-256", "ip"],
+    };
+    (key.name, values)
+}
+
+#[test]
+fn every_working_setting_changes_the_configuration() {
+    let lab = Lab::new("", Some("1"));
+    let section = |name| {
+        format!(
+            "{name} {{ a.DigestLoginModule required username={name} password=b user_{name}=b; }};"
+        )
+    };
+    let jaas = ["Server", "QuorumServer", "QuorumLearner", "Other"].map(section).concat();
+    fs::write(lab.data().join("jaas"), jaas).unwrap();
+    fs::write(lab.data().join("members"), "server.1=a:1:2\nserver.2=b:1:2\n").unwrap();
+    let load = |text: &str| {
+        fs::write(lab.file(), text.replace('@', lab.data().to_str().unwrap())).unwrap();
+        lab.load(&[]).map(|(config, _)| fingerprint(config))
+    };
+    let full = format!("{THREE}{EVERYTHING}");
+    assert_eq!(load(&full).unwrap(), load(&full).unwrap());
+    let jaas_only = format!("{THREE}java.security.auth.login.config=@/jaas\n");
+    let san = format!(
+        "{MINIMAL}X509AuthenticationProvider.clientCertIdSanMatchType=2\n\
+         X509AuthenticationProvider.clientCertIdSanMatchRegex=.*\n\
+         X509AuthenticationProvider.clientCertIdSanExtractRegex=.*\n\
+         X509AuthenticationProvider.clientCertIdSanExtractMatcherGroupIndex=0\n"
+    );
+    let bases = [
+        full.clone(),
+        jaas_only,
+        san,
+        format!("{MINIMAL}initLimit=5\nsyncLimit=2\n"),
+        format!("{THREE}secureClientPort=2281\nsslQuorum=true\n"),
+    ];
+    let mut unused = Vec::new();
+    for key in KEYS.iter().filter(|key| key.state == State::Used) {
+        let (name, values) = samples(key);
+        let changes = |base: &String| {
+            let others = base.lines().filter(|line| !line.starts_with(&format!("{name}=")));
+            let without: String = others.map(|line| format!("{line}\n")).collect();
+            let with = values.iter().map(|value| format!("{without}{name}={value}\n"));
+            let texts = [base.clone(), without.clone()].into_iter().chain(with);
+            let mut results = texts.filter_map(|text| load(&text).ok());
+            results.next().is_some_and(|first| results.any(|other| other != first))
+        };
+        let is_used = match name {
+            // A fingerprint hides passwords. The SASL tests log in with this one.
+            "SASLAuthenticationProvider.*" => true,
+            _ if ONLY_VALIDATED.contains(&name) => load(&format!("{full}{name}=7\n")).is_err(),
+            _ => bases.iter().any(changes),
+        };
+        if !is_used {
+            unused.push(key.name);
+        }
+    }
+    assert!(unused.is_empty(), "use these, give `samples` a value, or mark them Idle: {unused:?}");
+}
+
+/// Adds the code below `path` to `files`, without tests and comments.
+fn add_sources(path: &Path, files: &mut Vec<(PathBuf, String)>) {
+    if path.file_stem().is_some_and(|stem| stem == "tests") {
+        return;
+    }
+    if path.is_dir() {
+        fs::read_dir(path).unwrap().for_each(|entry| add_sources(&entry.unwrap().path(), files));
+    } else if path.extension().is_some_and(|extension| extension == "rs") {
+        let text = fs::read_to_string(path).unwrap();
+        let lines = text.lines().take_while(|line| *line != "mod tests {");
+        let code = lines.filter(|line| !line.trim_start().starts_with("//"));
+        files.push((path.to_owned(), code.map(|line| format!("{line}\n")).collect()));
+    }
+}
+
+/// The compiler does not report a public field that is never read, so this looks for `.field` in
+/// the source. It misses a field only if another type has one of the same name that is read.
+#[test]
+fn the_server_reads_every_field_of_the_configuration() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let mut files = Vec::new();
+    add_sources(&root, &mut files);
+    let (parser, server): (Vec<_>, Vec<_>) = files
+        .iter()
+        .partition(|(path, _)| path.with_extension("").starts_with(root.join("config")));
+    let is_read = |field: &str| {
+        let continues = |c: char| c.is_alphanumeric() || c == '_' || c == '(';
+        let mut after = server.iter().flat_map(|(_, code)| {
+            code.split(&format!(".{field}"))
+                .skip(1)
+                .map(|rest| rest.starts_with(continues))
+                .collect::<Vec<_>>()
+        });
+        after.any(|is_longer| !is_longer)
+    };
+    let mut fields = Vec::new();
+    for (_, code) in parser {
+        for definition in code.split("\npub struct ").skip(1) {
+            let (name, body) = definition.split_once(' ').unwrap();
+            if name.ends_with("Config") || ["AdminTls", "PeerLogins"].contains(&name) {
+                let lines = body.lines().take_while(|line| *line != "}");
+                fields.extend(
+                    lines
+                        .filter_map(|line| line.strip_prefix("    pub ")?.split_once(':'))
+                        .map(|(field, _)| field),
+                );
+            }
+        }
+    }
+    assert!(fields.len() > 100, "{fields:?}");
+    // The server reads this field through `ServerConfig::max_record`.
+    fields.retain(|field| *field != "extra_size" && !is_read(field));
+    assert!(fields.is_empty(), "these are parsed and never used: {fields:?}");
+}
