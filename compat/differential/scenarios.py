@@ -325,6 +325,16 @@ def s9_multi_read():
     yield ("multi_read", [("get_data", "/t/shut"), ("get_children", "/t/shut")])
 
 
+@scenario(**{"multiRead.maxOps": 3, "multiRead.maxResponseBytes": 10})
+def s9_multi_read_limits():
+    yield A
+    yield ("create", "/t/n", b"1234")
+    yield ("create", "/t/n/\u00e9b", b"1")
+    data, names, one, null = ("get_data", "/t/n"), ("get_children", "/t/n"), ("get_data", "/t/n/\u00e9b"), ("get_data", None)
+    for parts in ([data, names], [data, names, one], [one] * 3, [one] * 4, [null] * 4, [names, names, null]):
+        yield ("multi_read", parts)
+
+
 # Section 10: watches
 
 SETTERS = [("get_data", "/t/n", True), ("exists", "/t/n", True), ("get_children", "/t/n", True),
@@ -679,6 +689,25 @@ def s14_texts_of_quota_nodes():
         yield ("set_data", usage, text)
         yield ("create", "/t/s", b"123", OPEN_ACL, 2)
         yield ("get_data", usage)
+
+
+@scenario
+def s14_malformed_quota_nodes():
+    """The check comes after the ACL and before the version, also in a multi."""
+    yield A
+    yield ("create", "/zookeeper/quota/t", None)
+    for name in ("zookeeper_limits", "zookeeper_stats"):
+        path = f"/zookeeper/quota/t/{name}"
+        yield ("create", f"/zookeeper/quota/{name}", b"count=1")
+        yield ("create", path, None)
+        yield ("create", path, b"x", OPEN_ACL, 2)
+        yield ("create", path, b"")
+        yield ("create", path, None)
+        for text in (None, b"x", b"a=", b"a==", b"a==1", b"=1", b"a= 1", b"a=1,", b",a=1", b"a=99999999999999999999"):
+            yield ("set_data", path, text, 77)
+            yield ("multi", [("set_data", path, text), ("check", "/t")])
+        yield ("set_acl", path, world(1))
+        yield ("set_data", path, b"x")
 
 
 @scenario

@@ -31,10 +31,32 @@ pub fn stats_path(path: &str) -> String {
     format!("{QUOTA_ROOT}{path}/{STATS_NODE}")
 }
 
-/// The path under quota whose limits or usage node has this parent.
+/// The path under quota whose limits or usage node has this parent. The root has no quota.
 pub(crate) fn quota_path(parent: &str) -> Option<&str> {
     let path = parent.strip_prefix(QUOTA_ROOT)?;
-    (path.is_empty() || path.starts_with('/')).then_some(path)
+    path.starts_with('/').then_some(path)
+}
+
+/// Whether a client may write `data` to `path`: false for a limits or usage node that names no path
+/// or whose text is null or malformed. Apache ZooKeeper refuses the same since CVE-2026-100300.
+pub(crate) fn accepts(path: &str, data: Option<&[u8]>) -> bool {
+    let Some(below) = quota_path(path) else { return true };
+    match below.rsplit_once('/') {
+        Some((quota, LIMITS_NODE | STATS_NODE)) => {
+            !quota.is_empty() && data.and_then(Track::parse_strictly).is_some()
+        }
+        _ => true,
+    }
+}
+
+/// Splits `key=number`; `None` if the pair is malformed.
+fn parse_pair(pair: &str) -> Option<(&str, i64)> {
+    let (key, value) = pair.split_once('=').filter(|(key, _)| !key.is_empty())?;
+    // What follows a second `=` does not matter, but for an empty number, which is -1 then.
+    match value.split('=').next().unwrap_or_default() {
+        "" if !value.trim_end_matches('=').is_empty() => Some((key, -1)),
+        number => Some((key, number.parse().ok()?)),
+    }
 }
 
 const COUNT_HARD: &str = "countHardLimit";
@@ -67,8 +89,7 @@ impl Track {
         self.others.get(BYTES_HARD).copied().unwrap_or(-1)
     }
 
-    /// Reads the text; `None` if it has a part without `=`, or a value that is no number. Nobody can be
-    /// held to such limits: the reference fails the request.
+    /// Reads the text; `None` if a part lacks its key or its `=`, or has a value that is no number.
     pub fn parse_strictly(text: &[u8]) -> Option<Track> {
         let text = decode_utf8(text);
         // Separators come in runs; only one in front leaves an empty part.
@@ -78,28 +99,18 @@ impl Track {
         }
         let mut track = Track::usage(-1, -1);
         for pair in text.split(SEPARATORS).filter(|pair| !pair.is_empty()) {
-            let (key, value) = pair.split_once('=')?;
-            // What follows a second `=` does not matter, but for an empty number, which is -1 then.
-            let number = value.split('=').next().unwrap_or_default();
-            let number = match number {
-                "" if !value.trim_end_matches('=').is_empty() => -1,
-                _ => number.parse().ok()?,
-            };
+            let (key, number) = parse_pair(pair)?;
             track.set(key, number);
         }
         Some(track)
     }
 
-    /// Reads the text of a usage node that may hold anything. What is missing or no number is -1.
+    /// Reads a stored text, which older servers did not validate. Malformed parts are ignored, and
+    /// a missing key is -1.
     pub fn parse(text: &[u8]) -> Track {
         let mut track = Track::usage(-1, -1);
-        for pair in decode_utf8(text).split(SEPARATORS) {
-            let mut parts = pair.split('=');
-            if let (Some(key), Some(value)) = (parts.next(), parts.next())
-                && let Ok(value) = value.parse()
-            {
-                track.set(key, value);
-            }
+        for (key, number) in decode_utf8(text).split(SEPARATORS).filter_map(parse_pair) {
+            track.set(key, number);
         }
         track
     }
@@ -179,6 +190,8 @@ impl State {
     /// Limits and usage by namespace.
     pub fn quota_totals(&self) -> BTreeMap<&str, QuotaTotals> {
         let mut totals = BTreeMap::<_, QuotaTotals>::new();
+        // Clients choose these numbers, so a sum may overflow.
+        let add = |total: &mut i64, more: i64| *total = total.wrapping_add(more);
         let track = |path: &str| {
             let node = self.tree.lookup(path)?;
             Some(Track::parse(self.tree.data(node)?))
@@ -190,12 +203,12 @@ impl State {
             let total = totals.entry(name).or_default();
             if let Some(limits) = track(&limits_path(path)) {
                 let limit = |hard: i64, soft: i64| if hard > -1 { hard } else { soft };
-                total.count_limit += limit(limits.count_hard(), limits.count);
-                total.bytes_limit += limit(limits.bytes_hard(), limits.bytes);
+                add(&mut total.count_limit, limit(limits.count_hard(), limits.count));
+                add(&mut total.bytes_limit, limit(limits.bytes_hard(), limits.bytes));
             }
             if let Some(used) = track(&stats_path(path)) {
-                total.count += used.count;
-                total.bytes += used.bytes;
+                add(&mut total.count, used.count);
+                add(&mut total.bytes, used.bytes);
             }
         }
         totals
@@ -265,8 +278,7 @@ impl State {
                 found.push(self.tree.path(parent));
             }
         });
-        for parent in found {
-            let quota = quota_path(&parent).expect("below the quota root");
+        for quota in found.iter().filter_map(|parent| quota_path(parent)) {
             self.quotas.insert(quota);
             self.recount_quota(quota);
         }
@@ -299,7 +311,7 @@ mod tests {
         assert_eq!(track.to_string(), "count=2,bytes=-1=;abc=5;zoo=7");
         assert_eq!(strictly(";,"), Some(Track::usage(-1, -1)));
         assert_eq!(strictly("count==5"), Some(Track::usage(-1, -1)));
-        for text in [",count=1", "count", "count=", "count==", "count=x", "count=1,bytes"] {
+        for text in [",count=1", "=1", "count", "count=", "count==", "count=x", "count=1,bytes"] {
             assert_eq!(strictly(text), None, "{text}");
         }
     }

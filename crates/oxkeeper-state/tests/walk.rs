@@ -270,6 +270,27 @@ fn znodes_whose_zxids_are_above_the_states_are_written() {
     }
 }
 
+/// The stack is too small for one call per level, however small its frame.
+#[test]
+#[expect(clippy::disallowed_types, reason = "only a new thread can have a small stack")]
+fn cve_2026_115448_a_deep_tree_is_written_loaded_and_counted_without_recursion() {
+    const DEPTH: usize = 2000;
+    let check = || {
+        let mut live = State::new(1);
+        let path = "/d".repeat(DEPTH);
+        for level in 1..=DEPTH {
+            let txn = create(OpCode::Create, &path[..2 * level], -1);
+            live.apply(&payload(1, level as i64, txn), &mut (), false);
+        }
+        let loaded = load(&rest_of(&mut Walk::begin(&live), &live), live.last_zxid()).unwrap();
+        let top = loaded.tree.lookup("/d").unwrap();
+        assert_eq!(loaded.tree.descendants_count(top) as usize, DEPTH - 1);
+        assert_eq!(loaded.tree.path(loaded.tree.lookup(&path).unwrap()), path);
+    };
+    let thread = std::thread::Builder::new().stack_size(64 << 10);
+    thread.spawn(check).unwrap().join().unwrap();
+}
+
 #[test]
 fn an_acl_that_changes_during_a_snapshot_is_never_written_as_open() {
     let set_acl = |number: u8| Txn::SetAcl {

@@ -165,6 +165,9 @@ impl Attempt<'_> {
         }
         let node = self.get(&path)?;
         self.permit(&node, perms::WRITE)?;
+        if !quota::accepts(&path, data) {
+            return Err(ErrorCode::BadArguments);
+        }
         let len = data.map_or(0, <[u8]>::len);
         self.check_quota(&path, 0, len as i64 - node.data_len as i64)?;
         check_version(node.stat.version, version)?;
@@ -243,7 +246,7 @@ impl Attempt<'_> {
     }
 
     /// All operations, each on top of those before it; or none, with an error entry for the one that
-    /// failed and for each after it. What the reference stumbles over (a null id, a quota's text) fails
+    /// failed and for each after it. What the reference stumbles over (a null id) fails
     /// the multi as a whole.
     fn multi<'b>(&mut self, parts: Vec<Operation<'b>>) -> Result<Txn<'b>, ErrorCode> {
         let count = parts.len();
@@ -314,20 +317,17 @@ impl Attempt<'_> {
             return Ok(());
         }
         let Some(quota) = self.state.quota_of(path) else { return Ok(()) };
-        // A node whose text cannot be read fails the request.
         let track = |path: &str| {
             let node = self.state.tree.lookup(path)?;
-            let track = self.state.tree.data(node).and_then(Track::parse_strictly);
-            Some(track.ok_or(ErrorCode::MarshallingError))
+            Some(Track::parse(self.state.tree.data(node).unwrap_or_default()))
         };
-        let Some(limits) = track(&quota::limits_path(quota)).transpose()? else { return Ok(()) };
+        let Some(limits) = track(&quota::limits_path(quota)) else { return Ok(()) };
         let counts = count != 0 && (limits.count > -1 || limits.count_hard() > -1);
         let weighs = bytes != 0 && (limits.bytes > -1 || limits.bytes_hard() > -1);
-        // The usage is looked at, and stumbled over, only if a limit of the right kind is set.
         if !counts && !weighs {
             return Ok(());
         }
-        let Some(used) = track(&quota::stats_path(quota)).transpose()? else { return Ok(()) };
+        let Some(used) = track(&quota::stats_path(quota)) else { return Ok(()) };
         // Sums wrap around, as in the reference.
         let exceeds =
             |limit: i64, used: i64, delta: i64| limit > -1 && used.wrapping_add(delta) > limit;

@@ -14,7 +14,7 @@ use super::overlay::{AclRef, Record};
 use super::parse::Create;
 use super::size;
 use crate::owner::MAX_TTL_MS;
-use crate::{OPEN_ACL, OwnerKind, path};
+use crate::{OPEN_ACL, OwnerKind, path, quota};
 
 /// What the flag of a create says.
 struct Flags {
@@ -62,6 +62,9 @@ impl Attempt<'_> {
         let owners = self.state.tree.owner_rules();
         if matches!(owners.kind(parent.stat.ephemeral_owner), OwnerKind::Ephemeral(_)) {
             return Err(ErrorCode::NoChildrenForEphemerals);
+        }
+        if !quota::accepts(&path, create.data) {
+            return Err(ErrorCode::BadArguments);
         }
         self.check_quota(&path, 1, create.data.map_or(0, <[u8]>::len) as i64)?;
         self.size.reserve(size::create(&path, create.data, &acl, mode))?;

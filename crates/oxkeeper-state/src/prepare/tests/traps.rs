@@ -264,17 +264,75 @@ fn a_quota_without_a_usage_node_limits_nothing_and_a_sum_wraps_around() {
     world.make("/a/b");
     let text = format!("count={},bytes=0", i64::MIN);
     assert_eq!(world.state.tree.data(world.node(usage)), Some(text.as_bytes()));
-    // A text that nobody understands is not read unless a limit of its kind is there.
-    world.run(OpCode::SetData, &set_data(usage, Some(b"x"), -1));
     let limits = "/zookeeper/quota/a/zookeeper_limits";
-    let both = set_data("/a/b", Some(b"12"), -1);
-    assert_eq!(world.run(OpCode::SetData, &both), failed(ErrorCode::MarshallingError));
-    world.run(OpCode::SetData, &set_data(limits, Some(b"countHardLimit=3"), -1));
-    assert!(matches!(world.run(OpCode::SetData, &both), Outcome::DataSet(_)));
     world.run(OpCode::SetData, &set_data(limits, Some(b"byteHardLimit=1,countHardLimit=0"), -1));
     world.run(OpCode::Delete, &delete(usage, -1));
     world.run(OpCode::Create, &create("/a/c", Some(b"123"), 0));
     world.node("/a/c");
+}
+
+#[test]
+fn malformed_quota_nodes_are_refused() {
+    let mut world = World::new();
+    set_quota(&mut world, "/a", b"count=1");
+    world.make("/zookeeper/quota/b");
+    let refused = failed(ErrorCode::BadArguments);
+    for name in ["zookeeper_limits", "zookeeper_stats"] {
+        for data in [None, Some(&b"x"[..]), Some(b"=1"), Some(b"count=one"), Some(b",count=1")] {
+            let (old, new) =
+                (format!("/zookeeper/quota/a/{name}"), format!("/zookeeper/quota/b/{name}"));
+            assert_eq!(world.run(OpCode::SetData, &set_data(&old, data, 7)), refused);
+            assert_eq!(world.run(OpCode::Create, &create(&new, data, 0)), refused);
+        }
+        let of_the_root = create(&format!("/zookeeper/quota/{name}"), Some(b"count=1"), 0);
+        assert_eq!(world.run(OpCode::Create, &of_the_root), refused);
+    }
+    world.run(OpCode::Create, &create("/zookeeper_limits", Some(b"x"), 0));
+    world.node("/zookeeper_limits");
+}
+
+/// A leader of an older release accepts such a text.
+#[test]
+fn the_valid_part_of_a_stored_malformed_quota_counts() {
+    let settings = PrepareSettings { enforce_quota: true, ..Default::default() };
+    let mut world = World::with_settings(settings);
+    world.make("/a");
+    set_quota(&mut world, "/a", b"count=1");
+    let limits = world.node("/zookeeper/quota/a/zookeeper_limits");
+    world.state.tree.set_data(limits, Some(b"nonsense,countHardLimit=2"));
+    world.make("/a/b");
+    let third = world.run(OpCode::Create, &create("/a/c", None, 0));
+    assert_eq!(third, failed(ErrorCode::QuotaExceeded));
+}
+
+#[test]
+fn the_totals_of_the_largest_quotas_do_not_overflow() {
+    let mut world = World::new();
+    let largest = format!("count={}", i64::MAX);
+    set_quota(&mut world, "/a", largest.as_bytes());
+    set_quota(&mut world, "/a/b", largest.as_bytes());
+    assert_eq!(world.state.quota_totals()["a"].count_limit, -2);
+}
+
+#[test]
+fn cve_2026_100235_a_request_is_checked_against_an_acl_that_is_not_yet_committed() {
+    let mut world = World::new();
+    world.make("/a");
+    let requests = [
+        (OpCode::SetAcl, set_acl("/a", anyone(1), -1)),
+        (OpCode::SetData, set_data("/a", None, -1)),
+        (OpCode::SetAcl, set_acl("/a", anyone(31), -1)),
+        (OpCode::Create, create("/a/b", None, 0)),
+    ];
+    let [revoke, later @ ..] =
+        requests.map(|(op, body)| match world.prepare(SESSION, op.code(), &body) {
+            Prepared::Txn(payload) => payload,
+            Prepared::Refused(code) => panic!("{op:?} was refused: {code}"),
+        });
+    world.apply(&revoke);
+    for payload in later {
+        assert_eq!(world.apply(&payload), failed(ErrorCode::NoAuth));
+    }
 }
 
 #[test]
