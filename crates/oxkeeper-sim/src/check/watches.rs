@@ -213,7 +213,9 @@ impl Watching {
         let mut told = Vec::new();
         for bit in [DATA, EXIST, CHILD, PERSISTENT, RECURSIVE] {
             for (path, _) in list.iter().filter(|(_, bits)| bits & bit != 0) {
-                let missed = match (bit, model.at(path, zxid)) {
+                let node = model.at(path, zxid);
+                let readable = node.as_ref().is_none_or(|node| permits(&node.acl, 1, self.ben));
+                let missed = match (bit, node) {
                     (DATA | CHILD, None) => Some(EventKind::NodeDeleted),
                     (DATA, Some(node)) if node.mzxid > seen => Some(EventKind::NodeDataChanged),
                     (CHILD, Some(node)) if node.pzxid > seen => {
@@ -223,6 +225,7 @@ impl Watching {
                     _ => None,
                 };
                 match missed {
+                    Some(_) if !readable => {}
                     Some(kind) => told.push((kind, Rc::from(path.as_str()))),
                     None => self.table.add(path, bit),
                 }

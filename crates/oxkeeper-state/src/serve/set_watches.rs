@@ -1,12 +1,13 @@
 //! setWatches and setWatches2: watches of a connection that was lost, set again.
 //!
-//! What changed meanwhile is told at once, with zxid -1, not filtered by ACLs and not de-duplicated
-//! across lists. A null list, or a null path where something could be missed, ends the request with
+//! What changed meanwhile is reported at once, with zxid -1, and not de-duplicated across lists. A
+//! change of a znode that the connection may not read is not reported (CVE-2026-59739).
+//! A null list, or a null path where something could be missed, ends the request with
 //! an error; what came before it has been done. Source: `docs/spec/client-protocol.md` 10.5.
 
 use std::borrow::Cow;
 
-use oxkeeper_proto::client::{EventKind, put_notification};
+use oxkeeper_proto::client::{EventKind, perms, put_notification};
 use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_proto::{DecodeError, ErrorCode, OpCode, Reader, Zxid};
 
@@ -97,8 +98,11 @@ impl Read<'_> {
             (None, _) => return Err(ErrorCode::MarshallingError),
         };
         let tree = &self.state.tree;
-        let stat = tree.lookup(path).map(|node| tree.persisted(node));
+        let node = tree.lookup(path);
+        let stat = node.map(|node| tree.persisted(node));
         match list.missed(stat.as_ref(), seen) {
+            // As with a live notification, the watch is used up all the same.
+            Some(_) if node.is_some_and(|node| !self.permits(node, perms::READ)) => {}
             Some(kind) => put_notification(out, Zxid(-1), kind, path),
             None => self.watch_if(true, path, list.modes()),
         }
