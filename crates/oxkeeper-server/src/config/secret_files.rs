@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use oxkeeper_security::secret::is_secret;
+
 use super::Warning;
 use super::settings::Settings;
 
-/// Ends of keys whose values nobody else should know.
-const SECRETS: [&str; 3] = [".password", "superPassword", "superDigest"];
 /// Ends of keys that name a file, and what is in it.
 const FILES: [(&str, &str); 3] = [
     ("keyStore.location", "a private key"),
@@ -21,8 +21,7 @@ const OTHERS_READ: u32 = 0o004;
 /// Warns of each such file that the settings name, and of the configuration file if it is one.
 pub(super) fn check(settings: &Settings) {
     let mut found = BTreeMap::new();
-    let is_secret = |key: &String| SECRETS.iter().any(|end| key.ends_with(end));
-    if settings.entries.keys().any(is_secret) {
+    if settings.entries.keys().any(|key| is_secret(key)) {
         found.insert(settings.file.as_str(), "passwords");
     }
     for (key, setting) in settings.entries.iter().chain(&settings.properties) {

@@ -4,34 +4,26 @@
 
 use std::collections::BTreeMap;
 
+use oxkeeper_security::secret::is_secret;
+
 use super::settings::Settings;
 
 /// In place of a secret.
 const HIDDEN: &str = "***";
 
-/// Does a key of this name hold a secret?
-pub fn is_secret(key: &str) -> bool {
-    let key = key.to_ascii_lowercase();
-    let named =
-        ["password", "passwd", "superdigest", "secret"].iter().any(|word| key.contains(word));
-    // Of a file that holds it.
-    named && !key.ends_with("path")
-}
-
 /// The text of a file, each secret hidden. A value that goes on over several lines is hidden on each.
 pub(super) fn text(bytes: &[u8]) -> String {
     let mut hides = false;
     let text = String::from_utf8_lossy(bytes);
-    let lines = text.split_inclusive('\n').map(|line| {
+    let lines = lines(&text).map(|line| {
         let body = line.trim_end_matches(['\r', '\n']);
         let goes_on = body.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1;
         let (shown, hidden) = match hides {
             true => (String::new(), true),
-            false => {
-                let trimmed = body.trim_start();
-                let end = trimmed.find(['=', ':', ' ', '\t']).unwrap_or(trimmed.len());
-                (format!("{}=", &trimmed[..end]), is_secret(&trimmed[..end]))
-            }
+            false => match secret_key(body) {
+                Some(key) => (format!("{key}="), true),
+                None => (String::new(), false),
+            },
         };
         hides = hidden && goes_on;
         match hidden {
@@ -40,6 +32,31 @@ pub(super) fn text(bytes: &[u8]) -> String {
         }
     });
     lines.collect()
+}
+
+/// Splits after each LF, CRLF or CR, as Java does.
+fn lines(mut text: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        let end = match text.find(['\r', '\n']) {
+            Some(at) if text[at..].starts_with("\r\n") => at + 2,
+            Some(at) => at + 1,
+            None => text.len(),
+        };
+        let line;
+        (line, text) = text.split_at(end);
+        (!line.is_empty()).then_some(line)
+    })
+}
+
+/// Returns a line up to the end of its key, if that key is secret. A setting that is commented out
+/// counts too, because it often holds the previous password.
+fn secret_key(line: &str) -> Option<&str> {
+    let line = line.trim_start();
+    let setting = line.trim_start_matches(['#', '!', ' ', '\t']);
+    let end = setting.find(['=', ':', ' ', '\t', '\x0c']).unwrap_or(setting.len());
+    let (key, value) = setting.split_at(end);
+    let is_prose = setting.len() < line.len() && !value.trim_start().starts_with(['=', ':']);
+    (!is_prose && is_secret(key)).then(|| &line[..line.len() - value.len()])
 }
 
 impl Settings {
@@ -60,6 +77,13 @@ impl Settings {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn secrets_are_hidden_in_comments_and_after_any_end_of_line() {
+        let file = "# Passwords are below\r# ssl.keyStore.password=old\rdb.pwd\x0cnew\r";
+        let shown = "# Passwords are below\r# ssl.keyStore.password=***\rdb.pwd=***\r";
+        assert_eq!(text(file.as_bytes()), shown);
+    }
 
     #[test]
     fn secrets_are_hidden_and_the_rest_stays_as_it_is() {

@@ -1,13 +1,11 @@
 //! What must not leave the machine.
 
+use oxkeeper_security::secret::is_secret;
 use oxkeeper_server::properties::Property;
 use regex_lite::Regex;
 
 /// Stands where a secret was.
 const REMOVED: &str = "<removed>";
-/// Parts of keys whose values are secret, in lower case.
-const SECRET: [&str; 7] =
-    ["pass", "pwd", "secret", "credential", "superdigest", "privatekey", "private.key"];
 /// Shorter values are found in every text.
 const SHORTEST: usize = 4;
 
@@ -22,12 +20,6 @@ pub struct Secrets {
 /// The value of an entry, unless it is secret.
 pub fn shown(entry: &Property) -> &str {
     if is_secret(&entry.key) { REMOVED } else { &entry.value }
-}
-
-fn is_secret(key: &str) -> bool {
-    let key = key.trim().to_lowercase();
-    // The name of a file is none.
-    !key.ends_with("path") && SECRET.iter().any(|part| key.contains(part))
 }
 
 impl Secrets {
