@@ -8,7 +8,7 @@ use oxkeeper_proto::Acl;
 use oxkeeper_proto::client::{Id, perms};
 use oxkeeper_replica::Input;
 use oxkeeper_state::acl::permits_node;
-use oxkeeper_state::auth::{authenticate, ip_identity};
+use oxkeeper_state::auth::{AuthSettings, authenticate, ip_identity};
 use oxkeeper_state::prepare::may_change_members;
 use oxkeeper_state::tree::Tree;
 
@@ -17,7 +17,7 @@ use crate::config::Enabled;
 use crate::driver::Event;
 
 /// Has the caller all rights on `/`? Else, what to answer. A right that everybody has counts if the command was asked
-/// for: this port may be open for the sake of health checks alone.
+/// for: this port may be open for the sake of health checks alone. `skipACL` is such a right.
 pub(super) fn check(running: &Running, request: &Request, enabled: Enabled) -> Result<(), Answer> {
     let ids = identities(running, request)?;
     let shared = &running.port.shared;
@@ -25,7 +25,9 @@ pub(super) fn check(running: &Running, request: &Request, enabled: Enabled) -> R
     let acl = state.acls.get(state.tree.acl(Tree::ROOT));
     let is_open = |entry: &Acl| entry.id.scheme == "world";
     let open = acl.is_none_or(|acl| acl.is_empty() || acl.iter().any(is_open));
-    let guarded = enabled != Enabled::Asked && open;
+    let asked = enabled == Enabled::Asked;
+    let auth = if asked { shared.settings.auth.clone() } else { with_acl_checks(running) };
+    let guarded = !asked && open;
     let own = guarded.then(|| {
         let own = acl.unwrap_or_default().iter().filter(|entry| !is_open(entry)).cloned();
         // An empty list would be open to all again.
@@ -34,7 +36,7 @@ pub(super) fn check(running: &Running, request: &Request, enabled: Enabled) -> R
     let acl = own.as_deref().or(acl);
     // Each of them, as entries of different users may add up to all.
     let rights = (0..5).map(|bit| 1 << bit).filter(|right| perms::ALL & right != 0);
-    let may = |right| permits_node(&shared.settings.auth, acl, right, &ids);
+    let may = |right| permits_node(&auth, acl, right, &ids);
     match rights.into_iter().all(may) {
         true => Ok(()),
         false if guarded => Err(Answer::error(
@@ -44,6 +46,12 @@ pub(super) fn check(running: &Running, request: &Request, enabled: Enabled) -> R
         )),
         false => Err(Answer::error(StatusCode::FORBIDDEN, "Not authorized")),
     }
+}
+
+/// The server's settings without `skipACL`. Operators set that for the client port, which they may
+/// protect by other means, and it must not open this port to everybody.
+fn with_acl_checks(running: &Running) -> AuthSettings {
+    AuthSettings { skip_acl: false, ..running.port.shared.settings.auth.clone() }
 }
 
 /// Who the caller is, by the header `Authorization: <scheme>[ <proof>]`.
@@ -102,7 +110,7 @@ pub(super) async fn transfer_leader(
         Err(answer) => return Some(answer),
     };
     let shared = &running.port.shared;
-    if !may_change_members(&shared.state.read(), &shared.settings.auth, &ids) {
+    if !may_change_members(&shared.state.read(), &with_acl_checks(running), &ids) {
         let error = "that user may not write /zookeeper/config";
         return Some(Answer::error(StatusCode::FORBIDDEN, error));
     }
