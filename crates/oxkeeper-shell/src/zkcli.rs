@@ -1,6 +1,6 @@
 //! The shell as scripts type it: in the words, and with the streams and exit codes, of the reference.
 
-use std::io::{BufRead, Write};
+use std::io::{BufRead, IsTerminal, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -8,6 +8,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use oxkeeper_client::{Client, ErrorCode, Event, Stat, State, WatchKind};
+use oxkeeper_files::escape;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
@@ -117,10 +118,13 @@ struct ZkCli {
 }
 
 impl ZkCli {
-    /// Writes to stdout at once. A reader that has gone away is not our concern.
+    /// Writes to stdout at once. A reader that has gone away is not our concern. Scripts get znode
+    /// data as it is; for a terminal, control characters are escaped.
     fn out(&self, bytes: &[u8]) {
         let mut out = std::io::stdout().lock();
-        let _ = out.write_all(bytes).and_then(|()| out.flush());
+        let text = String::from_utf8_lossy(bytes);
+        let text = if out.is_terminal() { escape::lines(&text) } else { text.as_ref().into() };
+        let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
     }
 
     fn line(&self, line: &str) {
@@ -185,13 +189,16 @@ impl Presenter for ZkCli {
             Answer::Acl { acl, stat, .. } => {
                 for entry in acl {
                     let letters = format::letters(entry.perms);
-                    self.line(&format!("'{},'{}\n: {letters}", entry.id.scheme, entry.id.id));
+                    let id = format!("'{},'{}", entry.id.scheme, entry.id.id);
+                    self.line(&format!("{}\n: {letters}", escape::field(&id)));
                 }
                 self.stat_if_wanted(command, &stat);
             }
             Answer::Identities(ids) => {
                 self.line("Auth scheme: User");
-                ids.iter().for_each(|id| self.line(&format!("{}: {}", id.scheme, id.id)));
+                for id in ids {
+                    self.line(&escape::field(&format!("{}: {}", id.scheme, id.id)));
+                }
             }
             Answer::Synced => self.line("Sync is OK"),
             Answer::Members { text, short, stat } => {
@@ -218,9 +225,11 @@ impl Presenter for ZkCli {
             }
             Answer::QuotaNode(path) => self.note(&format!("absolute path is {path}")),
             Answer::Quota { path, limits, used } => {
-                self.line(&format!("Output quota for {path} {limits}"));
+                self.line(&escape::field(&format!("Output quota for {path} {limits}")));
                 match used {
-                    Some(used) => self.line(&format!("Output stat for {path} {used}")),
+                    Some(used) => {
+                        self.line(&escape::field(&format!("Output stat for {path} {used}")))
+                    }
                     None => self.note(&no_quota(path)),
                 }
             }
@@ -245,7 +254,7 @@ impl Presenter for ZkCli {
         if self.old {
             return self.line(line);
         }
-        let _ = writeln!(std::io::stderr().lock(), "{line}");
+        let _ = writeln!(std::io::stderr().lock(), "{}", escape::lines(line));
     }
 
     fn failed(&self, command: &str, fail: &Fail) -> u8 {

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use oxkeeper_files::escape;
+
 /// A failure of a command, ready to be shown to whoever typed it.
 #[derive(Debug)]
 pub struct Failure {
@@ -33,9 +35,10 @@ impl Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "error: {}", self.what)?;
+        // A message may quote a znode name or the answer of a server.
+        write!(f, "error: {}", escape::lines(&self.what))?;
         match &self.hint {
-            Some(hint) => write!(f, "\n  {}", hint.replace('\n', "\n  ")),
+            Some(hint) => write!(f, "\n  {}", escape::lines(hint).replace('\n', "\n  ")),
             None => Ok(()),
         }
     }

@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use oxkeeper_files::escape;
 use oxkeeper_proto::SessionId;
 use oxkeeper_proto::client::Id;
 use oxkeeper_replica::AuditEvent;
@@ -51,12 +52,12 @@ impl Entry {
         entry
     }
 
-    /// `key=value`, with tabs between.
+    /// `key=value`, with tabs between. Clients choose the values, so none may end a field or a line.
     fn text(&self) -> String {
         let mut text = String::new();
         for (name, value) in &self.fields {
             // Writing to a string does not fail.
-            let _ = write!(text, "{name}={}\t", escaped(value));
+            let _ = write!(text, "{name}={}\t", escape::field(value));
         }
         text + "result=" + self.result()
     }
@@ -99,17 +100,6 @@ impl Entry {
             LogFormat::Json => self.log_line(format),
         }
     }
-}
-
-/// Names of users and nodes are the clients' choice: none may end a line or a field, and begin another.
-fn escaped(value: &str) -> String {
-    value.chars().fold(String::with_capacity(value.len()), |mut text, char| {
-        match char.is_control() {
-            true => text.extend(char.escape_default()),
-            false => text.push(char),
-        }
-        text
-    })
 }
 
 /// The lines of an event. `server`: as whom this process runs.

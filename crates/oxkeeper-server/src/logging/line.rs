@@ -4,6 +4,7 @@ use std::fmt::{self, Write};
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use chrono::{Local, SecondsFormat};
+use oxkeeper_files::escape;
 use serde_json::{Map, Value};
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
@@ -55,7 +56,9 @@ where
             LogFormat::Pattern => {
                 let mut text = Text::default();
                 event.record(&mut text);
-                source.pattern(&format!("{}{}", text.message.trim_end(), text.fields))
+                // Only lines of the audit log have tabs, so no message can imitate its fields.
+                let message = format!("{}{}", text.message.trim_end(), text.fields);
+                source.pattern(&message.replace('\t', "\\t"))
             }
             LogFormat::Json => {
                 let mut fields = Json::default();
@@ -102,7 +105,7 @@ impl Source<'_> {
         put("target", self.target.into());
         put("message", message.into());
         put("fields", Value::Object(fields));
-        Value::Object(line).to_string()
+        escape::json(&Value::Object(line).to_string()).into_owned()
     }
 }
 
@@ -116,9 +119,9 @@ pub(crate) fn level_name(level: Level) -> &'static str {
     }
 }
 
-/// Line ends inside a message would make lines that nobody can parse.
+/// Messages quote text that clients have chosen. It must not begin a line or control a terminal.
 fn one_line(text: &str) -> String {
-    text.replace(['\n', '\r'], " ")
+    escape::lines(&text.replace(['\n', '\r'], " ")).into_owned()
 }
 
 /// The part of ZooKeeper that operators know for this module; else the module's own name.
@@ -283,6 +286,15 @@ mod tests {
         assert!(DateTime::parse_from_rfc3339(value["time"].as_str().unwrap()).is_ok());
         assert_eq!(value["thread"], thread);
         MY_ID.store(NO_ID, Ordering::Relaxed);
+    }
+
+    #[test]
+    fn a_message_has_no_control_characters() {
+        let name = "a\n\tb\x1b[2J\u{9b}\u{2028}";
+        for format in [LogFormat::Pattern, LogFormat::Json] {
+            let text = logged(format, || tracing::warn!(user = name, "{name} is refused"));
+            assert!(!text.strip_suffix('\n').unwrap().contains(escape::is_unsafe), "{text:?}");
+        }
     }
 
     #[test]

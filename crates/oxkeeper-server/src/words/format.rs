@@ -1,9 +1,11 @@
 //! The texts, line by line as the reference writes them.
 
+use std::borrow::Cow;
 use std::fmt::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use oxkeeper_files::escape;
 use oxkeeper_proto::SessionId;
 use oxkeeper_proto::ensemble::Role;
 use oxkeeper_replica::client::statistics::Lengths;
@@ -157,7 +159,7 @@ pub(super) fn monitor(summary: &Summary, metrics: &[Metric], prometheus: bool) -
         line!(out, "zk_observer_master_id\t{master}");
     }
     metrics::samples(metrics, prometheus, |name, value| {
-        line!(out, "zk_{name}\t{value}");
+        line!(out, "zk_{}\t{value}", escape::field(name));
     });
     out
 }
@@ -185,7 +187,7 @@ pub(super) fn dump(dump: &Dump) -> String {
     for (session, paths) in &dump.ephemerals {
         line!(out, "{session:#x}:");
         for path in paths {
-            line!(out, "\t{path}");
+            line!(out, "\t{}", listed(path));
         }
     }
     line!(out, "Connections dump:");
@@ -193,6 +195,11 @@ pub(super) fn dump(dump: &Dump) -> String {
         format!("ip: {} sessionId: {session:#x}", address(*remote))
     });
     out
+}
+
+/// A path as one line of a listing. A client may watch any text, and an empty line ends the listing.
+fn listed(path: &str) -> Cow<'_, str> {
+    if path.trim().is_empty() { format!("{path:?}").into() } else { escape::field(path) }
 }
 
 fn sets<T>(out: &mut String, what: &str, buckets: &[Bucket<T>], entry: impl Fn(&T) -> String) {
@@ -222,7 +229,7 @@ pub(super) fn watches_by_session(watches: &Watches) -> String {
     for (session, paths) in &watches.by_session {
         line!(out, "{session:#x}");
         for path in paths {
-            line!(out, "\t{path}");
+            line!(out, "\t{}", listed(path));
         }
     }
     out.push('\n');
@@ -232,7 +239,7 @@ pub(super) fn watches_by_session(watches: &Watches) -> String {
 pub(super) fn watches_by_path(watches: &Watches) -> String {
     let mut out = String::new();
     for (path, sessions) in &watches.by_path {
-        line!(out, "{path}");
+        line!(out, "{}", listed(path));
         for session in sessions {
             let session: &SessionId = session;
             line!(out, "\t{session:#x}");

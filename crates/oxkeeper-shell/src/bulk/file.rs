@@ -180,7 +180,7 @@ impl<W: Write> Writer<W> {
 }
 
 fn put_line(out: &mut impl Write, line: &impl Serialize) -> io::Result<()> {
-    serde_json::to_writer(&mut *out, line)?;
+    out.write_all(oxkeeper_files::escape::json(&serde_json::to_string(line)?).as_bytes())?;
     out.write_all(b"\n")
 }
 

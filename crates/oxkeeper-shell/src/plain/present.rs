@@ -10,6 +10,7 @@ use chrono::Utc;
 use comfy_table::{Attribute, Cell, ContentArrangement, Table, presets};
 use nu_ansi_term::Color;
 use oxkeeper_client::{ErrorCode, Event, Stat, State};
+use oxkeeper_files::escape;
 use serde_json::{Value, json};
 
 use crate::answer::{Answer, Presenter};
@@ -56,14 +57,19 @@ impl Plain {
         }
     }
 
+    /// Writes each entry as exactly one line, whatever characters a client has put into it.
     fn lines(&self, lines: &[String]) -> Done {
-        self.out(lines.iter().flat_map(|line| [line, "\n"]).collect::<String>().as_bytes())
+        let lines = lines.iter().flat_map(|line| [escape::field(line), "\n".into()]);
+        self.out(lines.collect::<String>().as_bytes())
+    }
+
+    /// Writes text of several lines that may come from a znode.
+    fn paragraph(&self, text: &str) -> Done {
+        self.out(format!("{}\n", escape::lines(text)).as_bytes())
     }
 
     fn data(&self, command: &Parsed, data: &[u8]) -> Vec<u8> {
-        let is_text = std::str::from_utf8(data).is_ok_and(|text| {
-            !text.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\t' | '\r'))
-        });
+        let is_text = std::str::from_utf8(data).is_ok_and(|text| escape::lines(text) == text);
         if command.has("b") {
             return BASE64_STANDARD.encode(data).into_bytes();
         }
@@ -110,10 +116,11 @@ impl Plain {
                 self.out(b"a single server, no member of an ensemble\n")
             }
             Answer::Members { short: Some((version, servers)), .. } if command.has("c") => {
-                self.out(format!("{version:#x} {servers}\n").as_bytes())
+                self.lines(&[format!("{version:#x} {servers}")])
             }
             Answer::Members { text, stat, .. } | Answer::Reconfigured { text, stat, .. } => {
-                self.out(format!("{text}\n{}", stat_if(&stat)).as_bytes())
+                self.paragraph(&text)?;
+                self.out(stat_if(&stat).as_bytes())
             }
             Answer::Ephemerals(paths) => self.lines(&paths),
             Answer::Count(count) => self.out(format!("{count}\n").as_bytes()),
@@ -137,11 +144,14 @@ impl Plain {
             Answer::Watches(on) => {
                 self.out(if on { b"changes are told\n" } else { b"changes are not told\n" })
             }
-            Answer::Remark(text) => self.out(format!("{text}\n").as_bytes()),
+            Answer::Remark(text) => self.paragraph(&text),
             Answer::Help => self.help(command),
-            Answer::Row(_, text) => self.out(format!("{text}\n").as_bytes()),
+            Answer::Row(_, text) => self.lines(&[text]),
             Answer::Table { names, rows } => {
-                let cell = |value: Value| value.as_str().map_or(value.to_string(), str::to_owned);
+                let cell = |value: Value| match value.as_str() {
+                    Some(text) => escape::field(text).into_owned(),
+                    None => value.to_string(),
+                };
                 let rows = rows.into_iter().map(|row| row.into_iter().map(cell).collect());
                 self.table(names, rows.collect())
             }
@@ -219,18 +229,22 @@ impl Presenter for Plain {
             return self.text(command, answer);
         }
         let values = values(command, answer);
-        self.lines(&values.iter().map(Value::to_string).collect::<Vec<_>>())
+        let text: String = values.iter().map(|value| format!("{value}\n")).collect();
+        self.out(escape::json(&text).as_bytes())
     }
 
     fn note(&self, text: &str) {
-        let _ = writeln!(std::io::stderr().lock(), "{text}");
+        let _ = writeln!(std::io::stderr().lock(), "{}", escape::lines(text));
     }
 
     fn failed(&self, _: &str, fail: &Fail) -> u8 {
         let (text, hint, code) = explain(fail);
         match is_coloured(&std::io::stderr()) {
             _ if text.is_empty() => {}
-            true => self.note(&Color::Red.paint(text).to_string()),
+            true => {
+                let text = Color::Red.paint(escape::lines(&text));
+                let _ = writeln!(std::io::stderr().lock(), "{text}");
+            }
             false => self.note(&text),
         }
         if !hint.is_empty() {
@@ -245,6 +259,7 @@ impl Presenter for Plain {
             Event::Changed { kind, path, zxid } => {
                 // Old servers do not tell it, nor does one of what happened while there was no connection.
                 let zxid = if *zxid < 0 { String::new() } else { format!(" ({zxid:#x})") };
+                let path = escape::field(path);
                 let text =
                     format!("{} {} {path}{zxid}", Utc::now().format("%T"), format::verb(*kind));
                 if !self.aside(&text) {

@@ -1,41 +1,57 @@
 //! Standard output, as far as somebody reads it.
 
 use std::fmt::Display;
-use std::io::{self, BufWriter, ErrorKind, StdoutLock, Write};
+use std::io::{self, BufWriter, ErrorKind, IsTerminal, StdoutLock, Write};
 use std::process;
 
+use oxkeeper_files::escape;
 use serde::Serialize;
 
 /// Buffered standard output. Writing never fails: when nobody reads any more (`… | head`) the process
 /// ends quietly, and when the output cannot be written it ends with a word and code 2. So only
 /// commands that leave nothing half done may use it.
-pub struct Out(BufWriter<StdoutLock<'static>>);
+pub struct Out {
+    writer: BufWriter<StdoutLock<'static>>,
+    /// Whether control characters in text are escaped.
+    escapes: bool,
+}
 
 impl Out {
-    /// Takes standard output.
+    /// Takes standard output. Control characters other than tabs and line ends are escaped.
     pub fn new() -> Out {
-        Out(BufWriter::with_capacity(64 << 10, io::stdout().lock()))
+        Out { writer: BufWriter::with_capacity(64 << 10, io::stdout().lock()), escapes: true }
+    }
+
+    /// For tools whose output equals that of Apache ZooKeeper's tools: a file or a pipe gets the
+    /// text as it is, and only for a terminal is it escaped.
+    pub fn verbatim() -> Out {
+        let mut out = Out::new();
+        out.escapes = io::stdout().is_terminal();
+        out
     }
 
     /// A line.
     pub fn line(&mut self, text: impl Display) {
-        end_on_error(writeln!(self.0, "{text}"));
+        self.text(format_args!("{text}\n"));
     }
 
     /// Text without an end of line.
     pub fn text(&mut self, text: impl Display) {
-        end_on_error(write!(self.0, "{text}"));
+        end_on_error(match self.escapes {
+            true => self.writer.write_all(escape::lines(&text.to_string()).as_bytes()),
+            false => write!(self.writer, "{text}"),
+        });
     }
 
     /// An object of JSON on a line of its own.
     pub fn json(&mut self, value: &impl Serialize) {
-        end_on_error(serde_json::to_writer(&mut self.0, value).map_err(io::Error::from));
-        self.line("");
+        let text = serde_json::to_string(value).map_err(io::Error::from);
+        end_on_error(text.and_then(|text| writeln!(self.writer, "{}", escape::json(&text))));
     }
 
     /// Makes visible what was written.
     pub fn flush(&mut self) {
-        end_on_error(self.0.flush());
+        end_on_error(self.writer.flush());
     }
 }
 

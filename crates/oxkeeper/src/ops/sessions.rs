@@ -278,7 +278,8 @@ fn session_table(sessions: &[&Session], filter: &Filter) -> String {
         ];
         let is_shown = |path: &&String| filter.long && filter.has_path(path);
         let below = session.ephemerals.iter().filter(is_shown);
-        let below = below.map(|path| format!("  {}\n", path.replace(char::is_control, "?")));
+        let below = below
+            .map(|path| format!("  {}\n", path.replace(oxkeeper_files::escape::is_unsafe, "?")));
         (first, below.collect::<String>())
     };
     let (rows, below): (Vec<_>, Vec<_>) = sessions.iter().map(row).unzip();

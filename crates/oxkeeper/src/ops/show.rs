@@ -3,6 +3,7 @@
 use std::io::Write;
 
 use comfy_table::{CellAlignment, Table, presets};
+use oxkeeper_files::escape;
 
 /// A value, or `-` for what is not known.
 pub fn or_dash(value: Option<impl ToString>) -> String {
@@ -16,7 +17,7 @@ pub fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> St
     table.set_header(header.iter().map(|name| name.trim_start_matches('>')));
     for row in rows {
         // What others have named must not steer the terminal.
-        table.add_row(row.iter().map(|cell| cell.replace(char::is_control, "?")));
+        table.add_row(row.iter().map(|cell| cell.replace(escape::is_unsafe, "?")));
     }
     for (column, name) in table.column_iter_mut().zip(header) {
         column.set_padding((0, 2));
@@ -63,15 +64,26 @@ pub fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{end}")
 }
 
-/// Writes to stdout. False: nobody reads it any more, which is no error.
+/// Writes to stdout, with control characters other than tabs and line ends escaped. Returns false
+/// if nobody reads it any more, which is no error.
 pub fn print(text: &str) -> bool {
+    write(&escape::lines(text))
+}
+
+/// Clears the terminal and moves the cursor to its first line.
+pub fn clear_screen() {
+    write("\x1b[H\x1b[J");
+}
+
+fn write(text: &str) -> bool {
     let mut out = std::io::stdout().lock();
     out.write_all(text.as_bytes()).and_then(|()| out.flush()).is_ok()
 }
 
 /// A value as JSON, in lines.
 pub fn json(value: &impl serde::Serialize) -> String {
-    serde_json::to_string_pretty(value).expect("it is made of text and numbers") + "\n"
+    let text = serde_json::to_string_pretty(value).expect("it is made of text and numbers");
+    format!("{}\n", escape::json(&text))
 }
 
 #[cfg(test)]

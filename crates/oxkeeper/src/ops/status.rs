@@ -78,8 +78,7 @@ async fn watch(source: &Arc<Source>, output: Output, pause: Duration) -> ExitCod
         for _ in 0..LOOKS {
             let status = Status::of(&source.look(&found).await);
             if is_terminal && output == Output::Table {
-                // From the first line on, and without what was there.
-                show::print("\x1b[H\x1b[J");
+                show::clear_screen();
             }
             if !status.print(output) {
                 return status.exit_code();

@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 
+use oxkeeper_files::escape;
 use serde::Serialize;
 use serde_json::ser::{Formatter, Serializer};
 use serde_json::{Map, Value};
@@ -13,7 +14,7 @@ pub(super) fn text(fields: &Map<String, Value>) -> String {
     let mut text = Vec::new();
     let mut serializer = Serializer::with_formatter(&mut text, Pretty::default());
     fields.serialize(&mut serializer).expect("text into memory");
-    String::from_utf8(text).expect("JSON is UTF-8")
+    escape::json(&String::from_utf8(text).expect("JSON is UTF-8")).into_owned()
 }
 
 /// A metric's number. There is no number for NaN.

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use oxkeeper_files::escape;
 use oxkeeper_proto::Acl;
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn};
 use oxkeeper_storage::error::LogProblem;
@@ -89,7 +90,7 @@ fn change(txn: &Txn<'_>) -> String {
             format!("{op} {path:?} {} version {version}", data_len(*data))
         }
         Txn::SetAcl { path, acl, version } => {
-            format!("{op} {path:?} {} version {version}", acls(acl).join(","))
+            format!("{op} {path:?} {} version {version}", escape::field(&acls(acl).join(",")))
         }
         Txn::Check { path, version } => format!("{op} {path:?} version {version}"),
         Txn::Multi(txns) => {

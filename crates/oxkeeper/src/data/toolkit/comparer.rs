@@ -54,7 +54,7 @@ pub fn run(words: &[String]) -> Result<(), End> {
         text.parse::<i32>().map_err(|_| End::new(1, format!("error: {text:?} is no number")))
     };
     let (bytes, znodes) = (number('b')?.into(), number('n')?.into());
-    let mut out = Out::new();
+    let mut out = Out::verbatim();
     out.line("Successfully parsed options!");
     let mut read = |option| {
         let file = parsed.value(option).unwrap_or_default();

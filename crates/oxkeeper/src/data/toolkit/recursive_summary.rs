@@ -29,7 +29,7 @@ pub fn run(words: &[String]) -> Result<(), End> {
     let first =
         first.ok_or_else(|| End::new(1, format!("error: {file} has no znode {start:?}")))?;
     let sums = tree.sums();
-    let mut out = Out::new();
+    let mut out = Out::verbatim();
     let mut open = vec![(first, 0, start.clone())];
     while let Some((id, level, path)) = open.pop() {
         let children = tree.children(id);

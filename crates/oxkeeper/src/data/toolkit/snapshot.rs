@@ -6,6 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::display::Base64Display;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use oxkeeper_files::escape;
 use oxkeeper_proto::snapshot::StatPersisted;
 
 use super::java::{long_hash, sort_as_hash_set};
@@ -37,7 +38,7 @@ pub fn run(words: &[String]) -> Result<(), End> {
         return Err(End::new(2, text));
     }
     let (tree, end) = load(path, given("-d"))?;
-    let mut out = Out::new();
+    let mut out = Out::verbatim();
     if given("-json") {
         print_json(&tree, &mut out);
     } else {
@@ -140,7 +141,7 @@ pub fn print_json(tree: &Tree, out: &mut Out) {
     out.text("]");
 }
 
-/// As Jackson quotes a string of JSON: control characters as `\u00XX`, if they have no shorter form.
+/// As Jackson quotes a string of JSON: control characters as `\uXXXX`, if they have no shorter form.
 fn quoted(name: &str) -> String {
     let mut text = String::with_capacity(name.len());
     for letter in name.chars() {
@@ -151,7 +152,9 @@ fn quoted(name: &str) -> String {
             '\n' => text.push_str("\\n"),
             '\u{c}' => text.push_str("\\f"),
             '\r' => text.push_str("\\r"),
-            letter if letter < ' ' => text.push_str(&format!("\\u{:04X}", letter as u32)),
+            letter if escape::is_unsafe(letter) => {
+                text.push_str(&format!("\\u{:04X}", letter as u32))
+            }
             letter => text.push(letter),
         }
     }

@@ -131,7 +131,13 @@ impl Dump<'_> {
     fn open<'a>(path: &'a Path, parsed: &Parsed) -> Result<Dump<'a>, End> {
         let target = parsed.has('r').then(|| beside(path, ".fixed"));
         let recovery = target.map(Recovery::create).transpose()?;
-        Ok(Dump { path, verbose: parsed.has('v'), yes: parsed.has('y'), recovery, out: Out::new() })
+        Ok(Dump {
+            path,
+            verbose: parsed.has('v'),
+            yes: parsed.has('y'),
+            recovery,
+            out: Out::verbatim(),
+        })
     }
 
     fn run(mut self) -> Result<(), End> {

@@ -178,7 +178,7 @@ impl Screen {
             Sort::Bytes => ">READ",
         };
         let cell = |column: usize, text: String| {
-            let line = Line::from(text.replace(char::is_control, "?"));
+            let line = Line::from(text.replace(oxkeeper_files::escape::is_unsafe, "?"));
             Cell::from(if column < names { line } else { line.right_aligned() })
         };
         let head = header.iter().enumerate().map(|(column, name)| {
