@@ -137,10 +137,11 @@ impl ServerConfig {
     ) -> Result<(ServerConfig, Vec<Warning>), LoadError> {
         parsed.check_data_directories()?;
         let entries = parsed.properties();
-        let settings = Settings::new(file, entries.clone(), properties);
+        let mut settings = Settings::new(file, entries.clone(), properties);
         parsed.warnings().into_iter().for_each(|warning| settings.warn(warning));
         warn_if_relative(&settings, &settings.file);
         keys::check(&settings)?;
+        compat::apply_defaults(&mut settings)?;
         let mut config = read_single(&settings)?;
         quorum::read(&settings, &entries, &mut config)?;
         config.security = security::read(&settings, config.secure_client.is_some())?;
@@ -164,6 +165,7 @@ impl ServerConfig {
             settings.entries.insert(name.to_owned(), setting);
         }
         keys::check(&settings)?;
+        compat::apply_defaults(&mut settings)?;
         let mut config = read_single(&settings)?;
         config.security = security::read(&settings, false)?;
         secret_files::check(&settings);

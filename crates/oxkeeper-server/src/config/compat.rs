@@ -1,10 +1,11 @@
 //! The releases of Apache ZooKeeper that this server can be like, and what differs between them.
 //!
-//! Whatever is not in this table is alike in all of them, or wider here than in any. Each column has its test below
+//! Security fixes are not in this table, because they apply to every release.
+//! Whatever else is not in it is alike in all of them, or wider here than in any. Each column has its test below
 //! or where it is read. Source: `docs/spec/operations.md` 1.10.
 
 use super::LoadError;
-use super::settings::Settings;
+use super::settings::{Setting, Settings};
 
 /// A release, as far as this server can tell the difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,7 +18,9 @@ pub struct Compat {
     pub never_used_ms: i64,
     /// A version that would become -1, which stands for "any", becomes 0 (ZOOKEEPER-4743).
     pub versions_skip_any: bool,
-    /// Logins by DIGEST-MD5 are refused while `fips-mode` is on, which is its default (ZOOKEEPER-5043).
+    /// `fips-mode` if it is not set.
+    pub fips_mode: bool,
+    /// Logins by DIGEST-MD5 are refused while `fips-mode` is on (ZOOKEEPER-5043).
     pub logins_obey_fips: bool,
     /// Prometheus finds counters with `_total` behind their names (ZOOKEEPER-4741).
     pub counters_end_in_total: bool,
@@ -26,7 +29,7 @@ pub struct Compat {
 }
 
 macro_rules! table {
-    ($($name:literal $release:literal $never_used:literal $skip:literal $fips:literal $total:literal $jvm:literal;)*) => {
+    ($($name:literal $release:literal $never_used:literal $skip:literal $mode:literal $fips:literal $total:literal $jvm:literal;)*) => {
         /// All of them, the oldest first.
         pub const RELEASES: &[Compat] = &[$(Compat {
             name: $name,
@@ -35,6 +38,7 @@ macro_rules! table {
             ),
             never_used_ms: $never_used,
             versions_skip_any: $skip,
+            fips_mode: $mode,
             logins_obey_fips: $fips,
             counters_end_in_total: $total,
             memory_is_of_jvm: $jvm,
@@ -43,16 +47,30 @@ macro_rules! table {
 }
 
 table! {
-    // name  version   never_used_ms  versions_skip_any  logins_obey_fips  counters_end_in_total  memory_is_of_jvm
-    "3.8"   "3.8.6"    0              false              false             false                  false;
-    "3.9.5" "3.9.5"    0              false              false             false                  false;
-    "3.9.6" "3.9.6"    0              false              true              false                  false;
-    "3.10"  "3.10.0"   300_000        true               true              true                   true;
+    // name  version   never_used_ms  versions_skip_any  fips_mode  logins_obey_fips  counters_end_in_total  memory_is_of_jvm
+    "3.8"   "3.8.6"    0              false              false      false             false                  false;
+    "3.9.5" "3.9.5"    0              false              true       false             false                  false;
+    "3.9.6" "3.9.6"    0              false              true       true              false                  false;
+    "3.9.7" "3.9.7"    0              false              true       true              false                  false;
+    "3.10"  "3.10.0"   300_000        true               true       true              true                   true;
 }
 
 impl Compat {
     /// What counts if nothing is said.
     pub const DEFAULT: &'static Compat = &RELEASES[1];
+}
+
+/// Sets `fips-mode=false` if the chosen release has that default and the user has set nothing. It
+/// becomes a property, so that TLS and SASL settings all see the same value.
+pub(super) fn apply_defaults(settings: &mut Settings) -> Result<(), LoadError> {
+    if !read(settings)?.fips_mode
+        && settings.property("fips-mode").is_none()
+        && let Some(compat) = settings.process("oxkeeper.compat")
+    {
+        let off = Setting { text: "false".to_owned(), place: compat.place.clone() };
+        settings.properties.insert("zookeeper.fips-mode".to_owned(), off);
+    }
+    Ok(())
 }
 
 /// `oxkeeper.compat`.
