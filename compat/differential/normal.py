@@ -113,8 +113,9 @@ class Normal:
             return (f"event {item.type} state={item.state} {ascii(item.path)}"
                     f" zxid={self.zxid(item.zxid)}{err}")
         name = ops.OP_NAMES.get(item.op, item.op)
-        # A multiRead that meets a null path answers -5 and, unlike any other error, a body.
-        ignored = item.op == ops.MULTI_READ and item.err == ops.MARSHALLING_ERROR
+        # Apache ZooKeeper sends the results so far with the error of a multiRead that meets a null path or
+        # exceeds multiRead.maxResponseBytes. No client reads the body of an error.
+        ignored = item.op == ops.MULTI_READ and item.err in (ops.MARSHALLING_ERROR, ops.BAD_ARGUMENTS)
         rest = f" LEFT OVER {item.rest.hex()}" if item.rest and not ignored else ""
         zxid = self.zxid(item.zxid) if item.zxid > 0 else item.zxid
         return (f"reply {name} xid={item.xid} zxid={zxid} err={item.err}"

@@ -1,7 +1,7 @@
 """The holes that Apache ZooKeeper had, by number: each test says what the hole was, and what holds here.
 
 The ninth is CVE-2023-44981, of principals between servers: `cve_2023_44981_…` in oxkeeper-security/src/sasl/tests.rs.
-docs/security.md lists them all.
+Those that 3.9.6 and 3.9.7 fix are in test_advisories.py. docs/security.md lists them all.
 """
 
 import socket

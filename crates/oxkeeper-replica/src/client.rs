@@ -11,6 +11,7 @@
 //! Source: `docs/spec/client-protocol.md` 2, 3.
 
 mod backlog;
+pub mod budget;
 mod estimate;
 pub(crate) mod output;
 mod queue;
@@ -314,10 +315,22 @@ impl Client {
 
     /// Moves the output to `into` (which must be empty; its capacity is reused). True: close the
     /// connection once it is written.
+    ///
+    /// The output counts towards the [`budget`] until [`Self::output_written`] or the next call.
     pub fn take_output(&self, into: &mut Vec<u8>) -> bool {
         let mut inner = self.inner.lock();
         inner.out.take(into);
         inner.is_closing() && !inner.out.has_backlog()
+    }
+
+    /// The socket has taken all output of the last [`Self::take_output`], and its buffer is freed.
+    pub fn output_written(&self) {
+        self.inner.lock().out.written();
+    }
+
+    /// Whether the connection is charged in the [`budget`], so that closing it would make room.
+    pub fn has_large_output(&self) -> bool {
+        self.inner.lock().out.is_charged()
     }
 
     /// The connection task has ended: what was not answered never will be.
@@ -331,8 +344,9 @@ impl Client {
             let admission = shared.admission.clone();
             inner.abandoned = Some(Box::new(Abandoned { admission, limits, reservation }));
         }
-        inner.out.discard();
+        inner.out = Outgoing::default();
         drop(inner);
+        shared.output_budget.forget(self.id);
         shared.watches.lock().unregister(self.id);
     }
 
@@ -445,9 +459,9 @@ impl Client {
         self.connection.rest();
     }
 
-    /// Bytes of untaken output that back-pressure does not bound.
+    /// Bytes of unsent output that back-pressure does not bound.
     pub(crate) fn unread(&self) -> usize {
-        self.inner.lock().out.unpaced_len()
+        self.inner.lock().out.unread()
     }
 
     /// Closes without sending what is unread.

@@ -1,5 +1,7 @@
 //! Throttles of the client port (`docs/spec/client-protocol.md` 16).
 
+use oxkeeper_state::serve::MultiReadLimits;
+
 /// Limits, with the reference's names and defaults.
 #[derive(Clone, Debug)]
 pub struct LimitSettings {
@@ -27,6 +29,10 @@ pub struct LimitSettings {
     pub connection_weight_new: i64,
     /// Weight of a session that goes on.
     pub connection_weight_renewed: i64,
+    /// `multiRead.maxOps` and `multiRead.maxResponseBytes`.
+    pub multi_read: MultiReadLimits,
+    /// Bytes of unsent output of all connections at which reads with large replies wait.
+    pub unsent_output_bytes: usize,
 }
 
 impl Default for LimitSettings {
@@ -44,6 +50,8 @@ impl Default for LimitSettings {
             connection_weights: false,
             connection_weight_new: 3,
             connection_weight_renewed: 2,
+            multi_read: MultiReadLimits::default(),
+            unsent_output_bytes: 128 << 20,
         }
     }
 }

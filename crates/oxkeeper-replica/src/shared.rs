@@ -10,6 +10,7 @@ use parking_lot::{Mutex, RwLock};
 
 use crate::activity::Activity;
 use crate::admission::Admission;
+use crate::client::budget::OutputBudget;
 use crate::client::statistics::{FrameSizes, Lengths};
 use crate::limits::{ConnectionThrottle, FlowLimits, LimitSettings};
 use crate::meters::Meters;
@@ -161,6 +162,8 @@ pub struct Shared {
     /// Bounds the bytes of writes and syncs in flight.
     pub(crate) admission: Arc<Admission>,
     flow_limits: OnceLock<FlowLimits>,
+    /// Bounds the unsent output of all connections.
+    pub output_budget: Arc<OutputBudget>,
     /// Bytes of large requests in flight.
     pub(crate) large_bytes: AtomicI64,
     /// Bytes that clients with much unread have been told since all were counted.
@@ -176,6 +179,7 @@ impl Shared {
             state: RwLock::new(state),
             watches: Mutex::new(WatchTable::new(seed)),
             connection_throttle: Mutex::new(ConnectionThrottle::new(&settings.limits)),
+            output_budget: OutputBudget::new(settings.limits.unsent_output_bytes),
             activity: Activity::new(settings.activity),
             settings,
             stats,

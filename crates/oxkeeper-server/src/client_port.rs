@@ -495,18 +495,18 @@ impl Writer {
     fn write(&mut self, client: &Client) -> io::Result<usize> {
         // What an earlier call has left goes first. Whoever left it was heard only once: what has come
         // since goes in the same call.
-        let left = self.write_taken()?;
+        let left = self.write_taken(client)?;
         if !self.output.is_empty() {
             return Ok(left);
         }
         self.closing |= client.take_output(&mut self.output);
-        Ok(left + self.write_taken()?)
+        Ok(left + self.write_taken(client)?)
     }
 
     /// Writes to a full socket without waiting until it is reported as writable, which happens only
     /// when a large part of its buffer is free. Returns whether it took any bytes, which shows that
     /// the client reads.
-    fn probe(&mut self) -> io::Result<bool> {
+    fn probe(&mut self, client: &Client) -> io::Result<bool> {
         let half = self.half.as_ref().ok_or(io::ErrorKind::NotConnected)?;
         // The replica's thread may have written the rest meanwhile.
         if self.output.is_empty() {
@@ -514,11 +514,11 @@ impl Writer {
         }
         let written = half.probe_write(&self.output[self.written..])?;
         self.written += written.unwrap_or(0);
-        self.write_taken()?;
+        self.write_taken(client)?;
         Ok(written.is_some())
     }
 
-    fn write_taken(&mut self) -> io::Result<usize> {
+    fn write_taken(&mut self, client: &Client) -> io::Result<usize> {
         let before = self.written;
         while self.written < self.output.len() {
             let Some(half) = &self.half else { return Err(io::ErrorKind::NotConnected.into()) };
@@ -533,7 +533,11 @@ impl Writer {
         }
         let bytes = self.written - before;
         self.written = 0;
+        let was_taken = !self.output.is_empty();
         empty(&mut self.output);
+        if was_taken {
+            client.output_written();
+        }
         Ok(bytes)
     }
 }

@@ -536,6 +536,8 @@ fn client_port_settings(config: &ServerConfig) -> ClientPortSettings {
             connection_weights: clients.connection_weights,
             connection_weight_new: clients.connection_weight_global,
             connection_weight_renewed: clients.connection_weight_renew,
+            multi_read: clients.multi_read,
+            ..LimitSettings::default()
         },
     }
 }

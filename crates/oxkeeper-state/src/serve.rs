@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use crate::auth::{AuthSettings, user_name};
 use crate::watch::{Modes, NULL_PATH, WatchKind, WatchTable, WatcherId};
 use crate::{NodeId, State, acl, path};
+pub use multi_read::MultiReadLimits;
 
 /// Is told what was read.
 pub trait Reads {
@@ -41,8 +42,8 @@ pub struct ReadContext<'a> {
     pub ids: &'a [Id],
     /// Schemes, super user, `skipACL`.
     pub settings: &'a AuthSettings,
-    /// A multiRead whose answer gets longer than this fails, in bytes.
-    pub reply_limit: usize,
+    /// Limits of one multiRead.
+    pub multi_read: MultiReadLimits,
     /// Is told what was read.
     pub reads: &'a dyn Reads,
 }
@@ -208,13 +209,13 @@ impl Read<'_> {
         Ok(())
     }
 
-    fn put_data(&self, path: &str, out: &mut Vec<u8>) -> Result<(), ErrorCode> {
+    fn put_data(&self, path: &str, out: &mut Vec<u8>) -> Result<NodeId, ErrorCode> {
         let node = self.readable(path, perms::READ)?;
         let data = self.state.tree.data(node);
         put_buffer(out, data);
         self.stat(node).encode(out);
         self.context.reads.read(path, data.map_or(0, <[u8]>::len));
-        Ok(())
+        Ok(node)
     }
 
     fn put_children(&self, path: &str, out: &mut Vec<u8>) -> Result<NodeId, ErrorCode> {

@@ -6,7 +6,9 @@ use oxkeeper_proto::client::{ConnectResponse, EventKind, ReplyHeader};
 use oxkeeper_proto::client::{XID_NOTIFICATION, put_frame, put_notification};
 use oxkeeper_proto::{Encode, Zxid};
 
+use super::Client;
 use super::backlog::Backlog;
+use super::budget::{Charge, LARGE_OUTPUT};
 use super::statistics::FrameSizes;
 use crate::limits::FlowLimits;
 use crate::shared::Shared;
@@ -35,6 +37,22 @@ pub(super) struct Outgoing {
     paced: usize,
     /// Output that precedes `bytes`. It is never empty.
     backlog: Option<Box<Backlog>>,
+    /// Bytes that were reserved for the next reply.
+    reserved: usize,
+    /// Bytes that were reserved for replies which came out shorter. A refused multiRead has taken
+    /// their time and their memory, so they count as output until the output is taken.
+    dropped: usize,
+    /// The share of this output in the budget.
+    charge: Charge,
+    taken: Taken,
+}
+
+/// Output that the connection's writer has taken and still holds in memory.
+#[derive(Debug, Default)]
+struct Taken {
+    charge: Charge,
+    /// Its [unpaced](Outgoing::unpaced_len) bytes, if it is charged.
+    unpaced: usize,
 }
 
 impl Outgoing {
@@ -42,6 +60,45 @@ impl Outgoing {
     /// reads that turned out larger than expected. Only these can get a client closed.
     pub fn unpaced_len(&self) -> usize {
         self.bytes.len() - self.paced + self.backlog_bytes()
+    }
+
+    /// Like [`Self::unpaced_len`], including what the writer has taken and not yet written.
+    pub fn unread(&self) -> usize {
+        self.unpaced_len() + self.taken.unpaced
+    }
+
+    /// Bytes that nobody has taken yet, as the budget counts them.
+    fn queued(&self) -> usize {
+        self.bytes.len() + self.dropped + self.backlog_bytes()
+    }
+
+    /// Makes room in the budget for a reply of about `bytes`. Returns false if the reply must wait;
+    /// `client` is woken when it need not any more.
+    pub fn reserve(&mut self, shared: &Shared, client: &Client, bytes: usize) -> bool {
+        let total = self.queued() + bytes;
+        if total < LARGE_OUTPUT {
+            return true;
+        }
+        let waiter = (client.id, &client.connection);
+        let granted = shared.output_budget.reserve(&mut self.charge, total, waiter);
+        self.reserved = if granted { bytes } else { 0 };
+        granted
+    }
+
+    /// Charges for a reply of `bytes` that was just appended, in place of what was reserved for it.
+    pub fn settle(&mut self, shared: &Shared, bytes: usize) {
+        self.dropped += std::mem::take(&mut self.reserved).saturating_sub(bytes);
+        self.charge.set(&shared.output_budget, self.queued());
+    }
+
+    /// Whether this output, or the output that the writer holds, counts towards the budget.
+    pub fn is_charged(&self) -> bool {
+        !self.charge.is_empty() || !self.taken.charge.is_empty()
+    }
+
+    /// The writer has freed what it had taken.
+    pub fn written(&mut self) {
+        self.taken = Taken::default();
     }
 
     /// Notes that the last `bytes` of the output were let through by back-pressure.
@@ -83,7 +140,7 @@ impl Outgoing {
 
     /// Has the client left so much unread that its requests must wait?
     pub fn is_full(&self, limits: &FlowLimits) -> bool {
-        self.bytes.len() > limits.output_bytes || self.has_backlog()
+        self.bytes.len() + self.dropped > limits.output_bytes || self.has_backlog()
     }
 
     /// Has it left more unread than another notification or answer is worth?
@@ -94,24 +151,31 @@ impl Outgoing {
     /// Swaps the bytes into `into`, which must be empty. A backlog is taken first, in parts.
     pub fn take(&mut self, into: &mut Vec<u8>) {
         debug_assert!(into.is_empty());
+        self.written();
         if let Some(backlog) = &mut self.backlog {
             backlog.take(into, MUCH);
             if backlog.is_empty() {
                 into.extend_from_slice(&self.bytes);
-                *self = Outgoing::default();
+                let taken = Taken { charge: std::mem::take(&mut self.charge), unpaced: 0 };
+                *self = Outgoing { taken, ..Outgoing::default() };
             }
             return;
         }
         if !self.bytes.is_empty() {
             self.usual = self.bytes.len().min(MOST_USUAL);
         }
+        if !self.charge.is_empty() {
+            let unpaced = self.unpaced_len();
+            self.taken = Taken { charge: std::mem::take(&mut self.charge), unpaced };
+        }
         std::mem::swap(&mut self.bytes, into);
-        (self.measured, self.paced) = (0, 0);
+        (self.measured, self.paced, self.dropped) = (0, 0, 0);
     }
 
-    /// Nobody will read it.
+    /// Nobody will read it. What the writer has taken stays charged, because it is still in memory.
     pub fn discard(&mut self) {
-        *self = Outgoing::default();
+        let taken = Taken { charge: std::mem::take(&mut self.taken.charge), unpaced: 0 };
+        *self = Outgoing { taken, ..Outgoing::default() };
     }
 
     /// Answers a handshake. Such answers are not among the sizes, in the reference neither.
@@ -148,7 +212,8 @@ impl Outgoing {
 
     /// Tells the statistics of the frames that were appended since the last time: once per batch.
     pub fn measure(&mut self, shared: &Shared) {
-        if MUCH <= self.unpaced_len() {
+        self.charge.set(&shared.output_budget, self.queued());
+        if MUCH <= self.unread() {
             shared.unread.fetch_add(self.bytes.len() - self.measured, Ordering::Relaxed);
         }
         self.record_sizes(shared);

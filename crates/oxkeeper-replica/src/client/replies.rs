@@ -5,9 +5,9 @@
 //!
 //! - If another write or sync follows them, they are answered at once, because they must not see
 //!   that write. It was admitted only because their replies were expected to be small.
-//! - Otherwise they are answered while the output has capacity. The rest is deferred, and the
-//!   connection's task answers it as the client reads. The connection takes no input meanwhile, so
-//!   no later write of the session can be applied first.
+//! - Otherwise they are answered while the output and the server's budget for output have capacity.
+//!   The rest is deferred, and the connection's task answers it as clients read. The connection
+//!   takes no input meanwhile, so no later write of the session can be applied first.
 
 use std::sync::atomic::Ordering;
 
@@ -18,13 +18,13 @@ use oxkeeper_state::apply::Outcome;
 use oxkeeper_state::reply::put_reply;
 use oxkeeper_state::serve::{ReadContext, serve};
 
+use super::budget::LARGE_OUTPUT;
+use super::estimate;
+use super::output::Outgoing;
 use super::queue::{Pending, Waiting};
 use super::{Client, ConnectionPhase, Inner};
 use crate::activity::CountReads;
 use crate::shared::Shared;
-
-/// So many times `jute.maxbuffer` may be the answer to one request for several reads.
-const READS_AT_ONCE: usize = 16;
 
 impl Client {
     /// The write `xid` was applied: answers it and the reads behind it. `outcome` `SessionMoved`
@@ -149,6 +149,14 @@ impl Inner {
                 self.pending.defer(shared);
                 break;
             }
+            if let Some(Waiting { request: Pending::Read { header, body, .. }, .. }) =
+                self.pending.front()
+                && !self.pending.has_in_flight()
+                && !self.out.admits_read(client, shared, state, header.op, body)
+            {
+                self.pending.defer(shared);
+                break;
+            }
             let Some(Waiting { since_us, request }) = self.pending.pop_decided(shared) else {
                 break;
             };
@@ -223,13 +231,14 @@ impl Inner {
             session: client.session(),
             ids: &self.ids,
             settings: &shared.settings.auth,
-            reply_limit: shared.settings.limits.max_buffer.saturating_mul(READS_AT_ONCE),
+            multi_read: shared.settings.limits.multi_read,
             reads,
         };
         let out = self.out.frames();
         let before = out.len();
         serve(state, &shared.watches, header, body, &context, out);
         let bytes = out.len() - before;
+        self.out.settle(shared, bytes);
         self.stats.reads += 1;
         self.stats.read_bytes += bytes as u64;
         bytes
@@ -238,6 +247,31 @@ impl Inner {
     fn answered(&mut self, shared: &Shared, zxid: Zxid, since_us: u64, now_us: u64) {
         Together { since_us, requests: 1, reads: 0 }.enter(shared, now_us);
         self.stats.answered(zxid, now_us / 1000, ms_between(since_us, now_us));
+    }
+}
+
+impl Outgoing {
+    /// Whether the budget lets a read be answered now; if not, `client` is woken when it does.
+    pub(super) fn admits_read(
+        &mut self,
+        client: &Client,
+        shared: &Shared,
+        state: &State,
+        op: i32,
+        body: &[u8],
+    ) -> bool {
+        let bytes = match OpCode::from_code(op) {
+            // Its reply may be so large that it is reserved before it is built. Otherwise each
+            // thread could build one at the moment when the budget has room.
+            Some(OpCode::MultiRead) => {
+                shared.settings.limits.multi_read.estimate_reply(state, body)
+            }
+            _ if !shared.output_budget.is_exhausted() => return true,
+            // A client that reconnects must not wait. These replies are about as long as their requests.
+            Some(OpCode::SetWatches | OpCode::SetWatches2 | OpCode::WhoAmI) => 0,
+            _ => estimate::reply_bytes(state, op, body, 0).unwrap_or(LARGE_OUTPUT),
+        };
+        self.reserve(shared, client, bytes)
     }
 }
 

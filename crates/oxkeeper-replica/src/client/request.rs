@@ -155,6 +155,7 @@ impl Batch<'_> {
             ConnectionPhase::Connecting => Some(true),
             _ if inner.login.is_some() => Some(true),
             ConnectionPhase::Closing => Some(false),
+            _ if inner.pending.is_deferred() => Some(true),
             _ if inner.pending.is_empty() => inner.out.is_full(flow).then_some(true),
             // Each connection can always have one request in flight.
             _ => {
@@ -286,14 +287,20 @@ impl Batch<'_> {
             OpCode::Sync => self.sync(inner, header, body),
             OpCode::CloseSession => return self.write(inner, header, body),
             op if needs_quorum(op) => return self.write(inner, header, body),
-            // Internal operations, and a check outside a multi.
+            // Only the server may ask for it (CVE-2026-79993). Apache ZooKeeper sends no reply.
+            OpCode::DeleteContainer => {
+                tracing::warn!("{:?} is closed: it sent deleteContainer", self.client);
+                inner.phase = ConnectionPhase::Closing;
+            }
+            // Other internal operations, and a check outside a multi.
             _ => self.unknown(inner, header),
         }
         Ok(())
     }
 
     fn read(&mut self, inner: &mut Inner, header: RequestHeader, body: &[u8]) {
-        if inner.pending.is_empty() {
+        let is_next = inner.pending.is_empty();
+        if is_next && inner.out.admits_read(self.client, self.shared, self.state, header.op, body) {
             self.reads += 1;
             let bytes = inner.read(self.client, self.shared, self.state, header, body);
             inner.out.note_paced(bytes);
@@ -303,6 +310,9 @@ impl Batch<'_> {
             inner
                 .pending
                 .push(self.now_us, Pending::Read { header, body: body.into(), expected: 0 });
+            if is_next {
+                inner.pending.defer(self.shared);
+            }
         }
     }
 

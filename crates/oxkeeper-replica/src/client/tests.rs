@@ -1,4 +1,5 @@
 mod back_pressure;
+mod budget;
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::{OnceLock, mpsc};

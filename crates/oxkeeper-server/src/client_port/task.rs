@@ -28,6 +28,9 @@ const LONG_WRITE: usize = 256 << 10;
 const MANY_INPUTS: usize = 16;
 /// A client that is being closed gets this long to read what is left for it.
 const CLOSE_GRACE: Duration = Duration::from_secs(2);
+/// While the server's budget for output is exhausted, a client with large output is closed when it
+/// has read nothing for this long.
+const STALL_LIMIT: Duration = Duration::from_secs(2);
 
 thread_local! {
     /// Where input arrives, whoever sends it; from here it is moved to its connection.
@@ -59,6 +62,8 @@ fn end_of_input(read: io::Result<usize>) -> Option<String> {
 
 /// The state of a task whose socket is full.
 struct Blocked {
+    /// When the socket was found to be full.
+    since: Instant,
     /// When the socket last took bytes.
     progressed: Instant,
     /// When the connection is dropped, once the server wants to close it.
@@ -237,7 +242,8 @@ impl<'a> Task<'a> {
     /// does not read holds up only itself. Once the server wants to close it, it gets
     /// [`CLOSE_GRACE`].
     async fn write_slowly(&mut self) -> Result<(), String> {
-        let mut blocked = Blocked { progressed: Instant::now(), deadline: None };
+        let since = Instant::now();
+        let mut blocked = Blocked { since, progressed: since, deadline: None };
         loop {
             if blocked.deadline.is_none() && self.client.is_closing() {
                 blocked.deadline = Some(Instant::now() + CLOSE_GRACE);
@@ -254,7 +260,34 @@ impl<'a> Task<'a> {
             if complete {
                 return Ok(());
             }
+            self.check_budget(&mut blocked)?;
         }
+    }
+
+    /// Fails if other clients need the memory of this one's output, and it has stopped reading or
+    /// has been reading the same output for a whole session timeout.
+    fn check_budget(&self, blocked: &mut Blocked) -> Result<(), String> {
+        let budget = &self.port.shared.output_budget;
+        if !budget.is_exhausted() || !self.client.has_large_output() {
+            return Ok(());
+        }
+        if blocked.progressed.elapsed() >= STALL_LIMIT && self.probe()? {
+            blocked.progressed = Instant::now();
+        }
+        let too_slow = blocked.since.elapsed() >= liveness::timeout(self.client).max(STALL_LIMIT);
+        if !too_slow && blocked.progressed.elapsed() < STALL_LIMIT {
+            return Ok(());
+        }
+        Err(format!(
+            "it does not read its replies in time, and the unsent output of all clients has \
+             reached {} bytes",
+            budget.limit()
+        ))
+    }
+
+    /// Whether the full socket takes bytes again, which shows that the client reads.
+    fn probe(&self) -> Result<bool, String> {
+        self.socket.writer.lock().probe(self.client).map_err(|error| error.to_string())
     }
 
     /// Waits until the socket is writable, the task is woken or a check is due. Returns whether the
@@ -281,7 +314,7 @@ impl<'a> Task<'a> {
         if self.read_ahead().await && read_recently {
             self.keep_alive();
         }
-        self.socket.writer.lock().probe().map_err(|error| error.to_string())
+        self.probe()
     }
 
     /// Buffers the input that has arrived, without waiting. Returns whether there was any.

@@ -150,6 +150,8 @@ keys! {
     "globalOutstandingLimit" Property Number "1000" "requests" Used "That may wait in a server before it reads no more from clients";
     "largeRequestMaxBytes" Property Number "104857600" "bytes" Used "That large requests in flight may have together";
     "largeRequestThreshold" Property Number "-1" "bytes" Used "From which a request is large; -1: none";
+    "multiRead.maxOps" Property Number "1000" "reads" Used "A multiRead with more reads fails with BadArguments. 0 or less means no limit";
+    "multiRead.maxResponseBytes" Property Number "67108864" "bytes" Used "A multiRead that would return more data and child names fails with BadArguments. 0 or less means no limit";
     "request_throttle_max_requests" Property Number "0" "requests" Used "In flight before clients are held back; 0: no limit";
     "throttled_op_wait_time" Property Number "0" "ms" Used "A request held back for longer is refused; 0: never";
     "connection_throttle_tokens" Property Number "0" "tokens" Used "New sessions that may come at once; 0: no limit";
@@ -250,7 +252,7 @@ keys! {
     "portUnification" File Switch "false" "" Used "And take others that do not yet";
     "sslQuorumReloadCertFiles" File Switch "false" "" Idle "Changed keys and certificates are always taken over";
     "client.certReload" Property Switch "false" "" Idle "Changed keys and certificates are always taken over";
-    "fips-mode" Property Switch "true" "" Used "This server logs in at others without MD5";
+    "fips-mode" Property Switch "true" "" Used "Forbids DIGEST-MD5 when this server logs in at other members, and from oxkeeper.compat=3.9.6 on also for logins at this server. The default is false with oxkeeper.compat=3.8";
     "ssl.*" Property Word "" "" Used "Keys and certificates for clients (`ssl.keyStore.location` …), and for servers (`ssl.quorum.keyStore.location` …): docs/security.md";
     "oxkeeper.ssl.*" Process Word "" "" Used "Files with revoked certificates: docs/security.md";
     // Looking at it.
@@ -278,7 +280,7 @@ keys! {
     "metricsProvider.maxQueueSize" File Number "1000000" "" Idle "Metrics are gathered when somebody asks";
     "metricsProvider.workerShutdownTimeoutMs" File Number "1000" "ms" Idle "Metrics are gathered when somebody asks";
     "metricsProvider.*" File Word "" "" Missing "Other settings of the metrics provider";
-    "oxkeeper.compat" Process Word "3.9.5" "" Used "The release to be like, where releases differ: 3.8, 3.9.5, 3.9.6 or 3.10";
+    "oxkeeper.compat" Process Word "3.9.5" "" Used "The release of Apache ZooKeeper whose defaults and version this server takes: 3.8, 3.9.5, 3.9.6, 3.9.7 or 3.10. Security fixes apply with each";
     "oxkeeper.activity" Process Switch "true" "" Used "Count the use of each top-level path, for `oxkeeper top` and the metrics per namespace";
     "pathStats.*" Property Word "" "" Idle "`oxkeeper top` shows which paths are used";
     // Rescue, for one start.

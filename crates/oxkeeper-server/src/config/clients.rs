@@ -3,6 +3,7 @@
 //! Source: `docs/spec/operations.md` 1.5.
 
 use oxkeeper_proto::ensemble::HostPort;
+use oxkeeper_state::serve::MultiReadLimits;
 
 use super::LoadError;
 use super::settings::Settings;
@@ -36,6 +37,8 @@ pub struct ClientConfig {
     pub large_threshold: i64,
     /// `largeRequestMaxBytes`.
     pub large_max_bytes: i64,
+    /// `multiRead.maxOps` and `multiRead.maxResponseBytes`.
+    pub multi_read: MultiReadLimits,
     /// `connection_throttle_tokens`; 0: off.
     pub connection_tokens: i64,
     /// `connection_throttle_fill_time` in ms.
@@ -67,6 +70,10 @@ pub(super) fn read(settings: &Settings) -> Result<ClientConfig, LoadError> {
         throttled_op_wait_ms: settings.integer("throttled_op_wait_time"),
         large_threshold: settings.integer("largeRequestThreshold"),
         large_max_bytes: settings.integer("largeRequestMaxBytes"),
+        multi_read: MultiReadLimits {
+            max_ops: settings.integer("multiRead.maxOps"),
+            max_response_bytes: settings.long("multiRead.maxResponseBytes"),
+        },
         connection_tokens: settings.integer("connection_throttle_tokens"),
         connection_fill_ms: settings.integer("connection_throttle_fill_time"),
         connection_fill_count: settings.integer("connection_throttle_fill_count"),

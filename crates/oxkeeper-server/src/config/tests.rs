@@ -108,6 +108,7 @@ fn what_differs_between_releases_follows_the_one_that_is_named() {
         ("3.8", "3.8.6-", 0),
         ("3.9.5", "3.9.5-", 0),
         ("3.9.6", "3.9.6-", 0),
+        ("3.9.7", "3.9.7-", 0),
         ("3.10", "3.10.0-", 300_000),
     ] {
         let config = like(name);
@@ -116,7 +117,30 @@ fn what_differs_between_releases_follows_the_one_that_is_named() {
     }
     let set = "oxkeeper.compat=3.10\nznode.container.maxNeverUsedIntervalMs=7\n";
     assert_eq!(load(&format!("{MINIMAL}{set}")).0.rules.container_never_used_ms, 7);
-    assert_fails(&format!("{MINIMAL}oxkeeper.compat=3.7\n"), None, 2, &["3.8, 3.9.5, 3.9.6, 3.10"]);
+    assert_fails(
+        &format!("{MINIMAL}oxkeeper.compat=3.7\n"),
+        None,
+        2,
+        &["3.8, 3.9.5, 3.9.6, 3.9.7, 3.10"],
+    );
+}
+
+#[test]
+fn fips_mode_is_off_by_default_in_3_8_only() {
+    let fips_mode = |more: &str| {
+        load(&format!("{MINIMAL}{more}")).0.properties.get("zookeeper.fips-mode").cloned()
+    };
+    assert_eq!(fips_mode("oxkeeper.compat=3.8\n").as_deref(), Some("false"));
+    assert_eq!(fips_mode("oxkeeper.compat=3.8\nfips-mode=true\n").as_deref(), Some("true"));
+    assert_eq!(fips_mode(""), None);
+}
+
+#[test]
+fn the_limits_of_multi_read_are_read() {
+    assert_eq!(load(MINIMAL).0.clients.multi_read, Default::default());
+    let text = format!("{MINIMAL}multiRead.maxOps=0\nmultiRead.maxResponseBytes=0x100000000\n");
+    let limits = load(&text).0.clients.multi_read;
+    assert_eq!((limits.max_ops, limits.max_response_bytes), (0, 1 << 32));
 }
 
 /// ZOOKEEPER-5043.

@@ -1,45 +1,122 @@
 //! multiRead: several reads at one point of the state, each with its own success.
 //!
+//! A small request can ask for gigabytes (CVE-2026-100302), so [`MultiReadLimits`] bound it.
 //! Source: `docs/spec/client-protocol.md` 9.3.
 
-use oxkeeper_proto::client::{MultiHeader, ReadRequest};
+use std::borrow::Cow;
+
+use oxkeeper_proto::client::MultiHeader;
 use oxkeeper_proto::{Encode, ErrorCode, OpCode, Reader};
 
 use super::{Read, decode};
 use crate::reply::put_error_part;
+use crate::{NodeId, State};
+
+/// Bytes of one result besides its data or names, at most: a header, a length and a stat.
+const RESULT_OVERHEAD: usize = 81;
+/// Longest reply whatever the limits are. The length of a frame is a signed 32-bit number.
+const MAX_REPLY_BYTES: usize = i32::MAX as usize - 1024;
+
+/// Limits of one multiRead. A request that exceeds one fails as a whole with BadArguments.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MultiReadLimits {
+    /// `multiRead.maxOps`: maximum number of reads; 0 or less means no limit.
+    pub max_ops: i64,
+    /// `multiRead.maxResponseBytes`: maximum size of the data and the child names that are
+    /// returned; 0 or less means no limit.
+    pub max_response_bytes: i64,
+}
+
+impl Default for MultiReadLimits {
+    /// The defaults of Apache ZooKeeper 3.9.7.
+    fn default() -> Self {
+        MultiReadLimits { max_ops: 1000, max_response_bytes: 64 << 20 }
+    }
+}
+
+impl MultiReadLimits {
+    /// Estimates how many bytes answering the multiRead in `body` appends to the output, including
+    /// the bytes that are dropped again when it exceeds a limit. ACLs are not considered.
+    pub fn estimate_reply(&self, state: &State, body: &[u8]) -> usize {
+        let (mut bytes, mut payload) = (0, 0);
+        for (op, path) in self.parse(&mut Reader::new(body)).unwrap_or_default() {
+            let node = path.and_then(|path| state.tree.lookup(&path));
+            let size = node.map_or(0, |node| match op {
+                OpCode::GetData => data_len(state, node),
+                _ => state.tree.child_names(node).map(|name| 4 + name.len()).sum(),
+            });
+            payload += size;
+            bytes += RESULT_OVERHEAD + size;
+            if exceeds(payload, self.max_response_bytes) || bytes > MAX_REPLY_BYTES {
+                break;
+            }
+        }
+        bytes
+    }
+
+    /// Returns the reads of a request, each with its path, which may be null.
+    fn parse<'a>(&self, r: &mut Reader<'a>) -> Result<Vec<Part<'a>>, ErrorCode> {
+        let mut parts = Vec::new();
+        loop {
+            let header: MultiHeader = decode(r)?;
+            if header.done {
+                break;
+            }
+            let op = OpCode::from_code(header.kind);
+            let op = op.filter(|op| matches!(op, OpCode::GetData | OpCode::GetChildren));
+            parts.push((op.ok_or(ErrorCode::MarshallingError)?, decode(r)?));
+            let _watch: bool = decode(r)?;
+        }
+        if exceeds(parts.len(), self.max_ops) { Err(ErrorCode::BadArguments) } else { Ok(parts) }
+    }
+}
+
+type Part<'a> = (OpCode, Option<Cow<'a, str>>);
+
+fn exceeds(amount: usize, limit: i64) -> bool {
+    usize::try_from(limit).is_ok_and(|limit| 0 < limit && limit < amount)
+}
+
+fn data_len(state: &State, node: NodeId) -> usize {
+    state.tree.data(node).map_or(0, <[u8]>::len)
+}
+
+/// The size of a node's child names as Apache ZooKeeper counts it: 4 for each name, and 1 for each
+/// of its characters.
+fn names_size(state: &State, node: NodeId) -> usize {
+    let characters = |name: &[u8]| name.iter().filter(|byte| *byte & 0xc0 != 0x80).count();
+    state.tree.child_names(node).map(|name| 4 + characters(name)).sum()
+}
 
 impl Read<'_> {
-    /// Only getData and getChildren may occur, else the whole request fails; and so it does if the answer gets too long,
-    /// of which a small request can ask for gigabytes. No watch is set.
+    /// Only getData and getChildren may occur, else the whole request fails. No watch is set.
     pub(super) fn multi_read(
         &self,
         r: &mut Reader<'_>,
         out: &mut Vec<u8>,
     ) -> Result<(), ErrorCode> {
-        let before = out.len();
-        loop {
-            if self.context.reply_limit < out.len() - before {
-                return Err(ErrorCode::MarshallingError);
-            }
-            let header: MultiHeader = decode(r)?;
-            if header.done {
-                MultiHeader::END.encode(out);
-                return Ok(());
-            }
-            let op = OpCode::from_code(header.kind);
-            let op = op.filter(|op| matches!(op, OpCode::GetData | OpCode::GetChildren));
-            let op = op.ok_or(ErrorCode::MarshallingError)?;
-            let ReadRequest { path, .. } = decode(r)?;
+        let limits = &self.context.multi_read;
+        let (before, mut payload) = (out.len(), 0);
+        for (op, path) in limits.parse(r)? {
+            let path = path.ok_or(ErrorCode::MarshallingError)?;
             let start = out.len();
             MultiHeader { kind: op.code(), done: false, err: 0 }.encode(out);
-            let read = match op {
-                OpCode::GetData => self.put_data(&path, out),
-                _ => self.put_children(&path, out).map(drop),
+            let size = match op {
+                OpCode::GetData => self.put_data(&path, out).map(|node| data_len(self.state, node)),
+                _ => self.put_children(&path, out).map(|node| names_size(self.state, node)),
             };
-            if let Err(code) = read {
-                out.truncate(start);
-                put_error_part(out, code.code());
+            match size {
+                Ok(size) => payload += size,
+                Err(code) => {
+                    out.truncate(start);
+                    put_error_part(out, code.code());
+                }
+            }
+            if exceeds(payload, limits.max_response_bytes) || out.len() - before > MAX_REPLY_BYTES {
+                return Err(ErrorCode::BadArguments);
             }
         }
+        MultiHeader::END.encode(out);
+        Ok(())
     }
 }

@@ -12,7 +12,6 @@ use crate::auth::digest_identity;
 
 const SESSION: i64 = 0x77;
 const WATCHER: WatcherId = 5;
-const REPLY_LIMIT: usize = 10_000;
 
 /// A state, its watches, and one connection that reads.
 struct World {
@@ -20,6 +19,7 @@ struct World {
     watches: Mutex<WatchTable>,
     ids: Vec<Id>,
     settings: AuthSettings,
+    multi_read: MultiReadLimits,
     zxid: i64,
 }
 
@@ -30,6 +30,7 @@ impl World {
             watches: Mutex::new(WatchTable::default()),
             ids: vec![Id::new("ip", "127.0.0.1")],
             settings: AuthSettings::default(),
+            multi_read: MultiReadLimits::default(),
             zxid: 0,
         }
     }
@@ -68,7 +69,7 @@ impl World {
             session: SESSION,
             ids: &self.ids,
             settings: &self.settings,
-            reply_limit: REPLY_LIMIT,
+            multi_read: self.multi_read,
             reads: &(),
         };
         let mut out = b"before".to_vec();
@@ -419,12 +420,43 @@ fn trap_42_multi_read_sets_no_watch_and_each_part_fails_for_itself() {
 #[test]
 fn a_small_multi_read_cannot_ask_for_gigabytes() {
     let mut world = World::new();
-    let acl = Acl::open_unsafe();
-    world.create("/a", Some(&[7; REPLY_LIMIT - 200]), acl, CreateMode::Persistent);
-    assert!(world.read(OpCode::MultiRead, &multi_read(&[(4, "/a")])).is_ok());
-    let reads = [(4, "/a"); 3];
-    let refused = Err(ErrorCode::MarshallingError);
-    assert_eq!(world.read(OpCode::MultiRead, &multi_read(&reads)), refused);
+    // Four bytes of data, and one child whose name counts 4 + 2.
+    world.make("/a");
+    world.make("/a/éb");
+    let mut read = |max_ops, max_response_bytes, parts: &[(i32, &str)]| {
+        world.multi_read = MultiReadLimits { max_ops, max_response_bytes };
+        let reply = world.read(OpCode::MultiRead, &multi_read(parts));
+        let estimate = MultiReadLimits::default().estimate_reply(&world.state, &multi_read(parts));
+        reply.map(|body| assert!(body.len() <= estimate + 9))
+    };
+    let parts = [(4, "/a"), (8, "/a"), (4, "/none")];
+    assert_eq!(read(3, 10, &parts), Ok(()));
+    assert_eq!(read(2, 10, &parts), Err(ErrorCode::BadArguments));
+    assert_eq!(read(3, 9, &parts), Err(ErrorCode::BadArguments));
+    for no_limit in [0, -1] {
+        assert_eq!(read(no_limit, no_limit, &parts), Ok(()));
+    }
+}
+
+#[test]
+fn cve_2026_59739_set_watches_reports_only_znodes_that_the_connection_may_read() {
+    let mut world = World::new();
+    let ben = digest_identity(Default::default(), b"ben:1");
+    let acl = vec![Acl::new(perms::WRITE, "world", "anyone"), Acl { perms: 1, id: ben.clone() }];
+    world.create("/a", None, acl, CreateMode::Persistent);
+    let mut body = set_watches(0, &["/a"], &["/a"], &["/a"]);
+    PersistentWatches { persistent: vec![], recursive: vec![] }.encode(&mut body);
+    for op in [OpCode::SetWatches, OpCode::SetWatches2] {
+        assert_eq!(world.read(op, &body), Ok(vec![]));
+        assert_eq!(world.modes("/a"), Modes::NONE);
+    }
+    world.ids.push(ben);
+    let mut expected = Vec::new();
+    for kind in [EventKind::NodeDataChanged, EventKind::NodeCreated, EventKind::NodeChildrenChanged]
+    {
+        put_notification(&mut expected, Zxid(-1), kind, "/a");
+    }
+    assert!(world.serve(9, OpCode::SetWatches.code(), &body).starts_with(&expected));
 }
 
 #[test]

@@ -29,15 +29,15 @@ impl Connection for CountWakes {
 }
 
 /// A connection with a session, and the input that it has not taken yet.
-struct Peer {
-    client: Arc<Client>,
+pub(super) struct Peer {
+    pub client: Arc<Client>,
     wakes: Arc<CountWakes>,
-    input: Vec<u8>,
-    next_xid: i32,
+    pub input: Vec<u8>,
+    pub next_xid: i32,
 }
 
 impl Peer {
-    fn new(shared: &Shared, id: u64) -> Peer {
+    pub fn new(shared: &Shared, id: u64) -> Peer {
         let wakes = Arc::new(CountWakes::default());
         let address = SocketAddr::from(([127, 0, 0, 1], 1));
         let client = Arc::new(Client::new(id, address, 0, wakes.clone()));
@@ -47,7 +47,7 @@ impl Peer {
         Peer { client, wakes, input: Vec::new(), next_xid: 1 }
     }
 
-    fn send(&mut self, count: usize, op: OpCode, padding: usize) -> &mut Peer {
+    pub fn send(&mut self, count: usize, op: OpCode, padding: usize) -> &mut Peer {
         for _ in 0..count {
             request(&mut self.input, self.next_xid, op, |out| {
                 put_string(out, "/a");
@@ -59,7 +59,7 @@ impl Peer {
     }
 
     /// Runs the connection's task once. Returns how many requests went to the replica.
-    fn run(&mut self, shared: &Shared) -> usize {
+    pub fn run(&mut self, shared: &Shared) -> usize {
         let mut inputs = Vec::new();
         let progress = self.client.on_input(shared, &self.input, 0, &mut inputs);
         assert_eq!(progress.close, None);
@@ -73,12 +73,12 @@ impl Peer {
         self.client.complete(shared, &shared.state.read(), xid, &outcome, 0);
     }
 
-    fn woken(&self) -> bool {
+    pub fn woken(&self) -> bool {
         self.wakes.0.swap(0, Ordering::Relaxed) > 0
     }
 
     /// Takes the output once. Returns the xid and length of each frame.
-    fn receive(&self) -> Vec<(i32, usize)> {
+    pub fn receive(&self) -> Vec<(i32, usize)> {
         let (mut output, mut frames) = (Vec::new(), Vec::new());
         assert!(!self.client.take_output(&mut output), "the connection is closed");
         let mut rest = &output[..];
@@ -92,7 +92,7 @@ impl Peer {
 
     /// Reads until no more output comes, and checks that the connection stays small meanwhile.
     /// Returns the xids.
-    fn receive_all(&mut self, shared: &Shared) -> Vec<i32> {
+    pub fn receive_all(&mut self, shared: &Shared) -> Vec<i32> {
         let mut xids = Vec::new();
         loop {
             assert!(self.client.memory() < 8 << 20, "{} bytes", self.client.memory());

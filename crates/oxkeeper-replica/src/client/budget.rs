@@ -1,0 +1,120 @@
+//! Bounds the memory that the unsent output of all connections takes together.
+//!
+//! Back-pressure bounds the output of one connection, but to no less than one reply, which may have
+//! 64 MiB, and a client may open many connections (CVE-2026-100302). So a connection with at least
+//! [`LARGE_OUTPUT`] bytes is charged for them until its socket has taken the last one. While the
+//! budget is exhausted, reads with large replies wait, and the driver closes charged connections
+//! that do not read. Small replies never wait for it.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use oxkeeper_state::watch::WatcherId;
+use parking_lot::Mutex;
+
+use super::Connection;
+use crate::Map;
+
+/// Output of fewer bytes than this is not charged, which keeps ordinary requests away from a
+/// counter that all threads share.
+pub(super) const LARGE_OUTPUT: usize = 64 << 10;
+
+/// The server's budget for unsent output.
+pub struct OutputBudget {
+    limit: usize,
+    charged: AtomicUsize,
+    /// Connections whose next read waits for the budget. Its lock is taken after all others.
+    waiting: Mutex<Map<WatcherId, Arc<dyn Connection>>>,
+}
+
+impl fmt::Debug for OutputBudget {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {} bytes of output", self.charged(), self.limit)
+    }
+}
+
+impl OutputBudget {
+    pub(crate) fn new(limit: usize) -> Arc<OutputBudget> {
+        Arc::new(OutputBudget { limit, charged: AtomicUsize::new(0), waiting: Mutex::default() })
+    }
+
+    /// Bytes at which large replies begin to wait. The last one that is admitted may exceed it.
+    pub fn limit(&self) -> usize {
+        self.limit
+    }
+
+    /// Bytes that all connections are charged for.
+    pub fn charged(&self) -> usize {
+        self.charged.load(Ordering::Relaxed)
+    }
+
+    /// Whether large replies must wait.
+    pub fn is_exhausted(&self) -> bool {
+        self.charged() >= self.limit
+    }
+
+    /// Raises `charge` to `bytes` and returns true, unless the budget is exhausted. In that case
+    /// `connection` is woken as soon as it is not.
+    pub(super) fn reserve(
+        self: &Arc<Self>,
+        charge: &mut Charge,
+        bytes: usize,
+        (id, connection): (WatcherId, &Arc<dyn Connection>),
+    ) -> bool {
+        // A release takes this lock after it has lowered the sum, so no wake-up is lost.
+        let mut waiting = self.waiting.lock();
+        if self.is_exhausted() {
+            waiting.insert(id, connection.clone());
+            return false;
+        }
+        charge.set(self, bytes.max(charge.bytes));
+        true
+    }
+
+    /// Stops waking a connection that has ended.
+    pub(super) fn forget(&self, id: WatcherId) {
+        self.waiting.lock().remove(&id);
+    }
+
+    fn release(&self, bytes: usize) {
+        let before = self.charged.fetch_sub(bytes, Ordering::Relaxed);
+        if before >= self.limit && before - bytes < self.limit {
+            let waiting = std::mem::take(&mut *self.waiting.lock());
+            waiting.into_values().for_each(|connection| connection.wake());
+        }
+    }
+}
+
+/// The bytes of one buffer in an [`OutputBudget`]. Dropping it releases them.
+#[derive(Debug, Default)]
+pub(super) struct Charge {
+    bytes: usize,
+    budget: Option<Arc<OutputBudget>>,
+}
+
+impl Charge {
+    pub fn is_empty(&self) -> bool {
+        self.bytes == 0
+    }
+
+    /// Notes that the buffer has `bytes` now, whether or not the budget has room for them.
+    pub fn set(&mut self, budget: &Arc<OutputBudget>, bytes: usize) {
+        let bytes = if bytes < LARGE_OUTPUT { 0 } else { bytes };
+        if bytes > self.bytes {
+            self.budget.get_or_insert_with(|| budget.clone());
+            budget.charged.fetch_add(bytes - self.bytes, Ordering::Relaxed);
+        } else if bytes < self.bytes {
+            budget.release(self.bytes - bytes);
+        }
+        self.bytes = bytes;
+    }
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        if let Some(budget) = &self.budget {
+            budget.release(self.bytes);
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! The budget for the unsent output of all connections.
+
+use oxkeeper_proto::client::MultiHeader;
+use oxkeeper_state::apply::Outcome;
+use oxkeeper_state::serve::MultiReadLimits;
+
+use super::back_pressure::Peer;
+use super::*;
+
+/// The size of `/a`.
+const NODE: usize = 600_000;
+
+/// A server whose budget is exhausted by two replies of three times [`NODE`].
+fn server() -> Shared {
+    let mut settings = settings();
+    settings.limits.unsent_output_bytes = 4 * NODE;
+    settings.limits.multi_read =
+        MultiReadLimits { max_ops: 9, max_response_bytes: 3 * NODE as i64 };
+    connected_to(settings).0
+}
+
+fn multi_read(peer: &mut Peer, reads: usize) -> &mut Peer {
+    request(&mut peer.input, peer.next_xid, OpCode::MultiRead, |out| {
+        for _ in 0..reads {
+            MultiHeader { kind: OpCode::GetData.code(), done: false, err: -1 }.encode(out);
+            put_string(out, "/a");
+            out.push(0);
+        }
+        MultiHeader::END.encode(out);
+    });
+    peer.next_xid += 1;
+    peer
+}
+
+/// Two connections whose writers have taken their replies and cannot send them.
+fn exhaust(shared: &Shared) -> [Peer; 2] {
+    let stuck = [2, 3].map(|id| {
+        let mut peer = Peer::new(shared, id);
+        multi_read(&mut peer, 3).run(shared);
+        assert_eq!(peer.receive().len(), 1);
+        peer
+    });
+    assert!(shared.output_budget.is_exhausted());
+    assert!(stuck.iter().all(|peer| peer.client.has_large_output()));
+    stuck
+}
+
+#[test]
+fn cve_2026_100302_a_large_reply_waits_until_a_writer_has_sent_what_it_took() {
+    let shared = server();
+    let [first, second] = exhaust(&shared);
+    let mut next = Peer::new(&shared, 4);
+    multi_read(&mut next, 3).send(1, OpCode::Exists, 0).send(1, OpCode::SetData, 0);
+    assert_eq!((next.run(&shared), next.receive().len()), (0, 0));
+    assert_eq!((next.run(&shared), shared.outstanding()), (0, 0));
+    first.client.output_written();
+    assert!(next.woken());
+    assert_eq!(next.receive_all_after_run(&shared), [1, 2]);
+    second.client.disconnected(&shared);
+    assert_eq!(shared.output_budget.charged(), 0);
+}
+
+#[test]
+fn only_large_replies_wait() {
+    let shared = server();
+    let _stuck = exhaust(&shared);
+    let mut peer = Peer::new(&shared, 4);
+    peer.send(1, OpCode::Ping, 0).send(1, OpCode::GetChildren, 0).send(1, OpCode::GetData, 0);
+    peer.run(&shared);
+    assert_eq!(peer.receive().len(), 2);
+    assert!(!peer.client.has_large_output());
+}
+
+#[test]
+fn a_large_read_after_a_write_waits_too() {
+    let shared = server();
+    let [first, _second] = exhaust(&shared);
+    let mut peer = Peer::new(&shared, 4);
+    multi_read(peer.send(1, OpCode::SetData, 0), 3).run(&shared);
+    peer.client.complete(&shared, &shared.state.read(), 1, &Outcome::Deleted, 0);
+    assert_eq!(peer.receive().len(), 1);
+    first.client.disconnected(&shared);
+    assert!(peer.woken());
+    assert_eq!(peer.receive_all_after_run(&shared), [2]);
+}
+
+/// Such a request costs as much as its limit, though its reply is short. A batch of them must not
+/// hold the lock of the state for the sum of their times.
+#[test]
+fn a_refused_multi_read_fills_the_output_like_the_reply_that_it_dropped() {
+    let shared = server();
+    let mut peer = Peer::new(&shared, 2);
+    multi_read(multi_read(&mut peer, 4), 4).run(&shared);
+    assert_eq!(peer.receive(), [(1, 16)]);
+    peer.client.output_written();
+    assert_eq!(peer.receive_all_after_run(&shared), [2]);
+    assert_eq!(shared.output_budget.charged(), 0);
+}
+
+#[test]
+fn notifications_count_as_unread_until_they_are_written() {
+    let shared = server();
+    let peer = Peer::new(&shared, 2);
+    peer.client.notify(&shared, Zxid(1), EventKind::NodeCreated, &"/x".repeat(NODE));
+    peer.receive();
+    assert!(peer.client.unread() > 2 * NODE && shared.output_budget.charged() > 2 * NODE);
+    peer.client.output_written();
+    assert_eq!((peer.client.unread(), shared.output_budget.charged()), (0, 0));
+}
+
+impl Peer {
+    fn receive_all_after_run(&mut self, shared: &Shared) -> Vec<i32> {
+        self.run(shared);
+        self.receive_all(shared)
+    }
+}
