@@ -168,6 +168,23 @@ fn a_leader_with_a_different_tree_is_noticed_whatever_its_zxid() {
     assert_eq!(evidence(&disk), [None]);
 }
 
+/// The member crashed after a SNAP, before it had logged the transactions that the snapshot overlaps.
+#[test]
+fn creates_that_only_a_fuzzy_root_has_counted_are_no_sign_of_another_history() {
+    let disk = MemDisk::new("a");
+    let mut body = Vec::new();
+    put_tables(&mut body, [].into_iter(), [].into_iter());
+    let root = StatPersisted { cversion: 1, pzxid: z(1, 2).0, ..Default::default() };
+    put_node(&mut body, "", Some(b""), -1, &root);
+    put_nodes_end(&mut body);
+    let mut writer =
+        SnapshotWriter::create_adopted(disk.clone(), z(1, 1), Compression::Gzip).unwrap();
+    writer.write(&body).unwrap();
+    open_log(&disk, Zxid::ZERO).adopt(writer.complete(&Default::default()).unwrap()).unwrap();
+    adopt(&disk, Lineage::Unknown, |disk| tree(disk, z(1, 9), (z(1, 2), 2), 1));
+    assert_eq!(evidence(&disk), [None]);
+}
+
 #[test]
 fn a_truncation_needs_attention_only_with_evidence_of_a_commit() {
     type Prepare = fn(&MemDisk);

@@ -130,7 +130,10 @@ impl OldHistory {
         let whole = !old.has_records && new.lineage == Lineage::Unknown;
         let read = visit(disk, &name, new.record_limit, |node| {
             if is_root(&node.path) {
-                old.root_creates = old.root_creates.max(node.stat.cversion);
+                // The root of a fuzzy snapshot may count creates that this history never got.
+                if Zxid(node.stat.pzxid) <= old.last {
+                    old.root_creates = old.root_creates.max(node.stat.cversion);
+                }
             } else if !is_system(&node.path) {
                 old.has_znodes = true;
                 old.time_ms = old.time_ms.max(node.stat.mtime).max(node.stat.ctime);
