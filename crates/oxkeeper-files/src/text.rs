@@ -137,14 +137,17 @@ pub fn decode(bytes: &[u8]) -> Result<Text, Error> {
     Ok(Text { text, encoding, non_utf8_lines })
 }
 
-/// Decodes a file that holds only a password or token. Line breaks around it are dropped, and
-/// spaces are kept.
+/// Decodes a file that holds only a password or token. Line breaks and blank lines around it
+/// are dropped. Spaces on its own line are kept.
 ///
 /// # Errors
 ///
 /// Fails as [`decode`] does, and if the secret is not valid UTF-8.
 pub fn secret(bytes: &[u8]) -> Result<String, Error> {
-    Ok(decode(bytes)?.utf8_except(|_| false)?.trim_matches('\n').to_owned())
+    let text = decode(bytes)?.utf8_except(|_| false)?;
+    let mut lines: Vec<_> = text.lines().skip_while(|line| line.trim().is_empty()).collect();
+    while lines.pop_if(|line| line.trim().is_empty()).is_some() {}
+    Ok(lines.join("\n"))
 }
 
 /// Returns the bytes that the file would have as UTF-8 with LF line endings and without byte-order
@@ -286,7 +289,9 @@ mod tests {
 
     #[test]
     fn a_secret_loses_its_line_breaks_and_keeps_its_spaces() {
-        for bytes in [b" pw ".to_vec(), "\u{feff} pw \r\n\r\n".into(), little("\u{feff} pw \r\n")] {
+        for bytes in
+            [b" pw ".to_vec(), "\u{feff}\n pw \r\n \t\r\n".into(), little("\u{feff} pw \r\n")]
+        {
             assert_eq!(secret(&bytes).unwrap(), " pw ");
         }
         assert_eq!(secret(b"gr\xf6\xdfe"), Err(Error::NotUtf8 { line: 1 }));

@@ -99,7 +99,16 @@ impl Context {
         };
         let auth = match (&self.auth, &self.auth_file) {
             (Some(auth), _) => auth.clone(),
-            (None, Some(file)) => read(file)?,
+            (None, Some(file)) => {
+                let auth = read(file)?;
+                if auth.trim() != auth {
+                    eprintln!(
+                        "warning: {}: the spaces around the text count as part of the identity",
+                        file.display()
+                    );
+                }
+                auth
+            }
             (None, None) => return Ok(access),
         };
         let (scheme, proof) = auth.split_once(':').ok_or_else(|| {

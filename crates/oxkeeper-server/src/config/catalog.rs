@@ -215,7 +215,7 @@ keys! {
     "DigestAuthenticationProvider.digestAlg" Property Word "SHA1" "" Used "The hash of passwords in ACLs, the same on all servers";
     "IPAuthenticationProvider.usexforwardedfor" Property Switch "false" "" Used "At the AdminServer a client is whom the proxy before it names";
     "X509AuthenticationProvider.superUser" Property Word "" "" Used "The certificate whose owner no ACL binds";
-    "X509AuthenticationProvider.*" Property Word "" "" Used "Which name of a certificate is its owner's";
+    "ssl.x509.*" Property Word "" "" Used "With `ssl.x509.clientCertIdType=SAN`, a client is identified by a subject alternative name of its certificate. `ssl.x509.clientCertIdSanMatchType`, `…SanMatchRegex`, `…SanExtractRegex` and `…SanExtractMatcherGroupIndex` choose the name";
     "SASLAuthenticationProvider.*" Property Secret "" "" Used "The password of the user `super`";
     "authProvider*" Property Class "" "" Used "Ways to come in: SASL, certificates, the ensemble's name";
     "superUser*" Property Word "" "" Used "Users of SASL whom no ACL binds";

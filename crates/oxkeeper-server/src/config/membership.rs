@@ -14,7 +14,7 @@ use oxkeeper_proto::ensemble::{ConfigError, EnsembleConfig, HostPort, Role};
 use super::properties;
 use super::settings::{Place, Setting, Settings};
 use super::surprises::PropertiesFile;
-use super::{LoadError, Warning};
+use super::{DataConfig, LoadError, Warning};
 use crate::names;
 
 /// The members, and where each one stands.
@@ -31,6 +31,7 @@ fn is_member_key(key: &str) -> bool {
 pub(super) fn read(
     settings: &Settings,
     text: &[properties::Property],
+    data: &DataConfig,
 ) -> Result<Membership, LoadError> {
     let multi = settings.property("multiAddress.enabled").is_some_and(Setting::is_true);
     let Some(dynamic) = settings.get("dynamicConfigFile") else {
@@ -43,7 +44,18 @@ pub(super) fn read(
             format!("Move it to {}, or remove dynamicConfigFile", dynamic.text),
         ));
     }
-    read_dynamic(settings, dynamic, multi)
+    let membership = read_dynamic(settings, dynamic, multi)?;
+    // A failed copy or template leaves an empty file, with which Apache ZooKeeper runs standalone.
+    if membership.ensemble.servers.is_empty() {
+        let message = format!("the dynamic configuration file {} names no server", dynamic.text);
+        let hint = "Restore its server.N lines, or remove dynamicConfigFile to run standalone";
+        if data.snapshot_dir().join("currentEpoch").exists() {
+            let message = format!("{message}, but the data is that of an ensemble member");
+            return Err(dynamic.wrong(message, hint));
+        }
+        settings.warn(Warning::warn(format!("{}: {message}. {hint}", dynamic.place)));
+    }
+    Ok(membership)
 }
 
 fn read_dynamic(

@@ -77,7 +77,7 @@ pub(super) fn read(
         return Err(setting.wrong(message, "Remove electionAlg"));
     }
     membership::peer_type(settings)?;
-    let membership = membership::read(settings, entries)?;
+    let membership = membership::read(settings, entries, &config.data)?;
     let distributed = membership.is_distributed(settings)?;
     let me = membership::read_my_id(&config.data.data_dir)?;
     config.client = membership.client_address(me, config.client.take())?;

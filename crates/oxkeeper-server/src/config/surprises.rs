@@ -95,11 +95,28 @@ impl PropertiesFile {
     /// If `error` is about a surprising line of this file, adds the likely cause to it. Warnings
     /// are not shown when loading fails.
     pub(super) fn explain(&self, mut error: LoadError) -> LoadError {
-        if let LoadError::Setting { place: Place::Line(file, line), hint, .. } = &mut error
-            && *file == self.name
-            && let Some(entry) = self.entries.iter().find(|entry| entry.property.line == *line)
-        {
-            explanations(entry).for_each(|text| hint.push_str(&format!(". The {text}")));
+        let LoadError::Setting { place, message, hint } = &mut error else { return error };
+        match place {
+            Place::Line(file, line) if *file == self.name => {
+                let entries = self.entries.iter().filter(|entry| entry.property.line == *line);
+                entries
+                    .flat_map(explanations)
+                    .for_each(|text| hint.push_str(&format!(". The {text}")));
+            }
+            // A required key is missing, perhaps because it is misspelled.
+            Place::File(file) if *file == self.name => {
+                for Property { key, line, .. } in self.entries.iter().map(|entry| &entry.property) {
+                    let ascii = key.replace(|c: char| !c.is_ascii(), "");
+                    if catalog::closest(&ascii)
+                        .is_some_and(|meant| meant != key && message.starts_with(meant))
+                    {
+                        hint.push_str(&format!(
+                            ". Line {line} has the unknown key {key:?}; keys must match exactly"
+                        ));
+                    }
+                }
+            }
+            _ => {}
         }
         error
     }
@@ -164,9 +181,14 @@ fn explanations(entry: &Written) -> impl Iterator<Item = String> {
         (Surprise::NotAscii, as_utf8(raw_value).is_some()),
         (Surprise::Variable, !expands && value.contains("${") && value.contains('}')),
     ];
-    found.into_iter().filter(|(_, applies)| *applies).map(move |(surprise, _)| {
+    let of_value = found.into_iter().filter(|(_, applies)| *applies).map(move |(surprise, _)| {
         format!("value of {} {}", key.escape_debug(), surprise.explanation())
-    })
+    });
+    let of_key = (!key.is_ascii()).then(|| {
+        "key has a character that is not ASCII, such as a no-break space, and is not recognized"
+            .to_owned()
+    });
+    of_key.into_iter().chain(of_value)
 }
 
 /// The offset at which a comment seems to begin in the written value of `key`.

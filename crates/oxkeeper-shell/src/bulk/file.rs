@@ -208,8 +208,10 @@ fn read_lines(mut source: impl Read) -> Result<(String, Vec<Znode>), String> {
     let (bytes, _) = text::normalize(&bytes).map_err(|error| format!("{FOREIGN}: {error}"))?;
     let lines = bytes.split(|byte| *byte == b'\n').zip(1..);
     let mut lines = lines.filter(|(line, _)| !line.trim_ascii().is_empty());
-    let begin = lines.next().and_then(|(line, _)| serde_json::from_slice(line).ok());
-    let begin: Begin = begin.ok_or(FOREIGN)?;
+    let (line, at) = lines.next().ok_or_else(|| format!("{FOREIGN}: it is empty"))?;
+    let begin: Begin = serde_json::from_slice(line).map_err(|_| {
+        format!(r#"{FOREIGN}: line {at} is not of the form {{"subtree":"/path","version":1}}"#)
+    })?;
     if begin.version != VERSION {
         return Err(format!("version {} of the file is not known here", begin.version));
     }

@@ -69,6 +69,7 @@ fn lines_that_java_reads_in_a_surprising_way_cause_a_warning() {
         ("dataLogDir=/x\\\nssl.keyStore.password=hush", "includes the next line"),
         ("dataLogDir=/größe", "read as ISO 8859-1"),
         ("dataLogDir=/x/${HOSTNAME}", "not expanded"),
+        ("\u{a0}sslQuorum=true", "such as a no-break space"),
         ("enforce.auth.enabled=yes", "counts as false"),
         ("readonlymode.enabled=1", "counts as false"),
         ("admin.enableServer=False", "only the exact text false"),
@@ -106,6 +107,25 @@ fn an_error_about_a_surprising_line_names_the_surprise() {
     assert_fails(&format!("{MINIMAL}clientPort=2181 # usual\n"), None, 2, &parts);
     let parts = ["line 9: ", "The value of server.4 includes its quotes"];
     assert_fails(&format!("{THREE}server.4=\"a:1:2\"\n"), Some("1"), 2, &parts);
+}
+
+#[test]
+fn an_error_about_a_missing_key_names_its_misspelling() {
+    for key in ["DATADIR", "\u{a0}\u{a0}dataDir"] {
+        let parts = ["dataDir is not set", "Line 2 has the unknown key"];
+        assert_fails(&format!("clientPort=2181\n{key}=@\n"), None, 2, &parts);
+    }
+}
+
+#[test]
+fn an_empty_dynamic_file_does_not_make_a_member_standalone() {
+    let lab = Lab::new(&format!("{MINIMAL}dynamicConfigFile=@/members\n"), Some("1"));
+    fs::write(lab.data().join("members"), "\n").unwrap();
+    assert!(texts(&lab.load(&[]).unwrap().1).concat().contains("members names no server"));
+    fs::create_dir(lab.data().join("version-2")).unwrap();
+    fs::write(lab.data().join("version-2/currentEpoch"), "3").unwrap();
+    let error = lab.load(&[]).unwrap_err().to_string();
+    assert!(error.contains("names no server, but the data is that of an ensemble"), "{error}");
 }
 
 #[test]

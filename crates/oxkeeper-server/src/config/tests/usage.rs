@@ -32,9 +32,7 @@ fn samples(key: &Key) -> (&'static str, &'static [&'static str]) {
             return ("metricsProvider.ssl.need.client.auth", &["false"]);
         }
         ("oxkeeper.ssl.*", _) => return ("oxkeeper.ssl.crl.files", &["/crl"]),
-        ("X509AuthenticationProvider.*", _) => {
-            return ("X509AuthenticationProvider.clientCertIdType", &["SAN"]);
-        }
+        ("ssl.x509.*", _) => return ("ssl.x509.clientCertIdType", &["SAN"]),
         ("authProvider*", _) => {
             return (
                 "authProvider.2",
@@ -70,16 +68,10 @@ fn every_working_setting_changes_the_configuration() {
     let full = format!("{THREE}{EVERYTHING}");
     assert_eq!(load(&full).unwrap(), load(&full).unwrap());
     let jaas_only = format!("{THREE}java.security.auth.login.config=@/jaas\n");
-    let san = format!(
-        "{MINIMAL}X509AuthenticationProvider.clientCertIdSanMatchType=2\n\
-         X509AuthenticationProvider.clientCertIdSanMatchRegex=.*\n\
-         X509AuthenticationProvider.clientCertIdSanExtractRegex=.*\n\
-         X509AuthenticationProvider.clientCertIdSanExtractMatcherGroupIndex=0\n"
-    );
     let bases = [
         full.clone(),
         jaas_only,
-        san,
+        format!("{MINIMAL}ssl.x509.clientCertIdSanMatchType=2\n"),
         format!("{MINIMAL}initLimit=5\nsyncLimit=2\n"),
         format!("{THREE}secureClientPort=2281\nsslQuorum=true\n"),
     ];
