@@ -1,7 +1,13 @@
 //! Just enough DER to cut an element out of another, and to put one around others. Source: ITU-T X.690, 8.1 and 10.1.
 
+use x509_parser::der_parser::Oid;
+
+pub(crate) const INTEGER: u8 = 0x02;
+const BIT_STRING: u8 = 0x03;
 pub(crate) const OCTET_STRING: u8 = 0x04;
+const OBJECT_ID: u8 = 0x06;
 pub(crate) const SEQUENCE: u8 = 0x30;
+pub(crate) const SET: u8 = 0x31;
 
 /// An element at the start of some bytes.
 pub(crate) struct Element<'a> {
@@ -35,6 +41,19 @@ pub(crate) fn expect(bytes: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
     element(bytes)
         .filter(|element| element.tag == tag)
         .map(|element| (element.content, element.rest))
+}
+
+/// Returns the object identifier at the start of `bytes` in dotted form, and the bytes after it.
+pub(crate) fn object_id(bytes: &[u8]) -> Option<(String, &[u8])> {
+    let (content, rest) = expect(bytes, OBJECT_ID).filter(|(content, _)| !content.is_empty())?;
+    Some((Oid::new(content.into()).to_id_string(), rest))
+}
+
+/// Splits a `SubjectPublicKeyInfo` into the fields of its algorithm and the key itself.
+pub(crate) fn public_key(element: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (algorithm, rest) = expect(expect(element, SEQUENCE)?.0, SEQUENCE)?;
+    // The first byte of a bit string is the number of unused bits at its end.
+    Some((algorithm, expect(rest, BIT_STRING)?.0.strip_prefix(&[0])?))
 }
 
 /// An element with the parts as its content.

@@ -27,12 +27,13 @@ fn without_settings_a_port_is_strict_about_clients() {
 }
 
 #[test]
-fn names_of_peers_are_checked_when_somebody_asks_for_it() {
+fn names_of_peers_are_checked_unless_that_is_turned_off() {
     let quorum = |settings: &[(&str, &str)]| {
         let read = read(Scope::Quorum, settings).unwrap();
         (read.check_server_name, read.client_names == ClientNames::Checked, read.warnings.len())
     };
-    assert_eq!(quorum(&[]), (false, false, 1));
+    assert_eq!(quorum(&[]), (true, true, 0));
+    assert_eq!(quorum(&[("ssl.quorum.clientHostnameVerification", "true")]), (true, true, 0));
     assert_eq!(quorum(&[("ssl.quorum.hostnameVerification", "true")]), (true, true, 0));
     assert_eq!(quorum(&[("fips-mode", "false")]), (true, true, 0));
     assert_eq!(
@@ -43,6 +44,16 @@ fn names_of_peers_are_checked_when_somebody_asks_for_it() {
         quorum(&[("fips-mode", "false"), ("ssl.quorum.clientHostnameVerification", "false")]),
         (true, false, 0)
     );
+}
+
+#[test]
+fn the_trust_store_of_the_jvm_counts_between_servers_if_no_other_is_set() {
+    let path = |settings: &[(&str, &str)]| {
+        read(Scope::Quorum, settings).unwrap().trust_store.map(|store| store.path)
+    };
+    let jvm = ("javax.net.ssl.trustStore", "/cacerts");
+    assert_eq!(path(&[jvm]), Some("/cacerts".into()));
+    assert_eq!(path(&[jvm, ("ssl.quorum.trustStore.location", "/a.pem")]), Some("/a.pem".into()));
 }
 
 #[test]
@@ -90,8 +101,8 @@ fn protocols_and_ciphers_have_javas_names() {
         (Scope::Client, &[("ssl.protocol", "TLSv1.3")], &[TLSv1_3], 0),
         (Scope::Client, &[("ssl.protocol", "TLSv1.2")], &[TLSv1_2], 0),
         (Scope::Client, &[("ssl.protocol", "TLS")], &[TLSv1_3, TLSv1_2], 0),
-        (Scope::Quorum, &[("ssl.quorum.protocol", "TLSv1.3")], &[TLSv1_3, TLSv1_2], 1),
-        (Scope::Quorum, &[("ssl.quorum.protocol", "TLSv1.2")], &[TLSv1_2], 1),
+        (Scope::Quorum, &[("ssl.quorum.protocol", "TLSv1.3")], &[TLSv1_3, TLSv1_2], 0),
+        (Scope::Quorum, &[("ssl.quorum.protocol", "TLSv1.2")], &[TLSv1_2], 0),
         (Scope::Client, &[("ssl.enabledProtocols", "TLSv1.2, TLSv1.3")], &[TLSv1_2, TLSv1_3], 0),
         (
             Scope::Client,

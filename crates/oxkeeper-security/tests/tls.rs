@@ -513,6 +513,66 @@ fn lists_are_asked_for_at_the_places_that_certificates_name() {
 }
 
 #[test]
+fn a_fetched_list_counts_only_for_certificates_that_name_its_url() {
+    let authority = Authority::new("ca");
+    let site = Site::new(&authority);
+    let server = site.server(&[("ssl.crl", "true")]);
+    server.take_crl("http://ca.example/a", authority.revoke(1, 2100)).unwrap();
+    server.take_crl("http://ca.example/b", authority.revoke(7, 2100)).unwrap();
+    server.take_crl("http://ca.example/forged", Authority::new("ca").revoke(1, 2100)).unwrap();
+    for (list, said) in [("b", "Revoked"), ("c", "Unknown"), ("forged", "Unknown")] {
+        let client = authority.issue("client", |params| {
+            params.serial_number = Some(SerialNumber::from(7_u64));
+            let uris = vec![format!("http://ca.example/{list}")];
+            params.crl_distribution_points = vec![CrlDistributionPoint { uris }];
+        });
+        site.write("client.pem", client);
+        let error = handshake(&server, &site.client(&[])).unwrap_err();
+        assert!(error.contains(said), "{list}: {error}");
+    }
+}
+
+#[test]
+fn a_revoked_intermediate_authority_vouches_for_nobody() {
+    let root = Authority::new("root");
+    let mut middle = params("middle");
+    middle.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    middle.serial_number = Some(SerialNumber::from(7_u64));
+    let middle = CertifiedIssuer::signed_by(middle, KeyPair::generate().unwrap(), &root.0);
+    let middle = Authority(middle.unwrap());
+    let site = Site::new(&root);
+    site.write("client.pem", middle.issue("client", |_| ()) + &middle.pem());
+    site.write("middle.crl", middle.revoke(1, 2100));
+    let lists = format!("{0}/root.crl,{0}/middle.crl", site.0.path().display());
+    for revoked in [1, 7] {
+        site.write("root.crl", root.revoke(revoked, 2100));
+        let server = site.server(&[("ssl.crl", "true"), ("oxkeeper.ssl.crl.files", &lists)]);
+        match handshake(&server, &site.client(&[])) {
+            Ok(_) => assert_eq!(revoked, 1),
+            Err(error) => assert!(revoked == 7 && error.contains("Revoked"), "{error}"),
+        }
+    }
+}
+
+#[test]
+fn a_password_file_is_read_as_editors_save_it() {
+    let site = Site::new(&Authority::new("ca"));
+    let store = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/vectors/stores/keytool.jks");
+    let (store, file) = (store.display().to_string(), site.0.path().join("password"));
+    let file = file.display().to_string();
+    let more = [("ssl.keyStore.location", &store[..]), ("ssl.keyStore.passwordPath", &file)];
+    let load = |content: &[u8]| {
+        site.write("password", content);
+        ServerTls::load(&site.settings("server.pem", &more)).map(drop).map_err(|e| e.to_string())
+    };
+    let utf16: Vec<_> = "\u{feff}changeit\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for content in [&b"changeit\n"[..], b"changeit\r\n\r\n", b"\xef\xbb\xbfchangeit", &utf16] {
+        assert_eq!(load(content), Ok(()), "{content:?}");
+    }
+    assert!(load(b"wrong\r\n").unwrap_err().contains("the password is wrong"));
+}
+
+#[test]
 fn a_key_store_may_be_a_folder_as_kubernetes_mounts_a_secret() {
     let authority = Authority::new("ca");
     let site = Site::new(&authority);

@@ -3,13 +3,16 @@
 mod client_id;
 mod host;
 mod name;
+mod policy;
+
+use std::net::IpAddr;
 
 use thiserror::Error;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::{DistributionPointName, GeneralName, ParsedExtension};
 use x509_parser::oid_registry::{
-    OID_X509_EXT_CRL_DISTRIBUTION_POINTS, OID_X509_EXT_EXTENDED_KEY_USAGE, OID_X509_EXT_KEY_USAGE,
-    OID_X509_EXT_SUBJECT_ALT_NAME,
+    OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER, OID_X509_EXT_CRL_DISTRIBUTION_POINTS,
+    OID_X509_EXT_KEY_USAGE, OID_X509_EXT_SUBJECT_ALT_NAME, OID_X509_EXT_SUBJECT_KEY_IDENTIFIER,
 };
 use x509_parser::prelude::FromDer;
 use x509_parser::x509::X509Version;
@@ -52,6 +55,14 @@ impl<'a> Certificate<'a> {
 
     /// Where lists of revoked certificates are that may name this one. Only HTTP; none if it does not say.
     pub fn crl_urls(&self) -> Vec<&'a str> {
+        let mut urls = self.distribution_points();
+        urls.retain(|url| url.starts_with("http://") || url.starts_with("https://"));
+        urls
+    }
+
+    /// Returns the URLs of its revocation lists. Those with the schemes `http` and `file` can be
+    /// fetched. Others are returned only if there is no such URL, so that the log names the cause.
+    pub(crate) fn distribution_points(&self) -> Vec<&'a str> {
         let Some(ParsedExtension::CRLDistributionPoints(points)) =
             self.extension(&OID_X509_EXT_CRL_DISTRIBUTION_POINTS)
         else {
@@ -62,12 +73,30 @@ impl<'a> Certificate<'a> {
             _ => None,
         });
         let url = |name: &GeneralName<'a>| match name {
-            GeneralName::URI(url) if url.starts_with("http://") || url.starts_with("https://") => {
-                Some(*url)
+            GeneralName::URI(url) => Some(*url),
+            _ => None,
+        };
+        let (supported, others): (Vec<_>, _) = names.flatten().filter_map(url).partition(|url| {
+            let scheme = url.split(':').next().unwrap_or_default();
+            scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("file")
+        });
+        if supported.is_empty() { others } else { supported }
+    }
+
+    /// Returns the DNS names and IP addresses that [`Certificate::matches_host`] compares with, or
+    /// the subject if it has none, as text for a message.
+    pub fn describe_hosts(&self) -> String {
+        let host = |name: GeneralName<'_>| match name {
+            GeneralName::DNSName(name) => Some(name.escape_debug().to_string()),
+            GeneralName::IPAddress(bytes) => {
+                let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+                let address = v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from));
+                address.ok().map(|address| address.to_string())
             }
             _ => None,
         };
-        names.flatten().filter_map(url).collect()
+        let hosts: Vec<_> = self.alternative_names().into_iter().filter_map(host).collect();
+        if hosts.is_empty() { self.subject().escape_debug().to_string() } else { hosts.join(", ") }
     }
 
     /// Whether it is one for this host: a name, or an address with or without brackets. See the module `host`.
@@ -95,35 +124,24 @@ impl<'a> Certificate<'a> {
         self.0.version() == X509Version::V3
     }
 
-    /// Whether its owner may sign handshakes, as a server or as a client. Without a word about it, everybody may.
-    pub(crate) fn is_good_for(&self, server: bool) -> bool {
-        let may_sign = match self.extension(&OID_X509_EXT_KEY_USAGE) {
-            None => true,
-            Some(ParsedExtension::KeyUsage(usage)) => usage.digital_signature(),
-            Some(_) => false,
-        };
-        let role = match self.extension(&OID_X509_EXT_EXTENDED_KEY_USAGE) {
-            None => true,
-            Some(ParsedExtension::ExtendedKeyUsage(usage)) => {
-                usage.any || if server { usage.server_auth } else { usage.client_auth }
-            }
-            Some(_) => false,
-        };
-        may_sign && role
+    /// Returns whether `now_s`, in Unix time, lies in its validity period.
+    pub(crate) fn is_valid_at(&self, now_s: i64) -> bool {
+        let (first_s, last_s) = self.validity_s();
+        (first_s..=last_s).contains(&now_s)
     }
 
-    /// Whether it makes conditions that nobody here understands.
-    pub(crate) fn has_unknown_conditions(&self) -> bool {
-        let unknown = |parsed: &ParsedExtension<'_>| {
-            matches!(
-                parsed,
-                ParsedExtension::UnsupportedExtension { .. } | ParsedExtension::ParseError { .. }
-            )
+    /// Returns whether it names `other` as its issuer. Key identifiers tell apart authorities with
+    /// the same subject. The signature is not checked.
+    pub(crate) fn names_issuer(&self, other: &Certificate<'_>) -> bool {
+        let authority = self.extension(&OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER);
+        let same_key = match (authority, other.extension(&OID_X509_EXT_SUBJECT_KEY_IDENTIFIER)) {
+            (
+                Some(ParsedExtension::AuthorityKeyIdentifier(authority)),
+                Some(ParsedExtension::SubjectKeyIdentifier(id)),
+            ) => authority.key_identifier.as_ref().is_none_or(|named| named.0 == id.0),
+            _ => true,
         };
-        self.0
-            .extensions()
-            .iter()
-            .any(|extension| extension.critical && unknown(extension.parsed_extension()))
+        same_key && self.raw_issuer() == other.raw_subject()
     }
 
     pub(crate) fn raw_subject(&self) -> &'a [u8] {

@@ -1,14 +1,15 @@
 //! Key stores and trust stores: Java's JKS, PKCS#12, PEM. Bytes and a password in, certificates and keys out.
 
 mod jks;
+mod pbe;
 mod pem;
 mod pkcs12;
 
-use rustls::crypto::aws_lc_rs::sign::any_supported_type;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use thiserror::Error;
 
 use crate::certificate::Certificate;
+use crate::{der, rsa_pss};
 
 /// How a store is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,6 +82,9 @@ pub enum StoreError {
     /// The seal does not match.
     #[error("the password is wrong, or the file is damaged")]
     Password,
+    /// The password is wrong, and the file that holds it is not text in a supported encoding.
+    #[error("its password file cannot be decoded: {0}")]
+    PasswordFile(String),
     /// An encrypted key, and no password.
     #[error("its private key is encrypted, and no password is set")]
     PasswordNeeded,
@@ -95,16 +99,17 @@ pub enum StoreError {
         "its private key is encrypted as openssl did it before PKCS#8. Convert it: openssl pkcs8 -topk8 -in OLD -out NEW"
     )]
     OldEncryption,
-    /// Encrypted in a way that is not known here.
+    /// The file is protected with RC4 or with another algorithm that is not supported.
     #[error(
-        "it is encrypted in a way that is not supported. Write it anew: keytool -importkeystore for a store, \
-         openssl pkcs8 -topk8 -v2 aes256 for a PEM key"
+        "it is protected with an algorithm that is not supported, such as the obsolete cipher RC4. Convert a PKCS#12 \
+         store with: keytool -importkeystore -srckeystore OLD -destkeystore NEW.p12 -deststoretype PKCS12. Convert a \
+         PEM key with: openssl pkcs8 -provider legacy -provider default -topk8 -v2 aes256 -in OLD -out NEW"
     )]
     Cipher,
     /// A key store without a key.
     #[error("it holds no private key")]
     NoKey,
-    /// A key store with a choice.
+    /// [`identity`] was asked for the only key of a store that holds several.
     #[error("it holds {} private keys ({}): keep one, the server cannot know which", .0.len(), .0.join(", "))]
     SeveralKeys(Vec<String>),
     /// A key alone.
@@ -115,6 +120,11 @@ pub enum StoreError {
         "its private key is of a kind that is not supported: RSA from 2048 bits, EC (P-256, P-384, P-521) and Ed25519 are"
     )]
     KeyKind,
+    /// The only keys are of the type RSASSA-PSS, and TLS 1.3 is disabled.
+    #[error(
+        "its key is of the type RSASSA-PSS, which is supported only with TLS 1.3. Enable TLSv1.3"
+    )]
+    PssWithoutTls13,
     /// The first certificate is of another key.
     #[error(
         "its private key does not fit its first certificate, {0}: the key's own certificate comes first, then its issuers"
@@ -133,15 +143,27 @@ pub fn identity(bytes: &[u8], kind: StoreKind, password: &str) -> Result<Identit
     if keys.len() > 1 {
         return Err(StoreError::SeveralKeys(keys.into_iter().map(|key| key.alias).collect()));
     }
-    let Entry { key, chain, .. } = keys.pop().ok_or(StoreError::NoKey)?;
-    let key = key?;
-    let first = chain.first().ok_or(StoreError::NoCertificate)?;
-    let certificate =
-        Certificate::read(first).map_err(|error| StoreError::Damaged(error.to_string()))?;
-    if !fits(&key, &certificate)? {
-        return Err(StoreError::Mismatch(certificate.subject()));
+    keys.pop().ok_or(StoreError::NoKey)?.into_identity()
+}
+
+/// Returns all usable private keys of a store with their certificates, in the order of the file.
+///
+/// # Errors
+///
+/// Fails if no key is usable, with the reason for the first key.
+pub fn identities(
+    bytes: &[u8],
+    kind: StoreKind,
+    password: &str,
+) -> Result<Vec<Identity>, StoreError> {
+    let (mut usable, mut first_error) = (Vec::new(), None);
+    for entry in read(bytes, kind, password)?.keys {
+        match entry.into_identity() {
+            Ok(identity) => usable.push(identity),
+            Err(error) => first_error = first_error.or(Some(error)),
+        }
     }
-    Ok(Identity { chain, key })
+    if usable.is_empty() { Err(first_error.unwrap_or(StoreError::NoKey)) } else { Ok(usable) }
 }
 
 /// The certificates that a store trusts, never none. In JKS and PKCS#12 a key's own certificates are not among them.
@@ -168,6 +190,19 @@ struct Entry {
     chain: Vec<CertificateDer<'static>>,
 }
 
+impl Entry {
+    fn into_identity(self) -> Result<Identity, StoreError> {
+        let (key, chain) = (self.key?, self.chain);
+        let first = chain.first().ok_or(StoreError::NoCertificate)?;
+        let certificate =
+            Certificate::read(first).map_err(|error| StoreError::Damaged(error.to_string()))?;
+        if !fits(&key, &certificate)? {
+            return Err(StoreError::Mismatch(certificate.subject()));
+        }
+        Ok(Identity { chain, key })
+    }
+}
+
 fn read(bytes: &[u8], kind: StoreKind, password: &str) -> Result<Contents, StoreError> {
     const JCEKS_MAGIC: [u8; 4] = [0xce; 4];
     match kind {
@@ -186,6 +221,8 @@ fn pkcs8(key: Vec<u8>) -> PrivateKeyDer<'static> {
 
 /// Whether the certificate is one for this key.
 fn fits(key: &PrivateKeyDer<'_>, certificate: &Certificate<'_>) -> Result<bool, StoreError> {
-    let key = any_supported_type(key).map_err(|_| StoreError::KeyKind)?;
-    Ok(key.public_key().is_none_or(|public| *public == *certificate.public_key()))
+    let key = rsa_pss::load_any_key(key).map_err(|_| StoreError::KeyKind)?;
+    // The algorithms are not compared, because an RSASSA-PSS key reports itself as an RSA key.
+    let certified = der::public_key(certificate.public_key()).map(|(_, key)| key);
+    Ok(key.public_key().is_none_or(|own| der::public_key(&own).map(|(_, key)| key) == certified))
 }

@@ -56,18 +56,32 @@ impl Files {
         if let Some(key) = &store.private_key {
             content = [&content, &b"\n"[..], self.content(key)].concat().into();
         }
-        read(&content, store.kind, &self.password(store)).map(Some).map_err(wrong)
+        let read = |password: &str| read(&content, store.kind, password);
+        let opened = match &store.password {
+            Password::Text(secret) => read(secret.reveal()),
+            Password::File(path) => with_password_file(self.content(path), read),
+        };
+        opened.map(Some).map_err(wrong)
     }
+}
 
-    fn password(&self, store: &StoreFile) -> String {
-        match &store.password {
-            Password::Text(secret) => secret.reveal().to_owned(),
-            Password::File(path) => {
-                let text = String::from_utf8_lossy(self.content(path));
-                text.strip_suffix('\n').unwrap_or(&text).to_owned()
-            }
+/// Opens a store with the content of a password file.
+///
+/// The first attempt reads the file as Apache ZooKeeper does: as UTF-8, without one final line feed.
+/// If that fails, the second attempt decodes the file as editors save it.
+fn with_password_file<T>(
+    content: &[u8],
+    open: impl Fn(&str) -> Result<T, StoreError>,
+) -> Result<T, StoreError> {
+    let text = String::from_utf8_lossy(content);
+    let literal = text.strip_suffix('\n').unwrap_or(&text);
+    open(literal).or_else(|error| match oxkeeper_files::text::secret(content) {
+        Ok(decoded) if decoded != literal => open(&decoded),
+        Err(cause) if error == StoreError::Password => {
+            Err(StoreError::PasswordFile(cause.to_string()))
         }
-    }
+        _ => Err(error),
+    })
 }
 
 /// A folder as Kubernetes mounts a Secret of the type `kubernetes.io/tls`: the key, and the certificates beside it.

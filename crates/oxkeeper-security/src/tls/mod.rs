@@ -1,34 +1,35 @@
 //! TLS for the ports and for outgoing connections: configurations for rustls from ZooKeeper's settings, and from files
 //! that may change while the server runs.
 
+mod aws_lc;
 mod files;
+mod keys;
+mod revocation;
 mod server;
 mod settings;
 mod trust;
 mod verifier;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use arc_swap::ArcSwap;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ClientHello;
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ServerConfig};
 use thiserror::Error;
-use webpki::{CertRevocationList, OwnedCertRevocationList};
-use x509_parser::pem::Pem;
-use x509_parser::prelude::FromDer;
-use x509_parser::revocation_list::CertificateRevocationList;
 
 use crate::certificate::Certificate;
+use crate::rsa_pss;
 use crate::store::{self, Identity, StoreError};
 use files::Files;
+use keys::Keys;
+pub use revocation::CrlWaiter;
+use revocation::{Downloads, List, Revocation};
 pub use settings::{ClientAuth, ClientNames, Password, Scope, StoreFile, TlsSettings};
-use trust::Trust;
+use trust::{Trust, Usage};
 
 /// Why there is no configuration.
 #[derive(Debug, Error)]
@@ -106,6 +107,8 @@ pub enum Reload {
 pub type ServerTls = Tls<server::Configs>;
 /// TLS for connections to others.
 pub type ClientTls = Tls<ClientConfig>;
+/// The trust store of a port, for certificates that were presented on another port.
+pub type ClientTrust = Tls<Trust>;
 
 type Build<C> = fn(Material<'_>) -> Result<C, TlsError>;
 
@@ -114,16 +117,17 @@ pub struct Tls<C> {
     settings: TlsSettings,
     build: Build<C>,
     current: ArcSwap<Current<C>>,
-    /// Lists that the caller fetched, by URL. Held while a new configuration is made: one at a time.
-    fetched: Mutex<BTreeMap<String, Vec<u8>>>,
-    /// Where lists are that are needed.
-    wanted: Arc<Mutex<BTreeSet<String>>>,
+    downloads: Arc<Downloads>,
+    /// Held while a new configuration is made, so that an older one cannot overwrite it.
+    replacing: Mutex<()>,
 }
 
 struct Current<C> {
     config: Arc<C>,
     files: Arc<Files>,
     expires_s: Option<i64>,
+    /// The first certificate of each usable key.
+    own: Vec<CertificateDer<'static>>,
 }
 
 impl ServerTls {
@@ -155,13 +159,40 @@ impl ClientTls {
     }
 }
 
+impl ClientTrust {
+    /// Reads the files that `settings` name.
+    pub fn load(settings: &TlsSettings) -> Result<ClientTrust, TlsError> {
+        Tls::start(settings, |material| material.trust())
+    }
+
+    /// Checks a client's chain. A TLS handshake must have proved that the client holds the key.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the chain is empty, or if a port with these settings would refuse it.
+    pub fn check(&self, chain: &[CertificateDer<'_>]) -> Result<(), rustls::Error> {
+        let (own, others) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
+        self.current.load_full().config.check(own, others, UnixTime::now(), Usage::Client)
+    }
+}
+
+impl<C> std::fmt::Debug for Tls<C> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Tls").field("scope", &self.settings.scope).finish_non_exhaustive()
+    }
+}
+
 impl<C> Tls<C> {
     fn start(settings: &TlsSettings, build: Build<C>) -> Result<Tls<C>, TlsError> {
-        let wanted = Arc::default();
-        let first =
-            make(settings, build, Files::read(settings)?.into(), &BTreeMap::new(), &wanted)?;
-        let current = ArcSwap::from_pointee(first);
-        Ok(Tls { settings: settings.clone(), build, current, fetched: Mutex::default(), wanted })
+        let downloads = Arc::default();
+        let first = make(settings, build, Files::read(settings)?.into(), &downloads)?;
+        let (settings, current) = (settings.clone(), ArcSwap::from_pointee(first));
+        Ok(Tls { settings, build, current, downloads, replacing: Mutex::default() })
+    }
+
+    /// Returns the certificate of each usable key in the key store, without its issuers.
+    pub fn own_certificates(&self) -> Vec<CertificateDer<'static>> {
+        self.current.load().own.clone()
     }
 
     /// The Unix time in seconds at which the first certificate of the own chain or of the trust store ends. `None`
@@ -172,43 +203,47 @@ impl<C> Tls<C> {
 
     /// Reads all files again. On an error everything stays as it is.
     pub fn reload(&self) -> Result<Reload, TlsError> {
-        let fetched = self.fetched.lock().expect("nobody panics with it");
+        let _replacing = self.replacing.lock().expect("nobody panics with it");
         let files = Files::read(&self.settings)?;
         if files == *self.current.load().files {
             return Ok(Reload::Unchanged);
         }
-        self.replace(files.into(), &fetched)?;
+        self.replace(files.into())?;
         Ok(Reload::Changed)
     }
 
-    /// Where lists of revoked certificates are that this server needs: those that its own certificates name, and from
-    /// then on those of peers that were refused for want of a list. The caller fetches them, now and again before they
-    /// end, and gives them to [`Tls::take_crl`]. None if revocation is not checked.
+    /// Returns the URLs of the revocation lists that the own certificates and those of trusted peers
+    /// name. The caller fetches each, again before it expires, and passes it to [`Tls::take_crl`].
+    /// There are none if revocation is not checked.
     pub fn crl_urls(&self) -> Vec<String> {
-        self.wanted.lock().expect("nobody panics with it").iter().cloned().collect()
+        self.downloads.urls()
     }
 
     /// A list that was fetched, in PEM or DER. It takes the place of an older one from there. Gives the Unix time in
-    /// seconds at which it ends, if it says so: from then on it vouches for nobody.
+    /// seconds at which it ends, if it says so.
     pub fn take_crl(&self, url: &str, content: Vec<u8>) -> Result<Option<i64>, TlsError> {
-        revoked(url, &content)?;
-        let ends_s = crl_ends_s(url, &content)?;
-        let mut fetched = self.fetched.lock().expect("nobody panics with it");
-        if fetched.get(url) != Some(&content) {
-            let mut all = fetched.clone();
-            all.insert(url.to_owned(), content);
-            self.replace(self.current.load().files.clone(), &all)?;
-            *fetched = all;
+        let (changed, expires_s) = self.downloads.store(url, content)?;
+        if changed {
+            // A new configuration discards the TLS sessions, which a revoked peer could resume.
+            let _replacing = self.replacing.lock().expect("nobody panics with it");
+            self.replace(self.current.load().files.clone())?;
         }
-        Ok(ends_s)
+        Ok(expires_s)
     }
 
-    fn replace(
-        &self,
-        files: Arc<Files>,
-        fetched: &BTreeMap<String, Vec<u8>>,
-    ) -> Result<(), TlsError> {
-        let new = make(&self.settings, self.build, files, fetched, &self.wanted)?;
+    /// Reports that a list could not be fetched, which ends the wait of handshakes that need it.
+    pub fn crl_failed(&self, url: &str) {
+        self.downloads.fail(url);
+    }
+
+    /// Lets handshakes wait for the first download of a list. Without a waiter, a peer is refused
+    /// until its list has arrived. Only the first call has an effect.
+    pub fn set_crl_waiter(&self, waiter: CrlWaiter) {
+        self.downloads.waiter.get_or_init(|| waiter);
+    }
+
+    fn replace(&self, files: Arc<Files>) -> Result<(), TlsError> {
+        let new = make(&self.settings, self.build, files, &self.downloads)?;
         self.current.store(Arc::new(new));
         Ok(())
     }
@@ -218,43 +253,67 @@ impl<C> Tls<C> {
 struct Material<'a> {
     settings: &'a TlsSettings,
     provider: Arc<CryptoProvider>,
-    identity: Option<Identity>,
+    /// The usable keys of the key store.
+    identities: Option<Vec<Identity>>,
     /// What is in the trust store.
     anchors: Option<Vec<CertificateDer<'static>>>,
-    revoked: Option<Vec<CertRevocationList<'static>>>,
-    wanted: Arc<Mutex<BTreeSet<String>>>,
+    revocation: Option<Revocation>,
 }
 
 fn make<C>(
     settings: &TlsSettings,
     build: Build<C>,
     files: Arc<Files>,
-    fetched: &BTreeMap<String, Vec<u8>>,
-    wanted: &Arc<Mutex<BTreeSet<String>>>,
+    downloads: &Arc<Downloads>,
 ) -> Result<Current<C>, TlsError> {
-    let identity = files.open(settings.key_store.as_ref(), store::identity)?;
+    let has_tls13 = settings.protocols.contains(&&rustls::version::TLS13);
+    let read_keys = if has_tls13 { store::identities } else { identities_for_tls12 };
+    let identities = files.open(settings.key_store.as_ref(), read_keys)?;
     let anchors = files.open(settings.trust_store.as_ref(), store::anchors)?;
-    let own: Vec<Certificate<'_>> = identity
-        .iter()
-        .flat_map(|identity| &identity.chain)
-        .filter_map(|der| Certificate::read(der).ok())
-        .collect();
+    let in_use = certificates_in_use(identities.as_deref().unwrap_or_default());
     let others = anchors.iter().flatten().filter_map(|der| Certificate::read(der).ok());
-    let expires_s = own.iter().map(last_s).chain(others.map(|other| last_s(&other))).min();
-    let urls = own.iter().flat_map(Certificate::crl_urls).map(str::to_owned);
-    let revoked = if settings.check_revocation {
-        wanted.lock().expect("nobody panics with it").extend(urls);
-        Some(all_revoked(settings, &files, fetched)?)
-    } else {
-        None
-    };
-    let provider = CryptoProvider {
+    let expires_s = in_use.iter().map(last_s).chain(others.map(|other| last_s(&other))).min();
+    let mut revocation = None;
+    if settings.check_revocation {
+        let mut configured = Vec::new();
+        for path in &settings.crl_files {
+            configured.extend(List::parse_all(&path.display().to_string(), files.content(path))?);
+        }
+        in_use.iter().for_each(|own| downloads.request(&own.distribution_points()));
+        revocation = Some(Revocation { configured, downloads: downloads.clone() });
+    }
+    let provider = Arc::new(CryptoProvider {
         cipher_suites: settings.cipher_suites.clone(),
         ..aws_lc_rs::default_provider()
+    });
+    let own = identities.iter().flatten().map(|identity| identity.chain[0].clone()).collect();
+    let config = build(Material { settings, provider, identities, anchors, revocation })?;
+    Ok(Current { config: Arc::new(config), files, expires_s, own })
+}
+
+/// Reads a key store without its RSASSA-PSS keys, which rustls cannot use in TLS 1.2.
+fn identities_for_tls12(
+    bytes: &[u8],
+    kind: store::StoreKind,
+    password: &str,
+) -> Result<Vec<Identity>, StoreError> {
+    let mut identities = store::identities(bytes, kind, password)?;
+    identities.retain(|identity| rsa_pss::split_pss_key(identity.key.secret_der()).is_none());
+    if identities.is_empty() { Err(StoreError::PssWithoutTls13) } else { Ok(identities) }
+}
+
+/// Returns the chains of the keys that handshakes use. An expired key that was left in the store
+/// next to a valid one is not among them.
+fn certificates_in_use(identities: &[Identity]) -> Vec<Certificate<'_>> {
+    let now_s = trust::unix_seconds(UnixTime::now());
+    let is_valid = |identity: &Identity| {
+        Certificate::read(&identity.chain[0]).is_ok_and(|own| own.is_valid_at(now_s))
     };
-    let (provider, wanted) = (Arc::new(provider), wanted.clone());
-    let config = build(Material { settings, provider, identity, anchors, revoked, wanted })?;
-    Ok(Current { config: Arc::new(config), files, expires_s })
+    let any_valid = identities.iter().any(is_valid);
+    let used = identities.iter().filter(|identity| !any_valid || is_valid(identity));
+    used.flat_map(|identity| &identity.chain)
+        .filter_map(|der| Certificate::read(der).ok())
+        .collect()
 }
 
 fn last_s(certificate: &Certificate<'_>) -> i64 {
@@ -262,11 +321,9 @@ fn last_s(certificate: &Certificate<'_>) -> i64 {
 }
 
 impl Material<'_> {
-    /// The own certificates with the key, which was checked to fit.
-    fn certified(&self) -> Result<Option<Arc<SingleCertAndKey>>, TlsError> {
-        let Some(identity) = &self.identity else { return Ok(None) };
-        let key = self.provider.key_provider.load_private_key(identity.key.clone_key())?;
-        Ok(Some(Arc::new(SingleCertAndKey::from(CertifiedKey::new(identity.chain.clone(), key)))))
+    /// The own keys with their certificates, if there is a key store.
+    fn certified(&self) -> Result<Option<Arc<Keys>>, TlsError> {
+        Ok(self.identities.as_deref().map(Keys::new).transpose()?.map(Arc::new))
     }
 
     /// Whom the trust store or else the platform trusts.
@@ -276,12 +333,7 @@ impl Material<'_> {
         if trusted.is_empty() {
             return Err(TlsError::NoTrust(self.settings.scope.prefix()));
         }
-        Ok(Trust::new(
-            trusted,
-            self.provider.signature_verification_algorithms,
-            self.revoked,
-            self.wanted,
-        ))
+        Ok(Trust::new(trusted, self.provider.signature_verification_algorithms, self.revocation))
     }
 }
 
@@ -296,59 +348,4 @@ fn client(material: Material<'_>) -> Result<ClientConfig, TlsError> {
         Some(certified) => builder.with_client_cert_resolver(certified),
         None => builder.with_no_client_auth(),
     })
-}
-
-fn all_revoked(
-    settings: &TlsSettings,
-    files: &Files,
-    fetched: &BTreeMap<String, Vec<u8>>,
-) -> Result<Vec<CertRevocationList<'static>>, TlsError> {
-    let mut lists = Vec::new();
-    for path in &settings.crl_files {
-        lists.extend(revoked(&path.display().to_string(), files.content(path))?);
-    }
-    for (url, content) in fetched {
-        lists.extend(revoked(url, content)?);
-    }
-    Ok(lists)
-}
-
-fn revoked(from: &str, content: &[u8]) -> Result<Vec<CertRevocationList<'static>>, TlsError> {
-    let read = |list: Vec<u8>| {
-        OwnedCertRevocationList::from_der(&CertificateRevocationListDer::from(list))
-            .map(CertRevocationList::from)
-            .map_err(|error| no_crl(from, error))
-    };
-    crls(from, content)?.into_iter().map(read).collect()
-}
-
-/// When the first of the lists ends.
-fn crl_ends_s(from: &str, content: &[u8]) -> Result<Option<i64>, TlsError> {
-    let mut first = None;
-    for list in crls(from, content)? {
-        let (_, list) =
-            CertificateRevocationList::from_der(&list).map_err(|error| no_crl(from, error))?;
-        let ends_s = list.next_update().map(|time| time.timestamp());
-        first = first.into_iter().chain(ends_s).min();
-    }
-    Ok(first)
-}
-
-/// The lists in a file: one in DER, or any number in PEM.
-fn crls(from: &str, content: &[u8]) -> Result<Vec<Vec<u8>>, TlsError> {
-    if content.starts_with(&[crate::der::SEQUENCE]) {
-        return Ok(vec![content.to_vec()]);
-    }
-    let blocks: Result<Vec<Pem>, _> = Pem::iter_from_buffer(content).collect();
-    let blocks = blocks.map_err(|error| no_crl(from, error))?;
-    let lists = blocks.into_iter().filter(|block| block.label == "X509 CRL");
-    let lists: Vec<_> = lists.map(|block| block.contents).collect();
-    match lists.is_empty() {
-        true => Err(no_crl(from, "it is neither DER nor PEM")),
-        false => Ok(lists),
-    }
-}
-
-fn no_crl(from: &str, problem: impl std::fmt::Display) -> TlsError {
-    TlsError::Crl { from: from.to_owned(), problem: problem.to_string() }
 }

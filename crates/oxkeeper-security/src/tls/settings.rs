@@ -93,10 +93,14 @@ pub struct TlsSettings {
     pub cipher_suites: Vec<SupportedCipherSuite>,
     /// What is asked of those who connect.
     pub client_auth: ClientAuth,
-    /// Whether the certificate of a server must be one for the host that was dialled.
+    /// Whether the certificate of a server must be one for the host that was dialled. It is on by
+    /// default, also between servers in FIPS mode (CVE-2026-59969).
     pub check_server_name: bool,
     /// For which host the certificate of whoever connects must be. The caller checks it after the handshake.
     pub client_names: ClientNames,
+    /// `allowReverseDnsLookup`: whether a certificate may name the host that a reverse lookup finds
+    /// for the peer's address.
+    pub reverse_lookup: bool,
     /// Whether revoked certificates are refused, and those of which nobody knows.
     pub check_revocation: bool,
     /// Lists of revoked certificates, PEM or DER: `oxkeeper.ssl.crl.files`, separated by commas.
@@ -118,18 +122,21 @@ impl TlsSettings {
         reader.refuse_java_checks(scope)?;
         reader.refuse_ocsp()?;
         let quorum = scope == Scope::Quorum;
-        let check_server_name = reader.check_server_name(quorum);
+        let check_server_name = reader.flag("hostnameVerification", true);
         let client_names = reader.client_names(quorum, check_server_name);
         let check_revocation = reader.flag("crl", false);
         Ok(TlsSettings {
             scope,
             key_store: reader.store("keyStore")?,
-            trust_store: reader.store("trustStore")?,
+            trust_store: reader
+                .store("trustStore")?
+                .or_else(|| reader.jvm_trust_store().filter(|_| quorum)),
             protocols: reader.protocols(quorum)?,
             cipher_suites: reader.cipher_suites()?,
             client_auth: reader.client_auth()?,
             check_server_name,
             client_names,
+            reverse_lookup: reader.flag("allowReverseDnsLookup", quorum),
             check_revocation,
             crl_files: reader.crl_files(),
             detection_timeout_ms: reader.detection_timeout_ms(),
@@ -223,19 +230,6 @@ impl<F: Fn(&str) -> Option<String>> Reader<F> {
         ClientNames::Refused
     }
 
-    /// In its FIPS mode, which is on by default, Apache's server does not check the names of peers, whatever is set.
-    /// Here they are checked if somebody asks for it.
-    fn check_server_name(&mut self, quorum: bool) -> bool {
-        if quorum && self.is_fips_mode() && self.text("hostnameVerification").is_none() {
-            let key = self.key("hostnameVerification");
-            self.warnings.push(format!(
-                "names in certificates of peers are not checked: {key}=true does it"
-            ));
-            return false;
-        }
-        self.flag("hostnameVerification", true)
-    }
-
     fn store(&self, name: &str) -> Result<Option<StoreFile>, TlsError> {
         let text = |suffix: &str| self.text(&format!("{name}.{suffix}")).unwrap_or_default();
         let (key, path) = (self.key(&format!("{name}.location")), text("location"));
@@ -252,6 +246,22 @@ impl<F: Fn(&str) -> Option<String>> Reader<F> {
             error,
         })?;
         Ok(Some(StoreFile { key, path: path.into(), kind, password, private_key: None }))
+    }
+
+    /// Returns the JVM's default trust store. Apache ZooKeeper uses it between servers if no other is
+    /// set, and falling back to the platform's authorities instead would trust more peers.
+    fn jvm_trust_store(&self) -> Option<StoreFile> {
+        const KEY: &str = "javax.net.ssl.trustStore";
+        let path = (self.lookup)(KEY).filter(|path| !path.is_empty())?;
+        let password = (self.lookup)(&format!("{KEY}Password")).unwrap_or_default();
+        Some(StoreFile {
+            key: KEY.to_owned(),
+            path: path.into(),
+            // The reader tells JKS and PKCS#12 apart by their content.
+            kind: StoreKind::Jks,
+            password: Password::Text(Secret::new(password)),
+            private_key: None,
+        })
     }
 
     /// `enabledProtocols`; else `protocol`, which on ports between servers brings the older one along as in Java;

@@ -1,40 +1,37 @@
-//! Whom a certificate may come from.
+//! Decides whether a peer's certificate is trusted, as Java's PKIX trust manager does.
 //!
-//! `webpki` checks chains, as everywhere in rustls. Java accepts some certificates that it refuses, and guides to
-//! ZooKeeper and Kafka make them; `tests/vectors/verdicts.txt` holds what Java says of each. Two rules are added for them:
+//! Two libraries validate certificate paths. `webpki` goes first and accepts the usual paths. It
+//! implements only the profile of the public web, so AWS-LC decides about everything else:
+//! certificate policies, name constraints, RSASSA-PSS, version 1, and authorities that act as peers.
+//! AWS-LC alone would not do, because it tries only one of several issuers with the same name.
 //!
-//! 1. A certificate that is itself in the trust store is accepted while it is valid, whoever issued it.
-//! 2. One of version 1, as openssl makes them without a file of extensions, and one that could issue others are
-//!    accepted if a certificate of the trust store issued them. They cannot be checked for revocation.
-//!
-//! One rule is taken away, as in Java: what is in the trust store and may not issue certificates speaks for itself
-//! alone. Otherwise each of several trusted clients could make certificates in the name of the others.
-
-use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+//! As in Java, a certificate that is itself in the trust store is accepted. If it may not issue
+//! certificates, it vouches only for itself; otherwise trusted clients could impersonate each other.
+//! `tests/vectors/verdicts.txt` records Java's decision about each kind of certificate.
 
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
-use rustls::{CertificateError, DistinguishedName, Error, OtherError};
-use webpki::{
-    CertRevocationList, EndEntityCert, ExpirationPolicy, ExtendedKeyUsageValidator, KeyPurposeId,
-    KeyPurposeIdIter, KeyUsage, RequiredEkuNotFoundContext, RevocationOptionsBuilder, VerifiedPath,
-};
+use rustls::{CertificateError, DistinguishedName, Error};
+use webpki::{EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeIdIter, VerifiedPath};
 
+use super::aws_lc::{self, X509};
+use super::revocation::Revocation;
 use crate::certificate::Certificate;
-use crate::der::{self, SEQUENCE};
 
-/// Whom certificates come from, and which of theirs were revoked.
-pub(super) struct Trust {
-    /// All that is in the trust store.
+/// Maximum number of certificates that a peer may present, as in Java. It bounds the work.
+const MAX_CHAIN_LENGTH: usize = 10;
+
+/// The contents of a trust store, and the revocation lists that apply to them.
+pub struct Trust {
+    /// All certificates of the trust store.
     trusted: Vec<CertificateDer<'static>>,
-    /// Those of it that may issue others.
-    issuers: Vec<TrustAnchor<'static>>,
+    /// Those that may issue certificates, for `webpki`.
+    anchors: Vec<TrustAnchor<'static>>,
+    /// The same certificates in the same order, encoded and as AWS-LC has parsed them.
+    issuers: Vec<(CertificateDer<'static>, Option<X509>)>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
-    /// `None`: revoked certificates are accepted.
-    revoked: Option<Vec<CertRevocationList<'static>>>,
-    /// Where lists are that were missing.
-    wanted: Arc<Mutex<BTreeSet<String>>>,
+    /// `None` if revocation is not checked.
+    revocation: Option<Revocation>,
 }
 
 /// What a certificate must be good for. Source: RFC 5280, 4.2.1.12.
@@ -44,20 +41,22 @@ pub(super) enum Usage {
     Client,
 }
 
+/// A validated path: the peer's certificate, the intermediates, and the trust anchor.
+type Path<'a> = Vec<&'a [u8]>;
+
 impl Trust {
     pub(super) fn new(
         trusted: Vec<CertificateDer<'static>>,
         algorithms: WebPkiSupportedAlgorithms,
-        revoked: Option<Vec<CertRevocationList<'static>>>,
-        wanted: Arc<Mutex<BTreeSet<String>>>,
+        revocation: Option<Revocation>,
     ) -> Trust {
         let issuer = |der: &CertificateDer<'static>| {
-            let may_issue = Certificate::read(der).is_ok_and(|certificate| certificate.is_issuer());
-            let anchor = may_issue.then(|| webpki::anchor_from_trusted_cert(der).ok())??;
-            Some(anchor.to_owned())
+            Certificate::read(der).ok().filter(Certificate::is_issuer)?;
+            let anchor = webpki::anchor_from_trusted_cert(der).ok()?.to_owned();
+            Some((anchor, (der.clone(), X509::parse(der))))
         };
-        let issuers = trusted.iter().filter_map(issuer).collect();
-        Trust { trusted, issuers, algorithms, revoked, wanted }
+        let (anchors, issuers) = trusted.iter().filter_map(issuer).unzip();
+        Trust { trusted, anchors, issuers, algorithms, revocation }
     }
 
     /// The subjects of all that is trusted. Java's clients look among their certificates for one of these issuers.
@@ -68,7 +67,7 @@ impl Trust {
         self.trusted.iter().filter_map(name).collect()
     }
 
-    /// Whether a certificate is trusted, with those that its owner sent to lead up to somebody who is.
+    /// Checks the certificate `own`. The peer has sent `others` to link it to a trusted issuer.
     pub(super) fn check(
         &self,
         own: &CertificateDer<'_>,
@@ -77,97 +76,112 @@ impl Trust {
         usage: Usage,
     ) -> Result<(), Error> {
         let certificate = Certificate::read(own).map_err(|_| CertificateError::BadEncoding)?;
-        if self.trusted.iter().any(|trusted| trusted == own) {
-            return check_dates(&certificate, now);
+        let now_s = unix_seconds(now);
+        match certificate.validity_s() {
+            (first_s, _) if now_s < first_s => return Err(CertificateError::NotValidYet.into()),
+            (_, last_s) if now_s > last_s => return Err(CertificateError::Expired.into()),
+            _ if self.trusted.contains(own) => return Ok(()),
+            _ => {}
         }
         if !certificate.is_good_for(matches!(usage, Usage::Server)) {
             return Err(CertificateError::InvalidPurpose.into());
         }
-        if certificate.has_extensions() && !certificate.is_ca() {
-            return self.check_chain(own, others, now, usage);
-        }
-        check_dates(&certificate, now)?;
-        if certificate.has_unknown_conditions() {
-            return Err(CertificateError::UnhandledCriticalExtension.into());
-        }
-        if !self.issuers.iter().any(|issuer| self.issued(issuer, own, &certificate)) {
-            return Err(CertificateError::UnknownIssuer.into());
-        }
-        if self.revoked.is_some() {
-            Err(CertificateError::UnknownRevocationStatus.into())
-        } else {
-            Ok(())
+        let path = match self.web_path(own, others, now) {
+            Some(path) => path,
+            None => self.general_path(own, others, now_s)?,
+        };
+        match &self.revocation {
+            Some(revocation) => Ok(revocation.check(&path, now_s)?),
+            None => Ok(()),
         }
     }
 
-    fn check_chain(
-        &self,
-        own: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
+    /// Finds a path with `webpki`.
+    fn web_path<'a>(
+        &'a self,
+        own: &'a CertificateDer<'_>,
+        others: &'a [CertificateDer<'_>],
         now: UnixTime,
-        usage: Usage,
-    ) -> Result<(), Error> {
-        let certificate = EndEntityCert::try_from(own).map_err(refusal)?;
-        let path = |revoked| {
-            certificate.verify_for_usage(
-                self.algorithms.all,
-                &self.issuers,
-                others,
-                now,
-                usage,
-                revoked,
-                None,
-            )
+    ) -> Option<Path<'a>> {
+        // `webpki` ignores the key usage of issuers and evaluates their constraints only in part.
+        let is_plain = |der: &[u8]| {
+            Certificate::read(der).is_ok_and(|one| one.is_issuer() && !one.has_constraints())
         };
-        let Some(lists) = &self.revoked else { return path(None).map(|_| ()).map_err(refusal) };
-        let lists: Vec<_> = lists.iter().collect();
-        let options = RevocationOptionsBuilder::new(&lists)
-            .map(|options| options.with_expiration_policy(ExpirationPolicy::Enforce).build());
-        let result = match options {
-            Ok(options) => path(Some(options)).map(|_| ()),
-            // Not one list: of nobody is known that he was not revoked.
-            Err(_) => path(None).and(Err(webpki::Error::UnknownRevocationStatus)),
+        let only_plain = |path: &VerifiedPath<'_>| {
+            let plain = path.intermediate_certificates().all(|one| is_plain(&one.der()));
+            plain.then_some(()).ok_or(webpki::Error::UnknownIssuer)
         };
-        use webpki::Error::{CrlExpired, UnknownRevocationStatus};
-        if let Err(UnknownRevocationStatus | CrlExpired { .. }) = result
-            // Only who is trusted otherwise may tell the server where to look.
-            && let Ok(path) = path(None)
-        {
-            self.want_lists(&path);
+        let leaf = EndEntityCert::try_from(own).ok()?;
+        let (algorithms, anchors) = (self.algorithms.all, &self.anchors);
+        let found = leaf
+            .verify_for_usage(algorithms, anchors, others, now, AnyUsage, None, Some(&only_plain))
+            .ok()?;
+        let mut path = vec![&own[..]];
+        for intermediate in found.intermediate_certificates() {
+            path.push(others.iter().find(|other| **other == intermediate.der())?);
         }
-        result.map_err(refusal)
+        let anchor = anchors.iter().position(|anchor| anchor == found.anchor())?;
+        path.push(&self.issuers[anchor].0);
+        Some(path)
     }
 
-    fn want_lists(&self, path: &VerifiedPath<'_>) {
-        const MOST: usize = 100;
-        let own = path.end_entity().der();
-        let others = path.intermediate_certificates().map(|certificate| certificate.der());
-        let mut wanted = self.wanted.lock().expect("nobody panics with it");
-        for certificate in std::iter::once(own).chain(others) {
-            let urls = Certificate::read(&certificate)
-                .map(|certificate| certificate.crl_urls())
-                .unwrap_or_default();
-            let room = MOST.saturating_sub(wanted.len());
-            wanted.extend(urls.into_iter().take(room).map(str::to_owned));
+    /// Finds a path with AWS-LC, trying each trusted issuer that the peer's certificates name.
+    fn general_path<'a>(
+        &'a self,
+        own: &'a CertificateDer<'_>,
+        others: &'a [CertificateDer<'_>],
+        now_s: i64,
+    ) -> Result<Path<'a>, CertificateError> {
+        if others.len() >= MAX_CHAIN_LENGTH {
+            let reason = format!("the chain has more than {MAX_CHAIN_LENGTH} certificates");
+            return Err(aws_lc::other(&reason));
         }
+        let parse =
+            |der: &CertificateDer<'_>| X509::parse(der).ok_or(CertificateError::BadEncoding);
+        let leaf = parse(own)?;
+        let intermediates = others.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+        let mut refusal = CertificateError::UnknownIssuer;
+        for (der, anchor) in &self.issuers {
+            let Some(anchor) = anchor else { continue };
+            if !intermediates.iter().chain([&leaf]).any(|one| one.names_issuer(anchor)) {
+                continue;
+            }
+            let path = aws_lc::verify_path(&leaf, &intermediates, anchor, now_s).map(|used| {
+                let used = used.into_iter().map(|index| &others[index][..]);
+                [&own[..]].into_iter().chain(used).chain([&der[..]]).collect::<Path<'a>>()
+            });
+            match path.and_then(|path| check_policy(&path).map(|()| path)) {
+                Ok(path) => return Ok(path),
+                Err(CertificateError::UnknownIssuer) => {}
+                Err(error) => refusal = error,
+            }
+        }
+        Err(refusal)
     }
+}
 
-    /// Whether an issuer signed a certificate. One that is limited to some names is not asked: `webpki` knows how.
-    fn issued(&self, issuer: &TrustAnchor<'_>, der: &[u8], certificate: &Certificate<'_>) -> bool {
-        let named = der::expect(certificate.raw_issuer(), SEQUENCE)
-            .is_some_and(|(name, _)| *name == *issuer.subject);
-        named
-            && issuer.name_constraints.is_none()
-            && signed(der).is_some_and(|(text, algorithm, signature)| {
-                self.algorithms
-                    .all
-                    .iter()
-                    .filter(|known| *known.signature_alg_id() == *algorithm)
-                    .any(|known| {
-                        verify(*known, &issuer.subject_public_key_info, text, signature).is_some()
-                    })
-            })
+/// Refuses a path that AWS-LC accepts although it has weak algorithms, or although Java refuses it.
+fn check_policy(path: &[&[u8]]) -> Result<(), CertificateError> {
+    let path = path.iter().map(|der| Certificate::read(der)).collect::<Result<Vec<_>, _>>();
+    let path = path.map_err(|_| CertificateError::BadEncoding)?;
+    for (depth, (certificate, issuer)) in path.iter().zip(&path[1..]).enumerate() {
+        let is_intermediate = depth > 0;
+        let reason = if !certificate.has_strong_signature() {
+            "is signed with SHA-1 or another unsupported algorithm"
+        } else if !issuer.has_strong_key() {
+            "is signed with a key that is too short or of an unsupported type"
+        } else if certificate.has_critical_policy_qualifier() {
+            "has a critical certificate policy with a qualifier"
+        } else if is_intermediate && !certificate.is_ca() {
+            "is not a certificate authority"
+        } else if is_intermediate && !certificate.allows_short_name_of(&path[0]) {
+            "has name constraints that exclude the peer's common name"
+        } else {
+            continue;
+        };
+        return Err(aws_lc::other(&format!("{} {reason}", certificate.subject())));
     }
+    Ok(())
 }
 
 impl std::fmt::Debug for Trust {
@@ -176,80 +190,17 @@ impl std::fmt::Debug for Trust {
     }
 }
 
-/// The signature of a message by the owner of a public key, whose element is given without its head.
-pub(super) fn verify(
-    algorithm: &dyn rustls::pki_types::SignatureVerificationAlgorithm,
-    public_key: &[u8],
-    message: &[u8],
-    signature: &[u8],
-) -> Option<()> {
-    let (kind, rest) = der::expect(public_key, SEQUENCE)?;
-    let key = whole_bytes(rest)?;
-    let fits = *algorithm.public_key_alg_id() == *kind;
-    fits.then(|| algorithm.verify_signature(key, message, signature).ok())?
+pub(super) fn unix_seconds(time: UnixTime) -> i64 {
+    i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
 }
 
-/// What was signed of a certificate, how, and the signature.
-fn signed(certificate: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
-    let (parts, _) = der::expect(certificate, SEQUENCE)?;
-    let (_, rest) = der::expect(parts, SEQUENCE)?;
-    let text = &parts[..parts.len() - rest.len()];
-    let (algorithm, rest) = der::expect(rest, SEQUENCE)?;
-    Some((text, algorithm, whole_bytes(rest)?))
-}
+/// Accepts every extended key usage. Java checks it only in the peer's own certificate, which
+/// [`Trust::check`] has done.
+struct AnyUsage;
 
-/// A bit string of whole bytes: the first says how many bits of the last do not count.
-fn whole_bytes(bits: &[u8]) -> Option<&[u8]> {
-    const BIT_STRING: u8 = 3;
-    der::expect(bits, BIT_STRING)?.0.strip_prefix(&[0])
-}
-
-fn check_dates(certificate: &Certificate<'_>, now: UnixTime) -> Result<(), Error> {
-    let (first, last) = certificate.validity_s();
-    let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-    match now {
-        _ if now < first => Err(CertificateError::NotValidYet.into()),
-        _ if now > last => Err(CertificateError::Expired.into()),
-        _ => Ok(()),
-    }
-}
-
-/// As rustls names it, since the peer is told the reason by that.
-fn refusal(error: webpki::Error) -> Error {
-    use webpki::Error as E;
-    let error = match error {
-        E::CertExpired { .. } => CertificateError::Expired,
-        E::CertNotValidYet { .. } => CertificateError::NotValidYet,
-        E::CertRevoked => CertificateError::Revoked,
-        E::CrlExpired { .. } => CertificateError::ExpiredRevocationList,
-        E::UnknownRevocationStatus => CertificateError::UnknownRevocationStatus,
-        E::UnknownIssuer => CertificateError::UnknownIssuer,
-        E::RequiredEkuNotFoundContext(_) => CertificateError::InvalidPurpose,
-        E::InvalidSignatureForPublicKey => CertificateError::BadSignature,
-        other => CertificateError::Other(OtherError(Arc::new(other))),
-    };
-    error.into()
-}
-
-/// Asked for every certificate below the trusted one. As in Java, "any usage" is good for all.
-impl ExtendedKeyUsageValidator for Usage {
-    fn validate(&self, named: KeyPurposeIdIter<'_, '_>) -> Result<(), webpki::Error> {
-        const ANY: KeyPurposeId<'_> = KeyPurposeId::new(&[0x55, 0x1d, 0x25, 0]);
-        const SERVER: KeyPurposeId<'_> = KeyPurposeId::new(&[0x2b, 6, 1, 5, 5, 7, 3, 1]);
-        const CLIENT: KeyPurposeId<'_> = KeyPurposeId::new(&[0x2b, 6, 1, 5, 5, 7, 3, 2]);
-        let (own, required) = match self {
-            Usage::Server => (SERVER, KeyUsage::server_auth()),
-            Usage::Client => (CLIENT, KeyUsage::client_auth()),
-        };
-        let named = named.collect::<Result<Vec<_>, _>>()?;
-        if named.is_empty() || named.contains(&own) || named.contains(&ANY) {
-            return Ok(());
-        }
-        let present = named.iter().map(KeyPurposeId::to_decoded_oid).collect();
-        Err(webpki::Error::RequiredEkuNotFoundContext(RequiredEkuNotFoundContext {
-            required,
-            present,
-        }))
+impl ExtendedKeyUsageValidator for AnyUsage {
+    fn validate(&self, mut usages: KeyPurposeIdIter<'_, '_>) -> Result<(), webpki::Error> {
+        usages.try_for_each(|usage| usage.map(drop))
     }
 }
 
@@ -264,11 +215,12 @@ mod tests {
     use super::*;
 
     /// Cases in which this server decides otherwise than Java, and why.
-    const OTHERWISE: [(&str, &str); 5] = [
-        ("version-1-below-intermediate", "who issued it must be in the trust store itself"),
+    const OTHERWISE: &[(&str, &str)] = &[
         ("sha1", "such signatures can be forged"),
+        ("critical-policy-sha1", "such signatures can be forged"),
+        ("pss-sha1", "such signatures can be forged"),
+        ("issuer-with-rsa-1024", "such keys can be broken"),
         ("outside-of-limits", "limits to names hold for authorities in the trust store as well"),
-        ("version-1-within-limits", "without alternative names nobody can tell"),
         ("expired-self-signed", "an end is an end"),
     ];
 
@@ -287,7 +239,7 @@ mod tests {
                 panic!("{line}")
             };
             let algorithms = default_provider().signature_verification_algorithms;
-            let trust = Trust::new(vec![known[trusted].clone()], algorithms, None, Arc::default());
+            let trust = Trust::new(vec![known[trusted].clone()], algorithms, None);
             let chain: Vec<_> = chain.iter().map(|name| known[name].clone()).collect();
             for (usage, java) in [(Usage::Client, client), (Usage::Server, server)] {
                 let ours = trust.check(&chain[0], &chain[1..], now, usage);

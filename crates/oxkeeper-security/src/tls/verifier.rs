@@ -1,19 +1,19 @@
 //! What rustls asks when a peer shows its certificate.
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{
-    WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature_with_raw_key,
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
+use rustls::pki_types::{
+    CertificateDer, ServerName, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer, UnixTime,
 };
-use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, PeerMisbehaved,
     SignatureScheme,
 };
 
-use super::trust::{Trust, Usage, verify};
+use super::trust::{Trust, Usage};
 use crate::certificate::Certificate;
-use crate::der::{self, SEQUENCE};
+use crate::{der, rsa_pss};
 
 /// Checks those who connect.
 #[derive(Debug)]
@@ -69,7 +69,7 @@ impl ClientCertVerifier for Clients {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.trust.algorithms.supported_schemes()
+        schemes(&self.trust.algorithms)
     }
 }
 
@@ -109,11 +109,19 @@ impl ServerCertVerifier for Servers {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.trust.algorithms.supported_schemes()
+        schemes(&self.trust.algorithms)
     }
 }
 
-/// rustls does the same for certificates of version 3, and refuses all others.
+/// Returns the signature schemes that a peer may use, in order of preference.
+fn schemes(algorithms: &WebPkiSupportedAlgorithms) -> Vec<SignatureScheme> {
+    let mut schemes = algorithms.supported_schemes();
+    schemes.extend(rsa_pss::SCHEMES.map(|(scheme, _)| scheme));
+    schemes
+}
+
+/// Verifies a TLS 1.2 signature. The function of rustls refuses all certificates that `webpki`
+/// cannot parse, such as those of version 1 and those with critical policies.
 fn signed_tls12(
     message: &[u8],
     certificate: &CertificateDer<'_>,
@@ -121,21 +129,30 @@ fn signed_tls12(
     algorithms: &WebPkiSupportedAlgorithms,
 ) -> Result<HandshakeSignatureValid, Error> {
     let read = Certificate::read(certificate).map_err(|_| CertificateError::BadEncoding)?;
-    if read.has_extensions() {
-        return verify_tls12_signature(message, certificate, signature, algorithms);
-    }
-    let (_, known) = algorithms
-        .mapping
-        .iter()
-        .find(|(scheme, _)| *scheme == signature.scheme)
-        .ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
-    let (key, _) = der::expect(read.public_key(), SEQUENCE).ok_or(CertificateError::BadEncoding)?;
-    let signed =
-        known.iter().any(|known| verify(*known, key, message, signature.signature()).is_some());
-    if signed {
-        Ok(HandshakeSignatureValid::assertion())
-    } else {
-        Err(CertificateError::BadSignature.into())
+    let (kind, key) = der::public_key(read.public_key()).ok_or(CertificateError::BadEncoding)?;
+    let mut candidates = algorithms_of(signature.scheme, algorithms)?.iter();
+    let algorithm = candidates.find(|algorithm| *algorithm.public_key_alg_id() == *kind);
+    verify(algorithm.copied(), key, message, signature)
+}
+
+fn algorithms_of(
+    scheme: SignatureScheme,
+    algorithms: &WebPkiSupportedAlgorithms,
+) -> Result<&'static [&'static dyn SignatureVerificationAlgorithm], Error> {
+    let found = algorithms.mapping.iter().find(|(known, _)| *known == scheme);
+    Ok(found.ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?.1)
+}
+
+/// Verifies a signature. `algorithm` is `None` if the scheme does not fit the type of the key.
+fn verify(
+    algorithm: Option<&dyn SignatureVerificationAlgorithm>,
+    key: &[u8],
+    message: &[u8],
+    signature: &DigitallySignedStruct,
+) -> Result<HandshakeSignatureValid, Error> {
+    match algorithm.map(|one| one.verify_signature(key, message, signature.signature())) {
+        Some(Ok(())) => Ok(HandshakeSignatureValid::assertion()),
+        _ => Err(CertificateError::BadSignature.into()),
     }
 }
 
@@ -146,6 +163,13 @@ fn signed_tls13(
     algorithms: &WebPkiSupportedAlgorithms,
 ) -> Result<HandshakeSignatureValid, Error> {
     let read = Certificate::read(certificate).map_err(|_| CertificateError::BadEncoding)?;
+    if let Some(equivalent) = rsa_pss::equivalent(signature.scheme) {
+        let (kind, key) =
+            der::public_key(read.public_key()).ok_or(CertificateError::BadEncoding)?;
+        let is_pss_key = der::object_id(kind).is_some_and(|(id, _)| id == rsa_pss::OBJECT_ID);
+        let algorithm = algorithms_of(equivalent, algorithms)?.first().filter(|_| is_pss_key);
+        return verify(algorithm.copied(), key, message, signature);
+    }
     let key = SubjectPublicKeyInfoDer::from(read.public_key());
     verify_tls13_signature_with_raw_key(message, &key, signature, algorithms)
 }

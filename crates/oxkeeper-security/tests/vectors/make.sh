@@ -7,12 +7,13 @@ work=$(mktemp -d)
 cd "$work"
 quiet() { "$@" >/dev/null 2>>log || { cat log; exit 1; }; }
 
-# --- certificates for verdicts.txt: all of P-256, valid for a hundred years
+# --- certificates for verdicts.txt: of P-256 unless KEY is set, valid for a hundred years
 : >certificates.pem
 : >cases
 keep() { echo "# $1" >>certificates.pem; openssl x509 -in "$1.pem" >>certificates.pem; }
-key() { openssl ecparam -genkey -noout -name prime256v1 -out "$1.key"; }
-request() { quiet openssl req -new -key "$1.key" -subj "/CN=$1" -out "$1.csr"; }
+# KEY and SUBJECT in front of a call replace the type of key and the subject.
+key() { quiet openssl genpkey -algorithm ${KEY:-EC -pkeyopt ec_paramgen_curve:P-256} -out "$1.key"; }
+request() { quiet openssl req -new -key "$1.key" -subj "${SUBJECT:-/CN=$1}" -out "$1.csr"; }
 # root NAME EXTENSIONS: signs itself
 root() {
     key "$1"
@@ -114,6 +115,90 @@ case_ expired-self-signed old-self old-self
 case_ expired-issuer old-ca by-old-ca
 case_ expired-version-1 ca v1-old
 
+# below CASE ISSUER_EXTENSIONS LEAF_EXTENSIONS: a certificate below an intermediate authority
+below() {
+    SUBJECT= leaf "above-$1" ca "$CA\n$2"
+    leaf "$1" "above-$1" "$3"
+    case_ "$1" ca "$1" "above-$1"
+}
+# direct CASE ISSUER EXTENSIONS [OPTION]: a certificate whose issuer is trusted
+direct() { leaf "$@"; case_ "$1" "$2" "$1"; }
+LIMIT='nameConstraints=critical'
+POLICY='certificatePolicies=1.2.3.4'
+CRITICAL='certificatePolicies=critical,1.2.3.4'
+EXPLICIT="$POLICY\npolicyConstraints=critical,requireExplicitPolicy:0"
+below issuer-for-servers extendedKeyUsage=serverAuth "$HOST"
+below issuer-critical-policy certificatePolicies=critical,2.5.29.32.0 "$HOST"
+below issuer-inhibits-any inhibitAnyPolicy=critical,0 "$HOST"
+below issuer-unknown-condition 1.2.3.4=critical,ASN1:NULL "$HOST"
+below policy-required "$EXPLICIT" "$POLICY"
+below policy-missing "$EXPLICIT" "$HOST"
+below policy-other "$EXPLICIT" certificatePolicies=1.2.3.5
+below policy-missing-not-critical "${EXPLICIT/critical,/}" "$HOST"
+below policy-mapped "$EXPLICIT\npolicyMappings=critical,1.2.3.4:1.2.3.5" certificatePolicies=1.2.3.5
+SUBJECT=/O=ops/CN=a below directory-within "$LIMIT,permitted;dirName:d\n[d]\nO=ops" "$HOST"
+SUBJECT=/O=dev/CN=a below directory-outside "$LIMIT,permitted;dirName:d\n[d]\nO=ops" "$HOST"
+SUBJECT=/O=ops/CN=a below directory-excluded "$LIMIT,excluded;dirName:d\n[d]\nO=ops" "$HOST"
+SUBJECT=/O=ops/CN=a below directory-version-1 "$LIMIT,permitted;dirName:d\n[d]\nO=ops" ''
+for place in within:example.org outside:example.com; do
+    host=${place#*:}
+    place=${place%:*}
+    below "uri-$place" "$LIMIT,permitted;URI:example.org" "subjectAltName=URI:spiffe://$host/a"
+    below "email-$place" "$LIMIT,permitted;email:example.org" "subjectAltName=email:a@$host"
+    below "dns-$place" "$LIMIT,permitted;DNS:example.org" "subjectAltName=DNS:a.$host"
+    SUBJECT=/CN=a.$host below "common-name-$place" "$LIMIT,permitted;DNS:example.org" "$POLICY"
+done
+SUBJECT=/CN=zk1 below common-name-short "$LIMIT,permitted;DNS:example.org" "$POLICY"
+SUBJECT='/CN=Ann Lee' below common-name-no-host "$LIMIT,permitted;DNS:example.org" "$POLICY"
+below dns-leading-dot "$LIMIT,permitted;DNS:.example.org" subjectAltName=DNS:a.example.org
+below address-within "$LIMIT,permitted;IP:127.0.0.0/255.0.0.0" "$HOST"
+below address-outside "$LIMIT,permitted;IP:10.0.0.0/255.0.0.0" "$HOST"
+below authority-below-intermediate '' basicConstraints=CA:TRUE
+CA='basicConstraints=CA:FALSE' below issuer-no-authority '' "$CRITICAL"
+CA='basicConstraints=CA:TRUE\nkeyUsage=digitalSignature' below issuer-may-not-sign '' "$HOST"
+leaf by-v1-by-ca v1-by-ca "$CRITICAL"
+case_ issuer-of-version-1 ca by-v1-by-ca v1-by-ca
+leaf short ca 'basicConstraints=critical,CA:TRUE,pathlen:0'
+leaf below-short short "$CA"
+leaf too-deep below-short "$CRITICAL"
+case_ path-too-long ca too-deep below-short short
+case_ path-length-of-anchor short too-deep below-short
+old old-middle ca "$CA"
+leaf by-old-middle old-middle "$CRITICAL"
+case_ expired-intermediate ca by-old-middle old-middle
+leaf critical-deep middle "$CRITICAL"
+case_ unordered-chain ca critical-deep plain ca middle
+case_ critical-policy-intermediate-missing ca critical-deep
+case_ critical-policy-intermediate-trusted middle critical-deep
+case_ critical-policy-own-root plain critical-deep middle ca
+direct critical-policy ca "$CRITICAL"
+direct critical-policy-qualifier ca 'certificatePolicies=critical,@p\n[p]\npolicyIdentifier=1.2.3.4\nCPS=http://example.org'
+direct critical-policy-expired-issuer old-ca "$CRITICAL"
+direct critical-policy-sha1 ca "$CRITICAL" -sha1
+direct critical-policy-by-trusted-client plain "$CRITICAL"
+leaf critical-forged forger/ca "$CRITICAL"
+case_ critical-policy-forged ca critical-forged
+direct critical-usage ca extendedKeyUsage=critical,clientAuth,serverAuth
+direct netscape-client ca nsCertType=client
+direct netscape-server ca nsCertType=server
+direct server-gated ca extendedKeyUsage=msSGC
+direct sha224 ca "$HOST" -sha224
+SUBJECT=/CN=ca direct subject-of-its-issuer ca "$HOST"
+root odd-ca "$CA\n1.2.3.4=critical,ASN1:NULL"
+direct anchor-unknown-condition odd-ca "$CRITICAL"
+KEY=RSA root rsa-ca "$CA"
+KEY=RSA-PSS root pss-ca "$CA"
+KEY='RSA -pkeyopt rsa_keygen_bits:1024' root weak-ca "$CA"
+KEY=ED25519 root ed25519-ca "$CA"
+PSS='-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen'
+direct pss-longest-salt rsa-ca "$HOST" "$PSS:max"
+direct pss-sha512-short-salt rsa-ca "$HOST" "-sha512 $PSS:20"
+direct pss-sha1 rsa-ca "$HOST" "-sha1 $PSS:20"
+direct md5 rsa-ca "$HOST" -md5
+direct issuer-with-pss-key pss-ca "$HOST"
+direct issuer-with-rsa-1024 weak-ca "$HOST"
+direct issuer-with-ed25519 ed25519-ca "$CRITICAL"
+
 cp certificates.pem "$here/certificates.pem"
 java "$here/Recorder.java" verdicts certificates.pem <cases >"$here/verdicts.txt"
 java "$here/Recorder.java" names <"$here/names.txt" >names.txt
@@ -149,7 +234,7 @@ openssl pkcs8 -topk8 -nocrypt -in host.key -out pkcs8; pem pkcs8
 openssl pkcs8 -topk8 -v2 aes256 -passout pass:$pass -in host.key -out pkcs8-aes; pem pkcs8-aes
 openssl pkcs8 -topk8 -v1 PBE-SHA1-3DES -passout pass:$pass -in host.key -out pkcs8-3des; pem pkcs8-3des
 openssl pkcs8 -topk8 -provider legacy -provider default -v1 PBE-MD5-DES -passout pass:$pass -in host.key -out pkcs8-des; pem pkcs8-des
-cp host.key sec1; pem sec1
+quiet openssl ec -in host.key -out sec1; pem sec1
 quiet openssl ec -in host.key -aes128 -passout pass:$pass -out old-encryption; pem old-encryption
 quiet openssl genrsa -traditional -out rsa 2048
 quiet openssl req -x509 -new -key rsa -subj /CN=rsa -days 36500 -out rsa.pem
