@@ -1,9 +1,22 @@
 """Certificates of a moment, as files that Java, kazoo and we read."""
 
+import socket
 import ssl
 
 import trustme
 from cryptography.hazmat.primitives import serialization
+from harness import until
+
+
+def listening(port: int) -> int:
+    """Waits until the port accepts connections. Apache ZooKeeper opens its TLS port after it has begun to serve."""
+
+    def accepts() -> bool:
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", port)) == 0
+
+    until(accepts, 40, f"port {port} accepts connections")
+    return port
 
 
 class Authority:

@@ -58,6 +58,8 @@ METHODS = [
     "test.ACLTest#testNullValueACL(java.io.File)",
     "test.ClientSkipACLTest#testACLs",
     "test.SaslSuperUserTest#testSuperIsSuper",
+    # The other test of revocation in the server needs OCSP.
+    "server.ClientSSLRevocationTest#testRevocationInServerUsingCrldp(boolean,java.nio.file.Path)",
 ]
 
 #: What tests switch on for a server that runs already. A process must know it from its start.

@@ -163,9 +163,10 @@ impl ClientPort {
         self.connections.lock().secure.clone()
     }
 
-    /// Who somebody with these certificates is, from this address.
+    /// Returns the identities of a caller that presented `chain` to the AdminServer.
     pub fn identify(&self, chain: &[CertificateDer<'_>], from: IpAddr) -> Result<Vec<Id>, String> {
-        self.identities.of_certificates(chain, from)
+        let ids = self.identities.of_admin_certificates(chain);
+        ids.inspect_err(|error| tracing::debug!("the x509 login from {from} has failed: {error}"))
     }
 
     /// Keeps what clients ask for from now on, unless somebody else has that done. With `data`, znodes' data too.
@@ -276,7 +277,7 @@ impl ClientPort {
             let local = client.peer.ip().is_loopback();
             count(if local { &entries.plain_local } else { &entries.plain_remote });
         }
-        let ids = self.identities.of_certificates(&stream.certificates(), client.peer.ip());
+        let ids = self.identities.of_certificates(&stream.certificates(), client.peer.ip()).await;
         if ids.is_err() {
             count(&entries.unproven);
         }

@@ -10,12 +10,13 @@ use oxkeeper_proto::client::Id;
 use oxkeeper_replica::Login;
 use oxkeeper_security::certificate::{Certificate, ClientId};
 use oxkeeper_security::sasl::{SaslError, SaslServerSettings, Server, Step, is_super_user};
-use oxkeeper_security::tls::ClientNames;
+use oxkeeper_security::tls::{ClientNames, ClientTrust};
 use rustls::pki_types::CertificateDer;
 use tokio::time::timeout;
 
 use crate::config::SecurityConfig;
 use crate::patience::CLIENTS;
+use crate::security::host_names::is_for_address;
 
 /// So long a client's login may wait for a disk at each of its steps.
 const STEP: Duration = Duration::from_secs(10);
@@ -26,6 +27,10 @@ pub struct Identities {
     client_id: ClientId,
     /// Is a certificate to be one for the address that its owner comes from? (`clientHostnameVerification`)
     names: ClientNames,
+    /// `ssl.allowReverseDnsLookup`: whether that check may look up the name of the address.
+    reverse_lookup: bool,
+    /// The clients' trust store, for certificates that were presented to the AdminServer.
+    client_trust: Option<Arc<ClientTrust>>,
     /// The certificate that may do everything.
     super_subject: Option<String>,
     logins: Option<Arc<SaslServerSettings>>,
@@ -34,10 +39,12 @@ pub struct Identities {
 
 impl Identities {
     /// As configured.
-    pub fn new(config: &SecurityConfig) -> Identities {
+    pub fn new(config: &SecurityConfig, client_trust: Option<Arc<ClientTrust>>) -> Identities {
         Identities {
             client_id: config.client_id.clone(),
             names: config.clients.as_ref().map_or(ClientNames::Any, |tls| tls.client_names),
+            reverse_lookup: config.clients.as_ref().is_some_and(|tls| tls.reverse_lookup),
+            client_trust,
             super_subject: config.auth.x509_super.clone(),
             logins: config.logins.clone(),
             super_logins: config.super_logins.clone(),
@@ -46,7 +53,7 @@ impl Identities {
 
     /// Of a client that has shown this chain in its handshake; none if it has shown none. The error says why it
     /// cannot be let in.
-    pub fn of_certificates(
+    pub async fn of_certificates(
         &self,
         chain: &[CertificateDer<'_>],
         from: IpAddr,
@@ -54,7 +61,7 @@ impl Identities {
         let Some(own) = chain.first() else { return Ok(Vec::new()) };
         let own = Certificate::read(own).map_err(|error| error.to_string())?;
         match self.names {
-            ClientNames::Checked if !is_for(&own, from) => {
+            ClientNames::Checked if !is_for(&own, from, self.reverse_lookup).await => {
                 let subject = own.subject();
                 return Err(format!("the certificate of {subject} is not for the address {from}"));
             }
@@ -66,13 +73,28 @@ impl Identities {
             }
             _ => {}
         }
-        let id = self.client_id.of(&own);
+        Ok(self.of_certificate(&own))
+    }
+
+    /// Returns the identities of a caller that presented `chain` to the AdminServer.
+    ///
+    /// That port trusts the authorities of the servers, which may not name clients. As in Apache
+    /// ZooKeeper, the chain is therefore checked against `ssl.trustStore` as well.
+    pub fn of_admin_certificates(&self, chain: &[CertificateDer<'_>]) -> Result<Vec<Id>, String> {
+        let trust = self.client_trust.as_ref().ok_or("ssl.trustStore.location is not set")?;
+        trust.check(chain).map_err(|error| format!("ssl.trustStore refuses it: {error}"))?;
+        let own = Certificate::read(&chain[0]).map_err(|error| error.to_string())?;
+        Ok(self.of_certificate(&own))
+    }
+
+    fn of_certificate(&self, own: &Certificate<'_>) -> Vec<Id> {
+        let id = self.client_id.of(own);
         let mut ids = Vec::new();
         if self.super_subject.as_ref() == Some(&id) {
             ids.push(Id::new("super", id.clone()));
         }
         ids.push(Id::new("x509", id));
-        Ok(ids)
+        ids
     }
 
     fn of_login(&self, step: Step) -> Login {
@@ -92,11 +114,13 @@ impl Identities {
     }
 }
 
-/// No name is asked for by address: whoever rules over the answer could pass for another (CVE-2026-24281).
-fn is_for(certificate: &Certificate, from: IpAddr) -> bool {
+/// The name of an address is looked up only on request, because whoever controls DNS could then
+/// pass for another client (CVE-2026-24281).
+async fn is_for(certificate: &Certificate<'_>, from: IpAddr, reverse_lookup: bool) -> bool {
     let from = from.to_canonical();
     let is_local = from == Ipv4Addr::LOCALHOST || from == Ipv6Addr::LOCALHOST;
-    certificate.matches_host(&from.to_string()) || is_local && certificate.matches_host("localhost")
+    is_local && certificate.matches_host("localhost")
+        || is_for_address(certificate, from, reverse_lookup).await
 }
 
 /// The login of one connection: there is one at most.

@@ -60,6 +60,7 @@ mod writers;
 pub use config::{catalog, properties};
 pub use logging::LogFormat;
 pub use security::check as check_security;
+pub use security::host_names::own_certificate_mismatch;
 pub use server::main;
 pub use words::VERSION;
 

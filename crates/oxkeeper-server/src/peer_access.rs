@@ -16,11 +16,13 @@ use oxkeeper_security::sasl::{
     AuthorizedId, Client, Port, SaslClientSettings, SaslError, SaslServerSettings, Server,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::timeout;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::config::PeerLogins;
 use crate::door::{Caller, Door};
 use crate::patience::{CALLS, MEMBERS, Places};
+use crate::security::host_names::{is_for_address, is_for_dialed_host};
 use crate::stream::Stream;
 
 /// How servers come in, and are spoken to.
@@ -30,27 +32,69 @@ pub struct PeerAccess {
     pub door: Door,
     /// The way out.
     pub caller: Caller,
-    /// Is a certificate that comes in to be one for a member's host? (`clientHostnameVerification`)
+    /// `clientHostnameVerification`: whether the certificate of a server that connects must fit its host.
     pub check_names: bool,
+    /// `hostnameVerification`: whether the certificate of a dialed server must fit its host.
+    pub check_dialed_names: bool,
+    /// `allowReverseDnsLookup`: whether these checks may look up the name of an address.
+    pub reverse_lookup: bool,
     /// The proofs.
     pub logins: Logins,
 }
 
 impl PeerAccess {
     /// Lets a server in that belongs to the ensemble. The caller bounds the time.
+    ///
+    /// Its certificate must fit the address that it connects from, which lets a new server follow
+    /// the leader before it is a member. The host of a member is accepted from any address,
+    /// because proxies and NAT hide the source, and DNS lags when a container moves.
     pub async fn admit(&self, stream: &mut Stream, members: &EnsembleConfig) -> io::Result<()> {
         if self.check_names
             && let Some(own) = stream.certificates().first()
         {
             let own = Certificate::read(own).map_err(io::Error::other)?;
+            let from = stream.peer_addr()?.ip().to_canonical();
             let addresses = members.servers.values().flat_map(|server| server.quorum_addresses());
-            if !addresses.into_iter().any(|address| own.matches_host(&address.host)) {
-                let text = format!("the certificate of {} is for no member's host", own.subject());
-                return Err(io::Error::new(io::ErrorKind::PermissionDenied, text));
+            let is_member = addresses.into_iter().any(|address| own.matches_host(&address.host));
+            if !is_member && !is_for_address(&own, from, self.reverse_lookup).await {
+                return Err(wrong_host(&own, &format!("its address {from} or a member's host")));
             }
         }
         self.logins.check(stream, members).await
     }
+
+    /// Starts TLS, if it is configured, on a connection to the server `host`, and checks that the
+    /// certificate fits that host before anything is sent.
+    pub async fn secure(
+        &self,
+        socket: TcpStream,
+        host: &str,
+        limit: Duration,
+    ) -> io::Result<Stream> {
+        let deadline = Instant::now() + limit;
+        let stream = self.caller.greet(socket, host, limit).await?;
+        if !self.check_dialed_names || stream.is_plain() {
+            return Ok(stream);
+        }
+        let chain = stream.certificates();
+        let own = chain.first().ok_or_else(|| io::Error::other("it shows no certificate"))?;
+        let own = Certificate::read(own).map_err(io::Error::other)?;
+        let address = stream.peer_addr()?.ip().to_canonical();
+        let fits = is_for_dialed_host(&own, host, address, self.reverse_lookup);
+        match timeout_at(deadline, fits).await {
+            Ok(true) => Ok(stream),
+            _ => Err(wrong_host(&own, &format!("its host {host} or its address {address}"))),
+        }
+    }
+}
+
+fn wrong_host(certificate: &Certificate<'_>, expected: &str) -> io::Error {
+    let text = format!(
+        "TLS handshake: the certificate is for {}, not for {expected}. Issue a certificate for that \
+         host, or turn the check off with ssl.quorum.hostnameVerification=false",
+        certificate.describe_hosts()
+    );
+    io::Error::new(io::ErrorKind::PermissionDenied, text)
 }
 
 /// Proofs between servers.

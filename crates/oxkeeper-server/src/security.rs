@@ -3,6 +3,7 @@
 //! Source: `docs/spec/operations.md` 8.3.
 
 mod follow;
+pub mod host_names;
 mod lists;
 
 use std::io;
@@ -10,7 +11,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use oxkeeper_security::sasl::SaslError;
-use oxkeeper_security::tls::{ClientNames, ClientTls, ServerTls, Tls, TlsError, TlsSettings};
+use oxkeeper_security::tls::{
+    ClientNames, ClientTls, ClientTrust, ServerTls, Tls, TlsError, TlsSettings,
+};
 use rustls::server::ClientHello;
 
 use crate::config::{AdminTls, SecurityConfig};
@@ -46,6 +49,9 @@ pub struct Doors {
     pub peers: PeerAccess,
     /// Of the AdminServer's port.
     pub admin: Door,
+    /// The clients' trust store, which decides whether a certificate that was presented to the
+    /// AdminServer is an `x509` identity.
+    pub client_trust: Option<Arc<ClientTrust>>,
     /// Of a second port for metrics.
     pub metrics: Option<Door>,
     /// How all keys and certificates are.
@@ -78,8 +84,12 @@ impl Doors {
             let tls = keys.of_port(settings, "the ports between servers")?;
             doors.peers.door = door(settings, tls, config.peers_either, &threads);
             doors.peers.check_names = settings.client_names == ClientNames::Checked;
+            doors.peers.check_dialed_names = settings.check_server_name;
+            doors.peers.reverse_lookup = settings.reverse_lookup;
             if config.calls_tls {
-                let tls = Arc::new(ClientTls::load(settings)?);
+                // `PeerAccess::secure` checks the name, because the check needs the peer's address.
+                let unnamed = TlsSettings { check_server_name: false, ..settings.clone() };
+                let tls = Arc::new(ClientTls::load(&unnamed)?);
                 keys.follow(&tls, settings, "connections to other servers");
                 let config = Arc::new(move || tls.config());
                 doors.peers.caller = Caller::Tls(TlsCaller { config, threads: threads.handle() });
@@ -88,6 +98,11 @@ impl Doors {
         if let Some(AdminTls { settings, either }) = &config.admin {
             let tls = keys.of_port(settings, "the AdminServer")?;
             doors.admin = door(settings, tls, *either, &threads);
+        }
+        if let Some(settings) = &config.admin_identities {
+            let trust = Arc::new(ClientTrust::load(settings)?);
+            keys.follow(&trust, settings, "x509 logins at the AdminServer");
+            doors.client_trust = Some(trust);
         }
         if let Some(settings) = &config.metrics {
             let tls = keys.of_port(settings, "the metrics port")?;
@@ -105,6 +120,7 @@ pub fn check(config: &SecurityConfig) -> Result<(), SecurityError> {
     let admin = config.admin.as_ref().map(|admin| &admin.settings);
     let ports = [config.clients.as_ref(), config.peers.as_ref(), config.metrics.as_ref(), admin];
     ports.into_iter().flatten().try_for_each(|settings| ServerTls::load(settings).map(drop))?;
+    config.admin_identities.as_ref().map(ClientTrust::load).transpose()?;
     Ok(())
 }
 

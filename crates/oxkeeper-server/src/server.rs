@@ -333,7 +333,8 @@ impl Server {
         };
         let me = config.quorum.as_ref().map(|quorum| quorum.me);
         let (address, secure_address) = (config.client.clone(), config.secure_client.clone());
-        let (backlog, identities) = (config.client_backlog, Identities::new(&config.security));
+        let backlog = config.client_backlog;
+        let identities = Identities::new(&config.security, open.doors.client_trust.clone());
         let certificates = open.doors.followed.clone();
         let queue = disk.queue();
         let inspector =

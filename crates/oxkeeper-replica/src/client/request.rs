@@ -338,7 +338,11 @@ impl Batch<'_> {
         let settings = &self.shared.settings.auth;
         let AuthRequest { scheme, auth, .. } =
             AuthRequest::from_bytes(body).map_err(|error| format!("auth: {error}"))?;
-        let found = authenticate(settings, scheme.as_deref(), auth, &inner.ids[0]);
+        let found = match scheme.as_deref() {
+            // The TLS handshake has granted the identity already, and the packet's data is ignored.
+            Some("x509") if inner.ids.iter().any(|id| id.scheme == "x509") => Ok(Vec::new()),
+            scheme => authenticate(settings, scheme, auth, &inner.ids[0]),
+        };
         if scheme.as_deref() == Some("ensemble") {
             let named = settings.ensemble_names.as_ref().is_some_and(|names| !names.is_empty());
             let meters = &self.shared.meters;

@@ -43,6 +43,9 @@ pub struct SecurityConfig {
     pub peer_logins: PeerLogins,
     /// TLS of the AdminServer's port; none: in the open.
     pub admin: Option<AdminTls>,
+    /// The clients' trust store, against which `Authorization: x509` at the AdminServer is checked.
+    /// Without it, that header authenticates nobody.
+    pub admin_identities: Option<TlsSettings>,
     /// TLS of a second port for metrics.
     pub metrics: Option<TlsSettings>,
 }
@@ -83,6 +86,12 @@ pub(super) fn read(settings: &Settings, secure_client: bool) -> Result<SecurityC
     if logins.is_none() {
         jaas.report_missing_server_section(settings, auth.sasl_enabled)?;
     }
+    let admin = admin(settings)?;
+    let admin_identities = match &clients {
+        _ if admin.is_none() || !auth.x509_enabled => None,
+        Some(clients) => Some(clients.clone()),
+        None => Some(TlsSettings { key_store: None, ..read_tls(settings, Scope::Client)? }),
+    };
     Ok(SecurityConfig {
         auth,
         client_id: ClientId::read(|key| text(settings, key)).map_err(refused)?,
@@ -95,7 +104,8 @@ pub(super) fn read(settings: &Settings, secure_client: bool) -> Result<SecurityC
         calls_tls,
         peers_either,
         peer_logins: peer_logins(settings, &jaas)?,
-        admin: admin(settings)?,
+        admin,
+        admin_identities: admin_identities.filter(|tls| tls.trust_store.is_some()),
         metrics: metrics(settings)?,
     })
 }

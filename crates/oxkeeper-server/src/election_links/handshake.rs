@@ -41,7 +41,7 @@ pub(super) async fn call(
     set_options(&socket, config);
     let left = config.connect_timeout.saturating_sub(begun.elapsed());
     let host = &addresses[address].host;
-    let mut stream = config.access.caller.greet(socket, host, left).await?;
+    let mut stream = config.access.secure(socket, host, left).await?;
     // 2 KiB at most: the socket's buffer takes it.
     stream.write_all(introduction).await?;
     config.access.logins.prove(&mut stream, host, left).await?;

@@ -134,7 +134,7 @@ async fn attempt(config: &LeaderLinkConfig, limit: Duration) -> io::Result<Strea
     let _ = socket.set_nodelay(true);
     let host = &config.addresses[address].host;
     let left = limit.saturating_sub(begun.elapsed());
-    let mut stream = config.access.caller.greet(socket, host, left).await?;
+    let mut stream = config.access.secure(socket, host, left).await?;
     config.access.logins.prove(&mut stream, host, left).await?;
     Ok(stream)
 }

@@ -1,24 +1,29 @@
-//! Lists of revoked certificates, fetched from where certificates say that they are, before anybody needs them.
+//! Downloads certificate revocation lists (CRLs) from the distribution points of certificates.
 //!
-//! No handshake waits for a list. Who comes before it is there is refused, as Java refuses whom it cannot check, and
-//! gets in when he tries again a moment later. The places that the server's own certificates name are asked at the
-//! start, and clients are mostly of the same authority.
+//! The lists that the server's own certificates name are fetched at the start. Any other list is
+//! fetched when a trusted peer first names it, and that handshake waits a few seconds for it. All
+//! lists are renewed in the background.
 //! Source: RFC 5280, 4.2.1.13 and 5; `docs/spec/operations.md` 8.3.
 
 use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
-use axum::http::header::HOST;
+use axum::http::header::{HOST, LOCATION};
 use axum::http::{self, Request, StatusCode, Uri};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_security::tls::Tls;
 use tokio::net::TcpStream;
-use tokio::task::JoinSet;
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::Notify;
+use tokio::task::{JoinSet, block_in_place, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
 use super::follow::{Followed, now_s, tell_once};
@@ -34,16 +39,22 @@ const LONGEST: usize = 32 << 20;
 const LONGEST_PAUSE_S: i64 = 300;
 /// After a failure, and before a list that ends soon.
 const SHORTEST_PAUSE_S: i64 = 10;
+/// Maximum time until a list in a local file is read again. Java caches lists for as long.
+const LONGEST_FILE_PAUSE_S: i64 = 30;
+/// Maximum number of HTTP redirects for one list.
+const MAX_REDIRECTS: usize = 5;
 
 /// Why there is no list.
 #[derive(Debug, thiserror::Error)]
 enum FetchError {
-    #[error("only http:// is fetched: name the list's file in oxkeeper.ssl.crl.files")]
+    #[error(
+        "only http:// and local file: URLs are fetched: name the list's file in oxkeeper.ssl.crl.files"
+    )]
     Scheme,
     #[error("it is no URL: {0}")]
     Url(#[from] http::Error),
     #[error(transparent)]
-    Connection(#[from] std::io::Error),
+    Io(#[from] io::Error),
     #[error(transparent)]
     Http(#[from] hyper::Error),
     #[error("the answer is {0}")]
@@ -54,18 +65,34 @@ enum FetchError {
     Slow,
 }
 
-/// Keeps every list at hand that is needed.
-pub(super) async fn keep_all<C: Send + Sync + 'static>(tls: Arc<Tls<C>>, seen: Arc<Followed>) {
-    let mut places = BTreeSet::new();
-    // Their tasks end with this one.
-    let mut tasks = JoinSet::new();
-    loop {
-        for url in tls.crl_urls() {
-            if places.insert(url.clone()) {
-                tasks.spawn(keep(tls.clone(), url, seen.clone()));
-            }
+/// Returns the task that keeps every needed list up to date. Handshakes wait for it from now on.
+pub(super) fn keep_all<C: Send + Sync + 'static>(
+    tls: Arc<Tls<C>>,
+    seen: Arc<Followed>,
+) -> impl Future<Output = ()> {
+    let needed = Arc::new(Notify::new());
+    let wake = needed.clone();
+    tls.set_crl_waiter(Box::new(move |wait| {
+        wake.notify_one();
+        // Only this kind of runtime can move its other tasks to another thread during the wait.
+        let flavor = Handle::try_current().map(|runtime| runtime.runtime_flavor());
+        if matches!(flavor, Ok(RuntimeFlavor::MultiThread)) {
+            block_in_place(wait);
         }
-        sleep(LOOK_EVERY).await;
+    }));
+    async move {
+        let mut places = BTreeSet::new();
+        // Their tasks end with this one.
+        let mut tasks = JoinSet::new();
+        loop {
+            for url in tls.crl_urls() {
+                if places.insert(url.clone()) {
+                    tasks.spawn(keep(tls.clone(), url, seen.clone()));
+                }
+            }
+            // A reload of the certificates adds URLs without a notification.
+            let _ = timeout(LOOK_EVERY, needed.notified()).await;
+        }
     }
 }
 
@@ -76,9 +103,11 @@ async fn keep<C: Send + Sync + 'static>(tls: Arc<Tls<C>>, url: String, seen: Arc
         let pause_s = match renew(&tls, &url).await {
             Ok(ends_s) => {
                 told = None;
-                pause_s(ends_s, now_s())
+                let longest_s = local_path(&url).map_or(LONGEST_PAUSE_S, |_| LONGEST_FILE_PAUSE_S);
+                pause_s(ends_s, now_s()).min(longest_s)
             }
             Err(error) => {
+                tls.crl_failed(&url);
                 let of = seen.of;
                 let what = format!(
                     "TLS of {of}: no list of revoked certificates from {url}. Without a valid one all whose \
@@ -111,10 +140,39 @@ async fn renew<C: Send + Sync + 'static>(
     let list = timeout(LIMIT, fetch(url)).await.unwrap_or(Err(FetchError::Slow))?;
     let (tls, url) = (tls.clone(), url.to_owned());
     // A long list takes its time.
-    Ok(tokio::task::spawn_blocking(move || tls.take_crl(&url, list)).await??)
+    Ok(spawn_blocking(move || tls.take_crl(&url, list)).await??)
 }
 
 async fn fetch(url: &str) -> Result<Vec<u8>, FetchError> {
+    if let Some(path) = local_path(url) {
+        return Ok(spawn_blocking(move || read_file(&path)).await.map_err(io::Error::other)??);
+    }
+    get(url, MAX_REDIRECTS).await
+}
+
+/// Returns the path of a URL such as `file:/a`, `file:///a` or `file://localhost/a`.
+fn local_path(url: &str) -> Option<PathBuf> {
+    let (_, rest) =
+        url.split_once(':').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("file"))?;
+    let path = rest.strip_prefix("//localhost").or_else(|| rest.strip_prefix("//")).unwrap_or(rest);
+    // The decoder is made for query strings, in which a plus sign stands for a space.
+    path.starts_with('/').then(|| crate::metrics::decode(&path.replace('+', "%2B")).into())
+}
+
+fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    // Opening a FIFO would block, and a device may never end.
+    let metadata = fs::metadata(path)?;
+    if !metadata.is_file() || metadata.len() > LONGEST as u64 {
+        let text = format!("it is not a regular file of at most {} MiB", LONGEST >> 20);
+        return Err(io::Error::other(text));
+    }
+    let mut list = Vec::new();
+    File::open(path)?.take(LONGEST as u64).read_to_end(&mut list)?;
+    Ok(list)
+}
+
+/// Downloads `url` over HTTP, following at most `redirects` redirects.
+async fn get(url: &str, redirects: usize) -> Result<Vec<u8>, FetchError> {
     let uri: Uri = url.parse().map_err(http::Error::from)?;
     let authority = match (uri.scheme_str(), uri.authority()) {
         (Some("http"), Some(authority)) => authority,
@@ -130,6 +188,14 @@ async fn fetch(url: &str) -> Result<Vec<u8>, FetchError> {
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
     let request = Request::get(path).header(HOST, authority.as_str()).body(Body::empty())?;
     let response = sender.send_request(request).await?;
+    let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
+    if let Some(location) = location
+        && response.status().is_redirection()
+        && redirects > 0
+    {
+        let origin = if location.starts_with('/') { &format!("http://{authority}") } else { "" };
+        return Box::pin(get(&format!("{origin}{location}"), redirects - 1)).await;
+    }
     if response.status() != StatusCode::OK {
         return Err(FetchError::Status(response.status()));
     }

@@ -18,6 +18,7 @@ struct Authority(CertifiedIssuer<'static, KeyPair>);
 impl Authority {
     fn new() -> Authority {
         let mut params = CertificateParams::new(Vec::new()).unwrap();
+        params.distinguished_name.push(rcgen::DnType::CommonName, "ca");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         Authority(CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap())
@@ -64,6 +65,10 @@ fn serve(list: Arc<Mutex<Option<Vec<u8>>>>) -> String {
             };
             let mut asked = [0; 1024];
             let n = stream.read(&mut asked).unwrap();
+            if asked[..n].starts_with(b"GET /moved/") {
+                write!(stream, "HTTP/1.1 302 Found\r\nLocation: /lists/ca.crl\r\n\r\n").unwrap();
+                continue;
+            }
             assert!(asked[..n].starts_with(b"GET /lists/ca.crl HTTP/1.1\r\n"));
             write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", list.len()).unwrap();
             stream.write_all(&list).unwrap();
@@ -90,7 +95,7 @@ fn shake(server: &ServerTls, client: &ClientTls) -> Result<(), rustls::Error> {
 }
 
 #[test]
-fn a_revoked_certificate_is_refused_once_its_list_is_there_and_nobody_waits_for_it() {
+fn a_revoked_certificate_is_refused_and_a_first_handshake_waits_for_its_list() {
     let authority = Authority::new();
     let list = Arc::new(Mutex::new(Some(authority.revoke(3))));
     let url = serve(list);
@@ -114,11 +119,11 @@ fn a_revoked_certificate_is_refused_once_its_list_is_there_and_nobody_waits_for_
     };
     let server = settings(write("server.pem", authority.issue(1, &url)), "true");
     let server = Arc::new(ServerTls::load(&server).unwrap());
-    let client = |serial| {
-        let own = write(&format!("{serial}.pem"), authority.issue(serial, &url));
+    let client = |serial, url: &str| {
+        let own = write(&format!("{serial}.pem"), authority.issue(serial, url));
         ClientTls::load(&settings(own, "false")).unwrap()
     };
-    let (good, revoked) = (client(2), client(3));
+    let (good, revoked) = (client(2, &url), client(3, &url));
     let error = shake(&server, &good).unwrap_err().to_string();
     assert!(error.contains("UnknownRevocationStatus"), "{error}");
 
@@ -132,6 +137,17 @@ fn a_revoked_certificate_is_refused_once_its_list_is_there_and_nobody_waits_for_
     }
     let error = shake(&server, &revoked).unwrap_err().to_string();
     assert!(error.contains("Revoked"), "{error}");
+
+    // Apache ZooKeeper's ClientSSLRevocationTest gives each certificate its own list in a file.
+    for (serial, listed) in [(4, 9), (5, 5)] {
+        let list = dir.path().join(format!("list {serial}.crl"));
+        std::fs::write(&list, authority.revoke(listed)).unwrap();
+        let client = client(serial, &format!("file://{}", list.display()).replace(' ', "%20"));
+        let server = server.clone();
+        let first = runtime.block_on(runtime.spawn(async move { shake(&server, &client) }));
+        let revoked = rustls::CertificateError::Revoked.into();
+        assert_eq!(first.unwrap(), if serial == listed { Err(revoked) } else { Ok(()) });
+    }
     assert_eq!(seen.silent_places.load(Ordering::Relaxed), 0);
     runtime.shutdown_background();
 }
@@ -142,6 +158,11 @@ async fn what_is_no_list_is_told_and_not_waited_for() {
     assert_eq!(fetch(&page).await.unwrap(), b"<html>");
     let error = fetch("https://localhost/ca.crl").await.unwrap_err().to_string();
     assert!(error.contains("only http://"), "{error}");
+    let error = fetch("file:///").await.unwrap_err().to_string();
+    assert!(error.contains("not a regular file"), "{error}");
+    assert!(matches!(fetch("file://elsewhere/ca.crl").await, Err(FetchError::Scheme)));
+    let moved = page.replace("/lists/", "/moved/");
+    assert_eq!(fetch(&moved).await.unwrap(), b"<html>");
     let silent = serve(Arc::default());
     assert!(timeout(Duration::from_millis(200), fetch(&silent)).await.is_err());
 }

@@ -52,7 +52,12 @@ pub fn check(
 
 /// Can the keys, certificates and logins be used that it names?
 pub fn keys(config: &ServerConfig) -> Option<Finding> {
-    let error = oxkeeper_server::check_security(&config.security).err()?;
+    let Err(error) = oxkeeper_server::check_security(&config.security) else {
+        let remedy = "issue a certificate with that host name or its address, or set \
+                      ssl.quorum.hostnameVerification=false on all servers until you have one";
+        let mismatch = oxkeeper_server::own_certificate_mismatch(config)?;
+        return Some(Finding::warning("keys", mismatch, remedy));
+    };
     let remedy =
         "the server does not start with this: check the file, its password, and who may read it";
     Some(Finding::problem("keys", error.to_string(), remedy))
