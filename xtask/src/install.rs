@@ -17,13 +17,14 @@ use crate::tools::{self, Failure, Outcome, cargo, command, compat_cache, on_path
 const CARGO_DENY: &str = "0.20.2";
 
 /// A file that exists when a Debian package is installed.
-const DEBIAN: [(&str, &str); 9] = [
+const DEBIAN: [(&str, &str); 10] = [
     ("zookeeper", "/usr/share/zookeeper/bin/zkCli.sh"),
     ("libzookeeper-java", "/usr/share/java/zookeeper.jar"),
     ("default-jre-headless", "/usr/bin/java"),
     ("maven", "/usr/bin/mvn"),
     ("python3", "/usr/bin/python3"),
     ("python3-venv", "/usr/share/doc/python3-venv"),
+    ("openssl", "/usr/bin/openssl"),
     ("runc", "/usr/sbin/runc"),
     ("iproute2", "/usr/share/doc/iproute2"),
     ("prometheus", "/usr/bin/promtool"),
