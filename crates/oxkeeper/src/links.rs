@@ -12,7 +12,13 @@ use crate::{pod, shell};
 /// command line.
 pub fn run(called: &OsStr, words: &[OsString]) -> Option<ExitCode> {
     let name = Path::new(called).file_name()?.to_str()?;
+    let in_confluent =
+        Path::new(called).parent().is_some_and(|dir| dir.ends_with("confluent/docker"));
     let command: fn(&str, Vec<String>) -> ExitCode = match name {
+        "run" | "launch" if in_confluent => |_, _| pod::start::container::as_confluent(),
+        "zookeeper-server-start" | "zookeeper-server-start.sh" => {
+            |name, words| pod::kafka::main(name, &words)
+        }
         "start-zookeeper" => |_, words| pod::start::main(&words),
         "zookeeper-ready" | "zkOk.sh" => |name, words| pod::ready::probe(name, &words),
         "zookeeper-metrics" | "zkMetrics.sh" => {
@@ -53,7 +59,7 @@ mod tests {
 
     #[test]
     fn every_other_name_is_the_plain_command_line() {
-        for name in ["oxkeeper", "/usr/bin/oxkeeper-java", "zkserver.sh", "java", ""] {
+        for name in ["oxkeeper", "/usr/bin/oxkeeper-java", "zkserver.sh", "java", "/bin/run", ""] {
             assert!(run(OsStr::new(name), &[]).is_none(), "{name}");
         }
     }

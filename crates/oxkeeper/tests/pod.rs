@@ -37,6 +37,7 @@ impl Image {
             "zkCleanup.sh",
             "zkGenConfig.sh",
             "zkOk.sh",
+            "zookeeper-server-start.sh",
         ] {
             symlink("oxkeeper", bin.join(name)).unwrap();
         }
@@ -461,8 +462,76 @@ fn variables_beside_the_configuration_reach_the_server() {
     let found = found.args(["--config", "other", "start-foreground"]).output().unwrap();
     assert_eq!(found.status.signal(), Some(15));
     assert_eq!(text(&found.stdout), "-Da=1 -Dc=3 -Db=2 other/my.cfg\n");
+
+    fs::write(image.path("other/java.env"), "JVMFLAGS=$(cat /etc/flags)\n").unwrap();
+    let found = image.output("zkServer.sh", &["--config", "other", "start-foreground"]);
+    assert_eq!((found.status.code(), &found.stdout[..]), (Some(2), &b""[..]));
     let said = text(&found.stderr);
-    assert!(said.contains("error: other/zookeeper-env.sh line 5: not applied: "), "{said}");
+    assert!(said.contains("error: other/java.env line 1: only a shell can compute"), "{said}");
+}
+
+const ENFORCE: &str = "-Dzookeeper.enforce.auth.enabled=true";
+
+#[test]
+fn flags_of_debians_service_and_of_kafkas_script_reach_the_server() {
+    let image = Image::new();
+    image.replace_server("echo \"$* $_JAVA_OPTIONS\"\n");
+    fs::create_dir(image.path("conf")).unwrap();
+    let environment = format!("JAVA_OPTS=\"-Xmx1g {ENFORCE}\"\nexport _JAVA_OPTIONS=-Da=1\n");
+    fs::write(image.path("conf/environment"), environment).unwrap();
+    let found = image.output("oxkeeper", &["control", "--config", "conf", "start-foreground"]);
+    let said = text(&found.stdout);
+    assert!(said.ends_with(&format!("{ENFORCE} conf/zoo.cfg '-Da=1'\n")), "{said}");
+
+    let mut kafka = image.command("zookeeper-server-start.sh");
+    kafka.env("KAFKA_OPTS", ENFORCE).env("EXTRA_ARGS", "-name zookeeper -loggc -Db=2");
+    let found = kafka.arg("conf/zookeeper.properties").output().unwrap();
+    assert_eq!(text(&found.stdout), format!("{ENFORCE} -Db=2 conf/zookeeper.properties \n"));
+}
+
+/// Runs `command`, which must end with exit code 2, and returns its output.
+fn refused(image: &Image, command: Command) -> String {
+    let mut process = Process::spawn(command, &image.path("out"));
+    assert_eq!(process.end().code(), Some(2), "{}", process.output());
+    process.output()
+}
+
+#[test]
+fn the_server_applies_the_variables_of_the_jvm_and_refuses_to_drop_those_of_scripts() {
+    let image = Image::new();
+    let config = format!("dataDir=data\nclientPort={}\nclientPortAddress=127.0.0.1\n", free_port());
+    fs::write(image.path("zoo.cfg"), config).unwrap();
+    fs::write(image.path("args"), "# A value that stops the start.\n-Doxkeeper.compat=none\n")
+        .unwrap();
+    let server = |name: &str, value: &str| {
+        let mut command = image.command("oxkeeper");
+        command.args(["server", "zoo.cfg"]).env(name, value);
+        refused(&image, command)
+    };
+    let said = server("SERVER_JVMFLAGS", ENFORCE);
+    assert!(said.contains("SERVER_JVMFLAGS is not applied by `oxkeeper server`"), "{said}");
+    let said = server("JDK_JAVA_OPTIONS", "@args");
+    assert!(said.contains("-Doxkeeper.compat") && said.contains("'none'"), "{said}");
+}
+
+#[test]
+fn a_single_server_starts_on_the_data_of_a_member_only_on_request() {
+    let image = Image::new();
+    fs::create_dir_all(image.path("data/version-2")).unwrap();
+    fs::write(image.path("data/version-2/acceptedEpoch"), "3").unwrap();
+    let port = free_port();
+    let start = || {
+        let mut command = image.command("start-zookeeper");
+        command.args(image.start_words(port)).env("JVMFLAGS", "-Doxkeeper.compat=none");
+        command
+    };
+    let said = refused(&image, start());
+    assert!(said.contains("belonged to a member") && !said.contains("'none'"), "{said}");
+    // With the permission, the server gets as far as the wrong value.
+    let mut permitted = start();
+    permitted.env("OXKEEPER_ALLOW_STANDALONE", "yes");
+    let said = refused(&image, permitted);
+    assert!(said.contains("is served alone because") && said.contains("'none'"), "{said}");
 }
 
 #[test]

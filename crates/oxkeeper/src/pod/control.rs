@@ -16,7 +16,8 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use super::fatal::fatal;
-use super::script_env::Script;
+use super::flags::Flags;
+use super::script::Script;
 use super::{own_access, server_process, start};
 use crate::four_letter;
 
@@ -32,8 +33,10 @@ zkServer.sh of the reference: same words, same texts, same exit codes.
   print-cmd         the command that start would run
 
 The configuration is <dir>/zoo.cfg, where <dir> is that of --config, of $ZOOCFGDIR, ../conf or
-../etc/zookeeper beside this program. zookeeper-env.sh and java.env in it are heard; words
--Dname=value in SERVER_JVMFLAGS and JVMFLAGS become properties of the server.
+../etc/zookeeper beside this program; without a zoo.cfg it is Kafka's <dir>/zookeeper.properties.
+The files zookeeper-env.sh, java.env and Debian's environment in that directory are read. Flags
+-Dname=value in SERVER_JVMFLAGS, JVMFLAGS, JAVA_OPTS, KAFKA_OPTS, EXTRA_ARGS and the JVM's own
+variables become settings of the server. A setting that cannot be applied stops the start.
 
 Examples:
   oxkeeper control --config /etc/zookeeper start
@@ -96,8 +99,11 @@ pub fn main(mut words: Vec<String>) -> ExitCode {
         println!("ZooKeeper data directory is missing at {dir} fix the path or run initialize");
         return ExitCode::FAILURE;
     }
-    if matches!(verb.as_str(), "start" | "start-foreground" | "restart" | "print-cmd" | DETACHED) {
-        control.script.findings.iter().for_each(|finding| eprintln!("{finding}"));
+    // This comes before `restart` stops a server that could not be started again.
+    if matches!(verb.as_str(), "start" | "start-foreground" | "restart" | "print-cmd" | DETACHED)
+        && let Err(text) = control.flags.report()
+    {
+        return fatal(&text, start::CONFIG);
     }
     match verb.as_str() {
         "start" => control.start(),
@@ -133,12 +139,18 @@ struct Control {
     file: PathBuf,
     /// What stands in the file; nothing if it cannot be read, which the server itself tells best.
     entries: Vec<Property>,
+    /// The JVM flags for the server.
+    flags: Flags,
 }
 
 impl Control {
     fn new(script: Script, file: PathBuf) -> Control {
         let entries = read(&file);
-        Control { script, file, entries }
+        let mut flags = script.flags(&file);
+        if script.env.get("ZOO_DATADIR_AUTOCREATE_DISABLE").is_some() {
+            flags.arguments.insert(0, "-Dzookeeper.datadir.autocreate=false".to_owned());
+        }
+        Control { script, file, entries, flags }
     }
 
     fn value(&self, key: &str) -> Option<&str> {
@@ -167,11 +179,7 @@ impl Control {
     }
 
     fn server(&self) -> std::io::Result<Command> {
-        let mut words = self.script.env.properties();
-        if self.script.env.get("ZOO_DATADIR_AUTOCREATE_DISABLE").is_some() {
-            words.insert(0, "-Dzookeeper.datadir.autocreate=false".to_owned());
-        }
-        server_process::command(&self.file, &words)
+        server_process::command(&self.file, &self.flags)
     }
 
     fn start(&self) -> ExitCode {
@@ -306,7 +314,7 @@ impl Control {
         };
         println!("Client port found: {port}. Client address: {address}. Client SSL: {is_tls}.");
         let access = match is_tls {
-            true => own_access::of_server(&self.entries, &self.script.env.properties()),
+            true => own_access::of_server(&self.entries, &self.flags.properties()),
             false => Ok(Access::default()),
         };
         let access = match access {
@@ -343,8 +351,8 @@ impl Control {
             let address = self.value("clientPortAddress").unwrap_or("localhost");
             return Some((address.to_owned(), port.to_owned()));
         }
-        let myid = fs::read_to_string(Path::new(&self.data_dir()).join("myid")).ok()?;
-        let key = format!("server.{}", myid.lines().next()?.trim());
+        let myid = start::data::read_myid(Path::new(&self.data_dir())).ok()??;
+        let key = format!("server.{myid}");
         let entries = with_members(self.entries.clone());
         let line = value(&entries, &key)?;
         let client = line.split_once(';')?.1;
@@ -365,7 +373,7 @@ fn reachable(address: &str, port: &str) -> Option<HostPort> {
 }
 
 /// What stands in a configuration file; nothing if it cannot be read.
-pub(super) fn read(file: &Path) -> Vec<Property> {
+pub fn read(file: &Path) -> Vec<Property> {
     fs::read(file).ok().and_then(|text| properties::parse(&text).ok()).unwrap_or_default()
 }
 
@@ -420,7 +428,7 @@ mod tests {
     fn the_client_port_is_found_wherever_it_stands() {
         let found = |text: &str| {
             let (dir, control) = control(text);
-            fs::write(dir.path().join("myid"), "2\n").unwrap();
+            fs::write(dir.path().join("myid"), "\u{feff}2\r\n").unwrap();
             control.client_port()
         };
         let pair = |address: &str, port: &str| Some((address.to_owned(), port.to_owned()));

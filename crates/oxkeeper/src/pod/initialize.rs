@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use oxkeeper_storage::RealDisk;
 
 use super::purge::configured;
-use super::script_env::Script;
+use super::script::Script;
 
 const DATA: &str = "version-2";
 

@@ -10,21 +10,25 @@
 //! | [`metrics`] | `oxkeeper metrics` | `zookeeper-metrics`, `zkMetrics.sh` |
 //! | [`gen_config`] | `oxkeeper gen-config` | `zkGenConfig.sh` |
 //! | [`control`] | `oxkeeper control` | `zkServer.sh` |
+//! | [`kafka`] | | `zookeeper-server-start.sh`, `zookeeper-server-start` |
 //! | [`purge`] | `oxkeeper purge` | `zkCleanup.sh` |
 //! | [`initialize`] | | `zkServer-initialize.sh` |
 //!
 //! Source: `docs/spec/kubernetes.md` 3 and 4, `docs/spec/operations.md` 6.
 
 pub mod control;
-mod fatal;
+pub mod fatal;
+pub mod flags;
 pub mod gen_config;
 pub mod initialize;
+pub mod kafka;
 pub mod metrics;
 mod own_access;
 pub mod purge;
 pub mod ready;
+mod script;
 pub mod script_env;
-mod server_process;
+pub mod server_process;
 mod sh;
 pub mod start;
 mod supervise;
@@ -40,7 +44,17 @@ use crate::servers::ServersArgs;
 /// The value of an environment variable of the image. Empty means unset, and so does `tcp://…`: what
 /// Kubernetes sets for a Service whose name happens to make the same variable.
 fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().filter(|value| is_meant(value))
+    let found = process_variables().find(|(found, _)| found == name);
+    found.map(|(_, value)| value).filter(|value| is_meant(value))
+}
+
+/// Returns the variables of this process. An env file that was saved on Windows leaves a byte-order
+/// mark before its first name and a carriage return after each value; both are removed.
+fn process_variables() -> impl Iterator<Item = (String, String)> {
+    std::env::vars_os().map(|(name, value)| {
+        let name = name.to_string_lossy().trim_start_matches('\u{feff}').to_owned();
+        (name, value.to_string_lossy().trim_end_matches('\r').to_owned())
+    })
 }
 
 /// The password of the super user, if the pod has one.
@@ -50,15 +64,16 @@ pub fn super_password() -> Option<String> {
 
 /// Values of variables as the scripts of the reference see them: from the process, and from the files beside zoo.cfg.
 pub fn script_variables<const N: usize>(names: [&str; N]) -> [String; N] {
-    let env =
-        script_env::Script::begin(&mut Vec::new()).map(|script| script.env).unwrap_or_default();
+    let env = script::Script::begin(&mut Vec::new()).map(|script| script.env).unwrap_or_default();
     names.map(|name| env.get(name).unwrap_or_default())
 }
 
 /// The configuration file that zkServer.sh would find, and its words `-Dname=value` for the server.
 pub fn own_server() -> Result<(PathBuf, Vec<String>), String> {
-    let script = script_env::Script::begin(&mut Vec::new())?;
-    Ok((script.config(None), script.env.properties()))
+    let script = script::Script::begin(&mut Vec::new())?;
+    let config = script.config(None);
+    let properties = script.flags(&config).properties();
+    Ok((config, properties))
 }
 
 fn is_meant(value: &str) -> bool {

@@ -4,13 +4,14 @@ use oxkeeper_client::{Access, Scope, StoreKind, TlsSettings};
 use oxkeeper_server::properties::Property;
 
 use super::control;
-use super::script_env::Script;
+use super::script::Script;
 use crate::failure::Failure;
 
 /// For the server whose configuration zkServer.sh would find.
 pub fn read() -> Result<Access, Failure> {
     let script = Script::begin(&mut Vec::new()).map_err(Failure::new)?;
-    of_server(&control::read(&script.config(None)), &script.env.properties())
+    let config = script.config(None);
+    of_server(&control::read(&config), &script.flags(&config).properties())
 }
 
 /// For the server with these entries in its zoo.cfg, and these words `-Dname=value`.

@@ -12,7 +12,7 @@ use oxkeeper_server::properties;
 use oxkeeper_storage::RealDisk;
 use oxkeeper_storage::purge::MIN_RETAIN;
 
-use super::script_env::Script;
+use super::script::Script;
 use crate::time;
 
 const AFTER_HELP: &str = "\

@@ -8,15 +8,20 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::flags::Flags;
+
 /// Name of the program, beside this one, that gives its name to the process of the server.
 const NAME: &str = "oxkeeper-java";
 
-/// The command that runs a server with the configuration file `config`. `properties` are words
-/// `-Dname=value`.
-pub fn command(config: &Path, properties: &[String]) -> io::Result<Command> {
+/// Tells the server that a start script has dealt with the variables that hold JVM flags.
+pub const FROM_SCRIPT: &str = "OXKEEPER_FROM_SCRIPT";
+
+/// The command that runs a server with the configuration file `config` and these flags.
+pub fn command(config: &Path, flags: &Flags) -> io::Result<Command> {
     let (program, name) = program()?;
     let mut command = Command::new(program);
-    command.arg0(name).arg("server").args(properties).arg(config);
+    command.arg0(name).arg("server").args(&flags.arguments).arg(config);
+    command.envs(flags.environment.iter().cloned()).env(FROM_SCRIPT, "1");
     Ok(command)
 }
 
@@ -28,13 +33,6 @@ fn program() -> io::Result<(PathBuf, &'static str)> {
         // The name tells a program of many names to be the plain command line.
         false => Ok((this, "oxkeeper")),
     }
-}
-
-/// The words `-Dname=value` in the texts of `SERVER_JVMFLAGS` and `JVMFLAGS`, in order. What else is
-/// said to a Java machine has no meaning here.
-pub fn properties<'a>(flags: impl IntoIterator<Item = &'a str>) -> Vec<String> {
-    let words = flags.into_iter().flat_map(str::split_whitespace);
-    words.filter(|word| word.starts_with("-D") && word.len() > 2).map(str::to_owned).collect()
 }
 
 /// `command` as one line, for people.
@@ -59,12 +57,6 @@ pub fn quote(word: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_properties_reach_the_server_and_later_ones_come_later() {
-        let flags = ["-Xmx1g -Da=1  -XX:+UseG1GC", "-D", "-Da=2 -cp x"];
-        assert_eq!(properties(flags), ["-Da=1", "-Da=2"]);
-    }
 
     #[test]
     fn a_printed_command_can_be_typed_again() {

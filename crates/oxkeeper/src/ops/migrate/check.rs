@@ -11,18 +11,21 @@ use oxkeeper_server::config::ServerConfig;
 use oxkeeper_server::properties::{self, Property};
 
 use super::steps::{self, Platform};
-use super::{flags, tell, versions};
+use super::{flags, running, tell, versions};
 use crate::failure::Failure;
 use crate::ops::check::{Finding, disk, settings};
 use crate::ops::diagnosis::diagnose;
 use crate::ops::source::{CONNECTIONS, Ensemble, Source};
 use crate::ops::{AskArgs, block_on, show};
+use crate::pod::control;
+use crate::pod::flags::{Flags, Launcher};
 use crate::pod::script_env::{self, ScriptEnv};
 
 const AFTER_HELP: &str = "\
-With a zoo.cfg it reads what Apache's scripts would read: the file, its dynamic part, java.env and
-zookeeper-env.sh beside it, the JAAS file, the data directory; then it asks the members that it
-names. With servers only these are asked. Nothing is changed anywhere.
+With a zoo.cfg it reads what the start scripts would read: the file, its dynamic part, java.env,
+zookeeper-env.sh and Debian's environment beside it, the JAAS file and the data directory. If a JVM
+is running with that file, it compares the JVM's -D flags with those that it found. Then it asks the
+members that the file names. With servers only these are asked. Nothing is changed anywhere.
 
 Run it on each host, as the user that runs ZooKeeper.
 
@@ -111,21 +114,28 @@ fn client_addresses(config: &ServerConfig) -> Option<String> {
 /// The file and what stands beside it.
 fn examine_file(path: &Path) -> (Option<ServerConfig>, Vec<Finding>) {
     let mut findings = Vec::new();
-    let directory = path.parent().unwrap_or(Path::new("."));
+    let path = &std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
+    let directory = path.parent().unwrap_or(Path::new("/"));
+    // The variables of this shell are not those of the service.
     let mut env = ScriptEnv::default();
-    for said in script_env::read_files(directory, &mut env) {
+    let of_files = script_env::read_files(directory, &mut env);
+    let scripted = Flags::collect(&env, Launcher::of_service(directory, path));
+    for said in of_files.iter().chain(&scripted.findings) {
+        let text = said.text.clone();
         findings.push(match said.grave {
-            true => Finding::problem("scripts", said.text, "write it as NAME=value, one a line"),
-            false => Finding::warning("scripts", said.text, "see whether the server needs it"),
+            true => Finding::problem("scripts", text, "the server does not start with this"),
+            false => Finding::warning("scripts", text, "see whether the server needs it"),
         });
     }
-    let words: Vec<String> = ["SERVER_JVMFLAGS", "JVMFLAGS"]
-        .iter()
-        .filter_map(|name| env.get(name))
-        .flat_map(|flags| flags.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
-        .collect();
-    findings.extend(flags::judge(words.iter().map(String::as_str)));
-    let (config, found) = settings::check(path, &env.properties(), true);
+    findings.extend(flags::judge(scripted.applied.iter().map(|flag| flag.text.as_str())));
+    findings.extend(flags::sources(&scripted.applied));
+    let mut properties = scripted.properties();
+    let compared =
+        running::compare(Path::new("/proc"), path, &control::read(path), &scripted.applied);
+    findings.extend(compared.findings);
+    // The rest is judged as the server runs today.
+    properties.extend(compared.missing);
+    let (config, found) = settings::check(path, &properties, true);
     findings.extend(found);
     let Some(config) = config else { return (None, findings) };
     findings.extend(features(path));

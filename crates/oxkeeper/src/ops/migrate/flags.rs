@@ -1,8 +1,11 @@
 //! What was said to the Java machine, and what becomes of it.
 
-use crate::ops::check::Finding;
+use std::collections::BTreeMap;
 
-const OF: &str = "JVM flags";
+use crate::ops::check::Finding;
+use crate::pod::flags::{Flag, listed, property, settings};
+
+pub const OF: &str = "JVM flags";
 
 /// Beginnings of flags, what becomes of them, and what there is instead.
 const KINDS: [(&[&str], &str, Option<&str>); 5] = [
@@ -53,13 +56,42 @@ pub fn judge<'a>(words: impl IntoIterator<Item = &'a str>) -> Vec<Finding> {
     found.sort_unstable();
     let finding = |(kind, words): (usize, Vec<&str>)| {
         let (_, what, instead) = KINDS[kind];
-        let what = format!("{}: {what}", words.join(" "));
+        let what =
+            format!("{}: {what}", words.into_iter().map(shown).collect::<Vec<_>>().join(" "));
         match instead {
             Some(instead) => Finding::warning(OF, what, instead),
             None => Finding::ok(OF, what),
         }
     };
     found.into_iter().map(finding).collect()
+}
+
+/// Returns a flag without the value of a property or the options of an agent, which may be secrets.
+fn shown(word: &str) -> &str {
+    match word.starts_with("-X") {
+        true => word,
+        false => word.split('=').next().unwrap_or(word),
+    }
+}
+
+/// Says where the settings among `flags` come from, and which flags of Java's security are lost.
+pub fn sources(flags: &[Flag]) -> Vec<Finding> {
+    let mut by_origin: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (name, (flag, _)) in settings(flags) {
+        by_origin.entry(&flag.origin).or_default().push(name);
+    }
+    let applied = by_origin.into_iter().map(|(origin, names)| {
+        Finding::ok(OF, format!("`oxkeeper control` applies from {origin}: {}", listed(names)))
+    });
+    applied.chain(of_java_security(flags)).collect()
+}
+
+/// Returns a warning if `flags` configure Java's own security providers.
+pub fn of_java_security(flags: &[Flag]) -> Option<Finding> {
+    let names = flags.iter().filter_map(|flag| Some(property::split(&flag.text)?.0));
+    let names = listed(names.filter(|name| property::is_of_java_security(name)));
+    let what = format!("{names}: configure Java's own security providers, and are not applied");
+    (!names.is_empty()).then(|| Finding::warning(OF, what, "use the ssl.* settings instead"))
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! | module | what it does |
 //! |---|---|
-//! | `check`, `flags`, `versions` | what is there now, and what to change first |
+//! | `check`, `flags`, `running`, `versions` | what is there now, and what to change first |
 //! | `plan`, `steps` | the order and the commands |
 //! | `verify` | after each step: is all as before? |
 //! | `compare`, `trees` | in what two trees differ |
@@ -15,6 +15,7 @@ mod compare;
 mod flags;
 mod import;
 mod plan;
+mod running;
 mod steps;
 mod trees;
 mod verify;

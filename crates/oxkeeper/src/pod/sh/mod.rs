@@ -1,12 +1,14 @@
-//! What a shell would do with a file of variables, as far as that can be known without being one.
+//! Parses a shell file that sets variables, such as `java.env`, without running a shell.
 //!
-//! Applied are assignments that stand alone. Whatever else is there is passed over as a whole: a
-//! block, a condition, a command, another file. So nothing takes effect that a shell might not do;
-//! and whoever reads the outcome is told what was passed over. The ready-made parsers of shells bring
-//! dozens of packages with them, or a license that does not fit.
+//! Assignments, `source`, and `if`, `&&` and `||` with `test` conditions are understood. Of any
+//! other construct the parser reports the assignments that it may perform, so that the caller knows
+//! which values are in doubt. The ready-made shell parsers bring dozens of packages with them, or a
+//! license that does not fit.
 
+mod conditions;
 mod tokens;
 
+pub use conditions::{Argument, holds};
 pub use tokens::{Otherwise, Piece};
 use tokens::{Token, Tokens, Trouble, Word, name};
 
@@ -24,14 +26,24 @@ pub struct Statement<'a> {
 /// What a statement does.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Variables are set, one after the other.
-    Assign(Vec<Assignment>),
+    /// Sets variables, one after the other, and exports the variables with the given names.
+    Assign(Vec<Assignment>, Vec<String>),
     /// `: "${NAME:=value}"`: words are expanded, for what that does.
     Expand(Vec<Piece>),
     /// Variables are unset.
     Unset(Vec<String>),
-    /// Passed over.
-    Skipped,
+    /// `source` or `.`: reads the file with this path.
+    Source(Vec<Piece>),
+    /// `test`, `[` or `[[`, with the arguments between the brackets.
+    Test(Vec<Argument>),
+    /// Does nothing and fails, as `false` does.
+    Fail,
+    /// `if`, `&&`, `||` or `!`.
+    If { condition: Box<Effect>, then: Vec<Effect>, otherwise: Vec<Effect> },
+    /// A command or block that only a shell can run. It may or may not have the listed effects.
+    Skipped(Vec<Effect>),
+    /// `eval`, which may set any variable.
+    Eval,
     /// A shell does not read on.
     Ends,
     /// The rest of the file cannot be read, for this reason.
@@ -78,19 +90,23 @@ fn statement<'a>(
     text: &'a str,
 ) -> Result<Option<(&'a str, Option<Effect>)>, Trouble> {
     let begin = tokens.at;
-    let (mut words, mut operators, mut any) = (Vec::new(), false, false);
+    let (mut seen, mut any) = (Vec::new(), false);
     let mut blocks = Blocks { command: true, ..Blocks::default() };
     let mut end = begin;
     while let Some(token) = tokens.next()? {
         any = true;
         if blocks.open.is_empty() && !blocks.wants_more {
             match token {
-                Token::Operator(";" | "&") if words.is_empty() && !operators => {
+                Token::Operator(";" | "&") if seen.is_empty() => {
                     return Err(Trouble("there is no command to end"));
                 }
+                // The body of a function may begin on the next line.
+                Token::Newline
+                    if seen.ends_with(&[Token::Operator("("), Token::Operator(")")])
+                        && defines_function(&text[begin..]) => {}
                 Token::Newline | Token::Operator(";") => break,
                 Token::Operator("&") => {
-                    operators = true;
+                    seen.push(token);
                     end = tokens.at;
                     break;
                 }
@@ -101,26 +117,54 @@ fn statement<'a>(
         if token != Token::Newline {
             end = tokens.at;
         }
-        match token {
-            Token::Word(word) => words.push(word),
-            Token::Operator(_) => operators = true,
-            Token::Newline => {}
-        }
+        seen.push(token);
     }
     if !blocks.open.is_empty() {
         return Err(Trouble("a block is not closed"));
     }
     let source = &text[begin..end];
-    let skipped = operators || blocks.seen;
-    if skipped && words.iter().any(|word| ends(word.raw)) && !defines_function(source) {
-        return Err(Trouble("a shell may not read on behind it"));
-    }
-    let effect = match () {
-        () if skipped => Some(Effect::Skipped),
-        () if words.is_empty() => None,
-        () => Some(effect(words)),
-    };
+    let effect = (!seen.is_empty()).then(|| {
+        conditions::parse(&seen).unwrap_or_else(|| {
+            let mut effects = possible_effects(&seen);
+            if defines_function(source) {
+                effects.retain(|effect| *effect != Effect::Ends);
+            }
+            Effect::Skipped(effects)
+        })
+    });
     Ok(any.then_some((source, effect)))
+}
+
+/// Lists the effects of the simple commands in a block that is not understood as a whole.
+fn possible_effects(tokens: &[Token<'_>]) -> Vec<Effect> {
+    const RESERVED: [&str; 9] = ["if", "then", "elif", "else", "while", "until", "do", "{", "!"];
+    let mut effects = Vec::new();
+    for command in tokens.split_inclusive(|token| token.word().is_none()) {
+        let words = command.iter().filter_map(Token::word);
+        let mut words: Vec<_> = words.skip_while(|word| RESERVED.contains(&word.raw)).collect();
+        if words.first().is_some_and(|word| word.raw == "function") {
+            words.drain(..words.len().min(3));
+        }
+        match (words.last(), command.last()) {
+            // `NAME=(…)` assigns an array.
+            (Some(Word { assigns: Some((name, _)), .. }), Some(Token::Operator("("))) => {
+                effects.push(unknown_values([*name]));
+            }
+            (Some(_), _) => effects.push(effect(&words)),
+            (None, _) => {}
+        }
+    }
+    effects
+}
+
+/// Returns the effect of a command that gives these variables values which only a shell knows.
+fn unknown_values<'a>(names: impl IntoIterator<Item = &'a str>) -> Effect {
+    let assignment = |name: &str| Assignment {
+        name: name.to_owned(),
+        append: false,
+        value: vec![Piece::Unknown],
+    };
+    Effect::Assign(names.into_iter().map(assignment).collect(), Vec::new())
 }
 
 /// Does this command end the reading of the file?
@@ -128,38 +172,57 @@ fn ends(command: &str) -> bool {
     matches!(command, "return" | "exit" | "exec")
 }
 
-/// What stands in a function happens when it is called; calls are passed over.
+/// Does the statement define a function? A `return` in one does not end the file.
 fn defines_function(source: &str) -> bool {
     let first = name(source);
     first == "function" || !first.is_empty() && source[first.len()..].trim_start().starts_with('(')
 }
 
-/// The effect of a command that is words alone.
-fn effect(words: Vec<Word<'_>>) -> Effect {
-    let first = words[0].raw;
-    let assignments = |words: Vec<Word<'_>>| {
-        let assigned = words.into_iter().filter_map(|word| {
-            let (name, append) = word.assigns?;
-            Some(Assignment { name: name.to_owned(), append, value: word.pieces })
-        });
-        Effect::Assign(assigned.collect())
+/// Returns the effect of a simple command: one that has words and no operators.
+fn effect(words: &[&Word<'_>]) -> Effect {
+    let Some((first, rest)) = words.split_first() else { return Effect::Skipped(Vec::new()) };
+    let assignment = |word: &&Word<'_>| {
+        let (name, append) = word.assigns?;
+        Some(Assignment { name: name.to_owned(), append, value: word.pieces.clone() })
     };
-    let is_name = |word: &Word<'_>| !word.raw.is_empty() && name(word.raw) == word.raw;
-    match first {
-        _ if words.iter().all(|word| word.assigns.is_some()) => assignments(words),
-        "export" | "readonly"
-            if words[1..].iter().all(|word| word.assigns.is_some() || is_name(word)) =>
-        {
-            assignments(words)
+    let assignments = || words.iter().filter_map(assignment).collect();
+    let is_name = |word: &&&Word<'_>| !word.raw.is_empty() && name(word.raw) == word.raw;
+    let names = || rest.iter().filter(is_name).map(|word| word.raw);
+    let declares_only =
+        rest.iter().all(|word| word.assigns.is_some() || is_name(&word) || word.raw == "-x");
+    match (first.raw, rest) {
+        _ if words.iter().all(|word| word.assigns.is_some()) => {
+            Effect::Assign(assignments(), Vec::new())
         }
-        ":" | "true" => {
-            Effect::Expand(words.into_iter().skip(1).flat_map(|word| word.pieces).collect())
+        ("export" | "readonly" | "declare" | "typeset", _) if declares_only => {
+            let exports = first.raw == "export" || rest.iter().any(|word| word.raw == "-x");
+            let assigned = rest.iter().filter_map(|word| Some(word.assigns?.0));
+            let exported = assigned.chain(names()).filter(|_| exports).map(str::to_owned);
+            Effect::Assign(assignments(), exported.collect())
         }
-        "unset" if words[1..].iter().all(is_name) => {
-            Effect::Unset(words[1..].iter().map(|word| word.raw.to_owned()).collect())
+        // `export $(cat file)` and `export "NAME=value"` assign whatever their words expand to.
+        ("export" | "readonly" | "declare" | "typeset" | "eval", _) => Effect::Eval,
+        (":" | "true", _) => {
+            Effect::Expand(rest.iter().flat_map(|word| word.pieces.clone()).collect())
         }
-        first if ends(first) => Effect::Ends,
-        _ => Effect::Skipped,
+        ("false", _) => Effect::Fail,
+        ("unset", _) => Effect::Unset(names().map(str::to_owned).collect()),
+        ("." | "source", [file, ..]) => Effect::Source(file.pieces.clone()),
+        ("for" | "select", _) => Effect::Skipped(vec![unknown_values(names().take(1))]),
+        ("read" | "mapfile", _) => Effect::Skipped(vec![unknown_values(names())]),
+        (command, _) if ends(command) => Effect::Ends,
+        // `NAME=-Da -Db` without quotes is one value to systemd, and a failing command to a shell.
+        (_, [second, ..]) if first.assigns.is_some() && second.raw.starts_with('-') => {
+            let joined = assignment(first).map(|mut joined| {
+                for word in rest {
+                    joined.value.push(Piece::Text(" ".to_owned()));
+                    joined.value.extend(word.pieces.iter().cloned());
+                }
+                joined
+            });
+            Effect::Skipped(vec![Effect::Assign(joined.into_iter().collect(), Vec::new())])
+        }
+        _ => conditions::test(words).unwrap_or(Effect::Skipped(Vec::new())),
     }
 }
 
@@ -168,8 +231,6 @@ fn effect(words: Vec<Word<'_>>) -> Effect {
 struct Blocks {
     /// What closes them, innermost last.
     open: Vec<&'static str>,
-    /// There was one.
-    seen: bool,
     /// A command begins here, so the next word may be a reserved one.
     command: bool,
     /// The next word is the name of a function.
@@ -198,7 +259,6 @@ impl Blocks {
 
     fn push(&mut self, end: &'static str) {
         self.open.push(end);
-        self.seen = true;
     }
 
     fn close(&mut self, end: &str) -> Result<(), Trouble> {
@@ -243,10 +303,7 @@ impl Blocks {
             "{" => self.push("}"),
             "fi" | "done" | "esac" | "}" => return self.close(word.raw),
             "then" | "else" | "elif" | "do" | "!" => {}
-            "function" => {
-                self.function = true;
-                self.seen = true;
-            }
+            "function" => self.function = true,
             _ => return Ok(()),
         }
         self.command = true;

@@ -54,6 +54,16 @@ pub enum Token<'a> {
     Newline,
 }
 
+impl<'a> Token<'a> {
+    /// Returns the word, if the token is one.
+    pub fn word(&self) -> Option<&Word<'a>> {
+        match self {
+            Token::Word(word) => Some(word),
+            Token::Operator(_) | Token::Newline => None,
+        }
+    }
+}
+
 /// Why the script cannot be read on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Trouble(pub &'static str);

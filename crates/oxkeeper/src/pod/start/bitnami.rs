@@ -1,8 +1,9 @@
 //! The environment of Bitnami's image and of its chart: variables, directories, user.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use super::container::{Entry, Layout, Number, Variables, line};
+use super::container::{Entry, Layout, Number, line};
+use super::variables::Variables;
 
 const KEYS: &[Entry] = &[
     ("ZOO_DATA_LOG_DIR", "dataLogDir", ""),
@@ -34,7 +35,7 @@ const PARTS: &[(&str, &[Entry])] = &[
         "ZOO_ENABLE_ADMIN_SERVER",
         &[
             ("ZOO_ADMIN_SERVER_PORT_NUMBER", "admin.serverPort", "8080"),
-            ("ZOO_ADMIN_SERVER_ADDRESS", "admin.serverAddress", ""),
+            ("ZOO_ADMIN_SERVER_ADDRESS", "admin.serverAddress", "127.0.0.1"),
         ],
     ),
     (
@@ -49,7 +50,7 @@ const PARTS: &[(&str, &[Entry])] = &[
         ],
     ),
     (
-        "ZOO_TLS_CLIENT_ENABLE",
+        CLIENT_TLS,
         &[
             ("ZOO_TLS_PORT_NUMBER", "secureClientPort", "3181"),
             ("ZOO_TLS_CLIENT_AUTH", "ssl.clientAuth", "need"),
@@ -87,47 +88,79 @@ const PARTS: &[(&str, &[Entry])] = &[
 /// Protection that a zoo.cfg somebody else wrote must have as well: variable and key.
 const DEMANDS: [(&str, &str); 3] = [
     (QUORUM_AUTH, "quorum.auth.enableSasl"),
-    ("ZOO_TLS_CLIENT_ENABLE", "secureClientPort"),
+    (CLIENT_TLS, "secureClientPort"),
     ("ZOO_TLS_QUORUM_ENABLE", "sslQuorum"),
 ];
 
 const AUTH: &str = "ZOO_ENABLE_AUTH";
 const QUORUM_AUTH: &str = "ZOO_ENABLE_QUORUM_AUTH";
-const ANYBODY: &str = "ALLOW_ANONYMOUS_LOGIN";
+const CLIENT_TLS: &str = "ZOO_TLS_CLIENT_ENABLE";
+/// The variable that permits a start without authentication, in the current image and in older ones.
+const ANYBODY: [&str; 2] = ["ALLOW_EMPTY_PASSWORD", "ALLOW_ANONYMOUS_LOGIN"];
+
+/// Variables that no table above names.
+const OTHERS: [&str; 5] = [AUTH, "ZOO_SERVER_ID", "ZOO_SERVERS", "ZOO_FIPS_MODE", "ZOO_LOG_LEVEL"];
 
 /// Begin of the variables that name a key of zoo.cfg, with `_` for each dot.
 const ANY_KEY: &str = "ZOO_CFG_";
 
 const DATA_DIR: &str = "/bitnami/zookeeper/data";
-const CONF_DIR: &str = "/opt/bitnami/zookeeper/conf";
+/// The directory of the configuration.
+pub const CONF_DIR: &str = "/opt/bitnami/zookeeper/conf";
 
-/// Where this image has its configuration and its data.
-pub const PLACES: [&str; 3] = [
-    "/opt/bitnami/zookeeper/conf/zoo.cfg",
-    "/bitnami/zookeeper/data/myid",
-    "/bitnami/zookeeper/data/version-2",
-];
+/// Does the image read this variable?
+pub fn reads(name: &str) -> bool {
+    let name = name.strip_suffix("_FILE").filter(|name| !name.ends_with("STORE")).unwrap_or(name);
+    let in_table = |keys: &[Entry]| keys.iter().any(|(known, ..)| *known == name);
+    in_table(KEYS)
+        || PARTS.iter().any(|(switch, keys)| *switch == name || in_table(keys))
+        || SWITCHES.iter().any(|(switch, _)| *switch == name)
+        || ANYBODY.contains(&name)
+        || OTHERS.contains(&name)
+        || name.starts_with(ANY_KEY) && name != "ZOO_CFG_EXTRA"
+}
 
-/// Is a variable set that only this image knows? It does not start without one of the first two.
+/// Is a variable set that only this image knows, and that its containers usually have?
 pub fn is_meant(variables: &Variables) -> bool {
-    [ANYBODY, AUTH, "ZOO_SERVER_ID"].iter().any(|name| variables.has(name))
+    let is_set = |name: &&str| variables.has(name) || variables.has(&format!("{name}_FILE"));
+    ANYBODY.iter().chain(&[AUTH, "ZOO_SERVER_ID"]).any(is_set)
+}
+
+/// Do the variables name several servers in the syntax of this image?
+pub fn names_members(variables: &Variables) -> bool {
+    let list = variables.get("ZOO_SERVERS").filter(|list| !list.contains('='));
+    list.is_some_and(|list| self::list(list).count() > 1) || variables.has("ZOO_SERVERS_FILE")
+}
+
+/// Do the variables ask for TLS or for authentication?
+pub fn asks_for_protection(variables: &Variables) -> bool {
+    variables.is_on(AUTH) || DEMANDS.iter().any(|(name, _)| variables.is_on(name))
+}
+
+/// Returns the directory of snapshots, and that of transaction logs if it is another one.
+pub fn directories(variables: &Variables) -> (&str, Option<&str>) {
+    let log_dir = variables.get("ZOO_CFG_dataLogDir").or(variables.get("ZOO_DATA_LOG_DIR"));
+    (variables.get("ZOO_CFG_dataDir").unwrap_or(DATA_DIR), log_dir)
 }
 
 /// The server that these variables describe.
 pub fn layout(variables: &Variables) -> Result<Layout, String> {
     let variables = &variables.with_files()?;
     let is_on = |name: &str| variables.is_on(name);
-    if !is_on(AUTH) && !is_on(ANYBODY) {
+    if !is_on(AUTH) && !ANYBODY.into_iter().any(is_on) {
         return Err(format!(
-            "nobody said who may connect: {ANYBODY}=yes lets everybody in, {AUTH}=yes only the users in \
-             ZOO_SERVER_USERS"
+            "the container was made for Bitnami's image, which needs to know who may connect. Set \
+             {}=yes or {}=yes to let everybody in, or {AUTH}=yes for the users in ZOO_SERVER_USERS",
+            ANYBODY[0], ANYBODY[1]
         ));
     }
+    // With TLS for clients, the image closes the plaintext port.
+    let is_closed = |key: &str| key == "clientPort" && is_on(CLIENT_TLS);
     let mut zoo_cfg = line("dataDir", DATA_DIR);
     let mut add = |keys: &[Entry]| {
         for (name, key, default) in keys {
             let value = variables.get(name).unwrap_or(default);
-            if !value.is_empty() {
+            if !value.is_empty() && !is_closed(key) {
                 zoo_cfg.push_str(&line(key, value));
             }
         }
@@ -145,24 +178,38 @@ pub fn layout(variables: &Variables) -> Result<Layout, String> {
     let servers = servers(variables.get("ZOO_SERVERS").unwrap_or_default())?;
     if let [_, _, ..] = &servers[..] {
         let port = variables.get("ZOO_PORT_NUMBER").unwrap_or("2181");
+        let clients = if is_on(CLIENT_TLS) { String::new() } else { format!(";{port}") };
         for Server { id, address } in &servers {
-            zoo_cfg.push_str(&line(&format!("server.{id}"), &format!("{address};{port}")));
+            zoo_cfg.push_str(&line(&format!("server.{id}"), &format!("{address}{clients}")));
         }
     }
     // The last one of a key counts.
     for (name, value) in variables.beginning_with(ANY_KEY) {
         zoo_cfg.push_str(&line(&name.replace('_', "."), value));
     }
+    let config = Path::new(CONF_DIR).join("zoo.cfg");
+    let closes_port = is_on(CLIENT_TLS) && !variables.has("ZOO_CFG_clientPort") && !config.exists();
+    let warning = closes_port.then(|| {
+        format!(
+            "the plaintext client port is closed, because {CLIENT_TLS} is set. To keep it open for \
+             clients without TLS, set ZOO_CFG_clientPort=2181"
+        )
+    });
+    let (data_dir, data_log_dir) = directories(variables);
     Ok(Layout {
         user: 1001,
         conf_dir: CONF_DIR.into(),
-        data_dir: DATA_DIR.into(),
-        data_log_dir: variables.get("ZOO_DATA_LOG_DIR").map(PathBuf::from),
+        config,
+        jvm_flags: variables.get("JVMFLAGS").map(str::to_owned),
+        warnings: warning.into_iter().collect(),
+        data_dir: data_dir.into(),
+        data_log_dir: data_log_dir.map(PathBuf::from),
         myid: Number::of(variables, "ZOO_SERVER_ID"),
         zoo_cfg,
         properties: properties(variables),
         jaas: jaas(variables)?,
         demands: DEMANDS.into_iter().filter(|(name, _)| is_on(name)).collect(),
+        ..Layout::default()
     })
 }
 
@@ -382,13 +429,34 @@ mod tests {
     fn a_secret_can_be_in_a_file_and_one_that_cannot_be_read_stops_the_start() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("passwords");
-        std::fs::write(&path, "secret\n").unwrap();
+        std::fs::write(&path, "\u{feff}secret\r\n\r\n").unwrap();
         let file = path.to_str().unwrap();
         let auth =
             [(AUTH, "yes"), ("ZOO_SERVER_USERS", "ann"), ("ZOO_SERVER_PASSWORDS_FILE", file)];
         assert!(with(&auth).unwrap().jaas.unwrap().contains("user_ann=\"secret\";"));
         std::fs::remove_file(&path).unwrap();
         assert!(with(&auth).unwrap_err().contains("ZOO_SERVER_PASSWORDS_FILE"));
+    }
+
+    #[test]
+    fn either_name_of_the_variable_lets_everybody_in() {
+        for name in ANYBODY {
+            assert!(layout(&Variables::of(&[(name, "yes")])).is_ok(), "{name}");
+            assert!(layout(&Variables::of(&[(name, "no")])).is_err(), "{name}");
+        }
+    }
+
+    #[test]
+    fn tls_closes_the_plaintext_port_and_the_admin_server_listens_on_loopback() {
+        let asked = [(CLIENT_TLS, "true"), ("ZOO_ENABLE_ADMIN_SERVER", "yes")];
+        let found = with(&asked).unwrap();
+        assert!(!found.zoo_cfg.contains("2181"), "{}", found.zoo_cfg);
+        assert!(found.zoo_cfg.contains("admin.serverAddress=127.0.0.1\n"), "{}", found.zoo_cfg);
+        assert!(found.warnings[0].contains("ZOO_CFG_clientPort"));
+        let opened = [("ZOO_CFG_clientPort", "2181"), ("ZOO_ADMIN_SERVER_ADDRESS", "0.0.0.0")];
+        let found = with(&[asked, opened].concat()).unwrap();
+        assert!(found.zoo_cfg.contains("\nclientPort=2181\n") && found.warnings.is_empty());
+        assert!(found.zoo_cfg.contains("admin.serverAddress=0.0.0.0\n"));
     }
 
     #[test]

@@ -1,9 +1,9 @@
-//! A container that was made for another image: which one that was, and its server in our hands.
+//! Runs the server of a container that was made for another image.
 //!
-//! Each such environment is a module that turns variables into a [`Layout`]. What is done with it is the same for
-//! all: directories, `myid`, zoo.cfg if there is none, the server. Source: `docs/spec/kubernetes.md` 4.4.
+//! [`super::detect`] finds out which image that was. Each image has a module that turns its variables
+//! into a [`Layout`]. The rest is the same for all: directories, `myid`, a configuration if there is
+//! none, and the server. Source: `docs/spec/kubernetes.md` 4.4.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::os::unix::fs::{MetadataExt, lchown};
@@ -11,87 +11,29 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
+use oxkeeper_security::secret::is_secret;
 use oxkeeper_server::properties::{self, Property};
 use rustix::fs::{Access, Mode, access};
 use rustix::process::{geteuid, umask};
 
+use super::detect::{Container, Kind, OWN_CONFIG};
 use super::files::{self, Kept};
 use super::identity::Host;
-use super::{DATA_DIR, bitnami, command, fallbacks, official, options, supervised};
+use super::variables::Variables;
+use super::{CONFIG, DATA_DIR, bitnami, command, confluent, data, fallbacks, official, supervised};
 use crate::pod::control;
 use crate::pod::fatal::fatal;
-
-/// The configuration of this image, where somebody may have mounted one.
-const OWN_CONF: &str = "/opt/zookeeper/conf/zoo.cfg";
-/// The volume of this image.
-const OWN_VOLUME: &str = "/var/lib/zookeeper";
-/// There in the image that takes the place of others, and nowhere else.
-const OTHERS_CONF: &str = "/conf";
+use crate::pod::flags::Launcher;
+use crate::pod::script_env::ScriptEnv;
 
 const JAAS: &str = "zoo_jaas.conf";
-
-/// The variables of a container that are meant: see [`crate::pod`].
-#[derive(Clone, Debug, Default)]
-pub struct Variables(BTreeMap<String, String>);
-
-impl Variables {
-    fn of_process() -> Variables {
-        let texts = std::env::vars_os().filter_map(|(name, value)| {
-            Some((name.into_string().ok()?, value.into_string().ok()?))
-        });
-        Variables(texts.filter(|(_, value)| crate::pod::is_meant(value)).collect())
-    }
-
-    #[cfg(test)]
-    pub fn of(pairs: &[(&str, &str)]) -> Variables {
-        Variables(pairs.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect())
-    }
-
-    pub fn get(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str)
-    }
-
-    pub fn has(&self, name: &str) -> bool {
-        self.0.contains_key(name)
-    }
-
-    /// Does a variable say yes?
-    pub fn is_on(&self, name: &str) -> bool {
-        let yes = |value: &str| ["yes", "true", "1"].iter().any(|y| value.eq_ignore_ascii_case(y));
-        self.get(name).is_some_and(yes)
-    }
-
-    /// Rests of names and values.
-    pub fn beginning_with<'a>(
-        &'a self,
-        begin: &'a str,
-    ) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.0
-            .iter()
-            .filter_map(move |(name, value)| Some((name.strip_prefix(begin)?, value.as_str())))
-    }
-
-    /// With the content of the file that `ZOO_…_FILE` names as the value of `ZOO_…`.
-    pub fn with_files(&self) -> Result<Variables, String> {
-        let mut all = self.clone();
-        for (name, path) in &self.0 {
-            // A key store has a variable of this kind, and is no text.
-            let short = name.strip_suffix("_FILE").filter(|name| !name.ends_with("STORE"));
-            let Some(short) = short.filter(|name| name.starts_with("ZOO_")) else { continue };
-            let text =
-                fs::read_to_string(path).map_err(|error| format!("{name}: {path}: {error}"))?;
-            all.0.insert(short.to_owned(), text.trim_end_matches('\n').to_owned());
-        }
-        Ok(all)
-    }
-}
 
 /// Variable, key of zoo.cfg, and what counts without the variable; empty: no line.
 pub type Entry = (&'static str, &'static str, &'static str);
 
 /// One line of zoo.cfg.
 pub fn line(key: &str, value: &str) -> String {
-    format!("{key}={}\n", files::escape(value))
+    format!("{key}={}\n", properties::escape(value))
 }
 
 /// A server as another image would run it.
@@ -99,7 +41,14 @@ pub fn line(key: &str, value: &str) -> String {
 pub struct Layout {
     /// To whom the directories belong there.
     pub user: u32,
+    /// The directory into which files are generated.
     pub conf_dir: PathBuf,
+    /// The configuration file that counts instead of `zoo_cfg` if it exists.
+    pub config: PathBuf,
+    /// The start script of the image, which decides the variables with JVM flags.
+    pub launcher: Launcher,
+    /// The value of `JVMFLAGS`, if a file holds it.
+    pub jvm_flags: Option<String>,
     pub data_dir: PathBuf,
     pub data_log_dir: Option<PathBuf>,
     pub myid: Number,
@@ -111,6 +60,8 @@ pub struct Layout {
     pub jaas: Option<String>,
     /// Variables that ask for protection, each with the key that a zoo.cfg which is there must have for it.
     pub demands: Vec<(&'static str, &'static str)>,
+    /// What to tell the operator at the start.
+    pub warnings: Vec<String>,
 }
 
 /// The number of a server, for a directory that has no `myid`.
@@ -120,16 +71,30 @@ pub struct Number {
     pub variable: &'static str,
     /// What it says. Without it the host's name tells.
     pub asked: Option<String>,
+    /// The image overwrites `myid`, so a file with another id stops the start instead of counting.
+    pub must_agree: bool,
 }
 
 impl Number {
     pub fn of(variables: &Variables, variable: &'static str) -> Number {
-        Number { variable, asked: variables.get(variable).map(str::to_owned) }
+        let asked = variables.get(variable).map(|id| id.trim().to_owned());
+        Number { variable, asked, must_agree: false }
+    }
+
+    /// Returns the id that the variable asks for.
+    fn asked(&self, here: &Host) -> Result<Option<String>, String> {
+        // Confluent's chart sets the name of the pod, and computes the id in a shell command.
+        let Some(asked) = self.asked.as_ref().filter(|asked| **asked != here.name) else {
+            return Ok(None);
+        };
+        let id = asked.parse::<i64>();
+        let id = id.map_err(|_| format!("{}: {asked:?} is not a server id", self.variable))?;
+        Ok(Some(id.to_string()))
     }
 
     /// For the host `here`, with this configuration.
     fn found(&self, entries: &[Property], here: &Host) -> Result<String, String> {
-        self.asked.clone().or_else(|| here.server_among(entries)).ok_or_else(|| {
+        self.asked(here)?.or_else(|| here.server_among(entries)).ok_or_else(|| {
             format!(
                 "the configuration does not tell which server this is: not exactly one of them is called '{}'. Set {}",
                 here.name, self.variable
@@ -138,111 +103,81 @@ impl Number {
     }
 }
 
-/// For whom a container was made.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
-    /// For `start-zookeeper`.
-    Pod,
-    /// For a server with [`OWN_CONF`].
-    Own,
-    Official,
-    Bitnami,
-}
-
-/// What is told of a container.
-struct Given {
-    variables: Variables,
-    /// `/`, but for tests.
-    root: PathBuf,
-    /// Text of `/proc/self/mountinfo`.
-    mounts: String,
-}
-
-impl Given {
-    fn this() -> Given {
-        let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
-        Given { variables: Variables::of_process(), root: "/".into(), mounts }
-    }
-
-    fn at(&self, path: &str) -> PathBuf {
-        self.root.join(path.trim_start_matches('/'))
-    }
-
-    fn has(&self, paths: &[&str]) -> bool {
-        paths.iter().any(|path| self.at(path).exists())
-    }
-
-    /// Is something mounted at this path, or below?
-    fn is_mounted(&self, path: &str) -> bool {
-        let places = self.mounts.lines().filter_map(|line| line.split(' ').nth(4));
-        places.into_iter().any(|place| Path::new(place).starts_with(path))
-    }
-
-    /// Variables tell more than files, and files more than mounts.
-    fn kind(&self) -> Kind {
-        let own = fs::read_to_string(self.at(OWN_CONF)).ok();
-        let generated = own.as_ref().is_some_and(|text| text.starts_with(files::GENERATED));
-        let is_pod = || {
-            let mut names = options::variables().chain(["ZK_ENSEMBLE"]);
-            names.any(|name| self.variables.has(name))
-        };
-        match () {
-            () if !self.has(&[OTHERS_CONF]) => Kind::Pod,
-            () if own.is_some() && !generated => Kind::Own,
-            () if bitnami::is_meant(&self.variables) => Kind::Bitnami,
-            () if official::is_meant(&self.variables) => Kind::Official,
-            () if is_pod() || generated => Kind::Pod,
-            () if self.has(&bitnami::PLACES) => Kind::Bitnami,
-            () if self.has(&official::PLACES) => Kind::Official,
-            () if self.is_mounted(OWN_VOLUME) => Kind::Pod,
-            () => Kind::Official,
+/// Returns the layout of an image other than this one.
+fn layout(container: &Container, kind: Kind) -> Option<Result<Layout, String>> {
+    let variables = &container.variables;
+    let layout = match kind {
+        Kind::Pod | Kind::Own => return None,
+        Kind::Official => Ok(official::layout(variables)),
+        Kind::Bitnami => bitnami::layout(variables),
+        Kind::Confluent => {
+            confluent::layout(variables, container.is_written_by_user(confluent::CONFIG))
         }
-    }
-
-    fn layout(&self, kind: Kind) -> Option<Result<Layout, String>> {
-        match kind {
-            Kind::Pod | Kind::Own => None,
-            Kind::Official => Some(Ok(official::layout(&self.variables))),
-            Kind::Bitnami => Some(bitnami::layout(&self.variables)),
-        }
-    }
+    };
+    Some(layout.and_then(|mut layout| {
+        layout.warnings.extend(container.warnings(kind)?);
+        Ok(layout)
+    }))
 }
 
 /// `oxkeeper start` without a word: runs the server that this container was made for.
 pub fn main() -> ExitCode {
-    let given = Given::this();
-    let kind = given.kind();
-    match given.layout(kind) {
-        Some(layout) => start(layout),
-        None if kind == Kind::Own => supervised(|| {
-            let kept = Kept::at(OWN_CONF.into());
-            command(kept, &[]).map_err(|error| (format!("cannot run the server: {error}"), 1))
-        }),
-        None => super::main(&[]),
+    let container = Container::this();
+    match container.kind() {
+        Ok(kind) => run(&container, kind),
+        Err(text) => fatal(&text, DATA_DIR),
     }
+}
+
+/// `/etc/confluent/docker/run`: runs the server of Confluent's image, unless the data is elsewhere.
+pub fn as_confluent() -> ExitCode {
+    let container = Container::this();
+    match container.kind_called_as(Kind::Confluent) {
+        Ok(kind) => run(&container, kind),
+        Err(text) => fatal(&text, DATA_DIR),
+    }
+}
+
+fn run(container: &Container, kind: Kind) -> ExitCode {
+    if let Some(layout) = layout(container, kind) {
+        return start(layout, &container.variables);
+    }
+    if kind == Kind::Own {
+        let env = ScriptEnv::of_process();
+        return supervised(|| command(Kept::at(OWN_CONFIG.into()), env, Launcher::Pod, &[]));
+    }
+    container.warnings(kind).iter().flatten().for_each(|warning| eprintln!("warning: {warning}"));
+    let log_dir = container.nested_log_dir().map(|dir| format!("--data_log_dir={}", dir.display()));
+    super::main(log_dir.as_slice())
 }
 
 /// `zkServer.sh start-foreground` in a container of another image. `None`: it has the configuration `file`, or is
 /// no such container.
 pub fn in_place_of(file: &Path) -> Option<ExitCode> {
-    let given = Given::this();
-    let layout = given.layout(given.kind())?;
+    let container = Some(Container::this()).filter(Container::replaces_others)?;
+    let layout = match container.kind() {
+        Ok(kind) => layout(&container, kind)?,
+        Err(text) => return Some(fatal(&text, DATA_DIR)),
+    };
+    // The script was pointed to a file of its own. The file of another image is left to `kind`.
+    let is_other = |layout: &Layout| {
+        file.exists() && file.parent() != Some(&layout.conf_dir) && !container.is_image_config(file)
+    };
     // What cannot be honoured is told, whatever is there.
-    let is_other = |layout: &Layout| file.exists() && file.parent() != Some(&layout.conf_dir);
     match layout.as_ref().is_ok_and(is_other) {
         true => None,
-        false => Some(start(layout)),
+        false => Some(start(layout, &container.variables)),
     }
 }
 
-fn start(layout: Result<Layout, String>) -> ExitCode {
+fn start(layout: Result<Layout, String>, variables: &Variables) -> ExitCode {
     let layout = match layout {
         Ok(layout) => layout,
         Err(text) => return fatal(&text, 1),
     };
     match geteuid().is_root() {
         true => step_down(&layout),
-        false => supervised(|| prepare(&layout)),
+        false => supervised(|| prepare(&layout, variables)),
     }
 }
 
@@ -289,16 +224,20 @@ impl Layout {
 
     /// The configuration that counts.
     fn entries(&self) -> Vec<Property> {
-        let found = self.conf_dir.join("zoo.cfg");
-        match found.exists() {
-            true => control::with_members(control::read(&found)),
+        match self.config.exists() {
+            true => control::with_members(control::read(&self.config)),
             false => properties::parse(self.zoo_cfg.as_bytes()).unwrap_or_default(),
         }
     }
 }
 
 /// Makes what the server needs, and the command that runs it; an error with its exit code.
-fn prepare(layout: &Layout) -> Result<Command, (String, u8)> {
+fn prepare(layout: &Layout, variables: &Variables) -> Result<Command, (String, u8)> {
+    layout.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+    // The server checks this too, but by then a wrong file would be kept for every later start.
+    if !layout.config.exists() {
+        data::check_alone(&layout.entries(), variables).map_err(|text| (text, CONFIG))?;
+    }
     for dir in layout.directories() {
         fs::create_dir_all(dir).map_err(|error| (unusable(dir, &error), DATA_DIR))?;
         for dir in [dir.to_owned(), dir.join("version-2")] {
@@ -316,33 +255,43 @@ fn prepare(layout: &Layout) -> Result<Command, (String, u8)> {
     let mut properties = layout.properties.clone();
     properties
         .extend(jaas.map(|path| format!("-Djava.security.auth.login.config={}", path.display())));
-    command(kept, &properties).map_err(|error| (format!("cannot run the server: {error}"), 1))
+    let env = ScriptEnv::of_process_with(layout.jvm_flags.clone().map(|flags| ("JVMFLAGS", flags)));
+    command(kept, env, layout.launcher, &properties)
 }
 
 /// Writes `myid` if there is none. One that is there counts, as in those images.
 fn keep_myid(layout: &Layout, here: &Host) -> Result<(), (String, u8)> {
     let path = layout.data_dir.join("myid");
-    if let Ok(found) = fs::read_to_string(&path) {
-        if let Some(asked) = layout.myid.asked.as_deref().filter(|asked| *asked != found.trim()) {
-            let (found, path) = (found.trim(), path.display());
-            eprintln!("warning: this is server {found}, as {path} says, not {asked}");
+    if let Some(found) = data::read_myid(&layout.data_dir).map_err(|text| (text, DATA_DIR))? {
+        let asked = layout.myid.asked(here).unwrap_or_else(|_| layout.myid.asked.clone());
+        let Some(asked) = asked.filter(|asked| *asked != found) else { return Ok(()) };
+        let (variable, path) = (layout.myid.variable, path.display());
+        if layout.myid.must_agree {
+            let text = format!(
+                "{path} says that this is the data of server {found}, but {variable} is {asked}. \
+                 Attach the right volume, or correct the variable or the file"
+            );
+            return Err((text, CONFIG));
         }
+        eprintln!("warning: this is server {found}, as {path} says, not {asked}");
         return Ok(());
     }
-    let found = layout.myid.found(&layout.entries(), here).map_err(|text| (text, 2))?;
+    let found = layout.myid.found(&layout.entries(), here).map_err(|text| (text, CONFIG))?;
     files::write(&path, &format!("{found}\n")).map_err(|error| (unusable(&path, &error), DATA_DIR))
 }
 
 /// Keeps the configuration, and where the JAAS file is.
 fn keep(layout: &Layout) -> Result<(Kept, Option<PathBuf>), (String, u8)> {
-    let found = layout.conf_dir.join("zoo.cfg");
+    let found = layout.config.clone();
     let is_there = found.exists();
     let mut generated = Vec::new();
     if is_there {
         must_protect(layout, &found)?;
+        eprintln!("Using config: {}; variables do not change it", found.display());
     } else {
         eprint!("{}", without_secrets(&layout.zoo_cfg));
-        generated.push(("zoo.cfg", layout.zoo_cfg.clone()));
+        let header = format!("{} from the variables of the container.\n", files::GENERATED_ONCE);
+        generated.push(("zoo.cfg", header + &layout.zoo_cfg));
     }
     generated.extend(layout.jaas.iter().map(|jaas| (JAAS, jaas.clone())));
     if generated.is_empty() {
@@ -378,14 +327,14 @@ fn must_protect(layout: &Layout, file: &Path) -> Result<(), (String, u8)> {
                 "{variable} asks for protection, but {file} is there, counts alone, and has no {key}. Add it there, or \
                  take the variable away"
             );
-            Err((text, 2))
+            Err((text, CONFIG))
         }
     }
 }
 
 fn without_secrets(zoo_cfg: &str) -> String {
     let hidden = |line: &str| match line.split_once('=') {
-        Some((key, _)) if key.to_ascii_lowercase().contains("password") => format!("{key}=…\n"),
+        Some((key, _)) if is_secret(key) => format!("{key}=…\n"),
         _ => format!("{line}\n"),
     };
     zoo_cfg.lines().map(hidden).collect()
@@ -413,67 +362,16 @@ fn unusable(path: &Path, error: &io::Error) -> String {
 mod tests {
     use super::*;
 
-    /// A container with these variables, files and mounts; `/conf` is there.
-    fn kind(variables: &[(&str, &str)], files: &[(&str, &str)], mounts: &[&str]) -> Kind {
-        let dir = tempfile::tempdir().unwrap();
-        fs::create_dir(dir.path().join("conf")).unwrap();
-        for (path, text) in files {
-            let path = dir.path().join(path.trim_start_matches('/'));
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, text).unwrap();
-        }
-        let mounts =
-            mounts.iter().map(|place| format!("36 35 98:0 / {place} rw - ext4 /dev/sda rw\n"));
-        let given = Given {
-            variables: Variables::of(variables),
-            root: dir.path().into(),
-            mounts: mounts.collect(),
-        };
-        given.kind()
-    }
-
-    #[test]
-    fn a_container_is_known_by_its_variables_then_its_files_then_its_mounts() {
-        let data = ("/data/version-2/log.1", "");
-        assert_eq!(kind(&[("ZOO_MY_ID", "1")], &[], &[]), Kind::Official);
-        assert_eq!(
-            kind(&[("ZOO_TICK_TIME", "1"), ("ALLOW_ANONYMOUS_LOGIN", "yes")], &[data], &[]),
-            Kind::Bitnami
-        );
-        assert_eq!(kind(&[("ZK_REPLICAS", "3")], &[data], &[]), Kind::Pod);
-        assert_eq!(kind(&[], &[data], &[OWN_VOLUME]), Kind::Official);
-        assert_eq!(
-            kind(&[], &[("/bitnami/zookeeper/data/myid", "1")], &["/bitnami/zookeeper"]),
-            Kind::Bitnami
-        );
-        assert_eq!(kind(&[], &[], &["/data", "/datalog"]), Kind::Official);
-        assert_eq!(kind(&[], &[], &["/data", "/var/lib/zookeeper/data"]), Kind::Pod);
-        assert_eq!(kind(&[], &[], &["/var/lib/zookeeper-old"]), Kind::Official);
-        assert_eq!(kind(&[], &[], &[]), Kind::Official);
-    }
-
-    #[test]
-    fn outside_the_image_that_takes_the_place_of_others_nothing_is_theirs() {
-        let dir = tempfile::tempdir().unwrap();
-        let variables =
-            Variables::of(&[("ZOO_DATA_DIR", "/home"), ("ALLOW_ANONYMOUS_LOGIN", "yes")]);
-        let given = Given { variables, root: dir.path().into(), mounts: String::new() };
-        assert_eq!(given.kind(), Kind::Pod);
-    }
-
-    #[test]
-    fn a_mounted_configuration_of_ours_counts_and_one_that_we_generated_is_made_anew() {
-        let mounted = (OWN_CONF, "dataDir=/d\n");
-        assert_eq!(kind(&[("ZOO_MY_ID", "1")], &[mounted], &[]), Kind::Own);
-        let text = files::zoo_cfg(&options::tests::options(&[], &[]), None, None);
-        assert_eq!(kind(&[], &[(OWN_CONF, &text)], &[]), Kind::Pod);
+    fn prepare(layout: &Layout) -> Result<Command, (String, u8)> {
+        super::prepare(layout, &Variables::default())
     }
 
     fn layout(dir: &Path) -> Layout {
         Layout {
             conf_dir: dir.join("conf"),
+            config: dir.join("conf/zoo.cfg"),
             data_dir: dir.join("data"),
-            myid: Number { variable: "ZOO_MY_ID", asked: Some("2".to_owned()) },
+            myid: Number::of(&Variables::of(&[("ZOO_MY_ID", "2")]), "ZOO_MY_ID"),
             zoo_cfg: "tickTime=7\n".to_owned(),
             ..Layout::default()
         }
@@ -485,10 +383,10 @@ mod tests {
         let layout = layout(dir.path());
         prepare(&layout).unwrap();
         let read = |path: &str| fs::read_to_string(dir.path().join(path)).unwrap();
-        assert_eq!(
-            (read("conf/zoo.cfg").as_str(), read("data/myid").as_str()),
-            ("tickTime=7\n", "2\n")
+        assert!(
+            files::is_generated(&layout.config) && read("conf/zoo.cfg").ends_with("\ntickTime=7\n")
         );
+        assert_eq!(read("data/myid"), "2\n");
         fs::write(dir.path().join("conf/zoo.cfg"), "tickTime=8\n").unwrap();
         fs::write(dir.path().join("data/myid"), "3").unwrap();
         prepare(&layout).unwrap();
@@ -512,6 +410,35 @@ mod tests {
             let found = prepare(&layout);
             assert_eq!(found.is_ok(), is_right, "{text}");
             assert!(found.map_or_else(|(text, _)| text.contains("sslQuorum"), |_| true));
+        }
+    }
+
+    #[test]
+    fn the_data_of_a_member_needs_members_or_a_configuration_that_the_user_wrote() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut layout = layout(dir.path());
+        layout.zoo_cfg = line("dataDir", &layout.data_dir.display().to_string());
+        fs::create_dir_all(layout.data_dir.join("version-2")).unwrap();
+        fs::write(layout.data_dir.join("version-2/currentEpoch"), "4").unwrap();
+        let (text, code) = prepare(&layout).unwrap_err();
+        assert!(text.contains("belonged to a member") && code == CONFIG, "{text}");
+        assert!(!layout.config.exists(), "the file would outlast a correction of the variables");
+        fs::create_dir(&layout.conf_dir).unwrap();
+        fs::write(&layout.config, &layout.zoo_cfg).unwrap();
+        prepare(&layout).unwrap();
+    }
+
+    #[test]
+    fn a_myid_that_contradicts_confluents_variable_stops_the_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut layout = layout(dir.path());
+        layout.myid.must_agree = true;
+        fs::create_dir(&layout.data_dir).unwrap();
+        for (myid, agrees) in
+            [(&b"\xff\xfe2\0\r\0\n\0"[..], true), (b"\n02\n", true), (b"3\n", false)]
+        {
+            fs::write(layout.data_dir.join("myid"), myid).unwrap();
+            assert_eq!(prepare(&layout).is_ok(), agrees, "{myid:?}");
         }
     }
 

@@ -3,11 +3,15 @@
 //! Source: `docs/spec/kubernetes.md` 3.2, 4.1.
 
 mod bitnami;
+mod confluent;
 pub mod container;
+pub mod data;
+mod detect;
 pub mod files;
 pub mod identity;
 mod official;
 pub mod options;
+pub mod variables;
 
 use std::fs;
 use std::io::Write;
@@ -15,14 +19,18 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
+pub use self::confluent::CONF_DIR as CONFLUENT_CONF_DIR;
 use self::files::{Kept, Member};
 use self::identity::Host;
 use self::options::{Options, Request};
 use super::fatal::fatal;
+use super::flags::{Flags, Launcher};
 use super::script_env::{self, ScriptEnv};
 use super::server_process;
 use super::supervise::Supervisor;
 
+/// Exit code for a configuration that cannot be used (`docs/spec/operations.md` 9.1).
+pub const CONFIG: u8 = 2;
 /// Exit code for a data directory that cannot be used (`docs/spec/operations.md` 9.1).
 const DATA_DIR: u8 = 3;
 
@@ -42,7 +50,7 @@ pub fn main(words: &[String]) -> ExitCode {
 }
 
 /// Runs the server that `prepare` gives the command for.
-fn supervised(prepare: impl FnOnce() -> Result<Command, (String, u8)>) -> ExitCode {
+pub fn supervised(prepare: impl FnOnce() -> Result<Command, (String, u8)>) -> ExitCode {
     // First of all, so that no signal is lost while files are made.
     let supervisor = match Supervisor::if_needed() {
         Ok(supervisor) => supervisor,
@@ -105,7 +113,7 @@ fn prepare(options: &Options) -> Result<Command, (String, u8)> {
         eprintln!("warning: {warning}");
     }
     make_directories(options, member.as_ref())?;
-    server(options, kept).map_err(|error| (format!("cannot run the server: {error}"), 1))
+    server(options, kept)
 }
 
 /// See [`files::kept_members`].
@@ -142,9 +150,9 @@ pub fn make_directories(options: &Options, member: Option<&Member>) -> Result<()
 }
 
 /// The command that runs the server of a pod.
-fn server(options: &Options, kept: Kept) -> std::io::Result<Command> {
+fn server(options: &Options, kept: Kept) -> Result<Command, (String, u8)> {
     let in_memory = kept.in_memory;
-    let mut command = command(kept, &[])?;
+    let mut command = command(kept, ScriptEnv::of_process(), Launcher::Pod, &[])?;
     if let Some(format) = &options.log_format {
         command.env("OXKEEPER_LOG_FORMAT", format);
     }
@@ -156,26 +164,23 @@ fn server(options: &Options, kept: Kept) -> std::io::Result<Command> {
     Ok(command)
 }
 
-/// The command that runs a server with this configuration: `more` are words `-Dname=value` beyond those of its
-/// variables.
-fn command(kept: Kept, more: &[String]) -> std::io::Result<Command> {
-    let conf_dir = kept.zoo_cfg.parent().unwrap_or(Path::new("/"));
-    let mut env = ScriptEnv::of_process();
-    // What the pod was given, and then what stands beside zoo.cfg.
-    let given = [env.get("SERVER_JVMFLAGS"), env.get("JVMFLAGS")].map(Option::unwrap_or_default);
-    let mut properties = server_process::properties(given.iter().map(String::as_str));
-    if !kept.in_memory {
-        for finding in script_env::read_files(conf_dir, &mut env) {
-            eprintln!("{finding}");
-        }
-        for word in env.properties() {
-            if !properties.contains(&word) {
-                properties.push(word);
-            }
-        }
-    }
-    properties.extend_from_slice(more);
-    let command = server_process::command(&kept.zoo_cfg, &properties)?;
+/// Returns the command that runs a server with this configuration, with the JVM flags in `env` and
+/// in the files beside it. `more` are further words `-Dname=value`.
+fn command(
+    kept: Kept,
+    mut env: ScriptEnv,
+    launcher: Launcher,
+    more: &[String],
+) -> Result<Command, (String, u8)> {
+    // Kafka's scripts read no files.
+    let conf_dir = kept.zoo_cfg.parent().filter(|_| !kept.in_memory && launcher != Launcher::Kafka);
+    let findings = conf_dir.map(|dir| script_env::read_files(dir, &mut env)).unwrap_or_default();
+    let mut flags = Flags::collect(&env, launcher);
+    flags.findings.splice(0..0, findings);
+    flags.report().map_err(|text| (text, CONFIG))?;
+    flags.arguments.extend_from_slice(more);
+    let command = server_process::command(&kept.zoo_cfg, &flags)
+        .map_err(|error| (format!("cannot run the server: {error}"), 1))?;
     if let Some(memory) = kept.memory {
         // Stays open for the server, which reads it by its number.
         std::mem::forget(memory);

@@ -1,8 +1,10 @@
 //! The environment of the official image, `docker.io/zookeeper`: its variables, its directories, its user.
 
 use std::fmt::Write;
+use std::path::PathBuf;
 
-use super::container::{Entry, Layout, Number, Variables, line};
+use super::container::{Entry, Layout, Number, line};
+use super::variables::Variables;
 
 const KEYS: &[Entry] = &[
     ("ZOO_DATA_DIR", "dataDir", "/data"),
@@ -24,23 +26,45 @@ const OTHERS: [&str; 4] = ["ZOO_MY_ID", "ZOO_SERVERS", "ZOO_CFG_EXTRA", "ZOO_CON
 /// The only server, if none is named.
 const ALONE: &str = "server.1=localhost:2888:3888;2181";
 
-/// Where this image has its configuration and its data.
-pub const PLACES: [&str; 4] =
-    ["/conf/zoo.cfg", "/data/myid", "/data/version-2", "/datalog/version-2"];
+/// Does the image read this variable?
+pub fn reads(name: &str) -> bool {
+    KEYS.iter().any(|(known, ..)| *known == name) || OTHERS.contains(&name)
+}
 
-/// Is one of this image's variables set?
-pub fn is_meant(variables: &Variables) -> bool {
-    KEYS.iter().map(|(name, ..)| *name).chain(OTHERS).any(|name| variables.has(name))
+/// Do the variables name servers in the syntax of this image?
+pub fn names_members(variables: &Variables) -> bool {
+    let lists =
+        ["ZOO_SERVERS", "ZOO_CFG_EXTRA"].map(|name| variables.get(name).unwrap_or_default());
+    lists.iter().flat_map(|list| list.split_whitespace()).any(|word| word.starts_with("server."))
+}
+
+/// Returns the directory of the configuration.
+pub fn conf_dir(variables: &Variables) -> PathBuf {
+    variables.get("ZOO_CONF_DIR").unwrap_or("/conf").into()
+}
+
+/// Returns the directories of snapshots and of transaction logs.
+pub fn directories(variables: &Variables) -> (&str, &str) {
+    let directory = |key: &str, name: &str, default: &'static str| {
+        let extra = variables.get("ZOO_CFG_EXTRA").unwrap_or_default().split_whitespace();
+        let last = extra.rev().find_map(|line| line.strip_prefix(key));
+        last.or(variables.get(name)).unwrap_or(default)
+    };
+    (
+        directory("dataDir=", "ZOO_DATA_DIR", "/data"),
+        directory("dataLogDir=", "ZOO_DATA_LOG_DIR", "/datalog"),
+    )
 }
 
 /// The server that these variables describe.
 pub fn layout(variables: &Variables) -> Layout {
     let value = |name: &str, default: &str| variables.get(name).unwrap_or(default).to_owned();
     // There it is open unless it was closed. Here it was asked for by asking for that image.
-    let mut zoo_cfg = match is_meant(variables) && !variables.has("ZOO_ADMINSERVER_ENABLED") {
-        true => line("admin.enableServer", "true"),
-        false => String::new(),
-    };
+    let mut zoo_cfg =
+        match variables.names().any(reads) && !variables.has("ZOO_ADMINSERVER_ENABLED") {
+            true => line("admin.enableServer", "true"),
+            false => String::new(),
+        };
     for (name, key, default) in KEYS {
         let value = value(name, default);
         if !value.is_empty() {
@@ -53,11 +77,13 @@ pub fn layout(variables: &Variables) -> Layout {
         // Writing to a String does not fail.
         let _ = writeln!(zoo_cfg, "{word}");
     }
+    let (data_dir, data_log_dir) = directories(variables);
     Layout {
         user: 1000,
-        conf_dir: value("ZOO_CONF_DIR", "/conf").into(),
-        data_dir: value("ZOO_DATA_DIR", "/data").into(),
-        data_log_dir: Some(value("ZOO_DATA_LOG_DIR", "/datalog").into()),
+        conf_dir: conf_dir(variables),
+        config: conf_dir(variables).join("zoo.cfg"),
+        data_dir: data_dir.into(),
+        data_log_dir: Some(data_log_dir.into()),
         myid: Number::of(variables, "ZOO_MY_ID"),
         zoo_cfg,
         ..Layout::default()
