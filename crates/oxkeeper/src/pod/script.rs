@@ -82,6 +82,8 @@ fn default_conf_dir(prefix: &Path, generated: Option<String>) -> PathBuf {
         Some(PathBuf::from("/opt/zookeeper/conf")),
         Some(PathBuf::from("/conf")),
         Some(PathBuf::from("/opt/bitnami/zookeeper/conf")),
+        // `start-zookeeper --reconfig=true` keeps the configuration on the data volume.
+        Some(PathBuf::from("/var/lib/zookeeper/data/conf")),
     ];
     let candidates = || candidates.iter().flatten();
     // A host may have Kafka's sample file in this directory, so it counts in the image only.

@@ -15,7 +15,7 @@ use rustix::process::geteuid;
 
 use super::data::read_myid;
 use super::identity::Host;
-use super::options::{Options, Tls};
+use super::options::{Options, QuorumSasl, Tls};
 use crate::pod::control;
 use crate::pod::script_env::read_text;
 use crate::pod::server_process::quote;
@@ -140,6 +140,7 @@ pub fn zoo_cfg(options: &Options, member: Option<&Member>, kept: Option<&str>) -
         set(&format!("metricsProvider.{port}"), &options.metrics_port.to_string());
     }
     tls(options, &mut set);
+    quorum_sasl(options, &mut set);
     if options.reconfig {
         set("reconfigEnabled", "true");
         set("standaloneEnabled", "false");
@@ -175,6 +176,22 @@ fn tls(options: &Options, set: &mut impl FnMut(&str, &str)) {
         set(&format!("{scope}.keyStore.type"), "PEM");
         set(&format!("{scope}.trustStore.location"), &format!("{}/ca.crt", options.tls_dir));
         set(&format!("{scope}.trustStore.type"), "PEM");
+    }
+}
+
+/// Sets `quorum.auth.*`. These keys cannot be given as process properties.
+fn quorum_sasl(options: &Options, set: &mut impl FnMut(&str, &str)) {
+    for (step, key) in [
+        (QuorumSasl::Accept, "quorum.auth.enableSasl"),
+        (QuorumSasl::Login, "quorum.auth.learnerRequireSasl"),
+        (QuorumSasl::Required, "quorum.auth.serverRequireSasl"),
+    ] {
+        if options.quorum_sasl >= step {
+            set(key, "true");
+        }
+    }
+    if !options.quorum_principal.is_empty() {
+        set("quorum.auth.kerberos.servicePrincipal", &options.quorum_principal);
     }
 }
 
@@ -397,6 +414,19 @@ server.3=zk-2.zk-hs.default.svc.cluster.local:2888:3888
         );
         let only = text("--tls=only");
         assert!(!only.contains("\nclientPort=") && !only.contains("httpPort="), "{only}");
+    }
+
+    #[test]
+    fn each_step_of_quorum_sasl_adds_one_setting() {
+        let settings = |flag: &str| -> Vec<String> {
+            let text = zoo_cfg(&options(&[flag], &[]), None, None);
+            text.lines().filter_map(|l| l.strip_prefix("quorum.auth.")).map(Into::into).collect()
+        };
+        let all = ["enableSasl=true", "learnerRequireSasl=true", "serverRequireSasl=true"];
+        for (count, step) in ["disabled", "accept", "login", "required"].into_iter().enumerate() {
+            assert_eq!(settings(&format!("--quorum_sasl={step}")), all[..count]);
+        }
+        assert_eq!(settings("--quorum_principal=zk/_HOST"), ["kerberos.servicePrincipal=zk/_HOST"]);
     }
 
     #[test]

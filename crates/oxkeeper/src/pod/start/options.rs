@@ -58,6 +58,8 @@ const FLAGS: &[Flag] = &[
     ours("log_format", "pattern", "pattern or json"),
     ours("tls", "plain", "plain; accept: TLS is understood; both: spoken as well; only"),
     ours("tls_dir", "/etc/zookeeper/tls", "tls.key, tls.crt, ca.crt: a Secret of cert-manager"),
+    ours("quorum_sasl", "disabled", "SASL between members: disabled, accept, login or required"),
+    ours("quorum_principal", "none", "Kerberos principal of the members, such as zkquorum/_HOST"),
 ];
 
 /// The variables that stand for a flag.
@@ -91,6 +93,32 @@ impl Tls {
             "accept" => Some(Tls::Accept),
             "both" => Some(Tls::Both),
             "only" => Some(Tls::Only),
+            _ => None,
+        }
+    }
+}
+
+/// SASL between members. Members that are one step apart can form an ensemble, so a running
+/// ensemble takes one step per rolling restart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum QuorumSasl {
+    /// Members do not authenticate.
+    Disabled,
+    /// This member accepts logins, but does not log in itself.
+    Accept,
+    /// This member logs in at the others, and still accepts members that do not.
+    Login,
+    /// This member refuses members that do not log in.
+    Required,
+}
+
+impl QuorumSasl {
+    fn parse(text: &str) -> Option<QuorumSasl> {
+        match text {
+            "disabled" => Some(QuorumSasl::Disabled),
+            "accept" => Some(QuorumSasl::Accept),
+            "login" => Some(QuorumSasl::Login),
+            "required" => Some(QuorumSasl::Required),
             _ => None,
         }
     }
@@ -150,6 +178,9 @@ pub struct Options {
     pub log_format: Option<String>,
     pub tls: Tls,
     pub tls_dir: String,
+    pub quorum_sasl: QuorumSasl,
+    /// `quorum.auth.kerberos.servicePrincipal`; empty for the server's default.
+    pub quorum_principal: String,
 }
 
 impl Options {
@@ -332,6 +363,16 @@ impl Given {
             )?)
             .unwrap_or(Tls::Plain),
             tls_dir: self.path("tls_dir")?,
+            quorum_sasl: QuorumSasl::parse(&self.checked(
+                "quorum_sasl",
+                "disabled",
+                "one of disabled, accept, login, required",
+                |text| QuorumSasl::parse(text).is_some(),
+            )?)
+            .unwrap_or(QuorumSasl::Disabled),
+            quorum_principal: self.checked("quorum_principal", "", "a principal", |text| {
+                !text.contains(char::is_whitespace)
+            })?,
             names: self.names,
         };
         if options.reconfig && options.tls == Tls::Only {
