@@ -353,7 +353,7 @@ mod tests {
         let text = "{\"subtree\":\"/a\",\"version\":1}\n{\"path\":\"\",\"acl\":[\"x\"]}\n";
         let error = read(text.as_bytes()).unwrap_err();
         assert_eq!(error, "line 2: x does not have the form scheme:id:perm");
-        assert_eq!(read(&b"hello"[..]).unwrap_err(), FOREIGN);
+        assert!(read(&b"hello"[..]).unwrap_err().starts_with(&format!("{FOREIGN}: line 1 ")));
     }
 
     proptest! {
