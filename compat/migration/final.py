@@ -2,6 +2,7 @@
 
 from clients import Clients, differences, walk
 from disk import digests
+from harness import until
 from membership.group import connect
 from population import OWNER
 from rawclient import ops
@@ -28,7 +29,15 @@ class Mismatches:
 
     def settled(self):
         """All have a leader: what Apache's have counted until now says nothing."""
-        self.excused = {server: self.count(server) for server in self.group if server.kind != OURS}
+        apache = [server for server in self.group if server.kind != OURS]
+        # A follower serves before it has applied the transactions that overlap the snapshot it was sent.
+        newest = max(self.zxid(server) for server in self.group)
+        until(lambda: all(self.zxid(server) >= newest for server in apache), 60, "all have caught up")
+        self.excused = {server: self.count(server) for server in apache}
+
+    @staticmethod
+    def zxid(server):
+        return int(server.srvr().get("Zxid", "0"), 16)
 
     def check(self):
         """Before one of them ends, for then it forgets."""
