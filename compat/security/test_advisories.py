@@ -1,6 +1,6 @@
 """The advisories that Apache ZooKeeper 3.9.6 and 3.9.7 fix, by number. docs/security.md lists them.
 
-With `--kinds apache-3.9.5` the tests show the defects, and with `--kinds apache-3.9.7` their fixes.
+`--kinds apache-3.9.7` runs the tests against Apache ZooKeeper.
 """
 
 import contextlib

@@ -112,7 +112,7 @@ fn small_server() -> Shared {
     shared
 }
 
-fn set_data(shared: &Shared, bytes: usize) {
+pub(super) fn set_data(shared: &Shared, bytes: usize) {
     let mut state = shared.state.write();
     let data = vec![1; bytes];
     let txn =

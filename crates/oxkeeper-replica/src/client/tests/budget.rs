@@ -4,7 +4,7 @@ use oxkeeper_proto::client::MultiHeader;
 use oxkeeper_state::apply::Outcome;
 use oxkeeper_state::serve::MultiReadLimits;
 
-use super::back_pressure::Peer;
+use super::back_pressure::{Peer, set_data};
 use super::*;
 
 /// The size of `/a`.
@@ -82,6 +82,52 @@ fn a_large_read_after_a_write_waits_too() {
     first.client.disconnected(&shared);
     assert!(peer.woken());
     assert_eq!(peer.receive_all_after_run(&shared), [2]);
+}
+
+#[test]
+fn a_write_is_not_submitted_before_the_waiting_read_that_precedes_it() {
+    let shared = server();
+    let [first, _second] = exhaust(&shared);
+    let mut peer = Peer::new(&shared, 4);
+    multi_read(peer.send(1, OpCode::SetData, 0), 3).send(1, OpCode::SetData, 0);
+    assert_eq!(peer.run(&shared), 1);
+    peer.client.complete(&shared, &shared.state.read(), 1, &Outcome::Deleted, 0);
+    assert_eq!((peer.receive().len(), peer.run(&shared), peer.run(&shared)), (1, 0, 0));
+    first.client.output_written();
+    assert_eq!(peer.run(&shared), 0);
+    assert!(matches!(peer.receive()[..], [(2, len)] if len > 3 * NODE));
+    assert_eq!(peer.run(&shared), 1);
+}
+
+#[test]
+fn a_read_does_not_wait_if_a_later_write_is_already_in_flight() {
+    let shared = server();
+    let _stuck = exhaust(&shared);
+    let mut peer = Peer::new(&shared, 4);
+    peer.send(1, OpCode::SetData, 0).send(1, OpCode::GetData, 0).send(1, OpCode::SetData, 0);
+    assert_eq!(peer.run(&shared), 2);
+    peer.client.complete(&shared, &shared.state.read(), 1, &Outcome::Deleted, 0);
+    // This is the second write, which the read must not see.
+    set_data(&shared, 0);
+    peer.client.complete(&shared, &shared.state.read(), 3, &Outcome::Deleted, 0);
+    assert!(matches!(peer.receive()[..], [(1, _), (2, len), (3, _)] if len > NODE));
+}
+
+/// A server that loses its role closes its clients. Its tree may be replaced after that.
+#[test]
+fn a_waiting_read_is_never_answered_after_the_server_has_stopped_serving() {
+    let shared = server();
+    let [first, _second] = exhaust(&shared);
+    let mut peer = Peer::new(&shared, 4);
+    multi_read(&mut peer, 3).run(&shared);
+    shared.set_service(crate::shared::Service::None);
+    peer.client.close();
+    first.client.output_written();
+    peer.run(&shared);
+    let mut output = Vec::new();
+    assert!(peer.client.take_output(&mut output) && output.is_empty());
+    peer.client.disconnected(&shared);
+    assert_eq!(shared.outstanding(), 0);
 }
 
 /// Such a request costs as much as its limit, though its reply is short. A batch of them must not
