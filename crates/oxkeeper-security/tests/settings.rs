@@ -57,6 +57,13 @@ fn the_trust_store_of_the_jvm_counts_between_servers_if_no_other_is_set() {
 }
 
 #[test]
+fn revocation_lists_that_are_not_checked_cause_a_warning() {
+    let files = ("oxkeeper.ssl.crl.files", "/ca.crl");
+    assert!(read(Scope::Client, &[files]).unwrap().warnings[0].contains("set ssl.crl=true"));
+    assert!(read(Scope::Client, &[files, ("ssl.crl", "true")]).unwrap().warnings.is_empty());
+}
+
+#[test]
 fn in_fips_mode_no_name_of_a_client_will_do() {
     let wanted = ("ssl.clientHostnameVerification", "true");
     let client = read(Scope::Client, &[wanted]).unwrap();

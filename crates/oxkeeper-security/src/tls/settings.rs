@@ -138,7 +138,7 @@ impl TlsSettings {
             client_names,
             reverse_lookup: reader.flag("allowReverseDnsLookup", quorum),
             check_revocation,
-            crl_files: reader.crl_files(),
+            crl_files: reader.crl_files(check_revocation),
             detection_timeout_ms: reader.detection_timeout_ms(),
             warnings: reader.warnings,
         })
@@ -341,9 +341,15 @@ impl<F: Fn(&str) -> Option<String>> Reader<F> {
         }
     }
 
-    fn crl_files(&self) -> Vec<PathBuf> {
-        let files =
-            (self.lookup)(&format!("oxkeeper.{}", self.key("crl.files"))).unwrap_or_default();
+    fn crl_files(&mut self, check_revocation: bool) -> Vec<PathBuf> {
+        let key = format!("oxkeeper.{}", self.key("crl.files"));
+        let files = (self.lookup)(&key).unwrap_or_default();
+        if !check_revocation && !files.trim().is_empty() {
+            let switch = self.key("crl");
+            self.warnings.push(format!(
+                "{key} has no effect and revoked certificates are accepted: set {switch}=true"
+            ));
+        }
         files.split(',').map(str::trim).filter(|file| !file.is_empty()).map(PathBuf::from).collect()
     }
 

@@ -132,6 +132,9 @@ fn metrics(settings: &Settings) -> Result<Option<TlsSettings>, LoadError> {
     let mut tls =
         TlsSettings::read(Scope::Client, |key| own(key).map(|setting| setting.text.clone()))
             .map_err(refused)?;
+    for text in tls.warnings.drain(..) {
+        settings.warn(Warning::warn(format!("metricsProvider: {text}")));
+    }
     let is = |key, default: bool| own(key).map_or(default, Setting::is_true);
     tls.client_auth = match (is("ssl.need.client.auth", true), is("ssl.want.client.auth", true)) {
         (true, _) => ClientAuth::Need,

@@ -74,6 +74,7 @@ fn every_working_setting_changes_the_configuration() {
         format!("{MINIMAL}ssl.x509.clientCertIdSanMatchType=2\n"),
         format!("{MINIMAL}initLimit=5\nsyncLimit=2\n"),
         format!("{THREE}secureClientPort=2281\nsslQuorum=true\n"),
+        format!("{MINIMAL}secureClientPort=2281\nssl.clientHostnameVerification=true\n"),
     ];
     let mut unused = Vec::new();
     for key in KEYS.iter().filter(|key| key.state == State::Used) {
