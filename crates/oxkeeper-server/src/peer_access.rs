@@ -5,6 +5,7 @@
 //! Source: `docs/spec/quorum-protocol.md` 16.4, 16.5.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -48,12 +49,20 @@ impl PeerAccess {
     /// Its certificate must fit the address that it connects from, which lets a new server follow
     /// the leader before it is a member. The host of a member is accepted from any address,
     /// because proxies and NAT hide the source, and DNS lags when a container moves.
-    pub async fn admit(&self, stream: &mut Stream, members: &EnsembleConfig) -> io::Result<()> {
+    ///
+    /// `from` is passed in because the socket may no longer know it: a server with a lower id closes
+    /// its election connection right after its first message.
+    pub async fn admit(
+        &self,
+        stream: &mut Stream,
+        from: SocketAddr,
+        members: &EnsembleConfig,
+    ) -> io::Result<()> {
         if self.check_names
             && let Some(own) = stream.certificates().first()
         {
             let own = Certificate::read(own).map_err(io::Error::other)?;
-            let from = stream.peer_addr()?.ip().to_canonical();
+            let from = from.ip().to_canonical();
             let addresses = members.servers.values().flat_map(|server| server.quorum_addresses());
             let is_member = addresses.into_iter().any(|address| own.matches_host(&address.host));
             if !is_member && !is_for_address(&own, from, self.reverse_lookup).await {
@@ -72,6 +81,7 @@ impl PeerAccess {
         limit: Duration,
     ) -> io::Result<Stream> {
         let deadline = Instant::now() + limit;
+        let address = socket.peer_addr()?.ip().to_canonical();
         let stream = self.caller.greet(socket, host, limit).await?;
         if !self.check_dialed_names || stream.is_plain() {
             return Ok(stream);
@@ -79,7 +89,6 @@ impl PeerAccess {
         let chain = stream.certificates();
         let own = chain.first().ok_or_else(|| io::Error::other("it shows no certificate"))?;
         let own = Certificate::read(own).map_err(io::Error::other)?;
-        let address = stream.peer_addr()?.ip().to_canonical();
         let fits = is_for_dialed_host(&own, host, address, self.reverse_lookup);
         match timeout_at(deadline, fits).await {
             Ok(true) => Ok(stream),

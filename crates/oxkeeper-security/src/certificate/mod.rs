@@ -55,7 +55,7 @@ impl<'a> Certificate<'a> {
 
     /// Where lists of revoked certificates are that may name this one. Only HTTP; none if it does not say.
     pub fn crl_urls(&self) -> Vec<&'a str> {
-        let mut urls = self.distribution_points();
+        let mut urls = self.distribution_point_urls();
         urls.retain(|url| url.starts_with("http://") || url.starts_with("https://"));
         urls
     }
@@ -63,6 +63,15 @@ impl<'a> Certificate<'a> {
     /// Returns the URLs of its revocation lists. Those with the schemes `http` and `file` can be
     /// fetched. Others are returned only if there is no such URL, so that the log names the cause.
     pub(crate) fn distribution_points(&self) -> Vec<&'a str> {
+        let (supported, others): (Vec<_>, _) =
+            self.distribution_point_urls().into_iter().partition(|url| {
+                let scheme = url.split(':').next().unwrap_or_default();
+                scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("file")
+            });
+        if supported.is_empty() { others } else { supported }
+    }
+
+    fn distribution_point_urls(&self) -> Vec<&'a str> {
         let Some(ParsedExtension::CRLDistributionPoints(points)) =
             self.extension(&OID_X509_EXT_CRL_DISTRIBUTION_POINTS)
         else {
@@ -76,11 +85,7 @@ impl<'a> Certificate<'a> {
             GeneralName::URI(url) => Some(*url),
             _ => None,
         };
-        let (supported, others): (Vec<_>, _) = names.flatten().filter_map(url).partition(|url| {
-            let scheme = url.split(':').next().unwrap_or_default();
-            scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("file")
-        });
-        if supported.is_empty() { others } else { supported }
+        names.flatten().filter_map(url).collect()
     }
 
     /// Returns the DNS names and IP addresses that [`Certificate::matches_host`] compares with, or

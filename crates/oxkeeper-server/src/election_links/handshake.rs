@@ -66,7 +66,7 @@ pub(super) async fn receive(
         let access = &config.access;
         let mut stream = access.door.enter(socket).await.map_err(|error| error.to_string())?;
         let Some(message) = read_message(&mut stream).await? else { return Ok::<_, String>(None) };
-        access.admit(&mut stream, members).await.map_err(|error| error.to_string())?;
+        access.admit(&mut stream, from, members).await.map_err(|error| error.to_string())?;
         Ok(Some((stream, message)))
     };
     match timeout(limit, read).await {

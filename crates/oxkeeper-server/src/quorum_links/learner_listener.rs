@@ -381,8 +381,9 @@ async fn introduction(
     socket: TcpStream,
 ) -> Result<Introduced, String> {
     let enter = async {
+        let from = socket.peer_addr()?;
         let mut stream = config.access.door.enter(socket).await?;
-        config.access.admit(&mut stream, members).await?;
+        config.access.admit(&mut stream, from, members).await?;
         Ok::<_, io::Error>(stream)
     };
     let stream = enter.await.map_err(|error| error.to_string())?;
