@@ -309,7 +309,7 @@ impl Control {
             println!("Client port not found. Looking for secureClientPort in the static config.");
         }
         let Some((address, port)) = plain.or_else(|| self.secure_client_port()) else {
-            eprintln!("{} names no client port", self.file.display());
+            eprintln!("{}", self.why_no_port());
             return ExitCode::FAILURE;
         };
         println!("Client port found: {port}. Client address: {address}. Client SSL: {is_tls}.");
@@ -337,6 +337,18 @@ impl Control {
                 ExitCode::FAILURE
             }
         }
+    }
+
+    /// Returns the reason why no client port was found, which may be a file that cannot be read.
+    fn why_no_port(&self) -> String {
+        let dynamic = self.value("dynamicConfigFile").map(Path::new);
+        let unreadable = [Some(&*self.file), dynamic]
+            .into_iter()
+            .flatten()
+            .find_map(|file| try_read(file).err());
+        unreadable
+            .or_else(|| start::data::read_myid(Path::new(&self.data_dir())).err())
+            .unwrap_or_else(|| format!("{} names no client port", self.file.display()))
     }
 
     fn secure_client_port(&self) -> Option<(String, String)> {
@@ -374,7 +386,14 @@ fn reachable(address: &str, port: &str) -> Option<HostPort> {
 
 /// What stands in a configuration file; nothing if it cannot be read.
 pub fn read(file: &Path) -> Vec<Property> {
-    fs::read(file).ok().and_then(|text| properties::parse(&text).ok()).unwrap_or_default()
+    try_read(file).unwrap_or_default()
+}
+
+/// Returns the entries of a configuration file, or a message that names the file and the cause.
+pub(super) fn try_read(file: &Path) -> Result<Vec<Property>, String> {
+    let failed = |error: &dyn std::fmt::Display| format!("cannot read {}: {error}", file.display());
+    let bytes = fs::read(file).map_err(|error| failed(&error))?;
+    properties::parse(&bytes).map_err(|error| failed(&error))
 }
 
 /// A configuration with its dynamic file, where the members may stand.
@@ -443,6 +462,16 @@ mod tests {
         fs::write(dynamic.path(), format!("{line}8\n")).unwrap();
         let text = format!("dynamicConfigFile={}\n", dynamic.path().display());
         assert_eq!(found(&text), pair("localhost", "8"));
+    }
+
+    #[test]
+    fn a_file_that_hides_the_client_port_is_named() {
+        let (dir, control) = control("server.2=h:1:2;7\n");
+        assert!(control.why_no_port().ends_with("names no client port"));
+        fs::write(dir.path().join("myid"), "").unwrap();
+        assert!(control.why_no_port().contains("the file is empty"));
+        fs::write(&control.file, b"a\0\0\0").unwrap();
+        assert!(control.why_no_port().contains("UTF-32"));
     }
 
     #[test]

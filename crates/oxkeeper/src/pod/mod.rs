@@ -65,7 +65,7 @@ pub fn super_password() -> Option<String> {
 /// Values of variables as the scripts of the reference see them: from the process, and from the files beside zoo.cfg.
 pub fn script_variables<const N: usize>(names: [&str; N]) -> [String; N] {
     let env = script::Script::begin(&mut Vec::new()).map(|script| script.env).unwrap_or_default();
-    names.map(|name| env.get(name).unwrap_or_default())
+    names.map(|name| env.known_words(name))
 }
 
 /// The configuration file that zkServer.sh would find, and its words `-Dname=value` for the server.

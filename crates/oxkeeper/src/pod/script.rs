@@ -26,7 +26,8 @@ impl Script {
         script_dir().parent().map_or_else(|| PathBuf::from("/"), Path::to_owned)
     }
 
-    /// Takes `--config <dir>` from the front of `words`, finds the directory and reads its variables.
+    /// Takes `--config <dir>` from the front of `words`, finds the directory and reads its
+    /// variables.
     pub fn begin(words: &mut Vec<String>) -> Result<Script, String> {
         let mut env = ScriptEnv::of_process();
         let mut asked = None;
@@ -73,7 +74,8 @@ fn config_in(dir: &Path) -> Option<PathBuf> {
 }
 
 /// Where the configuration is if nobody says: where zkGenConfig.sh wrote it, beside the scripts, or
-/// where an image has it, ours or one whose place it takes. One that has a file comes before one that has none.
+/// where an image has it, ours or one whose place it takes. One that has a file comes before one
+/// that has none.
 fn default_conf_dir(prefix: &Path, generated: Option<String>) -> PathBuf {
     let candidates = [
         generated.map(PathBuf::from),

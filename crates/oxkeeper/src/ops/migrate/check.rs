@@ -89,7 +89,8 @@ pub fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
         return Ok((worst as u8).into());
     }
     worst = worst.max(tell(&block_on(examine_live(&source, &ensemble))?));
-    show::print(&order_text(&ensemble, args.on));
+    let config = file.and_then(|file| std::path::absolute(file).ok());
+    show::print(&order_text(&ensemble, args.on, config.as_deref()));
     Ok((worst as u8).into())
 }
 
@@ -246,7 +247,7 @@ async fn clients(source: &Arc<Source>, ensemble: &Ensemble) -> Finding {
     Finding::ok("clients", what)
 }
 
-fn order_text(ensemble: &Ensemble, on: Platform) -> String {
+fn order_text(ensemble: &Ensemble, on: Platform, config: Option<&Path>) -> String {
     let members = steps::order(ensemble);
     if members.is_empty() {
         return "\nAll members are Oxkeeper already.\n".to_owned();
@@ -257,9 +258,11 @@ fn order_text(ensemble: &Ensemble, on: Platform) -> String {
     }
     if let Some(first) = members.first() {
         text += "\nThe first one:\n";
-        for line in
-            on.prepare(&members, steps::IMAGE).into_iter().chain(on.replace(first, steps::IMAGE))
-        {
+        for line in on.prepare(&members, steps::IMAGE).into_iter().chain(on.replace(
+            first,
+            steps::IMAGE,
+            config,
+        )) {
             text += &format!("  {line}\n");
         }
     }

@@ -60,7 +60,7 @@ fn text(members: &[Member], on: Platform, image: &str) -> String {
     for (at, member) in members.iter().enumerate() {
         let Member { name, role, host, .. } = member;
         text += &format!("\n## {}. {name}: {host}, {role}\n", at + 1);
-        text += &block([on.replace(member, image), vec![verify.clone()]].concat());
+        text += &block([on.replace(member, image, None), vec![verify.clone()]].concat());
         text += "\nGo on only when it ends with `all is well`. The way back:\n";
         text += &block([on.back(member), vec![verify.clone()]].concat());
     }

@@ -1,7 +1,7 @@
 //! Compares the `-D` flags of the running JVM with those that `oxkeeper control` would find.
 //!
-//! A flag may be written into a systemd unit or into an edited start script, where Oxkeeper does not
-//! look. The JVM's command line and environment show every flag, wherever it came from.
+//! A flag may be written into a systemd unit or into an edited start script, where Oxkeeper does
+//! not look. The JVM's command line and environment show every flag, wherever it came from.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,10 +1,13 @@
 //! In which order members are replaced, and by which commands, where they are run by systemd, Docker or Kubernetes.
 
+use std::path::Path;
+
 use clap::ValueEnum;
 use oxkeeper_proto::ensemble::HostPort;
 use serde_json::json;
 
 use crate::ops::source::{Ensemble, Server};
+use crate::pod::server_process::quote;
 
 /// What runs the servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -108,6 +111,15 @@ fn strategy(set: &str, rule: &str) -> String {
     format!("kubectl patch statefulset {set} -p '{{\"spec\":{{\"updateStrategy\":{{{rule}}}}}}}'")
 }
 
+/// Returns the line of a systemd unit that runs the server with the file `config`, or with Debian's.
+fn exec_start(config: Option<&Path>) -> String {
+    let dir = config.and_then(Path::parent).unwrap_or(Path::new("/etc/zookeeper/conf"));
+    let name = config.and_then(Path::file_name).filter(|name| *name != "zoo.cfg");
+    let name = name.map(|name| format!(" {}", quote(&name.to_string_lossy()))).unwrap_or_default();
+    let dir = quote(&dir.to_string_lossy());
+    format!("ExecStart=/usr/local/bin/oxkeeper control --config {dir} start-foreground{name}")
+}
+
 impl Platform {
     /// What is done once, before the first member.
     pub fn prepare(self, members: &[Member], image: &str) -> Vec<String> {
@@ -137,15 +149,15 @@ impl Platform {
         }
     }
 
-    /// Replaces one member.
-    pub fn replace(self, member: &Member, image: &str) -> Vec<String> {
+    /// Replaces one member. `config` is the absolute path of its configuration, if that is known.
+    pub fn replace(self, member: &Member, image: &str, config: Option<&Path>) -> Vec<String> {
         let host = short(&member.host);
         match self {
             Platform::Systemd => vec![
                 format!("# on {}", member.host),
-                "printf '%s\\n' '[Service]' Type=simple PIDFile= ExecStart= ExecStop= \\".to_owned(),
-                "  'ExecStart=/usr/local/bin/oxkeeper control --config /etc/zookeeper/conf start-foreground' \\"
+                "printf '%s\\n' '[Service]' Type=simple PIDFile= ExecStart= ExecStop= \\"
                     .to_owned(),
+                format!("  {} \\", quote(&exec_start(config))),
                 "  | sudo tee /etc/systemd/system/zookeeper.service.d/oxkeeper.conf".to_owned(),
                 "sudo systemctl daemon-reload".to_owned(),
                 "sudo systemctl restart zookeeper".to_owned(),
@@ -202,6 +214,14 @@ impl Platform {
 mod tests {
     use super::*;
     use crate::ops::Summary;
+
+    #[test]
+    fn the_unit_runs_the_configuration_that_was_checked() {
+        let line = |config: &str| exec_start(Some(Path::new(config)));
+        assert_eq!(line("/etc/zookeeper/conf/zoo.cfg"), exec_start(None));
+        let kafka = line("/etc/kafka/zookeeper.properties");
+        assert!(kafka.ends_with("--config /etc/kafka start-foreground zookeeper.properties"));
+    }
 
     #[test]
     fn the_leader_is_last_and_observers_are_first() {

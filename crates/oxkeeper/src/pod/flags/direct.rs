@@ -40,8 +40,8 @@ pub fn options(words: &[String], env: &ScriptEnv) -> Result<Flags, String> {
 }
 
 /// Reports the settings that a start script would apply, from `env` and from the shell files beside
-/// `config`, and that neither `applied` nor the `entries` of the configuration have. Losing one that
-/// protects the server is an error.
+/// `config`, and that neither `applied` nor the `entries` of the configuration have. Losing one
+/// that protects the server is an error.
 pub fn not_applied(
     mut env: ScriptEnv,
     config: Option<&Path>,

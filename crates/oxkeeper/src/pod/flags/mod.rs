@@ -1,9 +1,9 @@
 //! Collects the JVM flags that start scripts take from variables, for their `-D` properties.
 //!
 //! Apache ZooKeeper's, Debian's and Kafka's scripts each read their own variables and ignore those
-//! of the others. Oxkeeper replaces all three, so a [`Launcher`] says which script is being replaced.
-//! Where that is not certain, a flag is applied unless this could weaken the server's protection;
-//! then the start stops. Source: `docs/spec/operations.md` 1.4.
+//! of the others. Oxkeeper replaces all three, so a [`Launcher`] says which script is being
+//! replaced. Where that is not certain, a flag is applied unless this could weaken the server's
+//! protection; then the start stops. Source: `docs/spec/operations.md` 1.4.
 
 pub mod direct;
 pub mod java;

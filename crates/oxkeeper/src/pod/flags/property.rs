@@ -12,6 +12,9 @@ const OF_JAVA: [&str; 5] = ["log.", "root.logger", "console.threshold", "tracelo
 /// Beginnings of the properties that configure the TLS and security providers of Java itself.
 const OF_JAVA_SECURITY: [&str; 3] = ["javax.net.ssl.", "jdk.tls.", "java.security."];
 
+/// Java's default trust store, which the server uses between members if it has no other.
+const JVM_TRUST_STORE: [&str; 2] = ["javax.net.ssl.trustStore", "javax.net.ssl.trustStorePassword"];
+
 /// Properties, in lower case, that open the server further when they are switched on.
 const OPENING_SWITCHES: [&str; 7] = [
     "skipacl",
@@ -43,12 +46,14 @@ pub fn is_setting(name: &str) -> bool {
         }
         None => {
             name.starts_with("oxkeeper.")
+                || JVM_TRUST_STORE.contains(&name)
                 || catalog::find(name).is_some_and(|found| found.place == Place::Process)
         }
     }
 }
 
-/// Does this property restrict Java's own TLS or security providers, which the server does not have?
+/// Does this property restrict Java's own TLS or security providers, which the server does not
+/// have?
 pub fn is_of_java_security(name: &str) -> bool {
     OF_JAVA_SECURITY.iter().any(|begin| name.starts_with(begin))
         && name != "java.security.egd"
@@ -76,7 +81,8 @@ pub fn weakens(name: &str, value: &str) -> bool {
 /// Does the server allow less with this setting than without it?
 pub fn protects(name: &str, value: &str) -> bool {
     let lower = name.to_ascii_lowercase();
-    let is_default = lower.contains("skipacl");
+    // Many machines set Java's trust store for all programs. ACLs are checked by default.
+    let is_default = JVM_TRUST_STORE.contains(&name) || lower.contains("skipacl");
     let is_switch = OPENING_SWITCHES.iter().any(|switch| lower.contains(switch));
     (concerns_protection(name) || is_switch) && !is_default && !weakens(name, value)
 }

@@ -1,3 +1,4 @@
+use super::run::MAX_VALUE;
 use super::*;
 use crate::pod::flags::{Flags, Launcher};
 use crate::pod::server_process;
@@ -150,7 +151,13 @@ fn a_setting_that_a_shell_may_add_or_drop_stops_the_start() {
 
 #[test]
 fn a_command_without_an_effect_on_variables_gives_a_warning() {
-    for command in ["ulimit -n 4096", "A=2 java -version", "cat <<E\nA=2\nE", "f() { return 1; }"] {
+    for command in [
+        "ulimit -n 4096",
+        "A=2 java -version",
+        "cat <<E\nA=2\nE",
+        "f()\n{ return 1; }",
+        "export -f f",
+    ] {
         let (env, findings) = read_with(&format!("A=1\n{command}\nB=after\n"));
         assert_eq!((env.get("A"), env.get("B")), (Some("1".into()), Some("after".into())));
         let [finding] = &findings[..] else { panic!("{command}: {findings:?}") };

@@ -190,6 +190,8 @@ fn effect(words: &[&Word<'_>]) -> Effect {
     let names = || rest.iter().filter(is_name).map(|word| word.raw);
     let declares_only =
         rest.iter().all(|word| word.assigns.is_some() || is_name(&word) || word.raw == "-x");
+    let is_declaration =
+        |word: &&Word<'_>| word.assigns.is_some() || is_name(&word) || word.raw.starts_with('-');
     match (first.raw, rest) {
         _ if words.iter().all(|word| word.assigns.is_some()) => {
             Effect::Assign(assignments(), Vec::new())
@@ -199,6 +201,9 @@ fn effect(words: &[&Word<'_>]) -> Effect {
             let assigned = rest.iter().filter_map(|word| Some(word.assigns?.0));
             let exported = assigned.chain(names()).filter(|_| exports).map(str::to_owned);
             Effect::Assign(assignments(), exported.collect())
+        }
+        ("export" | "readonly" | "declare" | "typeset", _) if rest.iter().all(is_declaration) => {
+            Effect::Skipped(vec![Effect::Assign(assignments(), Vec::new())])
         }
         // `export $(cat file)` and `export "NAME=value"` assign whatever their words expand to.
         ("export" | "readonly" | "declare" | "typeset" | "eval", _) => Effect::Eval,

@@ -315,7 +315,7 @@ fn keep(layout: &Layout) -> Result<(Kept, Option<PathBuf>), (String, u8)> {
 
 /// Fails if protection was asked for by variables, and the configuration that counts does not have it.
 fn must_protect(layout: &Layout, file: &Path) -> Result<(), (String, u8)> {
-    let entries = control::read(file);
+    let entries = control::try_read(file).map_err(|text| (text, CONFIG))?;
     let missing = |(_, key): &&(&str, &str)| {
         control::value(&entries, key).is_none_or(|value| value.eq_ignore_ascii_case("false"))
     };

@@ -1,8 +1,8 @@
 //! Finds out for which image a container was made. Source: `docs/spec/kubernetes.md` 4.4.
 //!
 //! Variables are weak evidence, because each image ignores those of the others and containers often
-//! carry leftovers. So a configuration that the user wrote decides first, then the place of the data,
-//! and variables only if there is no data yet.
+//! carry leftovers. So a configuration that the user wrote decides first, then the place of the
+//! data, and variables only if there is no data yet.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -205,7 +205,7 @@ impl Container {
             is_hinted && is_writable,
             is_hinted,
             // Without its variables, Confluent's image does not start.
-            has_volume && place.kind != Kind::Confluent,
+            has_volume && (is_hinted || place.kind != Kind::Confluent),
             !is_hinted && matches!(place.kind, Kind::Official | Kind::Pod),
         ]
     }
@@ -261,7 +261,8 @@ impl Container {
     }
 
     /// Returns the image of a container whose command is the entry point of `called`. That settles
-    /// what variables would, but a configuration of the user and data in another place still decide.
+    /// what variables would, but a configuration of the user and data in another place still
+    /// decide.
     pub fn kind_called_as(&self, called: Kind) -> Result<Kind, String> {
         let found = self.kind()?;
         let place = self.place(found);
@@ -277,8 +278,8 @@ impl Container {
         !is_named && file.parent().is_some_and(|dir| dirs.contains(&dir))
     }
 
-    /// Returns `log` in the data directory of a pod if the transaction logs are there and not in the
-    /// default place. The manifest of the Kubernetes tutorial puts them there by a flag.
+    /// Returns `log` in the data directory of a pod if the transaction logs are there and not in
+    /// the default place. The manifest of the Kubernetes tutorial puts them there by a flag.
     pub fn nested_log_dir(&self) -> Option<PathBuf> {
         let place = self.place(Kind::Pod);
         let has_logs = |dir: &Path| data::has_file(&self.at(dir), &["log."]).unwrap_or(false);

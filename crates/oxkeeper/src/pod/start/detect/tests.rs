@@ -150,3 +150,14 @@ fn transaction_logs_inside_the_data_directory_of_a_pod_are_found() {
     assert_eq!(nested(&files), Some("/var/lib/zookeeper/data/log".into()));
     assert_eq!(nested(&[OWN_DATA]), None);
 }
+
+#[test]
+fn confluents_variables_win_over_signs_of_a_pod_that_shares_its_directories() {
+    let myid = ("/var/lib/zookeeper/data/myid", "1");
+    let generated = files::zoo_cfg(&options::tests::options(&[], &[]), None, None);
+    let left_behind = [OWN_DATA, myid, (OWN_CONFIG, &generated)];
+    assert_eq!(kind(&[CONFLUENT], &left_behind, &[]), Kind::Confluent);
+    // Confluent's chart sets both lists.
+    let chart = [CONFLUENT, ("ZOOKEEPER_SERVERS", "a:1:2;b:1:2;c:1:2"), ("ZK_REPLICAS", "3")];
+    assert_eq!(kind(&chart, &[OWN_DATA, myid], &[confluent::DATA_DIR]), Kind::Confluent);
+}
