@@ -60,7 +60,8 @@ fn tree(disk: &MemDisk, zxid: Zxid, node: (Zxid, i64), root_creates: i32) -> Sna
     for path in ["/zookeeper", "/zookeeper/quota", "/zookeeper/config"] {
         put_node(&mut body, path, Some(b""), -1, &StatPersisted::default());
     }
-    let stat = StatPersisted { czxid: node.0.0, ctime: node.1, ..Default::default() };
+    let (czxid, ctime) = (node.0.0, node.1);
+    let stat = StatPersisted { czxid, mzxid: czxid, ctime, ..Default::default() };
     put_node(&mut body, "/a", Some(b""), -1, &stat);
     put_nodes_end(&mut body);
     let mut writer = SnapshotWriter::create_adopted(disk.clone(), zxid, Compression::Gzip).unwrap();
@@ -183,6 +184,16 @@ fn creates_that_only_a_fuzzy_root_has_counted_are_no_sign_of_another_history() {
     open_log(&disk, Zxid::ZERO).adopt(writer.complete(&Default::default()).unwrap()).unwrap();
     adopt(&disk, Lineage::Unknown, |disk| tree(disk, z(1, 9), (z(1, 2), 2), 1));
     assert_eq!(evidence(&disk), [None]);
+}
+
+#[test]
+fn a_snapshot_named_after_a_later_epoch_needs_attention_only_for_later_changes() {
+    for (changed, expected) in [(z(1, 5), None), (z(1, 8), Some(Evidence::CommittedTail))] {
+        let disk = MemDisk::new("a");
+        open_log(&disk, Zxid::ZERO).adopt(tree(&disk, z(2, 0), (changed, 5), 1)).unwrap();
+        adopt(&disk, Lineage::Unknown, |disk| tree(disk, z(1, 6), (z(1, 5), 5), 1));
+        assert_eq!(evidence(&disk), [expected], "{changed}");
+    }
 }
 
 #[test]

@@ -59,7 +59,8 @@ impl Survey {
         let old_epoch = last.max(Zxid::ZERO).epoch().max(current_epoch(disk)?.unwrap_or(0));
         let new_epoch = new.zxid.max(Zxid::ZERO).epoch().max(accepted_epoch(disk)?);
         // A snapshot named after the start of an epoch has no transaction of that epoch.
-        let only_named_later = new.lineage == Lineage::Same && old.snapshot.counter() == 0;
+        let only_named_later = old.snapshot.counter() == 0
+            && (new.lineage == Lineage::Same || old.snapshot_changed <= new.zxid);
         let evidence = if foreign {
             Some(Evidence::Foreign)
         } else if new_epoch.saturating_sub(old_epoch) >= RECOVERY_EPOCH_GAP && last != new.zxid {
@@ -97,6 +98,8 @@ struct OldHistory {
     last: Zxid,
     /// Zxid of the newest snapshot.
     snapshot: Zxid,
+    /// The highest zxid in the stats that were read from that snapshot.
+    snapshot_changed: Zxid,
     has_records: bool,
     /// Whether the snapshot has a znode of a client.
     has_znodes: bool,
@@ -126,9 +129,13 @@ impl OldHistory {
             result => result?,
         }
         let Some(name) = snapshot else { return Ok(old) };
-        // The log has the latest time. Without one, only the whole snapshot can tell it.
-        let whole = !old.has_records && new.lineage == Lineage::Unknown;
+        // The log has the latest time. Without one, only the whole snapshot can tell it. The same
+        // holds for the latest change in a snapshot that is ahead of the new history.
+        let is_ahead = new.zxid < old.snapshot;
+        let whole = (!old.has_records || is_ahead) && new.lineage == Lineage::Unknown;
         let read = visit(disk, &name, new.record_limit, |node| {
+            let changed = Zxid(node.stat.mzxid.max(node.stat.pzxid));
+            old.snapshot_changed = old.snapshot_changed.max(changed);
             if is_root(&node.path) {
                 // The root of a fuzzy snapshot may count creates that this history never got.
                 if Zxid(node.stat.pzxid) <= old.last {
@@ -140,7 +147,9 @@ impl OldHistory {
             }
             whole || !old.has_znodes
         })?;
-        old.has_znodes |= !read;
+        if !read {
+            (old.has_znodes, old.snapshot_changed) = (true, old.snapshot);
+        }
         Ok(old)
     }
 
