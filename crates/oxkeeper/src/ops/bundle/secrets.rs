@@ -13,7 +13,10 @@ const SHORTEST: usize = 4;
 #[derive(Debug)]
 pub struct Secrets {
     known: Vec<String>,
-    assigned: Regex,
+    /// A name with the `=` or `:` after it.
+    name: Regex,
+    /// The value at the start of a text.
+    value: Regex,
     key: Regex,
 }
 
@@ -34,10 +37,11 @@ impl Secrets {
             parts.flatten().filter(|value| SHORTEST <= value.len()).map(str::to_owned).collect();
         // One may be a part of another.
         known.sort_by_key(|value| std::cmp::Reverse(value.len()));
-        let assigned = r#"(?i)((?:pass(?:word|wd|phrase)?|pwd|secret|credential|superdigest)["']?\s*[=:]\s*)("[^"]*"|'[^']*'|[^\s,;]+)"#;
+        let name = r#"([\w.-]+)["']?\s*[=:]\s*"#;
+        let value = r#"^(?:"[^"]*"|'[^']*'|[^\s,;]+)"#;
         let key = r"(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(-----END [A-Z ]*PRIVATE KEY-----|\z)";
         let regex = |text| Regex::new(text).expect("it is constant, and tested");
-        Secrets { known, assigned: regex(assigned), key: regex(key) }
+        Secrets { known, name: regex(name), value: regex(value), key: regex(key) }
     }
 
     /// The text without them.
@@ -46,9 +50,24 @@ impl Secrets {
         for secret in &self.known {
             text = text.replace(secret, REMOVED);
         }
-        let text = self.key.replace_all(&text, REMOVED);
-        let kept = format!("${{1}}{REMOVED}");
-        self.assigned.replace_all(&text, kept.as_str()).into_owned()
+        self.without_secret_values(&self.key.replace_all(&text, REMOVED))
+    }
+
+    /// Removes the value of each `name=value` and `name: value` whose name is secret.
+    fn without_secret_values(&self, mut text: &str) -> String {
+        let mut clean = String::with_capacity(text.len());
+        while let Some(found) = self.name.captures(text) {
+            let (before, after) = text.split_at(found.get(0).map_or(text.len(), |all| all.end()));
+            clean.push_str(before);
+            text = after;
+            if is_secret(&found[1])
+                && let Some(value) = self.value.find(after)
+            {
+                clean.push_str(REMOVED);
+                text = &after[value.end()..];
+            }
+        }
+        clean + text
     }
 }
 
@@ -78,6 +97,10 @@ mod tests {
         assert_eq!(
             clean("-Dzookeeper.ssl.keyStore.password=abc -Xmx1g"),
             "-Dzookeeper.ssl.keyStore.password=<removed> -Xmx1g"
+        );
+        assert_eq!(
+            clean(r#"flags=-Dvault.token=abc user_bob="a b" path=/p"#),
+            "flags=-Dvault.token=<removed> user_bob=<removed> path=/p"
         );
         assert_eq!(clean(r#"{"password": "a b", "x": 1}"#), r#"{"password": <removed>, "x": 1}"#);
         assert_eq!(
