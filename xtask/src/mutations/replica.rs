@@ -101,8 +101,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A read behind a write of its session shows that write.",
         edits: &[edit(
             REQUEST,
-            "        if inner.pending.is_empty() {\n            self.reads += 1;\n",
-            "        if inner.pending.len() < 9 {\n            self.reads += 1;\n",
+            "        let is_next = inner.pending.is_empty();\n",
+            "        let is_next = inner.pending.len() < 9;\n",
         )],
         blind: &[],
         test: COURSES,
