@@ -98,7 +98,8 @@ def test_an_encrypted_pem_key_is_read(kind, shop, options):
 def test_a_store_with_rc4_stops_the_start_and_names_a_command_that_converts_it(kind, shop):
     if kind != "oxkeeper":
         pytest.skip("Java reads it")
-    shop.run(f"openssl pkcs12 -export {LEGACY} -in server.pem -passout pass:secret -keypbe PBE-SHA1-RC4-128 -out OLD.p12")
+    rc4 = "-keypbe PBE-SHA1-RC4-128"
+    shop.run(f"openssl pkcs12 -export {LEGACY} {rc4} -in server.pem -passout pass:secret -out OLD.p12")
     server = Server(kind, shop.folder / "refusing", settings=shop.settings("OLD.p12")).start()
     assert server.wait_exit(40) != 0
     command = "keytool -importkeystore -srckeystore OLD -destkeystore NEW.p12 -deststoretype PKCS12"
