@@ -87,7 +87,8 @@ def digest_md5_response(challenge, user, password, authzid):
         return hashlib.md5(data, usedforsecurity=False)
 
     secret = md5(f"{user}:{realm}:{password}".encode()).digest() + f":{nonce}:{cnonce}:{authzid}".encode()
-    parts = [md5(secret).hexdigest(), nonce, "00000001", cnonce, "auth", md5(f"AUTHENTICATE:{uri}".encode()).hexdigest()]
+    request = md5(f"AUTHENTICATE:{uri}".encode()).hexdigest()
+    parts = [md5(secret).hexdigest(), nonce, "00000001", cnonce, "auth", request]
     proof = md5(":".join(parts).encode()).hexdigest()
     return (
         f'charset=utf-8,username="{user}",realm="{realm}",nonce="{nonce}",nc=00000001,cnonce="{cnonce}",'
@@ -174,7 +175,8 @@ def test_cve_2026_115448_a_deep_tree_survives_a_snapshot_and_a_restart(kind, tmp
 
     def newest_snapshot():
         client.call_all([wire.set_data("/d", b"")] * 200)
-        return max(int(path.suffix[1:], 16) for path in server.data.glob("version-2/snapshot.*") if path.suffix != ".tmp")
+        files = server.data.glob("version-2/snapshot.*")
+        return max(int(path.suffix[1:], 16) for path in files if path.suffix != ".tmp")
 
     until(lambda: newest_snapshot() > depth, 60, "a snapshot has the whole tree")
     server.stop()

@@ -50,7 +50,8 @@ def test_every_output_escapes_what_clients_have_chosen(kind, tmp_path):
     outputs = {word: four_letter_word(server.client_port, word) for word in ("wchc", "wchp", "dump", "mntr")}
     outputs["log"] = server.log.read_bytes().decode()
     for command in ("watches", "watches_by_path", "dump", "monitor"):
-        outputs[f"admin {command}"] = urllib.request.urlopen(f"http://127.0.0.1:{port}/commands/{command}").read().decode()
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}/commands/{command}", timeout=10) as answer:
+            outputs[f"admin {command}"] = answer.read().decode()
     assert f"/{HOSTILE}" in json.loads(outputs["admin watches_by_path"])["path_to_session_ids"]
 
     log = str(next(server.data.glob("version-2/log.*")))
