@@ -91,6 +91,8 @@ impl Database for StateDatabase {
                 });
                 if let Some(digest) = known {
                     state.expect_digest(digest.zxid, digest.tree as u64);
+                } else if digest.is_some_and(|digest| digest.zxid == Zxid::ZERO) {
+                    state.note_unverified_snapshot();
                 }
                 state
             }

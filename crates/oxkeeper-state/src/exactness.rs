@@ -63,6 +63,15 @@ impl State {
         }
     }
 
+    /// Takes a digest section of zxid 0, which a server writes if it does not know the digest of
+    /// its tree, above all right after a SNAP. That tree may hide a later setACL or delete, which
+    /// leave no zxid in any stat, so it is exact only from the first equal digest on.
+    pub(crate) fn note_unverified_snapshot(&mut self) {
+        if self.options.digests && Zxid::ZERO < self.last_zxid {
+            self.trust = Trust::Unknown;
+        }
+    }
+
     /// Takes the last zxid section of the snapshot that this state was loaded from: the snapshot
     /// holds no effect of a transaction after `end`. It may be called after the replay. It matters
     /// for files without a digest section, which Apache ZooKeeper writes when digests are off.

@@ -69,8 +69,8 @@ fn a_fuzzy_snapshot_is_exact_only_when_the_log_reaches_its_end() {
 fn a_snapshot_without_traces_of_later_transactions_is_exact_without_a_log() {
     let (_, mut live) = history();
     live.set_config_node(b"server.1=...", Zxid::new(9, 0).0, 1, &mut ());
-    // No section, a section without a digest, and the stale one of a leader that has just begun.
-    for section in [None, Some((Zxid::ZERO, 0)), Some((Zxid(4), 77))] {
+    // No section, and the stale one of a leader that has just begun.
+    for section in [None, Some((Zxid(4), 77))] {
         for digests in [true, false] {
             let mut state = database(&body_of(&live), 5, section, digests).into_state();
             assert!(state.is_exact() && !state.is_verified(), "{section:?} {digests}");
@@ -82,6 +82,19 @@ fn a_snapshot_without_traces_of_later_transactions_is_exact_without_a_log() {
     }
     let empty = State::new(1);
     assert!(database(&body_of(&empty), 0, Some((Zxid::ZERO, 0)), true).into_state().is_exact());
+}
+
+#[test]
+fn a_streamed_tree_is_still_not_exact_after_it_is_saved_and_loaded() {
+    let (_, live) = history();
+    let streamed = load(&body_of(&live), Zxid(5)).unwrap();
+    let section = Walk::begin(&streamed).finish(&streamed).digest;
+    let mut state = database(&body_of(&streamed), 5, section, true).into_state();
+    assert!(!state.is_exact());
+    let mut next = payload(1, 6, Txn::Error(-101));
+    next.digest = Some(TxnDigest { version: 2, tree: live.digest() as i64 });
+    state.apply(&next, &mut (), false);
+    assert!(state.is_verified());
 }
 
 #[test]
