@@ -42,8 +42,8 @@ pub struct ReadContext<'a> {
     pub ids: &'a [Id],
     /// Schemes, super user, `skipACL`.
     pub settings: &'a AuthSettings,
-    /// Limits of one multiRead.
-    pub multi_read: MultiReadLimits,
+    /// Maximum size of the data and the child names in the reply to one multiRead, in bytes.
+    pub reply_limit: usize,
     /// Is told what was read.
     pub reads: &'a dyn Reads,
 }
@@ -61,7 +61,21 @@ pub fn serve(
     context: &ReadContext<'_>,
     out: &mut Vec<u8>,
 ) {
-    let read = Read { state, watches, context };
+    let max_ops = MultiReadLimits::default().max_ops;
+    serve_with_max_ops(state, watches, request, body, context, max_ops, out);
+}
+
+/// Like [`serve`], with another [`MultiReadLimits::max_ops`] than the default.
+pub fn serve_with_max_ops(
+    state: &State,
+    watches: &Mutex<WatchTable>,
+    request: RequestHeader,
+    body: &[u8],
+    context: &ReadContext<'_>,
+    max_ops: i64,
+    out: &mut Vec<u8>,
+) {
+    let read = Read { state, watches, context, max_ops };
     let zxid = state.last_zxid();
     let op = OpCode::from_code(request.op);
     if let Some(op @ (OpCode::SetWatches | OpCode::SetWatches2)) = op {
@@ -127,6 +141,7 @@ struct Read<'a> {
     state: &'a State,
     watches: &'a Mutex<WatchTable>,
     context: &'a ReadContext<'a>,
+    max_ops: i64,
 }
 
 impl Read<'_> {

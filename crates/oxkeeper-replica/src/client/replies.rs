@@ -16,7 +16,7 @@ use oxkeeper_proto::{ErrorCode, OpCode, Zxid};
 use oxkeeper_state::State;
 use oxkeeper_state::apply::Outcome;
 use oxkeeper_state::reply::put_reply;
-use oxkeeper_state::serve::{ReadContext, serve};
+use oxkeeper_state::serve::{ReadContext, serve_with_max_ops};
 
 use super::budget::LARGE_OUTPUT;
 use super::estimate;
@@ -231,12 +231,13 @@ impl Inner {
             session: client.session(),
             ids: &self.ids,
             settings: &shared.settings.auth,
-            multi_read: shared.settings.limits.multi_read,
+            reply_limit: shared.settings.limits.multi_read.reply_limit(),
             reads,
         };
         let out = self.out.frames();
         let before = out.len();
-        serve(state, &shared.watches, header, body, &context, out);
+        let max_ops = shared.settings.limits.multi_read.max_ops;
+        serve_with_max_ops(state, &shared.watches, header, body, &context, max_ops, out);
         let bytes = out.len() - before;
         self.out.settle(shared, bytes);
         self.stats.reads += 1;

@@ -35,6 +35,12 @@ impl Default for MultiReadLimits {
 }
 
 impl MultiReadLimits {
+    /// [`Self::max_response_bytes`] as a [`super::ReadContext::reply_limit`].
+    pub fn reply_limit(&self) -> usize {
+        let limit = usize::try_from(self.max_response_bytes).ok();
+        limit.filter(|limit| 0 < *limit).unwrap_or(usize::MAX)
+    }
+
     /// Estimates how many bytes answering the multiRead in `body` appends to the output, including
     /// the bytes that are dropped again when it exceeds a limit. ACLs are not considered.
     pub fn estimate_reply(&self, state: &State, body: &[u8]) -> usize {
@@ -95,7 +101,8 @@ impl Read<'_> {
         r: &mut Reader<'_>,
         out: &mut Vec<u8>,
     ) -> Result<(), ErrorCode> {
-        let limits = &self.context.multi_read;
+        let max_response_bytes = i64::try_from(self.context.reply_limit).unwrap_or(i64::MAX);
+        let limits = MultiReadLimits { max_ops: self.max_ops, max_response_bytes };
         let (before, mut payload) = (out.len(), 0);
         for (op, path) in limits.parse(r)? {
             let path = path.ok_or(ErrorCode::MarshallingError)?;

@@ -69,11 +69,12 @@ impl World {
             session: SESSION,
             ids: &self.ids,
             settings: &self.settings,
-            multi_read: self.multi_read,
+            reply_limit: self.multi_read.reply_limit(),
             reads: &(),
         };
         let mut out = b"before".to_vec();
-        serve(&self.state, &self.watches, RequestHeader { xid, op }, body, &context, &mut out);
+        let (header, max_ops) = (RequestHeader { xid, op }, self.multi_read.max_ops);
+        serve_with_max_ops(&self.state, &self.watches, header, body, &context, max_ops, &mut out);
         assert_eq!(&out[..6], b"before", "output is only appended");
         out.split_off(6)
     }
