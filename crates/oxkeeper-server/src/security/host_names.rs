@@ -68,7 +68,7 @@ pub fn own_certificate_mismatch(config: &ServerConfig) -> Option<String> {
     let quorum = config.quorum.as_ref()?;
     let me = quorum.members.committed().servers.get(&quorum.me)?;
     // A server that binds a wildcard does not know the name by which the others reach it.
-    let hosts = me.quorum_addresses().into_iter().map(|address| address.host.clone());
+    let hosts = me.quorum_addresses().map(|address| address.host.clone());
     let (wildcards, mut hosts): (Vec<_>, Vec<_>) = hosts.partition(|host| names::is_wildcard(host));
     if hosts.is_empty() && !wildcards.is_empty() {
         hosts.push(rustix::system::uname().nodename().to_string_lossy().into_owned());
