@@ -97,7 +97,7 @@ impl MemberFiles {
     fn point_to(&self, dynamic: &Path, members: &EnsembleConfig) -> Written {
         let failed = |error| (self.config.clone(), error);
         let old = fs::read(&self.config).map_err(failed)?;
-        let old = properties::parse(&old).map_err(|error| failed(io::Error::other(error)))?;
+        let old = properties::parse_file(&old).map_err(|error| failed(io::Error::other(error)))?;
         let dynamic = absolute(dynamic).map_err(|error| (dynamic.to_owned(), error))?;
         let own = members.servers.get(&self.me);
         let has_client = own.is_some_and(|spec| spec.client.is_some());
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn the_static_file_is_written_as_apache_writes_it() {
-        let old = properties::parse(OLD.as_bytes()).unwrap();
+        let old = properties::parse_file(OLD.as_bytes()).unwrap();
         assert_eq!(static_text(&old, true, "/zk/s1/zoo.cfg.dynamic.100000023"), NEW);
     }
 
@@ -249,7 +249,7 @@ mod tests {
         let kept = "dataDir=/größe\r\nssl.keyStore.password=a\\\\b\\u20ac\r\ntickTime=500\r\n";
         let text = format!("\u{feff}{kept}server.1=h1:1:2\r\n");
         let values = |bytes: &[u8]| -> std::collections::BTreeMap<_, _> {
-            let entries = properties::parse(bytes).unwrap();
+            let entries = properties::parse_file(bytes).unwrap();
             entries.into_iter().map(|entry| (entry.key, entry.value)).collect()
         };
         for bytes in [text.encode_utf16().flat_map(u16::to_le_bytes).collect(), text.into_bytes()] {

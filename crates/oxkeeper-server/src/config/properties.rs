@@ -48,13 +48,25 @@ pub(super) struct Written {
 
 /// Parses a file. As in Java, each byte is one ISO 8859-1 character. Entries come in the order of
 /// the file, repetitions included.
-pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, ParseError> {
+pub fn parse_file(bytes: &[u8]) -> Result<Vec<Property>, ParseError> {
     Ok(parse_written(bytes)?.into_iter().map(|entry| entry.property).collect())
 }
 
-/// Parses a file as [`parse`] does, and keeps the written form of each entry.
+/// Like [`parse_file`], but takes a file in an unsupported encoding for ISO 8859-1, as Java does.
+pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, MalformedEscape> {
+    let entries = match text::normalize(bytes) {
+        Ok((normalized, _)) => parse_lines(&normalized),
+        Err(_) => parse_lines(bytes),
+    };
+    Ok(entries?.into_iter().map(|entry| entry.property).collect())
+}
+
+/// Parses a file as [`parse_file`] does, and keeps the written form of each entry.
 pub(super) fn parse_written(bytes: &[u8]) -> Result<Vec<Written>, ParseError> {
-    let (bytes, _) = text::normalize(bytes)?;
+    Ok(parse_lines(&text::normalize(bytes)?.0)?)
+}
+
+fn parse_lines(bytes: &[u8]) -> Result<Vec<Written>, MalformedEscape> {
     let mut lines = (1..).zip(bytes.split(|byte| *byte == b'\n')).map(|(number, line)| {
         let chars = line.iter().copied().map(char::from);
         (number, chars.skip_while(|c| is_blank(*c)).collect::<Vec<_>>())

@@ -154,7 +154,7 @@ pub fn encoding_warning(name: &str, bytes: &[u8]) -> Option<Warning> {
         Encoding::Utf8WithMark => {
             let lines = bytes.split(|byte| matches!(byte, b'\n' | b'\r'));
             let mut marked = lines.filter(|line| line.starts_with("\u{feff}".as_bytes()));
-            let hidden = marked.find_map(|line| properties::parse(line).ok()?.pop())?;
+            let hidden = marked.find_map(|line| properties::parse_file(line).ok()?.pop())?;
             format!("a byte-order mark precedes the key {}", hidden.key.escape_debug())
         }
     };

@@ -160,7 +160,7 @@ fn own_config(args: &BundleArgs) -> (Option<PathBuf>, Vec<Property>, Option<Stri
         },
     };
     let read = fs::read(&path).map_err(|error| error.to_string());
-    match read.and_then(|text| properties::parse(&text).map_err(|error| error.to_string())) {
+    match read.and_then(|text| properties::parse_file(&text).map_err(|error| error.to_string())) {
         Ok(entries) => (Some(path), entries, None),
         Err(error) => {
             let note = format!("config: missing, {} cannot be read: {error}", path.display());

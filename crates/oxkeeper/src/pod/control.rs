@@ -393,7 +393,7 @@ pub fn read(file: &Path) -> Vec<Property> {
 pub(super) fn try_read(file: &Path) -> Result<Vec<Property>, String> {
     let failed = |error: &dyn std::fmt::Display| format!("cannot read {}: {error}", file.display());
     let bytes = fs::read(file).map_err(|error| failed(&error))?;
-    properties::parse(&bytes).map_err(|error| failed(&error))
+    properties::parse_file(&bytes).map_err(|error| failed(&error))
 }
 
 /// A configuration with its dynamic file, where the members may stand.

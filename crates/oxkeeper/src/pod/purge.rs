@@ -138,7 +138,7 @@ fn parse(
 pub(super) fn configured(file: &Path) -> Result<(PathBuf, PathBuf), String> {
     let shown = file.display();
     let text = fs::read(file).map_err(|error| format!("cannot read {shown}: {error}"))?;
-    let entries = properties::parse(&text).map_err(|error| format!("{shown}: {error}"))?;
+    let entries = properties::parse_file(&text).map_err(|error| format!("{shown}: {error}"))?;
     let value = |key: &str| {
         let found = entries.iter().rev().find(|entry| entry.key == key && !entry.value.is_empty());
         found.map(|entry| PathBuf::from(&entry.value))

@@ -105,7 +105,7 @@ impl Properties {
 
     /// A properties file.
     fn of_file(&mut self, text: &[u8]) -> Result<(), String> {
-        let entries = properties::parse(text).map_err(|error| error.to_string())?;
+        let entries = properties::parse_file(text).map_err(|error| error.to_string())?;
         self.0.extend(entries.into_iter().map(|entry| (entry.key, entry.value)));
         Ok(())
     }

@@ -81,7 +81,7 @@ mod tests {
     fn values_of_secret_keys_are_removed_wherever_they_stand() {
         let text = "dataDir=/data\nssl.keyStore.password=two words\nssl.keyStore.passwordPath=/run/pw\n\
                     DigestAuthenticationProvider.superDigest=super:aGFzaA==\n";
-        let entries = properties::parse(text.as_bytes()).unwrap();
+        let entries = properties::parse_file(text.as_bytes()).unwrap();
         let shown: Vec<_> = entries.iter().map(shown).collect();
         assert_eq!(shown, ["/data", REMOVED, "/run/pw", REMOVED]);
         let secrets = Secrets::of(&entries);

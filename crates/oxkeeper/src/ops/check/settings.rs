@@ -95,7 +95,7 @@ fn load(
 fn load_as_first(invocation: &Invocation, path: &Path) -> Result<Loaded, String> {
     let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let text = fs::read(path).map_err(|error| failed(&error))?;
-    let entries = properties::parse(&text).map_err(|error| failed(&error))?;
+    let entries = properties::parse_file(&text).map_err(|error| failed(&error))?;
     // A line is appended to the copy, so it cannot keep the encoding of the original.
     let encoding_warning = config::encoding_warning(&path.display().to_string(), &text);
     let (text, _) = oxkeeper_files::text::normalize(&text).map_err(|error| failed(&error))?;
@@ -135,7 +135,7 @@ fn write_copy(
     let mut members = EnsembleConfig::default();
     let dynamic =
         value(entries, "dynamicConfigFile").map(fs::read).transpose()?.unwrap_or_default();
-    for entry in entries.iter().chain(&properties::parse(&dynamic)?) {
+    for entry in entries.iter().chain(&properties::parse_file(&dynamic)?) {
         if entry.key.starts_with("server.") {
             members.set(entry.key.trim(), entry.value.trim(), true)?;
         }

@@ -156,7 +156,7 @@ fn examine_file(path: &Path) -> (Option<ServerConfig>, Vec<Finding>) {
 
 /// What is more than a plain ensemble, and works.
 fn features(path: &Path) -> Option<Finding> {
-    let entries = properties::parse(&fs::read(path).ok()?).ok()?;
+    let entries = properties::parse_file(&fs::read(path).ok()?).ok()?;
     let has = |test: &dyn Fn(&Property) -> bool| entries.iter().any(test);
     let is = |key: &'static str, value: &'static str| {
         move |entry: &Property| entry.key == key && entry.value.eq_ignore_ascii_case(value)

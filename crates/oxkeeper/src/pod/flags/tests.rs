@@ -160,7 +160,7 @@ fn the_server_reads_the_variables_of_the_jvm_around_its_command_line() {
 fn the_server_names_the_variables_of_scripts_and_stops_if_protection_would_be_lost() {
     let not_applied = |flag: &str, given: &str, config: &str| {
         let env = ScriptEnv::of(&[("SERVER_JVMFLAGS", flag)]);
-        let entries = oxkeeper_server::properties::parse(config.as_bytes()).unwrap();
+        let entries = oxkeeper_server::properties::parse_file(config.as_bytes()).unwrap();
         let applied = direct::options(&words(given), &env).unwrap().applied;
         let found = direct::not_applied(env, None, &entries, &applied);
         assert!(found.iter().all(|finding| finding.text.starts_with("SERVER_JVMFLAGS is not")));

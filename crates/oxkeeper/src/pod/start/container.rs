@@ -226,7 +226,7 @@ impl Layout {
     fn entries(&self) -> Vec<Property> {
         match self.config.exists() {
             true => control::with_members(control::read(&self.config)),
-            false => properties::parse(self.zoo_cfg.as_bytes()).unwrap_or_default(),
+            false => properties::parse_file(self.zoo_cfg.as_bytes()).unwrap_or_default(),
         }
     }
 }

@@ -133,7 +133,7 @@ mod tests {
         fs::create_dir(dir.path().join("version-2")).unwrap();
         files.iter().for_each(|(name, text)| fs::write(dir.path().join(name), text).unwrap());
         let text = format!("dataDir={}\n{more}", dir.path().display());
-        let entries = oxkeeper_server::properties::parse(text.as_bytes()).unwrap();
+        let entries = oxkeeper_server::properties::parse_file(text.as_bytes()).unwrap();
         check_alone(&entries, &Variables::of(variables))
     }
 

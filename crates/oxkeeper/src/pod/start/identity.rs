@@ -128,7 +128,7 @@ mod tests {
     #[test]
     fn a_server_is_known_by_the_name_of_its_host() {
         let among = |name: &str, domain: &str, text: &str| {
-            let entries = oxkeeper_server::properties::parse(text.as_bytes()).unwrap();
+            let entries = oxkeeper_server::properties::parse_file(text.as_bytes()).unwrap();
             let host = Host { name: name.to_owned(), domain: domain.to_owned() };
             host.server_among(&entries)
         };
