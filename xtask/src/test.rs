@@ -41,6 +41,8 @@ pub fn run(args: &TestArgs) -> Outcome {
         crate::tools::run(clippy.args(["--", "-D", "warnings"]))
     });
     stages.run("deny", deny);
+    // Before the Rust tests, because one of them runs promtool.
+    let installed = stages.run("install", install::run);
     stages.run("test", || {
         crate::tools::run(&mut image::cargo_beside(&["test", "-q", "--workspace"])?)
     });
@@ -55,7 +57,6 @@ pub fn run(args: &TestArgs) -> Outcome {
         let explore = image::build_beside("oxkeeper-explore")?;
         crate::tools::run(&mut command(explore, &["--short"]))
     });
-    let installed = stages.run("install", install::run);
     if installed {
         stages.run("deploy", deploy::test);
     } else {
