@@ -70,7 +70,8 @@ def test_every_output_escapes_what_clients_have_chosen(kind, tmp_path):
         ["log", "dump", log],
         ["log", "dump", "-o", "json", log],
     ):
-        outputs[" ".join(words)] = subprocess.run([binary(), *words], capture_output=True, timeout=30).stdout.decode()
+        done = subprocess.run([binary(), *words], check=False, capture_output=True, timeout=30)
+        outputs[" ".join(words)] = done.stdout.decode()
     # These tools give scripts the bytes that Apache ZooKeeper's tools give them.
     for name, words in (("zkCli.sh", ["-server", server.address, "get", PATH]), ("zkTxnLogToolkit.sh", [log])):
         (tmp_path / name).symlink_to(binary().resolve())

@@ -208,8 +208,8 @@ fn check_with_promtool(text: &str) {
     let output = match Command::new("promtool").args(["check", "metrics"]).stdin(input).output() {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             // Written past the test harness, which hides the output of a test that passes.
-            let note = "skipped: promtool is not installed; run `cargo xtask install`";
-            return writeln!(std::io::stderr(), "{note}").unwrap();
+            let note = b"skipped: promtool is not installed; run `cargo xtask install`\n";
+            return std::io::stderr().write_all(note).unwrap();
         }
         output => output.unwrap(),
     };
