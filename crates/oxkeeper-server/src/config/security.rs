@@ -12,6 +12,7 @@ use oxkeeper_security::sasl::{self, SaslClientSettings, SaslServerSettings, dige
 use oxkeeper_security::tls::{ClientAuth, Scope, TlsSettings};
 use oxkeeper_state::auth::{AuthSettings, DigestAlgorithm};
 
+use super::catalog;
 use super::logins::{self, Jaas};
 use super::settings::{Setting, Settings};
 use super::{LoadError, Warning};
@@ -152,8 +153,31 @@ pub(super) fn read_secure_client(settings: &Settings) -> Result<Option<HostPort>
     Ok(Some(HostPort { host: host.to_owned(), port }))
 }
 
+/// The value of `key` in the file, or in a process property with or without `zookeeper.`.
+///
+/// Apache ZooKeeper ignores a property that lacks its prefix, so such a flag may have been dormant
+/// for years. It does not count if it would weaken the server.
 pub(super) fn text(settings: &Settings, key: &str) -> Option<String> {
-    settings.property(key).or_else(|| settings.process(key)).map(|setting| setting.text.clone())
+    if let Some(setting) = settings.property(key) {
+        return Some(setting.text.clone());
+    }
+    let setting = settings.process(key)?;
+    let needs_prefix = catalog::find(key).is_some_and(|it| it.place == catalog::Place::Property);
+    if needs_prefix && weakens(key, &setting.text) {
+        settings.warn(Warning::warn(format!(
+            "{} is ignored, as in Apache ZooKeeper: the flag is -Dzookeeper.{key}",
+            setting.place
+        )));
+        return None;
+    }
+    Some(setting.text.clone())
+}
+
+/// Whether a security setting with this value grants rights or turns a check off.
+fn weakens(key: &str, value: &str) -> bool {
+    let grants = ["skipACL", ".super", "letAnySaslUserDoX", "allowReverseDnsLookup"];
+    let is_off = ["false", "none", "want"].iter().any(|off| value.eq_ignore_ascii_case(off));
+    is_off || grants.iter().any(|part| key.contains(part))
 }
 
 pub(super) fn refused(error: impl std::fmt::Display) -> LoadError {

@@ -673,3 +673,13 @@ fn http_ports_are_closed_unless_asked_for() {
     assert_eq!(found.address, None, "who asks for the secure port alone gets no other");
     assert_eq!(found.secure_address.unwrap().port, 7001);
 }
+
+#[test]
+fn a_flag_without_its_prefix_does_not_weaken_the_server() {
+    let lab = Lab::new(MINIMAL, None);
+    let flags = ["-DskipACL=yes", "-DDigestAuthenticationProvider.superDigest=super:x"];
+    let (config, warnings) = lab.load(&flags).unwrap();
+    assert!(!config.security.auth.skip_acl && config.security.auth.super_digest.is_none());
+    assert!(warnings.iter().any(|warning| warning.text.contains("-Dzookeeper.skipACL")));
+    assert!(lab.load(&["-Dzookeeper.skipACL=yes"]).unwrap().0.security.auth.skip_acl);
+}
