@@ -1,7 +1,7 @@
 //! The environment of Confluent's image, `confluentinc/cp-zookeeper` 7: its `ZOOKEEPER_…`
 //! variables, its directories and its user.
 
-use super::container::{Layout, Number};
+use super::container::{Layout, MEMBERS, Number};
 use super::variables::Variables;
 use crate::pod::flags::{Launcher, property};
 
@@ -111,7 +111,12 @@ pub fn names_members(variables: &Variables) -> bool {
 
 /// Do the variables ask for TLS or for authentication?
 pub fn asks_for_protection(variables: &Variables) -> bool {
-    keys().any(|(name, key)| variables.get(&name).is_some_and(|on| property::protects(&key, on)))
+    let lists = ["KAFKA_OPTS", "EXTRA_ARGS"].into_iter().filter_map(|name| variables.get(name));
+    let mut flags = lists.flat_map(str::split_whitespace).filter_map(property::split);
+    // Kafka's variables alone do not show that this image is meant.
+    variables.names().any(reads) && flags.any(|(name, value)| property::protects(name, value))
+        || keys()
+            .any(|(name, key)| variables.get(&name).is_some_and(|on| property::protects(&key, on)))
 }
 
 /// Returns the items of a list with their numbers, which start at 1.
@@ -145,6 +150,8 @@ pub fn layout(variables: &Variables, has_config: bool) -> Result<Layout, String>
     let is_demanded = |(name, _): &(&str, &str)| {
         variables.get(name).is_some_and(|value| !value.eq_ignore_ascii_case("false"))
     };
+    // The image overwrites a mounted file, so with these variables the container was a member.
+    let members = names_members(variables).then_some((SERVERS, MEMBERS));
     let level = variables.get(LOG_LEVEL).map(|level| format!("-Dzookeeper.root.logger={level}"));
     Ok(Layout {
         user: 1000,
@@ -156,7 +163,7 @@ pub fn layout(variables: &Variables, has_config: bool) -> Result<Layout, String>
         myid: Number { must_agree: names_members(variables), ..Number::of(variables, SERVER_ID) },
         zoo_cfg,
         properties: level.into_iter().collect(),
-        demands: DEMANDS.into_iter().filter(is_demanded).collect(),
+        demands: DEMANDS.into_iter().filter(is_demanded).chain(members).collect(),
         warnings: unknown(variables).into_iter().collect(),
         ..Layout::default()
     })
@@ -190,6 +197,14 @@ mod tests {
 
     fn with(more: &[(&str, &str)]) -> Layout {
         layout(&Variables::of(&[MEMBER, more].concat()), false).unwrap()
+    }
+
+    #[test]
+    fn flags_in_kafkas_variables_ask_for_protection() {
+        let flags = ("KAFKA_OPTS", "-Xmx1g -Dzookeeper.enforce.auth.enabled=true");
+        assert!(asks_for_protection(&Variables::of(&[MEMBER[1], flags])));
+        assert!(!asks_for_protection(&Variables::of(&[flags])));
+        assert!(!asks_for_protection(&Variables::of(MEMBER)));
     }
 
     #[test]

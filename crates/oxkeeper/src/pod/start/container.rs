@@ -58,11 +58,14 @@ pub struct Layout {
     pub properties: Vec<String>,
     /// The text of the JAAS file.
     pub jaas: Option<String>,
-    /// Variables that ask for protection, each with the key that a zoo.cfg which is there must have for it.
+    /// Variables that ask for protection or for members, each with the key that a zoo.cfg which is there must have for it.
     pub demands: Vec<(&'static str, &'static str)>,
     /// What to tell the operator at the start.
     pub warnings: Vec<String>,
 }
+
+/// Stands in [`Layout::demands`] for any key that names the members of an ensemble.
+pub const MEMBERS: &str = "server.N";
 
 /// The number of a server, for a directory that has no `myid`.
 #[derive(Debug, Default)]
@@ -313,10 +316,15 @@ fn keep(layout: &Layout) -> Result<(Kept, Option<PathBuf>), (String, u8)> {
     Ok((if is_there { Kept::at(found) } else { kept }, jaas))
 }
 
-/// Fails if protection was asked for by variables, and the configuration that counts does not have it.
+/// Fails if variables ask for protection or for members, and the configuration that counts has none.
 fn must_protect(layout: &Layout, file: &Path) -> Result<(), (String, u8)> {
     let entries = control::try_read(file).map_err(|text| (text, CONFIG))?;
     let missing = |(_, key): &&(&str, &str)| {
+        if *key == MEMBERS {
+            let names_members =
+                |key: &str| key.starts_with("server.") || key == "dynamicConfigFile";
+            return !entries.iter().any(|entry| names_members(&entry.key));
+        }
         control::value(&entries, key).is_none_or(|value| value.eq_ignore_ascii_case("false"))
     };
     match layout.demands.iter().find(missing) {
@@ -324,7 +332,7 @@ fn must_protect(layout: &Layout, file: &Path) -> Result<(), (String, u8)> {
         Some((variable, key)) => {
             let file = file.display();
             let text = format!(
-                "{variable} asks for protection, but {file} is there, counts alone, and has no {key}. Add it there, or \
+                "{variable} is set, but {file} is there, counts alone, and has no {key}. Add it there, or \
                  take the variable away"
             );
             Err((text, CONFIG))
@@ -410,6 +418,18 @@ mod tests {
             let found = prepare(&layout);
             assert_eq!(found.is_ok(), is_right, "{text}");
             assert!(found.map_or_else(|(text, _)| text.contains("sslQuorum"), |_| true));
+        }
+    }
+
+    #[test]
+    fn a_mounted_configuration_without_the_members_that_were_asked_for_stops_the_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut layout = layout(dir.path());
+        layout.demands = vec![("ZOOKEEPER_SERVERS", MEMBERS)];
+        fs::create_dir(&layout.conf_dir).unwrap();
+        for (text, starts) in [("tickTime=1", false), ("server.7=a:1:2", true)] {
+            fs::write(layout.conf_dir.join("zoo.cfg"), text).unwrap();
+            assert_eq!(prepare(&layout).is_ok(), starts, "{text}");
         }
     }
 

@@ -8,8 +8,12 @@
 use std::path::Path;
 use std::{fs, io};
 
+use oxkeeper_proto::Acl;
+use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
 use oxkeeper_server::config::read_my_id;
 use oxkeeper_server::properties::Property;
+use oxkeeper_storage::ReadOnlyDisk;
+use oxkeeper_storage::snapshot_reader::{read_snapshot, snapshot_files};
 
 use super::variables::Variables;
 use crate::pod::control;
@@ -109,10 +113,37 @@ fn foreign_id(data_dir: &Path, own_ids: &[&str], variables: &Variables) -> Optio
     is_foreign.then(|| format!("its myid is {id}"))
 }
 
-/// Describes the other voters that Oxkeeper has recorded in the directory, if there are any.
+/// Describes the other voters that the directory has a record of, if there are any.
 fn other_voters(data_dir: &Path) -> Option<String> {
-    let voters = fs::read_to_string(data_dir.join("voters")).ok()?.lines().count();
-    (voters > 1).then(|| format!("its file voters names {voters} servers"))
+    // Apache ZooKeeper does not write this file, but its snapshots hold the members.
+    let (record, voters) = match fs::read_to_string(data_dir.join("voters")) {
+        Ok(ids) => ("file voters", ids.lines().count()),
+        Err(_) => ("newest snapshot", voters_in_snapshot(data_dir)?),
+    };
+    (voters > 1).then(|| format!("its {record} names {voters} servers"))
+}
+
+/// Counts the participants in `/zookeeper/config` of the newest snapshot that has this znode.
+fn voters_in_snapshot(data_dir: &Path) -> Option<usize> {
+    struct Voters(Option<usize>);
+    impl SnapshotSink for Voters {
+        fn session(&mut self, _: i64, _: i32) {}
+        fn acl(&mut self, _: i64, _: Vec<Acl>) {}
+        fn node(&mut self, node: NodeRecord<'_>) -> Result<(), String> {
+            if node.path == "/zookeeper/config" {
+                let members = String::from_utf8_lossy(node.data.unwrap_or_default());
+                self.0 = Some(members.matches(":participant").count());
+            }
+            Ok(())
+        }
+    }
+    let disk = ReadOnlyDisk::open(data_dir, data_dir).ok()?;
+    snapshot_files(&disk).ok()?.iter().find_map(|(_, name)| {
+        let mut voters = Voters(None);
+        // Damage is reported when the server loads the data.
+        read_snapshot(&disk, name, &mut voters, crate::data::files::LONGEST).ok()?;
+        voters.0
+    })
 }
 
 #[cfg(test)]
@@ -175,5 +206,14 @@ mod tests {
         let error =
             check(&[MEMBER, &[("voters", "1\n2\n3\n")]].concat(), &config, &[]).unwrap_err();
         assert!(error.contains("names 3 servers"), "{error}");
+    }
+
+    #[test]
+    fn the_other_voters_of_a_member_of_apache_zookeeper_are_found_in_its_snapshot() {
+        let vectors =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../oxkeeper-storage/tests/vectors/storage");
+        let evidence = other_voters(&vectors.join("ensemble-3.9.5-server1/data")).unwrap();
+        assert!(evidence.starts_with("its newest snapshot names"), "{evidence}");
+        assert_eq!(other_voters(&vectors.join("standalone-3.9.5-alltxns/data")), None);
     }
 }
