@@ -188,7 +188,18 @@ fn read_files_with(conf_dir: &Path, defaults: &Path, env: &mut ScriptEnv) -> Vec
             )));
         }
     }
-    findings.extend(run::files(APACHE_FILES.map(|name| conf_dir.join(name)), env));
+    let [first, second] = APACHE_FILES.map(|name| conf_dir.join(name));
+    findings.extend(run::files([first.clone()], env));
+    // `zkEnv.sh` takes zoo.cfg and `java.env` from the directory that the first file leaves here.
+    let named = Path::new(env.marked("ZOOCFGDIR"));
+    if named != conf_dir && fs::canonicalize(named).ok() != fs::canonicalize(conf_dir).ok() {
+        findings.push(Finding::error(format!(
+            "{} changes ZOOCFGDIR, so Apache ZooKeeper would read the configuration from another \
+             directory. Name that directory with --config, and move the settings of this file there",
+            first.display()
+        )));
+    }
+    findings.extend(run::files([second], env));
     if let Some((_, place)) = env.doubt(env.marked("ZOOCFG")) {
         findings.push(Finding::error(format!(
             "{place}: only a shell can compute ZOOCFG, the configuration file. Write it as \

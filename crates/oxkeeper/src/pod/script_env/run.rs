@@ -15,6 +15,28 @@ pub const MAX_VALUE: usize = 128 << 10;
 /// Maximum number of bytes that all expansions together may copy. It bounds time and memory.
 const MAX_EXPANDED: usize = 32 << 20;
 
+/// Variables that Bash sets itself, besides those that begin with `BASH`.
+const OF_BASH: &[&str] = &[
+    "DIRSTACK",
+    "EUID",
+    "GROUPS",
+    "HOSTTYPE",
+    "LINENO",
+    "MACHTYPE",
+    "OLDPWD",
+    "OSTYPE",
+    "PPID",
+    "PWD",
+    "RANDOM",
+    "SECONDS",
+    "SHELL",
+    "SHELLOPTS",
+    "SHLVL",
+    "UID",
+];
+/// The operators of `test` that take a path.
+const FILE_TESTS: &[&str] = &["-d", "-e", "-f", "-h", "-L", "-r", "-s", "-w", "-x"];
+
 /// Runs those of the files that exist, and returns what could not be applied.
 pub fn files(paths: impl IntoIterator<Item = PathBuf>, env: &mut ScriptEnv) -> Vec<Finding> {
     let mut run = Run::new(env);
@@ -194,7 +216,7 @@ impl<'a> Run<'a> {
 
     fn source(&mut self, path: &[Piece], is_certain: bool) -> Status {
         let path = self.expand(path, is_certain);
-        if path.contains([MARK, '*', '?']) {
+        if path.contains([MARK, '*', '?']) || self.is_unknown_path(&path) {
             return self.refuse("it computes which file to read");
         }
         let status = self.file(Path::new(&path), is_certain);
@@ -203,6 +225,11 @@ impl<'a> Run<'a> {
             self.findings.push(Finding::warning(text));
         }
         status
+    }
+
+    /// Whether `path` is relative to a directory that a `cd` has changed.
+    fn is_unknown_path(&self, path: &str) -> bool {
+        !path.starts_with('/') && self.env.marked("PWD").contains(MARK)
     }
 
     fn test(&mut self, arguments: &[Argument], is_certain: bool) -> Status {
@@ -215,6 +242,11 @@ impl<'a> Run<'a> {
             }
         }
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        let is_unknown =
+            |two: &[&str]| FILE_TESTS.contains(&two[0]) && self.is_unknown_path(two[1]);
+        if words.windows(2).any(is_unknown) {
+            return Status::Unknown;
+        }
         match sh::holds(&words).filter(|_| !words.iter().any(|word| word.contains(MARK))) {
             Some(true) => Status::Succeeded,
             Some(false) => Status::Failed,
@@ -257,7 +289,10 @@ impl<'a> Run<'a> {
     }
 
     fn variable(&mut self, name: &str, otherwise: Option<&Otherwise>, is_certain: bool) -> String {
-        let found = self.env.values.get(name).cloned();
+        let mut found = self.env.values.get(name).cloned();
+        if found.is_none() && (name.starts_with("BASH") || OF_BASH.contains(&name)) {
+            found = Some(self.mark());
+        }
         let Some(Otherwise { operator, or_empty, word }) = otherwise else {
             return found.unwrap_or_default();
         };

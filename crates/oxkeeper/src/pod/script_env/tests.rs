@@ -304,6 +304,28 @@ fn a_file_that_cannot_be_read_is_told_and_a_missing_one_is_not() {
     assert_eq!(env.get("B"), Some(format!("{}/x", dir.path().display())));
 }
 
+#[test]
+fn flags_that_depend_on_the_state_of_a_shell_stop_the_start() {
+    let set = "SERVER_JVMFLAGS=-Dzookeeper.enforce.auth.enabled=true";
+    for text in [
+        format!("if [ \"$UID\" = 0 ]; then {set}; fi"),
+        format!("[ -n \"$BASH_VERSION\" ] && {set}"),
+        "[ -f \"$PWD/x.sh\" ] && . \"$PWD/x.sh\"".to_owned(),
+        "cd /etc/zookeeper\n[ -f ./x.sh ] && . ./x.sh".to_owned(),
+        "printf -v SERVER_JVMFLAGS %s -Dzookeeper.enforce.auth.enabled=true".to_owned(),
+    ] {
+        assert!(start(&text).is_err(), "{text}");
+    }
+    assert_eq!(start("cd /tmp\nLOGS=$PWD\nSERVER_JVMFLAGS=-Da=1").unwrap(), ["-Da=1"]);
+}
+
+#[test]
+fn a_file_that_moves_the_configuration_directory_stops_the_start() {
+    let error = start_in(&[("zookeeper-env.sh", b"export ZOOCFGDIR=/elsewhere")]).unwrap_err();
+    assert!(error.contains("changes ZOOCFGDIR"), "{error}");
+    assert!(start_in(&[("zookeeper-env.sh", b"export ZOOCFGDIR=$ZOOCFGDIR/.")]).is_ok());
+}
+
 /// Pieces of which scripts are made, fitting and not.
 fn script() -> impl Strategy<Value = String> {
     const PARTS: &[&str] = &[

@@ -215,6 +215,10 @@ fn effect(words: &[&Word<'_>]) -> Effect {
         ("." | "source", [file, ..]) => Effect::Source(file.pieces.clone()),
         ("for" | "select", _) => Effect::Skipped(vec![unknown_values(names().take(1))]),
         ("read" | "mapfile", _) => Effect::Skipped(vec![unknown_values(names())]),
+        ("printf", [flag, ..]) if flag.raw == "-v" => {
+            Effect::Skipped(vec![unknown_values(names().take(1))])
+        }
+        ("cd" | "pushd" | "popd", _) => Effect::Skipped(vec![unknown_values(["PWD"])]),
         (command, _) if ends(command) => Effect::Ends,
         // `NAME=-Da -Db` without quotes is one value to systemd, and a failing command to a shell.
         (_, [second, ..]) if first.assigns.is_some() && second.raw.starts_with('-') => {
