@@ -218,7 +218,7 @@ mod tests {
     fn escapes_are_resolved_and_unknown_ones_lose_their_backslash() {
         check(r"dataDir=C:\zk\\x", &[("dataDir", r"C:zk\x", 1)]);
         check(r"a\=b\:c\ d=\#\!\t.\u0041\uD83D\uDE00", &[("a=b:c d", "#!\t.A😀", 1)]);
-        assert_eq!(parse(b"x=1\ny=\\u12"), Err(MalformedEscape { line: 2 }.into()));
+        assert_eq!(parse(b"x=1\ny=\\u12"), Err(MalformedEscape { line: 2 }));
     }
 
     #[test]
