@@ -125,6 +125,9 @@ impl World<'_> {
                 self.follow_proposal(server, proposal)?;
             }
             DiskRequest::SaveSnapshot => {
+                // A leader restores only after it has committed its whole log. Without learners it
+                // sends no COMMIT, and may do both in one step.
+                self.checks.deliveries.commits(server, self.servers[server].durable)?;
                 self.checks.deliveries.adopts(server);
                 if let Some(process) = &mut self.servers[server].process {
                     process.installs = true;
