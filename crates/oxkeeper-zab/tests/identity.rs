@@ -382,6 +382,25 @@ fn an_older_survivor_does_not_lead_the_recovery_that_a_newer_one_has_requested()
     assert_all_serve(&mut world, &history);
 }
 
+/// The newer survivor follows a leader that the empty servers have elected while it was down.
+#[test]
+fn an_older_survivor_does_not_join_a_recovery_because_the_newer_one_follows_it() {
+    let mut world = serving(&Settings { voters: 5, ..Settings::default() }, &[1, 2, 3, 4, 5]);
+    world.crash(2);
+    write(&mut world, 2);
+    lose(&mut world, &[3, 4, 5]);
+    [2, 3, 4].into_iter().for_each(|id| world.start(id));
+    let (zxid, epoch) = (world.zab(2).applied(), world.zab(2).applied().epoch());
+    let mut notification = common::alone::vote(ServerState::Following, 2, zxid, 1, epoch.into());
+    let mut identity = world.zab(2).identity().clone();
+    identity.recovering = true;
+    notification.identity = Some(identity);
+    world.mute_links = true;
+    world.input(2, Input::Notified { from: 1, notification });
+    world.pass(10_000);
+    assert_eq!(world.leader(), None);
+}
+
 /// Both recoveries skip to the same epoch, so equal zxids name different transactions.
 #[test]
 fn the_survivor_of_another_recovery_gets_a_snapshot_and_keeps_its_history() {

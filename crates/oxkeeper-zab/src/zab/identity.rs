@@ -3,7 +3,7 @@
 //! Source: `docs/spec/quorum-protocol.md` 4.3, 4.4.
 
 use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
-use oxkeeper_proto::quorum::Notification;
+use oxkeeper_proto::quorum::{Notification, ServerState};
 use oxkeeper_proto::{ServerId, Zxid};
 
 use super::{Role, Zab};
@@ -51,7 +51,7 @@ impl Zab {
         n: &Notification,
         out: &mut Vec<Output>,
     ) -> bool {
-        self.core.identities.recovering_peers.remove(&from);
+        let had_joined = self.core.identities.recovering_peers.remove(&from);
         self.publish_identity();
         let identities = &mut self.core.identities;
         let Some(theirs) = n.identity.as_ref().filter(|_| identities.is_enabled()) else {
@@ -74,7 +74,7 @@ impl Zab {
                 return false;
             }
             Relation::Compatible if theirs.recovering && members.is_voter(from) => {
-                self.join_recovery(from, n, out);
+                self.join_recovery(from, n, had_joined, out);
             }
             Relation::Compatible => {}
         }
@@ -106,11 +106,21 @@ impl Zab {
 
     /// Another survivor of this ensemble recovers it. The newest history among the survivors wins,
     /// so this server counts the votes of empty members too, unless it knows of a newer one.
-    fn join_recovery(&mut self, from: ServerId, n: &Notification, out: &mut Vec<Output>) {
+    fn join_recovery(
+        &mut self,
+        from: ServerId,
+        n: &Notification,
+        had_joined: bool,
+        out: &mut Vec<Output>,
+    ) {
         if self.is_overruled() {
             return;
         }
-        if (HistorySummary { epoch: n.peer_epoch, last: n.zxid }) <= self.core.summary() {
+        // A vote is at least as new as the voter's own history. A follower only names its leader,
+        // whose history may be older.
+        let is_comparable = had_joined || n.state != ServerState::Following as i32;
+        let voted_for = HistorySummary { epoch: n.peer_epoch, last: n.zxid };
+        if is_comparable && voted_for <= self.core.summary() {
             self.core.identities.recovering_peers.insert(from);
         }
         let confirmed = Identity { standing: Standing::Confirmed, ..self.identity().clone() };
