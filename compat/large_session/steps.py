@@ -2,6 +2,7 @@
 
 import time
 from pathlib import Path
+from typing import Any
 
 import rawclient
 from harness import Ensemble, Server, until
@@ -10,6 +11,11 @@ from rawclient import ops
 #: Creates per multi. The request stays below the default jute.maxbuffer.
 BATCH = 5000
 WAIT_S = 120
+
+
+def call(client: rawclient.Client, request: tuple[int, bytes]) -> Any:
+    """Sends a request, and waits for its reply as long as a large close may take."""
+    return client.call(request[0], request[1], timeout=WAIT_S)
 
 
 def connect(server: Server, timeout_ms: int = 40000) -> rawclient.Client:
@@ -44,12 +50,12 @@ def fill(client: rawclient.Client, parent: str, count: int) -> None:
     for start in range(0, count, BATCH):
         paths = (ephemeral(parent, number).encode() for number in range(start, min(start + BATCH, count)))
         creates = [(ops.CREATE, before + path + after) for path in paths]
-        assert client.call(*ops.multi(creates), timeout=WAIT_S).ok()[0].err == ops.OK
+        assert call(client, ops.multi(creates)).ok()[0].err == ops.OK
 
 
 def synced_stat(client: rawclient.Client, path: str) -> ops.Stat:
-    client.call(*ops.sync(), timeout=WAIT_S).ok()
-    stat: ops.Stat = client.call(*ops.exists(path), timeout=WAIT_S).ok()
+    call(client, ops.sync()).ok()
+    stat: ops.Stat = call(client, ops.exists(path)).ok()
     return stat
 
 
@@ -76,7 +82,7 @@ def close_large_session(group: Ensemble, parent: str, count: int, expire: bool, 
     epoch = int(group[2].srvr()["Zxid"], 16) >> 32
     began = time.monotonic()
     if not expire:
-        owner.call(*ops.close_session(), timeout=WAIT_S).ok()
+        call(owner, ops.close_session()).ok()
     owner.drop()
 
     def gone() -> bool:
@@ -87,7 +93,7 @@ def close_large_session(group: Ensemble, parent: str, count: int, expire: bool, 
     until(gone, WAIT_S, "the ephemerals are deleted")
     seconds = time.monotonic() - began
     # A write waits for the repeated deletes, which change the parent's pzxid.
-    watchers[2].call(*ops.set_data("/"), timeout=WAIT_S).ok()
+    call(watchers[2], ops.set_data("/")).ok()
     stats = {synced_stat(watcher, parent) for watcher in watchers}
     assert [stat.cversion for stat in stats] == [2 * count], stats
     for watcher in watchers:
