@@ -65,6 +65,9 @@ pub struct ClientChecks {
     acked: Vec<(u64, i64)>,
     /// States that the leader had before and after the step in which it proposed a transaction.
     pub prepared_at: BTreeMap<i64, (i64, i64)>,
+    /// The zxids of requests whose session timed out while they waited at a congested leader. As in
+    /// Apache ZooKeeper, they may fail as expired before the closeSession that waits after them.
+    pub prepared_overdue: BTreeSet<i64>,
 }
 
 impl ClientChecks {
@@ -343,6 +346,8 @@ impl ClientChecks {
                 .broken(format!("{:#x} was acknowledged before it was sent", asked.acked_before)));
         }
         let (standing, other) = self.standings(header.client_id, conn, &asked.op, txn)?;
+        let expired = Standing::refused(ErrorCode::SessionExpired);
+        let expired = self.prepared_overdue.contains(&header.zxid).then_some(expired);
         let mut attempt = |standing: Standing| match &*asked.op {
             Op::Reconfig(change) => {
                 judge(change, members.until(header.zxid - 1), header, txn, standing.any)
@@ -350,10 +355,10 @@ impl ClientChecks {
             }
             op => self.try_write(header, txn, op, asked.ben, standing),
         };
-        let (changes, mut reply) = match (attempt(standing), other) {
-            (Err(wrong), Some(other)) => attempt(other).map_err(|_| wrong)?,
-            (result, _) => result?,
-        };
+        let (changes, mut reply) = attempt(standing).or_else(|wrong| {
+            let mut others = other.into_iter().chain(expired);
+            others.find_map(|other| attempt(other).ok()).ok_or(wrong)
+        })?;
         if self.new_sessions == NewSessions::Local && reply.err == ErrorCode::SessionExpired.code()
         {
             // The leader does not know the session; the learner that does replaces the error.

@@ -160,6 +160,9 @@ impl World<'_> {
         let after = process.shared.state.read().last_zxid().0;
         let before = checks.stood.get(&server).copied().unwrap_or(after);
         checks.prepared_at.insert(proposal.zxid.0, (before, after));
+        if checks.lives.is_overdue(server, now.mono_ms, header.client_id) {
+            checks.prepared_overdue.insert(proposal.zxid.0);
+        }
         if header.time_ms != now.wall_ms {
             return Err(Rule::Semantics.broken(format!(
                 "s{} proposes {} at {}, and says {}",

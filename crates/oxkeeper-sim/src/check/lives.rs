@@ -306,6 +306,13 @@ impl Lives {
         }
     }
 
+    /// Whether the timeout of a session has ended while this leader held proposals back.
+    pub fn is_overdue(&self, server: usize, now_ms: u64, session: i64) -> bool {
+        let ends_now = |life: &Life| life.known_ms + life.timeout_ms < now_ms;
+        let life = self.leaders.get(&server).and_then(|lives| lives.get(&session));
+        life.is_some_and(|life| life.overdue || self.congested.contains(&server) && ends_now(life))
+    }
+
     /// A leader has looked at its clock: no session is overdue. Beside the tick that it may take to see it, a
     /// learner that lets a connection go may tell once more, at its next answer, what it has told of it.
     pub fn none_is_late(&self, server: usize, now_ms: u64, tick_ms: u64) -> Result<(), Violation> {
