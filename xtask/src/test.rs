@@ -44,7 +44,12 @@ pub fn run(args: &TestArgs) -> Outcome {
     // Before the Rust tests, because one of them runs promtool.
     let installed = stages.run("install", install::run);
     stages.run("test", || {
-        crate::tools::run(&mut image::cargo_beside(&["test", "-q", "--workspace"])?)
+        crate::tools::run(&mut image::cargo_beside(&[
+            "test",
+            "-q",
+            "--workspace",
+            "--no-fail-fast",
+        ])?)
     });
     // What is tested from outside is what the images bring; but optimizing it as a whole would take longer than all tests.
     let built = stages.run("build", image::build_server);
