@@ -217,7 +217,8 @@ mod tests {
              server.3=zk3:2888:3888\ngroup.1=1:2:3\nweight.1=1\nweight.2=1\nweight.3=0\n"
         );
         assert_eq!(found.myid.asked.as_deref(), Some("2"));
-        assert!(found.warnings.is_empty() && found.demands.is_empty());
+        assert!(found.warnings.is_empty());
+        assert_eq!(found.demands, [(SERVERS, MEMBERS)]);
     }
 
     #[test]

@@ -302,9 +302,7 @@ fn keep(layout: &Layout) -> Result<(Kept, Option<PathBuf>), (String, u8)> {
     }
     let private = format!("oxkeeper-{}", geteuid().as_raw());
     // There are passwords in them.
-    let before = umask(Mode::RWXG | Mode::RWXO);
-    let kept = files::keep(&layout.conf_dir, &fallbacks(), &private, &generated);
-    umask(before);
+    let kept = privately(|| files::keep(&layout.conf_dir, &fallbacks(), &private, &generated));
     let kept =
         kept.map_err(|error| (format!("cannot keep the configuration anywhere: {error}"), 1))?;
     if kept.in_memory && layout.jaas.is_some() {
@@ -314,6 +312,17 @@ fn keep(layout: &Layout) -> Result<(Kept, Option<PathBuf>), (String, u8)> {
     }
     let jaas = layout.jaas.as_ref().map(|_| kept.zoo_cfg.with_file_name(JAAS));
     Ok((if is_there { Kept::at(found) } else { kept }, jaas))
+}
+
+/// Runs `create` with a umask that keeps new files from other users.
+fn privately<T>(create: impl FnOnce() -> T) -> T {
+    // All threads share the umask, so one of them must not restore it while another still creates.
+    static UMASK: std::sync::Mutex<()> = std::sync::Mutex::new(());
+    let _held = UMASK.lock();
+    let before = umask(Mode::RWXG | Mode::RWXO);
+    let created = create();
+    umask(before);
+    created
 }
 
 /// Fails if variables ask for protection or for members, and the configuration that counts has none.
