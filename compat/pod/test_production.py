@@ -114,14 +114,16 @@ def test_nothing_but_the_own_places_belongs_to_the_users(image):
     own = {"opt/zookeeper/conf", "var/log/zookeeper", "conf", "data", "datalog", "logs"}
     own |= {"var/lib/zookeeper", "var/lib/zookeeper/data", "var/lib/zookeeper/log"}
     bitnami = {"bitnami", "bitnami/zookeeper", "bitnami/zookeeper/data", "opt/bitnami/zookeeper/conf"}
+    confluent = {"etc/kafka", "etc/zookeeper/secrets"}
+    owners = {**dict.fromkeys(bitnami, (1001, 0)), **dict.fromkeys(confluent, (1000, 0))}
     found = set()
     for path in image.root.rglob("*"):
         entry = path.lstat()
         if (entry.st_uid, entry.st_gid) != (0, 0):
             name = str(path.relative_to(image.root))
-            assert (entry.st_uid, entry.st_gid) == ((1001, 0) if name in bitnami else (1000, 1000)), path
+            assert (entry.st_uid, entry.st_gid) == owners.get(name, (1000, 1000)), path
             found.add(name)
-    assert found == own | bitnami
+    assert found == own | bitnami | confluent
 
 
 @pytest.mark.parametrize("name", ["production", "tutorial"])
