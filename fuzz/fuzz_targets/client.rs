@@ -39,15 +39,17 @@ impl Server {
             max_session_timeout_ms: 40_000,
             auth: Default::default(),
             limits: LimitSettings { large_threshold: 500, ..LimitSettings::default() },
+            activity: true,
         };
         let config = ReplicaConfig {
             prepare: PrepareSettings { extended_types: mode & 4 != 0, ..Default::default() },
             reap_interval_ms: 60_000,
             reap_per_minute: 100,
             leader_serves: true,
-            config_node: None,
+            ensemble: Default::default(),
+            audit: None,
         };
-        let now = Now { mono_ms: 1000, wall_ms: 1_000_000 };
+        let now = Now { mono_ms: 1000, mono_us: 1_000_000, wall_ms: 1_000_000 };
         let shared = Arc::new(Shared::new(State::new(1), settings, 1));
         let mut out = Vec::new();
         let replica = Replica::solo(shared.clone(), config, now, &mut out);
@@ -60,7 +62,7 @@ impl Server {
     /// much it took, or `None` if the connection is closed.
     fn input(&mut self, client: &Arc<Client>, buf: &[u8]) -> Option<usize> {
         let mut inputs = Vec::new();
-        let progress = client.on_input(&self.shared, buf, self.now.mono_ms, &mut inputs);
+        let progress = client.on_input(&self.shared, buf, self.now.mono_us, &mut inputs);
         assert!(progress.consumed <= buf.len());
         let mut out = Vec::new();
         for input in inputs {
@@ -78,7 +80,7 @@ impl Server {
         while let Some(output) = waiting.pop_front() {
             let mut more = Vec::new();
             match output {
-                Output::Wake(client) => client.wake(),
+                Output::Wake(client) | Output::Notify(client) => client.wake(),
                 Output::Disk(DiskRequest::Append(proposal)) => {
                     let flushed = Input::Zab(oxkeeper_zab::Input::Flushed(proposal.zxid));
                     self.replica.handle(self.now, flushed, &mut more);
@@ -86,6 +88,7 @@ impl Server {
                 }
                 // A standalone server has no peers, and nothing else for the disk.
                 Output::Disk(_) | Output::Election(_) | Output::Port(_) | Output::ReadLog(_) => {}
+                Output::Members(_) => {}
             }
             waiting.extend(more);
         }
@@ -105,6 +108,7 @@ impl Server {
             let Some(at) = self.replica.next_timeout() else { break };
             let passed = at.saturating_sub(self.now.mono_ms);
             self.now.mono_ms += passed;
+            self.now.mono_us = self.now.mono_ms.saturating_mul(1000);
             self.now.wall_ms += passed as i64;
             let mut out = Vec::new();
             self.replica.on_timeout(self.now, &mut out);

@@ -63,12 +63,16 @@ fuzz_target!(|data: &[u8]| {
     reload(&state);
 });
 
-fn apply_oldest(state: &mut State, prepare: &mut Prepare, proposed: &mut VecDeque<(i32, Vec<u8>)>) {
+fn apply_oldest<P: AsRef<[u8]>>(
+    state: &mut State,
+    prepare: &mut Prepare,
+    proposed: &mut VecDeque<(i32, P)>,
+) {
     let Some((op, bytes)) = proposed.pop_front() else { return };
-    let payload = Payload::decode(&bytes).expect("what was prepared can be read");
+    let payload = Payload::decode(bytes.as_ref()).expect("what was prepared can be read");
     let mut again = Vec::new();
     payload.encode(&mut again);
-    assert_eq!(again, bytes);
+    assert_eq!(again, bytes.as_ref());
     let outcome = state.apply(&payload, &mut (), true);
     assert_eq!(state.last_digest_mismatch(), None, "{payload:?}");
     prepare.applied(Zxid(payload.header.zxid));
