@@ -87,7 +87,8 @@ impl Identities {
             Standing::Confirmed if current > 0 => {
                 Identity { standing: Standing::Proposed(current), ..stored }
             }
-            Standing::Proposed(_) if current > 0 => stored,
+            // An abandoned id must reach the leader of the recovery, which lists it as replaced.
+            Standing::Proposed(_) | Standing::Abandoned if current > 0 => stored,
             _ => Identity::default(),
         };
         Identities { enabled: true, own, fresh: EnsembleId(fresh.0.max(1)), ..Default::default() }

@@ -488,3 +488,28 @@ fn a_member_that_has_missed_the_recovery_keeps_its_history() {
     assert_all_serve(&mut world, &history);
     assert_eq!(world.server(2).disk.replaced.last(), Some(&Lineage::Overruled));
 }
+
+/// Server 2 has the epoch of the overruled ensemble but none of its transactions. The survivor learns
+/// that ensemble's id only from server 2, and server 3 joins only if the id is on its list.
+#[test]
+fn an_overruled_member_without_transactions_keeps_the_id_over_a_restart() {
+    let mut world = serving(&Settings::default(), &[1, 2, 3]);
+    let history = lose(&mut world, &[2, 3]);
+    [2, 3].into_iter().for_each(|id| world.start(id));
+    assert!(world.settle(LONG_MS, World::all_serve));
+    world.pass(100);
+    let overruled = the_id(&world);
+    let empty = world.server(2).disk.clone();
+    write(&mut world, 2);
+    [2, 3].into_iter().for_each(|id| world.crash(id));
+    let disk = &mut world.servers.get_mut(&2).unwrap().disk;
+    *disk = empty;
+    disk.identity.standing = Standing::Abandoned;
+    world.start(2);
+    assert_eq!(world.zab(2).identity().id, overruled);
+    recover(&mut world, 1);
+    world.start(1);
+    assert_all_serve(&mut world, &history);
+    world.start(3);
+    assert_all_serve(&mut world, &history);
+}
