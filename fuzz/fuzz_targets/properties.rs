@@ -5,7 +5,7 @@ use libfuzzer_sys::fuzz_target;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 #[allow(dead_code)]
-#[path = "../../crates/oxkeeper-server/src/config/properties.rs"]
+#[path = "../../crates/oxkeeper-config/src/properties.rs"]
 mod properties;
 
 fuzz_target!(|data: &[u8]| {

@@ -3,7 +3,7 @@
 use oxkeeper_state::serve::MultiReadLimits;
 
 /// Limits, with the reference's names and defaults.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct LimitSettings {
     /// `jute.maxbuffer`: longest frame in bytes.
     pub max_buffer: usize,
@@ -35,24 +35,29 @@ pub struct LimitSettings {
     pub unsent_output_bytes: usize,
 }
 
+impl LimitSettings {
+    /// The default of each limit. The catalog of settings takes its defaults from here.
+    pub const DEFAULT: LimitSettings = LimitSettings {
+        max_buffer: oxkeeper_proto::jute::DEFAULT_MAX_BUFFER,
+        global_outstanding: 1000,
+        throttle_max_requests: 0,
+        throttled_op_wait_ms: 0,
+        large_threshold: -1,
+        large_max_bytes: 104_857_600,
+        connection_tokens: 0,
+        connection_fill_ms: 1,
+        connection_fill_count: 1,
+        connection_weights: false,
+        connection_weight_new: 3,
+        connection_weight_renewed: 2,
+        multi_read: MultiReadLimits::DEFAULT,
+        unsent_output_bytes: 128 << 20,
+    };
+}
+
 impl Default for LimitSettings {
     fn default() -> Self {
-        LimitSettings {
-            max_buffer: oxkeeper_proto::jute::DEFAULT_MAX_BUFFER,
-            global_outstanding: 1000,
-            throttle_max_requests: 0,
-            throttled_op_wait_ms: 0,
-            large_threshold: -1,
-            large_max_bytes: 104_857_600,
-            connection_tokens: 0,
-            connection_fill_ms: 1,
-            connection_fill_count: 1,
-            connection_weights: false,
-            connection_weight_new: 3,
-            connection_weight_renewed: 2,
-            multi_read: MultiReadLimits::default(),
-            unsent_output_bytes: 128 << 20,
-        }
+        LimitSettings::DEFAULT
     }
 }
 

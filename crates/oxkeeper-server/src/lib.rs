@@ -25,7 +25,6 @@ mod audit;
 mod client_listeners;
 mod client_port;
 mod clock;
-pub mod config;
 pub mod control_group;
 mod crowd;
 mod descriptors;
@@ -57,8 +56,8 @@ mod voters_file;
 mod words;
 mod writers;
 
-pub use config::{catalog, properties};
-pub use logging::LogFormat;
+pub use oxkeeper_config as config;
+pub use oxkeeper_config::{LogFormat, catalog, properties};
 pub use security::check as check_security;
 pub use security::host_names::own_certificate_mismatch;
 pub use server::main;

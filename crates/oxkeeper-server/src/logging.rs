@@ -16,22 +16,13 @@ use std::time::Duration;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
+pub(crate) use crate::config::LogFormat;
 use crate::config::{Form, Invocation};
 
 pub(crate) mod election;
 mod level;
 pub(crate) mod line;
 mod output;
-
-/// The shape of a log line.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum LogFormat {
-    /// As ZooKeeper's logs have it.
-    #[default]
-    Pattern,
-    /// One JSON object a line: time (RFC 3339), level, myid, thread, target, message, fields.
-    Json,
-}
 
 /// Everything logged so far gets this long to reach stdout when the process ends.
 const FLUSH_LIMIT: Duration = Duration::from_millis(500);

@@ -10,7 +10,6 @@ use oxkeeper_node::{
 };
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort};
-use oxkeeper_replica::limits::LimitSettings;
 use oxkeeper_replica::{
     Audit, ClientPortSettings, EnsembleRules, NewSessions, ReplicaConfig, Service,
 };
@@ -515,7 +514,6 @@ pub(crate) fn new_sessions(config: &ServerConfig) -> NewSessions {
 }
 
 fn client_port_settings(config: &ServerConfig) -> ClientPortSettings {
-    let clients = &config.clients;
     ClientPortSettings {
         // A standalone server is 0 to operators, but its session ids carry a 1.
         server: config.quorum.as_ref().map_or(1, |quorum| quorum.me),
@@ -524,22 +522,7 @@ fn client_port_settings(config: &ServerConfig) -> ClientPortSettings {
         max_session_timeout_ms: config.max_session_timeout_ms,
         auth: config.security.auth.clone(),
         activity: config.activity,
-        limits: LimitSettings {
-            max_buffer: clients.max_buffer,
-            global_outstanding: clients.global_outstanding,
-            throttle_max_requests: clients.throttle_max_requests,
-            throttled_op_wait_ms: clients.throttled_op_wait_ms,
-            large_threshold: clients.large_threshold,
-            large_max_bytes: clients.large_max_bytes,
-            connection_tokens: clients.connection_tokens,
-            connection_fill_ms: clients.connection_fill_ms,
-            connection_fill_count: clients.connection_fill_count,
-            connection_weights: clients.connection_weights,
-            connection_weight_new: clients.connection_weight_global,
-            connection_weight_renewed: clients.connection_weight_renew,
-            multi_read: clients.multi_read,
-            ..LimitSettings::default()
-        },
+        limits: config.clients.limits.clone(),
     }
 }
 

@@ -1,41 +1,15 @@
-//! `<dataDir>/voters`: the participants of every list by which this server has served, an id a line.
-//!
-//! One of them that has no data has lost it, whatever it says. Beside `myid`, where Apache's servers do not look.
-//! Source: `docs/spec/storage-formats.md` 10.8.
+//! Keeps `<dataDir>/voters` up to date. [`oxkeeper_config::voters`] describes and reads the file.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 
+use oxkeeper_config::voters::path;
 use oxkeeper_proto::ServerId;
 use oxkeeper_zab::Membership;
 
 use crate::member_files::replace;
 
-fn path(data_dir: &Path) -> PathBuf {
-    data_dir.join("voters")
-}
-
-/// What stands there; nobody, if there is no such file. The error says what is wrong with it.
-pub fn read(data_dir: &Path) -> Result<BTreeSet<ServerId>, (PathBuf, String)> {
-    let path = path(data_dir);
-    let text = match fs::read_to_string(&path) {
-        Ok(text) => text,
-        Err(error)
-            if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) =>
-        {
-            return Ok(BTreeSet::new());
-        }
-        Err(error) => return Err((path, format!("cannot read it: {error}"))),
-    };
-    let ids = text.lines().map(|line| {
-        line.trim().parse().map_err(|_| format!("{:?} is not the id of a server", line.trim()))
-    });
-    ids.collect::<Result<_, _>>().map_err(|wrong| (path, wrong))
-}
-
-/// Writes it.
+/// The writer of the `voters` file.
 #[derive(Debug)]
 pub struct VotersFile {
     path: PathBuf,
@@ -68,6 +42,7 @@ impl VotersFile {
 
 #[cfg(test)]
 mod tests {
+    use oxkeeper_config::voters::read;
     use oxkeeper_proto::ensemble::EnsembleConfig;
     use oxkeeper_zab::Voted;
 
@@ -76,12 +51,12 @@ mod tests {
     #[test]
     fn who_has_voted_is_found_at_the_next_start() {
         let directory = tempfile::tempdir().unwrap();
-        assert_eq!(read(directory.path()), Ok(BTreeSet::new()));
+        assert_eq!(read(directory.path()).unwrap(), BTreeSet::new());
         let mut members = Membership::fixed(EnsembleConfig::default());
         members.voted = Voted::new(BTreeSet::from([1, 2, 30]), false);
         VotersFile::new(directory.path(), BTreeSet::new()).changed(&members);
-        assert_eq!(read(directory.path()).as_ref(), Ok(members.voted.ids()));
-        fs::write(directory.path().join("voters"), "1\ntwo\n").unwrap();
-        assert!(read(directory.path()).unwrap_err().1.contains("two"));
+        assert_eq!(&read(directory.path()).unwrap(), members.voted.ids());
+        std::fs::write(directory.path().join("voters"), "1\ntwo\n").unwrap();
+        assert!(read(directory.path()).unwrap_err().to_string().contains("two"));
     }
 }

@@ -3,8 +3,6 @@
 //! Pure formatting. The driver shows the server through [`ServerView`], whose methods gather just what
 //! one word needs. Source: `docs/spec/operations.md` 2, `docs/spec/client-protocol.md` 2.2.
 
-use std::collections::BTreeSet;
-
 mod format;
 pub mod report;
 #[cfg(test)]
@@ -18,7 +16,7 @@ pub use view::{
 };
 pub(crate) use view::{Environment, MemoryLimit};
 
-use crate::config::Compat;
+use crate::config::{Compat, Whitelist};
 
 /// What the server says it is, unless it is to be like another release.
 pub const VERSION: &str = Compat::DEFAULT.version;
@@ -94,34 +92,9 @@ words! {
     TelnetClose = b"\xff\xf4\xff\xfd",
 }
 
-/// Which words are answered (`4lw.commands.whitelist`).
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Whitelist {
-    all: bool,
-    names: BTreeSet<String>,
-}
-
-impl Whitelist {
-    /// Reads the setting: names with commas between them, or `*`. `srvr` and `oxst` are answered
-    /// whatever it says.
-    pub fn parse(setting: Option<&str>) -> Whitelist {
-        let names: BTreeSet<String> =
-            setting.unwrap_or("").split(',').map(|name| name.trim().to_owned()).collect();
-        Whitelist { all: names.contains("*"), names }
-    }
-
-    /// Adds `isro` if read-only mode is enabled, as Apache ZooKeeper does. Read-only clients poll
-    /// it to find a server that accepts writes.
-    pub fn with_read_only_mode(mut self, enabled: bool) -> Whitelist {
-        if enabled {
-            self.names.insert(Word::Isro.name().to_owned());
-        }
-        self
-    }
-
-    /// May this word be answered?
-    pub fn allows(&self, word: Word) -> bool {
-        self.all || matches!(word, Word::Srvr | Word::Oxst) || self.names.contains(word.name())
+impl AsRef<str> for Word {
+    fn as_ref(&self) -> &str {
+        self.name()
     }
 }
 

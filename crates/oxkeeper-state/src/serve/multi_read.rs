@@ -28,13 +28,16 @@ pub struct MultiReadLimits {
 }
 
 impl Default for MultiReadLimits {
-    /// The defaults of Apache ZooKeeper 3.9.7.
     fn default() -> Self {
-        MultiReadLimits { max_ops: 1000, max_response_bytes: 64 << 20 }
+        MultiReadLimits::DEFAULT
     }
 }
 
 impl MultiReadLimits {
+    /// The defaults of Apache ZooKeeper 3.9.7.
+    pub const DEFAULT: MultiReadLimits =
+        MultiReadLimits { max_ops: 1000, max_response_bytes: 64 << 20 };
+
     /// [`Self::max_response_bytes`] as a [`super::ReadContext::reply_limit`].
     pub fn reply_limit(&self) -> usize {
         let limit = usize::try_from(self.max_response_bytes).ok();

@@ -1,7 +1,25 @@
-//! What a server is told: command line, process properties, zoo.cfg, dynamic file, `myid`.
+//! The configuration of a server: command line, process properties, `zoo.cfg`, the dynamic
+//! configuration file and `myid`.
 //!
-//! [`ServerConfig::load`] turns all of it into typed values, or into a [`LoadError`] that says what is
-//! wrong, where (file and line) and what to do, with the reference's exit code.
+//! [`ServerConfig::load`] turns all of these into typed values. A [`LoadError`] says what is wrong,
+//! in which file and line, and what to do, and it carries the exit code of Apache ZooKeeper. The
+//! crate opens no port and starts no server, so tools can check a configuration with it.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`catalog`] | declares every setting with its default and its help text |
+//! | [`properties`] | parses and writes Java properties files |
+//! | [`compat`] | lists the differences between the releases that `oxkeeper.compat` can name |
+//! | [`voters`] | reads the file that lists the servers that have had a vote |
+//!
+//! # Adding a setting
+//!
+//! 1. Add a row to [`catalog::KEYS`]. The default, the warnings about misspelled keys, `oxkeeper
+//!    config` and `docs/settings.md` all come from that row.
+//! 2. Add a field to the struct of its topic, such as [`StorageConfig`], and read the setting in
+//!    the same file. A limit that the replica enforces is a field of
+//!    [`oxkeeper_replica::limits::LimitSettings`] instead, which also holds its default.
+//! 3. Use the field. Tests fail if a setting reaches no field, or if the server never reads it.
 //!
 //! Source: `docs/spec/operations.md` 1, `docs/spec/quorum-protocol.md` 3.4.
 
@@ -13,8 +31,6 @@ use oxkeeper_files::text;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
 
-use crate::words::Whitelist;
-
 mod audit;
 pub mod catalog;
 mod clients;
@@ -23,6 +39,7 @@ mod data;
 mod http;
 mod invocation;
 mod keys;
+mod log_format;
 mod logins;
 mod membership;
 mod numbers;
@@ -38,6 +55,8 @@ mod storage;
 mod surprises;
 #[cfg(test)]
 mod tests;
+pub mod voters;
+mod whitelist;
 
 pub use audit::AuditConfig;
 pub use clients::ClientConfig;
@@ -45,6 +64,7 @@ pub use compat::Compat;
 pub use data::DataConfig;
 pub use http::{AdminConfig, Enabled, PrometheusConfig};
 pub use invocation::{Form, Invocation};
+pub use log_format::LogFormat;
 pub use membership::read_my_id;
 pub use numbers::decode_long;
 pub use problems::{Level, LoadError, Warning};
@@ -56,6 +76,7 @@ use settings::{Setting, Settings};
 pub use storage::StorageConfig;
 use surprises::PropertiesFile;
 pub use surprises::encoding_warning;
+pub use whitelist::Whitelist;
 
 /// Everything a server needs to know to run.
 #[derive(Clone, Debug)]

@@ -2,7 +2,10 @@
 //!
 //! Source: `docs/spec/operations.md` 1.5.
 
+use std::ops::Deref;
+
 use oxkeeper_proto::ensemble::HostPort;
+use oxkeeper_replica::limits::LimitSettings;
 use oxkeeper_state::serve::MultiReadLimits;
 
 use super::LoadError;
@@ -23,48 +26,39 @@ pub struct ClientConfig {
     pub keepalive: bool,
     /// `nio.sessionlessCnxnTimeout`: time to begin a session, in ms.
     pub sessionless_timeout_ms: u64,
-    /// `jute.maxbuffer`: longest frame, in bytes.
-    pub max_buffer: usize,
     /// `jute.maxbuffer.extrasize`: slack for records that servers make, in bytes.
     pub extra_size: usize,
-    /// `globalOutstandingLimit`.
-    pub global_outstanding: i64,
-    /// `request_throttle_max_requests`; 0: off.
-    pub throttle_max_requests: i64,
-    /// `throttled_op_wait_time` in ms; 0: off.
-    pub throttled_op_wait_ms: u64,
-    /// `largeRequestThreshold` in bytes; -1: off.
-    pub large_threshold: i64,
-    /// `largeRequestMaxBytes`.
-    pub large_max_bytes: i64,
-    /// `multiRead.maxOps` and `multiRead.maxResponseBytes`.
-    pub multi_read: MultiReadLimits,
-    /// `connection_throttle_tokens`; 0: off.
-    pub connection_tokens: i64,
-    /// `connection_throttle_fill_time` in ms.
-    pub connection_fill_ms: u64,
-    /// `connection_throttle_fill_count`.
-    pub connection_fill_count: i64,
-    /// `connection_throttle_weight_enabled`.
-    pub connection_weights: bool,
-    /// `connection_throttle_global_session_weight`.
-    pub connection_weight_global: i64,
-    /// `connection_throttle_renew_session_weight`.
-    pub connection_weight_renew: i64,
+    /// The limits that the replica enforces on requests and new sessions.
+    pub limits: LimitSettings,
+}
+
+/// Lets `clients.max_buffer` stand for `clients.limits.max_buffer`.
+impl Deref for ClientConfig {
+    type Target = LimitSettings;
+
+    fn deref(&self) -> &LimitSettings {
+        &self.limits
+    }
 }
 
 /// Settings of connections and requests.
 pub(super) fn read(settings: &Settings) -> Result<ClientConfig, LoadError> {
-    let max_buffer: usize = settings.process_integer("jute.maxbuffer");
-    let default_extra = i64::try_from(max_buffer).unwrap_or(i64::MAX);
+    let limits = read_limits(settings);
+    let default_extra = i64::try_from(limits.max_buffer).unwrap_or(i64::MAX);
     let extra_size = settings.integer_or("jute.maxbuffer.extrasize", default_extra);
     Ok(ClientConfig {
         max_per_address: settings.number::<i32>("maxClientCnxns")?.max(0).unsigned_abs() as usize,
         max_total: settings.integer::<i32>("maxCnxns").max(0).unsigned_abs() as usize,
         keepalive: settings.flag("clientTcpKeepAlive"),
         sessionless_timeout_ms: settings.integer("nio.sessionlessCnxnTimeout"),
-        max_buffer,
         extra_size: usize::try_from(extra_size.max(MIN_EXTRA_SIZE)).unwrap_or(usize::MAX),
+        limits,
+    })
+}
+
+fn read_limits(settings: &Settings) -> LimitSettings {
+    LimitSettings {
+        max_buffer: settings.process_integer("jute.maxbuffer"),
         global_outstanding: settings.integer("globalOutstandingLimit"),
         throttle_max_requests: settings.integer("request_throttle_max_requests"),
         throttled_op_wait_ms: settings.integer("throttled_op_wait_time"),
@@ -78,9 +72,10 @@ pub(super) fn read(settings: &Settings) -> Result<ClientConfig, LoadError> {
         connection_fill_ms: settings.integer("connection_throttle_fill_time"),
         connection_fill_count: settings.integer("connection_throttle_fill_count"),
         connection_weights: settings.flag("connection_throttle_weight_enabled"),
-        connection_weight_global: settings.integer("connection_throttle_global_session_weight"),
-        connection_weight_renew: settings.integer("connection_throttle_renew_session_weight"),
-    })
+        connection_weight_new: settings.integer("connection_throttle_global_session_weight"),
+        connection_weight_renewed: settings.integer("connection_throttle_renew_session_weight"),
+        ..LimitSettings::DEFAULT
+    }
 }
 
 pub(super) fn read_address(settings: &Settings) -> Result<Option<HostPort>, LoadError> {

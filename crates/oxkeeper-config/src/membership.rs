@@ -8,6 +8,7 @@ use std::io;
 use std::path::Path;
 
 use oxkeeper_files::text;
+use oxkeeper_names as names;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{ConfigError, EnsembleConfig, HostPort, Role};
 
@@ -15,7 +16,6 @@ use super::properties;
 use super::settings::{Place, Setting, Settings};
 use super::surprises::PropertiesFile;
 use super::{DataConfig, LoadError, Warning};
-use crate::names;
 
 /// The members, and where each one stands.
 pub(super) struct Membership {

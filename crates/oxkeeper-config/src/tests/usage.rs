@@ -4,7 +4,7 @@
 //! [`ServerConfig`], and the second that the server reads every such field.
 
 use super::*;
-use crate::config::catalog::{KEYS, Key, Kind, State};
+use crate::catalog::{KEYS, Key, Kind, State};
 
 /// Everything that a configuration means, without the copies of its text that are kept for display.
 pub(super) fn fingerprint(config: ServerConfig) -> String {
@@ -119,12 +119,10 @@ fn add_sources(path: &Path, files: &mut Vec<(PathBuf, String)>) {
 /// the source. It misses a field only if another type has one of the same name that is read.
 #[test]
 fn the_server_reads_every_field_of_the_configuration() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    let mut files = Vec::new();
-    add_sources(&root, &mut files);
-    let (parser, server): (Vec<_>, Vec<_>) = files
-        .iter()
-        .partition(|(path, _)| path.with_extension("").starts_with(root.join("config")));
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let (mut parser, mut server) = (Vec::new(), Vec::new());
+    add_sources(&root.join("src"), &mut parser);
+    add_sources(&root.join("../oxkeeper-server/src"), &mut server);
     let is_read = |field: &str| {
         let continues = |c: char| c.is_alphanumeric() || c == '_' || c == '(';
         let mut after = server.iter().flat_map(|(_, code)| {
@@ -136,7 +134,7 @@ fn the_server_reads_every_field_of_the_configuration() {
         after.any(|is_longer| !is_longer)
     };
     let mut fields = Vec::new();
-    for (_, code) in parser {
+    for (_, code) in &parser {
         for definition in code.split("\npub struct ").skip(1) {
             let (name, body) = definition.split_once(' ').unwrap();
             if name.ends_with("Config") || ["AdminTls", "PeerLogins"].contains(&name) {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use super::LoadError;
 use super::settings::Settings;
-use crate::logging::LogFormat;
+use crate::LogFormat;
 
 /// The audit log, if `audit.enable` is true.
 #[derive(Clone, Debug, PartialEq, Eq)]

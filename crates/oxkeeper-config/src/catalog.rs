@@ -3,6 +3,11 @@
 //! From here come the defaults of the parser, the warnings about what is ignored or unknown, `oxkeeper config` and
 //! `docs/settings.md`. Source: `docs/spec/operations.md` 1.4, 1.5.
 
+mod decimal;
+
+use decimal::Decimal;
+use oxkeeper_replica::limits::LimitSettings;
+
 /// Where a setting may stand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
@@ -100,11 +105,28 @@ pub fn closest(key: &str) -> Option<&'static str> {
     (best.0 <= 1 + key.len() / 8).then_some(best.1)
 }
 
+/// The default column of [`KEYS`]. It holds text, or in braces a field of
+/// [`LimitSettings::DEFAULT`], so that the default of a client limit is defined only there.
+macro_rules! default_text {
+    ($text:literal) => {
+        $text
+    };
+    ({switch $field:ident}) => {
+        if LimitSettings::DEFAULT.$field { "true" } else { "false" }
+    };
+    ({$($field:ident).+}) => {{
+        // The fields have several integer types, of which `i64` is one.
+        #[allow(clippy::unnecessary_cast)]
+        const TEXT: &Decimal = &Decimal::new(LimitSettings::DEFAULT$(.$field)+ as i64);
+        TEXT.as_str()
+    }};
+}
+
 macro_rules! keys {
-    ($($name:literal $place:ident $kind:ident $default:literal $unit:literal $state:ident $help:literal;)*) => {
+    ($($name:literal $place:ident $kind:ident $default:tt $unit:literal $state:ident $help:literal;)*) => {
         /// All settings, in the order of the documentation.
         pub const KEYS: &[Key] = &[$(Key {
-            name: $name, place: Place::$place, kind: Kind::$kind, default: $default, unit: $unit,
+            name: $name, place: Place::$place, kind: Kind::$kind, default: default_text!($default), unit: $unit,
             state: State::$state, help: $help,
         },)*];
     };
@@ -145,21 +167,21 @@ keys! {
     "maxCnxns" Property Number "0" "connections" Used "In all; 0: no limit";
     "clientTcpKeepAlive" Property Switch "false" "" Used "TCP keepalive for clients";
     "nio.sessionlessCnxnTimeout" Property Number "10000" "ms" Used "Time for a connection to begin a session";
-    "jute.maxbuffer" Process Number "1048575" "bytes" Used "Longest request, and so the largest data of a znode. The same on all servers, and on clients that read such data";
+    "jute.maxbuffer" Process Number {max_buffer} "bytes" Used "Longest request, and so the largest data of a znode. The same on all servers, and on clients that read such data";
     "jute.maxbuffer.extrasize" Property Number "" "bytes" Used "A transaction may be this much longer than `jute.maxbuffer`; a write that needs more fails with BadArguments. The default is the value of `jute.maxbuffer`, and the minimum is 1024. Use the same value on all servers";
-    "globalOutstandingLimit" Property Number "1000" "requests" Used "That may wait in a server before it reads no more from clients";
-    "largeRequestMaxBytes" Property Number "104857600" "bytes" Used "That large requests in flight may have together";
-    "largeRequestThreshold" Property Number "-1" "bytes" Used "From which a request is large; -1: none";
-    "multiRead.maxOps" Property Number "1000" "reads" Used "A multiRead with more reads fails with BadArguments. 0 or less means no limit";
-    "multiRead.maxResponseBytes" Property Number "67108864" "bytes" Used "A multiRead that would return more data and child names fails with BadArguments. 0 or less means no limit";
-    "request_throttle_max_requests" Property Number "0" "requests" Used "In flight before clients are held back; 0: no limit";
-    "throttled_op_wait_time" Property Number "0" "ms" Used "A request held back for longer is refused; 0: never";
-    "connection_throttle_tokens" Property Number "0" "tokens" Used "New sessions that may come at once; 0: no limit";
-    "connection_throttle_fill_time" Property Number "1" "ms" Used "After which tokens come back";
-    "connection_throttle_fill_count" Property Number "1" "tokens" Used "That come back each time";
-    "connection_throttle_weight_enabled" Property Switch "false" "" Used "Sessions cost several tokens, as the next two say";
-    "connection_throttle_global_session_weight" Property Number "3" "tokens" Used "For a new session";
-    "connection_throttle_renew_session_weight" Property Number "2" "tokens" Used "For one that goes on";
+    "globalOutstandingLimit" Property Number {global_outstanding} "requests" Used "That may wait in a server before it reads no more from clients";
+    "largeRequestMaxBytes" Property Number {large_max_bytes} "bytes" Used "That large requests in flight may have together";
+    "largeRequestThreshold" Property Number {large_threshold} "bytes" Used "From which a request is large; -1: none";
+    "multiRead.maxOps" Property Number {multi_read.max_ops} "reads" Used "A multiRead with more reads fails with BadArguments. 0 or less means no limit";
+    "multiRead.maxResponseBytes" Property Number {multi_read.max_response_bytes} "bytes" Used "A multiRead that would return more data and child names fails with BadArguments. 0 or less means no limit";
+    "request_throttle_max_requests" Property Number {throttle_max_requests} "requests" Used "In flight before clients are held back; 0: no limit";
+    "throttled_op_wait_time" Property Number {throttled_op_wait_ms} "ms" Used "A request held back for longer is refused; 0: never";
+    "connection_throttle_tokens" Property Number {connection_tokens} "tokens" Used "New sessions that may come at once; 0: no limit";
+    "connection_throttle_fill_time" Property Number {connection_fill_ms} "ms" Used "After which tokens come back";
+    "connection_throttle_fill_count" Property Number {connection_fill_count} "tokens" Used "That come back each time";
+    "connection_throttle_weight_enabled" Property Switch {switch connection_weights} "" Used "Sessions cost several tokens, as the next two say";
+    "connection_throttle_global_session_weight" Property Number {connection_weight_new} "tokens" Used "For a new session";
+    "connection_throttle_renew_session_weight" Property Number {connection_weight_renewed} "tokens" Used "For one that goes on";
     "connection_throttle_*" Property Number "" "" Missing "The other limits of new connections";
     "request_throttle_stall_time" Property Number "100" "ms" Idle "A client that is held back goes on as soon as there is room";
     "request_throttle_drop_stale" Property Switch "true" "" Missing "Drop requests of clients that have gone";

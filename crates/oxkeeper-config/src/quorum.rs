@@ -8,7 +8,7 @@ use oxkeeper_zab::{Membership, Voted};
 
 use super::settings::Settings;
 use super::{LoadError, ServerConfig, Warning, membership, properties};
-use crate::voters_file;
+use crate::voters;
 
 /// An ensemble and this server's place in it.
 #[derive(Clone, Debug)]
@@ -153,7 +153,8 @@ fn members(
 
 /// Who is known to have had a vote, so that it counts no more once it has lost its data.
 fn voted(settings: &Settings, config: &ServerConfig) -> Result<Voted, LoadError> {
-    let ids = voters_file::read(&config.data.data_dir).map_err(|(path, message)| {
+    let ids = voters::read(&config.data.data_dir).map_err(|error| {
+ let (path, message) = (voters::path(&config.data.data_dir), error.to_string());
         let hint = "Remove the file. Until this server has served again, it takes a member that has lost its \
                     data for a new one";
         LoadError::of_file(&path.display().to_string(), message, hint)

@@ -1,0 +1,41 @@
+//! Reads `<dataDir>/voters`, which lists every server that has had a vote, one id per line.
+//!
+//! A listed server that has no data has lost it. The server updates the file when the membership
+//! changes, and Apache ZooKeeper ignores it. Source: `docs/spec/storage-formats.md` 10.8.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use oxkeeper_proto::ServerId;
+
+/// Why the `voters` file cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum VotersError {
+    /// The file exists and cannot be read.
+    #[error("cannot read it: {0}")]
+    Unreadable(io::Error),
+    /// This line is not a number.
+    #[error("{0:?} is not the id of a server")]
+    NotAnId(String),
+}
+
+/// Returns the path of the file in `data_dir`.
+pub fn path(data_dir: &Path) -> PathBuf {
+    data_dir.join("voters")
+}
+
+/// Returns the ids in the file, or an empty set if there is no file.
+pub fn read(data_dir: &Path) -> Result<BTreeSet<ServerId>, VotersError> {
+    let text = match fs::read_to_string(path(data_dir)) {
+        Ok(text) => text,
+        Err(error)
+            if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) =>
+        {
+            return Ok(BTreeSet::new());
+        }
+        Err(error) => return Err(VotersError::Unreadable(error)),
+    };
+    let lines = text.lines().map(str::trim);
+    lines.map(|line| line.parse().map_err(|_| VotersError::NotAnId(line.to_owned()))).collect()
+}
