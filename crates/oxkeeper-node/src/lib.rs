@@ -6,6 +6,7 @@
 //! |---|---|
 //! | [`node`] | the replica, who gets its outputs, and in which order |
 //! | [`port`] | the quorum port: which role an event belongs to, packets collected per link |
+//! | [`outbox`] | the bounded queue of data that waits to be written to a peer |
 //! | [`store`] | the disk queue: log, epoch files, cuts, reloads, what is published and purged |
 //! | [`snapshot`] | a snapshot of a tree that goes on changing, in steps |
 //! | [`stream`] | the tree on its way to a learner, in steps |
@@ -18,6 +19,7 @@
 pub mod loading;
 pub mod node;
 pub mod old_proposals;
+pub mod outbox;
 pub mod port;
 pub mod snapshot;
 pub mod start;

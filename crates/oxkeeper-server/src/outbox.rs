@@ -5,9 +5,7 @@
 //! take is queued, and a task writes it as the peer reads. A snapshot stream is produced piece by
 //! piece on a blocking thread; what is sent after it waits behind it.
 //!
-//! The queue is bounded in bytes. A peer that does not read is cut off, it cannot fill our memory. While a
-//! snapshot is being sent the bound grows with it: a peer that takes in a large tree, however slowly, does
-//! read, and what waits for it meanwhile is never more than the tree and the bound.
+//! The queue and its size limit are [`oxkeeper_node::outbox`], which the simulator runs too.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -16,6 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes};
+use oxkeeper_node::outbox::{OutboxQueue, PROGRESS_INTERVAL_MS, Work};
 use oxkeeper_node::{StreamStep, TreeStream};
 use oxkeeper_proto::jute::put_string;
 use oxkeeper_proto::snapshot::SNAP_SIGNATURE;
@@ -24,11 +23,6 @@ use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 
 use crate::stream::WriteHalf;
-
-/// Buffers written by one system call.
-const MAX_SLICES: usize = 64;
-/// How often the progress of a snapshot is told: a sign of life, for limits of at least a tick.
-const TELL: Duration = Duration::from_millis(100);
 
 /// Produces the body of a snapshot (sessions, ACL table, nodes and their end), piece by piece.
 ///
@@ -52,21 +46,8 @@ struct Tree {
     progress: Progress,
 }
 
-enum Waiting {
-    Buffer(Bytes),
-    Tree(Tree),
-}
-
-#[derive(Default)]
 struct Sending {
-    queue: VecDeque<Waiting>,
-    /// Bytes of buffers queued or being written by the task.
-    bytes: usize,
-    /// Bytes by which more may wait: of snapshots that the socket has taken, and of the history that brings the
-    /// peer up to date otherwise.
-    allowance: usize,
-    /// The task has the socket: nobody else may write.
-    writing: bool,
+    queue: OutboxQueue<Tree>,
     closed: bool,
     /// Why we closed, unless the owner asked for it.
     failure: Option<String>,
@@ -92,8 +73,6 @@ pub(crate) struct Outbox {
     received: AtomicU64,
     sent: AtomicU64,
     half: WriteHalf,
-    /// Most bytes that may wait.
-    limit: usize,
     sending: Mutex<Sending>,
     wake: Notify,
 }
@@ -101,12 +80,12 @@ pub(crate) struct Outbox {
 impl Outbox {
     /// Starts the writing task; must be called on the runtime.
     pub(crate) fn start(half: WriteHalf, limit: usize) -> Arc<Outbox> {
+        let queue = OutboxQueue::new(limit);
         let outbox = Arc::new(Outbox {
             received: AtomicU64::new(0),
             sent: AtomicU64::new(0),
             half,
-            limit,
-            sending: Mutex::default(),
+            sending: Mutex::new(Sending { queue, closed: false, failure: None }),
             wake: Notify::new(),
         });
         tokio::spawn(outbox.clone().write_queue());
@@ -122,9 +101,9 @@ impl Outbox {
     pub(crate) fn traffic(&self) -> Traffic {
         let sending = self.sending.lock();
         Traffic {
-            queued: sending.queue.len(),
-            queued_bytes: sending.bytes,
-            limit_bytes: self.limit.saturating_add(sending.allowance),
+            queued: sending.queue.queued(),
+            queued_bytes: sending.queue.bytes(),
+            limit_bytes: sending.queue.limit(),
             received: self.received.load(Ordering::Relaxed),
             sent: self.sent.load(Ordering::Relaxed),
         }
@@ -145,25 +124,17 @@ impl Outbox {
         self.sent.fetch_add(1, Ordering::Relaxed);
         match self.write_directly(&sending, &buffer) {
             Ok(written) if written == buffer.len() => {}
-            Ok(written) => {
-                let rest = buffer.slice(written..);
-                sending.bytes += rest.len();
-                // One packet always passes, however far `jute.maxbuffer` is raised.
-                let limit = self.limit.saturating_add(sending.allowance);
-                if sending.bytes > limit.max(rest.len()) {
-                    let text = format!("it does not read: {} bytes are waiting", sending.bytes);
-                    return self.fail(&mut sending, text);
-                }
-                sending.queue.push_back(Waiting::Buffer(rest));
-                self.wake.notify_one();
-            }
+            Ok(written) => match sending.queue.push(buffer.slice(written..)) {
+                Ok(()) => self.wake.notify_one(),
+                Err(overflow) => self.fail(&mut sending, overflow.to_string()),
+            },
             Err(error) => self.fail(&mut sending, error.to_string()),
         }
     }
 
     /// Sends what brings the peer up to date: however much it is, it counts for nothing behind it.
     pub(crate) fn send_history(&self, buffer: Bytes) {
-        self.sending.lock().allowance += buffer.len();
+        self.sending.lock().queue.allow(buffer.len());
         self.send(buffer);
     }
 
@@ -171,13 +142,13 @@ impl Outbox {
     pub(crate) fn send_snapshot(&self, source: Box<dyn SnapshotSource>, progress: Progress) {
         let mut sending = self.sending.lock();
         if !sending.closed {
-            sending.queue.push_back(Waiting::Tree(Tree { source, progress }));
+            sending.queue.push_snapshot(Tree { source, progress });
             self.wake.notify_one();
         }
     }
 
     fn write_directly(&self, sending: &Sending, buffer: &[u8]) -> io::Result<usize> {
-        if sending.writing || !sending.queue.is_empty() {
+        if !sending.queue.is_idle() {
             return Ok(0);
         }
         match self.half.try_write(buffer) {
@@ -222,30 +193,29 @@ impl Outbox {
                 Work::Batch(mut batch) => {
                     let len: usize = batch.iter().map(Bytes::len).sum();
                     let result = self.write_all(&mut batch).await;
-                    self.sending.lock().bytes -= len;
+                    self.sending.lock().queue.written(len);
                     result
                 }
-                Work::Tree(tree) => self.write_tree(tree).await,
+                Work::Snapshot(tree) => self.write_tree(tree).await,
             };
             if let Err(error) = result {
                 self.close(Some(error.to_string()));
             }
         }
-        let unsent = std::mem::take(&mut self.sending.lock().queue);
+        let unsent = self.sending.lock().queue.take();
         // A snapshot source can hold much.
         spawn_blocking(move || drop(unsent));
     }
 
     /// Waits for something to write; `None` after the close.
-    async fn next_work(&self) -> Option<Work> {
+    async fn next_work(&self) -> Option<Work<Tree>> {
         loop {
             {
                 let mut sending = self.sending.lock();
                 if sending.closed {
                     return None;
                 }
-                let work = take_work(&mut sending.queue);
-                sending.writing = work.is_some();
+                let work = sending.queue.next_work();
                 if work.is_some() {
                     return work;
                 }
@@ -285,37 +255,14 @@ impl Outbox {
             };
             next = spawn_blocking(move || produce(source));
             sent += piece.len();
-            self.sending.lock().allowance += piece.len();
+            self.sending.lock().queue.allow(piece.len());
             self.write_all(&mut VecDeque::from([Bytes::from(piece)])).await?;
-            if told.elapsed() > TELL {
+            if told.elapsed() > Duration::from_millis(PROGRESS_INTERVAL_MS) {
                 told = Instant::now();
                 progress(sent as u64, false);
             }
         }
     }
-}
-
-enum Work {
-    Batch(VecDeque<Bytes>),
-    Tree(Tree),
-}
-
-fn take_work(queue: &mut VecDeque<Waiting>) -> Option<Work> {
-    let mut batch = VecDeque::new();
-    while batch.len() < MAX_SLICES {
-        match queue.pop_front() {
-            Some(Waiting::Buffer(buffer)) => batch.push_back(buffer),
-            Some(Waiting::Tree(tree)) if batch.is_empty() => {
-                return Some(Work::Tree(tree));
-            }
-            Some(tree) => {
-                queue.push_front(tree);
-                break;
-            }
-            None => break,
-        }
-    }
-    (!batch.is_empty()).then_some(Work::Batch(batch))
 }
 
 fn advance(batch: &mut VecDeque<Bytes>, mut written: usize) {

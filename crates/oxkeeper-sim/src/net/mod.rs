@@ -132,6 +132,7 @@ impl World<'_> {
     ) -> ConnId {
         self.net.next_conn += 1;
         let id = self.net.next_conn;
+        let pipe = || Pipe { outbox: Outbox::new(self.plan.shape.outbox), ..Pipe::default() };
         let conn = Conn {
             kind,
             nodes,
@@ -139,7 +140,7 @@ impl World<'_> {
             roles,
             open: [true; 2],
             broken: false,
-            pipes: Default::default(),
+            pipes: [pipe(), pipe()],
             readers: Default::default(),
         };
         self.conns.insert(id, conn);

@@ -1,11 +1,13 @@
-//! What waits to be written to a quorum connection, as the server's outbox has it
-//! (`oxkeeper-server/src/outbox.rs`): buffers and trees in order, bounded in bytes, and a link that is cut
-//! off when there are too many.
+//! Writes the server's own outbox queue ([`oxkeeper_node::outbox`]) to the simulated network, as the
+//! server's writer task writes it to a socket.
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
+use oxkeeper_node::outbox::{OutboxQueue, PROGRESS_INTERVAL_MS, Work};
 use oxkeeper_node::{PortEvent, StreamStep, TreeStream};
 use oxkeeper_proto::jute::put_string;
+use oxkeeper_proto::quorum::PacketKind;
 use oxkeeper_proto::snapshot::SNAP_SIGNATURE;
 
 use crate::net::{ConnId, Message};
@@ -13,7 +15,7 @@ use crate::server::Mail;
 use crate::world::{Event, World};
 
 /// How often the progress of a snapshot is told at most, in µs.
-pub const TELL: u64 = 100_000;
+pub const TELL: u64 = PROGRESS_INTERVAL_MS * 1_000;
 
 #[derive(Debug)]
 struct Tree {
@@ -29,52 +31,89 @@ struct Tree {
     making: bool,
 }
 
+/// The work that the writer has taken from the queue.
 #[derive(Debug)]
-enum Waiting {
-    Buffer(Vec<u8>),
+enum Writing {
+    /// The unwritten rest of a batch, and the size of the whole batch.
+    Batch(VecDeque<Bytes>, usize),
     Tree(Box<Tree>),
 }
 
-/// The queue of one direction.
-#[derive(Debug, Default)]
+/// The queue of one direction, and its writer.
+#[derive(Debug)]
 pub struct Outbox {
-    queue: VecDeque<Waiting>,
-    /// Bytes of the buffers.
-    bytes: usize,
-    /// Bytes of trees that were handed to the socket.
-    streamed: usize,
+    queue: OutboxQueue<Box<Tree>>,
+    writing: Option<Writing>,
+}
+
+impl Default for Outbox {
+    fn default() -> Outbox {
+        Outbox::new(usize::MAX)
+    }
 }
 
 impl Outbox {
+    /// An outbox in which at most `limit` bytes may wait.
+    pub fn new(limit: usize) -> Outbox {
+        Outbox { queue: OutboxQueue::new(limit), writing: None }
+    }
+
     /// Does nothing wait?
     pub fn is_empty(&self) -> bool {
-        self.queue.is_empty()
+        self.queue.is_idle()
     }
 
     /// Drops what waits.
     pub fn clear(&mut self) {
-        self.queue.clear();
-        self.bytes = 0;
+        *self = Outbox::new(self.queue.limit());
     }
+
+    /// The writer's work. It takes the next from the queue if it has none.
+    fn work(&mut self) -> Option<&mut Writing> {
+        if self.writing.is_none() {
+            self.writing = self.queue.next_work().map(|work| match work {
+                Work::Batch(batch) => {
+                    let bytes = batch.iter().map(Bytes::len).sum();
+                    Writing::Batch(batch, bytes)
+                }
+                Work::Snapshot(tree) => Writing::Tree(tree),
+            });
+        }
+        self.writing.as_mut()
+    }
+}
+
+/// Whether `packets` begin with the DIFF, TRUNC or SNAP that synchronizes a learner.
+fn starts_synchronization(packets: &[u8]) -> bool {
+    let kinds = [PacketKind::Diff, PacketKind::Trunc, PacketKind::Snap];
+    kinds.iter().any(|kind| packets.starts_with(&(*kind as i32).to_be_bytes()))
 }
 
 impl World<'_> {
     /// Sends a buffer: as much as the sockets take at once, the rest as they do.
     pub(super) fn send_bounded(&mut self, id: ConnId, end: usize, message: Message) {
         let Message::Bytes(buffer) = message else { return };
-        let limit = self.plan.shape.outbox;
+        let mut buffer = Bytes::from(buffer);
         let Some(conn) = self.conns.get_mut(&id) else { return };
-        let outbox = &mut conn.pipes[end].outbox;
-        outbox.bytes += buffer.len();
-        outbox.queue.push_back(Waiting::Buffer(buffer));
-        self.pump(id, end);
-        let Some(conn) = self.conns.get_mut(&id) else { return };
-        let outbox = &conn.pipes[end].outbox;
-        if outbox.bytes > limit.saturating_add(outbox.streamed) {
-            let bytes = outbox.bytes;
-            self.note(|| format!("link {id} is cut off: {bytes} bytes are waiting"));
-            self.summary.count_fault("link cut off: its peer does not read");
-            self.cut_off(id, end);
+        let queue = &mut conn.pipes[end].outbox.queue;
+        if starts_synchronization(&buffer) {
+            queue.allow(buffer.len());
+        }
+        if queue.is_idle() {
+            while let Some(capacity) = self.socket_capacity(id, end).filter(|_| !buffer.is_empty())
+            {
+                let part = buffer.split_to(capacity.min(buffer.len()));
+                self.put_on_way(id, end, Message::Bytes(part.to_vec()));
+            }
+        }
+        let Some(conn) = self.conns.get_mut(&id).filter(|_| !buffer.is_empty()) else { return };
+        match conn.pipes[end].outbox.queue.push(buffer) {
+            Ok(()) => self.pump(id, end),
+            Err(overflow) => {
+                self.note(|| format!("link {id} is cut off: {overflow}"));
+                self.summary.count_fault("link cut off: its peer does not read");
+                self.cut_off(id, end);
+            }
         }
     }
 
@@ -95,7 +134,7 @@ impl World<'_> {
         let told_at = self.now;
         let Some(conn) = self.conns.get_mut(&id).filter(|conn| conn.open[1]) else { return };
         let tree = Tree { source, piece: Vec::new(), last: false, sent: 0, told_at, making: false };
-        conn.pipes[0].outbox.queue.push_back(Waiting::Tree(Box::new(tree)));
+        conn.pipes[0].outbox.queue.push_snapshot(Box::new(tree));
         self.summary.streams += 1;
         let [learner, leader] = conn.nodes;
         self.stream_begins(id, leader, learner);
@@ -109,41 +148,48 @@ impl World<'_> {
         }
     }
 
-    /// The next bytes that there is room for.
-    fn next_to_socket(&mut self, id: ConnId, end: usize) -> Option<Vec<u8>> {
+    /// Bytes that the socket takes now, or `None` if it is full.
+    fn socket_capacity(&self, id: ConnId, end: usize) -> Option<usize> {
         let window = self.plan.shape.window;
-        let conn = self.conns.get_mut(&id)?;
+        let conn = self.conns.get(&id)?;
         let rate = self.net.lines.rate(conn.nodes[1 - end], conn.nodes[end]);
-        let pipe = &mut conn.pipes[end];
+        let pipe = &conn.pipes[end];
         let mut room = window.saturating_sub(pipe.bytes);
         if let Some(rate) = rate {
             // A narrow line does not hold much either, and brings it bit by bit.
             room =
                 room.min((rate as usize / 20).saturating_sub(pipe.bytes)).min(rate as usize / 100);
         }
-        if room == 0 && pipe.bytes > 0 {
-            return None;
-        }
-        let outbox = &mut pipe.outbox;
-        match outbox.queue.front_mut()? {
-            Waiting::Buffer(buffer) => {
-                let part = take(buffer, room.max(1));
-                let empty = buffer.is_empty();
-                outbox.bytes -= part.len();
-                if empty {
-                    outbox.queue.pop_front();
+        (room > 0 || pipe.bytes == 0).then_some(room.max(1))
+    }
+
+    /// The next bytes that the socket takes.
+    fn next_to_socket(&mut self, id: ConnId, end: usize) -> Option<Vec<u8>> {
+        self.conns.get_mut(&id)?.pipes[end].outbox.work()?;
+        let capacity = self.socket_capacity(id, end)?;
+        let outbox = &mut self.conns.get_mut(&id)?.pipes[end].outbox;
+        match outbox.writing.as_mut()? {
+            Writing::Batch(batch, bytes) => {
+                let buffer = batch.front_mut()?;
+                let part = buffer.split_to(capacity.min(buffer.len())).to_vec();
+                if buffer.is_empty() {
+                    batch.pop_front();
+                }
+                if batch.is_empty() {
+                    outbox.queue.written(*bytes);
+                    outbox.writing = None;
                 }
                 Some(part)
             }
-            Waiting::Tree(tree) if !tree.piece.is_empty() => {
-                let part = take(&mut tree.piece, room.max(1));
+            Writing::Tree(tree) if !tree.piece.is_empty() => {
+                let part = take(&mut tree.piece, capacity);
                 tree.sent += part.len() as u64;
                 if tree.piece.is_empty() {
                     self.piece_sent(id, end);
                 }
                 Some(part)
             }
-            Waiting::Tree(tree) => {
+            Writing::Tree(tree) => {
                 if !tree.making {
                     tree.making = true;
                     let delay = match self.faults.slow_stream == Some(id) {
@@ -163,14 +209,14 @@ impl World<'_> {
         let Some(conn) = self.conns.get_mut(&id) else { return };
         let (server, role) = (conn.nodes[1 - end], conn.roles[1 - end]);
         let outbox = &mut conn.pipes[end].outbox;
-        let Some(Waiting::Tree(tree)) = outbox.queue.front_mut() else { return };
+        let Some(Writing::Tree(tree)) = outbox.writing.as_mut() else { return };
         let (bytes, ended) = (tree.sent, tree.last);
         if !ended && now < tree.told_at + TELL {
             return;
         }
         tree.told_at = now;
         if ended {
-            outbox.queue.pop_front();
+            outbox.writing = None;
         }
         let event = PortEvent::SnapshotStreamed { link: id, bytes, ended };
         self.mail(server, Mail::Port { role, event });
@@ -182,7 +228,7 @@ impl World<'_> {
         let streams: Vec<_> = (self.conns.iter())
             .filter(|(_, conn)| {
                 (conn.nodes[1], conn.incarnations[1]) == (server, incarnation)
-                    && matches!(conn.pipes[0].outbox.queue.front(), Some(Waiting::Tree(_)))
+                    && matches!(conn.pipes[0].outbox.writing, Some(Writing::Tree(_)))
             })
             .map(|(id, _)| *id)
             .collect();
@@ -199,7 +245,7 @@ impl World<'_> {
         let nodes = self.dice.between(1, 24) as u32;
         let Some(conn) = self.conns.get_mut(&id) else { return };
         let outbox = &mut conn.pipes[0].outbox;
-        let Some(Waiting::Tree(tree)) = outbox.queue.front_mut() else { return };
+        let Some(Writing::Tree(tree)) = outbox.writing.as_mut() else { return };
         if !std::mem::replace(&mut tree.making, false) {
             return;
         }
@@ -219,7 +265,7 @@ impl World<'_> {
                 return self.cut_off(id, 0);
             }
         }
-        outbox.streamed += tree.piece.len();
+        outbox.queue.allow(tree.piece.len());
         self.pump(id, 0);
     }
 }

@@ -1,0 +1,179 @@
+//! The queue of data that waits to be written to one quorum connection, and its size limit.
+//!
+//! The queue holds buffers of packets and snapshot streams, in the order in which they were sent.
+//! A peer that does not read is disconnected when the buffers exceed the limit, so it cannot fill
+//! this server's memory. The limit grows by the size of the peer's synchronization: a peer that
+//! receives a large snapshot does read, however slowly, and proposals pile up meanwhile.
+//!
+//! The server writes the queue to a socket, and the simulator to its simulated network.
+
+use std::collections::VecDeque;
+use std::fmt;
+
+use bytes::Bytes;
+
+/// Maximum number of buffers in a batch, which the server writes with one system call.
+const MAX_BATCH_BUFFERS: usize = 64;
+
+/// Minimum time between two reports of a snapshot's progress. The reports count as heartbeats.
+pub const PROGRESS_INTERVAL_MS: u64 = 100;
+
+/// The queue has exceeded its limit. The caller must close the connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Overflow {
+    /// Bytes that wait to be written.
+    pub bytes: usize,
+}
+
+impl fmt::Display for Overflow {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "it does not read: {} bytes are waiting", self.bytes)
+    }
+}
+
+impl std::error::Error for Overflow {}
+
+/// The next thing to write.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Work<S> {
+    /// Consecutive buffers. They count against the limit until [`OutboxQueue::written`].
+    Batch(VecDeque<Bytes>),
+    /// A snapshot stream. The writer calls [`OutboxQueue::allow`] for each chunk that it produces.
+    Snapshot(S),
+}
+
+#[derive(Debug)]
+enum Entry<S> {
+    Buffer(Bytes),
+    Snapshot(S),
+}
+
+/// The queue of one direction of one connection. `S` produces a snapshot stream.
+#[derive(Debug)]
+pub struct OutboxQueue<S> {
+    entries: VecDeque<Entry<S>>,
+    /// Bytes of the buffers that are queued or being written.
+    bytes: usize,
+    limit: usize,
+    /// The writer has work, so nothing else may be written to the socket.
+    is_writing: bool,
+}
+
+impl<S> OutboxQueue<S> {
+    /// An empty queue in which at most `limit` bytes may wait.
+    pub fn new(limit: usize) -> Self {
+        OutboxQueue { entries: VecDeque::new(), bytes: 0, limit, is_writing: false }
+    }
+
+    /// Whether a sender may write to the socket directly, without overtaking anything.
+    pub fn is_idle(&self) -> bool {
+        !self.is_writing && self.entries.is_empty()
+    }
+
+    /// The number of queued buffers and snapshots.
+    pub fn queued(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Bytes of the buffers that are queued or being written.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The current limit for [`OutboxQueue::bytes`].
+    pub fn limit(&self) -> usize {
+        self.limit
+    }
+
+    /// Raises the limit by the size of a DIFF or of a snapshot chunk.
+    pub fn allow(&mut self, bytes: usize) {
+        self.limit = self.limit.saturating_add(bytes);
+    }
+
+    /// Queues the part of a buffer that the socket has not taken.
+    ///
+    /// # Errors
+    ///
+    /// If the limit is exceeded. A buffer that waits alone always passes, however far
+    /// `jute.maxbuffer` is raised.
+    pub fn push(&mut self, buffer: Bytes) -> Result<(), Overflow> {
+        let bytes = self.bytes + buffer.len();
+        if bytes > self.limit.max(buffer.len()) {
+            return Err(Overflow { bytes });
+        }
+        self.bytes = bytes;
+        self.entries.push_back(Entry::Buffer(buffer));
+        Ok(())
+    }
+
+    /// Queues a snapshot stream. Later buffers wait for its end.
+    pub fn push_snapshot(&mut self, snapshot: S) {
+        self.entries.push_back(Entry::Snapshot(snapshot));
+    }
+
+    /// Takes the writer's next work. The writer must have finished the previous one.
+    pub fn next_work(&mut self) -> Option<Work<S>> {
+        let mut batch = VecDeque::new();
+        self.is_writing = !self.entries.is_empty();
+        while batch.len() < MAX_BATCH_BUFFERS {
+            match self.entries.pop_front() {
+                Some(Entry::Buffer(buffer)) => batch.push_back(buffer),
+                Some(Entry::Snapshot(snapshot)) if batch.is_empty() => {
+                    return Some(Work::Snapshot(snapshot));
+                }
+                Some(snapshot) => {
+                    self.entries.push_front(snapshot);
+                    break;
+                }
+                None => break,
+            }
+        }
+        (!batch.is_empty()).then_some(Work::Batch(batch))
+    }
+
+    /// The socket has taken a whole batch of this many bytes.
+    pub fn written(&mut self, bytes: usize) {
+        self.bytes -= bytes;
+    }
+
+    /// Empties the queue, and returns its content for the caller to drop. Dropping a snapshot
+    /// stream can take long.
+    pub fn take(&mut self) -> OutboxQueue<S> {
+        std::mem::replace(self, OutboxQueue::new(self.limit))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn buffer(len: usize) -> Bytes {
+        Bytes::from(vec![0; len])
+    }
+
+    #[test]
+    fn nothing_overtakes_a_snapshot_or_a_batch_that_is_being_written() {
+        let mut queue = OutboxQueue::new(100);
+        assert_eq!(queue.push(buffer(1)), Ok(()));
+        queue.push_snapshot("snapshot");
+        assert_eq!(queue.push(buffer(2)), Ok(()));
+        assert_eq!(queue.next_work(), Some(Work::Batch([buffer(1)].into())));
+        assert_eq!(queue.next_work(), Some(Work::Snapshot("snapshot")));
+        assert_eq!(queue.next_work(), Some(Work::Batch([buffer(2)].into())));
+        assert!(!queue.is_idle());
+        assert_eq!(queue.next_work(), None);
+        assert!(queue.is_idle());
+    }
+
+    #[test]
+    fn buffers_count_until_they_are_written_and_one_alone_always_passes() {
+        let mut queue = OutboxQueue::<()>::new(10);
+        assert_eq!(queue.push(buffer(50)), Ok(()));
+        assert!(queue.next_work().is_some());
+        assert_eq!(queue.push(buffer(1)), Err(Overflow { bytes: 51 }));
+        queue.allow(41);
+        assert_eq!(queue.push(buffer(1)), Ok(()));
+        queue.written(50);
+        assert_eq!((queue.bytes(), queue.limit()), (1, 51));
+    }
+}
