@@ -8,6 +8,7 @@ use std::fmt;
 use compact_str::CompactString;
 
 use crate::jute::{Decode, DecodeError, Encode, Reader, put_int, put_java_string, put_long};
+pub use crate::opcode::OpCode;
 use crate::{Zxid, record_impl, records};
 
 /// `xid` of a notification.
@@ -35,19 +36,6 @@ macro_rules! codes {
             pub fn code(self) -> i32 { self as i32 }
         }
     };
-}
-
-codes! {
-    /// Operation numbers (`docs/spec/client-protocol.md` 4). Apache's servers do not know `Handover`, "oxk" in ASCII: nobody meets it by chance.
-    #[allow(missing_docs)]
-    OpCode {
-        Create = 1, Delete = 2, Exists = 3, GetData = 4, SetData = 5, GetAcl = 6, SetAcl = 7,
-        GetChildren = 8, Sync = 9, Ping = 11, GetChildren2 = 12, Check = 13, Multi = 14,
-        Create2 = 15, Reconfig = 16, CheckWatches = 17, RemoveWatches = 18, CreateContainer = 19,
-        DeleteContainer = 20, CreateTtl = 21, MultiRead = 22, Auth = 100, SetWatches = 101,
-        Sasl = 102, GetEphemerals = 103, GetAllChildrenNumber = 104, SetWatches2 = 105,
-        AddWatch = 106, WhoAmI = 107, Handover = 7_305_323, CreateSession = -10, CloseSession = -11, Error = -1,
-    }
 }
 
 codes! {

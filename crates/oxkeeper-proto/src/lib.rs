@@ -9,6 +9,7 @@
 //! |---|---|---|
 //! | [`jute`] | primitive encoding | `docs/spec/client-protocol.md` 1 |
 //! | [`client`] | client port | `docs/spec/client-protocol.md` |
+//! | [`opcode`] | the operations and their properties | `docs/spec/client-protocol.md` 4 |
 //! | [`txn`] | log payloads and proposals | `docs/spec/storage-formats.md` 3 |
 //! | [`snapshot`] | snapshot body, on disk and in a SNAP sync | `docs/spec/storage-formats.md` 6 |
 //! | [`quorum`] | election and quorum ports | `docs/spec/quorum-protocol.md` 5, 6, 8 |
@@ -21,11 +22,13 @@ pub mod ensemble;
 pub mod identity;
 pub mod ids;
 pub mod jute;
+pub mod opcode;
 pub mod quorum;
 pub mod recording;
 pub mod snapshot;
 pub mod txn;
 
-pub use client::{Acl, ErrorCode, OpCode, Stat};
+pub use client::{Acl, ErrorCode, Stat};
 pub use ids::{Epoch, Epochs, ServerId, SessionId, Zxid};
 pub use jute::{Decode, DecodeError, Encode, Reader};
+pub use opcode::{OpClass, OpCode};

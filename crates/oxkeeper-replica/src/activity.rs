@@ -24,57 +24,6 @@ pub const OTHERS: &str = "*";
 /// Bytes of a stat, which a reply holds beside data and names.
 const STAT: usize = 68;
 
-macro_rules! operations {
-    ($($name:literal: $($op:ident)|+,)*) => {
-        /// What is counted as one operation, and its name in 3.10 (ZOOKEEPER-4983).
-        const OPERATIONS: &[(&str, &[OpCode])] = &[$((concat!("op_count_", $name), &[$(OpCode::$op),+]),)*];
-    };
-}
-
-operations! {
-    "add_watch": AddWatch,
-    "check": Check,
-    "check_watches": CheckWatches,
-    "close_session": CloseSession,
-    "create": Create | Create2 | CreateContainer | CreateTtl,
-    "create_session": CreateSession,
-    "delete": Delete | DeleteContainer,
-    "exists": Exists,
-    "get_acl": GetAcl,
-    "get_all_children_number": GetAllChildrenNumber,
-    "get_children": GetChildren | GetChildren2,
-    "get_data": GetData,
-    "get_ephemerals": GetEphemerals,
-    "multi": Multi,
-    "multi_read": MultiRead,
-    "ping": Ping,
-    "reconfig": Reconfig,
-    "remove_watches": RemoveWatches,
-    "set_acl": SetAcl,
-    "set_data": SetData,
-    "set_watches": SetWatches | SetWatches2,
-    "sync": Sync,
-    "who_am_i": WhoAmI,
-}
-
-/// Places in [`OPERATIONS`] by the last seven bits of the code, which tell all of them apart.
-const PLACES: [u8; 128] = {
-    let mut places = [u8::MAX; 128];
-    let mut at = 0;
-    while at < OPERATIONS.len() {
-        let ops = OPERATIONS[at].1;
-        let mut each = 0;
-        while each < ops.len() {
-            let place = (ops[each] as i32 & 127) as usize;
-            assert!(places[place] == u8::MAX, "two operations have one place");
-            places[place] = at as u8;
-            each += 1;
-        }
-        at += 1;
-    }
-    places
-};
-
 /// Use of the tree since the start.
 #[derive(Debug)]
 pub struct Activity {
@@ -82,7 +31,7 @@ pub struct Activity {
     pub by_namespace: bool,
     namespaces: RwLock<BTreeMap<Box<str>, Arc<Namespace>>>,
     others: Arc<Namespace>,
-    operations: [AtomicU64; OPERATIONS.len()],
+    operations: [AtomicU64; OpCode::ALL.len()],
 }
 
 /// Use of one namespace, in bytes of paths, data and names, as the reference counts them.
@@ -123,14 +72,19 @@ impl Activity {
             by_namespace,
             namespaces: RwLock::default(),
             others: Namespace::new(OTHERS),
-            operations: [const { AtomicU64::new(0) }; OPERATIONS.len()],
+            operations: [const { AtomicU64::new(0) }; OpCode::ALL.len()],
         }
     }
 
     /// Names and numbers of the operations that clients of this server have asked for.
     pub fn operations(&self) -> impl Iterator<Item = (&'static str, u64)> + '_ {
-        let counts = self.operations.iter().map(|count| count.load(Ordering::Relaxed));
-        OPERATIONS.iter().map(|(name, _)| *name).zip(counts)
+        let mut counts = BTreeMap::new();
+        for (op, count) in OpCode::ALL.iter().zip(&self.operations) {
+            if let Some(metric) = op.metric() {
+                *counts.entry(metric).or_default() += count.load(Ordering::Relaxed);
+            }
+        }
+        counts.into_iter()
     }
 
     /// All namespaces that were used, [`OTHERS`] last.
@@ -180,18 +134,19 @@ impl Activity {
 }
 
 /// Operations of one batch.
-#[derive(Debug, Default)]
-pub(crate) struct Operations([u32; OPERATIONS.len()]);
+#[derive(Debug)]
+pub(crate) struct Operations([u32; OpCode::ALL.len()]);
+
+impl Default for Operations {
+    fn default() -> Operations {
+        Operations([0; OpCode::ALL.len()])
+    }
+}
 
 impl Operations {
     /// One more.
     pub fn add(&mut self, op: OpCode) {
-        // Our own operation between servers has a number far from all others.
-        let place =
-            if op == OpCode::Handover { u8::MAX } else { PLACES[(op as i32 & 127) as usize] };
-        if let Some(count) = self.0.get_mut(usize::from(place)) {
-            *count += 1;
-        }
+        self.0[op.index()] += 1;
     }
 
     /// Enters them.

@@ -576,36 +576,7 @@ impl ServerView for View<'_> {
 
 /// Name of an operation in `cons`.
 fn op_name(op: i32) -> &'static str {
-    match OpCode::from_code(op) {
-        Some(OpCode::CreateSession) => "SESS",
-        Some(OpCode::CloseSession) => "CLOS",
-        Some(OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl) => {
-            "CREA"
-        }
-        Some(OpCode::Delete | OpCode::DeleteContainer) => "DELE",
-        Some(OpCode::Exists) => "EXIS",
-        Some(OpCode::GetData) => "GETD",
-        Some(OpCode::SetData) => "SETD",
-        Some(OpCode::GetAcl) => "GETA",
-        Some(OpCode::SetAcl) => "SETA",
-        Some(OpCode::GetChildren | OpCode::GetChildren2) => "GETC",
-        Some(OpCode::Sync) => "SYNC",
-        Some(OpCode::Ping) => "PING",
-        Some(OpCode::Check) => "CHEC",
-        Some(OpCode::Multi) => "MULT",
-        Some(OpCode::Reconfig) => "RECO",
-        Some(OpCode::Handover) => "HAND",
-        Some(OpCode::CheckWatches) => "CHKW",
-        Some(OpCode::RemoveWatches) => "REMW",
-        Some(OpCode::MultiRead) => "MLTR",
-        Some(OpCode::SetWatches) => "SETW",
-        Some(OpCode::GetEphemerals) => "GETE",
-        Some(OpCode::GetAllChildrenNumber) => "GETACN",
-        Some(OpCode::SetWatches2) => "STW2",
-        Some(OpCode::AddWatch) => "ADDW",
-        Some(OpCode::WhoAmI) => "HOMI",
-        Some(OpCode::Auth | OpCode::Sasl | OpCode::Error) | None => "NA",
-    }
+    OpCode::from_code(op).map_or("NA", OpCode::short_name)
 }
 
 /// Deepest directory below a data directory that is counted.

@@ -85,31 +85,14 @@ pub fn serve_with_max_ops(
     let xid = if op == Some(OpCode::Ping) { XID_PING } else { request.xid };
     let mut r = Reader::new(body);
     match op {
-        Some(op) if is_read(op) => put_reply(out, xid, zxid, |out| read.answer(op, &mut r, out)),
+        Some(op) if op.is_read() => put_reply(out, xid, zxid, |out| read.answer(op, &mut r, out)),
         _ => put_reply(out, xid, Zxid(-1), |_| Err(ErrorCode::Unimplemented)),
     }
 }
 
 /// Is this operation answered by [`serve`]?
 pub fn is_read(op: OpCode) -> bool {
-    matches!(
-        op,
-        OpCode::Ping
-            | OpCode::Exists
-            | OpCode::GetData
-            | OpCode::GetAcl
-            | OpCode::GetChildren
-            | OpCode::GetChildren2
-            | OpCode::MultiRead
-            | OpCode::SetWatches
-            | OpCode::SetWatches2
-            | OpCode::AddWatch
-            | OpCode::CheckWatches
-            | OpCode::RemoveWatches
-            | OpCode::GetEphemerals
-            | OpCode::GetAllChildrenNumber
-            | OpCode::WhoAmI
-    )
+    op.is_read()
 }
 
 /// Appends a reply frame; an error leaves the header alone.

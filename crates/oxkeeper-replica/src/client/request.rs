@@ -9,7 +9,6 @@ use oxkeeper_proto::jute::put_java_string;
 use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Reader};
 use oxkeeper_state::State;
 use oxkeeper_state::auth::{AuthFailed, authenticate};
-use oxkeeper_state::serve::is_read;
 
 use super::queue::Pending;
 use super::{Client, ConnectionPhase, Inner, Progress};
@@ -20,24 +19,6 @@ use crate::shared::{Service, Shared};
 
 /// Bytes that a request in flight takes in addition to its frame and identities, roughly.
 const REQUEST_OVERHEAD: usize = 100;
-
-/// Requests that a server without a leader cannot answer; a session may end there all the same.
-fn needs_quorum(op: OpCode) -> bool {
-    matches!(
-        op,
-        OpCode::Sync
-            | OpCode::Create
-            | OpCode::Create2
-            | OpCode::CreateContainer
-            | OpCode::CreateTtl
-            | OpCode::Delete
-            | OpCode::SetData
-            | OpCode::SetAcl
-            | OpCode::Multi
-            | OpCode::Reconfig
-            | OpCode::Handover
-    )
-}
 
 /// One call of [`Client::on_input`].
 pub(super) struct Batch<'a> {
@@ -279,14 +260,14 @@ impl Batch<'_> {
                     inner.put_sasl_reply(header.xid, 0, None);
                 }
             }
-            op if is_read(op) => self.read(inner, header, body),
-            op if needs_quorum(op) && self.shared.service() == Service::ReadOnly => {
+            op if op.is_read() => self.read(inner, header, body),
+            op if op.needs_quorum() && self.shared.service() == Service::ReadOnly => {
                 let code = ErrorCode::NotReadOnly;
                 self.decided(inner, Pending::Failed { xid: header.xid, code, close: false });
             }
             OpCode::Sync => self.sync(inner, header, body),
             OpCode::CloseSession => return self.write(inner, header, body),
-            op if needs_quorum(op) => return self.write(inner, header, body),
+            op if op.needs_quorum() => return self.write(inner, header, body),
             // Only the server may ask for it (CVE-2026-79993). Apache ZooKeeper sends no reply.
             OpCode::DeleteContainer => {
                 tracing::warn!("{:?} is closed: it sent deleteContainer", self.client);
@@ -437,7 +418,7 @@ fn goes_to_replica(inner: &Inner, frame: &[u8]) -> bool {
     let header = RequestHeader::decode(&mut Reader::new(frame));
     let op = header.ok().and_then(|header| OpCode::from_code(header.op));
     inner.phase == ConnectionPhase::Established
-        && op.is_some_and(|op| needs_quorum(op) || op == OpCode::CloseSession)
+        && op.is_some_and(|op| op.needs_quorum() || op == OpCode::CloseSession)
 }
 
 /// One more.

@@ -244,34 +244,7 @@ impl Op {
 
     /// Its name in counters.
     pub fn name(&self) -> &'static str {
-        match self.code() {
-            OpCode::Create => "create",
-            OpCode::Create2 => "create2",
-            OpCode::CreateContainer => "createContainer",
-            OpCode::CreateTtl => "createTTL",
-            OpCode::Delete => "delete",
-            OpCode::SetData => "setData",
-            OpCode::SetAcl => "setACL",
-            OpCode::Multi => "multi",
-            OpCode::Exists => "exists",
-            OpCode::GetData => "getData",
-            OpCode::GetChildren => "getChildren",
-            OpCode::GetChildren2 => "getChildren2",
-            OpCode::GetAcl => "getACL",
-            OpCode::GetEphemerals => "getEphemerals",
-            OpCode::GetAllChildrenNumber => "getAllChildrenNumber",
-            OpCode::MultiRead => "multiRead",
-            OpCode::SetWatches | OpCode::SetWatches2 => "setWatches",
-            OpCode::AddWatch => "addWatch",
-            OpCode::RemoveWatches => "removeWatches",
-            OpCode::CheckWatches => "checkWatches",
-            OpCode::WhoAmI => "whoAmI",
-            OpCode::Auth => "auth",
-            OpCode::Sync => "sync",
-            OpCode::CloseSession => "closeSession",
-            OpCode::Reconfig => "reconfig",
-            _ => "ping",
-        }
+        self.code().name()
     }
 
     /// The request number that it is sent with; `next` if it needs one of its own.

@@ -54,25 +54,8 @@ pub fn compare(left: &str, right: &str) -> Ordering {
 
 /// The name of an operation, as `Request.op2String` gives it.
 pub fn op_name(kind: i32) -> Cow<'static, str> {
-    let Some(op) = OpCode::from_code(kind) else { return format!("unknown {kind}").into() };
-    Cow::Borrowed(match op {
-        OpCode::Create => "create",
-        OpCode::Create2 => "create2",
-        OpCode::CreateTtl => "createTTL",
-        OpCode::CreateContainer => "createContainer",
-        OpCode::Delete => "delete",
-        OpCode::DeleteContainer => "deleteContainer",
-        OpCode::SetData => "setData",
-        OpCode::SetAcl => "setACL",
-        OpCode::Reconfig => "reconfig",
-        OpCode::Check => "check",
-        OpCode::Multi => "multi",
-        OpCode::CreateSession => "createSession",
-        OpCode::CloseSession => "closeSession",
-        OpCode::Error => "error",
-        // No transaction has another one.
-        _ => return format!("unknown {kind}").into(),
-    })
+    let op = OpCode::from_code(kind).filter(|op| op.is_transaction());
+    op.map_or_else(|| format!("unknown {kind}").into(), |op| op.name().into())
 }
 
 #[cfg(test)]
