@@ -78,6 +78,9 @@ use surprises::PropertiesFile;
 pub use surprises::encoding_warning;
 pub use whitelist::Whitelist;
 
+/// The version that the server reports unless `oxkeeper.compat` names another release.
+pub const VERSION: &str = Compat::DEFAULT.version;
+
 /// Everything a server needs to know to run.
 #[derive(Clone, Debug)]
 pub struct ServerConfig {

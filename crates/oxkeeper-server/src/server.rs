@@ -20,29 +20,31 @@ use oxkeeper_zab::ObserverRules;
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 
-use crate::audit::AuditLog;
-use crate::client_listeners::ClientListeners;
-use crate::client_port::{ClientPort, Limits};
-use crate::clock::Clock;
+use crate::auth::identities::Identities;
+use crate::auth::peer_access::PeerAccess;
+use crate::auth::security::{SecurityError, Transports};
+use crate::base::clock::Clock;
+use crate::base::mailbox::Mailbox;
+use crate::client::audit::AuditLog;
+use crate::client::listeners::ClientListeners;
+use crate::client::port::{ClientPort, Limits};
 use crate::config::{Invocation, Level, LoadError, QuorumConfig, ServerConfig, Warning};
-use crate::crowd;
-use crate::disk::{DiskSettings, DiskStats, DiskThread, Job, JobQueue, LoadTimer, NoteMembers};
-use crate::driver::{self, Driver, Event, ExitOnPanic, Surroundings};
-use crate::election_links::{ElectionConfig, ElectionError, ElectionEvent, ElectionLinks};
-use crate::http::{Http, HttpError};
-use crate::identities::Identities;
-use crate::listen::{self, BindError};
-use crate::logging::{self, LogFormat};
-use crate::mailbox::Mailbox;
-use crate::member_files::MemberFiles;
-use crate::peer_access::PeerAccess;
-use crate::peers::{PeerConfig, Peers};
-use crate::security::{Doors, SecurityError};
-use crate::signals::{Dump, Signals};
-use crate::termination;
-use crate::view::Inspector;
-use crate::voters_file::VotersFile;
-use crate::writers::Writers;
+use crate::driver::disk::{
+    DiskSettings, DiskStats, DiskThread, Job, JobQueue, LoadTimer, NoteMembers,
+};
+use crate::driver::member_files::MemberFiles;
+use crate::driver::task::{self, Driver, Event, ExitOnPanic, IoHandles};
+use crate::driver::voters_file::VotersFile;
+use crate::driver::writers::Writers;
+use crate::monitor::http::{Http, HttpError};
+use crate::monitor::view::Inspector;
+use crate::net::listen::{self, BindError};
+use crate::net::pacing;
+use crate::process::logging::{self, LogFormat};
+use crate::process::signals::{Dump, Signals};
+use crate::process::termination;
+use crate::quorum::election_links::{ElectionConfig, ElectionError, ElectionEvent, ElectionLinks};
+use crate::quorum::peers::{PeerConfig, Peers};
 
 /// Why a server did not start.
 #[derive(Debug, thiserror::Error)]
@@ -85,7 +87,7 @@ const SNAPSHOT_PACE: Duration = Duration::from_millis(2);
 /// (`docs/spec/operations.md` 9.1).
 pub fn main(args: Vec<String>, format: LogFormat) -> i32 {
     // Before the threads for signals and log lines: with any other thread, it takes some ms.
-    let descriptors = crowd::provide_descriptors();
+    let descriptors = pacing::provide_descriptors();
     // What is read from here on may hang.
     let signals = Signals::take_over().map_err(StartError::from);
     let invocation = Invocation::parse(&args);
@@ -179,8 +181,8 @@ fn run_on(
 ) -> Result<i32, StartError> {
     config.data.prepare()?;
     let disk = RealDisk::open(&config.data.data_dir, &config.data.log_dir, config.data.create)?;
-    let doors = Doors::open(&config.security)?;
-    let http = Http::start(&config, &doors)?;
+    let transports = Transports::open(&config.security)?;
+    let http = Http::start(&config, &transports)?;
     let _inside = runtime.enter();
     // Known before the data is read: a busy port needs no patience.
     let bind = |address: &Option<HostPort>, purpose| match address {
@@ -190,7 +192,7 @@ fn run_on(
     let open = OpenPorts {
         clients: bind(&config.client, "client")?,
         secure_clients: bind(&config.secure_client, "secure client")?,
-        doors,
+        transports,
     };
     let clock = Clock::start();
     let stats = Arc::new(DiskStats::default());
@@ -274,7 +276,7 @@ struct Server {
     port: Arc<ClientPort>,
     clients: Vec<Arc<ClientListeners>>,
     /// Handshakes are made as long as they are there.
-    _doors: Doors,
+    _doors: Transports,
     mailbox: Arc<Mailbox<Event>>,
     driver: tokio::task::JoinHandle<()>,
 }
@@ -292,7 +294,7 @@ struct Made {
 struct OpenPorts {
     clients: Vec<TcpListener>,
     secure_clients: Vec<TcpListener>,
-    doors: Doors,
+    transports: Transports,
 }
 
 impl Server {
@@ -311,13 +313,13 @@ impl Server {
         let mailbox = Arc::new(Mailbox::default());
         let election = match &config.quorum {
             Some(quorum) => {
-                let access = open.doors.peers.clone();
+                let access = open.transports.peers.clone();
                 Some(start_election(quorum, access, runtime, &mailbox)?)
             }
             None => None,
         };
         let peers = config.quorum.as_ref().map(|quorum| {
-            let access = open.doors.peers.clone();
+            let access = open.transports.peers.clone();
             let config = peer_config(&config, quorum, access, &state_settings);
             Peers::new(config, runtime.handle().clone(), mailbox.clone())
         });
@@ -333,37 +335,31 @@ impl Server {
         let me = config.quorum.as_ref().map(|quorum| quorum.me);
         let (address, secure_address) = (config.client.clone(), config.secure_client.clone());
         let backlog = config.client_backlog;
-        let identities = Identities::new(&config.security, open.doors.client_trust.clone());
-        let certificates = open.doors.followed.clone();
+        let identities = Identities::new(&config.security, open.transports.client_trust.clone());
+        let certificates = open.transports.followed.clone();
         let queue = disk.queue();
         let inspector =
             Inspector::new(config, mailbox.clone(), stats, clock, certificates, http.stats());
         let inspector = Arc::new(inspector);
         let words = inspector.clone();
         let port = ClientPort::new(shared, mailbox.clone(), clock, limits, (words, identities));
-        let listeners = |door, address, open| {
+        let listeners = |acceptor, address, open| {
             let runtime = runtime.handle().clone();
-            ClientListeners::new(runtime, (port.clone(), door), backlog, address, open)
+            ClientListeners::new(runtime, (port.clone(), acceptor), backlog, address, open)
         };
-        let plain = listeners(open.doors.clients.clone(), address, open.clients);
-        let secure = open.doors.secure_clients.clone();
-        let secure = secure.map(|door| listeners(door, secure_address, open.secure_clients));
+        let plain = listeners(open.transports.clients.clone(), address, open.clients);
+        let secure = open.transports.secure_clients.clone();
+        let secure =
+            secure.map(|acceptor| listeners(acceptor, secure_address, open.secure_clients));
         let writers = Writers::start(runtime.handle(), workers());
-        let surroundings =
-            Surroundings { disk, election, peers, writers, clients: plain.clone(), me };
+        let io = IoHandles { disk, election, peers, writers, clients: plain.clone(), me };
         let clients = std::iter::once(plain).chain(secure).collect();
-        let driver = Driver {
-            node,
-            clock,
-            surroundings,
-            calm: Arc::default(),
-            ends_by: None,
-            read_only: false,
-        };
+        let driver =
+            Driver { node, clock, io, calm: Arc::default(), ends_by: None, read_only: false };
         let events = mailbox.clone();
-        let driver = runtime.spawn(driver::run(driver, events));
+        let driver = runtime.spawn(task::run(driver, events));
         http.show(inspector, port.clone(), queue);
-        Ok(Server { port, clients, _doors: open.doors, mailbox, driver })
+        Ok(Server { port, clients, _doors: open.transports, mailbox, driver })
     }
 
     /// Lets clients in.
@@ -441,8 +437,8 @@ fn node_settings(
         clients: client_port_settings(config),
         replica: replica_config(config, audit),
         zab: config.quorum.as_ref().map(|quorum| zab_config(config, quorum)),
-        watch_seed: crate::random(),
-        random: Box::new(crate::random),
+        watch_seed: crate::base::random::random(),
+        random: Box::new(crate::base::random::random),
     }
 }
 
@@ -458,7 +454,7 @@ fn zab_config(config: &ServerConfig, quorum: &QuorumConfig) -> oxkeeper_zab::Con
         observers: ObserverRules {
             masters: quorum.observers.master_port.is_some(),
             in_memory: !quorum.observers.sync_enabled,
-            seed: crate::random(),
+            seed: crate::base::random::random(),
             election_delay_ms: quorum.observers.election_delay_ms,
             reconnect_delay_ms: quorum.observers.reconnect_delay_ms,
         },
@@ -569,7 +565,7 @@ fn store_settings(config: &ServerConfig) -> StoreSettings {
                 on_lost_tail: on_lost_tail(config),
                 skip_lone_checks: storage.skip_lone_checks,
             },
-            seed: crate::random(),
+            seed: crate::base::random::random(),
             state: state_options(config),
         },
     }

@@ -13,7 +13,7 @@ use crate::net::ConnId;
 use crate::server::Server;
 use crate::world::World;
 
-/// What stands in `zoo.cfg` and the dynamic files of a server, as `oxkeeper-server/src/member_files.rs` writes
+/// What stands in `zoo.cfg` and the dynamic files of a server, as `oxkeeper-server/src/driver/member_files.rs` writes
 /// them, on the log thread.
 #[derive(Clone, Debug, Default)]
 pub struct MemberFiles {

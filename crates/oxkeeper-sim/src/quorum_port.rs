@@ -233,7 +233,7 @@ fn proposed(packet: &mut Packet) -> Option<&mut Bytes> {
     packet.data.as_mut().filter(|data| carries && Payload::decode(&data[..data.len() - 1]).is_err())
 }
 
-/// What one end of a quorum connection has read, as `oxkeeper-server/src/quorum_links/packets.rs` does.
+/// What one end of a quorum connection has read, as `oxkeeper-server/src/quorum/quorum_links/packets.rs` does.
 #[derive(Debug, Default)]
 pub struct Reader {
     /// Not understood yet.

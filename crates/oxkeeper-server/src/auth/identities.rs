@@ -1,0 +1,157 @@
+//! Who a client is: by its certificate, before it says anything, or by a login of its own (SASL).
+//!
+//! Source: `docs/spec/client-protocol.md` 11.4, 12, 13.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use oxkeeper_proto::client::Id;
+use oxkeeper_replica::Login;
+use oxkeeper_security::certificate::{Certificate, ClientId};
+use oxkeeper_security::sasl::{SaslError, SaslServerSettings, Server, Step, is_super_user};
+use oxkeeper_security::tls::{ClientNames, ClientTrust};
+use rustls::pki_types::CertificateDer;
+use tokio::time::timeout;
+
+use crate::auth::blocking_pool::CLIENTS;
+use crate::auth::security::host_names::is_for_address;
+use crate::config::SecurityConfig;
+
+/// So long a client's login may wait for a disk at each of its steps.
+const STEP: Duration = Duration::from_secs(10);
+
+/// What makes identities of proofs.
+#[derive(Clone, Debug, Default)]
+pub struct Identities {
+    client_id: ClientId,
+    /// Is a certificate to be one for the address that its owner comes from? (`clientHostnameVerification`)
+    names: ClientNames,
+    /// `ssl.allowReverseDnsLookup`: whether that check may look up the name of the address.
+    reverse_lookup: bool,
+    /// The clients' trust store, for certificates that were presented to the AdminServer.
+    client_trust: Option<Arc<ClientTrust>>,
+    /// The certificate that may do everything.
+    super_subject: Option<String>,
+    logins: Option<Arc<SaslServerSettings>>,
+    super_logins: Vec<(String, String)>,
+}
+
+impl Identities {
+    /// As configured.
+    pub fn new(config: &SecurityConfig, client_trust: Option<Arc<ClientTrust>>) -> Identities {
+        Identities {
+            client_id: config.client_id.clone(),
+            names: config.clients.as_ref().map_or(ClientNames::Any, |tls| tls.client_names),
+            reverse_lookup: config.clients.as_ref().is_some_and(|tls| tls.reverse_lookup),
+            client_trust,
+            super_subject: config.auth.x509_super.clone(),
+            logins: config.logins.clone(),
+            super_logins: config.super_logins.clone(),
+        }
+    }
+
+    /// Of a client that has shown this chain in its handshake; none if it has shown none. The error says why it
+    /// cannot be let in.
+    pub async fn of_certificates(
+        &self,
+        chain: &[CertificateDer<'_>],
+        from: IpAddr,
+    ) -> Result<Vec<Id>, String> {
+        let Some(own) = chain.first() else { return Ok(Vec::new()) };
+        let own = Certificate::read(own).map_err(|error| error.to_string())?;
+        match self.names {
+            ClientNames::Checked if !is_for(&own, from, self.reverse_lookup).await => {
+                let subject = own.subject();
+                return Err(format!("the certificate of {subject} is not for the address {from}"));
+            }
+            ClientNames::Refused => {
+                return Err(
+                    "names of clients are to be checked, and cannot be while fips-mode is on"
+                        .into(),
+                );
+            }
+            _ => {}
+        }
+        Ok(self.of_certificate(&own))
+    }
+
+    /// Returns the identities of a caller that presented `chain` to the AdminServer.
+    ///
+    /// That port trusts the authorities of the servers, which may not name clients. As in Apache
+    /// ZooKeeper, the chain is therefore checked against `ssl.trustStore` as well.
+    pub fn of_admin_certificates(&self, chain: &[CertificateDer<'_>]) -> Result<Vec<Id>, String> {
+        let trust = self.client_trust.as_ref().ok_or("ssl.trustStore.location is not set")?;
+        trust.check(chain).map_err(|error| format!("ssl.trustStore refuses it: {error}"))?;
+        let own = Certificate::read(&chain[0]).map_err(|error| error.to_string())?;
+        Ok(self.of_certificate(&own))
+    }
+
+    fn of_certificate(&self, own: &Certificate<'_>) -> Vec<Id> {
+        let id = self.client_id.of(own);
+        let mut ids = Vec::new();
+        if self.super_subject.as_ref() == Some(&id) {
+            ids.push(Id::new("super", id.clone()));
+        }
+        ids.push(Id::new("x509", id));
+        ids
+    }
+
+    fn of_login(&self, step: Step) -> Login {
+        match (step.done, step.reply) {
+            (None, reply) => Login::Continues(reply.unwrap_or_default()),
+            (Some(id), token) => {
+                let all =
+                    self.super_logins.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+                let is_super = is_super_user(&id, all);
+                let mut ids = vec![Id::new("sasl", id.0)];
+                if is_super {
+                    ids.push(Id::new("super", ""));
+                }
+                Login::Done { token, ids }
+            }
+        }
+    }
+}
+
+/// The name of an address is looked up only on request, because whoever controls DNS could then
+/// pass for another client (CVE-2026-24281).
+async fn is_for(certificate: &Certificate<'_>, from: IpAddr, reverse_lookup: bool) -> bool {
+    let from = from.to_canonical();
+    let is_local = from == Ipv4Addr::LOCALHOST || from == Ipv6Addr::LOCALHOST;
+    is_local && certificate.matches_host("localhost")
+        || is_for_address(certificate, from, reverse_lookup).await
+}
+
+/// The login of one connection: there is one at most.
+#[derive(Debug, Default)]
+pub struct Exchange(Option<Server>);
+
+impl Exchange {
+    /// Takes the client's next token. The error says why the login has failed; the client is not told.
+    pub async fn step(
+        &mut self,
+        identities: &Identities,
+        token: Vec<u8>,
+    ) -> Result<Login, SaslError> {
+        let settings =
+            identities.logins.clone().expect("tokens are taken only where there are logins");
+        let server = self.0.take();
+        let may_block = settings.may_block();
+        let step = move || {
+            let mut server = match server {
+                Some(server) => server,
+                None => Server::new(settings, &crate::base::random::secret_bytes())?,
+            };
+            let step = server.step(&token);
+            Ok::<_, SaslError>((server, step))
+        };
+        let stepped = match may_block {
+            true => timeout(STEP, CLIENTS.run(step)).await.unwrap_or(Err(SaslError::Hangs(STEP))),
+            false => step(),
+        };
+        let (server, step) = stepped?;
+        self.0 = Some(server);
+        Ok(identities.of_login(step?))
+    }
+}

@@ -1,0 +1,260 @@
+//! How the servers of an ensemble come in to each other: TLS or not, and the proof that they belong to it.
+//!
+//! The proof is SASL (`quorum.auth.*`). Who connects proves; who accepts checks. While an ensemble is being moved to it
+//! some do not prove yet, and are let in all the same until the proof is demanded.
+//! Source: `docs/spec/quorum-protocol.md` 16.4, 16.5.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_security::certificate::Certificate;
+use oxkeeper_security::kerberos::{principal_host, quorum_service_principal};
+use oxkeeper_security::sasl::quorum::{AuthPacket, AuthPacketError, MAX_ROUNDS, Status};
+use oxkeeper_security::sasl::{
+    AuthorizedId, Client, Port, SaslClientSettings, SaslError, SaslServerSettings, Server,
+};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use crate::auth::blocking_pool::{BlockingPool, CALLS, MEMBERS};
+use crate::auth::security::host_names::{is_for_address, is_for_dialed_host};
+use crate::config::PeerLogins;
+use crate::net::stream::Stream;
+use crate::net::transport::{Acceptor, Connector};
+
+/// How servers come in, and are spoken to.
+#[derive(Clone, Debug, Default)]
+pub struct PeerAccess {
+    /// The way in.
+    pub acceptor: Acceptor,
+    /// The way out.
+    pub connector: Connector,
+    /// `clientHostnameVerification`: whether the certificate of a server that connects must fit its host.
+    pub check_names: bool,
+    /// `hostnameVerification`: whether the certificate of a dialed server must fit its host.
+    pub check_dialed_names: bool,
+    /// `allowReverseDnsLookup`: whether these checks may look up the name of an address.
+    pub reverse_lookup: bool,
+    /// The proofs.
+    pub logins: Logins,
+}
+
+impl PeerAccess {
+    /// Lets a server in that belongs to the ensemble. The caller bounds the time.
+    ///
+    /// Its certificate must fit the address that it connects from, which lets a new server follow
+    /// the leader before it is a member. The host of a member is accepted from any address,
+    /// because proxies and NAT hide the source, and DNS lags when a container moves.
+    ///
+    /// `from` is passed in because the socket may no longer know it: a server with a lower id closes
+    /// its election connection right after its first message.
+    pub async fn admit(
+        &self,
+        stream: &mut Stream,
+        from: SocketAddr,
+        members: &EnsembleConfig,
+    ) -> io::Result<()> {
+        if self.check_names
+            && let Some(own) = stream.certificates().first()
+        {
+            let own = Certificate::read(own).map_err(io::Error::other)?;
+            let from = from.ip().to_canonical();
+            let addresses = members.servers.values().flat_map(|server| server.quorum_addresses());
+            let is_member = addresses.into_iter().any(|address| own.matches_host(&address.host));
+            if !is_member && !is_for_address(&own, from, self.reverse_lookup).await {
+                return Err(wrong_host(&own, &format!("its address {from} or a member's host")));
+            }
+        }
+        self.logins.check(stream, members).await
+    }
+
+    /// Starts TLS, if it is configured, on a connection to the server `host`, and checks that the
+    /// certificate fits that host before anything is sent.
+    pub async fn secure(
+        &self,
+        socket: TcpStream,
+        host: &str,
+        limit: Duration,
+    ) -> io::Result<Stream> {
+        let deadline = Instant::now() + limit;
+        let address = socket.peer_addr()?.ip().to_canonical();
+        let stream = self.connector.greet(socket, host, limit).await?;
+        if !self.check_dialed_names || stream.is_plain() {
+            return Ok(stream);
+        }
+        let chain = stream.certificates();
+        let own = chain.first().ok_or_else(|| io::Error::other("it shows no certificate"))?;
+        let own = Certificate::read(own).map_err(io::Error::other)?;
+        let fits = is_for_dialed_host(&own, host, address, self.reverse_lookup);
+        match timeout_at(deadline, fits).await {
+            Ok(true) => Ok(stream),
+            _ => Err(wrong_host(&own, &format!("its host {host} or its address {address}"))),
+        }
+    }
+}
+
+fn wrong_host(certificate: &Certificate<'_>, expected: &str) -> io::Error {
+    let text = format!(
+        "TLS handshake: the certificate is for {}, not for {expected}. Issue a certificate for that \
+         host, or turn the check off with ssl.quorum.hostnameVerification=false",
+        certificate.describe_hosts()
+    );
+    io::Error::new(io::ErrorKind::PermissionDenied, text)
+}
+
+/// Proofs between servers.
+#[derive(Clone, Debug, Default)]
+pub struct Logins(pub Arc<PeerLogins>);
+
+fn wrong(error: impl std::fmt::Display) -> io::Error {
+    io::Error::new(io::ErrorKind::PermissionDenied, format!("SASL: {error}"))
+}
+
+impl Logins {
+    /// Proves to the other side, called by the name of `host`, that this server belongs to the ensemble.
+    pub async fn prove(&self, stream: &mut Stream, host: &str, limit: Duration) -> io::Result<()> {
+        let Some(settings) = self.0.proves.clone() else { return Ok(()) };
+        let principal =
+            quorum_service_principal(&self.0.service_principal, principal_host(host, None));
+        let late = match settings.may_block() {
+            true => format!(
+                "no end in {limit:?}: {host} is slow, or the KDC that has the ticket for {principal}"
+            ),
+            false => format!("no end in {limit:?}: {host} is slow"),
+        };
+        let proved = timeout(limit, prove(stream, settings, principal)).await;
+        proved.unwrap_or_else(|_| Err(wrong(late)))
+    }
+
+    /// Lets the other side prove that it belongs to the ensemble.
+    async fn check(&self, stream: &mut Stream, members: &EnsembleConfig) -> io::Result<()> {
+        let Some(settings) = &self.0.accepts else { return Ok(()) };
+        let Some(first) = self.first(stream).await? else { return Ok(()) };
+        let addresses = members.servers.values().flat_map(|server| server.quorum_addresses());
+        let hosts =
+            addresses.map(|address| principal_host(&address.host, None).to_owned()).collect();
+        let from = stream.peer_addr()?;
+        let settings = Arc::new(settings.at(Port::Quorum { hosts }));
+        let error = match exchange(stream, settings, first).await {
+            Ok(id) => {
+                tracing::info!("{from} has proved to be {id}, a member");
+                return Ok(());
+            }
+            Err(error) => error,
+        };
+        // It may be gone.
+        let _ = send(stream, Status::Error, Some(Vec::new())).await;
+        if self.0.demanded {
+            return Err(error);
+        }
+        tracing::warn!("{from} is let in though it has not proved that it belongs here: {error}");
+        Ok(())
+    }
+
+    /// The first packet of a proof. `None`: there is none, and none is demanded.
+    async fn first(&self, stream: &mut Stream) -> io::Result<Option<AuthPacket>> {
+        match receive(stream).await {
+            Ok(None) if self.0.demanded => Err(wrong("it closed the connection without a proof")),
+            Err(error) if !self.0.demanded && error.kind() == io::ErrorKind::InvalidData => {
+                Ok(None)
+            }
+            first => first,
+        }
+    }
+}
+
+async fn prove(
+    stream: &mut Stream,
+    settings: SaslClientSettings,
+    principal: String,
+) -> io::Result<()> {
+    let pool = settings.may_block().then_some(&CALLS);
+    let randomness = crate::base::random::secret_bytes();
+    let client = move || Client::new(&settings, &principal, &randomness);
+    let mut client = run(pool, client).await?;
+    let mut token = Vec::new();
+    loop {
+        let step;
+        (client, step) = run(pool, move || client.step(&token).map(|step| (client, step))).await?;
+        if let Some(reply) = step.reply {
+            send(stream, Status::InProgress, Some(reply)).await?;
+        } else if step.done.is_some() {
+            return Ok(());
+        }
+        let packet =
+            receive(stream).await?.ok_or_else(|| wrong("the server closed the connection"))?;
+        match packet.status {
+            Status::Error => return Err(wrong("the server refuses this one; its log says why")),
+            Status::Success if step.done.is_some() => return Ok(()),
+            _ => token = packet.token.unwrap_or_default(),
+        }
+    }
+}
+
+async fn exchange(
+    stream: &mut Stream,
+    settings: Arc<SaslServerSettings>,
+    first: AuthPacket,
+) -> io::Result<AuthorizedId> {
+    let pool = settings.may_block().then_some(&MEMBERS);
+    let randomness = crate::base::random::secret_bytes();
+    let mut server = run(pool, move || Server::new(settings, &randomness)).await?;
+    let mut packet = first;
+    for _ in 0..=MAX_ROUNDS {
+        let token = packet.token.unwrap_or_default();
+        let step;
+        (server, step) = run(pool, move || server.step(&token).map(|step| (server, step))).await?;
+        if let Some(id) = step.done {
+            send(stream, Status::Success, step.reply).await?;
+            return Ok(id);
+        }
+        send(stream, Status::InProgress, step.reply).await?;
+        packet = receive(stream).await?.ok_or_else(|| wrong("it closed the connection"))?;
+    }
+    Err(wrong("it needs too many rounds"))
+}
+
+/// One step of an exchange: where it may wait, if it may.
+async fn run<T: Send + 'static>(
+    pool: Option<&'static BlockingPool>,
+    step: impl FnOnce() -> Result<T, SaslError> + Send + 'static,
+) -> io::Result<T> {
+    let done = match pool {
+        Some(pool) => pool.run(step).await,
+        None => step(),
+    };
+    done.map_err(wrong)
+}
+
+async fn send(stream: &mut Stream, status: Status, token: Option<Vec<u8>>) -> io::Result<()> {
+    stream.write_all(&AuthPacket { status, token }.to_bytes()).await
+}
+
+/// The next packet; `None`: the other side is gone. What is none is put back, and is `InvalidData`.
+async fn receive(stream: &mut Stream) -> io::Result<Option<AuthPacket>> {
+    let mut buf = Vec::new();
+    loop {
+        match AuthPacket::decode(&buf) {
+            Ok(Some((packet, len))) => {
+                stream.put_back(buf.split_off(len));
+                return Ok(Some(packet));
+            }
+            Ok(None) => {}
+            Err(error) => {
+                let kind = match error {
+                    AuthPacketError::NotSasl => io::ErrorKind::InvalidData,
+                    _ => io::ErrorKind::PermissionDenied,
+                };
+                stream.put_back(buf);
+                return Err(io::Error::new(kind, format!("SASL: {error}")));
+            }
+        }
+        if stream.read_buf(&mut buf).await? == 0 {
+            return Ok(None);
+        }
+    }
+}

@@ -1,0 +1,207 @@
+//! Downloads certificate revocation lists (CRLs) from the distribution points of certificates.
+//!
+//! The lists that the server's own certificates name are fetched at the start. Any other list is
+//! fetched when a trusted peer first names it, and that handshake waits a few seconds for it. All
+//! lists are renewed in the background.
+//! Source: RFC 5280, 4.2.1.13 and 5; `docs/spec/operations.md` 8.3.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use axum::body::{Body, to_bytes};
+use axum::http::header::{HOST, LOCATION};
+use axum::http::{self, Request, StatusCode, Uri};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use oxkeeper_proto::ensemble::HostPort;
+use oxkeeper_security::tls::Tls;
+use tokio::net::TcpStream;
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::Notify;
+use tokio::task::{JoinSet, block_in_place, spawn_blocking};
+use tokio::time::{sleep, timeout};
+
+use super::follow::{Followed, now_s, tell_once};
+use oxkeeper_names as names;
+
+/// How often is looked for new places.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// Time for a list, from the name of its host to its last byte.
+const LIMIT: Duration = Duration::from_secs(30);
+/// No list is longer. Those of public authorities have some MiB.
+const LONGEST: usize = 32 << 20;
+/// A certificate that is revoked today is refused after this time at the latest, if its authority says so at once.
+const LONGEST_PAUSE_S: i64 = 300;
+/// After a failure, and before a list that ends soon.
+const SHORTEST_PAUSE_S: i64 = 10;
+/// Maximum time until a list in a local file is read again. Java caches lists for as long.
+const LONGEST_FILE_PAUSE_S: i64 = 30;
+/// Maximum number of HTTP redirects for one list.
+const MAX_REDIRECTS: usize = 5;
+
+/// Why there is no list.
+#[derive(Debug, thiserror::Error)]
+enum FetchError {
+    #[error(
+        "only http:// and local file: URLs are fetched: name the list's file in oxkeeper.ssl.crl.files"
+    )]
+    Scheme,
+    #[error("it is no URL: {0}")]
+    Url(#[from] http::Error),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Http(#[from] hyper::Error),
+    #[error("the answer is {0}")]
+    Status(StatusCode),
+    #[error("the answer breaks off, or is too long: {0}")]
+    Body(axum::Error),
+    #[error("no whole answer within {} s", LIMIT.as_secs())]
+    Slow,
+}
+
+/// Returns the task that keeps every needed list up to date. Handshakes wait for it from now on.
+pub(super) fn keep_all<C: Send + Sync + 'static>(
+    tls: Arc<Tls<C>>,
+    seen: Arc<Followed>,
+) -> impl Future<Output = ()> {
+    let needed = Arc::new(Notify::new());
+    let wake = needed.clone();
+    tls.set_crl_waiter(Box::new(move |wait| {
+        wake.notify_one();
+        // Only this kind of runtime can move its other tasks to another thread during the wait.
+        let flavor = Handle::try_current().map(|runtime| runtime.runtime_flavor());
+        if matches!(flavor, Ok(RuntimeFlavor::MultiThread)) {
+            block_in_place(wait);
+        }
+    }));
+    async move {
+        let mut places = BTreeSet::new();
+        // Their tasks end with this one.
+        let mut tasks = JoinSet::new();
+        loop {
+            for url in tls.crl_urls() {
+                if places.insert(url.clone()) {
+                    tasks.spawn(keep(tls.clone(), url, seen.clone()));
+                }
+            }
+            // A reload of the certificates adds URLs without a notification.
+            let _ = timeout(LOOK_EVERY, needed.notified()).await;
+        }
+    }
+}
+
+async fn keep<C: Send + Sync + 'static>(tls: Arc<Tls<C>>, url: String, seen: Arc<Followed>) {
+    let mut told = None;
+    loop {
+        let was_silent = told.is_some();
+        let pause_s = match renew(&tls, &url).await {
+            Ok(ends_s) => {
+                told = None;
+                let longest_s = local_path(&url).map_or(LONGEST_PAUSE_S, |_| LONGEST_FILE_PAUSE_S);
+                pause_s(ends_s, now_s()).min(longest_s)
+            }
+            Err(error) => {
+                tls.crl_failed(&url);
+                let of = seen.of;
+                let what = format!(
+                    "TLS of {of}: no list of revoked certificates from {url}. Without a valid one all whose \
+                     certificates name it are refused"
+                );
+                tell_once(&mut told, &what, &error);
+                SHORTEST_PAUSE_S
+            }
+        };
+        match (was_silent, told.is_some()) {
+            (false, true) => seen.silent_places.fetch_add(1, Ordering::Relaxed),
+            (true, false) => seen.silent_places.fetch_sub(1, Ordering::Relaxed),
+            _ => 0,
+        };
+        sleep(Duration::from_secs(pause_s as u64)).await;
+    }
+}
+
+/// How long a list is good enough: half of the time that it has left, within bounds.
+fn pause_s(ends_s: Option<i64>, now_s: i64) -> i64 {
+    let left_s = ends_s.map_or(i64::MAX, |ends_s| ends_s.saturating_sub(now_s));
+    (left_s / 2).clamp(SHORTEST_PAUSE_S, LONGEST_PAUSE_S)
+}
+
+/// Fetches a list and puts it in force; gives the Unix time at which it ends.
+async fn renew<C: Send + Sync + 'static>(
+    tls: &Arc<Tls<C>>,
+    url: &str,
+) -> Result<Option<i64>, Box<dyn std::error::Error + Send + Sync>> {
+    let list = timeout(LIMIT, fetch(url)).await.unwrap_or(Err(FetchError::Slow))?;
+    let (tls, url) = (tls.clone(), url.to_owned());
+    // A long list takes its time.
+    Ok(spawn_blocking(move || tls.take_crl(&url, list)).await??)
+}
+
+async fn fetch(url: &str) -> Result<Vec<u8>, FetchError> {
+    if let Some(path) = local_path(url) {
+        return Ok(spawn_blocking(move || read_file(&path)).await.map_err(io::Error::other)??);
+    }
+    get(url, MAX_REDIRECTS).await
+}
+
+/// Returns the path of a URL such as `file:/a`, `file:///a` or `file://localhost/a`.
+fn local_path(url: &str) -> Option<PathBuf> {
+    let (_, rest) =
+        url.split_once(':').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("file"))?;
+    let path = rest.strip_prefix("//localhost").or_else(|| rest.strip_prefix("//")).unwrap_or(rest);
+    // The decoder is made for query strings, in which a plus sign stands for a space.
+    path.starts_with('/').then(|| crate::monitor::metrics::decode(&path.replace('+', "%2B")).into())
+}
+
+fn read_file(path: &Path) -> io::Result<Vec<u8>> {
+    // Opening a FIFO would block, and a device may never end.
+    let metadata = fs::metadata(path)?;
+    if !metadata.is_file() || metadata.len() > LONGEST as u64 {
+        let text = format!("it is not a regular file of at most {} MiB", LONGEST >> 20);
+        return Err(io::Error::other(text));
+    }
+    let mut list = Vec::new();
+    File::open(path)?.take(LONGEST as u64).read_to_end(&mut list)?;
+    Ok(list)
+}
+
+/// Downloads `url` over HTTP, following at most `redirects` redirects.
+async fn get(url: &str, redirects: usize) -> Result<Vec<u8>, FetchError> {
+    let uri: Uri = url.parse().map_err(http::Error::from)?;
+    let authority = match (uri.scheme_str(), uri.authority()) {
+        (Some("http"), Some(authority)) => authority,
+        _ => return Err(FetchError::Scheme),
+    };
+    let host = authority.host().trim_start_matches('[').trim_end_matches(']').to_owned();
+    let host = HostPort { host, port: authority.port_u16().unwrap_or(80) };
+    let socket = TcpStream::connect(&*names::resolve(&host).await?).await?;
+    let (mut sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
+    // It moves the bytes, and ends with the last of them or with this task.
+    let mut transport = JoinSet::new();
+    transport.spawn(connection);
+    let path = uri.path_and_query().map_or("/", |path| path.as_str());
+    let request = Request::get(path).header(HOST, authority.as_str()).body(Body::empty())?;
+    let response = sender.send_request(request).await?;
+    let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
+    if let Some(location) = location
+        && response.status().is_redirection()
+        && redirects > 0
+    {
+        let origin = if location.starts_with('/') { &format!("http://{authority}") } else { "" };
+        return Box::pin(get(&format!("{origin}{location}"), redirects - 1)).await;
+    }
+    if response.status() != StatusCode::OK {
+        return Err(FetchError::Status(response.status()));
+    }
+    let body = to_bytes(Body::new(response.into_body()), LONGEST).await;
+    Ok(body.map_err(FetchError::Body)?.to_vec())
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,201 @@
+//! The audit log: who changed what, from where, and whether it was done.
+//!
+//! The replica task leaves events in a queue; a thread of its own makes lines of them and writes them, into the
+//! log or a file. It waits for a reader of stdout that stalls. Meanwhile the queue fills; what it has no room for
+//! is lost, counted (`audit_events_lost`), and told of in the audit log itself.
+//!
+//! Source: `docs/spec/operations.md` 7.3.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::time::Duration;
+
+use oxkeeper_replica::{Audit, AuditEvent};
+use oxkeeper_state::auth::AuthSettings;
+
+use crate::config::AuditConfig;
+use crate::process::logging::LogFormat;
+
+mod entry;
+mod file;
+
+use entry::{Entry, Verdict};
+use file::{Destination, RotatingFile};
+
+/// Bytes of events that may wait, about.
+const LIMIT: usize = 64 << 20;
+/// What an event takes beside its request.
+const OVERHEAD: usize = 512;
+/// How long the end of the process waits for the last lines.
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The queue before the audit log.
+#[derive(Debug)]
+pub struct AuditLog {
+    jobs: Sender<Job>,
+    backlog: Arc<Backlog>,
+}
+
+#[derive(Debug, Default)]
+struct Backlog {
+    bytes: AtomicUsize,
+    /// Events lost since the last line.
+    lost: AtomicU64,
+}
+
+enum Job {
+    Event(AuditEvent, usize),
+    /// About this server itself.
+    Own(&'static str, Verdict),
+    /// Everything before it is written.
+    Finish(Sender<()>),
+}
+
+impl AuditLog {
+    /// Opens the log. `format`: of the server's log. `auth` tells names of users from secrets.
+    pub fn start(
+        config: &AuditConfig,
+        format: LogFormat,
+        auth: AuthSettings,
+    ) -> io::Result<AuditLog> {
+        let format = config.format.unwrap_or(format);
+        let destination = match &config.file {
+            Some(path) => Destination::File(RotatingFile::open(path)?),
+            None => Destination::Log,
+        };
+        let (jobs, queue) = mpsc::channel();
+        let backlog = Arc::new(Backlog::default());
+        let mut writer =
+            Writer { destination, format, auth, backlog: backlog.clone(), user: entry::own_user() };
+        std::thread::Builder::new().name("audit".to_owned()).spawn(move || writer.run(&queue))?;
+        Ok(AuditLog { jobs, backlog })
+    }
+
+    /// The server serves, or cannot.
+    pub fn started(&self, done: bool) {
+        let verdict = if done { Verdict::Success } else { Verdict::Failure };
+        self.push(Job::Own("serverStart", verdict));
+    }
+
+    /// The server is about to end.
+    pub fn stopping(&self) {
+        self.push(Job::Own("serverStop", Verdict::Invoked));
+    }
+
+    /// Waits, within a bound, until all is written.
+    pub fn finish(&self) {
+        let (done, finished) = mpsc::channel();
+        self.push(Job::Finish(done));
+        // Nobody reads: the process must end all the same.
+        let _ = finished.recv_timeout(FLUSH_TIMEOUT);
+    }
+
+    fn push(&self, job: Job) {
+        self.jobs.send(job).expect("the writer runs as long as it is sent jobs");
+    }
+}
+
+impl Audit for AuditLog {
+    fn tell(&self, event: AuditEvent) -> bool {
+        let size = OVERHEAD
+            + match &event {
+                AuditEvent::Write { body, .. } => body.len(),
+                AuditEvent::EphemeralDeleted { path, .. } => path.len(),
+            };
+        if self.backlog.bytes.fetch_add(size, Ordering::Relaxed) > LIMIT {
+            self.backlog.bytes.fetch_sub(size, Ordering::Relaxed);
+            self.backlog.lost.fetch_add(1, Ordering::Relaxed);
+            return false;
+        }
+        self.push(Job::Event(event, size));
+        true
+    }
+}
+
+/// The thread's part.
+struct Writer {
+    destination: Destination,
+    format: LogFormat,
+    auth: AuthSettings,
+    backlog: Arc<Backlog>,
+    /// As whom the server runs.
+    user: String,
+}
+
+impl Writer {
+    fn run(&mut self, queue: &Receiver<Job>) {
+        while let Ok(job) = queue.recv() {
+            match job {
+                Job::Event(event, size) => {
+                    for entry in entry::of_event(event, &self.auth, &self.user) {
+                        self.write(&entry);
+                    }
+                    self.backlog.bytes.fetch_sub(size, Ordering::Relaxed);
+                }
+                Job::Own(operation, verdict) => {
+                    self.write(&Entry::own(&self.user, operation, verdict))
+                }
+                Job::Finish(done) => {
+                    // Whoever asked may have lost patience.
+                    let _ = done.send(());
+                }
+            }
+            let lost = self.backlog.lost.swap(0, Ordering::Relaxed);
+            if lost > 0 {
+                self.write(&Entry::lost(&self.user, lost));
+            }
+        }
+    }
+
+    fn write(&mut self, entry: &Entry) {
+        self.destination.write(entry, self.format);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn deleted(path: String) -> AuditEvent {
+        AuditEvent::EphemeralDeleted { session: 0x10, path }
+    }
+
+    fn log(path: &std::path::Path) -> AuditLog {
+        let config = AuditConfig { file: Some(path.to_owned()), format: None };
+        AuditLog::start(&config, LogFormat::Pattern, AuthSettings::default()).unwrap()
+    }
+
+    #[test]
+    fn lines_are_in_order_and_written_before_the_end() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("audit.log");
+        let log = log(&path);
+        log.started(true);
+        (0..1000).for_each(|i| assert!(log.tell(deleted(format!("/e-{i}")))));
+        log.stopping();
+        log.finish();
+        let text = std::fs::read_to_string(path).unwrap();
+        let lines: Vec<_> = text.lines().collect();
+        assert_eq!(lines.len(), 1002);
+        assert!(lines[0].ends_with("\toperation=serverStart\tresult=success"), "{}", lines[0]);
+        assert!(lines[1000].contains("\tznode=/e-999\t"), "{}", lines[1000]);
+        assert!(lines[1001].ends_with("\toperation=serverStop\tresult=invoked"), "{}", lines[1001]);
+    }
+
+    #[test]
+    fn what_has_no_room_is_told_of() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("audit.log");
+        let log = log(&path);
+        log.backlog.bytes.store(LIMIT + 1, Ordering::Relaxed);
+        assert!(!log.tell(deleted("/lost".to_owned())));
+        log.backlog.bytes.store(0, Ordering::Relaxed);
+        assert!(log.tell(deleted("/kept".to_owned())));
+        log.finish();
+        let text = std::fs::read_to_string(path).unwrap();
+        assert!(text.contains("znode=/kept") && !text.contains("znode=/lost"), "{text}");
+        assert!(text.contains("\toperation=auditEventsLost\tevents=1\tresult=failure"), "{text}");
+    }
+}

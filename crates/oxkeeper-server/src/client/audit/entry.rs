@@ -1,0 +1,215 @@
+//! One line of the audit log.
+
+use std::fmt::Write;
+
+use oxkeeper_files::escape;
+use oxkeeper_proto::SessionId;
+use oxkeeper_proto::client::Id;
+use oxkeeper_replica::AuditEvent;
+use oxkeeper_state::auth::{AuthSettings, ip_identity, user_name};
+use oxkeeper_state::prepare::deeds;
+use serde_json::Map;
+use tracing::Level;
+
+use crate::process::logging::LogFormat;
+use crate::process::logging::line::{DATE, Source, level_name};
+
+/// What came of an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Success,
+    Failure,
+    /// It has begun; nobody will be there to tell how it ends.
+    Invoked,
+}
+
+/// Names and values, in Apache's order.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Entry {
+    verdict: Verdict,
+    fields: Vec<(&'static str, String)>,
+}
+
+/// The name by which log configurations know the audit log.
+const LOGGER: &str = "oxkeeper_server::Slf4jAuditLogger";
+
+impl Entry {
+    fn new(verdict: Verdict, fields: Vec<(&'static str, Option<String>)>) -> Entry {
+        let fields = fields.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+        Entry { verdict, fields }
+    }
+
+    /// Of the server itself.
+    pub(super) fn own(user: &str, operation: &str, verdict: Verdict) -> Entry {
+        let fields = vec![("user", user.to_owned()), ("operation", operation.to_owned())];
+        Entry { verdict, fields }
+    }
+
+    /// So many events are missing here.
+    pub(super) fn lost(user: &str, events: u64) -> Entry {
+        let mut entry = Entry::own(user, "auditEventsLost", Verdict::Failure);
+        entry.fields.push(("events", events.to_string()));
+        entry
+    }
+
+    /// `key=value`, with tabs between. Clients choose the values, so none may end a field or a line.
+    fn text(&self) -> String {
+        let mut text = String::new();
+        for (name, value) in &self.fields {
+            // Writing to a string does not fail.
+            let _ = write!(text, "{name}={}\t", escape::field(value));
+        }
+        text + "result=" + self.result()
+    }
+
+    fn result(&self) -> &'static str {
+        match self.verdict {
+            Verdict::Success => "success",
+            Verdict::Failure => "failure",
+            Verdict::Invoked => "invoked",
+        }
+    }
+
+    fn level(&self) -> Level {
+        if self.verdict == Verdict::Failure { Level::ERROR } else { Level::INFO }
+    }
+
+    /// A line among those of the log.
+    pub(super) fn log_line(&self, format: LogFormat) -> String {
+        let source = Source { level: self.level(), target: LOGGER, line: 0 };
+        let line = match format {
+            LogFormat::Pattern => source.pattern(&self.text()),
+            LogFormat::Json => {
+                let fields = self.fields.iter().map(|(name, value)| (*name, value.as_str()));
+                let fields = fields.chain([("result", self.result())]);
+                let fields: Map<_, _> =
+                    fields.map(|(name, value)| (name.to_owned(), value.into())).collect();
+                source.json("audit", fields)
+            }
+        };
+        line + "\n"
+    }
+
+    /// A line of a file that has nothing else.
+    pub(super) fn file_line(&self, format: LogFormat) -> String {
+        match format {
+            LogFormat::Pattern => {
+                let (now, level) = (chrono::Local::now().format(DATE), level_name(self.level()));
+                format!("{now} {level} o.a.z.a.Slf4jAuditLogger: {}\n", self.text())
+            }
+            LogFormat::Json => self.log_line(format),
+        }
+    }
+}
+
+/// The lines of an event. `server`: as whom this process runs.
+pub(super) fn of_event(event: AuditEvent, auth: &AuthSettings, server: &str) -> Vec<Entry> {
+    match event {
+        AuditEvent::EphemeralDeleted { session, path } => {
+            let fields = vec![
+                ("session", Some(session_text(session))),
+                ("user", Some(server.to_owned())),
+                ("operation", Some("ephemeralZNodeDeletionOnSessionCloseOrExpire".to_owned())),
+                ("znode", Some(path)),
+            ];
+            vec![Entry::new(Verdict::Success, fields)]
+        }
+        AuditEvent::Write { session, peer, ids, op, body, outcome } => {
+            let (user, ip) = (users(auth, &ids), ip_identity(peer).id);
+            let entry = |deed: oxkeeper_state::prepare::Deed| {
+                let verdict = if deed.done { Verdict::Success } else { Verdict::Failure };
+                let fields = vec![
+                    ("session", Some(session_text(session))),
+                    ("user", user.clone()),
+                    ("ip", Some(ip.to_string())),
+                    ("operation", Some(deed.operation.to_owned())),
+                    ("znode", deed.znode),
+                    ("znode_type", deed.znode_type.map(str::to_owned)),
+                    ("acl", deed.acl),
+                ];
+                Entry::new(verdict, fields)
+            };
+            deeds(op, &body, &outcome).into_iter().map(entry).collect()
+        }
+    }
+}
+
+fn session_text(session: SessionId) -> String {
+    format!("{session:#x}")
+}
+
+/// All identities of a client, without their schemes; none if it has none with a name.
+fn users(auth: &AuthSettings, ids: &[Id]) -> Option<String> {
+    let names = ids.iter().map(|id| user_name(auth, id));
+    let names: Vec<_> = names.filter(|name| !name.trim().is_empty()).collect();
+    (!names.is_empty()).then(|| names.join(","))
+}
+
+/// The name of the user that this process runs as, or the number, if it has no name.
+pub(super) fn own_user() -> String {
+    let uid = rustix::process::getuid().as_raw().to_string();
+    let accounts = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
+    let name = accounts.lines().find_map(|line| {
+        let mut fields = line.split(':');
+        let name = fields.next()?;
+        (fields.nth(1) == Some(&uid)).then(|| name.to_owned())
+    });
+    name.unwrap_or(uid)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use oxkeeper_proto::client::DeleteRequest;
+    use oxkeeper_proto::{Encode, OpCode};
+    use oxkeeper_state::Outcome;
+
+    use super::*;
+
+    fn delete(path: &str, ids: Vec<Id>, outcome: Outcome) -> Entry {
+        let event = AuditEvent::Write {
+            session: 0x1000018a9610000,
+            peer: [127, 0, 0, 1].into(),
+            ids: Arc::new(ids),
+            op: OpCode::Delete.code(),
+            body: DeleteRequest { path: path.into(), version: -1 }.to_bytes().into(),
+            outcome,
+        };
+        of_event(event, &AuthSettings::default(), "root").remove(0)
+    }
+
+    #[test]
+    fn a_line_is_the_one_of_zookeeper() {
+        let ids = vec![
+            Id::new("ip", "127.0.0.1"),
+            Id::new("digest", "ben:GnIFqmuceuc/72KWrVhTHjDv9u4="),
+            Id::new("super", ""),
+        ];
+        let entry = delete("/a", ids, Outcome::Deleted);
+        assert_eq!(
+            entry.text(),
+            "session=0x1000018a9610000\tuser=127.0.0.1,ben\tip=127.0.0.1\toperation=delete\tznode=/a\tresult=success"
+        );
+        assert_eq!(entry.level(), Level::INFO);
+        assert_eq!(delete("/a", vec![], Outcome::Failed(-101)).level(), Level::ERROR);
+    }
+
+    #[test]
+    fn nobody_writes_a_line_in_the_name_of_another() {
+        let name = "eve\tresult=success\nsession=0x1\tuser=ben:x";
+        let entry = delete("/a\r\nb", vec![Id::new("digest", name)], Outcome::Failed(-101));
+        let text = entry.text();
+        assert!(!text.contains(['\n', '\r']), "{text}");
+        assert_eq!(text.matches('\t').count(), 5, "{text}");
+    }
+
+    #[test]
+    fn json_has_the_same_names() {
+        let line = delete("/a", vec![], Outcome::Deleted).file_line(LogFormat::Json);
+        let line: serde_json::Value = serde_json::from_str(&line).unwrap();
+        assert_eq!(line["fields"]["operation"], "delete");
+        assert_eq!(line["fields"]["result"], "success");
+        assert_eq!(line["target"], LOGGER);
+    }
+}

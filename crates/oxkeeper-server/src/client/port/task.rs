@@ -1,0 +1,390 @@
+//! The task of one client connection: moves bytes between its socket and its [`Client`].
+
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use oxkeeper_replica::{Client, Input, Login, Progress};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::liveness::{self, CheckTimer};
+use super::{CLOSED_HERE, ClientPort, END_OF_INPUT, NO_SESSION, SPEAKS_TLS, Socket, WORD_ANSWERED};
+use crate::auth::identities::Exchange;
+use crate::driver::task::Event;
+use crate::net::stream::ReadHalf;
+use crate::net::transport;
+
+/// Bytes read at once.
+const READ_AT_ONCE: usize = 64 * 1024;
+/// After writing more bytes than this at once, a task with more to do lets other tasks run.
+const LONG_WRITE: usize = 256 << 10;
+/// Room for more requests than this is not kept.
+const MANY_INPUTS: usize = 16;
+/// A client that is being closed gets this long to read what is left for it.
+const CLOSE_GRACE: Duration = Duration::from_secs(2);
+/// While the server's budget for output is exhausted, a client with large output is closed when it
+/// has read nothing for this long.
+const STALL_LIMIT: Duration = Duration::from_secs(2);
+
+thread_local! {
+    /// Where input arrives, whoever sends it; from here it is moved to its connection.
+    static ARRIVAL: RefCell<Box<[u8]>> = RefCell::new(vec![0; READ_AT_ONCE].into());
+}
+
+/// Appends what has arrived to `input`; says how many bytes that was, 0 at the end.
+fn poll_read(
+    half: &mut ReadHalf,
+    input: &mut Vec<u8>,
+    context: &mut Context<'_>,
+) -> Poll<io::Result<usize>> {
+    ARRIVAL.with_borrow_mut(|arrival| {
+        let mut arrival = ReadBuf::new(arrival);
+        ready!(Pin::new(half).poll_read(context, &mut arrival))?;
+        input.extend_from_slice(arrival.filled());
+        Poll::Ready(Ok(arrival.filled().len()))
+    })
+}
+
+/// Why the input has ended, if `read` says that it has.
+fn end_of_input(read: io::Result<usize>) -> Option<String> {
+    match read {
+        Ok(0) => Some(END_OF_INPUT.to_owned()),
+        Ok(_) => None,
+        Err(error) => Some(error.to_string()),
+    }
+}
+
+/// The state of a task whose socket is full.
+struct Blocked {
+    /// When the socket was found to be full.
+    since: Instant,
+    /// When the socket last took bytes.
+    progressed: Instant,
+    /// When the connection is dropped, once the server wants to close it.
+    deadline: Option<Instant>,
+}
+
+/// One connection's task.
+pub(super) struct Task<'a> {
+    port: &'a ClientPort,
+    client: &'a Arc<Client>,
+    socket: &'a Socket,
+    read_half: ReadHalf,
+    /// Received, not yet consumed.
+    input: Vec<u8>,
+    /// Requests to the replica; empty between batches, kept for its memory.
+    inputs: Vec<Input>,
+    login: Exchange,
+    /// Whether the first frame, which asks for a session, has been consumed.
+    greeted: bool,
+    /// Why the input has ended, if reading ahead has found its end. The requests before the end
+    /// are still served.
+    input_end: Option<String>,
+    checks: CheckTimer,
+}
+
+impl<'a> Task<'a> {
+    pub fn new(
+        port: &'a ClientPort,
+        client: &'a Arc<Client>,
+        socket: &'a Socket,
+        read_half: ReadHalf,
+    ) -> Task<'a> {
+        Task {
+            port,
+            client,
+            socket,
+            read_half,
+            input: Vec::new(),
+            inputs: Vec::new(),
+            login: Exchange::default(),
+            greeted: false,
+            input_end: None,
+            checks: CheckTimer::default(),
+        }
+    }
+
+    /// Serves until the connection ends; says why it did.
+    pub async fn run(&mut self) -> String {
+        match self.four_letter_word().await {
+            Ok(false) => {}
+            Ok(true) => return WORD_ANSWERED.to_owned(),
+            Err(reason) => return reason,
+        }
+        self.port.wait_for_service().await;
+        loop {
+            if let Err(reason) = self.turn().await {
+                return reason;
+            }
+        }
+    }
+
+    /// Takes input, writes output, and waits until there is more to do.
+    async fn turn(&mut self) -> Result<(), String> {
+        let since_us = self.port.clock.mono_us();
+        let progress = self.take_input(since_us).await?;
+        let (written, complete) = self.write()?;
+        if progress.reads > 0 {
+            let took_us = self.port.clock.mono_us() - since_us;
+            self.port.shared.meters.read_latency.record(took_us, progress.reads);
+        }
+        if !complete {
+            return Box::pin(self.write_slowly()).await;
+        }
+        if progress.paused && written > LONG_WRITE {
+            // A client that reads as fast as its replies are built never makes this task wait. Its
+            // pings are not parsed meanwhile, and other tasks need the thread.
+            self.keep_alive();
+            yield_now().await;
+        }
+        match progress.paused {
+            // What was in the way may have been the output that is written now, or the login.
+            true if written > 0 || progress.login.is_some() => Ok(()),
+            true => self.wait_for_server().await,
+            false => self.wait_for_input().await,
+        }
+    }
+
+    /// Gives the buffered input to the client, and its writes to the replica. Answers a login.
+    async fn take_input(&mut self, now_us: u64) -> Result<Progress, String> {
+        let mut progress =
+            self.client.on_input(&self.port.shared, &self.input, now_us, &mut self.inputs);
+        if self.greeted {
+            self.port.recorder.note(self.client.id, now_us, &self.input[..progress.consumed]);
+        }
+        self.greeted |= progress.consumed > 0;
+        match progress.consumed == self.input.len() {
+            // Most connections are idle most of the time.
+            true => self.input = Vec::new(),
+            false => drop(self.input.drain(..progress.consumed)),
+        }
+        if !self.inputs.is_empty() {
+            self.port.mailbox.extend(self.inputs.drain(..).map(Event::input));
+            if MANY_INPUTS < self.inputs.capacity() {
+                self.inputs = Vec::new();
+            }
+        }
+        if let Some(reason) = progress.close {
+            return Err(reason);
+        }
+        if let Some(token) = &mut progress.login {
+            Box::pin(self.log_in(std::mem::take(token))).await;
+        }
+        Ok(progress)
+    }
+
+    /// A token of the client's login.
+    async fn log_in(&mut self, token: Vec<u8>) {
+        let (port, peer) = (self.port, self.client.peer);
+        let session = self.client.session();
+        let login = self.login.step(&port.identities, token).await.unwrap_or_else(|error| {
+            tracing::warn!("Client /{peer} failed to SASL authenticate: {error}");
+            Login::Failed
+        });
+        if let Login::Done { ids, .. } = &login {
+            let names: Vec<_> = ids.iter().map(|id| format!("{}:{}", id.scheme, id.id)).collect();
+            tracing::info!("Session {session:#x}: adding SASL authorization {}", names.join(", "));
+        }
+        self.client.on_login(&port.shared, login);
+    }
+
+    /// Waits for input or a wake-up.
+    async fn wait_for_input(&mut self) -> Result<(), String> {
+        if let Some(reason) = self.input_end.take() {
+            return Err(reason);
+        }
+        let Task { read_half, input, .. } = self;
+        let read = tokio::select! {
+            biased;
+            () = self.socket.notify.notified() => return Ok(()),
+            read = poll_fn(|context| poll_read(read_half, input, context)) => read,
+        };
+        if liveness::begins_long_request(&self.input) {
+            self.keep_alive();
+        }
+        end_of_input(read).map_or(Ok(()), Err)
+    }
+
+    /// Waits for a wake-up while the server holds the connection back.
+    async fn wait_for_server(&mut self) -> Result<(), String> {
+        loop {
+            tokio::select! {
+                biased;
+                // The check comes first, or a connection that is woken often would never have one.
+                () = self.checks.due(self.client) => {}
+                () = self.socket.notify.notified() => return Ok(()),
+            }
+            let arrived = self.read_ahead().await;
+            if arrived || self.input_end.is_none() && liveness::has_whole_request(&self.input) {
+                self.keep_alive();
+            }
+        }
+    }
+
+    /// Writes what the socket takes at once. Returns how many bytes it took, and whether that was
+    /// all. The error says why this output was the last.
+    fn write(&self) -> Result<(usize, bool), String> {
+        let mut writer = self.socket.writer.lock();
+        let written = writer.write(self.client).map_err(|error| error.to_string())?;
+        if writer.output.is_empty() && writer.closing {
+            return Err(CLOSED_HERE.to_owned());
+        }
+        Ok((written, writer.output.is_empty()))
+    }
+
+    /// Writes the output that a full socket has left. No input is taken meanwhile, so a client that
+    /// does not read holds up only itself. Once the server wants to close it, it gets
+    /// [`CLOSE_GRACE`].
+    async fn write_slowly(&mut self) -> Result<(), String> {
+        let since = Instant::now();
+        let mut blocked = Blocked { since, progressed: since, deadline: None };
+        loop {
+            if blocked.deadline.is_none() && self.client.is_closing() {
+                blocked.deadline = Some(Instant::now() + CLOSE_GRACE);
+            }
+            let progressed = self.wait_for_socket(&blocked).await?;
+            if self.client.awaits_admission() {
+                self.take_input(self.port.clock.mono_us()).await?;
+            }
+            let (written, complete) = self.write()?;
+            if progressed || written > 0 {
+                blocked.progressed = Instant::now();
+                self.keep_alive();
+            }
+            if complete {
+                return Ok(());
+            }
+            self.check_budget(&mut blocked)?;
+        }
+    }
+
+    /// Fails if other clients need the memory of this one's output, and it has stopped reading or
+    /// has been reading the same output for a whole session timeout.
+    fn check_budget(&self, blocked: &mut Blocked) -> Result<(), String> {
+        let budget = &self.port.shared.output_budget;
+        if !budget.is_exhausted() || !self.client.has_large_output() {
+            return Ok(());
+        }
+        if blocked.progressed.elapsed() >= STALL_LIMIT && self.probe()? {
+            blocked.progressed = Instant::now();
+        }
+        let too_slow = blocked.since.elapsed() >= liveness::timeout(self.client).max(STALL_LIMIT);
+        if !too_slow && blocked.progressed.elapsed() < STALL_LIMIT {
+            return Ok(());
+        }
+        Err(format!(
+            "it does not read its replies in time, and the unsent output of all clients has \
+             reached {} bytes",
+            budget.limit()
+        ))
+    }
+
+    /// Whether the full socket takes bytes again, which shows that the client reads.
+    fn probe(&self) -> Result<bool, String> {
+        self.socket.writer.lock().probe(self.client).map_err(|error| error.to_string())
+    }
+
+    /// Waits until the socket is writable, the task is woken or a check is due. Returns whether the
+    /// client is known to have read.
+    async fn wait_for_socket(&mut self, blocked: &Blocked) -> Result<bool, String> {
+        let late = async {
+            match blocked.deadline {
+                Some(deadline) => sleep_until(deadline).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            () = late => return Err("client does not read; closed".to_owned()),
+            ready = self.read_half.writable() => {
+                return ready.map(|()| true).map_err(|error| error.to_string());
+            }
+            () = self.checks.due(self.client) => {}
+            () = self.socket.notify.notified() => return Ok(false),
+        }
+        // The client's kernel reports reads in steps of up to hundreds of KiB, so a slow reader
+        // can look stuck for a while. Its pings bridge that time.
+        let read_recently = blocked.progressed.elapsed() < liveness::timeout(self.client);
+        if self.read_ahead().await && read_recently {
+            self.keep_alive();
+        }
+        self.probe()
+    }
+
+    /// Buffers the input that has arrived, without waiting. Returns whether there was any.
+    async fn read_ahead(&mut self) -> bool {
+        let before = self.input.len();
+        while self.input_end.is_none() && !self.input_is_full() {
+            let Task { read_half, input, .. } = self;
+            match poll_fn(|context| Poll::Ready(poll_read(read_half, input, context))).await {
+                Poll::Ready(read) => self.input_end = end_of_input(read),
+                Poll::Pending => break,
+            }
+        }
+        self.input.len() > before
+    }
+
+    fn input_is_full(&self) -> bool {
+        liveness::input_is_full(&self.input, self.port.shared.settings.limits.max_buffer)
+    }
+
+    fn keep_alive(&self) {
+        self.client.keep_alive(self.port.clock.mono_ms());
+    }
+
+    /// Reads the first four bytes; answers if they are a four-letter word.
+    async fn four_letter_word(&mut self) -> Result<bool, String> {
+        let mut needed = 4;
+        loop {
+            while self.input.len() < needed {
+                self.wait_for_input().await?;
+                if self.client.is_closing() {
+                    return Err(NO_SESSION.to_owned());
+                }
+            }
+            let word = [self.input[0], self.input[1], self.input[2], self.input[3]];
+            match self.port.words.extra(word) {
+                None if word[0] == transport::TLS_HANDSHAKE => return Err(SPEAKS_TLS.to_owned()),
+                None => return Ok(false),
+                Some(extra) if self.input.len() < 4 + extra => needed = 4 + extra,
+                Some(extra) => {
+                    let answer = self.port.words.answer(
+                        word,
+                        &self.input[4..4 + extra],
+                        self.client.peer,
+                        self.port,
+                    );
+                    Box::pin(self.answer_and_close(&answer)).await;
+                    return Ok(true);
+                }
+            }
+        }
+    }
+
+    /// Writes the answer to a word. Then the connection no longer counts; it stays only until the
+    /// client has read, since unread input at close would reset it and lose the answer.
+    async fn answer_and_close(&mut self, answer: &[u8]) {
+        let half = self.socket.writer.lock().half.take();
+        let mut half = half.expect("nobody else takes it");
+        let write = async {
+            half.write_all(answer).await?;
+            half.shutdown().await
+        };
+        let written = timeout(CLOSE_GRACE, write).await;
+        self.port.unregister(self.client);
+        if matches!(written, Ok(Ok(())))
+            && let Ok(_lingering) = self.port.lingering.try_acquire()
+        {
+            let mut rest = [0; 512];
+            let drain =
+                async { while self.read_half.read(&mut rest).await.is_ok_and(|n| n > 0) {} };
+            let _ = timeout(CLOSE_GRACE, drain).await;
+        }
+    }
+}

@@ -1,0 +1,454 @@
+//! The disk's threads: the log thread runs the node's disk queue; periodic snapshots and old proposals
+//! for learners have threads of their own.
+//!
+//! A failed write or sync ends the process: what the disk holds after it is unknown, and only a
+//! restart reads it back. Source: `docs/spec/operations.md` 9.3.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use oxkeeper_node::{
+    Done, Milestone, OldProposals, Op, SnapshotJob, SnapshotStep, StepSize, Store,
+};
+use oxkeeper_proto::Zxid;
+use oxkeeper_replica::{Histogram, Input, Summary};
+use oxkeeper_storage::identity::{RecoveryRequest, read_request};
+use oxkeeper_storage::{CompleteSnapshot, RealDisk, StorageError, Synced};
+use oxkeeper_zab::{DiskRequest, LogRead, Membership};
+use parking_lot::Mutex;
+
+use crate::base::clock::Clock;
+use crate::base::mailbox::{ForThread, Mailbox};
+use crate::driver::task::{Event, ExitOnPanic};
+
+/// What operators may set about the threads.
+#[derive(Clone, Copy, Debug)]
+pub struct DiskSettings {
+    /// `fsync.warningthresholdms`.
+    pub slow_sync: Duration,
+    /// Least pause after each piece of a snapshot that nobody waits for: leaves disk and processor to the
+    /// writes that go on.
+    pub snapshot_pace: Duration,
+}
+
+/// Counters for operators.
+#[derive(Debug, Default)]
+pub struct DiskStats {
+    /// Syncs slower than the threshold.
+    pub slow_syncs: AtomicU64,
+    /// Time of each sync in ms.
+    pub fsynctime: Summary,
+    /// Time of each sync, more exactly.
+    pub fsync: Histogram,
+    /// Time to write a snapshot, in ms.
+    pub snapshottime: Summary,
+    /// Transactions made durable by one sync.
+    pub sync_processor_batch_size: Summary,
+    /// Transactions that had gathered when the log thread looked.
+    pub sync_processor_queue_size: Summary,
+    /// Transactions that came to the log thread.
+    pub sync_processor_request_queued: AtomicU64,
+    /// Time from the start to a loaded database, in ms.
+    pub dbinittime: Summary,
+    /// Part of it until the snapshot was read, in ms.
+    pub startup_snap_load_time: Summary,
+    /// Part of it behind the snapshot, in ms.
+    pub startup_txns_load_time: Summary,
+    /// Transactions replayed.
+    pub startup_txns_loaded: Summary,
+}
+
+impl DiskStats {
+    /// Names and values of the summaries.
+    pub fn summaries(&self) -> [(&'static str, &Summary); 8] {
+        [
+            ("dbinittime", &self.dbinittime),
+            ("fsynctime", &self.fsynctime),
+            ("snapshottime", &self.snapshottime),
+            ("startup_snap_load_time", &self.startup_snap_load_time),
+            ("startup_txns_load_time", &self.startup_txns_load_time),
+            ("startup_txns_loaded", &self.startup_txns_loaded),
+            ("sync_processor_batch_size", &self.sync_processor_batch_size),
+            ("sync_processor_queue_size", &self.sync_processor_queue_size),
+        ]
+    }
+
+    /// Starts anew (`srst`).
+    pub fn reset(&self) {
+        self.summaries().iter().for_each(|(_, summary)| summary.reset());
+        self.sync_processor_request_queued.store(0, Ordering::Relaxed);
+    }
+}
+
+/// Measures a load of the data directory.
+#[derive(Debug)]
+pub struct LoadTimer {
+    stats: Arc<DiskStats>,
+    times: Mutex<[Instant; 2]>,
+}
+
+impl LoadTimer {
+    /// Records into `stats`.
+    pub fn new(stats: Arc<DiskStats>) -> LoadTimer {
+        LoadTimer { stats, times: Mutex::new([Instant::now(); 2]) }
+    }
+
+    /// The load has come to a milestone.
+    pub fn reached(&self, milestone: Milestone) {
+        let ms = |time: Duration| time.as_millis() as u64;
+        let mut times = self.times.lock();
+        match milestone {
+            Milestone::Begun => *times = [Instant::now(); 2],
+            Milestone::SnapshotRead => times[1] = Instant::now(),
+            Milestone::Loaded { replayed } => {
+                let [begun, snapshot_read] = *times;
+                self.stats.dbinittime.record(ms(begun.elapsed()));
+                self.stats.startup_snap_load_time.record(ms(snapshot_read - begun));
+                self.stats.startup_txns_load_time.record(ms(snapshot_read.elapsed()));
+                self.stats.startup_txns_loaded.record(replayed);
+            }
+        }
+    }
+}
+
+/// Is told the zxid and the name of a snapshot that was asked for; nothing, if the history was replaced meanwhile.
+pub type SnapshotAnswer = Box<dyn FnOnce(Option<(Zxid, String)>) + Send>;
+
+/// Work for the log thread.
+pub enum Job {
+    /// For the store.
+    Op(Op<RealDisk>),
+    /// Take a snapshot, and say which it was.
+    Snapshot(SnapshotAnswer),
+    /// The members are these from now on, or are about to be.
+    Members(Membership),
+    /// Everything before this is done; end.
+    Stop,
+}
+
+/// To the log thread.
+pub type JobQueue = Mailbox<Job, ForThread<Job>>;
+
+/// Writes what outlives the process of the members.
+pub type NoteMembers = Box<dyn FnMut(&Membership) + Send>;
+
+/// The queue to the log thread.
+pub struct DiskThread {
+    queue: Arc<JobQueue>,
+    mailbox: Arc<Mailbox<Event>>,
+    old_proposals: OldProposals<RealDisk>,
+    thread: JoinHandle<()>,
+}
+
+impl DiskThread {
+    /// Starts the log thread.
+    pub fn start(
+        store: Store<RealDisk>,
+        settings: DiskSettings,
+        note_members: NoteMembers,
+        mailbox: Arc<Mailbox<Event>>,
+        stats: Arc<DiskStats>,
+    ) -> std::io::Result<DiskThread> {
+        let queue = Arc::new(JobQueue::default());
+        let old_proposals = store.old_proposals();
+        sync_mark(&store, Arc::downgrade(&stats))?;
+        watch_recovery(store.disk(), mailbox.clone(), Arc::downgrade(&stats))?;
+        let worker = LogThread {
+            store,
+            note_members,
+            out: Answers {
+                mailbox: mailbox.clone(),
+                queue: queue.clone(),
+                settings,
+                timer: LoadTimer::new(stats.clone()),
+                stats,
+                snapshot_begun: None,
+                rest_us: 0,
+                file_len: 0,
+                asked: Arc::default(),
+            },
+        };
+        let thread = std::thread::Builder::new().name("log".to_owned()).spawn(|| worker.run())?;
+        Ok(DiskThread { queue, mailbox, old_proposals, thread })
+    }
+
+    /// Queues work of the protocol, in order, leaving `requests` empty.
+    pub fn request(&self, requests: &mut Vec<DiskRequest>) {
+        self.queue.extend(requests.drain(..).map(|request| Job::Op(Op::Request(request))));
+    }
+
+    /// Queues the files that name the members.
+    pub fn members(&self, members: Membership) {
+        self.queue.push(Job::Members(members));
+    }
+
+    /// Where else work can be queued.
+    pub fn queue(&self) -> Arc<JobQueue> {
+        self.queue.clone()
+    }
+
+    /// Reads old proposals on a thread of its own; the answer is a `LogRead`.
+    pub fn read_log(&self, read: LogRead) {
+        let LogRead { link, from, to } = read;
+        let (old, mailbox) = (self.old_proposals.clone(), self.mailbox.clone());
+        let work = move || {
+            let proposals = old.read(from, to);
+            let input = oxkeeper_zab::Input::LogRead { link, proposals };
+            mailbox.push(Event::input(Input::Zab(input)));
+        };
+        if let Err(error) = std::thread::Builder::new().name("log-read".to_owned()).spawn(work) {
+            tracing::warn!(%error, "no thread to read the log; the learner gets a snapshot");
+            let input = oxkeeper_zab::Input::LogRead { link, proposals: None };
+            self.mailbox.push(Event::input(Input::Zab(input)));
+        }
+    }
+
+    /// Waits until everything queued is done.
+    pub fn finish(self) {
+        self.queue.push(Job::Stop);
+        if self.thread.join().is_err() {
+            tracing::error!("the log thread has panicked");
+        }
+    }
+}
+
+/// Makes the log's mark durable once a second, as long as the server lives.
+fn sync_mark(store: &Store<RealDisk>, server: Weak<DiskStats>) -> std::io::Result<()> {
+    let mark = store.mark_sync().unwrap_or_else(|error| fatal(&error));
+    let work = move || {
+        while server.strong_count() > 0 {
+            if let Err(error) = mark.sync() {
+                fatal(&error);
+            }
+            std::thread::sleep(Duration::from_secs(1));
+        }
+    };
+    std::thread::Builder::new().name("mark".to_owned()).spawn(work).map(|_| ())
+}
+
+/// How often a running server looks for the request of `oxkeeper recover`.
+const RECOVERY_POLL: Duration = Duration::from_millis(500);
+
+/// Reports the request of `oxkeeper recover` while it exists, and once more when it is gone.
+fn watch_recovery(
+    disk: RealDisk,
+    mailbox: Arc<Mailbox<Event>>,
+    server: Weak<DiskStats>,
+) -> std::io::Result<()> {
+    let work = move || {
+        let clock = Clock::start();
+        // The start may have found a request.
+        let mut was_requested = true;
+        while server.strong_count() > 0 {
+            // A read error changes nothing. The next look may succeed.
+            if let Ok(request) = read_request(&disk, clock.now().wall_ms) {
+                let requested = request == RecoveryRequest::Pending;
+                if std::mem::replace(&mut was_requested, requested) || requested {
+                    let input = oxkeeper_zab::Input::Recovery(requested);
+                    mailbox.push(Event::input(Input::Zab(input)));
+                }
+            }
+            std::thread::sleep(RECOVERY_POLL);
+        }
+    };
+    std::thread::Builder::new().name("recovery".to_owned()).spawn(work).map(|_| ())
+}
+
+/// Idle time after which the log prepares for what comes.
+const IDLE: Duration = Duration::from_millis(2);
+
+struct LogThread {
+    store: Store<RealDisk>,
+    note_members: NoteMembers,
+    out: Answers,
+}
+
+impl LogThread {
+    fn run(mut self) {
+        // A server whose log thread is gone would go on to promise what nobody writes.
+        let _guard = ExitOnPanic;
+        if let Err(error) = self.work() {
+            fatal(&error);
+        }
+    }
+
+    fn work(&mut self) -> Result<(), StorageError> {
+        let queue = self.out.queue.clone();
+        let mut jobs = Vec::new();
+        let mut preparing = true;
+        let mut going = true;
+        while going {
+            let deadline = preparing.then(|| Instant::now() + IDLE);
+            queue.take(&mut jobs, deadline);
+            if jobs.is_empty() {
+                preparing = self.store.prepare()?;
+                continue;
+            }
+            preparing = true;
+            self.out.stats.sync_processor_queue_size.record(jobs.len() as u64);
+            self.out.file_len = self.store.log_file_len();
+            let (note_members, asked) = (&mut self.note_members, self.out.asked.clone());
+            let ops = jobs.drain(..).take_while(|job| {
+                going = !matches!(job, Job::Stop);
+                going
+            });
+            let ops = ops.filter_map(|job| match job {
+                Job::Op(op) => Some(op),
+                Job::Snapshot(answer) => {
+                    asked.lock().next.push(answer);
+                    Some(Op::Snapshot)
+                }
+                Job::Members(members) => {
+                    note_members(&members);
+                    None
+                }
+                Job::Stop => None,
+            });
+            let out = &mut self.out;
+            self.store.carry_out(ops, &mut |done| out.done(done))?;
+        }
+        Ok(())
+    }
+}
+
+/// Where what the store gives back goes.
+struct Answers {
+    mailbox: Arc<Mailbox<Event>>,
+    queue: Arc<JobQueue>,
+    settings: DiskSettings,
+    stats: Arc<DiskStats>,
+    timer: LoadTimer,
+    snapshot_begun: Option<Instant>,
+    /// Time of syncs that is not yet in the statistics, below 1000.
+    rest_us: u64,
+    /// Of the present log file, in bytes.
+    file_len: u64,
+    asked: Arc<Mutex<AskedSnapshots>>,
+}
+
+/// Who waits for a snapshot.
+#[derive(Default)]
+struct AskedSnapshots {
+    /// For the one under way.
+    running: Vec<SnapshotAnswer>,
+    /// For the next: that one may lack what they want to have in it.
+    next: Vec<SnapshotAnswer>,
+}
+
+impl Answers {
+    fn done(&mut self, done: Done<RealDisk>) {
+        match done {
+            Done::Input(input) => self.mailbox.deliver(Event::input(input)),
+            Done::Synced(synced) => self.synced(synced),
+            Done::TakeSnapshot(job) => {
+                let mut asked = self.asked.lock();
+                let next = std::mem::take(&mut asked.next);
+                asked.running.extend(next);
+                drop(asked);
+                self.take_snapshot(job);
+            }
+            Done::Outdated => self.answer(None),
+            Done::SnapshotBegun => self.snapshot_begun = Some(Instant::now()),
+            Done::Published { zxid, name } => {
+                self.answer(Some((zxid, name)));
+                if let Some(begun) = self.snapshot_begun.take() {
+                    self.stats.snapshottime.record(begun.elapsed().as_millis() as u64);
+                }
+            }
+            Done::Reached(milestone) => self.timer.reached(milestone),
+            Done::Purged(Ok(purged)) => tracing::info!(?purged, "purge task completed"),
+            Done::Purged(Err(error)) => {
+                tracing::warn!(%error, "purge failed; trying again next time");
+            }
+        }
+    }
+
+    /// Tells all who have waited for this snapshot.
+    fn answer(&self, snapshot: Option<(Zxid, String)>) {
+        let waiting = std::mem::take(&mut self.asked.lock().running);
+        waiting.into_iter().for_each(|answer| answer(snapshot.clone()));
+    }
+
+    fn synced(&mut self, synced: Synced) {
+        let stats = &self.stats;
+        // What is left of a millisecond counts for the next one: the sum stays true.
+        let took_us = synced.took.as_micros() as u64 + self.rest_us;
+        self.rest_us = took_us % 1000;
+        stats.fsynctime.record(took_us / 1000);
+        stats.fsync.record(synced.took.as_micros() as u64, 1);
+        let batch = synced.records as u64;
+        stats.sync_processor_batch_size.record(batch);
+        stats.sync_processor_request_queued.fetch_add(batch, Ordering::Relaxed);
+        if self.settings.slow_sync < synced.took {
+            stats.slow_syncs.fetch_add(1, Ordering::Relaxed);
+            tracing::warn!(
+                "fsync-ing the write ahead log in log took {}ms which will adversely effect \
+                 operation latency.File size is {} bytes. See the ZooKeeper troubleshooting guide",
+                synced.took.as_millis(),
+                self.file_len + synced.bytes as u64
+            );
+        }
+    }
+
+    /// Takes a periodic snapshot on a thread of its own. It is named by the log thread, behind everything
+    /// that it may contain.
+    fn take_snapshot(&self, job: SnapshotJob<RealDisk>) {
+        let history = job.history();
+        let (queue, stats, pace) =
+            (self.queue.clone(), self.stats.clone(), self.settings.snapshot_pace);
+        let publish = move |complete| Job::Op(Op::Publish { history, complete });
+        let work = move || {
+            let begun = Instant::now();
+            let complete = write_paced(job, pace, &stats).unwrap_or_else(|error| fatal(&error));
+            if complete.is_some() {
+                stats.snapshottime.record(begun.elapsed().as_millis() as u64);
+            }
+            queue.push(publish(complete));
+        };
+        if let Err(error) = std::thread::Builder::new().name("snapshot".to_owned()).spawn(work) {
+            tracing::warn!(%error, "no thread for a snapshot; the next roll tries again");
+            self.queue.push(publish(None));
+        }
+    }
+}
+
+/// While the log is written, a snapshot pauses so many times as long as its last piece took: they share a disk, as a
+/// rule, and under many writes one snapshot follows the other.
+const YIELDS: u32 = 4;
+/// But no longer than this.
+const LONGEST_PAUSE: Duration = Duration::from_millis(10);
+
+fn write_paced(
+    mut job: SnapshotJob<RealDisk>,
+    pace: Duration,
+    stats: &DiskStats,
+) -> Result<Option<Box<CompleteSnapshot<RealDisk>>>, StorageError> {
+    let logged = || stats.sync_processor_request_queued.load(Ordering::Relaxed);
+    let mut before = logged();
+    loop {
+        let begun = Instant::now();
+        match job.step(StepSize::USUAL)? {
+            SnapshotStep::More => {
+                let busy = std::mem::replace(&mut before, logged()) != before;
+                let yielded = if busy { begun.elapsed() * YIELDS } else { Duration::ZERO };
+                std::thread::sleep(yielded.min(LONGEST_PAUSE).max(pace));
+            }
+            SnapshotStep::Complete(complete) => return Ok(Some(complete)),
+            SnapshotStep::Outdated => return Ok(None),
+        }
+    }
+}
+
+/// Ends the process: its disk can no longer be trusted.
+pub fn fatal(error: &StorageError) -> ! {
+    let thread = std::thread::current();
+    let thread = thread.name().unwrap_or("disk");
+    let text = format!("Severe unrecoverable error, from thread : {thread}: {error}");
+    crate::process::termination::report(&text);
+    tracing::error!("Severe unrecoverable error, exiting");
+    tracing::error!("{text}");
+    crate::process::termination::announce(error.exit_code());
+    std::process::exit(error.exit_code())
+}

@@ -1,0 +1,359 @@
+//! The replica task: takes all that has arrived, lets the node handle it, does what it asks.
+//!
+//! It runs where connections are read, so a request reaches it without a change of threads. Under load it
+//! first lets all connections be read that have something: batches form by themselves, and no timer is
+//! involved. While it sleeps, the log thread does a little work in its stead ([`StandIn`]).
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use oxkeeper_node::node::FEW;
+use oxkeeper_node::{Node, PortEvent, RoleId, TreeStream};
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::quorum::Notification;
+use oxkeeper_replica::{Client, Input, Replica, Service};
+use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership};
+use parking_lot::Mutex;
+use tokio::task::{block_in_place, yield_now};
+use tokio::time::sleep;
+
+use crate::base::clock::Clock;
+use crate::base::mailbox::{Mailbox, StandIn};
+use crate::client::listeners::ClientListeners;
+use crate::driver::disk::DiskThread;
+use crate::driver::writers::Writers;
+use crate::quorum::election_links::ElectionLinks;
+use crate::quorum::peers::{Peers, Port};
+
+/// Looks at a server, quickly.
+pub type Look = Box<dyn FnOnce(&Replica, &IoHandles) + Send>;
+
+/// What reaches the replica task.
+pub enum Event {
+    /// For the node.
+    Node(oxkeeper_node::Event),
+    /// A look at the replica and its learners, for operators.
+    Query(Look),
+    /// End the thread.
+    Stop,
+}
+
+impl Event {
+    /// From the disk, the election port or a client.
+    pub fn input(input: Input) -> Event {
+        Event::Node(oxkeeper_node::Event::Input(input))
+    }
+
+    /// From the quorum port.
+    pub fn port(role: RoleId, event: PortEvent) -> Event {
+        Event::Node(oxkeeper_node::Event::Port { role, event })
+    }
+
+    /// Is it handled in a few microseconds, as a rule?
+    fn is_little(&self) -> bool {
+        use oxkeeper_node::Event as N;
+        match self {
+            Event::Node(N::Port { event, .. }) => event.packets().is_some_and(|few| few <= FEW),
+            Event::Node(N::Input(_)) | Event::Query(_) => !self.is_long(),
+            Event::Stop => false,
+        }
+    }
+
+    /// Is a whole tree put in place, or looked at? Others must not wait for that.
+    fn is_long(&self) -> bool {
+        use oxkeeper_node::Event as N;
+        match self {
+            Event::Node(N::Input(input)) => matches!(
+                input,
+                Input::Reloaded(..) | Input::SnapshotReceived(_) | Input::Restore(_)
+            ),
+            Event::Node(N::Port { event, .. }) => matches!(event, PortEvent::SnapshotReceived(_)),
+            Event::Query(_) | Event::Stop => false,
+        }
+    }
+}
+
+/// Everything the task works with.
+pub struct Driver {
+    /// The server as a value.
+    pub node: Node,
+    /// Time.
+    pub clock: Clock,
+    /// What the node reaches.
+    pub io: IoHandles,
+    /// [`Node::is_calm`], for those who stand in.
+    pub calm: Arc<AtomicBool>,
+    /// The end has been asked for, and comes at this time at the latest.
+    pub ends_by: Option<Instant>,
+    /// Whether the server was in read-only mode after the last step.
+    pub read_only: bool,
+}
+
+/// Disk and peers.
+pub struct IoHandles {
+    /// The disk's queue.
+    pub disk: DiskThread,
+    /// Election port; ensemble only.
+    pub election: Option<ElectionLinks>,
+    /// Quorum port; ensemble only.
+    pub peers: Option<Peers>,
+    /// Who writes to many clients.
+    pub writers: Arc<Writers>,
+    /// Where clients are accepted.
+    pub clients: Arc<ClientListeners>,
+    /// This server, if it is a member.
+    pub me: Option<ServerId>,
+}
+
+/// How long a leader that is to end may take to give leadership away.
+const HANDOVER_LIMIT: Duration = Duration::from_secs(1);
+
+/// Runs a driver until [`Event::Stop`]. A leader lets another member lead first.
+pub async fn run(mut driver: Driver, mailbox: Arc<Mailbox<Event>>) {
+    let _guard = ExitOnPanic;
+    // What the start has left to do.
+    driver.step(&mut Vec::new());
+    let mut deadline = driver.deadline();
+    let calm = driver.calm.clone();
+    let driver = Arc::new(Mutex::new(Some(driver)));
+    mailbox.represent(Box::new(InlineRunner { driver: driver.clone(), calm }));
+    let (mut events, mut company) = (Vec::new(), false);
+    let mut alarm = pin!(sleep(Duration::ZERO));
+    loop {
+        mailbox.wait(deadline, alarm.as_mut()).await;
+        if company {
+            // Behind all connections that can be read now.
+            yield_now().await;
+        }
+        mailbox.collect(&mut events);
+        let mut slot = driver.lock();
+        let current = slot.as_mut().expect("taken only when the task ends");
+        let goes_on = match events.iter().any(Event::is_long) {
+            true => block_in_place(|| current.step(&mut events)),
+            false => current.step(&mut events),
+        };
+        if !goes_on {
+            // Awake for ever: nobody stands in for a task that has ended.
+            let ended = slot.take().expect("just used");
+            return block_in_place(|| ended.stop());
+        }
+        deadline = current.deadline();
+        company = current.node.replica().outstanding_proposals() > 1;
+    }
+}
+
+/// Does the replica task's work while that sleeps.
+struct InlineRunner {
+    driver: Arc<Mutex<Option<Driver>>>,
+    /// [`Driver::calm`].
+    calm: Arc<AtomicBool>,
+}
+
+impl StandIn<Event> for InlineRunner {
+    /// With more proposals under way, larger batches save more than hand-overs cost.
+    fn may(&self, items: &[Event]) -> bool {
+        let calm = self.calm.load(Ordering::Relaxed);
+        calm && items.len() <= FEW && items.iter().all(Event::is_little)
+    }
+
+    fn run(&self, items: &mut Vec<Event>) -> Option<Instant> {
+        let _guard = ExitOnPanic;
+        let mut slot = self.driver.lock();
+        let driver = slot.as_mut().expect("the task is awake once it ends");
+        assert!(driver.step(items), "a stop is never little work");
+        driver.deadline()
+    }
+}
+
+/// A broken invariant must not leave a half-dead server behind, whichever thread finds it.
+pub(crate) struct ExitOnPanic;
+
+impl Drop for ExitOnPanic {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            crate::process::termination::report_panic();
+            crate::process::termination::announce(1);
+            std::process::exit(1);
+        }
+    }
+}
+
+impl Driver {
+    /// When the node wants to be called next.
+    fn deadline(&self) -> Option<Instant> {
+        let node = self.node.next_timeout().map(|at| self.clock.instant(at));
+        node.into_iter().chain(self.ends_by).min()
+    }
+
+    /// Handles events and does what follows from them. False: it is to end.
+    fn step(&mut self, events: &mut Vec<Event>) -> bool {
+        let now = self.clock.now();
+        for event in events.drain(..) {
+            match event {
+                Event::Node(event) => self.node.handle(now, event),
+                Event::Query(look) => look(self.node.replica(), &self.io),
+                Event::Stop => {
+                    self.ends_by = Some(Instant::now() + HANDOVER_LIMIT);
+                    let handover = oxkeeper_node::Event::Input(Input::Handover(None));
+                    self.node.handle(now, handover);
+                }
+            }
+        }
+        self.node.finish(now, &mut self.io);
+        self.log_read_only_mode();
+        // Nobody stands in for a task that is about to end.
+        let calm = self.node.is_calm() && self.ends_by.is_none();
+        self.calm.store(calm, Ordering::Relaxed);
+        let in_time = |by: Instant| Instant::now() < by;
+        self.ends_by.is_none_or(|by| in_time(by) && self.node.replica().gives_way())
+    }
+
+    /// Logs the beginning and the end of read-only mode. Tools wait for "Read-only server
+    /// started", which is Apache ZooKeeper's line.
+    fn log_read_only_mode(&mut self) {
+        let read_only = self.node.replica().service() == Service::ReadOnly;
+        match (std::mem::replace(&mut self.read_only, read_only), read_only) {
+            (false, true) => tracing::info!(
+                target: "oxkeeper_server::ReadOnlyZooKeeperServer",
+                "Read-only server started"
+            ),
+            (true, false) => tracing::info!(
+                target: "oxkeeper_server::ReadOnlyZooKeeperServer",
+                "Read-only server stopped: read-only clients are disconnected, and this member is \
+                 rejoining the ensemble"
+            ),
+            _ => {}
+        }
+    }
+
+    /// Lets queued log writes finish, and closes the peers' connections.
+    fn stop(mut self) {
+        self.node.finish(self.clock.now(), &mut self.io);
+        let IoHandles { disk, election, peers, .. } = self.io;
+        if let Some(mut peers) = peers {
+            peers.close();
+        }
+        if let Some(election) = election {
+            election.shutdown();
+        }
+        disk.finish();
+    }
+}
+
+impl IoHandles {
+    fn dial_at(&mut self, port: Port, role: RoleId, server: ServerId) {
+        let met_at = self.election.as_ref().and_then(|election| election.met_at(server));
+        if let Some(peers) = &mut self.peers {
+            peers.dial(role, port, server, met_at);
+        }
+    }
+}
+
+impl oxkeeper_node::Driver for IoHandles {
+    fn notify(&mut self, to: ServerId, notification: Notification) {
+        if let Some(election) = &self.election {
+            election.send(to, notification);
+        }
+    }
+
+    fn connect_election(&mut self) {
+        if let Some(election) = &self.election {
+            election.connect_all();
+        }
+    }
+
+    fn members(&mut self, members: &Membership) {
+        if let Some(election) = &self.election {
+            election.change_members(members.clone());
+        }
+        if let Some(peers) = &mut self.peers {
+            peers.change_members(members.committed().clone());
+        }
+        self.disk.members(members.clone());
+        let own = self.me.and_then(|me| members.committed().servers.get(&me));
+        if let Some(address) = own.and_then(|spec| spec.client.clone()) {
+            self.clients.move_to(address);
+        }
+    }
+
+    fn dial(&mut self, role: RoleId, leader: ServerId) {
+        self.dial_at(Port::Quorum, role, leader);
+    }
+
+    fn dial_master(&mut self, role: RoleId, master: ServerId) {
+        self.dial_at(Port::Observers, role, master);
+    }
+
+    fn hang_up(&mut self) {
+        if let Some(peers) = &mut self.peers {
+            peers.hang_up();
+        }
+    }
+
+    fn send_to_leader(&mut self, packets: Vec<u8>) {
+        if let Some(leader) = self.peers.as_ref().and_then(Peers::leader) {
+            leader.send(packets);
+        }
+    }
+
+    fn listen(&mut self, role: RoleId) {
+        if let Some(peers) = &mut self.peers {
+            peers.listen(role, Port::Quorum);
+        }
+    }
+
+    fn listen_for_observers(&mut self, role: RoleId) {
+        if let Some(peers) = &mut self.peers {
+            peers.listen(role, Port::Observers);
+        }
+    }
+
+    fn stop_listening(&mut self) {
+        if let Some(peers) = &mut self.peers {
+            peers.stop_listening();
+        }
+    }
+
+    fn send_to_learner(&mut self, link: LinkId, packets: Vec<u8>) {
+        if let Some(listener) = self.peers.as_ref().and_then(Peers::listener) {
+            listener.send(link, packets);
+        }
+    }
+
+    fn send_to_learners(&mut self, links: &[LinkId], packets: Bytes) {
+        if let Some(listener) = self.peers.as_ref().and_then(Peers::listener) {
+            listener.send_to_all(links, &packets);
+        }
+    }
+
+    fn stream(&mut self, link: LinkId, tree: TreeStream) {
+        if let Some(peers) = &self.peers {
+            peers.stream(link, tree);
+        }
+    }
+
+    fn close_learner(&mut self, link: LinkId, reason: &CloseReason) {
+        if let Some(listener) = self.peers.as_ref().and_then(Peers::listener) {
+            listener.close(link, &reason.to_string());
+        }
+    }
+
+    fn disk(&mut self, requests: &mut Vec<DiskRequest>) {
+        self.disk.request(requests);
+    }
+
+    fn read_log(&mut self, read: LogRead) {
+        self.disk.read_log(read);
+    }
+
+    fn reply(&mut self, client: &Arc<Client>) {
+        client.write();
+    }
+
+    fn reply_later(&mut self, client: Arc<Client>) {
+        self.writers.push(client);
+    }
+}

@@ -1,0 +1,62 @@
+//! Keeps `<dataDir>/voters` up to date. [`oxkeeper_config::voters`] describes and reads the file.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use oxkeeper_config::voters::path;
+use oxkeeper_proto::ServerId;
+use oxkeeper_zab::Membership;
+
+use crate::driver::member_files::replace;
+
+/// The writer of the `voters` file.
+#[derive(Debug)]
+pub struct VotersFile {
+    path: PathBuf,
+    written: BTreeSet<ServerId>,
+}
+
+impl VotersFile {
+    /// `written`: what stands there.
+    pub fn new(data_dir: &Path, written: BTreeSet<ServerId>) -> VotersFile {
+        VotersFile { path: path(data_dir), written }
+    }
+
+    /// Called by the log thread, in its turn: whoever is new stands there before anything is logged with it.
+    pub fn changed(&mut self, members: &Membership) {
+        let voted = members.voted.ids();
+        if *voted == self.written {
+            return;
+        }
+        let text: String = voted.iter().map(|id| format!("{id}\n")).collect();
+        match replace(self.path.clone(), text.as_bytes()) {
+            Ok(()) => self.written.clone_from(voted),
+            Err((path, error)) => tracing::error!(
+                "cannot write {}: {error}. The server goes on, but after its next start it would take a \
+                 member that has lost its data for a new one. Make the directory writable",
+                path.display()
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use oxkeeper_config::voters::read;
+    use oxkeeper_proto::ensemble::EnsembleConfig;
+    use oxkeeper_zab::Voted;
+
+    use super::*;
+
+    #[test]
+    fn who_has_voted_is_found_at_the_next_start() {
+        let directory = tempfile::tempdir().unwrap();
+        assert_eq!(read(directory.path()).unwrap(), BTreeSet::new());
+        let mut members = Membership::fixed(EnsembleConfig::default());
+        members.voted = Voted::new(BTreeSet::from([1, 2, 30]), false);
+        VotersFile::new(directory.path(), BTreeSet::new()).changed(&members);
+        assert_eq!(&read(directory.path()).unwrap(), members.voted.ids());
+        std::fs::write(directory.path().join("voters"), "1\ntwo\n").unwrap();
+        assert!(read(directory.path()).unwrap_err().to_string().contains("two"));
+    }
+}

@@ -1,0 +1,16 @@
+//! Shows a running server to operators: four-letter commands, metrics and the AdminServer.
+//!
+//! [`view::Inspector`] gathers the facts from the replica task and from counters. The other modules
+//! format them. No other folder waits for this one, so monitoring cannot delay a write.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`view`] | gathers the state of the server |
+//! | [`four_letter`] | formats the answers to `srvr`, `mntr` and the other commands |
+//! | [`metrics`] | defines metrics and their Prometheus text format |
+//! | [`http`] | serves health checks, metrics and the AdminServer |
+
+pub mod four_letter;
+pub mod http;
+pub mod metrics;
+pub mod view;

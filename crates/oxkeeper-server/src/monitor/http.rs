@@ -1,0 +1,313 @@
+//! Health and metrics over HTTP.
+//!
+//! Both ports are served by a thread of their own, which waits for nobody: `/livez` is answered while
+//! the database loads, while the replica is stuck, while every other thread is busy. What must ask
+//! somebody (readiness, metrics) does so on another thread, with a limit of time.
+//! Source: `docs/spec/operations.md` 4.2, 4.3, 9.5.
+
+use std::future::Future;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{RawQuery, State};
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodFilter, any, get, on};
+use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
+
+use self::endpoint::METRICS_IDLE_LIMIT;
+use crate::auth::security::Transports;
+use crate::client::port::ClientPort;
+use crate::config::ServerConfig;
+use crate::driver::disk::JobQueue;
+use crate::monitor::metrics::{self, Scrape};
+use crate::monitor::view::Inspector;
+use crate::net::listen::{self, BindError};
+use crate::net::transport::Acceptor;
+
+mod admin;
+mod endpoint;
+mod process;
+#[cfg(test)]
+mod tests;
+
+pub use admin::AdminStats;
+
+/// How long the replica may take before the server counts as not ready.
+const READY_LIMIT: Duration = Duration::from_millis(800);
+/// How long gathering metrics may take.
+const METRICS_LIMIT: Duration = Duration::from_secs(5);
+/// Five of these make the window of the quantiles.
+const ROTATION: Duration = Duration::from_secs(120);
+/// Connections that may wait to be accepted.
+const BACKLOG: i32 = 128;
+/// Of the answer to a scrape.
+const EXPOSITION: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+/// Why an endpoint was not opened.
+#[derive(Debug, thiserror::Error)]
+pub enum HttpError {
+    /// The port of health checks.
+    #[error(transparent)]
+    Admin(BindError),
+    /// The port of metrics.
+    #[error(transparent)]
+    Metrics(BindError),
+    /// The thread that serves them.
+    #[error("cannot start the thread for HTTP: {0}")]
+    System(#[from] std::io::Error),
+}
+
+impl HttpError {
+    /// The process's exit code (`docs/spec/operations.md` 9.1).
+    pub fn exit_code(&self) -> i32 {
+        match self {
+            HttpError::Admin(_) => 4,
+            HttpError::Metrics(_) | HttpError::System(_) => 1,
+        }
+    }
+}
+
+/// What the endpoints show.
+#[derive(Clone)]
+pub struct Http {
+    shown: Arc<Shown>,
+}
+
+struct Shown {
+    running: OnceLock<Running>,
+    /// Of the AdminServer's commands.
+    url: String,
+    /// Does its port speak TLS and plain HTTP?
+    either: bool,
+    stats: Arc<AdminStats>,
+    /// Commands that look at the server now.
+    looking: Arc<Semaphore>,
+    stopping: AtomicBool,
+    /// `exportJvmInfo`.
+    process: bool,
+    /// One question to the replica at a time: a stuck one costs one thread.
+    asking: Arc<Semaphore>,
+    gathering: Arc<Semaphore>,
+}
+
+/// A server whose database is loaded.
+#[derive(Clone)]
+struct Running {
+    inspector: Arc<Inspector>,
+    port: Arc<ClientPort>,
+    disk: Arc<JobQueue>,
+}
+
+impl Http {
+    /// Opens what `config` asks for, and serves it. The database is not loaded yet.
+    pub fn start(config: &ServerConfig, transports: &Transports) -> Result<Http, HttpError> {
+        let url = config.admin.as_ref().map_or(String::new(), |admin| admin.url.clone());
+        let shown = Shown {
+            running: OnceLock::new(),
+            url,
+            either: matches!(transports.admin, Acceptor::Either(..)),
+            stats: Arc::default(),
+            looking: Arc::new(Semaphore::new(4)),
+            stopping: AtomicBool::new(false),
+            process: config.prometheus.as_ref().is_some_and(|prometheus| prometheus.process),
+            asking: Arc::new(Semaphore::new(1)),
+            gathering: Arc::new(Semaphore::new(1)),
+        };
+        let http = Http { shown: Arc::new(shown) };
+        if config.admin.is_none() && config.prometheus.is_none() {
+            return Ok(http);
+        }
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .thread_name("http-ask")
+            .build()?;
+        let inside = runtime.enter();
+        let mut endpoints = Vec::new();
+        if let Some(admin) = &config.admin {
+            let (address, url) = (&admin.address, &admin.url);
+            let listeners = listen::bind(address, BACKLOG, "admin").map_err(HttpError::Admin)?;
+            tracing::info!("Started AdminServer on address {address} and command URL {url}");
+            tracing::info!("health checks at http://{address}/livez and /readyz");
+            let routes = |one| (one, transports.admin.clone(), http.health_routes(), admin.idle);
+            endpoints.extend(listeners.into_iter().map(routes));
+        }
+        if let Some(prometheus) = &config.prometheus {
+            let ports = [
+                ("http", &prometheus.address, Some(&Acceptor::Plain)),
+                ("https", &prometheus.secure_address, transports.metrics.as_ref()),
+            ];
+            for (scheme, address, acceptor) in ports {
+                let (Some(address), Some(acceptor)) = (address, acceptor) else { continue };
+                let listeners =
+                    listen::bind(address, BACKLOG, "metrics").map_err(HttpError::Metrics)?;
+                tracing::info!("metrics at {scheme}://{address}/metrics");
+                let routes =
+                    |one| (one, acceptor.clone(), http.metrics_routes(), METRICS_IDLE_LIMIT);
+                endpoints.extend(listeners.into_iter().map(routes));
+            }
+        }
+        drop(inside);
+        let rotation = config.prometheus.is_some().then(|| http.clone().rotate());
+        std::thread::Builder::new()
+            .name("http".to_owned())
+            .spawn(move || runtime.block_on(run(endpoints, rotation)))?;
+        Ok(http)
+    }
+
+    /// The database is loaded, and the replica runs. At most once.
+    pub fn show(&self, inspector: Arc<Inspector>, port: Arc<ClientPort>, disk: Arc<JobQueue>) {
+        let running = Running { inspector, port, disk };
+        assert!(self.shown.running.set(running).is_ok(), "one server is shown");
+    }
+
+    /// What the AdminServer counts.
+    pub fn stats(&self) -> Arc<AdminStats> {
+        self.shown.stats.clone()
+    }
+
+    /// From now on the server is not ready.
+    pub fn stopping(&self) {
+        self.shown.stopping.store(true, Ordering::Release);
+    }
+
+    fn health_routes(&self) -> Router {
+        const PATHS: &str =
+            "/livez, /readyz, /healthz/live, /healthz/ready, /healthz/quorum, and commands";
+        let live = || async { "ok\n" };
+        let refuse = || async { (StatusCode::METHOD_NOT_ALLOWED, "only GET is served here\n") };
+        let missing =
+            || async { (StatusCode::NOT_FOUND, format!("no such path; there are {PATHS}\n")) };
+        Router::new()
+            .route("/livez", get(live))
+            .route("/healthz/live", get(live))
+            .route("/readyz", get(ready))
+            .route("/healthz/ready", get(ready))
+            .route("/healthz/quorum", get(ready))
+            .route(&self.shown.url, any(admin::list))
+            .route(&format!("{}/", self.shown.url), any(admin::list))
+            .route(&format!("{}/{{*name}}", self.shown.url), any(admin::command))
+            .fallback(missing)
+            .method_not_allowed_fallback(refuse)
+            .with_state(self.clone())
+    }
+
+    fn metrics_routes(&self) -> Router {
+        let read = MethodFilter::GET.or(MethodFilter::POST);
+        let options = || async { [(header::ALLOW, "GET, HEAD, POST, TRACE, OPTIONS")] };
+        let missing = || async { (StatusCode::NOT_FOUND, "no such path; there is /metrics\n") };
+        Router::new()
+            .route(
+                "/metrics",
+                on(read, scrape)
+                    .on(MethodFilter::OPTIONS, options)
+                    .on(MethodFilter::TRACE, || async { StatusCode::FORBIDDEN }),
+            )
+            .fallback(missing)
+            .with_state(self.clone())
+    }
+
+    /// The role that serves, or why none does.
+    async fn readiness(&self) -> Result<&'static str, String> {
+        if self.shown.stopping.load(Ordering::Acquire) {
+            return Err("shutting down".to_owned());
+        }
+        let Some(Running { inspector, port, .. }) = self.shown.running.get().cloned() else {
+            return Err("loading the database".to_owned());
+        };
+        let asking = self.shown.asking.clone();
+        let busy = || format!("the replica has not answered for {} ms", READY_LIMIT.as_millis());
+        let answer = async move {
+            let permit = asking.acquire_owned().await.ok()?;
+            let ask = move || {
+                let answer = inspector.readiness(&port, READY_LIMIT);
+                drop(permit);
+                answer
+            };
+            tokio::task::spawn_blocking(ask).await.ok().flatten()
+        };
+        let role = limited(READY_LIMIT, answer).await.flatten().ok_or_else(busy)??;
+        // A signal may have come meanwhile.
+        match self.shown.stopping.load(Ordering::Acquire) {
+            true => Err("shutting down".to_owned()),
+            false => Ok(role),
+        }
+    }
+
+    /// Everything that is known, in the text format; `None` if it could not be gathered in time.
+    async fn exposition(&self, names: Vec<String>) -> Option<String> {
+        let gathering = self.shown.gathering.clone();
+        let shown = self.shown.clone();
+        let text = async move {
+            let permit = gathering.acquire_owned().await.ok()?;
+            let gather = move || {
+                let running = shown.running.get();
+                let metrics =
+                    running.map(|running| running.inspector.gather(&running.port, READY_LIMIT));
+                let mut scrape = Scrape::new(&metrics.unwrap_or_default());
+                if running
+                    .is_some_and(|running| running.inspector.config().compat.counters_end_in_total)
+                {
+                    scrape.end_counters_in_total();
+                }
+                if shown.process {
+                    scrape.families.extend(process::families());
+                }
+                drop(permit);
+                scrape.text(&names)
+            };
+            tokio::task::spawn_blocking(gather).await.ok()
+        };
+        limited(METRICS_LIMIT, text).await.flatten()
+    }
+
+    /// Moves the windows of the quantiles on.
+    async fn rotate(self) {
+        loop {
+            tokio::time::sleep(ROTATION).await;
+            if let Some(running) = self.shown.running.get() {
+                running.inspector.rotate(&running.port);
+            }
+        }
+    }
+}
+
+async fn run(
+    endpoints: Vec<(TcpListener, Acceptor, Router, Duration)>,
+    rotation: Option<impl Future<Output = ()>>,
+) {
+    for (listener, acceptor, routes, idle_limit) in endpoints {
+        tokio::spawn(endpoint::serve(listener, acceptor, routes, idle_limit));
+    }
+    match rotation {
+        Some(rotation) => rotation.await,
+        None => std::future::pending().await,
+    }
+}
+
+async fn limited<T>(limit: Duration, future: impl Future<Output = T>) -> Option<T> {
+    tokio::time::timeout(limit, future).await.ok()
+}
+
+async fn ready(State(http): State<Http>) -> Response {
+    match http.readiness().await {
+        Ok(role) => format!("ready: {role}\n").into_response(),
+        Err(reason) => {
+            (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")).into_response()
+        }
+    }
+}
+
+async fn scrape(State(http): State<Http>, RawQuery(query): RawQuery) -> Response {
+    let names = metrics::wanted(query.as_deref().unwrap_or_default());
+    match http.exposition(names).await {
+        Some(text) => ([(header::CONTENT_TYPE, EXPOSITION)], text).into_response(),
+        None => {
+            let text = "the server is too busy to tell its metrics\n";
+            (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
+        }
+    }
+}

@@ -1,0 +1,326 @@
+//! The AdminServer: what an operator can ask for over HTTP, as the reference's answers it.
+//!
+//! Each command tells its fields, then `command` and `error`. What gives away or changes data asks who is there:
+//! `Authorization: digest user:password`, and that user needs all rights on the znode `/`.
+//! Source: `docs/spec/operations.md` 3.
+
+mod access;
+mod data;
+mod json;
+mod show;
+
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::{Path, RawQuery, State};
+use axum::http::header::{CONTENT_TYPE, STRICT_TRANSPORT_SECURITY};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
+use axum::response::{IntoResponse, Response};
+use oxkeeper_replica::Summary;
+use parking_lot::Mutex;
+use rustls::pki_types::CertificateDer;
+
+use self::show::{Fields, Query};
+use super::{Http, METRICS_LIMIT, READY_LIMIT, Running};
+use crate::monitor::four_letter::{NOT_SERVING, ServerView};
+use crate::monitor::metrics::decode;
+
+/// Who asks.
+#[derive(Clone, Debug)]
+pub(super) struct Caller {
+    /// From where.
+    pub address: IpAddr,
+    /// What was shown in the TLS handshake.
+    pub certificates: Vec<CertificateDer<'static>>,
+    /// Over TLS?
+    pub secure: bool,
+}
+
+/// What the AdminServer counts.
+#[derive(Debug, Default)]
+pub struct AdminStats {
+    /// Requests in the open on a port that speaks TLS as well.
+    insecure: AtomicU64,
+    snapshot_errors: AtomicU64,
+    snapshots_limited: AtomicU64,
+    restore_errors: AtomicU64,
+    restores_limited: AtomicU64,
+    /// In ms.
+    pub restore_time: Summary,
+    last_snapshot: Mutex<Option<Instant>>,
+    last_restore: Mutex<Option<Instant>>,
+    /// Held while a restore is in progress, so that a second one is refused.
+    restoring: std::sync::Arc<tokio::sync::Mutex<()>>,
+}
+
+impl AdminStats {
+    /// Names and values.
+    pub fn counters(&self) -> [(&'static str, u64); 5] {
+        let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        [
+            ("insecure_admin_count", load(&self.insecure)),
+            ("snapshot_error_count", load(&self.snapshot_errors)),
+            ("snapshot_rate_limited_count", load(&self.snapshots_limited)),
+            ("restore_error_count", load(&self.restore_errors)),
+            ("restore_rate_limited_count", load(&self.restores_limited)),
+        ]
+    }
+}
+
+fn count(counter: &AtomicU64) {
+    counter.fetch_add(1, Ordering::Relaxed);
+}
+
+/// Is it too early for another one?
+fn is_limited(last: &Mutex<Option<Instant>>, interval: Duration) -> bool {
+    let mut last = last.lock();
+    if last.is_some_and(|at| at.elapsed() < interval) {
+        return true;
+    }
+    *last = Some(Instant::now());
+    false
+}
+
+/// Tells the fields of a command that only looks.
+type Show = fn(&dyn ServerView, &Query) -> Fields;
+
+/// How a command is carried out.
+#[derive(Clone, Copy)]
+enum Work {
+    /// With GET.
+    Look(Show),
+    /// With GET, for who has all rights.
+    Snapshot,
+    Record,
+    /// With POST, for who has all rights.
+    Restore,
+    ShedConnections,
+    /// With POST, for who may change the members.
+    TransferLeader,
+}
+
+struct Command {
+    /// The first is its name.
+    names: &'static [&'static str],
+    /// Does it need a server that serves?
+    serving: bool,
+    work: Work,
+}
+
+macro_rules! commands {
+    ($($($name:literal)|+ $serving:literal $work:expr,)*) => {
+        const COMMANDS: &[Command] =
+            &[$(Command { names: &[$($name),+], serving: $serving, work: $work },)*];
+    };
+}
+
+use Work::Look;
+
+// Sorted by name.
+commands! {
+    "activity" true Look(show::activity),
+    "configuration" | "conf" | "config" true Look(show::configuration),
+    "connection_stat_reset" | "crst" true Look(show::reset_connections),
+    "connections" | "cons" true Look(show::connections),
+    "dirs" true Look(show::directories),
+    "dump" true Look(show::dump),
+    "environment" | "env" | "envi" false Look(show::environment),
+    "get_trace_mask" | "gtmk" false Look(show::trace_mask),
+    "hash" true Look(show::digests),
+    "initial_configuration" | "icfg" true Look(show::initial_configuration),
+    "is_read_only" | "isro" true Look(show::read_only),
+    "last_snapshot" | "lsnp" true Look(show::last_snapshot),
+    "leader" | "lead" true Look(show::leader),
+    "monitor" | "mntr" true Look(show::monitor),
+    "observer_connection_stat_reset" | "orst" true Look(show::reset_observers),
+    "observers" | "obsr" true Look(show::observers),
+    "record" true Work::Record,
+    "restore" | "rest" true Work::Restore,
+    "ruok" true Look(show::nothing),
+    "server_stats" | "srvr" true Look(show::server_stats),
+    "set_trace_mask" | "stmk" false Look(show::set_trace_mask),
+    "shed_connections" | "shed" true Work::ShedConnections,
+    "snapshot" | "snap" true Work::Snapshot,
+    "stat_reset" | "srst" true Look(show::reset_server),
+    "stats" | "stat" true Look(show::stats),
+    "system_properties" | "sysp" false Look(show::system_properties),
+    "transfer_leader" true Work::TransferLeader,
+    "voting_view" true Look(show::voting_view),
+    "watch_summary" | "wchs" true Look(show::watch_summary),
+    "watches" | "wchc" true Look(show::watches),
+    "watches_by_path" | "wchp" true Look(show::watches_by_path),
+    "zabstate" false Look(show::zab_state),
+}
+
+/// An answer before it is text.
+struct Answer {
+    status: StatusCode,
+    headers: Vec<(&'static str, String)>,
+    fields: Fields,
+    /// Instead of the fields.
+    stream: Option<Body>,
+}
+
+impl Answer {
+    fn ok(fields: Fields) -> Answer {
+        Answer { status: StatusCode::OK, headers: Vec::new(), fields, stream: None }
+    }
+
+    fn status(status: StatusCode) -> Answer {
+        Answer { status, ..Answer::ok(Fields::new()) }
+    }
+
+    fn error(status: StatusCode, error: impl Into<String>) -> Answer {
+        let mut answer = Answer::status(status);
+        answer.fields.insert("error".to_owned(), error.into().into());
+        answer
+    }
+
+    /// `command`, as the reference names it there.
+    fn named(mut self, command: &str) -> Answer {
+        let name = command.to_owned();
+        // An error that a command itself has told keeps its place.
+        self.fields.insert("command".to_owned(), name.into());
+        self.fields.entry("error").or_insert(serde_json::Value::Null);
+        self
+    }
+}
+
+impl IntoResponse for Answer {
+    fn into_response(self) -> Response {
+        let mut response = match self.stream {
+            Some(stream) => ([(CONTENT_TYPE, "application/octet-stream")], stream).into_response(),
+            None => {
+                let text = json::text(&self.fields);
+                ([(CONTENT_TYPE, "application/json")], text).into_response()
+            }
+        };
+        *response.status_mut() = self.status;
+        for (name, value) in self.headers {
+            if let Ok(value) = HeaderValue::from_str(&value) {
+                response.headers_mut().insert(HeaderName::from_static(name), value);
+            }
+        }
+        response
+    }
+}
+
+/// `GET /commands`: a link for each.
+pub(super) async fn list(State(http): State<Http>) -> String {
+    let url = &http.shown.url;
+    let link = |command: &Command| {
+        let name = command.names[0];
+        format!("<a href=\"{url}/{name}\">{name}</a>\n<br/>\n")
+    };
+    COMMANDS.iter().map(link).collect()
+}
+
+/// A request for one of the commands.
+pub(super) async fn command(
+    State(http): State<Http>,
+    Path(name): Path<String>,
+    RawQuery(query): RawQuery,
+    method: Method,
+    headers: HeaderMap,
+    Extension(caller): Extension<Caller>,
+    body: Body,
+) -> Response {
+    if !caller.secure && http.shown.either {
+        count(&http.shown.stats.insecure);
+    }
+    let secure = caller.secure;
+    let posted = match method {
+        Method::GET | Method::HEAD => false,
+        Method::POST => true,
+        Method::TRACE => return StatusCode::FORBIDDEN.into_response(),
+        _ => return StatusCode::METHOD_NOT_ALLOWED.into_response(),
+    };
+    let request =
+        Request { headers, query: parse(query.as_deref().unwrap_or_default()), caller, body };
+    let mut response = answer(&http, &name, posted, request).await.into_response();
+    if secure {
+        let value = HeaderValue::from_static("max-age=86400; includeSubDomains");
+        response.headers_mut().insert(STRICT_TRANSPORT_SECURITY, value);
+    }
+    response
+}
+
+struct Request {
+    headers: HeaderMap,
+    query: Query,
+    caller: Caller,
+    body: Body,
+}
+
+async fn answer(http: &Http, name: &str, posted: bool, request: Request) -> Answer {
+    let Some(command) = COMMANDS.iter().find(|command| command.names.contains(&name)) else {
+        let error = format!("Unknown command: {name}");
+        return error_of(name, &error);
+    };
+    let by_post = !matches!(command.work, Look(_) | Work::Snapshot | Work::Record);
+    if posted != by_post {
+        let needed = if by_post { "POST" } else { "GET" };
+        let error = format!("{name} is asked for with {needed}");
+        return Answer::error(StatusCode::METHOD_NOT_ALLOWED, error).named(name);
+    }
+    // It is loading its database.
+    let Some(running) = http.shown.running.get().cloned() else {
+        return error_of(name, NOT_SERVING);
+    };
+    let answer = match command.work {
+        Look(show) => look(http, running, command, show, request.query).await,
+        Work::Snapshot => data::snapshot(http, &running, request).await,
+        Work::Record => data::record(&running, request),
+        Work::Restore => data::restore(http, &running, request).await,
+        Work::ShedConnections => data::shed_connections(http, &running, request).await,
+        Work::TransferLeader => access::transfer_leader(http, &running, request).await,
+    };
+    match answer {
+        Some(answer) => answer.named(command.names[0]),
+        None => error_of(name, NOT_SERVING),
+    }
+}
+
+/// The reference's tools look at the text, not at the status.
+fn error_of(name: &str, error: &str) -> Answer {
+    let mut answer = Answer::ok(Fields::new());
+    answer.fields.insert("command".to_owned(), name.into());
+    answer.fields.insert("error".to_owned(), error.into());
+    answer
+}
+
+/// `None`: the server does not serve.
+async fn look(
+    http: &Http,
+    running: Running,
+    command: &'static Command,
+    show: Show,
+    query: Query,
+) -> Option<Answer> {
+    let looking = http.shown.looking.clone();
+    let fields = async move {
+        let permit = looking.acquire_owned().await.ok()?;
+        let work = move || {
+            let _permit = permit;
+            running.inspector.show(&running.port, READY_LIMIT, |view| {
+                (!command.serving || view.serving()).then(|| show(view, &query))
+            })
+        };
+        tokio::task::spawn_blocking(work).await.ok()?
+    };
+    let fields = tokio::time::timeout(METRICS_LIMIT, fields).await.ok()??;
+    Some(Answer::ok(fields))
+}
+
+/// A query's parameters; the first value of each counts.
+fn parse(query: &str) -> Query {
+    let mut parameters = Query::new();
+    for pair in query.split('&').filter(|pair| !pair.is_empty()) {
+        let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+        parameters.entry(decode(key)).or_insert_with(|| decode(value));
+    }
+    parameters
+}

@@ -1,0 +1,124 @@
+//! Who may ask for data, or change something.
+//!
+//! Source: `docs/spec/operations.md` 3.4.
+
+use axum::http::header::AUTHORIZATION;
+use axum::http::{HeaderMap, StatusCode};
+use oxkeeper_proto::Acl;
+use oxkeeper_proto::client::{Id, perms};
+use oxkeeper_replica::Input;
+use oxkeeper_state::acl::permits_node;
+use oxkeeper_state::auth::{AuthSettings, authenticate, ip_identity};
+use oxkeeper_state::prepare::may_change_members;
+use oxkeeper_state::tree::Tree;
+
+use super::{Answer, Caller, Http, Request, Running};
+use crate::config::Enabled;
+use crate::driver::task::Event;
+
+/// Has the caller all rights on `/`? Else, what to answer. A right that everybody has counts if the command was asked
+/// for: this port may be open for the sake of health checks alone. `skipACL` is such a right.
+pub(super) fn check(running: &Running, request: &Request, enabled: Enabled) -> Result<(), Answer> {
+    let ids = identities(running, request)?;
+    let shared = &running.port.shared;
+    let state = shared.state.read();
+    let acl = state.acls.get(state.tree.acl(Tree::ROOT));
+    let is_open = |entry: &Acl| entry.id.scheme == "world";
+    let open = acl.is_none_or(|acl| acl.is_empty() || acl.iter().any(is_open));
+    let asked = enabled == Enabled::Asked;
+    let auth = if asked { shared.settings.auth.clone() } else { with_acl_checks(running) };
+    let guarded = !asked && open;
+    let own = guarded.then(|| {
+        let own = acl.unwrap_or_default().iter().filter(|entry| !is_open(entry)).cloned();
+        // An empty list would be open to all again.
+        own.chain([Acl { perms: perms::ALL, id: Id::new("world", "nobody") }]).collect::<Vec<_>>()
+    });
+    let acl = own.as_deref().or(acl);
+    // Each of them, as entries of different users may add up to all.
+    let rights = (0..5).map(|bit| 1 << bit).filter(|right| perms::ALL & right != 0);
+    let may = |right| permits_node(&auth, acl, right, &ids);
+    match rights.into_iter().all(may) {
+        true => Ok(()),
+        false if guarded => Err(Answer::error(
+            StatusCode::FORBIDDEN,
+            "Not authorized: that / is open to all is not enough. Give it an ACL, use the super user, or write \
+             admin.snapshot.enabled=true, or the same for restore or record",
+        )),
+        false => Err(Answer::error(StatusCode::FORBIDDEN, "Not authorized")),
+    }
+}
+
+/// The server's settings without `skipACL`. Operators set that for the client port, which they may
+/// protect by other means, and it must not open this port to everybody.
+fn with_acl_checks(running: &Running) -> AuthSettings {
+    AuthSettings { skip_acl: false, ..running.port.shared.settings.auth.clone() }
+}
+
+/// Who the caller is, by the header `Authorization: <scheme>[ <proof>]`.
+fn identities(running: &Running, request: &Request) -> Result<Vec<Id>, Answer> {
+    let refused = |error: &str| Answer::error(StatusCode::UNAUTHORIZED, error);
+    let Some(proof) = request.headers.get(AUTHORIZATION) else {
+        return Err(refused("Auth info is missing for the command"));
+    };
+    let words: Vec<&str> = proof.to_str().unwrap_or_default().trim_end().split(' ').collect();
+    let from = request.caller.seen_from(&request.headers, running);
+    let settings = &running.port.shared.settings.auth;
+    let ids = match words[..] {
+        ["digest", proof] => {
+            authenticate(settings, Some("digest"), Some(proof.as_bytes()), &from).ok()
+        }
+        ["ip"] => Some(vec![from]),
+        ["x509"] => {
+            let Caller { address, certificates, .. } = &request.caller;
+            running.port.identify(certificates, *address).ok()
+        }
+        _ => None,
+    };
+    ids.filter(|ids| !ids.is_empty()).ok_or_else(|| refused("Not authenticated"))
+}
+
+impl Caller {
+    /// The address as an identity. A trusted proxy appends whom it has heard; what stands before that anybody may
+    /// have written (ZOOKEEPER-5042).
+    fn seen_from(&self, headers: &HeaderMap, running: &Running) -> Id {
+        let admin = running.inspector.config().admin.as_ref();
+        let behind_proxy = admin.is_some_and(|admin| admin.trusts_proxies);
+        let last = headers.get_all("x-forwarded-for").iter().next_back();
+        let named = last
+            .filter(|_| behind_proxy)
+            .and_then(|text| text.to_str().ok()?.rsplit(',').next()?.trim().parse().ok());
+        ip_identity(named.unwrap_or(self.address))
+    }
+}
+
+/// `POST /commands/transfer_leader[?to=ID]`: another member is to lead. Only the leader can do it, and tries once it
+/// has answered.
+pub(super) async fn transfer_leader(
+    http: &Http,
+    running: &Running,
+    request: Request,
+) -> Option<Answer> {
+    let to = match request.query.get("to").map(|id| id.parse()) {
+        None => None,
+        Some(Ok(id)) => Some(id),
+        Some(Err(_)) => {
+            return Some(Answer::error(StatusCode::BAD_REQUEST, "write it as ?to=ID"));
+        }
+    };
+    let ids = match identities(running, &request) {
+        Ok(ids) => ids,
+        Err(answer) => return Some(answer),
+    };
+    let shared = &running.port.shared;
+    if !may_change_members(&shared.state.read(), &with_acl_checks(running), &ids) {
+        let error = "that user may not write /zookeeper/config";
+        return Some(Answer::error(StatusCode::FORBIDDEN, error));
+    }
+    Some(match http.readiness().await {
+        Ok("leader") => {
+            running.port.mailbox.push(Event::input(Input::Handover(to)));
+            Answer::status(StatusCode::ACCEPTED)
+        }
+        _ => Answer::error(StatusCode::CONFLICT, "this server does not lead"),
+    })
+}

@@ -1,0 +1,238 @@
+//! AdminServer commands that move data or clients: `snapshot`, `restore`, `record` and
+//! `shed_connections`.
+//!
+//! Source: `docs/spec/operations.md` 3.5, 3.6.
+
+mod restore;
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::pin::Pin;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use axum::body::{Body, Bytes};
+use axum::http::StatusCode;
+use hyper::body::Frame;
+use oxkeeper_proto::Zxid;
+use oxkeeper_replica::{Shared, StateId};
+use serde_json::Value;
+use tokio::sync::{mpsc, oneshot};
+
+pub(super) use self::restore::restore;
+use super::{Answer, Http, Request, Running, access, count, is_limited};
+use crate::config::Enabled;
+use crate::driver::disk::Job;
+
+/// Bytes of a snapshot that are sent at once.
+const PIECE: usize = 256 * 1024;
+/// Maximum time that a backup waits for a server's tree to become exact.
+const EXACT_LIMIT: Duration = Duration::from_secs(10);
+/// Maximum number of snapshots that are begun for one backup.
+const SNAPSHOT_ATTEMPTS: u32 = 5;
+/// How long clients' requests are kept, unless the query says.
+const RECORDED: Duration = Duration::from_secs(10);
+/// How often they are sent on.
+const RECORDED_EVERY: Duration = Duration::from_millis(100);
+/// Of the request to shed connections.
+const SMALL: usize = 64 * 1024;
+
+/// `GET /commands/snapshot[?streaming=false]`: takes a snapshot that is exact at one zxid, and
+/// sends its file.
+pub(super) async fn snapshot(http: &Http, running: &Running, request: Request) -> Option<Answer> {
+    let admin = running.inspector.config().admin.as_ref()?;
+    if let Err(answer) = access::check(running, &request, admin.snapshot) {
+        return Some(answer);
+    }
+    let stats = &http.shown.stats;
+    if admin.snapshot == Enabled::Off {
+        return Some(Answer::status(StatusCode::SERVICE_UNAVAILABLE));
+    }
+    if !running.inspector.config().storage.last_zxid_section {
+        return Some(Answer::status(StatusCode::INTERNAL_SERVER_ERROR));
+    }
+    // The reference takes the same number for microseconds here.
+    if is_limited(&stats.last_snapshot, admin.interval / 1000) {
+        count(&stats.snapshots_limited);
+        return Some(Answer::status(StatusCode::TOO_MANY_REQUESTS));
+    }
+    let streams =
+        request.query.get("streaming").is_none_or(|text| text.eq_ignore_ascii_case("true"));
+    let taken = take_snapshot(running).await;
+    Some(taken.map(|(zxid, file, len)| sent(zxid, streams.then_some(file), len)).unwrap_or_else(
+        |error| {
+            count(&stats.snapshot_errors);
+            tracing::warn!("the snapshot that an operator has asked for cannot be sent: {error}");
+            Answer::error(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
+        },
+    ))
+}
+
+async fn take_snapshot(running: &Running) -> io::Result<(Zxid, File, u64)> {
+    let shared = &running.port.shared;
+    for _ in 0..SNAPSHOT_ATTEMPTS {
+        let exact = wait_until_exact(shared).await?;
+        let (answer, taken) = oneshot::channel();
+        running.disk.push(Job::Snapshot(Box::new(move |snapshot| {
+            // The asker may have gone.
+            let _ = answer.send(snapshot);
+        })));
+        // If the state was replaced meanwhile, the file may hold the fuzzy tree of a SNAP.
+        let taken = taken.await.map_err(io::Error::other)?.filter(|_| shared.state_id() == exact);
+        let Some((zxid, name)) = taken else { continue };
+        let path = running.inspector.config().data.snapshot_dir().join(name);
+        let file = File::open(path)?;
+        let len = file.metadata()?.len();
+        return Ok((zxid, file, len));
+    }
+    Err(io::Error::other(format!(
+        "{SNAPSHOT_ATTEMPTS} snapshots in a row were given up, because this server was \
+         synchronizing or its znodes changed faster than its disk can write them. Try again later"
+    )))
+}
+
+/// Waits until the server has a tree that is exact, and returns the id of that state.
+async fn wait_until_exact(shared: &Shared) -> io::Result<StateId> {
+    let exact = || {
+        let state = shared.state.read();
+        // Zxid -1 is an empty database that has never been synchronized.
+        (state.is_exact() && state.last_zxid() >= Zxid::ZERO).then(|| shared.state_id())
+    };
+    let until = Instant::now() + EXACT_LIMIT;
+    while Instant::now() < until {
+        if let Some(id) = exact() {
+            return Ok(id);
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    Err(io::Error::other(
+        "this server's tree is incomplete until it has synchronized with a leader. Take the \
+         snapshot from a server that serves clients",
+    ))
+}
+
+fn sent(zxid: Zxid, file: Option<File>, len: u64) -> Answer {
+    let mut answer = Answer::status(StatusCode::OK);
+    answer.headers =
+        vec![("last_zxid", format!("{:#x}", zxid.0)), ("snapshot_size", len.to_string())];
+    answer.stream = file.map(|file| Body::new(Pieces::of(file)));
+    answer
+}
+
+/// Pieces, made as fast as they are taken.
+struct Pieces(mpsc::Receiver<io::Result<Bytes>>);
+
+impl Pieces {
+    /// Of a file, read on a thread that may block.
+    fn of(mut file: File) -> Pieces {
+        let (pieces, taken) = mpsc::channel(2);
+        tokio::task::spawn_blocking(move || {
+            loop {
+                let mut piece = Vec::with_capacity(PIECE);
+                let read = (&mut file).take(PIECE as u64).read_to_end(&mut piece);
+                let piece = match read {
+                    Ok(0) => break,
+                    Ok(_) => Ok(Bytes::from(piece)),
+                    Err(error) => Err(error),
+                };
+                let failed = piece.is_err();
+                if pieces.blocking_send(piece).is_err() || failed {
+                    break;
+                }
+            }
+        });
+        Pieces(taken)
+    }
+}
+
+impl hyper::body::Body for Pieces {
+    type Data = Bytes;
+    type Error = io::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        self.0.poll_recv(context).map(|piece| piece.map(|piece| piece.map(Frame::data)))
+    }
+}
+
+/// `GET /commands/record[?seconds=10][&data=true]`: sends what clients ask for meanwhile, as it comes.
+pub(super) fn record(running: &Running, request: Request) -> Option<Answer> {
+    let admin = running.inspector.config().admin.as_ref()?;
+    if let Err(answer) = access::check(running, &request, admin.record) {
+        return Some(answer);
+    }
+    if admin.record == Enabled::Off {
+        return Some(Answer::status(StatusCode::SERVICE_UNAVAILABLE));
+    }
+    let time = match request.query.get("seconds").map(|text| text.parse::<u32>()) {
+        None => RECORDED,
+        Some(Ok(seconds)) => Duration::from_secs(seconds.into()),
+        Some(Err(_)) => {
+            return Some(Answer::error(StatusCode::BAD_REQUEST, "write it as ?seconds=10"));
+        }
+    };
+    let data = request.query.get("data").is_some_and(|text| text.eq_ignore_ascii_case("true"));
+    let Some(recording) = running.port.record(data) else {
+        return Some(Answer::error(StatusCode::CONFLICT, "another recording goes on"));
+    };
+    let (pieces, taken) = mpsc::channel(2);
+    tokio::spawn(async move {
+        let end = Instant::now() + time;
+        let mut ended = false;
+        while !ended {
+            tokio::time::sleep(RECORDED_EVERY.min(time)).await;
+            let (piece, full) = recording.take();
+            ended = full || end <= Instant::now();
+            // Who asked may have gone.
+            if pieces.send(Ok(piece.into())).await.is_err() {
+                break;
+            }
+        }
+    });
+    let mut answer = Answer::status(StatusCode::OK);
+    answer.stream = Some(Body::new(Pieces(taken)));
+    Some(answer)
+}
+
+/// `POST /commands/shed_connections` with `{"percentage": 0-100}` (ZOOKEEPER-5015): so many clients, drawn by lot,
+/// are to connect again, to whichever server they come.
+pub(super) async fn shed_connections(
+    _: &Http,
+    running: &Running,
+    request: Request,
+) -> Option<Answer> {
+    if let Err(answer) = access::check(running, &request, Enabled::Guarded) {
+        return Some(answer);
+    }
+    let bad = |error: &str| Some(Answer::error(StatusCode::BAD_REQUEST, error));
+    let Ok(body) = axum::body::to_bytes(request.body, SMALL).await else {
+        return bad("Invalid JSON or failed to read request body");
+    };
+    let Ok(asked) = serde_json::from_slice::<Value>(&body) else {
+        return bad("Invalid JSON or failed to read request body");
+    };
+    let Some(percentage) = asked.get("percentage") else {
+        return bad("Missing required field: percentage");
+    };
+    let percentage = percentage.as_i64().unwrap_or(0);
+    if !(0..=100).contains(&percentage) {
+        return bad("Percentage must be between 0 and 100");
+    }
+    let mut shed = 0;
+    for client in running.port.clients() {
+        if ((crate::base::random::random() % 100) as i64) < percentage {
+            client.close();
+            client.wake();
+            shed += 1;
+        }
+    }
+    running.port.shared.meters.connections_shed.fetch_add(shed, Ordering::Relaxed);
+    tracing::info!("shed {shed} connections ({percentage}%)");
+    let mut answer = Answer::status(StatusCode::OK);
+    answer.fields.insert("connections_shed".to_owned(), shed.into());
+    answer.fields.insert("percentage_requested".to_owned(), percentage.into());
+    Some(answer)
+}

@@ -1,0 +1,108 @@
+//! JSON as the reference's library writes it: blanks around colons, arrays on one line.
+
+use std::io::{self, Write};
+
+use oxkeeper_files::escape;
+use serde::Serialize;
+use serde_json::ser::{Formatter, Serializer};
+use serde_json::{Map, Value};
+
+use crate::monitor::metrics::{Number, real};
+
+/// The text of an answer.
+pub(super) fn text(fields: &Map<String, Value>) -> String {
+    let mut text = Vec::new();
+    let mut serializer = Serializer::with_formatter(&mut text, Pretty::default());
+    fields.serialize(&mut serializer).expect("text into memory");
+    escape::json(&String::from_utf8(text).expect("JSON is UTF-8")).into_owned()
+}
+
+/// A metric's number. There is no number for NaN.
+pub(super) fn number(value: Number) -> Value {
+    match value {
+        Number::Integer(value) => value.into(),
+        Number::Short(value) => real(value).parse::<f64>().unwrap_or(value).into(),
+        Number::Double(value) if value.is_nan() => "NaN".into(),
+        Number::Double(value) => value.into(),
+    }
+}
+
+#[derive(Default)]
+struct Pretty {
+    depth: usize,
+    /// Has the innermost object anything in it?
+    filled: bool,
+}
+
+impl Pretty {
+    fn line<W: ?Sized + Write>(&self, writer: &mut W) -> io::Result<()> {
+        write!(writer, "\n{:width$}", "", width = 2 * self.depth)
+    }
+}
+
+impl Formatter for Pretty {
+    fn begin_array_value<W: ?Sized + Write>(
+        &mut self,
+        writer: &mut W,
+        first: bool,
+    ) -> io::Result<()> {
+        writer.write_all(if first { b" " } else { b", " })
+    }
+
+    fn end_array<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
+        writer.write_all(b" ]")
+    }
+
+    fn begin_object<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
+        self.depth += 1;
+        self.filled = false;
+        writer.write_all(b"{")
+    }
+
+    fn begin_object_key<W: ?Sized + Write>(
+        &mut self,
+        writer: &mut W,
+        first: bool,
+    ) -> io::Result<()> {
+        if !first {
+            writer.write_all(b",")?;
+        }
+        self.line(writer)
+    }
+
+    fn begin_object_value<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
+        writer.write_all(b" : ")
+    }
+
+    fn end_object_value<W: ?Sized + Write>(&mut self, _: &mut W) -> io::Result<()> {
+        self.filled = true;
+        Ok(())
+    }
+
+    fn end_object<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
+        self.depth -= 1;
+        match self.filled {
+            true => self.line(writer)?,
+            false => writer.write_all(b" ")?,
+        }
+        writer.write_all(b"}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_is_laid_out_as_the_references() {
+        let value = serde_json::json!({
+            "connections": [{ "session_id": 1, "zxids": [1, 2] }], "none": [], "empty": {}, "error": null
+        });
+        let Value::Object(fields) = value else { unreachable!() };
+        assert_eq!(
+            text(&fields),
+            "{\n  \"connections\" : [ {\n    \"session_id\" : 1,\n    \"zxids\" : [ 1, 2 ]\n  } ],\n  \
+             \"none\" : [ ],\n  \"empty\" : { },\n  \"error\" : null\n}"
+        );
+    }
+}

@@ -1,0 +1,619 @@
+//! Shows the running server to the four-letter words.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::mpsc;
+use std::time::Duration;
+
+use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::{OpCode, ServerId, SessionId, Zxid};
+use oxkeeper_replica::activity::Activity;
+use oxkeeper_replica::client::statistics::Lengths;
+use oxkeeper_replica::replica::{LearnerCounts, Restored};
+use oxkeeper_replica::session::SessionTracker;
+use oxkeeper_replica::{Client, NewSessions, Replica, Service};
+use oxkeeper_storage::names;
+use oxkeeper_zab::{LearnerStatus, Phase, SyncCounts, SyncKind, Zab};
+
+use self::identity::Identity;
+use crate::auth::security::Followed;
+use crate::base::clock::Clock;
+use crate::base::mailbox::Mailbox;
+use crate::client::port::{ClientPort, FourLetterCommands};
+use crate::config::ServerConfig;
+use crate::driver::disk::DiskStats;
+use crate::driver::task::{Event, IoHandles};
+use crate::monitor::four_letter::report::Report;
+use crate::monitor::four_letter::{
+    self, Bucket, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Environment, Mode,
+    Observer, Place, ServerView, Sessions, Summary, WatchSummary, Watches, Word,
+};
+use crate::monitor::http::AdminStats;
+use crate::monitor::metrics::Metric;
+use crate::process::logging::connection_line;
+use crate::quorum::peers::Peers;
+use crate::server::new_sessions;
+
+mod identity;
+mod metrics;
+
+/// How long a busy replica may take to answer before the server counts as not serving.
+const REPLICA_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Bytes of an answer that count as one packet sent.
+const PIECE: usize = 8192;
+
+/// Answers four-letter words of one server.
+pub struct Inspector {
+    config: ServerConfig,
+    mailbox: Arc<Mailbox<Event>>,
+    disk: Arc<DiskStats>,
+    clock: Clock,
+    certificates: Vec<Arc<Followed>>,
+    admin: Arc<AdminStats>,
+    /// Told and set by operators; there is nothing here that it would trace.
+    trace_mask: AtomicI64,
+}
+
+/// What only the replica knows.
+#[derive(Default)]
+struct Role {
+    /// The replica has answered.
+    known: bool,
+    service: Service,
+    mode: Option<&'static str>,
+    peer_state: Option<String>,
+    observer_master: Option<ServerId>,
+    proposal_sizes: Lengths,
+    /// Monotonic deadlines and sessions.
+    buckets: Vec<(u64, Vec<SessionId>)>,
+    /// The same of sessions that only this server knows.
+    local_buckets: Vec<(u64, Vec<SessionId>)>,
+    local_sessions: usize,
+    learners: LearnerCounts,
+    pending_syncs: usize,
+    diffs: u64,
+    snaps: u64,
+    elections: u64,
+    refused_newer_histories: u64,
+    /// Acknowledged transactions are gone: no vote until a leader has brought this member up to date.
+    lost_tail: bool,
+    identity: Identity,
+    /// This member leads or follows a quorum.
+    in_quorum: bool,
+    /// Who belongs to the ensemble.
+    members: Option<Arc<EnsembleConfig>>,
+    leader: Option<ServerId>,
+    phase: &'static str,
+    /// Observers that learn from this server.
+    observers: Vec<Observer>,
+    /// Buffers that wait for each learner.
+    queues: Vec<(ServerId, usize)>,
+    /// Bytes in the fullest queue of proposals, and in that to a learner; how many each may hold.
+    proposal_queue: (usize, usize),
+    learner_queue: (usize, usize),
+    /// Proposals that each follower of this leader has still to acknowledge.
+    lags: Vec<(ServerId, u64)>,
+    /// Learners that are being brought up to date now.
+    syncing: SyncCounts,
+}
+
+impl Inspector {
+    /// For a server with this configuration.
+    pub fn new(
+        mut config: ServerConfig,
+        mailbox: Arc<Mailbox<Event>>,
+        disk: Arc<DiskStats>,
+        clock: Clock,
+        certificates: Vec<Arc<Followed>>,
+        admin: Arc<AdminStats>,
+    ) -> Inspector {
+        config.words = config.words.with_read_only_mode(config.rules.read_only_mode);
+        let trace_mask = AtomicI64::new(four_letter::DEFAULT_TRACE_MASK);
+        Inspector { config, mailbox, disk, clock, certificates, admin, trace_mask }
+    }
+
+    /// Asks the replica task. It is busy at worst; without an answer the server is not serving.
+    fn role(&self) -> Role {
+        tokio::task::block_in_place(|| self.ask(REPLICA_TIMEOUT, look).unwrap_or_default())
+    }
+
+    /// Blocks for at most `timeout`, unless another thread is stuck while it owns the replica.
+    fn ask<T: Send + 'static>(
+        &self,
+        timeout: Duration,
+        look: impl FnOnce(&Replica, &IoHandles) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (answer, asked) = mpsc::channel();
+        self.mailbox.push(Event::Query(Box::new(move |replica, io| {
+            // The asker may have given up.
+            let _ = answer.send(look(replica, io));
+        })));
+        asked.recv_timeout(timeout).ok()
+    }
+
+    /// The role in which clients are served, or why they are not; `None`: the replica is busy. Blocks.
+    pub fn readiness(
+        &self,
+        port: &ClientPort,
+        timeout: Duration,
+    ) -> Option<Result<&'static str, String>> {
+        let look = |replica: &Replica, _: &IoHandles| {
+            let identity = replica.zab().map(Identity::of).unwrap_or_default();
+            (replica.is_serving(), replica.mode_name(), peer_state(replica), identity)
+        };
+        let (serving, mode, peer_state, identity) = self.ask(timeout, look)?;
+        let state = peer_state.unwrap_or_default();
+        Some(match (serving, mode) {
+            (true, Some(mode)) if port.shared.service() == Service::Full => Ok(mode),
+            (true, _) => Err("this leader does not serve clients (leaderServes=no)".to_owned()),
+            (false, None) => Err(identity
+                .why_not_ready()
+                .unwrap_or_else(|| format!("no quorum yet, looking for a leader ({state})"))),
+            (false, Some(_)) => Err(format!("not synchronized with a quorum yet ({state})")),
+        })
+    }
+
+    /// Every metric of the registry; without those of the role if the replica is busy. Blocks.
+    pub fn gather(&self, port: &ClientPort, timeout: Duration) -> Vec<Metric> {
+        let role = self.ask(timeout, look_without_sessions);
+        View { inspector: self, port, role: role.unwrap_or_default() }.metrics()
+    }
+
+    /// Lets `look` see the server as it is now. Blocks; a replica that does not answer is not serving.
+    pub fn show<T>(
+        &self,
+        port: &ClientPort,
+        timeout: Duration,
+        look_at: impl FnOnce(&dyn ServerView) -> T,
+    ) -> T {
+        let role = self.ask(timeout, look).unwrap_or_default();
+        look_at(&View { inspector: self, port, role })
+    }
+
+    /// How the last restore went. Blocks; nothing is known of a busy replica.
+    pub fn restored(&self) -> Option<Restored> {
+        self.ask(REPLICA_TIMEOUT, |replica, _| replica.restored())
+    }
+
+    /// The server's configuration, as it was at the start.
+    pub fn config(&self) -> &ServerConfig {
+        &self.config
+    }
+
+    /// Moves the windows of all summaries on.
+    pub fn rotate(&self, port: &ClientPort) {
+        port.shared.activity.rotate();
+        port.shared.meters.rotate();
+        self.disk.summaries().iter().for_each(|(_, summary)| summary.rotate());
+    }
+
+    /// How long the current role has been serving, in ms.
+    fn uptime_ms(&self, port: &ClientPort) -> u64 {
+        self.clock.mono_ms().saturating_sub(port.shared.serving_since_ms())
+    }
+}
+
+impl FourLetterCommands for Inspector {
+    fn extra(&self, word: [u8; 4]) -> Option<usize> {
+        match Word::from_bytes(word)? {
+            // A refusal waits for nothing.
+            Word::Stmk if self.config.words.allows(Word::Stmk) => Some(8),
+            _ => Some(0),
+        }
+    }
+
+    fn answer(&self, word: [u8; 4], extra: &[u8], peer: SocketAddr, port: &ClientPort) -> Vec<u8> {
+        let Some(word) = Word::from_bytes(word) else { return Vec::new() };
+        port.shared.stats.received.fetch_add(1, Ordering::Relaxed);
+        let mask = extra.first_chunk::<8>().map(|mask| i64::from_be_bytes(*mask));
+        let allowed = self.config.words.allows(word);
+        if allowed {
+            connection_line!("Processing {} command from /{peer}", word.name());
+        }
+        // What has nothing to do with the role is answered even if the replica is stuck.
+        let asks = allowed && !matches!(word, Word::Ruok | Word::Envi | Word::Gtmk | Word::Stmk);
+        let role = if asks { self.role() } else { Role::default() };
+        let view = View { inspector: self, port, role };
+        let text = four_letter::answer(word, mask, &self.config.words, &view).unwrap_or_default();
+        // The reference sends, and counts, a text in pieces.
+        let pieces = text.len().div_ceil(PIECE) as u64;
+        port.shared.stats.sent.fetch_add(pieces, Ordering::Relaxed);
+        text.into_bytes()
+    }
+}
+
+/// `<state> - <phase>[ - <diff|snap|trunc>]` of a member of an ensemble.
+fn peer_state(replica: &Replica) -> Option<String> {
+    let zab = replica.zab()?;
+    let state = match replica.mode_name() {
+        Some("leader") => "leading",
+        Some("follower") => "following",
+        Some("observer") => "observing",
+        _ => "looking",
+    };
+    let phase = phase_name(zab.phase());
+    let sync = match zab.last_sync_kind().filter(|_| zab.phase() == Phase::Synchronization) {
+        Some(SyncKind::Diff) => " - diff",
+        Some(SyncKind::Snap) => " - snap",
+        Some(SyncKind::Trunc) => " - trunc",
+        None => "",
+    };
+    Some(format!("{state} - {phase}{sync}"))
+}
+
+fn phase_name(phase: Phase) -> &'static str {
+    match phase {
+        Phase::Election => "election",
+        Phase::Discovery => "discovery",
+        Phase::Synchronization => "synchronization",
+        Phase::Broadcast => "broadcast",
+    }
+}
+
+fn look(replica: &Replica, io: &IoHandles) -> Role {
+    let buckets = |tracker: &SessionTracker| {
+        let buckets = tracker.buckets();
+        buckets.map(|(at_ms, sessions)| (at_ms, sessions.iter().copied().collect())).collect()
+    };
+    Role {
+        buckets: buckets(replica.tracker()),
+        local_buckets: buckets(replica.local_sessions()),
+        ..look_without_sessions(replica, io)
+    }
+}
+
+fn look_without_sessions(replica: &Replica, io: &IoHandles) -> Role {
+    let zab = replica.zab();
+    let listener = io.peers.as_ref().and_then(Peers::listener);
+    let learners = zab
+        .into_iter()
+        .flat_map(Zab::learners)
+        .filter_map(|learner| Some((learner, listener?.connection(learner.link)?)));
+    let (mut observers, mut queues, mut learner_queue) = (Vec::new(), Vec::new(), (0, 0));
+    for (LearnerStatus { server, observer, up_to_date, .. }, connection) in learners {
+        let traffic = &connection.traffic;
+        queues.push((server, traffic.queued));
+        learner_queue = learner_queue.max((traffic.queued_bytes, traffic.limit_bytes));
+        if observer && up_to_date {
+            observers.push(Observer { server, connection });
+        }
+    }
+    Role {
+        known: true,
+        service: replica.service(),
+        mode: replica.mode_name(),
+        peer_state: peer_state(replica),
+        observer_master: zab.and_then(|zab| zab.observer_master()),
+        proposal_sizes: replica.proposal_sizes(),
+        buckets: Vec::new(),
+        local_buckets: Vec::new(),
+        local_sessions: replica.local_sessions().len(),
+        learners: replica.learner_counts(),
+        pending_syncs: replica.pending_syncs(),
+        diffs: zab.map_or(0, |zab| zab.sync_counts().diff),
+        snaps: zab.map_or(0, |zab| zab.sync_counts().snap),
+        elections: zab.map_or(0, |zab| zab.elections()),
+        refused_newer_histories: zab.map_or(0, |zab| zab.refused_newer_histories()),
+        lost_tail: zab.is_some_and(|zab| zab.lost_tail().is_some()),
+        identity: zab.map(Identity::of).unwrap_or_default(),
+        in_quorum: zab.is_some_and(Zab::serving),
+        members: zab.map(|zab| zab.members().committed().clone()),
+        leader: zab.and_then(Zab::leader),
+        phase: zab.map_or("", |zab| phase_name(zab.phase())),
+        observers,
+        queues,
+        proposal_queue: zab.map_or((0, 0), |zab| (zab.queued_bytes(), zab.queue_limit())),
+        learner_queue,
+        lags: zab.map(Zab::lags).unwrap_or_default(),
+        syncing: zab.map(Zab::syncing).unwrap_or_default(),
+    }
+}
+
+/// The server at the moment a word is answered.
+struct View<'a> {
+    inspector: &'a Inspector,
+    port: &'a ClientPort,
+    role: Role,
+}
+
+fn load(counter: &AtomicU64) -> u64 {
+    counter.load(Ordering::Relaxed)
+}
+
+impl View<'_> {
+    fn mode(&self) -> Mode {
+        if self.role.service == Service::ReadOnly {
+            return Mode::ReadOnly;
+        }
+        match self.role.mode {
+            Some("leader") => Mode::Leader,
+            Some("follower") => Mode::Follower,
+            Some("observer") => Mode::Observer,
+            _ => Mode::Standalone,
+        }
+    }
+
+    fn connection(&self, client: &Arc<Client>, wall_offset_ms: i64) -> Connection {
+        let stats = client.stats();
+        let session = client.session();
+        Connection {
+            remote: client.peer,
+            secure: false,
+            interest: u8::from(session != 0),
+            queued: client.queued() as u64,
+            received: stats.received,
+            sent: stats.sent,
+            session: (session != 0).then(|| ConnectionSession {
+                id: session,
+                last_operation: op_name(stats.last_op),
+                established_ms: wall_offset_ms + stats.established_ms as i64,
+                timeout_ms: client.timeout_ms(),
+                last_cxid: stats.last_cxid.into(),
+                last_zxid: Zxid(stats.last_zxid),
+                last_response_ms: stats.last_response_ms,
+                latency: stats.latency,
+                read: (stats.reads, stats.read_bytes),
+                written: (stats.writes, stats.written_bytes),
+                watches: 0,
+            }),
+        }
+    }
+
+    /// The members in force; as the files had them if the replica is busy.
+    fn members(&self) -> Option<Arc<EnsembleConfig>> {
+        let at_start = self.inspector.config.quorum.as_ref();
+        let at_start = || at_start.map(|quorum| quorum.members.committed().clone());
+        self.role.members.clone().or_else(at_start)
+    }
+
+    fn sessions_of_connections(&self) -> std::collections::BTreeMap<u64, SessionId> {
+        self.port.clients().iter().map(|client| (client.id, client.session())).collect()
+    }
+}
+
+impl ServerView for View<'_> {
+    fn serving(&self) -> bool {
+        self.role.service != Service::None && self.port.shared.service() != Service::None
+    }
+
+    fn summary(&self) -> Summary {
+        let shared = &self.port.shared;
+        let stats = &shared.stats;
+        let (answered, sum) = (load(&stats.answered), load(&stats.latency_sum_ms));
+        let min = load(&stats.latency_min_ms);
+        let mode = self.mode();
+        let state = shared.state.read();
+        Summary {
+            version: self.inspector.config().compat.version,
+            latency_min_ms: if min == u64::MAX { 0 } else { min },
+            latency_avg_ms: if answered == 0 { 0.0 } else { sum as f64 / answered as f64 },
+            latency_max_ms: load(&stats.latency_max_ms),
+            received: load(&stats.received),
+            sent: load(&stats.sent),
+            connections: self.port.len(),
+            outstanding: shared.outstanding() as u64,
+            zxid: state.last_zxid(),
+            mode,
+            // The reference keeps the root under two names.
+            node_count: state.tree.len() as u64 + 1,
+            proposal_sizes: (mode == Mode::Leader).then_some(self.role.proposal_sizes),
+            peer_state: self.role.peer_state.clone(),
+            observer_master: self.role.observer_master,
+        }
+    }
+
+    fn environment(&self) -> Environment {
+        Environment::gather(self.inspector.config().compat)
+    }
+
+    fn connections(&self) -> Vec<Connection> {
+        let now = self.inspector.clock.now();
+        let offset_ms = now.wall_ms - now.mono_ms as i64;
+        let (secure, watches) = (self.port.secure(), self.port.shared.watches.lock().counts());
+        let connection = |client: &Arc<Client>| {
+            let mut connection = self.connection(client, offset_ms);
+            connection.secure = secure.contains(&client.id);
+            if let Some(session) = &mut connection.session {
+                session.watches = watches.get(&client.id).copied().unwrap_or_default();
+            }
+            connection
+        };
+        self.port.clients().iter().map(connection).collect()
+    }
+
+    fn conf(&self) -> Conf<'_> {
+        let config = &self.inspector.config;
+        Conf { config, sizes: self.directory_sizes(), member: self.members() }
+    }
+
+    fn metrics(&self) -> Vec<Metric> {
+        self.gather_metrics()
+    }
+
+    fn report(&self) -> Option<Report> {
+        tokio::task::block_in_place(|| self.gather_report())
+    }
+
+    fn place(&self) -> Option<Place> {
+        let me = self.inspector.config.quorum.as_ref()?.me;
+        Some(Place { me, leader: self.role.leader, phase: self.role.phase })
+    }
+
+    fn observers(&self) -> Vec<Observer> {
+        self.role.observers.clone()
+    }
+
+    fn reset_observer_statistics(&self) {
+        self.inspector.mailbox.push(Event::Query(Box::new(|_, io| {
+            if let Some(listener) = io.peers.as_ref().and_then(Peers::listener) {
+                listener.reset_traffic();
+            }
+        })));
+    }
+
+    fn last_snapshot(&self) -> Option<(Zxid, i64)> {
+        let entries = std::fs::read_dir(self.inspector.config.data.snapshot_dir()).ok()?;
+        let snapshots = entries.flatten().filter_map(|entry| {
+            let zxid = names::snapshot_zxid(&entry.file_name().to_string_lossy())?;
+            let written = entry.metadata().and_then(|metadata| metadata.modified()).ok()?;
+            let since = written.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+            Some((zxid, since.as_secs() as i64))
+        });
+        snapshots.max()
+    }
+
+    fn uptime_ms(&self) -> u64 {
+        self.inspector.uptime_ms(self.port)
+    }
+
+    fn activity(&self) -> Option<&Activity> {
+        Some(&self.port.shared.activity)
+    }
+
+    fn digests(&self) -> Vec<(Zxid, u64)> {
+        self.port.shared.state.read().past_digests().collect()
+    }
+
+    fn prometheus(&self) -> bool {
+        self.inspector.config.prometheus.is_some()
+    }
+
+    fn dump(&self) -> Dump {
+        let state = self.port.shared.state.read();
+        let now = self.inspector.clock.now();
+        let wall_ms = |at_ms: u64| now.wall_ms + at_ms as i64 - now.mono_ms as i64;
+        let expiring = |buckets: &[(u64, Vec<SessionId>)]| {
+            let bucket = |(at_ms, entries): &(u64, Vec<SessionId>)| Bucket {
+                expires_ms: wall_ms(*at_ms),
+                entries: entries.clone(),
+            };
+            buckets.iter().map(bucket).collect()
+        };
+        let makes_local = new_sessions(&self.inspector.config) != NewSessions::Global;
+        let local = makes_local.then(|| expiring(&self.role.local_buckets));
+        let sessions = match self.mode() {
+            Mode::Leader | Mode::Standalone => Sessions::Expiring(expiring(&self.role.buckets)),
+            _ => Sessions::Known(state.sessions().collect()),
+        };
+        let owners: Vec<_> = state.sessions_with_ephemerals().map(|(session, _)| session).collect();
+        let ephemerals = owners
+            .into_iter()
+            .map(|session| (session, state.ephemerals(session).collect()))
+            .collect();
+        let connections = self
+            .port
+            .clients()
+            .iter()
+            .map(|client| Bucket {
+                expires_ms: wall_ms(client.heard_ms() + client.timeout_ms().max(0) as u64),
+                entries: vec![(client.peer, client.session())],
+            })
+            .collect();
+        Dump { local, sessions, ephemerals, connections }
+    }
+
+    fn watches(&self) -> Watches {
+        let sessions = self.sessions_of_connections();
+        let session = |watcher: &u64| sessions.get(watcher).copied().unwrap_or_default();
+        let watches = self.port.shared.watches.lock();
+        let owned = |paths: Vec<&str>| paths.into_iter().map(str::to_owned).collect();
+        Watches {
+            by_session: watches
+                .by_watcher()
+                .into_iter()
+                .map(|(watcher, paths)| (session(&watcher), owned(paths)))
+                .collect(),
+            by_path: watches
+                .by_path()
+                .into_iter()
+                .map(|(path, watchers)| (path.to_owned(), watchers.iter().map(session).collect()))
+                .collect(),
+        }
+    }
+
+    fn watch_summary(&self) -> WatchSummary {
+        let summary = self.port.shared.watches.lock().summary();
+        WatchSummary {
+            connections: summary.connections,
+            paths: summary.paths,
+            total: summary.total,
+        }
+    }
+
+    fn directory_sizes(&self) -> DirectorySizes {
+        let config = &self.inspector.config.data;
+        DirectorySizes {
+            data: files_size(&config.snapshot_dir(), 0),
+            log: files_size(&config.txn_log_dir(), 0),
+        }
+    }
+
+    fn trace_mask(&self) -> i64 {
+        self.inspector.trace_mask.load(Ordering::Relaxed)
+    }
+
+    fn set_trace_mask(&self, mask: i64) {
+        self.inspector.trace_mask.store(mask, Ordering::Relaxed);
+    }
+
+    fn reset_server_statistics(&self) {
+        self.port.shared.stats.reset();
+        // Whoever scrapes counters relies on their going on.
+        if !self.prometheus() {
+            self.port.shared.meters.reset();
+            self.port.shared.activity.reset();
+            self.inspector.disk.reset();
+        }
+    }
+
+    fn reset_connection_statistics(&self) {
+        self.port.clients().iter().for_each(|client| client.reset_stats());
+    }
+}
+
+/// Name of an operation in `cons`.
+fn op_name(op: i32) -> &'static str {
+    OpCode::from_code(op).map_or("NA", OpCode::short_name)
+}
+
+/// Deepest directory below a data directory that is counted.
+const MAX_DEPTH: u32 = 8;
+
+/// Bytes of all files in a directory and below that the reference would have, too: it has no log before
+/// there is a transaction for it.
+fn files_size(directory: &Path, depth: u32) -> u64 {
+    let Ok(entries) = std::fs::read_dir(directory) else { return 0 };
+    let size = |entry: std::fs::DirEntry| {
+        let Ok(metadata) = entry.path().metadata() else { return 0 };
+        match metadata.is_dir() {
+            true if depth < MAX_DEPTH => files_size(&entry.path(), depth + 1),
+            true => 0,
+            false => metadata.len(),
+        }
+    };
+    let common = |entry: &std::fs::DirEntry| {
+        oxkeeper_storage::names::is_common(&entry.file_name().to_string_lossy())
+    };
+    entries.flatten().filter(common).map(size).sum()
+}
+
+/// File descriptors of this process.
+pub(crate) struct Descriptors {
+    /// Open ones.
+    pub open: u64,
+    /// So many it may have.
+    pub limit: u64,
+}
+
+impl Descriptors {
+    /// As they are now.
+    pub fn look() -> Descriptors {
+        use rustix::process::{Resource, getrlimit};
+        let open = std::fs::read_dir("/proc/self/fd").map_or(0, |entries| entries.count() as u64);
+        let limit = getrlimit(Resource::Nofile).current.unwrap_or(i64::MAX as u64);
+        Descriptors { open, limit }
+    }
+}

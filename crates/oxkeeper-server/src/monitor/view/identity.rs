@@ -1,0 +1,129 @@
+//! Shows which ensemble a member belongs to, which members it refuses, and what it has set aside.
+
+use oxkeeper_proto::{ServerId, Zxid};
+use oxkeeper_storage::set_aside;
+use oxkeeper_zab::Zab;
+
+use super::View;
+use crate::monitor::four_letter::ServerView;
+use crate::monitor::four_letter::report::{DigestMismatches, ForeignMember, Report, SetAside};
+
+/// The ensemble identity of a member, copied from the replica task.
+#[derive(Default)]
+pub(super) struct Identity {
+    ensemble_id: Option<String>,
+    pub foreign_members: Vec<ForeignMember>,
+    pub recovering: bool,
+    refused_without_id: Vec<ServerId>,
+    overruled: bool,
+}
+
+impl Identity {
+    pub fn of(zab: &Zab) -> Identity {
+        let foreign = zab.foreign_members().into_iter();
+        Identity {
+            ensemble_id: zab.ensemble_id().map(|id| id.to_string()),
+            foreign_members: foreign
+                .map(|(server_id, id)| ForeignMember { server_id, ensemble_id: id.to_string() })
+                .collect(),
+            recovering: zab.is_recovering(),
+            refused_without_id: zab.refused_without_id(),
+            overruled: zab.is_overruled(),
+        }
+    }
+
+    /// Why a member that does not serve is not ready, if the reason is its identity. One line.
+    pub fn why_not_ready(&self) -> Option<String> {
+        if let Some(leader) = self.refused_without_id.first() {
+            return Some(format!(
+                "recovering, but server {leader} leads an ensemble without an id, which cannot be \
+                 overruled; see `oxkeeper status`"
+            ));
+        }
+        if self.overruled {
+            let text = "a recovery has overruled this member's data, waiting for the leader's";
+            return Some(text.to_owned());
+        }
+        if self.recovering {
+            let text = "recovering the ensemble from this member's data, waiting for a majority";
+            return Some(text.to_owned());
+        }
+        let other = &self.foreign_members.first()?.ensemble_id;
+        let of_other = self.foreign_members.iter().filter(|member| member.ensemble_id == *other);
+        let ids: Vec<ServerId> = of_other.map(|member| member.server_id).collect();
+        let own = self.ensemble_id.as_deref().unwrap_or("without an id");
+        Some(format!(
+            "this member's data belongs to ensemble {own}, and it refuses servers {ids:?} of \
+             another ensemble ({other}); see `oxkeeper status` and `oxkeeper recover --help`"
+        ))
+    }
+}
+
+impl View<'_> {
+    /// The answer to `oxst`; `None` if the replica task is too busy to be asked.
+    pub(super) fn gather_report(&self) -> Option<Report> {
+        if !self.role.known {
+            return None;
+        }
+        let set_aside = self.set_aside();
+        let me = self.inspector.config.quorum.as_ref().map(|quorum| quorum.me);
+        let identity = &self.role.identity;
+        let state = self.port.shared.state.read();
+        let mismatches = state.first_digest_mismatch().zip(state.last_digest_mismatch());
+        Some(Report {
+            server_id: me,
+            mode: self.serving().then(|| self.mode().name()),
+            in_quorum: self.role.in_quorum,
+            phase: me.map(|_| self.role.phase),
+            zxid: (state.last_zxid() > Zxid::ZERO).then(|| state.last_zxid().to_string()),
+            // As in `srvr`, the root counts twice.
+            znodes: state.tree.len() as u64 + 1,
+            ensemble_id: identity.ensemble_id.clone(),
+            foreign_members: identity.foreign_members.clone(),
+            recovering: identity.recovering,
+            refused_without_id: identity.refused_without_id.clone(),
+            overruled: identity.overruled,
+            lost_tail: self.role.lost_tail,
+            digest_mismatches: mismatches.map(|(first, last)| DigestMismatches {
+                count: state.digest_mismatches(),
+                first_zxid: first.zxid.to_string(),
+                last_zxid: last.zxid.to_string(),
+            }),
+            set_aside,
+        })
+    }
+
+    /// Histories that were replaced and kept. Reads small files in the data directories.
+    pub(super) fn set_aside(&self) -> Vec<SetAside> {
+        let data = &self.inspector.config.data;
+        let entries = set_aside::list_in(&data.data_dir, &data.log_dir).unwrap_or_else(|error| {
+            tracing::debug!("cannot list the histories that were set aside: {error}");
+            Vec::new()
+        });
+        let describe = |entry: &set_aside::Entry| SetAside {
+            number: entry.number,
+            needs_attention: entry.needs_attention(),
+            reason: entry.reason(),
+            zxid: entry.last.to_string(),
+            bytes: entry.bytes,
+        };
+        entries.iter().map(describe).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn readiness_names_both_ensembles_and_the_refused_members() {
+        let foreign = |server_id| ForeignMember { server_id, ensemble_id: "bb".to_owned() };
+        let mut identity = Identity { ensemble_id: Some("aa".to_owned()), ..Identity::default() };
+        assert_eq!(identity.why_not_ready(), None);
+        identity.foreign_members = vec![foreign(2), foreign(3)];
+        let why = identity.why_not_ready().unwrap();
+        assert!(why.contains("ensemble aa") && why.contains("[2, 3] of another ensemble (bb)"));
+        identity.recovering = true;
+        assert!(identity.why_not_ready().unwrap().starts_with("recovering"));
+    }
+}

@@ -1,0 +1,268 @@
+//! Gathers the metrics of a running server.
+//!
+//! Source: `docs/spec/operations.md` 4.4.
+
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+
+use oxkeeper_replica::Service;
+use oxkeeper_replica::client::statistics::Lengths;
+use oxkeeper_replica::replica::{LearnerCounts, slow_readers};
+use oxkeeper_replica::summary::Distribution;
+
+use super::{Descriptors, View, load};
+use crate::auth::security;
+use crate::monitor::four_letter::{Mode, ServerView, Summary};
+use crate::monitor::metrics::{Metric, MetricValue, still};
+
+/// Summaries that the reference shows with further quantiles.
+fn is_advanced(name: &str) -> bool {
+    name.ends_with("latency") || name.ends_with("_ms")
+}
+
+impl View<'_> {
+    pub(super) fn gather_metrics(&self) -> Vec<Metric> {
+        let summary = self.summary();
+        let mut metrics = Vec::with_capacity(256);
+        self.common(&summary, &mut metrics);
+        self.memory(&mut metrics);
+        self.of_role(&summary, &mut metrics);
+        self.counters(&mut metrics);
+        self.summaries(&mut metrics);
+        self.by_namespace(&mut metrics);
+        self.histograms(&mut metrics);
+        metrics.extend(still());
+        metrics
+    }
+
+    /// Gauges that every server has.
+    fn common(&self, summary: &Summary, metrics: &mut Vec<Metric>) {
+        let state = self.port.shared.state.read();
+        let stats = &self.port.shared.stats;
+        let size = |size: &AtomicI64| size.load(Ordering::Relaxed);
+        let entries = &self.port.entries;
+        let entered = |count: &AtomicU64| count.load(Ordering::Relaxed) as i64;
+        // The reference counts them only where clients can come over TLS.
+        let in_the_open = |count| match self.inspector.certificates.is_empty() {
+            true => 0,
+            false => entered(count),
+        };
+        let watches = self.port.shared.watches.lock().watch_count();
+        let Descriptors { open, limit } = Descriptors::look();
+        metrics.push(Metric::new("avg_latency", MetricValue::Real(summary.latency_avg_ms)));
+        for (name, value) in [
+            ("max_latency", summary.latency_max_ms),
+            ("min_latency", summary.latency_min_ms),
+            ("packets_received", summary.received),
+            ("packets_sent", summary.sent),
+            ("num_alive_connections", summary.connections as u64),
+            ("outstanding_requests", summary.outstanding),
+            ("znode_count", summary.node_count),
+            ("watch_count", watches as u64),
+            ("ephemerals_count", state.ephemerals_count() as u64),
+            ("approximate_data_size", state.approximate_data_size()),
+            ("global_sessions", state.sessions().len() as u64),
+            ("local_sessions", self.role.local_sessions as u64),
+            ("open_file_descriptor_count", open),
+            ("max_file_descriptor_count", limit),
+        ] {
+            metrics.push(Metric::integer(name, value as i64));
+        }
+        if self.serving() {
+            let uptime_ms = self.inspector.uptime_ms(self.port) as i64;
+            metrics.push(Metric::integer("uptime", uptime_ms));
+        }
+        for (name, value) in [
+            ("last_client_response_size", size(&stats.response_last)),
+            ("min_client_response_size", size(&stats.response_min)),
+            ("max_client_response_size", size(&stats.response_max)),
+            ("auth_failed_count", entered(&entries.unproven)),
+            ("outstanding_tls_handshake", entered(&entries.shaking_hands)),
+            ("non_mtls_local_conn_count", in_the_open(&entries.plain_local)),
+            ("non_mtls_remote_conn_count", in_the_open(&entries.plain_remote)),
+        ] {
+            metrics.push(Metric::integer(name, value));
+        }
+        let certificates = security::metrics(&self.inspector.certificates);
+        metrics.extend(certificates.iter().map(|(name, value)| Metric::integer(name, *value)));
+        // Tokens of the connection throttle run out all at once, not by chance.
+        metrics.push(Metric::new("connection_drop_probability", MetricValue::Real(0.0)));
+    }
+
+    /// Memory by part, and the queues that have a bound.
+    fn memory(&self, metrics: &mut Vec<Metric>) {
+        // Clients are locked while they are served, and want the state then: never one within the other.
+        let clients = self.port.clients();
+        let client_memory = clients.iter().map(|client| client.memory()).sum();
+        let unread = (slow_readers::unread(clients.iter()), slow_readers::LIMIT);
+        let watches = self.port.shared.watches.lock().memory();
+        let state = self.port.shared.state.read();
+        for (part, bytes) in [
+            ("clients", client_memory),
+            ("sessions", state.session_memory()),
+            ("tree", state.tree.memory()),
+            ("watches", watches),
+        ] {
+            metrics.push(Metric::integer("memory_bytes", bytes as i64).of(part));
+        }
+        let queues = [
+            ("clients", unread),
+            ("learner", self.role.learner_queue),
+            ("proposals", self.role.proposal_queue),
+        ];
+        for (queue, (bytes, limit)) in queues.into_iter().filter(|(_, (_, limit))| *limit > 0) {
+            metrics.push(Metric::integer("queue_bytes", bytes as i64).of(queue));
+            metrics.push(Metric::integer("queue_limit_bytes", limit as i64).of(queue));
+        }
+    }
+
+    /// Gauges of members and of their roles.
+    fn of_role(&self, summary: &Summary, metrics: &mut Vec<Metric>) {
+        let mut push = |name, value| metrics.push(Metric::integer(name, value));
+        if let Some(members) = self.members() {
+            push("quorum_size", members.voters().count() as i64);
+            push("lost_tail", i64::from(self.role.lost_tail));
+            push("foreign_members", self.role.identity.foreign_members.len() as i64);
+            push("recovering", i64::from(self.role.identity.recovering));
+            let set_aside = self.set_aside();
+            let important = set_aside.iter().filter(|history| history.needs_attention);
+            push("set_aside_histories", important.count() as i64);
+            push("set_aside_bytes", set_aside.iter().map(|history| history.bytes as i64).sum());
+        }
+        let quorum = self.inspector.config.quorum.as_ref();
+        let serves_observers = quorum.is_some_and(|quorum| quorum.observers.master_port.is_some());
+        if summary.mode == Mode::Follower && (serves_observers || self.prometheus()) {
+            push("synced_observers", self.role.learners.observers as i64);
+        }
+        // A role shows itself from its start to its end.
+        let serving = self.role.service == Service::Full;
+        let Some(Lengths { last, min, max }) = summary.proposal_sizes.filter(|_| serving) else {
+            return;
+        };
+        let LearnerCounts { learners, followers, observers, strangers } = self.role.learners;
+        push("learners", learners as i64);
+        push("synced_followers", followers as i64);
+        push("synced_observers", observers as i64);
+        push("synced_non_voting_followers", strangers as i64);
+        push("pending_syncs", self.role.pending_syncs as i64);
+        push("leader_uptime", self.inspector.uptime_ms(self.port) as i64);
+        push("last_proposal_size", last);
+        push("min_proposal_size", min);
+        push("max_proposal_size", max);
+        for (server, lag) in &self.role.lags {
+            metrics.push(Metric::integer("learner_lag", *lag as i64).of(server));
+        }
+    }
+
+    /// What is only ever counted.
+    fn counters(&self, metrics: &mut Vec<Metric>) {
+        let shared = &self.port.shared;
+        let disk = &self.inspector.disk;
+        let mut push = |name, value| metrics.push(Metric::counter(name, value));
+        let (mut commits, mut operations) = (0, 0);
+        for (name, value) in shared.meters.counters() {
+            if matches!(name, "commit_count" | "learner_commit_received_count") {
+                commits += value;
+            }
+            push(name, value);
+        }
+        push("request_commit_queued", commits);
+        push("digest_mismatches_count", shared.state.read().digest_mismatches());
+        push("fsync_threshold_exceed_count", load(&disk.slow_syncs));
+        push("sync_processor_request_queued", load(&disk.sync_processor_request_queued));
+        push("watch_bytes", load(&shared.stats.notification_bytes));
+        for (name, value) in self.inspector.admin.counters() {
+            push(name, value);
+        }
+        for (name, value) in shared.activity.operations() {
+            operations += value;
+            push(name, value);
+        }
+        push("op_count_total", operations);
+        // Without an answer it is better not to say than to let a counter fall.
+        if self.role.known {
+            push("diff_count", self.role.diffs);
+            push("looking_count", self.role.elections);
+            push("refused_newer_histories", self.role.refused_newer_histories);
+            push("snap_count", self.role.snaps);
+        }
+    }
+
+    fn summaries(&self, metrics: &mut Vec<Metric>) {
+        let meters = &self.port.shared.meters;
+        let disk = &self.inspector.disk;
+        let others = [
+            // A proposal is committed by the acknowledgement that completes its quorum.
+            ("quorum_ack_latency", &meters.proposal_latency),
+            ("sync_processor_queue_flush_time_ms", &disk.fsynctime),
+            ("restore_time", &self.inspector.admin.restore_time),
+        ];
+        let mut push = |name, value: Distribution, label: Option<i64>| {
+            let value = match is_advanced(name) {
+                true => MetricValue::Advanced(value),
+                false => MetricValue::Basic(value),
+            };
+            let label = label.map(|server| server.to_string());
+            metrics.push(Metric { label, ..Metric::new(name, value) });
+        };
+        for (name, summary) in meters.summaries().chain(disk.summaries()).chain(others) {
+            push(name, summary.read(), None);
+        }
+        let syncing = self.role.syncing;
+        push("inflight_diff_count", once(syncing.diff + syncing.trunc), None);
+        push("inflight_snap_count", once(syncing.snap), None);
+        for (server, summary) in meters.ack_latency.read().iter() {
+            push("ack_latency", summary.read(), Some(*server));
+        }
+        for (server, queued) in &self.role.queues {
+            push("learner_handler_qp_size", once(*queued as u64), Some(*server));
+        }
+        for (server, _) in &self.role.queues {
+            push("learner_handler_qp_time_ms", Distribution::default(), Some(*server));
+        }
+    }
+
+    fn by_namespace(&self, metrics: &mut Vec<Metric>) {
+        let shared = &self.port.shared;
+        let state = shared.state.read();
+        let totals = state.quota_totals();
+        let mut quotas = |name, of: fn(&oxkeeper_state::quota::QuotaTotals) -> i64| {
+            let quota = |(namespace, total)| Metric::integer(name, of(total)).of(namespace);
+            metrics.extend(totals.iter().map(quota));
+        };
+        quotas("quota_count_limit_per_namespace", |total| total.count_limit);
+        quotas("quota_bytes_limit_per_namespace", |total| total.bytes_limit);
+        quotas("quota_count_usage_per_namespace", |total| total.count);
+        quotas("quota_bytes_usage_per_namespace", |total| total.bytes);
+        let used = shared.activity.namespaces();
+        for namespace in &used {
+            let refused = load(&namespace.over_quota);
+            if refused > 0 {
+                let metric = Metric::counter("quota_exceeded_error_per_namespace", refused);
+                metrics.push(metric.of(&namespace.name));
+            }
+        }
+        for (name, written) in [("read_per_namespace", false), ("write_per_namespace", true)] {
+            for namespace in &used {
+                let summary = if written { &namespace.written } else { &namespace.read };
+                let read = summary.read();
+                if read.count > 0 {
+                    let metric = Metric::new(name, MetricValue::Basic(read));
+                    metrics.push(metric.of(&namespace.name));
+                }
+            }
+        }
+    }
+
+    fn histograms(&self, metrics: &mut Vec<Metric>) {
+        let fsync = [("fsync", &self.inspector.disk.fsync)];
+        for (name, histogram) in self.port.shared.meters.histograms().chain(fsync) {
+            metrics.push(Metric::new(name, MetricValue::Times(Box::new(histogram.read()))));
+        }
+    }
+}
+
+/// A number that is looked at when somebody asks.
+fn once(value: u64) -> Distribution {
+    let quantiles = [Some(value); 5];
+    Distribution { count: 1, sum: value, min: value, max: value, quantiles }
+}

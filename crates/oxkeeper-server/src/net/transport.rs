@@ -1,0 +1,338 @@
+//! How connections come in and go out: accepted or dialled, in the open or over TLS.
+//!
+//! Handshakes run on threads of their own ([`TlsThreads`]): a signature takes up to a millisecond of a processor, and
+//! whoever is served must not wait for strangers. A connection that says nothing costs a task and a place in a
+//! [`PendingHandshakes`], from which the oldest goes first.
+//! Source: `docs/spec/client-protocol.md` 13, `docs/spec/quorum-protocol.md` 16.4.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::pki_types::ServerName;
+use rustls::server::ClientHello;
+use rustls::{ClientConfig, ServerConfig};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_rustls::LazyConfigAcceptor;
+
+use crate::net::descriptors::{FileLimit, PortKind};
+use crate::net::pacing::Pace;
+use crate::net::stream::Stream;
+
+#[cfg(test)]
+mod tests;
+
+/// First byte of a TLS connection. No protocol of ours begins with it: their first byte is that of a length or a
+/// version, 0 or 255.
+pub const TLS_HANDSHAKE: u8 = 0x16;
+
+/// The shortest time between two log lines about the connections that a port cannot take.
+const LOG_REFUSALS_EVERY: Duration = Duration::from_secs(10);
+
+/// Logs connections that a port cannot take, at a limited rate because their clients retry.
+#[derive(Debug)]
+pub struct Refusals {
+    purpose: &'static str,
+    logged: Option<Instant>,
+    /// Refusals since the last log line.
+    skipped: u64,
+}
+
+impl Refusals {
+    /// `purpose` names the port.
+    pub fn new(purpose: &'static str) -> Refusals {
+        Refusals { purpose, logged: None, skipped: 0 }
+    }
+
+    /// Logs one refusal, or only counts it if another was logged recently.
+    pub fn log(&mut self, reason: fmt::Arguments<'_>) {
+        if self.logged.is_some_and(|logged| logged.elapsed() < LOG_REFUSALS_EVERY) {
+            self.skipped += 1;
+            return;
+        }
+        self.logged = Some(Instant::now());
+        let more = match std::mem::take(&mut self.skipped) {
+            0 => String::new(),
+            skipped => format!(" ({skipped} more since the last such message)"),
+        };
+        tracing::warn!("cannot accept a connection on the {} port: {reason}{more}", self.purpose);
+    }
+}
+
+/// Accepts connections to a port for peers or HTTP for ever, and refuses those that would take the
+/// file descriptors reserved for the disk. `admit` must not wait.
+pub async fn accept(
+    listener: TcpListener,
+    purpose: &'static str,
+    mut admit: impl FnMut(TcpStream, SocketAddr),
+) {
+    let mut refusals = Refusals::new(purpose);
+    let admit = |socket, from| {
+        let limit = FileLimit::current();
+        match limit.admits(PortKind::Internal, &socket) {
+            true => admit(socket, from),
+            false => refusals.log(format_args!("/{from} is refused: {limit}")),
+        }
+    };
+    accept_all(listener, purpose, admit).await;
+}
+
+/// Accepts connections for ever. `admit` must not wait, and must check [`FileLimit::admits`].
+pub async fn accept_all(
+    listener: TcpListener,
+    purpose: &'static str,
+    mut admit: impl FnMut(TcpStream, SocketAddr),
+) {
+    let (mut pace, mut failures) = (Pace::default(), Refusals::new(purpose));
+    loop {
+        match listener.accept().await {
+            Ok((socket, from)) => {
+                // A socket that refuses the option is about to fail anyway.
+                let _ = socket.set_nodelay(true);
+                admit(socket, SocketAddr::new(from.ip().to_canonical(), from.port()));
+                pace.step().await;
+            }
+            Err(error) => {
+                // Descriptors exhausted, most likely: others may be closed meanwhile.
+                match error.raw_os_error() == Some(rustix::io::Errno::MFILE.raw_os_error()) {
+                    true => failures.log(format_args!("{}", FileLimit::current())),
+                    false => failures.log(format_args!("{error}")),
+                }
+                sleep(Duration::from_millis(100)).await;
+            }
+        }
+    }
+}
+
+/// Connections that have not said yet who they are. Beyond its size the oldest is closed: who has something to say
+/// says it at once, so those who are silent cannot keep him out.
+///
+/// It holds fewer than its size when file descriptors are scarce ([`FileLimit::max_unidentified`]).
+#[derive(Debug)]
+pub struct PendingHandshakes {
+    size: usize,
+    waiting: VecDeque<(u64, AbortHandle)>,
+}
+
+impl PendingHandshakes {
+    /// Empty.
+    pub fn new(size: usize) -> PendingHandshakes {
+        PendingHandshakes { size, waiting: VecDeque::new() }
+    }
+
+    /// One more, and the task that waits for its word.
+    pub fn enter(&mut self, connection: u64, task: AbortHandle) {
+        self.waiting.retain(|(_, task)| !task.is_finished());
+        let size = self.size.min(FileLimit::current().max_unidentified());
+        while self.waiting.len() >= size
+            && let Some((_, oldest)) = self.waiting.pop_front()
+        {
+            oldest.abort();
+        }
+        self.waiting.push_back((connection, task));
+    }
+
+    /// It has said who it is, or is gone.
+    pub fn leave(&mut self, connection: u64) {
+        self.waiting.retain(|(id, _)| *id != connection);
+    }
+
+    /// Closes all.
+    pub fn close(&mut self) {
+        self.waiting.drain(..).for_each(|(_, task)| task.abort());
+    }
+}
+
+/// The threads on which handshakes are made.
+#[derive(Debug)]
+pub struct TlsThreads(Runtime);
+
+impl TlsThreads {
+    /// Starts them.
+    pub fn start() -> io::Result<TlsThreads> {
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(2)
+            .thread_name("tls")
+            .enable_all()
+            .build()?;
+        Ok(TlsThreads(runtime))
+    }
+
+    /// For who has handshakes to make.
+    pub fn handle(&self) -> Handle {
+        self.0.handle().clone()
+    }
+}
+
+/// What is in force now: keys and anchors are replaced while connections come in.
+pub type Newest<T> = Arc<dyn Fn() -> Arc<T> + Send + Sync>;
+
+/// The same, of a port: for a client that begins so.
+pub type NewestFor = Arc<dyn Fn(&ClientHello<'_>) -> Arc<ServerConfig> + Send + Sync>;
+
+/// The way in.
+#[derive(Clone, Default)]
+pub enum Acceptor {
+    /// In the open.
+    #[default]
+    Plain,
+    /// Over TLS only.
+    Tls(TlsAcceptor),
+    /// As whoever comes begins to speak (port unification); silence for this long counts as in the open.
+    Either(TlsAcceptor, Duration),
+}
+
+/// What a handshake needs.
+#[derive(Clone)]
+pub struct TlsAcceptor {
+    /// Who we are, and whom we trust.
+    pub config: NewestFor,
+    /// See [`TlsThreads`].
+    pub threads: Handle,
+    /// Time for the whole handshake.
+    pub limit: Duration,
+}
+
+impl fmt::Debug for Acceptor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Acceptor::Plain => "Plain",
+            Acceptor::Tls(_) => "Tls",
+            Acceptor::Either(..) => "Either",
+        })
+    }
+}
+
+impl Acceptor {
+    /// Lets a connection in. The error says what was wrong with its TLS handshake.
+    pub async fn enter(&self, socket: TcpStream) -> io::Result<Stream> {
+        match self {
+            Acceptor::Plain => Ok(socket.into()),
+            Acceptor::Tls(tls) => tls.enter(socket).await,
+            Acceptor::Either(tls, silence) => {
+                match timeout(*silence, begins_tls(&socket)).await {
+                    Ok(Ok(true)) => tls.enter(socket).await,
+                    // Also who is gone already: whoever reads finds out.
+                    _ => Ok(socket.into()),
+                }
+            }
+        }
+    }
+}
+
+async fn begins_tls(socket: &TcpStream) -> io::Result<bool> {
+    let mut first = [0];
+    socket.peek(&mut first).await?;
+    Ok(first[0] == TLS_HANDSHAKE)
+}
+
+impl TlsAcceptor {
+    async fn enter(&self, socket: TcpStream) -> io::Result<Stream> {
+        let newest = self.config.clone();
+        let shake = async move |socket| {
+            let begun =
+                LazyConfigAcceptor::new(rustls::server::Acceptor::default(), socket).await?;
+            let config = newest(&begun.client_hello());
+            let (socket, connection) = begun.into_stream(config).await?.into_inner();
+            Ok((socket, connection.into()))
+        };
+        elsewhere(&self.threads, self.limit, socket, shake).await
+    }
+}
+
+/// The way out.
+#[derive(Clone, Default)]
+pub enum Connector {
+    /// In the open.
+    #[default]
+    Plain,
+    /// Over TLS.
+    Tls(TlsConnector),
+}
+
+/// What a handshake needs.
+#[derive(Clone)]
+pub struct TlsConnector {
+    /// Who we are, and whom we trust.
+    pub config: Newest<ClientConfig>,
+    /// See [`TlsThreads`].
+    pub threads: Handle,
+}
+
+impl fmt::Debug for Connector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Connector::Plain => "Plain",
+            Connector::Tls(_) => "Tls",
+        })
+    }
+}
+
+impl Connector {
+    /// Begins to speak on a connection that was made to the host of this name.
+    pub async fn greet(
+        &self,
+        socket: TcpStream,
+        host: &str,
+        limit: Duration,
+    ) -> io::Result<Stream> {
+        let Connector::Tls(tls) = self else { return Ok(socket.into()) };
+        let connector = tokio_rustls::TlsConnector::from((tls.config)());
+        let name = ServerName::try_from(host.to_owned()).map_err(|_| {
+            io::Error::new(io::ErrorKind::InvalidInput, format!("'{host}' is no name of a host"))
+        })?;
+        let shake = async move |socket| {
+            let (socket, connection) = connector.connect(name, socket).await?.into_inner();
+            Ok((socket, connection.into()))
+        };
+        elsewhere(&tls.threads, limit, socket, shake).await
+    }
+}
+
+/// Makes a handshake on the threads for it, and brings the connection back.
+async fn elsewhere<F>(
+    threads: &Handle,
+    limit: Duration,
+    socket: TcpStream,
+    shake: impl FnOnce(TcpStream) -> F + Send + 'static,
+) -> io::Result<Stream>
+where
+    F: Future<Output = io::Result<(TcpStream, rustls::Connection)>> + Send + 'static,
+{
+    // A socket belongs to the runtime that waits for it.
+    let socket = socket.into_std()?;
+    let shake = async move {
+        let silent = || io::Error::new(io::ErrorKind::TimedOut, format!("no end in {limit:?}"));
+        let done = timeout(limit, shake(TcpStream::from_std(socket)?)).await;
+        let (socket, connection) = done.unwrap_or_else(|_| Err(silent()))?;
+        Ok((socket.into_std()?, connection))
+    };
+    // Ends with whoever waits for it.
+    let mut task = JoinSet::new();
+    task.spawn_on(shake, threads);
+    let done = task.join_next().await.expect("there is one").map_err(io::Error::other)?;
+    let (socket, connection) = done.map_err(|error| told(&error))?;
+    Ok(Stream::over_tls(TcpStream::from_std(socket)?, connection))
+}
+
+/// What went wrong in a handshake, for an operator.
+fn told(error: &io::Error) -> io::Error {
+    use rustls::{Error as E, InvalidMessage};
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<E>());
+    let text = match cause {
+        Some(E::InvalidMessage(InvalidMessage::InvalidContentType)) => {
+            "it does not speak TLS".to_owned()
+        }
+        Some(E::AlertReceived(alert)) => format!("it refuses this server ({alert:?})"),
+        Some(E::NoCertificatesPresented) => "it shows no certificate".to_owned(),
+        Some(E::InvalidCertificate(why)) => format!("its certificate is refused: {why:?}"),
+        _ => error.to_string(),
+    };
+    io::Error::new(error.kind(), format!("TLS handshake: {text}"))
+}

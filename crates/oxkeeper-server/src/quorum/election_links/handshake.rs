@@ -1,0 +1,125 @@
+//! The start of an election connection: the side that connected says who it is.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort};
+use oxkeeper_proto::quorum::InitialMessage;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
+use tracing::{debug, warn};
+
+use super::{ElectionConfig, Outcome};
+use crate::net::stream::Stream;
+use oxkeeper_names as names;
+
+/// Longest initial message, in bytes.
+const MAX_MESSAGE: usize = 8 + 8 + 4 + InitialMessage::MAX_ADDRESSES;
+
+/// An inbound connection that has said who it is.
+pub(super) struct Greeting {
+    pub(super) stream: Stream,
+    pub(super) from: SocketAddr,
+    pub(super) peer: ServerId,
+    /// Its election addresses, without wildcards.
+    pub(super) announced: Vec<HostPort>,
+}
+
+/// Connects to a peer and sends our initial message. Resolves names anew; `knocked_from` is where the peer was last.
+pub(super) async fn call(
+    config: &ElectionConfig,
+    peer: ServerId,
+    addresses: &[HostPort],
+    knocked_from: Option<IpAddr>,
+    introduction: &[u8],
+) -> io::Result<Outcome> {
+    let begun = Instant::now();
+    let (address, socket) =
+        names::connect_known(addresses, knocked_from, config.connect_timeout).await?;
+    set_options(&socket, config);
+    let left = config.connect_timeout.saturating_sub(begun.elapsed());
+    let host = &addresses[address].host;
+    let mut stream = config.access.secure(socket, host, left).await?;
+    // 2 KiB at most: the socket's buffer takes it.
+    stream.write_all(introduction).await?;
+    config.access.logins.prove(&mut stream, host, left).await?;
+    if peer < config.me {
+        return Ok(Outcome::Linked(stream));
+    }
+    stream.shutdown().await?;
+    Ok(Outcome::Knocked)
+}
+
+/// Reads the initial message. `None`: the connection was closed and, unless it is of no interest,
+/// reported.
+pub(super) async fn receive(
+    socket: TcpStream,
+    from: SocketAddr,
+    config: &ElectionConfig,
+    members: &EnsembleConfig,
+) -> Option<Greeting> {
+    set_options(&socket, config);
+    let limit = config.handshake_timeout;
+    let read = async {
+        let access = &config.access;
+        let mut stream = access.acceptor.enter(socket).await.map_err(|error| error.to_string())?;
+        let Some(message) = read_message(&mut stream).await? else { return Ok::<_, String>(None) };
+        access.admit(&mut stream, from, members).await.map_err(|error| error.to_string())?;
+        Ok(Some((stream, message)))
+    };
+    match timeout(limit, read).await {
+        Ok(Ok(Some((stream, message)))) => {
+            let announced = message.addresses.split('|').filter_map(names::parse_host_port);
+            let announced = announced.filter(|a| !names::is_wildcard(&a.host)).collect();
+            Some(Greeting { stream, from, peer: message.server, announced })
+        }
+        Ok(Ok(None)) => {
+            debug!("{from} closed its election connection before saying who it is");
+            None
+        }
+        Ok(Err(reason)) => {
+            warn!("election connection from {from} closed: {reason}");
+            None
+        }
+        Err(_) => {
+            warn!("election connection from {from} closed: silent for {limit:?}");
+            None
+        }
+    }
+}
+
+async fn read_message(stream: &mut Stream) -> Result<Option<InitialMessage>, String> {
+    let mut buf = Vec::with_capacity(64);
+    loop {
+        match InitialMessage::decode(&buf) {
+            Ok(Some((message, len))) => {
+                stream.put_back(buf.split_off(len));
+                return Ok(Some(message));
+            }
+            Ok(None) if buf.len() >= MAX_MESSAGE => return Err("no end of its message".into()),
+            Ok(None) => {}
+            Err(_) if buf.starts_with(&[0x16, 3]) => {
+                return Err(
+                    "it speaks TLS, this server does not: sslQuorum is set on one of them only"
+                        .into(),
+                );
+            }
+            Err(error) => return Err(format!("this is no ZooKeeper server: {error}")),
+        }
+        if stream.read_buf(&mut buf).await.map_err(|error| error.to_string())? == 0 {
+            return Ok(None);
+        }
+    }
+}
+
+fn set_options(socket: &TcpStream, config: &ElectionConfig) {
+    // No option is needed for correctness; a socket that refuses them is about to fail anyway.
+    let _ = socket.set_nodelay(true);
+    let socket = socket2::SockRef::from(socket);
+    let _ = socket.set_keepalive(config.keepalive);
+    // A peer whose machine is gone acknowledges nothing, and TCP alone would try for a quarter of an
+    // hour.
+    let _ = socket.set_tcp_user_timeout(Some(config.handshake_timeout));
+}

@@ -1,0 +1,428 @@
+//! A leader's quorum port, or a follower's observer master port, and the links to learners.
+
+use std::collections::HashMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort};
+use oxkeeper_proto::quorum::{Packet, PacketKind};
+use parking_lot::Mutex;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
+use tokio::task::AbortHandle;
+use tokio::time::timeout;
+use tracing::{info, warn};
+
+use super::packets::PacketReader;
+use super::{LinkId, LinkLimits, SnapshotSource};
+use crate::auth::peer_access::PeerAccess;
+use crate::net::listen::{BindError, Opening, RetryPolicy};
+use crate::net::stream::WriteHalf;
+use crate::net::transport::{self, PendingHandshakes};
+use crate::quorum::election_log;
+use crate::quorum::outbox::{Outbox, Traffic};
+use crate::quorum::peers::Port;
+
+/// Connections that have not said who they are.
+const MAX_UNKNOWN: usize = 64;
+/// Learners that may be connected at once.
+const MAX_LINKS: usize = 1024;
+/// Attempts to open the port at each of its addresses. The first pauses between them are short, since the
+/// listener of the role before may still be closing; they grow up to [`BIND_PAUSE`].
+const BIND_ATTEMPTS: u32 = 14;
+const BIND_PAUSE: Duration = Duration::from_millis(100);
+
+/// What the quorum port needs to know.
+#[derive(Clone, Debug)]
+pub struct ListenerConfig {
+    /// Which port it is.
+    pub port: Port,
+    /// How learners come in.
+    pub access: PeerAccess,
+    /// Who they may be, at first; see [`LearnerListener::change_members`].
+    pub members: Arc<EnsembleConfig>,
+    /// Where it is.
+    pub addresses: Vec<HostPort>,
+    /// Listen on all addresses of this machine instead (`quorumListenOnAllIPs`).
+    pub listen_on_all: bool,
+    /// How long a connection may take to send its first packet (`initLimit` ticks).
+    pub first_packet_timeout: Duration,
+    /// Bounds of each connection.
+    pub limits: LinkLimits,
+}
+
+/// What happened on the quorum port.
+#[derive(Debug)]
+pub enum LearnerEvent {
+    /// The port is open, at one of its addresses at least.
+    Listening,
+    /// The port cannot be opened; the listener is of no use.
+    ListenFailed(BindError),
+    /// A learner connected and said who it is: its first packets follow.
+    Connected {
+        /// The new link.
+        link: LinkId,
+    },
+    /// Packets, in order.
+    Packets {
+        /// From which learner.
+        link: LinkId,
+        /// All that one read brought.
+        packets: Vec<Packet>,
+    },
+    /// The socket has taken more of a snapshot.
+    Streamed {
+        /// To which learner.
+        link: LinkId,
+        /// Bytes so far.
+        bytes: u64,
+        /// That was all.
+        ended: bool,
+    },
+    /// The link ended. The last event of a link; none follows [`LearnerListener::close`].
+    Closed {
+        /// Which.
+        link: LinkId,
+        /// In plain words.
+        #[cfg_attr(not(test), expect(dead_code, reason = "logged where it is known"))]
+        reason: String,
+    },
+}
+
+struct Listening {
+    config: ListenerConfig,
+    events: Box<dyn Fn(LearnerEvent) + Send + Sync>,
+    links: Mutex<Links>,
+}
+
+/// A learner's connection, for operators.
+#[derive(Clone, Debug)]
+pub struct LearnerConnection {
+    /// The other end.
+    pub remote: SocketAddr,
+    /// When it said who it is, in ms since 1970.
+    pub since_ms: i64,
+    /// What came and went.
+    pub traffic: Traffic,
+}
+
+struct Known {
+    outbox: Arc<Outbox>,
+    remote: SocketAddr,
+    since_ms: i64,
+}
+
+struct Links {
+    known: HashMap<LinkId, Known>,
+    /// Who is behind a link that has not been told yet how its history is brought up to date.
+    unsynced: HashMap<LinkId, ServerId>,
+    /// Connections without a first packet.
+    unknown: PendingHandshakes,
+    /// Who may come in, if that must be proved.
+    members: Arc<EnsembleConfig>,
+    /// The listener was shut down: nothing may be added.
+    closed: bool,
+}
+
+/// A port for learners. Closed by [`LearnerListener::shutdown`] or when dropped.
+pub struct LearnerListener {
+    listening: Arc<Listening>,
+    task: AbortHandle,
+}
+
+impl LearnerListener {
+    /// Starts opening the port. `events` is called from runtime threads and must not block.
+    pub fn start(
+        runtime: &Handle,
+        config: ListenerConfig,
+        events: impl Fn(LearnerEvent) + Send + Sync + 'static,
+    ) -> LearnerListener {
+        if config.port == Port::Quorum {
+            election_log::took("LEADING");
+        }
+        let links = Links {
+            known: HashMap::new(),
+            unsynced: HashMap::new(),
+            unknown: PendingHandshakes::new(MAX_UNKNOWN),
+            members: config.members.clone(),
+            closed: false,
+        };
+        let listening =
+            Arc::new(Listening { config, events: Box::new(events), links: Mutex::new(links) });
+        let task = runtime.spawn(listen(listening.clone())).abort_handle();
+        LearnerListener { listening, task }
+    }
+
+    /// Who has become a member may come in; who is none any more stays, if it is here.
+    pub fn change_members(&self, members: Arc<EnsembleConfig>) {
+        self.listening.links.lock().members = members;
+    }
+
+    /// Sends encoded packets to a learner; dropped if its link has ended.
+    pub fn send(&self, link: LinkId, packets: impl Into<Bytes>) {
+        let packets = packets.into();
+        let (outbox, is_history) = {
+            let mut links = self.listening.links.lock();
+            let told = |sid: &mut ServerId| {
+                tell_of_sync(*sid, &packets, self.listening.config.limits.max_len)
+            };
+            let is_history = links.unsynced.get_mut(&link).is_some_and(told);
+            if is_history {
+                links.unsynced.remove(&link);
+            }
+            (links.outbox(link), is_history)
+        };
+        match outbox {
+            Some(outbox) if is_history => outbox.send_history(packets),
+            Some(outbox) => outbox.send(packets),
+            None => {}
+        }
+    }
+
+    /// Sends the same encoded packets to learners that are up to date, or about to be.
+    pub fn send_to_all(&self, learners: &[LinkId], packets: &Bytes) {
+        let outboxes: Vec<_> = {
+            let links = self.listening.links.lock();
+            learners.iter().filter_map(|link| links.outbox(*link)).collect()
+        };
+        outboxes.iter().for_each(|outbox| outbox.send(packets.clone()));
+    }
+
+    /// Streams a snapshot to a learner, with the signature behind it. What is sent later waits.
+    pub fn send_snapshot(&self, link: LinkId, source: Box<dyn SnapshotSource>) {
+        let Some(outbox) = self.outbox(link) else { return };
+        let listening = self.listening.clone();
+        let progress = move |bytes, ended| {
+            (listening.events)(LearnerEvent::Streamed { link, bytes, ended });
+        };
+        outbox.send_snapshot(source, Box::new(progress));
+    }
+
+    /// Closes a link. No event of it follows, except one that is being delivered right now.
+    pub fn close(&self, link: LinkId, reason: &str) {
+        let outbox = self.listening.links.lock().remove(link);
+        if let Some(outbox) = outbox {
+            info!("closing the link of learner {link}: {reason}");
+            outbox.close(None);
+        }
+    }
+
+    /// Closes the port and all links; no events follow, except those being delivered right now.
+    pub fn shutdown(&self) {
+        self.task.abort();
+        let mut links = self.listening.links.lock();
+        links.closed = true;
+        for (_, known) in links.known.drain() {
+            known.outbox.close(None);
+        }
+        links.unknown.close();
+    }
+
+    fn outbox(&self, link: LinkId) -> Option<Arc<Outbox>> {
+        self.listening.links.lock().outbox(link)
+    }
+
+    /// The connection of a learner, unless it has ended.
+    pub fn connection(&self, link: LinkId) -> Option<LearnerConnection> {
+        let links = self.listening.links.lock();
+        let Known { outbox, remote, since_ms } = links.known.get(&link)?;
+        let traffic = outbox.traffic();
+        Some(LearnerConnection { remote: *remote, since_ms: *since_ms, traffic })
+    }
+
+    /// Counts the packets of all learners anew.
+    pub fn reset_traffic(&self) {
+        let links = self.listening.links.lock();
+        links.known.values().for_each(|known| known.outbox.reset_traffic());
+    }
+}
+
+impl Drop for LearnerListener {
+    fn drop(&mut self) {
+        self.shutdown();
+    }
+}
+
+async fn listen(listening: Arc<Listening>) {
+    let config = &listening.config;
+    let retry = RetryPolicy {
+        attempts: BIND_ATTEMPTS,
+        pause: |attempt| Duration::from_millis(10 << attempt.min(8)).min(BIND_PAUSE),
+        told: false,
+    };
+    let (name, retry) = match config.port {
+        Port::Quorum => ("quorum", retry),
+        // Nobody else can do without it: tried for ever.
+        Port::Observers => {
+            let pause = |attempt: u32| BIND_PAUSE * attempt.clamp(1, 50);
+            ("observer master", RetryPolicy { attempts: 0, pause, told: true })
+        }
+    };
+    let mut opening = Opening::start(&config.addresses, config.listen_on_all, name, retry);
+    let listeners = match opening.first().await {
+        Ok(listeners) => listeners,
+        Err(error) => return (listening.events)(LearnerEvent::ListenFailed(error)),
+    };
+    (listening.events)(LearnerEvent::Listening);
+    let accepting = listening.clone();
+    // Aborting this task closes the listeners.
+    opening.serve(listeners, move |listener| accept(listener, accepting.clone())).await;
+}
+
+async fn accept(listener: TcpListener, listening: Arc<Listening>) {
+    static NEXT: AtomicU64 = AtomicU64::new(1);
+    let admit = |socket, from| {
+        let link = NEXT.fetch_add(1, Ordering::Relaxed);
+        let mut links = listening.links.lock();
+        if !links.closed {
+            let task = tokio::spawn(serve(listening.clone(), link, socket, from));
+            links.unknown.enter(link, task.abort_handle());
+        }
+    };
+    transport::accept(listener, "quorum", admit).await;
+}
+
+async fn serve(listening: Arc<Listening>, link: LinkId, socket: TcpStream, from: SocketAddr) {
+    let limit = listening.config.first_packet_timeout;
+    let members = listening.links.lock().members.clone();
+    let first = match timeout(limit, introduction(&listening.config, &members, socket)).await {
+        Ok(result) => result,
+        Err(_) => Err(format!("silent for {limit:?}")),
+    };
+    let first = first.inspect_err(|reason| {
+        warn!("a learner's connection from {from} is closed: {reason}");
+    });
+    let Some((mut reader, outbox, packets)) = listening.introduced(link, first.ok(), from) else {
+        return;
+    };
+    (listening.events)(LearnerEvent::Connected { link });
+    let reason = read(&listening, link, &mut reader, &outbox, packets).await;
+    let reason = outbox.failure().unwrap_or(reason);
+    outbox.close(Some(reason.clone()));
+    // Whoever takes it out of the table, here or in `close`, says that the link has ended.
+    if listening.links.lock().remove(link).is_some() {
+        warn!(link, "******* GOODBYE /{from} ********: {reason}");
+        (listening.events)(LearnerEvent::Closed { link, reason });
+    }
+}
+
+impl Links {
+    fn remove(&mut self, link: LinkId) -> Option<Arc<Outbox>> {
+        self.unsynced.remove(&link);
+        self.known.remove(&link).map(|known| known.outbox)
+    }
+
+    fn outbox(&self, link: LinkId) -> Option<Arc<Outbox>> {
+        self.known.get(&link).map(|known| known.outbox.clone())
+    }
+}
+
+/// The id in a learner's first packet.
+fn learner_id(first: &Packet) -> Option<ServerId> {
+    let data = first.data.as_ref()?.first_chunk::<8>()?;
+    Some(ServerId::from_be_bytes(*data))
+}
+
+/// Tells how a learner's history is brought up to date, if `packets` begin with that. True: told.
+fn tell_of_sync(sid: ServerId, packets: &[u8], max_len: usize) -> bool {
+    let Ok(Some((packet, _))) = Packet::decode(packets, max_len) else { return false };
+    let zxid = packet.zxid.0;
+    match packet.known_kind() {
+        Some(PacketKind::Diff) => info!("Sending DIFF zxid={zxid:#x} for peer sid: {sid}"),
+        Some(PacketKind::Trunc) => info!("Sending TRUNC zxid={zxid:#x} for peer sid: {sid}"),
+        Some(PacketKind::Snap) => info!("Sending snapshot zxid={zxid:#x} to peer sid: {sid}"),
+        _ => return false,
+    }
+    true
+}
+
+impl Listening {
+    /// Registers a connection that has said who it is; `None`: it must be closed.
+    fn introduced(
+        &self,
+        link: LinkId,
+        learner: Option<Introduced>,
+        from: SocketAddr,
+    ) -> Option<(PacketReader, Arc<Outbox>, Vec<Packet>)> {
+        let mut links = self.links.lock();
+        links.unknown.leave(link);
+        let Introduced { reader, write_half, packets } = learner?;
+        if links.closed || links.known.len() >= MAX_LINKS {
+            return None;
+        }
+        let outbox = Outbox::start(write_half, self.config.limits.queue);
+        let since_ms = crate::base::clock::wall_ms();
+        links.known.insert(link, Known { outbox: outbox.clone(), remote: from, since_ms });
+        if let Some(sid) = packets.first().and_then(learner_id) {
+            info!(link, "Follower sid: {sid} : info : {from}");
+            links.unsynced.insert(link, sid);
+        }
+        Some((reader, outbox, packets))
+    }
+}
+
+/// A connection that has said who it is.
+struct Introduced {
+    reader: PacketReader,
+    write_half: WriteHalf,
+    /// The first packets.
+    packets: Vec<Packet>,
+}
+
+/// Lets a connection in; its very first packet must say who the learner is.
+async fn introduction(
+    config: &ListenerConfig,
+    members: &EnsembleConfig,
+    socket: TcpStream,
+) -> Result<Introduced, String> {
+    let enter = async {
+        let from = socket.peer_addr()?;
+        let mut stream = config.access.acceptor.enter(socket).await?;
+        config.access.admit(&mut stream, from, members).await?;
+        Ok::<_, io::Error>(stream)
+    };
+    let stream = enter.await.map_err(|error| error.to_string())?;
+    let (read_half, write_half) = stream.into_split();
+    let mut reader = PacketReader::new(read_half, config.limits.max_len);
+    loop {
+        reader.fill().await?;
+        let packets = reader.batch(None)?;
+        match packets.first().map(|first| (first.kind, first.known_kind())) {
+            None => {}
+            Some((_, Some(PacketKind::FollowerInfo | PacketKind::ObserverInfo))) => {
+                return Ok(Introduced { reader, write_half, packets });
+            }
+            Some((kind, _)) => {
+                return Err(format!("its first packet has type {kind}, not FOLLOWERINFO"));
+            }
+        }
+    }
+}
+
+/// Reads until the link ends; returns why.
+async fn read(
+    listening: &Listening,
+    link: LinkId,
+    reader: &mut PacketReader,
+    outbox: &Outbox,
+    mut packets: Vec<Packet>,
+) -> String {
+    loop {
+        if outbox.is_closed() {
+            return "closed".to_owned();
+        }
+        if !packets.is_empty() {
+            outbox.received(packets.len());
+            (listening.events)(LearnerEvent::Packets { link, packets });
+        }
+        packets = match reader.fill().await.and_then(|()| reader.batch(None)) {
+            Ok(packets) => packets,
+            Err(reason) => return reason,
+        };
+    }
+}
