@@ -257,7 +257,7 @@ async fn an_ipv6_address_with_a_zone_needs_no_dns() {
 #[tokio::test]
 async fn a_connection_goes_to_an_address_with_a_zone() {
     let Ok(listener) = tokio::net::TcpListener::bind("[::1]:0").await else {
-        eprintln!("no IPv6: not tested here");
+        eprintln!("skipped: this machine has no IPv6 loopback");
         return;
     };
     let port = listener.local_addr().unwrap().port();

@@ -154,7 +154,7 @@ mod tests {
         let path = dir.path().join("log");
         let cached = File::options().create_new(true).read(true).write(true).open(&path).unwrap();
         let Some(mut direct) = DirectFile::open(&path, true) else {
-            eprintln!("no direct writes on this file system");
+            eprintln!("skipped: this file system has no direct writes");
             return;
         };
         let (mut meant, mut direct_writes) = (Vec::new(), 0);

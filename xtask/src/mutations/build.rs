@@ -54,9 +54,10 @@ impl Workshop {
     pub fn test(&self, test: &Test) -> Result<PathBuf, DoesNotBuild> {
         let package = format!("oxkeeper-{}", test.0);
         let mut words = vec!["test", "--no-run", "-p", &package];
-        match test.1 {
-            "lib" => words.push("--lib"),
-            target => words.extend(["--test", target]),
+        if test.is_unit_test() {
+            words.push("--lib");
+        } else {
+            words.extend(["--test", "it"]);
         }
         self.build(&words)
     }

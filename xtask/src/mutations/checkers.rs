@@ -68,7 +68,7 @@ impl fmt::Display for Cell {
 
 /// Runs the named test.
 pub fn named_test(workshop: &Workshop, limits: &Limits, test: &Test) -> Cell {
-    let words = ["--exact", test.2].map(str::to_owned);
+    let words = ["--exact".to_owned(), test.full_name()];
     run(workshop, workshop.test(test), &words, limits, |text, code| {
         if !text.contains("running 1 test\n") {
             return Cell::Unusable(format!("no test {} in {} {}", test.2, test.0, test.1));

@@ -72,9 +72,20 @@ const fn edit(file: &'static str, find: &'static str, replace: &'static str) -> 
     Edit { file, find, replace }
 }
 
-/// A test: the crate's name without `oxkeeper-`, the test target (`lib` for unit tests), and the path of
-/// the test in it.
+/// A test: the crate's name without `oxkeeper-`, the module of `tests/it` (or `lib` for a unit
+/// test), and the path of the test in that module.
 pub struct Test(pub &'static str, pub &'static str, pub &'static str);
+
+impl Test {
+    fn is_unit_test(&self) -> bool {
+        self.1 == "lib"
+    }
+
+    /// The name by which the test binary knows this test.
+    fn full_name(&self) -> String {
+        if self.is_unit_test() { self.2.to_owned() } else { format!("{}::{}", self.1, self.2) }
+    }
+}
 
 /// All rows, by layer.
 fn all() -> impl Iterator<Item = &'static Mutation> {

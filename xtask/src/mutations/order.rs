@@ -24,8 +24,8 @@ pub const MUTATIONS: &[Mutation] = &[
         blind: &[],
         test: Test(
             "replica",
-            "scenarios",
-            "order::pipelines::requests_that_the_old_leader_never_got_keep_their_order",
+            "order",
+            "pipelines::requests_that_the_old_leader_never_got_keep_their_order",
         ),
         expected: "Assertion",
     },
@@ -44,8 +44,8 @@ pub const MUTATIONS: &[Mutation] = &[
         blind: &[],
         test: Test(
             "replica",
-            "scenarios",
-            "order::pipelines::a_write_does_not_overtake_a_sync_that_waits_for_a_quorum",
+            "order",
+            "pipelines::a_write_does_not_overtake_a_sync_that_waits_for_a_quorum",
         ),
         expected: "Assertion",
     },
@@ -78,8 +78,8 @@ pub const MUTATIONS: &[Mutation] = &[
         blind: &[],
         test: Test(
             "replica",
-            "scenarios",
-            "order::reconnects::a_write_never_gets_the_result_of_an_earlier_connection",
+            "order",
+            "reconnects::a_write_never_gets_the_result_of_an_earlier_connection",
         ),
         expected: "Fifo",
     },
@@ -95,8 +95,8 @@ pub const MUTATIONS: &[Mutation] = &[
         blind: &[],
         test: Test(
             "replica",
-            "scenarios",
-            "order::reconnects::a_write_never_gets_the_result_of_an_earlier_connection",
+            "order",
+            "reconnects::a_write_never_gets_the_result_of_an_earlier_connection",
         ),
         expected: "Fifo",
     },
@@ -112,8 +112,8 @@ pub const MUTATIONS: &[Mutation] = &[
         blind: &[],
         test: Test(
             "replica",
-            "scenarios",
-            "order::reconnects::a_session_expiry_does_not_answer_a_write_with_xid_0",
+            "order",
+            "reconnects::a_session_expiry_does_not_answer_a_write_with_xid_0",
         ),
         expected: "Sessions",
     },
@@ -129,8 +129,8 @@ pub const MUTATIONS: &[Mutation] = &[
         blind: &[],
         test: Test(
             "replica",
-            "scenarios",
-            "order::reconnects::a_connection_that_its_session_has_left_never_gets_the_result_of_the_new_one",
+            "order",
+            "reconnects::a_connection_that_its_session_has_left_never_gets_the_result_of_the_new_one",
         ),
         expected: "Fifo, Linearizability",
     },
@@ -146,8 +146,8 @@ pub const MUTATIONS: &[Mutation] = &[
         blind: &[],
         test: Test(
             "replica",
-            "scenarios",
-            "order::reconnects::a_connection_that_ends_during_its_handshake_does_not_shorten_the_session",
+            "order",
+            "reconnects::a_connection_that_ends_during_its_handshake_does_not_shorten_the_session",
         ),
         expected: "Sessions",
     },
@@ -161,7 +161,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "                (full || limit / 2 < self.lag.bytes()) && limit == 0\n",
         )],
         blind: &[],
-        test: Test("replica", "scenarios", "order::congestion::a_burst_waits_for_slow_disks"),
+        test: Test("replica", "order", "congestion::a_burst_waits_for_slow_disks"),
         expected: "Overload",
     },
     Mutation {
@@ -174,11 +174,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "self.zab().is_some() || self.shared.state.read().is_exact()",
         )],
         blind: &[],
-        test: Test(
-            "replica",
-            "scenarios",
-            "order::read_only::a_server_without_a_leader_serves_no_fuzzy_tree",
-        ),
+        test: Test("replica", "order", "read_only::a_server_without_a_leader_serves_no_fuzzy_tree"),
         expected: "ExactTree",
     },
 ];

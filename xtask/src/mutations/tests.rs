@@ -78,14 +78,11 @@ fn test_text(mutation: &Mutation) -> Option<String> {
 
 fn sources(mutation: &Mutation) -> Vec<PathBuf> {
     let package = root().join("crates").join(format!("oxkeeper-{}", mutation.test.0));
-    if mutation.test.1 == "lib" {
+    if mutation.test.is_unit_test() {
         return below(package.join("src"));
     }
-    // A test in a module of a test program is in that module's folder.
-    match mutation.test.2.split_once("::") {
-        Some((module, _)) => below(package.join("tests").join(module)),
-        None => vec![package.join("tests").join(format!("{}.rs", mutation.test.1))],
-    }
+    let module = package.join("tests/it").join(mutation.test.1);
+    if module.is_dir() { below(module) } else { vec![module.with_extension("rs")] }
 }
 
 fn below(directory: PathBuf) -> Vec<PathBuf> {

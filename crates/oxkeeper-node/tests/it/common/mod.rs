@@ -1,0 +1,106 @@
+//! A server on a disk in memory, and a driver that only takes notes.
+
+use std::sync::Arc;
+
+use oxkeeper_node::{
+    Driver, LoadSettings, NodeSettings, RoleId, SnapshotSettings, Started, StoreSettings,
+    TreeStream, load_state, start,
+};
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::quorum::Notification;
+use oxkeeper_replica::limits::LimitSettings;
+use oxkeeper_replica::{Client, Now};
+use oxkeeper_state::Options;
+use oxkeeper_state::auth::AuthSettings;
+use oxkeeper_state::prepare::PrepareSettings;
+use oxkeeper_storage::{Compression, Disk, LoadOptions, LogOptions, MemDisk, Place};
+use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership};
+
+pub fn store_settings() -> StoreSettings {
+    StoreSettings {
+        log: LogOptions { preallocate_kib: 4, ..LogOptions::default() },
+        snap_count: 4,
+        snap_size_kib: -1,
+        log_size_kib: -1,
+        snapshot_size_factor: 0.33,
+        snapshot: SnapshotSettings { compression: Compression::None, last_zxid_section: true },
+        load: LoadSettings { options: LoadOptions::default(), seed: 1, state: Options::default() },
+    }
+}
+
+pub const NOW: Now = Now::from_ms(1, 1_700_000_000_000);
+
+/// A standalone server on `disk`.
+pub fn solo(disk: &MemDisk) -> Started<MemDisk> {
+    server(disk, None)
+}
+
+/// A server on `disk`, which is a member of an ensemble if it has `zab`.
+pub fn server(disk: &MemDisk, zab: Option<oxkeeper_zab::Config>) -> Started<MemDisk> {
+    let loaded = load_state(disk, &store_settings().load, &|_| {}).unwrap();
+    let settings = NodeSettings {
+        store: store_settings(),
+        clients: oxkeeper_replica::ClientPortSettings {
+            server: 1,
+            tick_ms: 2000,
+            min_session_timeout_ms: 4000,
+            max_session_timeout_ms: 40_000,
+            auth: AuthSettings::default(),
+            activity: true,
+            limits: LimitSettings::default(),
+        },
+        replica: oxkeeper_replica::ReplicaConfig {
+            prepare: PrepareSettings::default(),
+            reap_interval_ms: 60_000,
+            reap_per_minute: 10_000,
+            leader_serves: true,
+            ensemble: oxkeeper_replica::EnsembleRules::default(),
+            audit: None,
+        },
+        zab,
+        watch_seed: 1,
+        random: Box::new(|| 0),
+    };
+    start(disk.clone(), loaded, settings, NOW).unwrap()
+}
+
+pub fn names(disk: &MemDisk, prefix: &str) -> Vec<String> {
+    let names = disk.list(Place::Snapshots).unwrap().into_iter();
+    names.filter(|name| name.starts_with(prefix)).collect()
+}
+
+/// Remembers whom the node has called, and what it has asked of its disk.
+#[derive(Default)]
+pub struct Calls {
+    pub dialed: Vec<(RoleId, ServerId)>,
+    pub hung_up: usize,
+    pub requests: Vec<DiskRequest>,
+}
+
+impl Driver for Calls {
+    fn notify(&mut self, _: ServerId, _: Notification) {}
+    fn connect_election(&mut self) {}
+    fn members(&mut self, _: &Membership) {}
+    fn dial(&mut self, role: RoleId, leader: ServerId) {
+        self.dialed.push((role, leader));
+    }
+    fn hang_up(&mut self) {
+        self.hung_up += 1;
+    }
+    fn send_to_leader(&mut self, _: Vec<u8>) {}
+    fn listen(&mut self, _: RoleId) {}
+    fn dial_master(&mut self, role: RoleId, master: ServerId) {
+        self.dial(role, master);
+    }
+    fn listen_for_observers(&mut self, _: RoleId) {}
+    fn stop_listening(&mut self) {}
+    fn send_to_learner(&mut self, _: LinkId, _: Vec<u8>) {}
+    fn stream(&mut self, _: LinkId, _: TreeStream) {}
+    fn close_learner(&mut self, _: LinkId, _: &CloseReason) {}
+    fn disk(&mut self, requests: &mut Vec<DiskRequest>) {
+        self.requests.append(requests);
+    }
+    fn read_log(&mut self, _: LogRead) {}
+    fn reply(&mut self, _: &Arc<Client>) {}
+    fn reply_later(&mut self, _: Arc<Client>) {}
+}

@@ -1,0 +1,81 @@
+//! Roles that follow each other within one step of a node.
+
+use oxkeeper_node::{Event, Node, PortEvent};
+use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::quorum::{NOTIFICATION_VERSION, Notification, Packet, PacketKind, ServerState};
+use oxkeeper_proto::{ServerId, Zxid};
+use oxkeeper_replica::Input;
+use oxkeeper_storage::MemDisk;
+use oxkeeper_zab::{Input as Z, Membership};
+
+use crate::common;
+use crate::common::{Calls, NOW};
+
+/// Server 1 of three, with an empty disk.
+fn member() -> Node {
+    let mut ensemble = EnsembleConfig::default();
+    for id in 1..=3 {
+        ensemble.set(&format!("server.{id}"), "host:2888:3888:participant", false).unwrap();
+    }
+    let zab = oxkeeper_zab::Config {
+        me: 1,
+        members: Membership::fixed(ensemble),
+        tick_ms: 2000,
+        init_limit: 10,
+        sync_limit: 5,
+        commit_log_count: 500,
+        force_snapshot_sync: false,
+        observers: oxkeeper_zab::ObserverRules::default(),
+        fast_election: true,
+        limits: oxkeeper_zab::Limits::default(),
+    };
+    common::server(&MemDisk::new("d"), Some(zab)).node
+}
+
+/// `from` votes for server 3.
+fn vote(from: ServerId, state: ServerState, round: i64) -> Event {
+    let notification = Notification {
+        state: state as i32,
+        leader: 3,
+        zxid: Zxid::ZERO,
+        election_epoch: round,
+        peer_epoch: 0,
+        version: NOTIFICATION_VERSION,
+        config: None,
+        identity: None,
+    };
+    Event::Input(Input::Zab(Z::Notified { from, notification }))
+}
+
+fn step(node: &mut Node, calls: &mut Calls, events: Vec<Event>) {
+    events.into_iter().for_each(|event| node.handle(NOW, event));
+    node.finish(NOW, calls);
+}
+
+/// The others vote already while this server still follows. Its role ends at a packet, and the election with
+/// it: the new role has not dialed, so nothing that is left in the step can be from its leader.
+#[test]
+fn what_an_ended_roles_link_tells_does_not_reach_the_role_that_began_in_the_same_step() {
+    let (mut node, mut calls) = (member(), Calls::default());
+    let found = [(2, ServerState::Following), (3, ServerState::Leading)];
+    let found = found.map(|(from, state)| vote(from, state, 7)).into();
+    step(&mut node, &mut calls, found);
+    let [(first, 3)] = calls.dialed[..] else { panic!("{:?}", calls.dialed) };
+    let early = [2, 3].map(|from| vote(from, ServerState::Looking, 8)).into();
+    step(&mut node, &mut calls, early);
+
+    let wrong = Packet::bare(PacketKind::UpToDate, Zxid(-1));
+    let behind = Packet::bare(PacketKind::Commit, Zxid::new(1, 1));
+    let told = [
+        PortEvent::LeaderConnected,
+        PortEvent::FromLeader(vec![wrong, behind.clone()]),
+        PortEvent::FromLeader(vec![behind]),
+        PortEvent::LeaderClosed,
+    ];
+    let told = told.map(|event| Event::Port { role: first, event }).into();
+    step(&mut node, &mut calls, told);
+    assert_eq!(calls.hung_up, 1, "one role has ended");
+    let [_, (second, 3)] = calls.dialed[..] else { panic!("{:?}", calls.dialed) };
+    assert_ne!(first, second);
+    assert_eq!(node.replica().leader(), Some(3));
+}

@@ -1,0 +1,19 @@
+//! Integration tests of the transaction log, snapshots and the other data files.
+//!
+//! They are modules of one test binary, so that the crate is linked once.
+
+#![allow(clippy::unwrap_used, reason = "a failure in a test helper fails the test")]
+
+mod adoption;
+mod common;
+mod corruption;
+mod crash;
+mod golden;
+mod large;
+mod lost_tail;
+mod mem_disk;
+mod rules;
+mod seams;
+mod set_aside;
+mod speed;
+mod tools;

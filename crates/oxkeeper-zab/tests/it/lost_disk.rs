@@ -1,0 +1,101 @@
+//! A member that has lost its disk, and those who know that it had one.
+//! Source: `docs/spec/quorum-protocol.md` 4.2.
+
+use std::collections::BTreeSet;
+
+use oxkeeper_proto::quorum::ServerState;
+use oxkeeper_proto::{ServerId, Zxid};
+use oxkeeper_zab::{DiskRequest, Input, Output, Voted};
+
+use crate::common::alone::{Alone, config, vote};
+
+/// Server 3 of three, in epoch 1 with 1.1, which has served with these.
+fn server(voted: &[ServerId], lenient: bool) -> Alone {
+    let mut config = config(3, 3, 0);
+    config.members.voted = Voted::new(voted.iter().copied().collect(), lenient);
+    Alone::new(config, 1, 1, &[(1, 1)])
+}
+
+/// `from` has nothing, and votes for 3 once it has heard of it.
+fn supported_by_an_empty(server: &mut Alone, from: ServerId) -> ServerState {
+    for (leader, zxid, epoch) in [(from, Zxid::ZERO, 0), (3, Zxid::new(1, 1), 1)] {
+        let notification = vote(ServerState::Looking, leader, zxid, 1, epoch);
+        server.input(Input::Notified { from, notification });
+    }
+    server.timeout();
+    server.zab.state()
+}
+
+#[test]
+fn who_has_forgotten_its_votes_makes_nobody_lead() {
+    let mut server = server(&[1, 2, 3], false);
+    assert_eq!(supported_by_an_empty(&mut server, 2), ServerState::Looking);
+    // Nor does it by following.
+    let notification = vote(ServerState::Following, 3, Zxid::new(1, 1), 1, 1);
+    server.input(Input::Notified { from: 2, notification });
+    assert_eq!(server.zab.state(), ServerState::Looking);
+    let notification = vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1);
+    server.input(Input::Notified { from: 1, notification });
+    server.timeout();
+    assert_eq!(server.zab.state(), ServerState::Leading, "server 1 has not forgotten");
+}
+
+#[test]
+fn a_new_member_has_a_vote_at_once() {
+    assert_eq!(supported_by_an_empty(&mut server(&[1, 3], false), 2), ServerState::Leading);
+    assert_eq!(supported_by_an_empty(&mut server(&[], false), 2), ServerState::Leading);
+}
+
+#[test]
+fn an_operator_can_let_the_votes_of_empty_members_count() {
+    assert_eq!(supported_by_an_empty(&mut server(&[1, 2, 3], true), 2), ServerState::Leading);
+}
+
+/// The leader may not have heard before that it is empty.
+#[test]
+fn an_epoch_is_not_acknowledged_by_who_has_forgotten_its_promises() {
+    let mut server = server(&[1, 2, 3], false);
+    let notification = vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1);
+    server.input(Input::Notified { from: 1, notification });
+    server.timeout();
+    server.info(1, 2, 0);
+    server.input(Input::AcceptedEpochSaved(2));
+    let enters = |out: Vec<Output>| {
+        out.iter().any(|output| matches!(output, Output::Disk(DiskRequest::SaveCurrentEpoch(2))))
+    };
+    assert!(!enters(server.ack_epoch(1, Zxid::ZERO, Some(0))));
+    server.info(2, 1, 1);
+    assert!(enters(server.ack_epoch(2, Zxid::new(1, 1), Some(1))));
+}
+
+/// A learner dials every 100 ms, whatever the tick is.
+#[test]
+fn a_leader_with_a_short_tick_waits_for_the_next_dial_of_a_member_with_data() {
+    let mut config = config(3, 3, 0);
+    config.members.voted = Voted::new(BTreeSet::from([1, 2, 3]), false);
+    (config.tick_ms, config.init_limit) = (20, 100);
+    let mut server = Alone::new(config, 1, 1, &[(1, 1)]);
+    let notification = vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1);
+    server.input(Input::Notified { from: 1, notification });
+    server.timeout();
+    server.info(1, 2, 0);
+    server.input(Input::AcceptedEpochSaved(2));
+    server.ack_epoch(1, Zxid::ZERO, Some(0));
+    let began = server.now;
+    while server.zab.state() == ServerState::Leading {
+        server.timeout();
+    }
+    let waited = server.now - began;
+    assert!((101..1000).contains(&waited), "{waited} ms");
+}
+
+#[test]
+fn who_serves_notes_with_whom() {
+    let mut server = Alone::new_leader_sent();
+    let out = server.ack(1, Zxid::new(2, 0));
+    let noted = out.iter().find_map(|output| match output {
+        Output::Members(members) => Some(members.voted.ids().clone()),
+        _ => None,
+    });
+    assert_eq!(noted, Some(BTreeSet::from([1, 2, 3])));
+}
