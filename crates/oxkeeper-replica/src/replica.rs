@@ -524,6 +524,11 @@ impl Replica {
         self.stream_state
     }
 
+    /// See [`Prepare::overlay_capacity`].
+    pub fn overlay_capacity(&self) -> usize {
+        self.prepare.overlay_capacity()
+    }
+
     /// The Zab state machine of an ensemble member.
     pub fn zab(&self) -> Option<&Zab> {
         match &self.mode {

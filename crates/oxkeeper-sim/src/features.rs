@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use oxkeeper_replica::limits::LimitSettings;
 use oxkeeper_replica::{EnsembleRules, FlowLimits, NewSessions};
 use oxkeeper_zab::ObserverRules;
 
@@ -38,6 +39,8 @@ pub enum Feature {
     BackPressure,
     /// A majority of disks is lost, and an operator runs `oxkeeper recover`.
     Recover,
+    /// `jute.maxbuffer` is raised, and a client sends multis of more than 1 MiB.
+    HugeMultis,
 }
 
 impl Feature {
@@ -55,6 +58,7 @@ impl Feature {
         (Feature::UnlistedCloses, "unlisted-closes", 8),
         (Feature::BackPressure, "back-pressure", 30),
         (Feature::Recover, "recover", 30),
+        (Feature::HugeMultis, "huge-multis", 15),
     ];
 
     /// The feature with this name, or an error that lists the names.
@@ -77,6 +81,8 @@ impl Feature {
             Feature::LocalSessions | Feature::ReadOnly => !shape.is_standalone(),
             Feature::InMemoryObservers | Feature::ObserverMasters => shape.may_have_observers(),
             Feature::Recover => !shape.is_standalone() && shape.joiners.is_none(),
+            // The simulated links between servers are too narrow for them.
+            Feature::HugeMultis => shape.is_standalone(),
             _ => true,
         }
     }
@@ -90,7 +96,9 @@ pub struct Features {
     pub new_sessions: NewSessions,
     /// Maximum bytes of a transaction.
     pub max_txn_bytes: usize,
-    /// The limits of the client port.
+    /// The limits of the client port that are settings.
+    pub limits: LimitSettings,
+    /// The limits of the client port's back-pressure.
     pub flow_limits: FlowLimits,
     /// Upper bound of the two observer delays, in ms.
     observer_delay_ms: u64,
@@ -118,8 +126,14 @@ impl Features {
         }
         let new_sessions =
             if used.contains(&Feature::LocalSessions) { local } else { NewSessions::Global };
-        let max_txn_bytes =
-            if used.contains(&Feature::SizeLimits) { small_limit as usize } else { 1 << 20 };
+        let mut limits = LimitSettings::DEFAULT;
+        let mut max_txn_bytes = 1 << 20;
+        if used.contains(&Feature::SizeLimits) {
+            max_txn_bytes = small_limit as usize;
+            used.remove(&Feature::HugeMultis);
+        } else if used.contains(&Feature::HugeMultis) {
+            (limits.max_buffer, max_txn_bytes) = (4 << 20, 4 << 20);
+        }
         let mut bytes = |least, most| dice.between(least, most) as usize;
         let flow_limits = match used.contains(&Feature::BackPressure) {
             true => FlowLimits {
@@ -131,7 +145,10 @@ impl Features {
             },
             false => FlowLimits::DEFAULT,
         };
-        Features { used, new_sessions, max_txn_bytes, flow_limits, observer_delay_ms }
+        if used.contains(&Feature::BackPressure) {
+            limits.unsent_output_bytes = bytes(1, 150_000);
+        }
+        Features { used, new_sessions, max_txn_bytes, limits, flow_limits, observer_delay_ms }
     }
 
     /// Whether the run uses `feature`.

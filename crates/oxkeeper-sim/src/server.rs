@@ -7,7 +7,6 @@ use oxkeeper_node::{LoadedState, Node, NodeSettings, Op, RoleId, Started, TreeSt
 use oxkeeper_proto::client::Id;
 use oxkeeper_proto::quorum::{Notification, ServerState};
 use oxkeeper_proto::{Epochs, ServerId, Zxid};
-use oxkeeper_replica::limits::LimitSettings;
 use oxkeeper_replica::{Client, ClientPortSettings, Input, Output, Replica, ReplicaConfig, Shared};
 use oxkeeper_state::auth::AuthSettings;
 use oxkeeper_state::prepare::PrepareSettings;
@@ -334,7 +333,7 @@ impl World<'_> {
                 ..AuthSettings::default()
             },
             activity: true,
-            limits: LimitSettings::default(),
+            limits: self.plan.features.limits.clone(),
         }
     }
 

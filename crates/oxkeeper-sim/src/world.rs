@@ -283,7 +283,9 @@ impl<'t> World<'t> {
             if self.now >= next_quiet_check {
                 next_quiet_check = self.now + 200_000;
                 if self.is_quiet() {
-                    return self.check_end();
+                    self.check_end()?;
+                    self.check_idle_memory()?;
+                    return self.check_mismatch_is_logged();
                 }
             }
             if self.now > self.plan.give_up {

@@ -175,6 +175,11 @@ impl Prepare {
         self.overlay.applied(zxid);
     }
 
+    /// The number of pending changes that there is memory for. It falls again after a burst.
+    pub fn overlay_capacity(&self) -> usize {
+        self.overlay.capacity()
+    }
+
     /// Prepares a request of a live session.
     pub fn prepare(&mut self, state: &State, request: &WriteRequest<'_>) -> Prepared {
         self.prepare_checked(state, request, SessionCheck::LIVE)

@@ -12,6 +12,7 @@ mod health;
 pub mod history;
 pub mod image;
 mod kept;
+mod last;
 pub mod lives;
 pub mod members;
 pub mod model;

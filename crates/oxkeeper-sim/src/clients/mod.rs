@@ -56,6 +56,8 @@ pub struct SimClient {
     fills: bool,
     /// The size limit of transactions, if the client sends requests that reach it.
     limit: Option<usize>,
+    /// Whether the client sends multis of more than 1 MiB.
+    huge_multis: bool,
     xids: Xids,
     /// Whether it waits for a reply as long as the connection is open, and pings meanwhile.
     patient: bool,
@@ -76,6 +78,7 @@ impl SimClient {
         let limited = plan.features.has(Feature::SizeLimits) && !plan.shape.large_values;
         SimClient {
             limit: limited.then_some(plan.features.max_txn_bytes),
+            huge_multis: index == 0 && plan.features.has(Feature::HugeMultis),
             xids,
             patient,
             index,

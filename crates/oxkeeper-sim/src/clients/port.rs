@@ -124,6 +124,7 @@ impl World<'_> {
             client.on_input(&process.shared, &accepted.input, mono_ms * 1000, &mut inputs);
         let taken: Vec<u8> = accepted.input.drain(..progress.consumed).collect();
         let closing = client.take_output(&mut output);
+        let exhausts_budget = process.shared.output_budget.is_exhausted();
         if served {
             accepted.replies.taken(&taken);
         }
@@ -140,6 +141,9 @@ impl World<'_> {
             self.follow_frames(server, id, client.session(), &taken);
         }
         self.check_admitted(server)?;
+        if exhausts_budget {
+            self.summary.count_event("output budget exhausted");
+        }
         if progress.reads > 0 {
             self.check_read_tree(server)?;
         }
@@ -155,9 +159,10 @@ impl World<'_> {
         }
         if !output.is_empty() {
             self.send(id, 0, Message::Bytes(output));
-            if progress.paused {
-                // The task goes on when the socket has taken the output.
-                let delay = self.dice.below(2_000);
+            if progress.paused || client.has_large_output() {
+                // The task goes on when the socket has taken the output. Until then, large output
+                // counts against the budget of all connections.
+                let delay = self.dice.below(if client.has_large_output() { 30_000 } else { 2_000 });
                 self.after(delay, Event::ClientTask { conn: id });
             }
         }

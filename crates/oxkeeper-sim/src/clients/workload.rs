@@ -59,6 +59,13 @@ impl Mood {
     }
 }
 
+/// A multi whose transaction is longer than the default `jute.maxbuffer`. It leaves no znode.
+fn huge_multi() -> Op {
+    let create = Create { acl: AclChoice::BenWrites, ..Create::plain("/huge", "") };
+    let pair = [Op::Create(create), Op::Delete { path: "/huge".to_owned(), version: -1 }];
+    Op::Multi(pair.iter().cycle().take(20_000).cloned().collect())
+}
+
 /// Requests for the nodes that everyone uses.
 pub fn setup() -> Vec<Op> {
     let mut nodes: Vec<_> = ["/r0", "/r1", "/r2", "/r3", "/log", "/seq", "/t", "/m", "/p", "/q"]
@@ -138,6 +145,9 @@ impl SimClient {
             && self.dice.one_in(if self.mood == Mood::Flood { 2 } else { 10 })
         {
             return self.near_limit(limit);
+        }
+        if self.huge_multis && self.dice.one_in(150) {
+            return huge_multi();
         }
         match self.dice.below(100) {
             0..16 => self.set_data_of(Where::Register),

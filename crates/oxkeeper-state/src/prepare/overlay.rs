@@ -312,7 +312,6 @@ impl Overlay {
     }
 
     /// The number of entries that the largest collection has memory for.
-    #[cfg(test)]
     pub(super) fn capacity(&self) -> usize {
         let maps = self.nodes.capacity().max(self.ephemerals.capacity());
         maps.max(self.closing.capacity()).max(self.traces.capacity())
