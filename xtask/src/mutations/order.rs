@@ -53,11 +53,19 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "a-draining-leader-takes-requests",
         bugs: &[],
         rule: "A leader that drops forwarded writes answers no later sync.",
-        edits: &[edit(
-            REQUESTS,
-            "        if self.is_draining() || self.retires() || self.restores() {\n",
-            "        let drops = self.is_draining() || self.retires() || self.restores();\n        if drops && request.op != OpCode::Sync.code() {\n",
-        )],
+        edits: &[
+            edit(
+                REQUESTS,
+                "        if self.is_draining() || self.retires() || self.restores() {\n",
+                "        let drops = self.is_draining() || self.retires() || self.restores();\n        if drops && request.op != OpCode::Sync.code() {\n",
+            ),
+            // The session's single queue is a second guard, which would hide the first from clients.
+            edit(
+                IN_FLIGHT,
+                "queue.pop_front_if(|request| request.is_ready(syncs_done))",
+                "queue.iter().enumerate().position(|(at, request)| request.is_ready(syncs_done) && (at == 0 || matches!(request.kind, InFlightKind::Sync { .. }))).and_then(|at| queue.remove(at))",
+            ),
+        ],
         blind: &[],
         test: Test(
             "zab",
