@@ -11,9 +11,9 @@ WORKDIR /oxkeeper
 COPY . .
 # Static, so that the binary runs in an image that holds nothing else.
 RUN target="$(rustc -vV | sed -n 's/^host: //p')" && \
-    RUSTFLAGS="-C target-feature=+crt-static" CARGO_PROFILE_RELEASE_STRIP=debuginfo \
-    cargo build --release --locked -p oxkeeper --target "$target" && \
-    install -D "target/$target/release/oxkeeper" /out/oxkeeper
+    RUSTFLAGS="-C target-feature=+crt-static" CARGO_PROFILE_DIST_STRIP=debuginfo \
+    cargo build --profile dist --locked -p oxkeeper --target "$target" && \
+    install -D "target/$target/dist/oxkeeper" /out/oxkeeper
 RUN sh deploy/image/apply.sh production /out/oxkeeper /rootfs
 
 FROM scratch AS production

@@ -1,29 +1,54 @@
 //! Builds of earlier commits, from this repository's own history.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::tools::{Outcome, cargo, command, output, run, target_dir};
 
-/// Where the last one built in this profile is.
-pub fn server(profile: &str) -> PathBuf {
-    target_dir().join("previous/target").join(profile).join("oxkeeper")
+/// The server that `cargo xtask compare --against` measures beside the current one.
+pub fn baseline() -> PathBuf {
+    target_dir().join("previous/oxkeeper")
 }
 
-/// Builds the server of a commit; returns where it is.
+/// Makes an executable file, or the distributed build of a commit, the [`baseline`].
+pub fn set_baseline(file_or_commit: &str) -> Outcome {
+    let server = match Path::new(file_or_commit) {
+        file if file.is_file() => file.to_owned(),
+        _ => {
+            let manifest = format!("{file_or_commit}:Cargo.toml");
+            let manifest = output(&mut command("git", &["show", &manifest]))?;
+            // Commits without the profile `dist` were distributed as `release`.
+            let has_dist = manifest.contains("[profile.dist]");
+            build(file_or_commit, if has_dist { "dist" } else { "release" })?
+        }
+    };
+    // Read first, because the file may be the baseline itself.
+    let (bytes, permissions) = (fs::read(&server)?, fs::metadata(&server)?.permissions());
+    fs::create_dir_all(target_dir().join("previous"))?;
+    fs::write(baseline(), bytes)?;
+    Ok(fs::set_permissions(baseline(), permissions)?)
+}
+
+/// Builds the server of a commit, unless an earlier call has, and returns its path.
 pub fn build(commit: &str, profile: &str) -> Outcome<PathBuf> {
     let commit =
         output(&mut command("git", &["rev-parse", "--verify", &format!("{commit}^{{commit}}")]))?;
     let commit = commit.trim();
     let folder = target_dir().join("previous").join(commit);
-    if !folder.join("Cargo.toml").exists() {
-        fs::create_dir_all(&folder)?;
-        let archive = folder.join("source.tar");
-        let archive = archive.display().to_string();
-        run(&mut command("git", &["archive", "--output", &archive, commit]))?;
-        run(command("tar", &["xf", &archive]).current_dir(&folder))?;
+    let server = folder.join(format!("oxkeeper-{profile}"));
+    if server.exists() {
+        return Ok(server);
     }
+    fs::create_dir_all(&folder)?;
+    let archive = folder.join("source.tar").display().to_string();
+    run(&mut command("git", &["archive", "--output", &archive, commit]))?;
+    // All commits share a target directory, for their dependencies. With the commit's own time on
+    // the files, cargo would take the build of another commit for up to date.
+    run(command("tar", &["xmf", &archive]).current_dir(&folder))?;
+    let target = target_dir().join("previous/target");
     let mut build = cargo(&["build", "-q", "--profile", profile, "-p", "oxkeeper"]);
-    run(build.current_dir(&folder).env("CARGO_TARGET_DIR", target_dir().join("previous/target")))?;
-    Ok(server(profile))
+    run(build.current_dir(&folder).env("CARGO_TARGET_DIR", &target))?;
+    let built = target.join(if profile == "dev" { "debug" } else { profile }).join("oxkeeper");
+    fs::rename(built, &server)?;
+    Ok(server)
 }

@@ -47,9 +47,9 @@ pub fn target_dir() -> PathBuf {
     env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
 
-/// The server and its tools: `$OXKEEPER_BIN`, or the release build.
+/// The server and its tools: `$OXKEEPER_BIN`, or the build for distribution.
 pub fn oxkeeper() -> PathBuf {
-    env::var_os("OXKEEPER_BIN").map_or_else(|| target_dir().join("release/oxkeeper"), PathBuf::from)
+    env::var_os("OXKEEPER_BIN").map_or_else(|| target_dir().join("dist/oxkeeper"), PathBuf::from)
 }
 
 /// Where the black-box tests keep what they installed.

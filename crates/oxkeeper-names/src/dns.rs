@@ -8,8 +8,8 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use hickory_resolver::proto::op::{Query, ResponseCode};
-use hickory_resolver::proto::rr::{Name, RData, RecordType};
+use hickory_proto::op::{Query, ResponseCode};
+use hickory_proto::rr::{Name, RData, RecordType};
 use tokio::time::timeout;
 
 use crate::exchange;

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 use std::{env, fs, io};
 
-use hickory_resolver::proto::ProtoError;
-use hickory_resolver::proto::rr::{Label, Name};
+use hickory_proto::ProtoError;
+use hickory_proto::rr::{Label, Name};
 
 use crate::literal;
 

@@ -84,7 +84,7 @@ pub struct CompareArgs {
     /// Measure 1 to 1024 clients that wait for each answer, instead of the rows
     #[arg(long, conflicts_with_all = ["rows", "tls"])]
     curve: bool,
-    /// Compare with an earlier commit of this repository, by pairs of short runs, instead of Apache's
+    /// Compare with an earlier commit of this repository, or with an executable file, in pairs of short runs
     #[arg(long, value_name = "COMMIT", conflicts_with_all = ["rows", "tls", "curve"])]
     against: Option<String>,
     /// Pairs of runs for each load
@@ -155,10 +155,10 @@ impl CompareArgs {
 /// The chore.
 pub fn run(args: &CompareArgs) -> Outcome {
     if std::env::var_os("OXKEEPER_BIN").is_none() {
-        tools::run(&mut cargo(&["build", "-q", "--release", "-p", "oxkeeper"]))?;
+        tools::run(&mut cargo(&["build", "-q", "--profile", "dist", "-p", "oxkeeper"]))?;
     }
     if let Some(commit) = &args.against {
-        earlier::build(commit, "release")?;
+        earlier::set_baseline(commit)?;
         return against::run(args.pairs, 2);
     }
     if args.kinds.contains(&Kind::Apache) {

@@ -66,8 +66,7 @@ impl Kind {
             Kind::Bare | Kind::Etcd => unreachable!("{self:?} has no zoo.cfg"),
             Kind::Oxkeeper | Kind::Earlier => {
                 let now = self == Kind::Oxkeeper;
-                let mut command =
-                    Command::new(if now { oxkeeper() } else { earlier::server("release") });
+                let mut command = Command::new(if now { oxkeeper() } else { earlier::baseline() });
                 command.arg("server").arg(config);
                 command
             }

@@ -64,7 +64,8 @@ impl Tree {
             let mut fill = cargo(&[
                 "run",
                 "-q",
-                "--release",
+                "--profile",
+                "dist",
                 "-p",
                 "oxkeeper-storage",
                 "--example",

@@ -43,7 +43,7 @@ pub struct ImageArgs {
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Cargo's profile for the binary
-    #[arg(long, default_value = "release")]
+    #[arg(long, default_value = "dist")]
     profile: String,
 }
 

@@ -7,7 +7,7 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
 /// Crates whose own events say nothing to an operator.
-const QUIET: [&str; 4] = ["hickory_resolver", "hickory_net", "hickory_proto", "mio"];
+const QUIET: [&str; 2] = ["hickory_proto", "mio"];
 /// The threshold of the stock appender, as a property.
 const THRESHOLD: &str = "zookeeper.console.threshold";
 /// The root logger of the stock log4j file, as a property.
