@@ -35,7 +35,7 @@ const (
 	remembered = 1000
 )
 
-// Shares of requests, as in crates/oxkeeper/src/bench/mix.rs.
+// Shares of requests, as in crates/oxkeeper-bench/src/load/mix.rs.
 type shares struct {
 	get, list, create, set, multi int
 	// Deletes among a hundred creates.

@@ -4,13 +4,13 @@ use std::io::Write;
 use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
+use oxkeeper_bench::{journal, load};
+use oxkeeper_cli::{Failure, Verdict};
+use oxkeeper_scripts::{control, gen_config, links, metrics, purge, ready, start, zkcli};
 
-use crate::data::{self, Verdict};
-use crate::failure::Failure;
-use crate::pod::{control, gen_config, metrics, purge, ready, start};
 use crate::{
-    bench, certs, context, ensemble, errors, journal, links, members, ops, server_cmd, settings,
-    shell,
+    bundle, certs, check, context, digest, ensemble, errors, log, members, migrate, recover,
+    server_cmd, sessions, settings, shell, snapshot, status, top,
 };
 
 const AFTER_HELP: &str = "\
@@ -75,17 +75,17 @@ enum Command {
     Server(server_cmd::ServerArgs),
     Ensemble(ensemble::EnsembleArgs),
     Shell(shell::ShellArgs),
-    Bench(bench::BenchArgs),
+    Bench(load::BenchArgs),
     Members(members::MembersArgs),
-    Status(ops::status::StatusArgs),
-    Top(ops::top::TopArgs),
-    Sessions(ops::sessions::SessionsArgs),
-    Watches(ops::sessions::WatchesArgs),
-    Recover(ops::recover::RecoverArgs),
-    Check(ops::check::CheckArgs),
-    CheckConfig(ops::check::CheckConfigArgs),
-    Migrate(Box<ops::migrate::MigrateArgs>),
-    Debug(ops::bundle::DebugArgs),
+    Status(status::StatusArgs),
+    Top(top::TopArgs),
+    Sessions(sessions::SessionsArgs),
+    Watches(sessions::WatchesArgs),
+    Recover(recover::RecoverArgs),
+    Check(check::CheckArgs),
+    CheckConfig(check::CheckConfigArgs),
+    Migrate(Box<migrate::MigrateArgs>),
+    Debug(bundle::DebugArgs),
     Ready(ready::ReadyArgs),
     Metrics(metrics::MetricsArgs),
     Start(StartArgs),
@@ -96,9 +96,9 @@ enum Command {
     Journal(journal::JournalArgs),
     Certs(certs::CertsArgs),
     Config(settings::ConfigArgs),
-    Log(data::log::LogArgs),
-    Snapshot(data::snapshot::SnapshotArgs),
-    Digest(data::digest::DigestArgs),
+    Log(log::LogArgs),
+    Snapshot(snapshot::SnapshotArgs),
+    Digest(digest::DigestArgs),
     Errors(errors::ErrorsArgs),
     Context(context::ContextArgs),
     /// Print what makes Tab complete this command line in bash, zsh or fish
@@ -144,31 +144,31 @@ pub fn main() -> ExitCode {
         Command::Server(args) => return server_cmd::run(args),
         Command::Shell(args) => return shell::run(args),
         Command::Ensemble(args) => ensemble::run(&args),
-        Command::Bench(args) => bench::run(args),
+        Command::Bench(args) => load::run(args),
         Command::Start(args) => return start_pod(&args.args),
         Command::Control(args) => return control::run(args),
         Command::Purge(args) => return purge::run(args),
-        Command::Cli(args) => return shell::zk_cli(args.args),
+        Command::Cli(args) => return zkcli::run(args.args),
         Command::Members(args) => members::run(args),
-        Command::Status(args) => return exit(ops::status::run(&args)),
-        Command::Top(args) => return exit(ops::top::run(&args)),
-        Command::Sessions(args) => return exit(ops::sessions::sessions(&args)),
-        Command::Watches(args) => return exit(ops::sessions::watches(&args)),
-        Command::Recover(args) => return exit(ops::recover::run(&args)),
-        Command::Check(args) => return exit(ops::check::run(&args)),
-        Command::CheckConfig(args) => return exit(ops::check::config_only(args)),
-        Command::Migrate(args) => return exit(ops::migrate::run(&args)),
-        Command::Debug(args) => return exit(ops::bundle::run(args)),
+        Command::Status(args) => return exit(status::run(&args)),
+        Command::Top(args) => return exit(top::run(&args)),
+        Command::Sessions(args) => return exit(sessions::sessions(&args)),
+        Command::Watches(args) => return exit(sessions::watches(&args)),
+        Command::Recover(args) => return exit(recover::run(&args)),
+        Command::Check(args) => return exit(check::run(&args)),
+        Command::CheckConfig(args) => return exit(check::config_only(args)),
+        Command::Migrate(args) => return exit(migrate::run(&args)),
+        Command::Debug(args) => return exit(bundle::run(args)),
         Command::Ready(args) => ready::run(&args),
         Command::Metrics(args) => metrics::run(&args),
         Command::GenConfig(_) => gen_config::run(),
         Command::Journal(args) => journal::run(args),
         Command::Certs(args) => certs::run(&args),
         Command::Config(args) => settings::run(&args),
-        Command::Log(args) => return verdict(data::log::run(&args)),
-        Command::Snapshot(args) => return verdict(data::snapshot::run(&args)),
+        Command::Log(args) => return verdict(log::run(&args)),
+        Command::Snapshot(args) => return verdict(snapshot::run(&args)),
         Command::Digest(args) => {
-            data::digest::run(&args);
+            digest::run(&args);
             Ok(())
         }
         Command::Errors(args) => errors::run(&args),

@@ -3,9 +3,7 @@
 //! Sources: `docs/spec/client-protocol.md` 6, `docs/spec/operations.md` 9.1.
 
 use clap::Args;
-
-use crate::data::output::Out;
-use crate::failure::Failure;
+use oxkeeper_cli::{Failure, Out};
 
 const AFTER_HELP: &str = "\
 CODE is the number of an error (-101), its name in any language's client (NoNode, ZNONODE,

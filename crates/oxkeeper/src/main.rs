@@ -1,27 +1,37 @@
-//! The one binary: server, ensemble, shell, bench, journal, certs, what shows, examines and changes ensembles and their
-//! data, and the commands of a pod. Under the name of a script of the reference it is that script.
+//! The `oxkeeper` program: the command line ([`cli`]) and one module for each command.
+//!
+//! A command's module declares its flags and help, calls a library, and prints the result.
+//!
+//! | library | commands |
+//! |---|---|
+//! | `oxkeeper-server` | `server` |
+//! | `oxkeeper-admin` | `status`, `top`, `sessions`, `members`, `check`, `migrate`, `recover` |
+//! | `oxkeeper-data` | `log`, `snapshot` |
+//! | `oxkeeper-shell` | `shell` |
+//! | `oxkeeper-bench` | `bench`, `journal` |
+//! | `oxkeeper-scripts` | `start`, `control`, `ready`, and the names of Apache ZooKeeper's scripts |
+//!
+//! The last two bring their own flags. `oxkeeper-cli` has the flags and the output that all share.
 
-mod access;
-mod bench;
-mod blocking;
+mod bundle;
 mod certs;
+mod check;
 mod cli;
 mod context;
-mod data;
+mod digest;
 mod ensemble;
 mod errors;
-mod failure;
-mod four_letter;
-mod journal;
-mod links;
+mod log;
 mod members;
-mod ops;
-mod pod;
+mod migrate;
+mod recover;
 mod server_cmd;
-mod servers;
+mod sessions;
 mod settings;
 mod shell;
-mod time;
+mod snapshot;
+mod status;
+mod top;
 
 fn main() -> std::process::ExitCode {
     cli::main()

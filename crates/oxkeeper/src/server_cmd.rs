@@ -1,22 +1,13 @@
 //! `oxkeeper server`: hands its arguments to the server.
 
 use std::io::Read;
-use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
+use oxkeeper_scripts::{environment, launch};
 use oxkeeper_server::LogFormat;
-use oxkeeper_server::config::{Form, Invocation};
 use rustix::process::{Signal, getpid, kill_process};
-
-use crate::pod::fatal::fatal;
-use crate::pod::flags::direct;
-use crate::pod::script_env::{Finding, ScriptEnv};
-use crate::pod::server_process::FROM_SCRIPT;
-use crate::pod::start::variables::Variables;
-use crate::pod::start::{CONFIG, data, files};
-use crate::pod::{self, control};
 
 const AFTER_HELP: &str = "\
 The configuration file is an Apache ZooKeeper zoo.cfg; a data directory of Apache ZooKeeper can be
@@ -77,15 +68,16 @@ pub fn run(mut args: ServerArgs) -> ExitCode {
         // Ends with the process.
         std::thread::spawn(end_with_parent);
     }
-    args.args = match arguments(&args) {
+    // The servers of `oxkeeper ensemble` have nothing to do with the variables of the user's shell.
+    args.args = match launch::server_arguments(&args.args, args.exit_with_parent) {
         Ok(arguments) => arguments,
-        Err(text) => return fatal(&text, CONFIG),
+        Err(code) => return code,
     };
     let format = match args.log_format {
         Format::Pattern => LogFormat::Pattern,
         Format::Json => LogFormat::Json,
     };
-    if let Some(password) = pod::super_password() {
+    if let Some(password) = environment::super_password() {
         // Not by whoever starts the server: the system shows its command line to everybody.
         let digest = oxkeeper_server::digest(&format!("super:{password}"));
         let key = "zookeeper.DigestAuthenticationProvider.superDigest";
@@ -95,37 +87,6 @@ pub fn run(mut args: ServerArgs) -> ExitCode {
         Ok(code) => code.into(),
         Err(_) => ExitCode::FAILURE,
     }
-}
-
-/// Returns the server's arguments with the JVM's own sources of flags added, and prints warnings.
-///
-/// # Errors
-///
-/// Fails if the server would start with less protection than its surroundings ask for, or alone on
-/// the data of an ensemble.
-fn arguments(args: &ServerArgs) -> Result<Vec<String>, String> {
-    let env = ScriptEnv::of_process();
-    let mut flags = direct::options(&args.args, &env)?;
-    // The server itself reports a wrong command line or an unreadable file.
-    let Ok(invocation) = Invocation::parse(&flags.arguments) else { return Ok(flags.arguments) };
-    let file = match &invocation.form {
-        Form::File(file) => Some(file.as_path()),
-        Form::Standalone(_) => None,
-    };
-    // A pipe can be read only once.
-    let entries = file.filter(|file| file.is_file()).map(control::read).unwrap_or_default();
-    // The servers of `oxkeeper ensemble` have nothing to do with the variables of the user's shell.
-    if env.get(FROM_SCRIPT).is_none() && !args.exit_with_parent {
-        let absolute = file.and_then(|file| std::path::absolute(file).ok());
-        let file: Option<&Path> = absolute.as_deref();
-        flags.findings.extend(direct::not_applied(env, file, &entries, &flags.applied));
-    }
-    if file.is_some_and(files::is_generated) {
-        let warning = data::check_alone(&entries, &Variables::of_process())?;
-        flags.findings.extend(warning.map(Finding::warning));
-    }
-    flags.report()?;
-    Ok(flags.arguments)
 }
 
 fn end_with_parent() {

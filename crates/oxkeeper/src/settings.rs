@@ -3,9 +3,8 @@
 use std::fmt::Write;
 
 use clap::{Args, Subcommand};
-use oxkeeper_server::catalog::{self, KEYS, Key, Kind, Place, State};
-
-use crate::failure::Failure;
+use oxkeeper_cli::Failure;
+use oxkeeper_config::catalog::{self, KEYS, Key, Kind, Place, State};
 
 const AFTER_HELP: &str = "\
 Examples:

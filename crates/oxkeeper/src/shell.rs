@@ -1,17 +1,12 @@
-//! `oxkeeper shell` and `zkCli.sh`: how they are called. What they do is in `oxkeeper-shell`.
-
-mod zkcli;
+//! `oxkeeper shell`: its command line. The shell itself is the crate `oxkeeper-shell`.
 
 use std::ffi::OsString;
-use std::io::IsTerminal;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{ArgAction, Args, Command, ValueEnum};
+use oxkeeper_cli::{ServersArgs, context, time};
 use oxkeeper_shell::{Settings, plain};
-
-use crate::servers::ServersArgs;
-use crate::{context, time};
 
 const AFTER_HELP: &str = "\
 With a command it runs that and ends. Without one it reads commands: with history and completion in a terminal, one
@@ -63,7 +58,7 @@ enum Output {
 /// Runs the shell; the exit code is that of the last command.
 pub fn run(args: ShellArgs) -> ExitCode {
     let settings = args.servers.chosen().and_then(|(name, servers)| {
-        crate::servers::parse(&servers.connect)?;
+        oxkeeper_cli::servers::parse(&servers.connect)?;
         let access = servers.access()?;
         Ok(Settings { name, access, ..Settings::new(servers.connect) })
     });
@@ -72,7 +67,7 @@ pub fn run(args: ShellArgs) -> ExitCode {
             timeout: args.timeout.max(Duration::from_millis(1)),
             read_only: args.read_only,
             wait: args.wait,
-            book: context::book,
+            book: context::lookup_for_shell,
             ..settings
         },
         Err(failure) => {
@@ -81,20 +76,6 @@ pub fn run(args: ShellArgs) -> ExitCode {
         }
     };
     plain::run(settings, args.output == Output::Json, &args.command).into()
-}
-
-/// `zkCli.sh`: exactly as scripts call the reference's. At a terminal, without a command, it is the pleasant shell.
-pub fn zk_cli(words: Vec<String>) -> ExitCode {
-    let (settings, command) = match zkcli::prepare(words) {
-        Ok(prepared) => prepared,
-        Err(code) => return code,
-    };
-    let typed = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
-    if command.is_empty() && typed {
-        let version = Settings::new("").version;
-        return plain::run(Settings { version, ..settings }, false, &command).into();
-    }
-    oxkeeper_shell::zkcli::run(settings, &command, zkcli::is_old()).into()
 }
 
 /// Words behind `oxkeeper shell` as it has them now: the options of zkCli.sh by their new names, and options that

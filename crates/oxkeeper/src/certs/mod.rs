@@ -9,9 +9,9 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use oxkeeper_cli::Failure;
 
 use self::authority::{ANCHOR, Authority, Holder, Made};
-use crate::failure::Failure;
 
 const AFTER_HELP: &str = "\
 Each certificate is one PEM file with its key, as ssl.keyStore.location wants it; only its owner can
@@ -77,7 +77,7 @@ fn host(text: &str) -> Result<String, String> {
     }
 }
 
-/// Source of the limit: RFC 5280, appendix A.1, `ub-common-name`.
+/// Inspector of the limit: RFC 5280, appendix A.1, `ub-common-name`.
 fn common_name(text: &str) -> Result<String, String> {
     match (1..=64).contains(&text.chars().count()) && !text.chars().any(char::is_control) {
         true => Ok(text.to_owned()),

@@ -2,13 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
+use oxkeeper_cli::Failure;
 use oxkeeper_client::{Access, Scope, TlsSettings};
 use oxkeeper_security::tls::TlsError;
 
 use super::layout::value_of;
 use crate::certs::ClientFiles;
 use crate::certs::authority::{self, ANCHOR, Authority, Holder};
-use crate::failure::Failure;
 
 /// They are for this machine alone, and nobody is there to renew them.
 const DAYS: u32 = 3650;

@@ -5,10 +5,10 @@ use std::io::{Read, Seek, SeekFrom};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
 
+use oxkeeper_cli::Failure;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::layout::Member;
-use crate::failure::Failure;
 
 /// Lines of a log that are shown when its server has died.
 const LAST_LINES: usize = 12;

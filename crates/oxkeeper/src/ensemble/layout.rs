@@ -15,10 +15,10 @@ use std::fs::{self, File, TryLockError};
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
+use oxkeeper_cli::Failure;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 use super::certificates::Certificates;
-use crate::failure::Failure;
 
 /// Servers if nothing else is asked for.
 pub const DEFAULT_SERVERS: usize = 3;
@@ -340,7 +340,7 @@ fn config_text(member: &Member, data_dir: &Path, members: &[Member]) -> String {
 
 /// A path as zoo.cfg has it: in the Java properties form, in which a backslash escapes.
 pub fn value_of(path: &Path) -> String {
-    oxkeeper_server::properties::escape(&path.to_string_lossy())
+    oxkeeper_config::properties::escape(&path.to_string_lossy())
 }
 
 /// Holds the directory for one running ensemble; let go with the process.

@@ -10,15 +10,15 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use oxkeeper_admin::four_letter;
+use oxkeeper_cli::Failure;
 use oxkeeper_client::{Access, HostPort};
-use oxkeeper_server::port_owner::{self, PortOwner};
+use oxkeeper_host::port_owner::{self, PortOwner};
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::certificates::Certificates;
 use self::child::{Server, why};
 use self::layout::Member;
-use crate::failure::Failure;
-use crate::four_letter;
 
 const AFTER_HELP: &str = "\
 Data, configuration and log of server N are in <dir>/serverN. A second start finds them again.

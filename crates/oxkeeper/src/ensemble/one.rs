@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
+use oxkeeper_cli::Failure;
 
 use super::certificates::Certificates;
 use super::child::Server;
 use super::layout::{self, Member, Request};
-use crate::failure::Failure;
 
 /// How long a request may take.
 const LIMIT: Duration = Duration::from_secs(30);

@@ -1,0 +1,246 @@
+//! A client for the AdminServer: one HTTP GET for each command, answered by one JSON object.
+//!
+//! Source: `docs/spec/operations.md` 3.
+
+use std::fmt;
+use std::io;
+use std::str::FromStr;
+use std::time::SystemTime;
+
+use http_body_util::{BodyExt, Empty, Limited};
+use hyper::body::{Bytes, Incoming};
+use hyper::client::conn::http1;
+use hyper::header::{AUTHORIZATION, DATE, HOST};
+use hyper::http::response::Parts;
+use hyper::{Request, Response, StatusCode};
+use hyper_util::rt::TokioIo;
+use oxkeeper_client::{Access, HostPort, Target};
+use serde_json::{Map, Value};
+
+/// The port at which Apache ZooKeeper's AdminServer listens by default.
+pub const DEFAULT_PORT: u16 = 8080;
+/// No answer is longer: all watches of a large ensemble fit.
+const MAX_ANSWER: usize = 64 << 20;
+
+/// The data of an answer, by name.
+pub type Answer = Map<String, Value>;
+
+/// Where an AdminServer answers.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Admin {
+    /// Its host and port.
+    pub at: HostPort,
+    /// Whether it speaks HTTPS.
+    pub is_tls: bool,
+    /// `admin.commandURL`
+    pub path: String,
+}
+
+/// The location of AdminServers, as a user gives it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AdminAddress {
+    /// At this port of every server's host.
+    Port(u16),
+    /// One AdminServer at this address.
+    At(Admin),
+}
+
+/// The reason why an AdminServer gave no data.
+#[derive(Debug, thiserror::Error)]
+pub enum AdminError {
+    /// The connection failed.
+    #[error(transparent)]
+    Connection(#[from] io::Error),
+    /// The HTTP exchange failed.
+    #[error("HTTP: {0}")]
+    Http(#[from] hyper::Error),
+    /// The request could not be built.
+    #[error("HTTP: {0}")]
+    Request(#[from] hyper::http::Error),
+    /// The body was incomplete or too long.
+    #[error("the answer breaks off, or is too long: {0}")]
+    Body(Box<dyn std::error::Error + Send + Sync>),
+    /// The status was not 200.
+    #[error("the answer is {0}")]
+    Status(StatusCode),
+    /// The body was not a JSON object.
+    #[error("the answer is no JSON object")]
+    NotJson,
+    /// The server refused the command with this message.
+    #[error("{0}")]
+    Refused(String),
+}
+
+impl Admin {
+    /// Returns the plaintext AdminServer at this host and port.
+    pub fn new(host: &str, port: u16) -> Admin {
+        let at = HostPort { host: host.to_owned(), port };
+        Admin { at, is_tls: false, path: "/commands".to_owned() }
+    }
+
+    /// Asks for a command's data. The caller bounds the time.
+    pub async fn get(&self, access: &Access, command: &str) -> Result<Answer, AdminError> {
+        let (head, body) = self.exchange(access, command, None, whole).await?;
+        read(head.status, &body)
+    }
+
+    /// Hands over what a command sends, as it comes, if the server knows who asks.
+    pub async fn download(
+        &self,
+        access: &Access,
+        command: &str,
+        mut take: impl FnMut(&[u8]) -> io::Result<()>,
+    ) -> Result<(), AdminError> {
+        let digest = access.auths().iter().find(|auth| auth.scheme == "digest");
+        let proof = match digest {
+            Some(auth) => [b"digest ", &auth.proof[..]].concat(),
+            None => b"ip".to_vec(),
+        };
+        let pieces = async move |answer: Response<Incoming>| {
+            if answer.status() != StatusCode::OK {
+                let (head, body) = whole(answer).await?;
+                return read(head.status, &body).map(drop);
+            }
+            let mut body = answer.into_body();
+            while let Some(frame) = body.frame().await {
+                if let Ok(piece) = frame?.into_data() {
+                    take(&piece)?;
+                }
+            }
+            Ok(())
+        };
+        self.exchange(access, command, Some(proof), pieces).await
+    }
+
+    /// The time that the server has, to the second.
+    pub async fn date(&self) -> Option<SystemTime> {
+        let (head, _) = self.exchange(&Access::default(), "ruok", None, whole).await.ok()?;
+        httpdate::parse_http_date(head.headers.get(DATE)?.to_str().ok()?).ok()
+    }
+
+    /// Sends a request, with a proof of who asks, and lets `take` have the answer.
+    async fn exchange<T>(
+        &self,
+        access: &Access,
+        command: &str,
+        proof: Option<Vec<u8>>,
+        take: impl AsyncFnOnce(Response<Incoming>) -> Result<T, AdminError>,
+    ) -> Result<T, AdminError> {
+        let open = Access::default();
+        let access = if self.is_tls { access } else { &open };
+        let mut stream = Err(io::ErrorKind::NotFound.into());
+        for target in Target::resolve(&self.at).await? {
+            stream = access.connect(&target).await;
+            if stream.is_ok() {
+                break;
+            }
+        }
+        let (mut sender, connection) = http1::handshake(TokioIo::new(stream?)).await?;
+        let path = format!("{}/{command}", self.path);
+        let mut request = Request::get(path).header(HOST, self.at.to_string());
+        if let Some(proof) = proof {
+            request = request.header(AUTHORIZATION, proof);
+        }
+        let request = request.body(Empty::<Bytes>::new())?;
+        let exchange = async { take(sender.send_request(request).await?).await };
+        // The connection moves the bytes. What ends it badly, the exchange says.
+        tokio::select! {
+            answer = exchange => answer,
+            never = async { let _ = connection.await; std::future::pending().await } => never,
+        }
+    }
+}
+
+async fn whole(answer: Response<Incoming>) -> Result<(Parts, Bytes), AdminError> {
+    let (head, body) = answer.into_parts();
+    let body = Limited::new(body, MAX_ANSWER).collect().await.map_err(AdminError::Body)?;
+    Ok((head, body.to_bytes()))
+}
+
+fn read(status: StatusCode, body: &[u8]) -> Result<Answer, AdminError> {
+    match serde_json::from_slice(body) {
+        Ok(Value::Object(answer)) => match answer.get("error") {
+            Some(Value::String(error)) => Err(AdminError::Refused(error.clone())),
+            _ if status != StatusCode::OK => Err(AdminError::Status(status)),
+            _ => Ok(answer),
+        },
+        _ if status != StatusCode::OK => Err(AdminError::Status(status)),
+        _ => Err(AdminError::NotJson),
+    }
+}
+
+impl fmt::Display for Admin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let scheme = if self.is_tls { "https" } else { "http" };
+        write!(f, "{scheme}://{}{}", self.at, self.path)
+    }
+}
+
+impl fmt::Display for AdminAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            AdminAddress::Port(port) => port.fmt(f),
+            AdminAddress::At(admin) => admin.fmt(f),
+        }
+    }
+}
+
+/// `8080`, `host:8080`, `https://host:8080/commands`.
+impl FromStr for AdminAddress {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<AdminAddress, String> {
+        if let Ok(port) = text.parse() {
+            return Ok(AdminAddress::Port(port));
+        }
+        let (is_tls, rest) = match text.split_once("://") {
+            Some(("http", rest)) => (false, rest),
+            Some(("https", rest)) => (true, rest),
+            Some((scheme, _)) => return Err(format!("'{scheme}' is neither http nor https")),
+            None => (false, text),
+        };
+        let (server, path) = rest.split_once('/').unwrap_or((rest, ""));
+        let connect: oxkeeper_client::ConnectString =
+            server.parse().map_err(|_| "write it as 8080, host:8080 or http://host:8080")?;
+        let [at] = &connect.servers[..] else { return Err("one server each".to_owned()) };
+        let mut at = at.clone();
+        if !server.ends_with(&format!(":{}", at.port)) {
+            at.port = DEFAULT_PORT;
+        }
+        let path = match path.trim_end_matches('/') {
+            "" => "/commands".to_owned(),
+            path => format!("/{path}"),
+        };
+        Ok(AdminAddress::At(Admin { at, is_tls, path }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn admin_servers_are_named_by_port_or_address() {
+        let place = |text: &str| match text.parse() {
+            Ok(AdminAddress::Port(port)) => port.to_string(),
+            Ok(AdminAddress::At(admin)) => admin.to_string(),
+            Err(error) => error,
+        };
+        assert_eq!(place("8081"), "8081");
+        assert_eq!(place("zk-1"), "http://zk-1:8080/commands");
+        assert_eq!(place("https://zk-1:8443"), "https://zk-1:8443/commands");
+        assert_eq!(place("http://[::1]:80/zk/"), "http://[::1]:80/zk");
+        assert_eq!(place("ftp://zk-1"), "'ftp' is neither http nor https");
+    }
+
+    #[test]
+    fn an_answer_is_data_or_an_error_in_its_own_words() {
+        let ok = StatusCode::OK;
+        let refused = br#"{"command":"x","error":"Unknown command: x"}"#;
+        assert_eq!(read(ok, refused).unwrap_err().to_string(), "Unknown command: x");
+        assert!(matches!(read(ok, b"<html>"), Err(AdminError::NotJson)));
+        let status = StatusCode::INTERNAL_SERVER_ERROR;
+        assert!(matches!(read(status, b"<html>"), Err(AdminError::Status(_))));
+        assert_eq!(read(ok, br#"{"uptime":5,"error":null}"#).unwrap()["uptime"], 5);
+    }
+}

@@ -1,0 +1,518 @@
+//! Who belongs to an ensemble, and what each server tells: one value for every kind of server and every way to ask it.
+//!
+//! An AdminServer is asked first, then the client port with four-letter words, of which `srvr` is always allowed, and
+//! at Oxkeeper's servers `oxst`. All servers are asked at the same time, and none holds up the
+//! others for longer than [`Inspector::limit`].
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use oxkeeper_client::{Access, Client, ConnectString, HostPort, Settings, Target};
+use oxkeeper_host::port_owner;
+use oxkeeper_proto::ensemble::{EnsembleConfig, ServerSpec};
+use oxkeeper_proto::{ServerId, Zxid};
+use tokio::time::timeout;
+
+use crate::admin_server::{Admin, AdminAddress, AdminError, Answer, DEFAULT_PORT};
+use crate::answers::{self, Connection, Dump, Metrics, SessionId, Summary};
+use crate::four_letter;
+use crate::membership::{Way, client_address};
+use crate::report::{self, Report};
+use crate::tasks::join_all;
+
+/// How long an AdminServer may take that nobody has spoken of.
+const GUESS_LIMIT: Duration = Duration::from_millis(700);
+
+/// Finds the members of an ensemble and queries them.
+#[derive(Debug)]
+pub struct Inspector {
+    /// The servers that the user has named. One member is enough for most configurations.
+    pub connect: ConnectString,
+    /// The TLS settings and credentials for all servers.
+    pub access: Access,
+    /// The AdminServers. If there is none, Apache ZooKeeper's default port is tried at every host.
+    pub admins: Vec<AdminAddress>,
+    /// The timeout of one query to one server.
+    pub limit: Duration,
+}
+
+/// A query that both an AdminServer and a four-letter command can answer.
+pub struct Question<T> {
+    command: &'static str,
+    word: &'static str,
+    of_json: fn(&Answer) -> T,
+    of_text: fn(&str) -> T,
+}
+
+/// Asks for the metrics (`mntr`).
+pub const METRICS: Question<Metrics> = Question {
+    command: "monitor",
+    word: "mntr",
+    of_json: Metrics::of_json,
+    of_text: Metrics::of_text,
+};
+/// Asks for the client connections (`cons`).
+pub const CONNECTIONS: Question<Vec<Connection>> = Question {
+    command: "connections",
+    word: "cons",
+    of_json: Connection::all_of_json,
+    of_text: Connection::all_of_text,
+};
+/// Asks for the sessions and their ephemeral znodes (`dump`).
+pub const DUMP: Question<Dump> =
+    Question { command: "dump", word: "dump", of_json: Dump::of_json, of_text: Dump::of_text };
+/// Asks for the watched paths of each session (`wchc`).
+pub const WATCHES: Question<std::collections::BTreeMap<SessionId, Vec<String>>> = Question {
+    command: "watches",
+    word: "wchc",
+    of_json: answers::watches_of_json,
+    of_text: answers::watches_of_text,
+};
+
+/// Asks for recent digests of the tree (`hash`).
+pub const DIGESTS: Question<std::collections::BTreeMap<Zxid, i64>> = Question {
+    command: "hash",
+    word: "hash",
+    of_json: answers::digests_of_json,
+    of_text: answers::digests_of_text,
+};
+
+/// Why a question was not answered.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum QueryError {
+    /// It is not in the whitelist, and no AdminServer answers.
+    #[error("{0} is not in its 4lw.commands.whitelist, and no AdminServer answers")]
+    Closed(&'static str),
+    /// The server runs, but does not serve.
+    #[error("it does not serve")]
+    Idle,
+    /// The server could not be reached.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// One server, as far as it tells.
+#[derive(Clone, Debug, Default)]
+pub struct Server {
+    /// None if neither the configuration of an ensemble nor the server itself tells it.
+    pub id: Option<ServerId>,
+    /// Where its clients connect; none: the configuration does not say.
+    pub address: Option<HostPort>,
+    /// Its AdminServer, if one answers.
+    pub admin: Option<Admin>,
+    /// Why it does not answer.
+    pub silence: Option<String>,
+    /// Its answer to `srvr`.
+    pub summary: Summary,
+    /// Its answer to `oxst`; `None` from Apache ZooKeeper and from releases without that command.
+    pub report: Option<Report>,
+    /// Empty if it does not tell.
+    pub metrics: Metrics,
+    /// What it does between two elections and in them, as its AdminServer says: `election`, `synchronization`, ….
+    pub phase: Option<String>,
+    /// Bytes that its process has in memory where it runs on this machine, else the part of a Java heap that is used.
+    pub memory: Option<u64>,
+}
+
+/// All servers.
+#[derive(Clone, Debug, Default)]
+pub struct Ensemble {
+    /// None: a single server, or nobody could say.
+    pub config: Option<EnsembleConfig>,
+    /// The members in the order of their ids, or the named servers if `config` is `None`.
+    pub servers: Vec<Server>,
+}
+
+impl Ensemble {
+    /// Returns the leader, or the standalone server.
+    pub fn leader(&self) -> Option<&Server> {
+        self.servers.iter().find(|server| matches!(server.mode(), Some("leader" | "standalone")))
+    }
+
+    /// Does any of them take requests of every kind?
+    pub fn serves(&self) -> bool {
+        self.servers.iter().any(Server::serves)
+    }
+}
+
+/// Is this the version of one of our servers?
+pub fn is_ours(version: &str) -> bool {
+    version.contains("oxkeeper")
+}
+
+impl Server {
+    fn at(address: HostPort) -> Server {
+        Server { address: Some(address), ..Server::default() }
+    }
+
+    /// The `Mode` of `srvr`; `None` if the server does not serve.
+    pub fn mode(&self) -> Option<&str> {
+        self.summary.mode.as_deref()
+    }
+
+    /// Does it take requests of every kind?
+    pub fn serves(&self) -> bool {
+        self.mode().is_some_and(|mode| mode != "read-only")
+    }
+
+    /// Is it one of ours?
+    pub fn is_ours(&self) -> bool {
+        self.summary.version.as_deref().is_some_and(is_ours)
+    }
+
+    /// Can it be asked at all?
+    pub fn is_known(&self) -> bool {
+        self.address.is_some() || self.admin.is_some()
+    }
+
+    /// How others call it.
+    pub fn name(&self) -> String {
+        match (self.id, &self.address) {
+            (Some(id), _) => format!("server {id}"),
+            (None, Some(address)) => address.to_string(),
+            (None, None) => "a server".to_owned(),
+        }
+    }
+}
+
+impl Inspector {
+    /// Who there is. Nothing is known of them yet but where they are.
+    pub async fn find(self: &Arc<Self>) -> Ensemble {
+        let named = || self.connect.servers.iter().cloned();
+        let alone = || Ensemble { config: None, servers: named().map(Server::at).collect() };
+        let Some((asked, mode)) = self.first_serving().await else { return alone() };
+        if mode == "standalone" {
+            return alone();
+        }
+        let Some(config) = self.config(&asked).await else { return alone() };
+        self.members(config, asked).await
+    }
+
+    /// The members of `config` and where their clients connect. `first` is the client address of
+    /// one of them. Where the configuration leaves an address open, the named servers are tried.
+    pub async fn members(self: &Arc<Self>, config: EnsembleConfig, first: HostPort) -> Ensemble {
+        let named = self.connect.servers.iter().cloned();
+        let told = match config.servers.values().all(|spec| spec.client.is_some()) {
+            true => Vec::new(),
+            false => join_all(named.map(|at| self.clone().who_is(at))).await,
+        };
+        let way = Way { first, access: self.access.clone() };
+        let servers = config.servers.iter().map(|(id, spec)| Server {
+            id: Some(*id),
+            address: told
+                .iter()
+                .find(|(other, _)| *other == Some(*id))
+                .map(|(_, address)| address.clone())
+                .or_else(|| address(&config, spec, &way)),
+            ..Server::default()
+        });
+        Ensemble { servers: servers.collect(), config: Some(config) }
+    }
+
+    /// Asks all servers what they are and how they do.
+    pub async fn look(self: &Arc<Self>, found: &Ensemble) -> Ensemble {
+        let mut servers = found.servers.clone();
+        // Asked before the others tell theirs: who is not that far by then is behind.
+        let asked = servers.iter().map(|server| self.clone().introduce(server.clone()));
+        let (introduced, admins) = tokio::join!(join_all(asked), self.find_admins(&found.servers));
+        servers = introduced;
+        for (server, (admin, phase)) in servers.iter_mut().zip(admins) {
+            // Without an AdminServer, the report tells whether a synchronization is under way.
+            let reported = server.report.as_ref().and_then(|report| report.phase.clone());
+            let phase = phase.or(reported.filter(|phase| phase == "synchronization"));
+            (server.admin, server.phase) = (admin, phase);
+        }
+        let asked = servers.into_iter().map(|server| self.clone().examine(server));
+        Ensemble { config: found.config.clone(), servers: join_all(asked).await }
+    }
+
+    /// Asks one server, over whichever way it answers.
+    pub async fn ask<T>(&self, server: &Server, question: &Question<T>) -> Result<T, QueryError> {
+        let asked = async {
+            if let Some(admin) = &server.admin
+                && let Ok(answer) = admin.get(&self.access, question.command).await
+            {
+                return Ok((question.of_json)(&answer));
+            }
+            let Some(address) = &server.address else {
+                return Err(QueryError::Failed("nobody says where its clients connect".to_owned()));
+            };
+            let answer = four_letter::ask_any(&self.access, address, question.word).await;
+            let answer = answer.map_err(|error| QueryError::Failed(why(&error)))?;
+            if answer.contains("is not executed because it is not in the whitelist") {
+                Err(QueryError::Closed(question.word))
+            } else if answer.starts_with("This ZooKeeper instance is not") {
+                Err(QueryError::Idle)
+            } else {
+                Ok((question.of_text)(&answer))
+            }
+        };
+        timeout(self.limit, asked).await.unwrap_or_else(|_| Err(QueryError::Failed(self.slow())))
+    }
+
+    /// Asks all servers at the same time; the answers are in their order.
+    pub async fn ask_all<T: Send + 'static>(
+        self: &Arc<Self>,
+        servers: &[Server],
+        question: &'static Question<T>,
+    ) -> Vec<Result<T, QueryError>> {
+        let ask = |server: &Server| {
+            let (inspector, server) = (self.clone(), server.clone());
+            async move { inspector.ask(&server, question).await }
+        };
+        join_all(servers.iter().map(ask)).await
+    }
+
+    /// What a command of the AdminServer tells that no word does.
+    pub async fn ask_admin(&self, admin: &Admin, command: &str) -> Result<Answer, AdminError> {
+        let asked = timeout(self.limit, admin.get(&self.access, command)).await;
+        asked.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into()))
+    }
+
+    fn slow(&self) -> String {
+        format!("no answer within {:?}", self.limit)
+    }
+
+    async fn srvr(&self, address: &HostPort) -> Result<Summary, String> {
+        let asked = four_letter::ask_any(&self.access, address, "srvr");
+        match timeout(self.limit, asked).await {
+            Ok(Ok(answer)) => Ok(Summary::read(&answer)),
+            Ok(Err(error)) => Err(why(&error)),
+            Err(_) => Err(self.slow()),
+        }
+    }
+
+    /// The first of the named servers that says that it serves, and as what.
+    async fn first_serving(self: &Arc<Self>) -> Option<(HostPort, String)> {
+        let mut asked = tokio::task::JoinSet::new();
+        for address in self.connect.servers.clone() {
+            let inspector = self.clone();
+            asked.spawn(async move {
+                let summary = inspector.srvr(&address).await.ok()?;
+                summary.mode.map(|mode| (address, mode))
+            });
+        }
+        while let Some(answer) = asked.join_next().await {
+            if let Ok(Some(serving)) = answer {
+                return Some(serving);
+            }
+        }
+        None
+    }
+
+    /// The members as this server knows them. `conf` costs nothing; a session costs two
+    /// transactions, but nobody can forbid it to tell.
+    async fn config(&self, server: &HostPort) -> Option<EnsembleConfig> {
+        let asked = four_letter::ask_any(&self.access, server, "conf");
+        if let Ok(Ok(conf)) = timeout(self.limit, asked).await
+            && conf.contains("serverId=")
+        {
+            return EnsembleConfig::parse(answers::membership(&conf)?).ok();
+        }
+        let client = Client::open(
+            Settings {
+                connect: ConnectString { servers: vec![server.clone()], chroot: String::new() },
+                session_timeout: Duration::from_secs(10),
+                read_only: true,
+                access: self.access.clone(),
+                resume: None,
+            },
+            |_| (),
+        );
+        let read = client.get_config(false).within(self.limit).await;
+        let _ = timeout(self.limit, client.close()).await;
+        let (data, _) = read.ok()?;
+        let config = EnsembleConfig::parse(&String::from_utf8_lossy(&data?)).ok()?;
+        (!config.servers.is_empty()).then_some(config)
+    }
+
+    /// The id of a server that is not told of by its address.
+    async fn who_is(self: Arc<Self>, address: HostPort) -> (Option<ServerId>, HostPort) {
+        let asked = four_letter::ask_any(&self.access, &address, "conf");
+        let conf = timeout(self.limit, asked).await.ok().and_then(Result::ok).unwrap_or_default();
+        let id = conf.lines().find_map(|line| line.strip_prefix("serverId="));
+        let id = match id.and_then(|id| id.parse().ok()) {
+            Some(id) => Some(id),
+            None => self.introduce(Server::at(address.clone())).await.id,
+        };
+        (id, address)
+    }
+
+    /// Asks a server the commands that need no whitelist: `srvr` and `oxst`.
+    pub async fn introduce(self: Arc<Self>, mut server: Server) -> Server {
+        let Some(address) = &server.address else { return server };
+        match self.srvr(address).await {
+            Ok(summary) => server.summary = summary,
+            Err(error) => server.silence = Some(error),
+        }
+        // Apache ZooKeeper logs a warning for an unknown command, so it is not asked. A server
+        // that does not serve does not tell its version, though.
+        if server.silence.is_none() && server.summary.version.as_deref().is_none_or(is_ours) {
+            let asked = four_letter::ask_any(&self.access, address, report::COMMAND);
+            let answer = timeout(self.limit, asked).await.ok().and_then(Result::ok);
+            server.report = answer.and_then(|answer| Report::read(&answer));
+            server.id = server.id.or(server.report.as_ref().and_then(|report| report.server_id));
+        }
+        server
+    }
+
+    /// Everything else.
+    async fn examine(self: Arc<Self>, mut server: Server) -> Server {
+        let is_heard = server.address.is_some() && server.silence.is_none();
+        match &server.admin {
+            None if !is_heard => return server,
+            // Its client port may be closed to who asks.
+            Some(admin) if !is_heard => {
+                if let Ok(answer) = self.ask_admin(admin, "server_stats").await {
+                    (server.summary, server.silence) = (Summary::of_json(&answer), None);
+                }
+            }
+            _ => {}
+        }
+        server.metrics = self.ask(&server, &METRICS).await.unwrap_or_default();
+        server.memory = match &server.address {
+            Some(address) => resident(address).await,
+            None => None,
+        };
+        if server.memory.is_none()
+            && let Some(admin) = &server.admin
+            && let Ok(environment) = self.ask_admin(admin, "environment").await
+        {
+            server.memory = heap(&environment);
+        }
+        // Later than the leader was asked: see `look`.
+        if let (Some(address), Some("follower" | "observer")) = (&server.address, server.mode())
+            && is_heard
+            && let Ok(summary) = self.srvr(address).await
+        {
+            server.summary = summary;
+        }
+        server
+    }
+
+    /// The AdminServer of each server, and what it does.
+    async fn find_admins(
+        self: &Arc<Self>,
+        servers: &[Server],
+    ) -> Vec<(Option<Admin>, Option<String>)> {
+        let default = [AdminAddress::Port(DEFAULT_PORT)];
+        let (places, limit) = match self.admins.is_empty() {
+            true => (&default[..], self.limit.min(GUESS_LIMIT)),
+            false => (&self.admins[..], self.limit),
+        };
+        let hosts = servers.iter().filter_map(|server| Some(&server.address.as_ref()?.host));
+        let admins: BTreeSet<Admin> = places
+            .iter()
+            .flat_map(|place| match place {
+                AdminAddress::Port(port) => {
+                    hosts.clone().map(|host| Admin::new(host, *port)).collect()
+                }
+                AdminAddress::At(admin) => vec![admin.clone()],
+            })
+            .collect();
+        let asked = admins.into_iter().map(|admin| self.clone().identify(admin, limit));
+        let told: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+        let of = |server: &Server| {
+            let found = told.iter().find(|told| told.is_of(server, servers));
+            (found.map(|told| told.admin.clone()), found.and_then(|told| told.phase.clone()))
+        };
+        servers.iter().map(of).collect()
+    }
+
+    async fn identify(self: Arc<Self>, admin: Admin, limit: Duration) -> Option<AdminIdentity> {
+        let asked = async {
+            let state = admin.get(&self.access, "zabstate").await.ok()?;
+            let port = match state.get("client_address") {
+                Some(address) => address.as_str()?.rsplit(':').next()?.parse().ok(),
+                None => {
+                    let settings = admin.get(&self.access, "configuration").await;
+                    let port =
+                        settings.ok().and_then(|settings| settings.get("client_port")?.as_u64());
+                    port.and_then(|port| u16::try_from(port).ok())
+                }
+            };
+            let phase = state.get("zabstate").and_then(|phase| phase.as_str());
+            Some(AdminIdentity {
+                id: state.get("myid").and_then(|id| id.as_i64()),
+                port: port.filter(|port| *port != 0 && !self.access.is_tls()),
+                phase: phase.filter(|phase| !phase.is_empty()).map(str::to_owned),
+                admin: admin.clone(),
+            })
+        };
+        timeout(limit, asked).await.ok().flatten()
+    }
+}
+
+/// What an AdminServer says of itself.
+struct AdminIdentity {
+    admin: Admin,
+    id: Option<ServerId>,
+    /// For clients without TLS, if this is where they are asked.
+    port: Option<u16>,
+    phase: Option<String>,
+}
+
+impl AdminIdentity {
+    /// By its id, else by its host. Other ensembles may have servers there, too: these have other ports for clients.
+    fn is_of(&self, server: &Server, all: &[Server]) -> bool {
+        let port = server.address.as_ref().map(|address| address.port);
+        let ports = self.port.zip(port);
+        if ports.is_some_and(|(own, port)| own != port) {
+            return false;
+        }
+        if let (Some(id), Some(other)) = (self.id, server.id) {
+            return id == other;
+        }
+        let is_here = |other: &Server| {
+            other.address.as_ref().is_some_and(|other| other.host == self.admin.at.host)
+        };
+        let is_alone = || all.iter().filter(|other| is_here(other)).count() == 1;
+        is_here(server) && (ports.is_some() || is_alone())
+    }
+}
+
+/// Where a member's clients connect, unless the configuration leaves it open.
+fn address(config: &EnsembleConfig, spec: &ServerSpec, way: &Way) -> Option<HostPort> {
+    let says = spec.secure_client.is_some() || (spec.client.is_some() && !way.access.is_tls());
+    if says {
+        return client_address(spec, way);
+    }
+    // Members of several machines have one port for clients, as a rule.
+    let host = &spec.addresses.first()?.host;
+    let hosts = config.servers.values().filter_map(|other| Some(&other.addresses.first()?.host));
+    (hosts.filter(|other| *other == host).count() == 1)
+        .then(|| HostPort { host: host.clone(), port: way.first.port })
+}
+
+/// An error in the words of who asked.
+fn why(error: &io::Error) -> String {
+    match error.kind() {
+        io::ErrorKind::ConnectionRefused => "connection refused: no server runs there".to_owned(),
+        _ => error.to_string(),
+    }
+}
+
+/// What the process at this port has in memory, if it runs on this machine and /proc shows it.
+async fn resident(address: &HostPort) -> Option<u64> {
+    let target = Target::resolve(address).await.ok()?.into_iter().next()?;
+    // Only own addresses can be bound.
+    std::net::UdpSocket::bind((target.address.ip(), 0)).ok()?;
+    let owner = port_owner::find(address.port)?;
+    let status = std::fs::read_to_string(format!("/proc/{}/status", owner.pid)).ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    Some(line.trim().strip_suffix(" kB")?.trim().parse::<u64>().ok()? * 1024)
+}
+
+/// The part of a Java heap that is used.
+fn heap(environment: &Answer) -> Option<u64> {
+    let text = |name: &str| environment.get(name).and_then(|value| value.as_str());
+    // Others tell of their machine.
+    text("java.version").filter(|version| *version != "<NA>")?;
+    let bytes = |name| text(name)?.strip_suffix("MB")?.parse::<u64>().ok().map(|mb| mb << 20);
+    bytes("os.memory.total")?.checked_sub(bytes("os.memory.free")?)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,104 @@
+//! Against servers of a few lines: they answer what a test wants, nonsense, or nothing.
+
+use std::sync::Mutex;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
+
+use super::*;
+
+const SRVR: &str = "Zookeeper version: 3.9.5-, built on x\nConnections: 1\nOutstanding: 0\nZxid: 0x5\nMode: standalone\nNode count: 5\n";
+
+/// Answers each connection by its first bytes, until the test ends. `None`: it never answers.
+async fn server(answer: impl Fn(&str) -> Option<String> + Send + Sync + 'static) -> HostPort {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let answer = Arc::new(answer);
+    tokio::spawn(async move {
+        let silent = Mutex::new(Vec::new());
+        while let Ok((mut socket, _)) = listener.accept().await {
+            let mut question = [0; 1024];
+            let length = socket.read(&mut question).await.unwrap_or(0);
+            match answer(&String::from_utf8_lossy(&question[..length])) {
+                Some(text) => drop(socket.write_all(text.as_bytes()).await),
+                None => silent.lock().unwrap().push(socket),
+            }
+        }
+    });
+    HostPort { host: "127.0.0.1".to_owned(), port }
+}
+
+fn inspector(server: &HostPort, admins: Vec<AdminAddress>) -> Arc<Inspector> {
+    let connect = ConnectString { servers: vec![server.clone()], chroot: String::new() };
+    let limit = Duration::from_millis(300);
+    Arc::new(Inspector { connect, access: Access::default(), admins, limit })
+}
+
+fn word(question: &str) -> Option<String> {
+    Some(match question {
+        "srvr" => SRVR.to_owned(),
+        "conf" => "clientPort=1\nserverId=0\n".to_owned(),
+        "mntr" => "zk_watch_count\t7\n".to_owned(),
+        word => format!("{word} is not executed because it is not in the whitelist.\n"),
+    })
+}
+
+#[tokio::test]
+async fn a_server_tells_by_words_what_it_is_allowed_to() {
+    let address = server(word).await;
+    let inspector = inspector(&address, vec![AdminAddress::Port(1)]);
+    let found = inspector.look(&inspector.find().await).await;
+    let one = &found.servers[0];
+    assert_eq!((one.mode(), one.metrics.count("watch_count")), (Some("standalone"), Some(7)));
+    assert_eq!(inspector.ask(one, &DUMP).await, Err(QueryError::Closed("dump")));
+}
+
+#[tokio::test]
+async fn an_admin_server_is_asked_first_and_tells_whose_it_is() {
+    let address = server(word).await;
+    let port = address.port;
+    let admin = server(move |question| {
+        let command = question.strip_prefix("GET /commands/")?.split(' ').next()?;
+        let body = match command {
+            "zabstate" => r#"{"voting":false,"zabstate":"","error":null}"#.to_owned(),
+            "configuration" => format!(r#"{{"client_port":{port},"error":null}}"#),
+            "monitor" => r#"{"watch_count":9,"error":null}"#.to_owned(),
+            other => format!(r#"{{"command":"{other}","error":"Unknown command: {other}"}}"#),
+        };
+        Some(format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len()))
+    });
+    let admin = Admin::new("127.0.0.1", admin.await.port);
+    let inspector = inspector(&address, vec![AdminAddress::At(admin.clone())]);
+    let found = inspector.look(&inspector.find().await).await;
+    let one = &found.servers[0];
+    assert_eq!((&one.admin, one.metrics.count("watch_count")), (&Some(admin), Some(9)));
+}
+
+#[tokio::test]
+async fn who_never_answers_and_who_talks_nonsense_holds_nobody_up() {
+    let start = std::time::Instant::now();
+    let silent = server(|_| None).await;
+    let found = inspector(&silent, vec![AdminAddress::Port(silent.port)]);
+    let found = found.look(&found.find().await).await;
+    assert_eq!(found.servers[0].silence.as_deref(), Some("no answer within 300ms"));
+    let mad = server(|_| Some("\u{0}\u{1}[](){}\n\n=,Mode:Zxid: 0xq".to_owned())).await;
+    let found = inspector(&mad, vec![AdminAddress::Port(mad.port)]);
+    let found = found.look(&found.find().await).await;
+    assert!(!found.serves() && found.servers[0].silence.is_none());
+    assert!(start.elapsed() < Duration::from_secs(5));
+}
+
+#[test]
+fn members_without_an_address_for_clients_are_looked_for_at_their_peers_host() {
+    let way =
+        Way { first: HostPort { host: "zk".to_owned(), port: 2182 }, access: Access::default() };
+    let of = |text: &str| {
+        let config = EnsembleConfig::parse(text).unwrap();
+        let addresses = config.servers.values().map(|spec| address(&config, spec, &way));
+        addresses.map(|address| address.map(|address| address.to_string())).collect::<Vec<_>>()
+    };
+    let apart = "server.1=zk-0:1:2:participant\nserver.2=zk-1:1:2:participant;5";
+    assert_eq!(of(apart), [Some("zk-0:2182".to_owned()), Some("zk-1:5".to_owned())]);
+    let together = "server.1=zk-0:1:2:participant\nserver.2=zk-0:3:4:participant";
+    assert_eq!(of(together), [None, None]);
+}

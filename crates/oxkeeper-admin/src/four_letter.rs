@@ -1,0 +1,24 @@
+//! Sends four-letter commands such as `srvr`, for callers with or without a runtime.
+
+use std::io;
+use std::time::Duration;
+
+use oxkeeper_client::{Access, HostPort};
+use tokio::runtime::Builder;
+use tokio::time::timeout;
+
+pub use oxkeeper_client::words::{ask_any, mode};
+
+/// Asks `word` and returns the whole answer; `limit` bounds everything together. Of several addresses the first counts
+/// that takes connections.
+pub fn ask(access: &Access, server: &HostPort, word: &str, limit: Duration) -> io::Result<String> {
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let answer = runtime.block_on(async {
+        timeout(limit, ask_any(access, server, word))
+            .await
+            .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    });
+    // A name that is still being resolved holds nobody up.
+    runtime.shutdown_background();
+    answer
+}

@@ -1,0 +1,42 @@
+//! Inspects and administers running ensembles: Oxkeeper's, Apache ZooKeeper's and mixed ones.
+//!
+//! This is the logic behind `oxkeeper status`, `members`, `check`, `migrate` and `recover`. The
+//! crate parses no command line and prints nothing, so other programs can use it too. It acts as a
+//! client of the servers; only [`check`] and [`recover`] also read the files of a local server.
+//!
+//! Most work starts with an [`ensemble::Inspector`], which finds the members and asks each of them
+//! for its state.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`ensemble`] | finds the members of an ensemble and queries them |
+//! | [`admin_server`], [`four_letter`] | the two ways to query one server |
+//! | [`answers`] | parses the answers of both into the same types |
+//! | [`diagnosis`], [`status`] | finds what is wrong with an ensemble |
+//! | [`activity`] | measures request rates by operation, path and client |
+//! | [`membership`] | adds and removes members, and transfers leadership |
+//! | [`check`] | examines a configuration and the machine that it is for |
+//! | [`migrate`] | plans and verifies a migration from Apache ZooKeeper, or copies a tree |
+//! | [`recover`] | continues from one member after a majority has lost its data |
+//! | [`text`] | formats numbers and lists in messages |
+
+pub mod activity;
+pub mod admin_server;
+pub mod answers;
+pub mod check;
+pub mod diagnosis;
+pub mod ensemble;
+mod error;
+mod finding;
+pub mod four_letter;
+pub mod membership;
+pub mod migrate;
+pub mod recover;
+pub mod report;
+pub mod status;
+mod tasks;
+pub mod text;
+
+pub use error::{Error, ErrorKind};
+pub use finding::{Finding, Level};
+pub use tasks::join_all;

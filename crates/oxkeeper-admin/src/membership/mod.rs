@@ -1,0 +1,104 @@
+//! Shows and changes the members of an ensemble, and transfers its leadership.
+//!
+//! All of it goes through the client ports. The functions block, and must not be called inside an
+//! asynchronous runtime. Source: `docs/spec/quorum-protocol.md` 15.
+
+mod change;
+mod session;
+mod transfer;
+mod view;
+
+use std::time::Duration;
+
+use oxkeeper_client::{Access, ConnectString, Error as ClientError, Settings};
+use oxkeeper_proto::ErrorCode;
+use oxkeeper_proto::ensemble::EnsembleConfig;
+
+pub use self::change::{Scaled, add, remove, scale};
+use self::session::Session;
+pub use self::transfer::{Transfer, transfer_leader};
+pub use self::view::{State, View};
+pub(crate) use self::view::{Way, client_address, margin};
+use crate::Error;
+
+/// A session with an ensemble, for reading and changing its members.
+pub struct Membership {
+    session: Session,
+    way: Way,
+    timeout: Duration,
+}
+
+impl Membership {
+    /// Opens a session. `timeout` limits each wait for a change to take effect.
+    pub fn connect(
+        connect: ConnectString,
+        access: Access,
+        timeout: Duration,
+    ) -> Result<Membership, Error> {
+        let first = connect.servers[0].clone();
+        let session = open(connect, &access)?;
+        Ok(Membership { session, way: Way { first, access }, timeout })
+    }
+
+    /// The members as the servers know them, and what each does now.
+    pub fn look(&self) -> Result<View, Error> {
+        Ok(View::of(self.config()?, &self.way))
+    }
+
+    fn config(&self) -> Result<EnsembleConfig, Error> {
+        let (client, session) = (self.session.client(), &self.session);
+        // What the leader has, not what this server has heard of.
+        let _ = session.wait(client.sync("/"));
+        let read = session.wait(client.get_config(false));
+        let (data, _) =
+            read.map_err(|error| refused("the configuration cannot be read", &error))?;
+        let config = EnsembleConfig::parse(&String::from_utf8_lossy(&data.unwrap_or_default()));
+        let config =
+            config.map_err(|error| Error::failed(format!("the configuration: {error}")))?;
+        if config.servers.is_empty() {
+            return Err(Error::failed("this is a single server, no member of an ensemble"));
+        }
+        Ok(config)
+    }
+}
+
+/// A session with one of these servers.
+fn open(connect: ConnectString, access: &Access) -> Result<Session, Error> {
+    let servers = connect.servers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
+    let settings = Settings {
+        connect,
+        session_timeout: Duration::from_secs(10),
+        read_only: false,
+        access: access.clone(),
+        resume: None,
+    };
+    let session = Session::open(settings, Some(Duration::from_secs(30)), |_| ())?;
+    session
+        .wait(session.client().ready())
+        .map_err(|error| refused(&format!("{servers} cannot be asked"), &error))?;
+    Ok(session)
+}
+
+/// What an error means to whoever wants to change the members.
+fn refused(what: &str, error: &ClientError) -> Error {
+    let why = match error {
+        ClientError::ConnectionLoss(why) => format!("no server answers: {why}"),
+        other => other.to_string(),
+    };
+    let failure = Error::failed(format!("{what}: {why}"));
+    match ErrorCode::from_code(error.code()) {
+        Some(ErrorCode::NoAuth) => failure.hint(
+            "changes need the right to write /zookeeper/config: --auth digest:super:PASSWORD, where the servers \
+             have a super user",
+        ),
+        Some(ErrorCode::AuthFailed) => failure.hint("the servers do not know who --auth names"),
+        Some(ErrorCode::ReconfigDisabled) => {
+            failure.hint("write reconfigEnabled=true into each server's zoo.cfg, and restart them in turn")
+        }
+        Some(ErrorCode::NewConfigNoQuorum) => {
+            failure.hint("too few of the members that there would be follow the leader now")
+        }
+        Some(ErrorCode::ReconfigInProgress) => failure.hint("try again once it is done"),
+        _ => failure,
+    }
+}

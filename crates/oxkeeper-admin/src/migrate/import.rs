@@ -1,0 +1,474 @@
+//! Copies the tree of servers that Oxkeeper cannot join, follows its changes, and verifies that
+//! both trees are equal.
+//!
+//! One recursive watch reports the changes, or a watch on each znode if the source has no recursive
+//! watches. A changed znode is read and written again, so the order and the number of notifications
+//! do not matter.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use oxkeeper_client::{
+    ANY_VERSION, Acl, Client, CreateMode, Error, ErrorCode, Event, EventKind, Operation, Stat,
+    State,
+};
+use tokio::sync::mpsc::UnboundedReceiver;
+
+use super::trees::{self, Depth, Printer, Side, is_system, next_sequence};
+
+/// Requests on their way at once.
+const WINDOW: usize = 1024;
+/// The time between two reports of [`Progress::Copying`].
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// A znode that is made and deleted to count up the sequence numbers of its parent.
+const COUNTER: &str = "oxkeeper-import-counter";
+/// How often in one transaction.
+const COUNTS: i64 = 250;
+/// Most bytes in one such transaction, well below the default `jute.maxbuffer`.
+const MAX_COUNT_BYTES: usize = 256 << 10;
+/// The import fails when the same znodes still differ after being copied again this many times.
+const MAX_REPEATS: u32 = 3;
+
+/// Options of an [`import`].
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// How long the source must stay unchanged before the trees are compared.
+    pub quiet: Duration,
+    /// Watches each znode even if the source has recursive watches.
+    pub watch_each: bool,
+}
+
+/// The state of a running [`import`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// Reported every few seconds while there is work left.
+    Copying {
+        /// The number of znodes written so far.
+        copied: usize,
+        /// The number of znodes that are known to need a look.
+        pending: usize,
+    },
+    /// Everything is copied, and the import now follows the changes.
+    CaughtUp {
+        /// The number of znodes written so far.
+        copied: usize,
+    },
+}
+
+/// The result of an [`import`].
+#[derive(Debug)]
+pub enum Outcome {
+    /// The trees are equal.
+    Equal {
+        /// The number of znodes that were compared.
+        znodes: usize,
+    },
+    /// These znodes could not be read or written.
+    Refused(BTreeMap<String, Error>),
+    /// These znodes still differ after being copied again several times.
+    Unequal(Vec<String>),
+}
+
+/// Makes the tree of `target` equal to that of `source`. Znodes that only `target` has are deleted.
+///
+/// # Errors
+///
+/// Fails if a connection or session is lost. Another call continues the copy.
+pub async fn import(
+    source: &Client,
+    target: &Client,
+    options: Options,
+    progress: &mut impl FnMut(Progress),
+) -> Result<Outcome, Error> {
+    let mut copy = Copy::begin(source, target, options.watch_each).await?;
+    let (mut differing, mut repeats) = (Vec::new(), 0);
+    loop {
+        copy.follow(options.quiet, progress).await?;
+        copy.count_up().await?;
+        let sides = [Side::Live(source.clone()), Side::Live(target.clone())];
+        let printer = Printer::new(Depth::Copied);
+        let compared = trees::compare(&sides, &printer).await?;
+        if !copy.refused.is_empty() {
+            return Ok(Outcome::Refused(copy.refused));
+        }
+        // The comparison misses a change to a znode that it had read already.
+        source.sync("/").await?;
+        copy.hear_pending()?;
+        if compared.differences.is_empty() && compared.busy.is_empty() && copy.is_even() {
+            return Ok(Outcome::Equal { znodes: compared.znodes });
+        }
+        let paths: Vec<_> = compared.differences.into_iter().map(|found| found.path).collect();
+        let is_stuck = !paths.is_empty() && paths == differing && copy.is_even();
+        repeats = if is_stuck { repeats + 1 } else { 0 };
+        if repeats == MAX_REPEATS {
+            return Ok(Outcome::Unequal(paths));
+        }
+        differing.clone_from(&paths);
+        copy.change(paths);
+        copy.change(compared.busy);
+    }
+}
+
+/// A znode as it is copied.
+#[derive(PartialEq, Eq)]
+struct Content {
+    data: Option<Vec<u8>>,
+    acl: Vec<Acl>,
+}
+
+struct Copy<'a> {
+    source: &'a Client,
+    target: &'a Client,
+    events: UnboundedReceiver<Event>,
+    /// Each read leaves a watch, as there is none on the whole tree.
+    watches_each: bool,
+    /// Znodes that may differ.
+    changed: BTreeSet<String>,
+    /// Znodes whose children may be others. True: look at all that is below, too.
+    listed: BTreeMap<String, bool>,
+    /// What the target does not take, and why.
+    refused: BTreeMap<String, Error>,
+    /// Parents, whose sequence numbers count.
+    parents: BTreeSet<String>,
+    copied: usize,
+    last_progress: Instant,
+}
+
+impl<'a> Copy<'a> {
+    async fn begin(
+        source: &'a Client,
+        target: &'a Client,
+        watches_each: bool,
+    ) -> Result<Copy<'a>, Error> {
+        let events = source.events();
+        let watches_each = watches_each
+            || match source.add_watch("/", true).await {
+                Ok(()) => false,
+                Err(error) if is_lost(&error) => return Err(error),
+                Err(_) => true,
+            };
+        let listed = BTreeMap::from([("/".to_owned(), true)]);
+        Ok(Copy {
+            source,
+            target,
+            events,
+            watches_each,
+            changed: BTreeSet::new(),
+            listed,
+            refused: BTreeMap::new(),
+            parents: BTreeSet::from(["/".to_owned()]),
+            copied: 0,
+            last_progress: Instant::now(),
+        })
+    }
+
+    fn change(&mut self, paths: impl IntoIterator<Item = String>) {
+        for path in paths {
+            self.listed.insert(path.clone(), true);
+            self.changed.insert(path);
+        }
+    }
+
+    /// Copies all that differs, then what changes, until nothing has changed for so long.
+    async fn follow(
+        &mut self,
+        quiet: Duration,
+        progress: &mut impl FnMut(Progress),
+    ) -> Result<(), Error> {
+        let (mut since, mut is_first) = (Instant::now(), true);
+        loop {
+            self.hear_pending()?;
+            if self.is_even() {
+                if is_first {
+                    progress(Progress::CaughtUp { copied: self.copied });
+                    (is_first, since) = (false, Instant::now());
+                }
+                let rest = quiet.saturating_sub(since.elapsed());
+                match tokio::time::timeout(rest, self.events.recv()).await {
+                    Ok(Some(event)) => self.hear(event)?,
+                    Ok(None) | Err(_) => return Ok(()),
+                }
+                continue;
+            }
+            self.list().await?;
+            self.carry().await?;
+            since = Instant::now();
+            if PROGRESS_INTERVAL <= self.last_progress.elapsed() {
+                self.last_progress = Instant::now();
+                let pending = self.changed.len() + self.listed.len();
+                progress(Progress::Copying { copied: self.copied, pending });
+            }
+        }
+    }
+
+    fn hear_pending(&mut self) -> Result<(), Error> {
+        while let Ok(event) = self.events.try_recv() {
+            self.hear(event)?;
+        }
+        Ok(())
+    }
+
+    fn is_even(&self) -> bool {
+        self.changed.is_empty() && self.listed.is_empty()
+    }
+
+    fn hear(&mut self, event: Event) -> Result<(), Error> {
+        match event {
+            Event::Changed { kind, path, .. } if !is_system(&path) => {
+                // A child that is ephemeral, or gone again, is not copied but has used a number.
+                if kind == EventKind::NodeChildrenChanged {
+                    self.parents.insert(path.clone());
+                    self.listed.entry(path).or_default();
+                } else {
+                    self.parents.insert(parent_of(&path).to_owned());
+                    self.changed.insert(path);
+                }
+            }
+            // A watch on the whole tree does not tell what it missed.
+            Event::State(State::Connected) if !self.watches_each => {
+                self.listed.insert("/".to_owned(), true);
+            }
+            Event::State(State::Expired) => {
+                return Err(Error::Refused(ErrorCode::SessionExpired));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Compares the children of some znodes on both sides.
+    async fn list(&mut self) -> Result<(), Error> {
+        let mut asked = Vec::new();
+        while asked.len() < WINDOW
+            && let Some((path, deep)) = self.listed.pop_first()
+        {
+            let there = self.source.get_children(&path, self.watches_each);
+            let here = self.target.get_children(&path, false);
+            asked.push((path, deep, there, here));
+        }
+        for (path, deep, there, here) in asked {
+            let names = |answer: Result<Vec<String>, Error>| match answer {
+                Err(Error::Refused(ErrorCode::NoNode)) => Ok(BTreeSet::new()),
+                answer => answer.map(|names| names.into_iter().collect::<BTreeSet<_>>()),
+            };
+            let (there, here) = match (names(there.await), names(here.await)) {
+                (Ok(there), Ok(here)) => (there, here),
+                (Err(error), _) | (_, Err(error)) if is_lost(&error) => return Err(error),
+                (Err(error), _) | (_, Err(error)) => {
+                    self.refused.insert(path, error);
+                    continue;
+                }
+            };
+            let above = path.trim_end_matches('/').to_owned();
+            for name in there.union(&here) {
+                let child = format!("{above}/{name}");
+                let is_new = !here.contains(name);
+                if is_system(&child) || !(deep || is_new || !there.contains(name)) {
+                    continue;
+                }
+                if there.contains(name) && (deep || is_new) {
+                    self.listed.insert(child.clone(), true);
+                }
+                self.changed.insert(child);
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes some znodes of the target what they are at the source.
+    async fn carry(&mut self) -> Result<(), Error> {
+        let mut asked = Vec::new();
+        while asked.len() < WINDOW
+            && let Some(path) = self.changed.pop_first()
+        {
+            let ask =
+                |client: &Client, watch| (client.get_data(&path, watch), client.get_acl(&path));
+            let (there, here) = (ask(self.source, self.watches_each), ask(self.target, false));
+            asked.push((path, there, here));
+        }
+        let mut writes = Vec::new();
+        for (path, there, here) in asked {
+            let there = content(there.0.await, there.1.await);
+            let here = content(here.0.await, here.1.await).map(|here| here.map(|(here, _)| here));
+            if let Ok(Some((_, stat))) = &there
+                && next_sequence(stat) > 0
+            {
+                self.parents.insert(path.clone());
+            }
+            let there = there.map(|there| there.map(|(there, _)| there));
+            match (there, here) {
+                (Ok(there), Ok(here)) if there == here => {}
+                (Ok(None), Ok(Some(_))) => self.remove(&path).await?,
+                (Ok(Some(there)), Ok(here)) => {
+                    let mut replies = Vec::new();
+                    match &here {
+                        None => {
+                            let (data, mode) = (there.data.as_deref(), CreateMode::Persistent);
+                            let made = self.target.create(&path, data, &there.acl, mode);
+                            writes.push((path, Ok(made)));
+                            continue;
+                        }
+                        Some(here) => {
+                            if here.data != there.data {
+                                replies.push(self.target.set_data(
+                                    &path,
+                                    there.data.as_deref(),
+                                    ANY_VERSION,
+                                ));
+                            }
+                            if here.acl != there.acl {
+                                replies.push(self.target.set_acl(&path, &there.acl, ANY_VERSION));
+                            }
+                        }
+                    }
+                    writes.push((path, Err(replies)));
+                }
+                (Ok(None), Ok(None)) => {}
+                (Err(error), _) | (_, Err(error)) if is_lost(&error) => return Err(error),
+                (Err(error), _) | (_, Err(error)) => drop(self.refused.insert(path, error)),
+            }
+        }
+        for (path, replies) in writes {
+            let done = match replies {
+                Ok(made) => made.await.map(drop),
+                Err(replies) => {
+                    let mut done = Ok(());
+                    for reply in replies {
+                        done = done.and(reply.await.map(drop));
+                    }
+                    done
+                }
+            };
+            match done {
+                Ok(()) => self.copied += 1,
+                Err(error) if is_lost(&error) => return Err(error),
+                // Its parent came or went meanwhile: that is a change, too, and both are looked at again.
+                Err(Error::Refused(ErrorCode::NoNode | ErrorCode::NodeExists)) => {
+                    let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
+                    if !parent.is_empty() {
+                        self.changed.insert(parent.to_owned());
+                    }
+                    self.changed.insert(path);
+                }
+                Err(error) => drop(self.refused.insert(path, error)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes a znode of the target and all below it.
+    async fn remove(&mut self, top: &str) -> Result<(), Error> {
+        let (mut todo, mut paths) = (vec![top.to_owned()], Vec::new());
+        while let Some(path) = todo.pop() {
+            if let Ok(names) = self.target.get_children(&path, false).await {
+                todo.extend(names.iter().map(|name| format!("{path}/{name}")));
+            }
+            paths.push(path);
+        }
+        let replies: Vec<_> =
+            paths.iter().rev().map(|path| self.target.delete(path, ANY_VERSION)).collect();
+        for (path, reply) in paths.iter().rev().zip(replies) {
+            match reply.await {
+                Ok(()) | Err(Error::Refused(ErrorCode::NoNode)) => {}
+                Err(error) if is_lost(&error) => return Err(error),
+                Err(error) => drop(self.refused.insert(path.clone(), error)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the next sequence number of each parent that of the source, or a later one: it counts how many children it
+    /// has ever had.
+    async fn count_up(&mut self) -> Result<(), Error> {
+        let parents: Vec<_> =
+            self.parents.iter().filter(|path| !is_system(path)).cloned().collect();
+        for some in parents.chunks(WINDOW) {
+            let asked: Vec<_> = some
+                .iter()
+                .map(|path| {
+                    (path, self.source.exists(path, false), self.target.exists(path, false))
+                })
+                .collect();
+            for (path, there, here) in asked {
+                let (Some(there), Some(here)) = (there.await?, here.await?) else { continue };
+                let missing = i64::from(next_sequence(&there)) - i64::from(next_sequence(&here));
+                if missing > 0
+                    && let Err(error) = self.count(path, missing).await
+                {
+                    if is_lost(&error) {
+                        return Err(error);
+                    }
+                    self.refused.insert(path.clone(), error);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn count(&self, parent: &str, mut missing: i64) -> Result<(), Error> {
+        let path = format!("{}/{COUNTER}", parent.trim_end_matches('/'));
+        let acl = Acl::open_unsafe();
+        // A create and a delete take the path twice and less than 100 other bytes.
+        let most = (MAX_COUNT_BYTES / (2 * path.len() + 100)).clamp(1, COUNTS as usize) as i64;
+        while missing > 0 {
+            let mut replies = Vec::new();
+            while missing > 0 && replies.len() < 16 {
+                let counts = missing.min(most);
+                missing -= counts;
+                let pair = [
+                    Operation::Create {
+                        path: &path,
+                        data: None,
+                        acl: &acl,
+                        mode: CreateMode::Persistent,
+                    },
+                    Operation::Delete { path: &path, version: ANY_VERSION },
+                ];
+                let operations: Vec<_> =
+                    pair.into_iter().cycle().take(2 * counts as usize).collect();
+                replies.push(self.target.multi(&operations));
+            }
+            for reply in replies {
+                reply.await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// What was read of a znode; none: there is nothing to copy.
+fn content(
+    data: Result<(Option<Vec<u8>>, Stat), Error>,
+    acl: Result<(Vec<Acl>, Stat), Error>,
+) -> Result<Option<(Content, Stat)>, Error> {
+    let gone = Error::Refused(ErrorCode::NoNode);
+    match (data, acl) {
+        (Err(error), _) | (_, Err(error)) if error == gone => Ok(None),
+        (Err(error), _) | (_, Err(error)) => Err(error),
+        (Ok((_, stat)), Ok(_)) if stat.ephemeral_owner != 0 => Ok(None),
+        // A copy of such an ACL would look equal and lock its users out.
+        (_, Ok((acl, _))) if acl.iter().any(hides_digest) => Err(Error::Refused(ErrorCode::NoAuth)),
+        (Ok((data, stat)), Ok((acl, _))) => Ok(Some((Content { data, acl }, stat))),
+    }
+}
+
+/// Servers show the digest of a password only to a client that may change the ACL.
+fn hides_digest(entry: &Acl) -> bool {
+    entry.id.scheme == "digest" && entry.id.id.ends_with(":x")
+}
+
+/// The path of a znode's parent; the root is its own.
+fn parent_of(path: &str) -> &str {
+    path.rsplit_once('/')
+        .map(|(parent, _)| parent)
+        .filter(|parent| !parent.is_empty())
+        .unwrap_or("/")
+}
+
+/// Has the connection or the session ended?
+fn is_lost(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::ConnectionLoss(_) | Error::AuthFailed(_) | Error::Refused(ErrorCode::SessionExpired)
+    )
+}

@@ -1,0 +1,19 @@
+//! Migration from Apache ZooKeeper to Oxkeeper, one server at a time, and back.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`readiness`] | finds what must change before the first member is replaced |
+//! | [`steps`], [`plan`] | the order of the members, and the commands that replace each of them |
+//! | [`verify`] | checks after each step that all members serve the same data |
+//! | [`trees`] | compares trees that may be changing |
+//! | [`import`] | copies and follows the tree of servers that Oxkeeper cannot join |
+//!
+//! Only [`import`] writes znodes, and only at its target.
+
+pub mod import;
+pub mod plan;
+pub mod readiness;
+pub mod steps;
+pub mod trees;
+pub mod verify;
+mod versions;

@@ -1,0 +1,248 @@
+//! In which order members are replaced, and by which commands, where they are run by systemd, Docker or Kubernetes.
+
+use std::path::Path;
+
+use oxkeeper_proto::ensemble::HostPort;
+use serde_json::json;
+
+use crate::ensemble::{Ensemble, Server};
+use crate::text::quote;
+
+/// What runs the servers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Platform {
+    /// A unit on each host
+    Systemd,
+    /// Docker Compose
+    Docker,
+    /// A StatefulSet
+    Kubernetes,
+}
+
+/// A member to replace.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Member {
+    /// `server 3`
+    pub name: String,
+    /// What it was when it was asked.
+    pub role: String,
+    /// Host, service or pod, as others find it.
+    pub host: String,
+    /// Its client address, if that is known.
+    pub address: Option<HostPort>,
+}
+
+/// Apache's members: observers, then followers, the leader last. So there is one election, among those that elect
+/// fastest.
+pub fn order(ensemble: &Ensemble) -> Vec<Member> {
+    let rank = |server: &Server| match server.mode() {
+        Some("observer") => 0,
+        Some("leader") => 2,
+        _ => 1,
+    };
+    let mut servers: Vec<&Server> =
+        ensemble.servers.iter().filter(|server| !server.is_ours()).collect();
+    servers.sort_by_key(|server| (rank(server), server.id));
+    let peer = |server: &Server| {
+        let spec = ensemble.config.as_ref()?.servers.get(&server.id?)?;
+        Some(spec.addresses.first()?.host.clone())
+    };
+    let member = |server: &Server| Member {
+        name: server.name(),
+        role: server.mode().unwrap_or("no answer").to_owned(),
+        host: peer(server)
+            .or_else(|| Some(server.address.as_ref()?.host.clone()))
+            .unwrap_or_else(|| "its host".to_owned()),
+        address: server.address.clone(),
+    };
+    servers.into_iter().map(member).collect()
+}
+
+/// This release as an image, where nothing else is said.
+pub const IMAGE: &str = concat!("oxkeeper:", env!("CARGO_PKG_VERSION"));
+
+/// First name of a host: a pod, or a service of Compose.
+fn short(host: &str) -> &str {
+    match host.parse::<std::net::IpAddr>() {
+        Ok(_) => host,
+        Err(_) => host.split('.').next().unwrap_or(host),
+    }
+}
+
+/// `zk-2` of a StatefulSet is `zk`.
+fn set_of(pod: &str) -> &str {
+    pod.rsplit_once('-').map_or(pod, |(set, _)| set)
+}
+
+/// What Kubernetes is told of each server: `oxkeeper ready`, and whether the port is open. The image has no
+/// shell, which commands and probes of others often need.
+fn pod_patch(image: &str, port: u16) -> String {
+    let open = |period: u32, failures: u32| json!({"tcpSocket": {"port": port}, "periodSeconds": period, "failureThreshold": failures});
+    let ready = ["oxkeeper".to_owned(), "ready".to_owned(), port.to_string()];
+    let values = [
+        ("image", json!(image)),
+        ("command", json!(["oxkeeper", "start"])),
+        ("args", json!([])),
+        // Loading a large snapshot may take its time.
+        ("startupProbe", open(2, 900)),
+        ("livenessProbe", open(10, 6)),
+        ("readinessProbe", json!({"exec": {"command": ready}, "timeoutSeconds": 5})),
+    ];
+    let lines = values.map(|(key, value)| {
+        let path = format!("/spec/template/spec/containers/0/{key}");
+        json!({"op": "add", "path": path, "value": value}).to_string()
+    });
+    format!("[{}]", lines.join(",\n "))
+}
+
+/// Makes a pod anew from the template in a file, and waits for it.
+fn pod_from(file: &str, pod: &str) -> Vec<String> {
+    vec![
+        format!("kubectl patch statefulset {} --type=json --patch-file={file}", set_of(pod)),
+        format!("kubectl delete pod {pod}"),
+        format!(
+            "until kubectl wait --for=condition=Ready pod/{pod} --timeout=5m; do sleep 1; done"
+        ),
+    ]
+}
+
+/// When a set replaces its pods.
+fn strategy(set: &str, rule: &str) -> String {
+    format!("kubectl patch statefulset {set} -p '{{\"spec\":{{\"updateStrategy\":{{{rule}}}}}}}'")
+}
+
+/// Returns the line of a systemd unit that runs the server with the file `config`, or with Debian's.
+fn exec_start(config: Option<&Path>) -> String {
+    let dir = config.and_then(Path::parent).unwrap_or(Path::new("/etc/zookeeper/conf"));
+    let name = config.and_then(Path::file_name).filter(|name| *name != "zoo.cfg");
+    let name = name.map(|name| format!(" {}", quote(&name.to_string_lossy()))).unwrap_or_default();
+    let dir = quote(&dir.to_string_lossy());
+    format!("ExecStart=/usr/local/bin/oxkeeper control --config {dir} start-foreground{name}")
+}
+
+impl Platform {
+    /// What is done once, before the first member.
+    pub fn prepare(self, members: &[Member], image: &str) -> Vec<String> {
+        match self {
+            Platform::Systemd => vec![
+                "# on each host: the program, and what makes the unit run it".to_owned(),
+                "sudo install -m 755 oxkeeper /usr/local/bin/oxkeeper".to_owned(),
+                "sudo mkdir -p /etc/systemd/system/zookeeper.service.d".to_owned(),
+            ],
+            Platform::Docker => vec![format!("docker pull {image}")],
+            Platform::Kubernetes => {
+                let first = members.first();
+                let set = set_of(first.map_or("zk-0", |member| short(&member.host)));
+                let address = first.and_then(|member| member.address.as_ref());
+                let port = address.map_or(2181, |address| address.port);
+                vec![
+                    "# pods are replaced when you delete them, not before".to_owned(),
+                    strategy(set, "\"type\":\"OnDelete\",\"rollingUpdate\":null"),
+                    "# the pods as they are, and as they will be; the first container is the server".to_owned(),
+                    "[ -e apache.json ] || printf '[{\"op\":\"replace\",\"path\":\"/spec/template\",\"value\":%s}]' \\".to_owned(),
+                    format!(
+                        "  \"$(kubectl get statefulset {set} -o jsonpath='{{.spec.template}}')\" > apache.json"
+                    ),
+                    format!("cat > oxkeeper.json <<'END'\n{}\nEND", pod_patch(image, port)),
+                ]
+            }
+        }
+    }
+
+    /// Replaces one member. `config` is the absolute path of its configuration, if that is known.
+    pub fn replace(self, member: &Member, image: &str, config: Option<&Path>) -> Vec<String> {
+        let host = short(&member.host);
+        match self {
+            Platform::Systemd => vec![
+                format!("# on {}", member.host),
+                "printf '%s\\n' '[Service]' Type=simple PIDFile= ExecStart= ExecStop= \\"
+                    .to_owned(),
+                format!("  {} \\", quote(&exec_start(config))),
+                "  | sudo tee /etc/systemd/system/zookeeper.service.d/oxkeeper.conf".to_owned(),
+                "sudo systemctl daemon-reload".to_owned(),
+                "sudo systemctl restart zookeeper".to_owned(),
+            ],
+            Platform::Docker => vec![
+                format!("# in compose.yaml, service {host}:  image: {image}"),
+                format!("docker compose up -d --no-deps {host}"),
+            ],
+            Platform::Kubernetes => pod_from("oxkeeper.json", host),
+        }
+    }
+
+    /// Gives the member back to Apache's server.
+    pub fn back(self, member: &Member) -> Vec<String> {
+        let host = short(&member.host);
+        match self {
+            Platform::Systemd => vec![
+                "sudo rm /etc/systemd/system/zookeeper.service.d/oxkeeper.conf".to_owned(),
+                "sudo systemctl daemon-reload".to_owned(),
+                "sudo systemctl restart zookeeper".to_owned(),
+            ],
+            Platform::Docker => vec![
+                format!("# in compose.yaml, service {host}:  the image of before"),
+                format!("docker compose up -d --no-deps {host}"),
+            ],
+            Platform::Kubernetes => pod_from("apache.json", host),
+        }
+    }
+
+    /// What is done once all members are replaced.
+    pub fn finish(self, members: &[Member]) -> Vec<String> {
+        match (self, members.first()) {
+            (Platform::Kubernetes, Some(member)) => vec![
+                "# write what stands in oxkeeper.json into your own manifest as well".to_owned(),
+                strategy(set_of(short(&member.host)), "\"type\":\"RollingUpdate\""),
+            ],
+            _ => Vec::new(),
+        }
+    }
+
+    /// Looks at all members, from where their names are known.
+    pub fn verify(self, addresses: &str, image: &str) -> String {
+        let verify = format!("oxkeeper migrate verify --connect {addresses}");
+        match self {
+            Platform::Kubernetes => format!(
+                "kubectl run oxkeeper --image={image} --restart=Never --rm -i --command -- \\\n  {verify}"
+            ),
+            _ => verify,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::answers::Summary;
+
+    #[test]
+    fn the_unit_runs_the_configuration_that_was_checked() {
+        let line = |config: &str| exec_start(Some(Path::new(config)));
+        assert_eq!(line("/etc/zookeeper/conf/zoo.cfg"), exec_start(None));
+        let kafka = line("/etc/kafka/zookeeper.properties");
+        assert!(kafka.ends_with("--config /etc/kafka start-foreground zookeeper.properties"));
+    }
+
+    #[test]
+    fn the_leader_is_last_and_observers_are_first() {
+        let server = |id, mode: &str| Server {
+            id: Some(id),
+            summary: Summary { mode: Some(mode.to_owned()), ..Summary::default() },
+            ..Server::default()
+        };
+        let mut ours = server(5, "follower");
+        ours.summary.version = Some("3.9.5-oxkeeper-0.1.0".to_owned());
+        let servers = vec![
+            server(1, "leader"),
+            server(3, "follower"),
+            server(2, "follower"),
+            server(4, "observer"),
+            ours,
+        ];
+        let names: Vec<_> = order(&Ensemble { config: None, servers })
+            .into_iter()
+            .map(|member| member.name)
+            .collect();
+        assert_eq!(names, ["server 4", "server 2", "server 3", "server 1"]);
+    }
+}

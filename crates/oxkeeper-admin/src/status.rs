@@ -1,0 +1,158 @@
+//! The status of an ensemble: one row for each member, and the problems that were found.
+
+use serde::Serialize;
+
+use crate::diagnosis::{diagnose, ensembles, fsync_p99, lag};
+use crate::ensemble::{Ensemble, Server};
+use crate::membership::margin;
+use crate::report::SetAside;
+
+/// The status of an ensemble. Its fields are the keys of `oxkeeper status -o json`.
+#[derive(Debug, Serialize)]
+pub struct Status {
+    /// Whether any server accepts writes.
+    pub serves: bool,
+    /// How many more failures the ensemble survives, as a sentence; `None` if that is unknown.
+    pub margin: Option<String>,
+    /// The id that the members share; none if they have no id or belong to several ensembles.
+    pub ensemble_id: Option<String>,
+    /// One row for each server.
+    pub servers: Vec<Row>,
+    /// Everything that an operator should act on.
+    pub problems: Vec<Problem>,
+    /// Advice on how to get the values that are missing.
+    pub hints: Vec<String>,
+    /// Whether a standalone server was found.
+    #[serde(skip)]
+    pub is_standalone: bool,
+}
+
+/// One problem of a server or of the whole ensemble.
+#[derive(Debug, Serialize)]
+pub struct Problem {
+    /// The name of the server, or `ensemble`.
+    pub of: String,
+    /// The description of the problem.
+    pub text: String,
+}
+
+/// The status of one server. A field is `None` if the server does not report it.
+#[derive(Debug, Serialize)]
+pub struct Row {
+    /// Its `myid`.
+    pub id: Option<i64>,
+    /// Its client address.
+    pub address: Option<String>,
+    /// `leader`, `follower`, `observer`, `standalone`, `read-only`, `not serving`, `no answer`.
+    pub role: String,
+    /// The epoch of its last transaction.
+    pub epoch: Option<u32>,
+    /// Its last transaction, in hexadecimal.
+    pub zxid: Option<String>,
+    /// The number of transactions by which it is behind the leader.
+    pub lag: Option<u64>,
+    /// The number of client connections.
+    pub clients: Option<u64>,
+    /// The number of watches.
+    pub watches: Option<u64>,
+    /// The number of znodes.
+    pub znodes: Option<u64>,
+    /// The 99th percentile of the fsync time.
+    pub fsync_p99_ms: Option<f64>,
+    /// The longest fsync time.
+    pub fsync_max_ms: Option<f64>,
+    /// Its resident memory, or the used part of its Java heap.
+    pub memory_bytes: Option<u64>,
+    /// Its release.
+    pub version: Option<String>,
+    /// The ensemble that it belongs to.
+    pub ensemble_id: Option<String>,
+    /// Whether a recovery from this member's data is in progress.
+    pub recovering: bool,
+    /// Histories that this member has replaced and kept.
+    pub set_aside: Vec<SetAside>,
+}
+
+impl Status {
+    /// Summarizes and diagnoses an inspected ensemble.
+    pub fn of(ensemble: &Ensemble) -> Status {
+        let serves =
+            |id| ensemble.servers.iter().any(|server| server.id == Some(id) && server.serves());
+        let problems = diagnose(ensemble).into_iter().map(|(of, text)| Problem { of, text });
+        let is_all_known = ensemble.servers.iter().all(Server::is_known);
+        let config = ensemble.config.as_ref().filter(|_| is_all_known);
+        let ids: Vec<_> = ensembles(ensemble).into_keys().collect();
+        Status {
+            serves: ensemble.serves(),
+            ensemble_id: ids.first().filter(|_| ids.len() == 1).map(|id| (*id).to_owned()),
+            margin: config.map(|config| margin(config, serves)),
+            servers: ensemble
+                .servers
+                .iter()
+                .map(|server| Row::of(server, ensemble.leader()))
+                .collect(),
+            problems: problems.collect(),
+            hints: hints(ensemble),
+            is_standalone: ensemble
+                .servers
+                .iter()
+                .any(|server| server.mode() == Some("standalone")),
+        }
+    }
+}
+
+fn hints(ensemble: &Ensemble) -> Vec<String> {
+    let mut hints = Vec::new();
+    let unknown = ensemble.servers.iter().filter(|server| !server.is_known());
+    let unknown: Vec<_> = unknown.map(Server::name).collect();
+    if !unknown.is_empty() {
+        let names = unknown.join(", ");
+        hints.push(format!(
+            "The configuration does not say where clients of {names} connect: name them all in --connect."
+        ));
+    }
+    if ensemble.servers.iter().any(|server| server.serves() && server.metrics.is_empty()) {
+        hints.push(
+            "More is told by servers with mntr in 4lw.commands.whitelist, or with an AdminServer \
+             (admin.enableServer=true; --admin says where, if not at port 8080)."
+                .to_owned(),
+        );
+    }
+    hints
+}
+
+impl Row {
+    fn of(server: &Server, leader: Option<&Server>) -> Row {
+        let (summary, metrics) = (&server.summary, &server.metrics);
+        let role = match (server.mode(), &server.silence) {
+            (Some(mode), _) => mode,
+            (None, Some(_)) => "no answer",
+            (None, None) if !server.is_known() => "-",
+            (None, None) => "not serving",
+        };
+        let report = server.report.clone().unwrap_or_default();
+        // A member without a quorum answers `srvr` with no figures, but reports what it has.
+        let zxid = summary.zxid.or(report.zxid.map(|zxid| zxid.0));
+        Row {
+            id: server.id,
+            address: server.address.as_ref().map(ToString::to_string),
+            role: role.to_owned(),
+            epoch: zxid.map(|zxid| zxid.epoch()),
+            zxid: zxid.map(|zxid| zxid.to_string()),
+            lag: lag(server, leader).filter(|_| matches!(role, "follower" | "observer")),
+            clients: summary.clients,
+            watches: metrics.count("watch_count"),
+            znodes: summary.znodes.or(server.report.as_ref().map(|report| report.znodes)),
+            fsync_p99_ms: fsync_p99(server),
+            fsync_max_ms: metrics
+                .seen("fsynctime")
+                .filter(|seen| *seen > 0)
+                .and_then(|_| metrics.number("max_fsynctime")),
+            memory_bytes: server.memory,
+            version: summary.version.clone(),
+            ensemble_id: report.ensemble_id,
+            recovering: report.recovering,
+            set_aside: report.set_aside,
+        }
+    }
+}

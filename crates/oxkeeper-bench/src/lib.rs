@@ -1,0 +1,12 @@
+//! Load generators for any server that speaks ZooKeeper's client protocol.
+//!
+//! | module | command | question |
+//! |---|---|---|
+//! | [`load`] | `oxkeeper bench` | What are the throughput and the latency under this workload? |
+//! | [`journal`] | `oxkeeper journal` | Is every acknowledged write still there after a failure? |
+//!
+//! Release builds optimize this crate fully, because a slow generator would distort what it
+//! measures.
+
+pub mod journal;
+pub mod load;

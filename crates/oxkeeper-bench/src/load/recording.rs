@@ -1,0 +1,234 @@
+//! `oxkeeper bench --record`: what a server's clients ask for, in a file. And such a file, read.
+
+use std::borrow::Cow;
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::Path;
+use std::time::Duration;
+
+use oxkeeper_admin::admin_server::{Admin, AdminAddress};
+use oxkeeper_cli::Failure;
+use oxkeeper_client::{Access, ConnectString};
+use oxkeeper_proto::recording::{Changes, HEAD, Recorded, rewrite};
+use oxkeeper_proto::{Decode, OpCode, Reader};
+
+/// No recording is longer, in us.
+const MOST_TIME: i64 = 30 * 86_400 * 1_000_000;
+/// Data of one request. No server takes that much.
+const MOST_DATA: i64 = 256 << 20;
+
+/// A file of requests, by the connection that sent them.
+#[derive(Debug, Default)]
+pub struct Recording {
+    /// The requests of each connection, in their order.
+    pub connections: Vec<Vec<Request>>,
+    /// Znodes that must be there before, parents first.
+    pub needed: Vec<String>,
+    /// From the beginning to the last request.
+    pub span: Duration,
+    /// In place of data that was left out: as long as the largest piece of it.
+    pub filler: Vec<u8>,
+}
+
+/// A request to be sent again.
+#[derive(Debug)]
+pub struct Request {
+    /// Microseconds since the beginning.
+    pub at_us: u64,
+    /// What it asks for.
+    pub op: OpCode,
+    /// Bytes of each piece of data that was left out.
+    pub lengths: Vec<i32>,
+    /// All else of it.
+    pub body: Vec<u8>,
+}
+
+/// Asks the AdminServer for what clients send, until the time is over.
+pub async fn record(
+    file: &Path,
+    (connect, access): (&ConnectString, &Access),
+    place: &AdminAddress,
+    (time, data): (Duration, bool),
+) -> Result<(), Failure> {
+    let admin = match place {
+        AdminAddress::Port(port) => Admin::new(&connect.servers[0].host, *port),
+        AdminAddress::At(admin) => admin.clone(),
+    };
+    let shown = file.display();
+    let mut out = File::create_new(file)
+        .map_err(|error| Failure::new(format!("cannot make {shown}: {error}")))?;
+    let command = format!("record?seconds={}&data={data}", time.as_secs().max(1));
+    let recorded = admin.download(access, &command, |piece| out.write_all(piece)).await;
+    if let Err(error) = recorded {
+        // It is empty, or what is in it may be of use.
+        if out.metadata().is_ok_and(|meta| meta.len() == 0) {
+            let _ = fs::remove_file(file);
+        }
+        return Err(Failure::new(format!("{admin}: {error}")).hint(
+            "it takes an Oxkeeper with admin.enableServer=true, and --auth for a user with all rights on /, \
+             or admin.record.enabled=true",
+        ));
+    }
+    let recording = Recording::read(file)?;
+    let requests: usize = recording.connections.iter().map(Vec::len).sum();
+    println!(
+        "{requests} requests of {} connections in {:.1} s; send them again with: oxkeeper bench --replay {shown}",
+        recording.connections.len(),
+        recording.span.as_secs_f64()
+    );
+    Ok(())
+}
+
+impl Recording {
+    /// Reads a file. One that was cut short counts as far as it goes.
+    pub fn read(file: &Path) -> Result<Recording, Failure> {
+        let shown = file.display();
+        let wrong = |what: String| Failure::new(format!("{shown}: {what}"));
+        let bytes = fs::read(file).map_err(|error| wrong(error.to_string()))?;
+        let requests = bytes
+            .strip_prefix(HEAD)
+            .ok_or_else(|| wrong("this is no recording of `oxkeeper bench --record`".to_owned()))?;
+        let mut requests = Reader::new(requests);
+        let (mut recording, mut needs) = (Recording::default(), Needs::default());
+        let mut places = HashMap::new();
+        while requests.remaining() > 0 {
+            let at = HEAD.len() + requests.position();
+            let Ok(frame) = requests.buffer() else {
+                eprintln!("{shown} breaks off at byte {at}: what comes before is used");
+                break;
+            };
+            let entry = Recorded::from_bytes(frame.unwrap_or_default())
+                .map_err(|error| wrong(format!("byte {at}: {error}")))?;
+            let connections = &mut recording.connections;
+            let place = *places.entry(entry.connection).or_insert_with(|| {
+                connections.push(Vec::new());
+                connections.len() - 1
+            });
+            let request = needs.read(entry).ok_or_else(|| {
+                wrong(format!("byte {at}: this is no request that can be sent again"))
+            })?;
+            let largest = request.lengths.iter().max().map_or(0, |most| *most as usize);
+            recording.filler.resize(recording.filler.len().max(largest), b'x');
+            recording.span = recording.span.max(Duration::from_micros(request.at_us));
+            recording.connections[place].push(request);
+        }
+        recording.needed = needs.needed.into_iter().collect();
+        Ok(recording)
+    }
+}
+
+/// Finds out which znodes were there before the first request.
+#[derive(Default)]
+struct Needs {
+    needed: BTreeSet<String>,
+    /// Those, and what the requests have made.
+    there: HashSet<String>,
+}
+
+impl Needs {
+    fn read(&mut self, entry: Recorded<'_>) -> Option<Request> {
+        let Recorded { at_us, op, lengths, body, .. } = entry;
+        let (op, body) = (OpCode::from_code(op)?, body?);
+        let whole: i64 = lengths.iter().map(|length| i64::from(*length)).sum();
+        let in_time = (0..=MOST_TIME).contains(&at_us);
+        if !in_time || lengths.iter().any(|length| *length < 0) || MOST_DATA < whole {
+            return None;
+        }
+        rewrite(op, body, self).ok()??;
+        Some(Request { at_us: at_us as u64, op, lengths, body: body.to_vec() })
+    }
+
+    fn need(&mut self, path: &str) {
+        let ends = path.match_indices('/').map(|(at, _)| at).skip(1).chain([path.len()]);
+        for path in ends.map(|end| &path[..end]).filter(|path| path.len() > 1) {
+            if self.there.insert(path.to_owned()) {
+                self.needed.insert(path.to_owned());
+            }
+        }
+    }
+}
+
+impl Changes for Needs {
+    fn path(&mut self, op: OpCode, path: &str) -> String {
+        match op {
+            OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl => {
+                self.need(path.rsplit_once('/').map_or("", |(parent, _)| parent));
+                self.there.insert(path.to_owned());
+            }
+            // Whoever asks for these does not know whether the znode is there.
+            OpCode::Exists | OpCode::Sync | OpCode::GetEphemerals => {}
+            // Made by one of the requests, which did not say the number.
+            _ if numbered(path).is_some_and(|prefix| self.there.contains(prefix)) => {}
+            _ => self.need(path),
+        }
+        String::new()
+    }
+
+    fn data<'d>(&mut self, data: &'d [u8]) -> Cow<'d, [u8]> {
+        data.into()
+    }
+}
+
+/// What stands before the number of a sequential znode.
+pub fn numbered(path: &str) -> Option<&str> {
+    let (prefix, number) = path.split_at_checked(path.len().checked_sub(10)?)?;
+    number.bytes().all(|byte| byte.is_ascii_digit()).then_some(prefix)
+}
+
+#[cfg(test)]
+mod tests {
+    use oxkeeper_proto::Encode;
+    use oxkeeper_proto::client::{CreateRequest, DeleteRequest, ReadRequest};
+    use oxkeeper_proto::recording::put;
+
+    use super::*;
+
+    fn file(requests: &[(i64, OpCode, Vec<u8>)], cut: usize) -> tempfile::NamedTempFile {
+        let mut bytes = HEAD.to_vec();
+        for (connection, op, body) in requests {
+            put(&mut bytes, (*connection, 1_000_000), (op.code(), body), false);
+        }
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(file.path(), &bytes[..bytes.len() - cut]).unwrap();
+        file
+    }
+
+    fn requests() -> Vec<(i64, OpCode, Vec<u8>)> {
+        let create = |path: &'static str, flags| {
+            let data = Some(&b"12345"[..]);
+            CreateRequest { path: path.into(), data, acl: None, flags }.to_bytes()
+        };
+        let get = |path: &'static str| ReadRequest { path: path.into(), watch: false }.to_bytes();
+        let delete =
+            |path: &'static str| DeleteRequest { path: path.into(), version: 3 }.to_bytes();
+        vec![
+            (5, OpCode::GetData, get("/a/b")),
+            (9, OpCode::Create, create("/locks/x-", 3)),
+            (9, OpCode::Create2, create("/made", 0)),
+            (5, OpCode::GetData, get("/made")),
+            (5, OpCode::Exists, get("/perhaps")),
+            (9, OpCode::Delete, delete("/locks/x-0000000007")),
+        ]
+    }
+
+    #[test]
+    fn a_recording_knows_its_connections_and_what_was_there_before() {
+        let recording = Recording::read(file(&requests(), 0).path()).unwrap();
+        let counts: Vec<_> = recording.connections.iter().map(Vec::len).collect();
+        assert_eq!(counts, [3, 3]);
+        assert_eq!(recording.needed, ["/a", "/a/b", "/locks"]);
+        assert_eq!((recording.span, recording.filler.len()), (Duration::from_secs(1), 5));
+    }
+
+    #[test]
+    fn a_file_cut_short_counts_as_far_as_it_goes_and_any_other_is_refused() {
+        let recording = Recording::read(file(&requests(), 3).path()).unwrap();
+        assert_eq!(recording.connections.iter().map(Vec::len).sum::<usize>(), 5);
+        let other = tempfile::NamedTempFile::new().unwrap();
+        fs::write(other.path(), b"ZKLG....").unwrap();
+        assert!(Recording::read(other.path()).unwrap_err().what.contains("no recording"));
+        fs::write(other.path(), [&HEAD[..], &[0, 0, 0, 4, 1, 2, 3, 4]].concat()).unwrap();
+        assert!(Recording::read(other.path()).unwrap_err().what.contains("byte 8"));
+    }
+}

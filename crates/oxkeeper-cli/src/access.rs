@@ -1,0 +1,179 @@
+//! How commands enter the servers that they ask: the same flags and variables for all of them.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use clap::builder::FalseyValueParser;
+use oxkeeper_client::{Access, Login, Scope, TlsSettings};
+use serde::{Deserialize, Serialize};
+
+use crate::Failure;
+
+/// TLS and the SASL login.
+#[derive(Args, Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+#[command(next_help_heading = "Secured servers")]
+pub struct AccessArgs {
+    /// Speak TLS; --ca and --cert imply it
+    #[arg(long, global = true, env = "OXKEEPER_TLS", hide_env_values = true, value_parser = FalseyValueParser::new())]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    tls: bool,
+    /// Whose certificates are trusted: PEM, .jks or .p12 [default: those that this machine trusts]
+    #[arg(long, global = true, env = "OXKEEPER_CA", hide_env_values = true, value_name = "FILE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ca: Option<PathBuf>,
+    /// Own certificate: PEM, or a .jks or .p12 store with its key
+    #[arg(long, global = true, env = "OXKEEPER_CERT", hide_env_values = true, value_name = "FILE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cert: Option<PathBuf>,
+    /// Its private key, if that is not in the same file: PEM
+    #[arg(long, global = true, env = "OXKEEPER_KEY", hide_env_values = true, value_name = "FILE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<PathBuf>,
+    /// File with the password of the stores and of the key
+    #[arg(
+        long,
+        global = true,
+        env = "OXKEEPER_STORE_PASSWORD_FILE",
+        hide_env_values = true,
+        value_name = "FILE"
+    )]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    store_password_file: Option<PathBuf>,
+    /// Log in as section Client of this JAAS file says (SASL)
+    #[arg(long, global = true, env = "OXKEEPER_JAAS", hide_env_values = true, value_name = "FILE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    jaas: Option<PathBuf>,
+}
+
+impl AccessArgs {
+    /// Reads the files that are named.
+    pub fn access(&self) -> Result<Access, Failure> {
+        let mut access = Access::default();
+        if self.wants_tls() {
+            let settings = self.tls_settings()?;
+            access =
+                access.with_tls(&settings).map_err(|error| Failure::usage(error.to_string()))?;
+        }
+        match &self.jaas {
+            Some(file) => match Login::of_file(file) {
+                Ok(login) => Ok(access.with_login(login)),
+                Err(error) => Err(Failure::usage(error.to_string())),
+            },
+            None => Ok(access),
+        }
+    }
+
+    /// These; where they say nothing, the others.
+    pub fn or(self, other: AccessArgs) -> AccessArgs {
+        // A certificate and its key belong together.
+        let (cert, key) = match self.cert {
+            Some(cert) => (Some(cert), self.key),
+            None => (other.cert, self.key.or(other.key)),
+        };
+        AccessArgs {
+            tls: self.tls || other.tls,
+            ca: self.ca.or(other.ca),
+            cert,
+            key,
+            store_password_file: self.store_password_file.or(other.store_password_file),
+            jaas: self.jaas.or(other.jaas),
+        }
+    }
+
+    /// The files that are named.
+    pub fn files(&mut self) -> [&mut Option<PathBuf>; 5] {
+        let AccessArgs { tls: _, ca, cert, key, store_password_file, jaas } = self;
+        [ca, cert, key, store_password_file, jaas]
+    }
+
+    /// Is TLS wanted, and nothing said of keys?
+    pub fn names_no_keys(&self) -> bool {
+        self.tls && self.ca.is_none() && self.cert.is_none() && self.key.is_none()
+    }
+
+    fn wants_tls(&self) -> bool {
+        self.tls || self.ca.is_some() || self.cert.is_some() || self.key.is_some()
+    }
+
+    fn tls_settings(&self) -> Result<TlsSettings, Failure> {
+        if self.key.is_some() && self.cert.is_none() {
+            return Err(Failure::usage(
+                "--key needs the certificate that goes with it: --cert FILE",
+            ));
+        }
+        let setting = |key: &str| {
+            let (store, what) = key.strip_prefix("ssl.")?.split_once('.')?;
+            let file = match store {
+                "keyStore" => self.cert.as_ref()?,
+                "trustStore" => self.ca.as_ref()?,
+                _ => return None,
+            };
+            match what {
+                "location" => Some(file.display().to_string()),
+                "type" => Some(store_type(file).to_owned()),
+                "passwordPath" => {
+                    self.store_password_file.as_ref().map(|file| file.display().to_string())
+                }
+                _ => None,
+            }
+        };
+        let settings = TlsSettings::read(Scope::Client, setting);
+        let mut settings = settings.map_err(|error| Failure::usage(error.to_string()))?;
+        if let Some(store) = &mut settings.key_store {
+            store.key = "--cert".to_owned();
+            store.private_key.clone_from(&self.key);
+        }
+        if let Some(store) = &mut settings.trust_store {
+            store.key = "--ca".to_owned();
+        }
+        Ok(settings)
+    }
+}
+
+/// Files of Kubernetes and of openssl have many names; they are PEM.
+fn store_type(file: &Path) -> &'static str {
+    match file.extension().and_then(|extension| extension.to_str()) {
+        Some("jks") => "JKS",
+        Some("p12" | "pfx") => "PKCS12",
+        _ => "PEM",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        access: AccessArgs,
+    }
+
+    fn access(words: &[&str]) -> Result<Access, String> {
+        let words = std::iter::once("x").chain(words.iter().copied());
+        Line::try_parse_from(words).unwrap().access.access().map_err(|failure| failure.to_string())
+    }
+
+    #[test]
+    fn without_a_flag_servers_are_entered_in_the_open() {
+        assert!(!access(&[]).unwrap().is_tls());
+    }
+
+    #[test]
+    fn naming_a_certificate_is_asking_for_tls() {
+        let text = access(&["--ca", "/none/ca.crt"]).unwrap_err();
+        assert!(text.starts_with("error: /none/ca.crt: No such file"), "{text}");
+        assert!(access(&["--key", "k"]).unwrap_err().contains("--cert FILE"));
+    }
+
+    #[test]
+    fn a_jaas_file_must_have_a_section_for_clients() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let path = file.path().to_str().unwrap();
+        let text = access(&["--jaas", path]).unwrap_err();
+        assert_eq!(text, format!("error: {path}: there is no section 'Client'"));
+    }
+}

@@ -1,0 +1,75 @@
+//! The failure of a command: what was wrong, what to do about it, and the exit code.
+
+use std::fmt;
+use std::io::ErrorKind;
+
+use oxkeeper_files::escape;
+
+/// A failure of a command, ready to be shown to whoever typed it.
+#[derive(Debug)]
+pub struct Failure {
+    /// What was wrong, and where.
+    pub what: String,
+    /// What to do about it.
+    pub hint: Option<String>,
+    /// Exit code of the process.
+    pub code: u8,
+}
+
+impl Failure {
+    /// A failure with exit code 1.
+    pub fn new(what: impl Into<String>) -> Failure {
+        Failure { what: what.into(), hint: None, code: 1 }
+    }
+
+    /// Wrong arguments: exit code 2, as for every other usage error.
+    pub fn usage(what: impl Into<String>) -> Failure {
+        Failure { code: 2, ..Failure::new(what) }
+    }
+
+    /// Adds what to do about it.
+    pub fn hint(mut self, hint: impl Into<String>) -> Failure {
+        self.hint = Some(hint.into());
+        self
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // A message may quote a znode name or the answer of a server.
+        write!(f, "error: {}", escape::lines(&self.what))?;
+        match &self.hint {
+            Some(hint) => write!(f, "\n  {}", escape::lines(hint).replace('\n', "\n  ")),
+            None => Ok(()),
+        }
+    }
+}
+
+impl From<oxkeeper_admin::Error> for Failure {
+    fn from(error: oxkeeper_admin::Error) -> Failure {
+        let failure = match error.kind {
+            oxkeeper_admin::ErrorKind::InvalidInput => Failure::usage(error.what),
+            oxkeeper_admin::ErrorKind::Failed => Failure::new(error.what),
+        };
+        Failure { hint: error.hint, ..failure }
+    }
+}
+
+/// A file that cannot be read or written has exit code 2, because 1 means that it is damaged.
+impl From<oxkeeper_data::Error> for Failure {
+    fn from(error: oxkeeper_data::Error) -> Failure {
+        use oxkeeper_data::Error;
+        let failure = Failure::usage(error.to_string());
+        match error {
+            Error::NoFiles(..) => failure
+                .hint("Name a file, or a directory that zoo.cfg has as dataDir or dataLogDir."),
+            Error::IsDirectory(_) => {
+                failure.hint("Name the damaged log; `oxkeeper log verify` finds it.")
+            }
+            Error::Write(_, error) if error.kind() == ErrorKind::AlreadyExists => {
+                failure.hint("Nothing is overwritten: choose another name with --to.")
+            }
+            _ => failure,
+        }
+    }
+}

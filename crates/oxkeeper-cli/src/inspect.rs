@@ -1,0 +1,55 @@
+//! The flags and the runtime of commands that inspect a running ensemble.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::Args;
+use oxkeeper_admin::admin_server::AdminAddress;
+use oxkeeper_admin::ensemble::Inspector;
+use tokio::runtime::Runtime;
+
+use crate::{Failure, ServersArgs, time};
+
+/// Whom to ask, and for how long.
+#[derive(Args, Clone, Debug)]
+pub struct AskArgs {
+    #[command(flatten)]
+    servers: ServersArgs,
+    /// AdminServers: a port of all hosts, or host:port of each, or URLs [default: 8080, if one answers there]
+    #[arg(long, env = "OXKEEPER_ADMIN", value_name = "PLACES", value_delimiter = ',')]
+    admin: Vec<AdminAddress>,
+    /// How long a server may take to answer a question
+    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
+    timeout: Duration,
+}
+
+impl AskArgs {
+    /// Does a flag, a variable or a context say whom to ask?
+    pub fn names_servers(&self) -> Result<bool, Failure> {
+        Ok(self.servers.named()?.is_some())
+    }
+
+    /// Returns the same flags for other servers: a connect string, or the name of a context.
+    pub fn at(&self, servers: &str) -> AskArgs {
+        AskArgs { servers: self.servers.meaning(servers), ..self.clone() }
+    }
+
+    /// Resolves the flags, and reads the files that they name.
+    pub fn inspector(&self) -> Result<Arc<Inspector>, Failure> {
+        Ok(Arc::new(Inspector {
+            connect: self.servers.connect()?,
+            access: self.servers.access()?,
+            admins: self.admin.clone(),
+            limit: self.timeout,
+        }))
+    }
+}
+
+/// Runs `future` on a new runtime. A task that still hangs afterwards does not keep the process
+/// alive.
+pub fn block_on<F: Future>(future: F) -> Result<F::Output, Failure> {
+    let runtime = Runtime::new().map_err(|error| Failure::new(format!("cannot start: {error}")))?;
+    let output = runtime.block_on(future);
+    runtime.shutdown_background();
+    Ok(output)
+}

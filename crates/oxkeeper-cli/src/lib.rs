@@ -1,0 +1,33 @@
+//! The parts that all commands of the `oxkeeper` program share, so that they take the same flags
+//! and report results and failures in the same way. The commands themselves are in the crates
+//! `oxkeeper`, `oxkeeper-scripts` and `oxkeeper-bench`.
+//!
+//! | item | job |
+//! |---|---|
+//! | [`Failure`] | an error message with a hint and an exit code |
+//! | [`ServersArgs`], [`servers`] | `--connect`, `--context`, `--auth` and the TLS and SASL flags |
+//! | [`AskArgs`] | the same with `--admin` and `--timeout`, for commands that inspect an ensemble |
+//! | [`context`] | ensembles that the user has saved under a name |
+//! | [`output`] | tables and JSON for short results |
+//! | [`Out`], [`Format`], [`Verdict`] | buffered output and exit codes of commands that read files |
+//! | [`ProgressBar`] | the progress of reading a long file |
+//! | [`time`] | durations in arguments, and dates in output |
+
+mod access;
+pub mod context;
+mod failure;
+mod inspect;
+mod outcome;
+pub mod output;
+mod progress;
+pub mod servers;
+mod stdout;
+pub mod time;
+
+pub use access::AccessArgs;
+pub use failure::Failure;
+pub use inspect::{AskArgs, block_on};
+pub use outcome::{Format, Verdict};
+pub use progress::ProgressBar;
+pub use servers::ServersArgs;
+pub use stdout::Out;

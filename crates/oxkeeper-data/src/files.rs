@@ -1,0 +1,137 @@
+//! Finds transaction logs and snapshots by their names.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use oxkeeper_proto::Zxid;
+use oxkeeper_storage::names;
+
+use crate::Error;
+
+/// The kind of a file in a data directory, according to its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// `log.HEX`
+    Log,
+    /// `snapshot.HEX`, perhaps compressed
+    Snapshot,
+}
+
+impl Kind {
+    /// The zxid in the name of such a file.
+    pub fn zxid(self, path: &Path) -> Option<Zxid> {
+        let name = path.file_name()?.to_str()?;
+        match self {
+            Kind::Log => names::log_zxid(name),
+            Kind::Snapshot => names::snapshot_zxid(name),
+        }
+    }
+
+    pub(crate) fn plural(self) -> &'static str {
+        match self {
+            Kind::Log => "transaction logs (log.*)",
+            Kind::Snapshot => "snapshots (snapshot.*)",
+        }
+    }
+}
+
+/// Expands `arguments` to files. A directory (dataDir, dataLogDir or the `version-2` in it) stands
+/// for all files of this kind in it, oldest first.
+pub fn all(kind: Kind, arguments: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
+    let mut files = Vec::new();
+    for argument in arguments {
+        if argument.is_dir() {
+            files.extend(in_directory(kind, argument)?);
+        } else {
+            files.push(argument.clone());
+        }
+    }
+    Ok(files)
+}
+
+/// Returns `argument` itself, or the newest file of this kind if it is a directory.
+pub fn newest(kind: Kind, argument: &Path) -> Result<PathBuf, Error> {
+    if !argument.is_dir() {
+        return Ok(argument.to_owned());
+    }
+    in_directory(kind, argument)?.pop().ok_or_else(|| Error::NoFiles(argument.to_owned(), kind))
+}
+
+/// Returns the first zxid of the next log in the same directory. `None` means that this is the
+/// newest log, the only one whose last batch may be torn.
+pub fn next_log(path: &Path) -> Option<Zxid> {
+    later_logs(path).first().map(|(zxid, _)| *zxid)
+}
+
+/// The logs in the same directory that begin after this one, oldest first.
+pub fn later_logs(path: &Path) -> Vec<(Zxid, PathBuf)> {
+    let Some(zxid) = Kind::Log.zxid(path) else { return Vec::new() };
+    let siblings = fs::read_dir(directory_of(path)).into_iter().flatten().flatten();
+    let logs = siblings.filter_map(|entry| Some((Kind::Log.zxid(&entry.path())?, entry.path())));
+    let mut later: Vec<_> = logs.filter(|(other, _)| zxid < *other).collect();
+    later.sort();
+    later
+}
+
+/// The newest snapshot beside this log, if it is of the state after `zxid` or later.
+pub fn snapshot_of(log: &Path, zxid: Zxid) -> Option<PathBuf> {
+    let path = newest(Kind::Snapshot, directory_of(log)).ok()?;
+    Kind::Snapshot.zxid(&path).filter(|newest| zxid <= *newest).map(|_| path)
+}
+
+/// The directory of a file.
+fn directory_of(path: &Path) -> &Path {
+    match path.parent() {
+        Some(parent) if !parent.as_os_str().is_empty() => parent,
+        _ => Path::new("."),
+    }
+}
+
+fn in_directory(kind: Kind, directory: &Path) -> Result<Vec<PathBuf>, Error> {
+    let inner = directory.join("version-2");
+    let directory = if inner.is_dir() { &inner } else { directory };
+    let failed = |error| Error::List(directory.to_owned(), error);
+    let mut found = Vec::new();
+    for entry in fs::read_dir(directory).map_err(failed)? {
+        let path = entry.map_err(failed)?.path();
+        if let Some(zxid) = kind.zxid(&path).filter(|_| path.is_file()) {
+            found.push((zxid, path));
+        }
+    }
+    if found.is_empty() {
+        return Err(Error::NoFiles(directory.to_owned(), kind));
+    }
+    found.sort();
+    Ok(found.into_iter().map(|(_, path)| path).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_directory_stands_for_what_is_in_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let inner = dir.path().join("version-2");
+        fs::create_dir(&inner).unwrap();
+        for name in ["log.a", "log.100000001", "log.9", "snapshot.0", "snapshot.a.gz", "myid"] {
+            fs::write(inner.join(name), "").unwrap();
+        }
+        let names = |paths: Vec<PathBuf>| -> Vec<String> {
+            let name = |path: &PathBuf| path.file_name().unwrap().to_str().unwrap().to_owned();
+            paths.iter().map(name).collect()
+        };
+        for asked in [dir.path(), &inner] {
+            let found = all(Kind::Log, &[asked.to_owned()]).unwrap();
+            assert_eq!(names(found), ["log.9", "log.a", "log.100000001"]);
+            assert!(newest(Kind::Snapshot, asked).unwrap().ends_with("snapshot.a.gz"));
+        }
+        assert_eq!(next_log(&inner.join("log.100000001")), None);
+        assert_eq!(next_log(&inner.join("log.9")), Some(Zxid(10)));
+        assert!(snapshot_of(&inner.join("log.9"), Zxid(10)).unwrap().ends_with("snapshot.a.gz"));
+        assert_eq!(snapshot_of(&inner.join("log.9"), Zxid(11)), None);
+        let empty = tempfile::tempdir().unwrap();
+        let error = newest(Kind::Snapshot, empty.path()).unwrap_err();
+        assert!(error.to_string().ends_with("has no snapshots (snapshot.*)"), "{error}");
+    }
+}

@@ -1,0 +1,38 @@
+//! Reads, verifies, repairs and compares the files of a data directory, without a server.
+//!
+//! Oxkeeper and Apache ZooKeeper write the same transaction logs and snapshots, so everything here
+//! works on the files of both. They are read front to back by the readers of `oxkeeper-storage`,
+//! the same ones that a server starts with, and a server may be running on them. No function
+//! changes or removes an existing file.
+//!
+//! The crate parses no command line and prints nothing. Results are returned as values, or passed
+//! to a callback where they may not fit into memory. Damage in a file is a result; an [`Error`]
+//! means that a file could not be read or written at all.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`files`] | finds the logs and snapshots in a directory |
+//! | [`log`] | scans, verifies, dumps and repairs one transaction log |
+//! | [`snapshot`] | reads, verifies, summarizes, exports and compares snapshots |
+//! | [`directory`] | loads a whole data directory as a server would |
+//! | [`progress`] | lets the caller follow how much of a file has been read |
+//! | [`java`] | reproduces the orders and names in the output of Apache ZooKeeper's tools |
+//! | [`text`] | formats sizes, counts, times and ACLs for reports |
+//!
+//! Loops over all records of a file belong here, because release builds optimize this crate fully
+//! and the crates of the command line less.
+
+pub mod directory;
+mod error;
+pub mod files;
+pub mod java;
+pub mod log;
+pub mod progress;
+pub mod snapshot;
+pub mod text;
+
+pub use error::Error;
+
+/// Maximum length of a string or buffer in a file, in bytes. It is far above any usual
+/// `jute.maxbuffer`, because the tools do not know the server's setting.
+pub const MAX_RECORD_BYTES: usize = 256 << 20;

@@ -1,0 +1,43 @@
+//! Detects a newest log that is well-formed but ends before the last acknowledged transaction.
+//!
+//! A truncated log has no damage of its own. Only the file `acknowledged` next to it shows the loss.
+
+use std::fs;
+use std::path::Path;
+
+use oxkeeper_proto::Zxid;
+use oxkeeper_storage::ReadOnlyDisk;
+use oxkeeper_storage::acknowledged::{self, Found};
+
+use crate::files;
+
+/// The last zxid that the server has acknowledged, if `log` is its newest log.
+///
+/// Call this before reading the log, because a running server advances both.
+pub fn acknowledged(log: &Path) -> Option<Zxid> {
+    if files::next_log(log).is_some() {
+        return None;
+    }
+    let log = std::path::absolute(log).ok()?;
+    let directory = log.parent().filter(|directory| directory.ends_with("version-2"))?;
+    files::Kind::Log.zxid(&log)?;
+    let disk = ReadOnlyDisk::open(directory.parent()?, directory.parent()?).ok()?;
+    let Found::Mark(mark) = acknowledged::read(&disk).ok()? else { return None };
+    let current_epoch = fs::read_to_string(directory.join("currentEpoch")).ok();
+    let current_epoch = current_epoch.and_then(|text| text.trim().parse::<u32>().ok());
+    // In a later epoch, Apache ZooKeeper may have truncated the log for a good reason.
+    current_epoch.is_none_or(|epoch| epoch <= mark.epoch).then_some(mark.zxid)
+}
+
+/// Describes the loss, if the records of `log` end at `last`, before `acknowledged`.
+pub fn describe(log: &Path, last: Option<Zxid>, acknowledged: Option<Zxid>) -> Option<String> {
+    let before = files::Kind::Log.zxid(log).map(|first| Zxid(first.0 - 1));
+    let acknowledged = acknowledged.filter(|zxid| last.or(before) < Some(*zxid))?;
+    // With a separate dataLogDir the snapshots are elsewhere, so the text names that exception.
+    files::snapshot_of(log, acknowledged).is_none().then(|| {
+        format!(
+            "The server has acknowledged transactions up to {acknowledged}, but this log ends \
+             before that. Unless a snapshot in another directory has them, they are lost here."
+        )
+    })
+}

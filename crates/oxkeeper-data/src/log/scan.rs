@@ -1,0 +1,161 @@
+//! Reads one log up to its end or its first damage.
+
+use std::path::Path;
+
+use oxkeeper_proto::txn::TxnHeader;
+use oxkeeper_proto::{Decode, Zxid};
+use oxkeeper_storage::error::LogProblem;
+use oxkeeper_storage::log_file::{DEFAULT_RECORD_LIMIT, EndOfLog, LogFile, Step};
+use oxkeeper_storage::{Behind, StorageError, look_behind_in};
+
+use crate::files::{self, Kind};
+use crate::progress::{Progress, TrackedFile};
+use crate::{Error, MAX_RECORD_BYTES};
+
+/// Where and why the intact records of a log end.
+#[derive(Debug)]
+pub struct Ending {
+    /// The position after the last intact record, in bytes.
+    pub offset: u64,
+    /// The zxid of the last intact record.
+    pub last: Option<Zxid>,
+    /// The reason why the records end.
+    pub reason: EndReason,
+    /// Intact records after the damage, which no server reaches.
+    pub behind: Option<Behind>,
+}
+
+/// The reason why the records of a log end.
+#[derive(Debug, PartialEq, Eq)]
+pub enum EndReason {
+    /// Nothing more was written.
+    Whole,
+    /// A record was begun and not finished, as by a server that died: a start drops it.
+    Unfinished,
+    /// No server can read beyond this point. The text describes the damage.
+    Damaged(String),
+}
+
+impl Ending {
+    /// Describes the damage, if there is any.
+    pub fn problem(&self) -> Option<String> {
+        let behind = self.behind.as_ref().map(|behind| {
+            let Behind { first, last, offset, .. } = behind;
+            format!("whole records, {first} to {last}, stand behind it from byte {offset} on")
+        });
+        let at = self.offset;
+        match (&self.reason, behind) {
+            (EndReason::Damaged(what), None) => Some(format!("damaged at byte {at}: {what}")),
+            (EndReason::Damaged(what), Some(behind)) => {
+                Some(format!("damaged at byte {at}: {what}; {behind}"))
+            }
+            (_, Some(behind)) => Some(format!(
+                "damaged at byte {at}: a server takes this for the end of the log, but {behind}"
+            )),
+            _ => None,
+        }
+    }
+}
+
+/// What the damage of a log means for a start, if another log follows it.
+pub fn consequence(path: &Path) -> Option<String> {
+    let next = files::next_log(path)?;
+    let before = Zxid(next.0 - 1);
+    Some(match files::snapshot_of(path, before) {
+        // A start reads the log that ends exactly at its snapshot, to find the first record after it.
+        Some(snapshot) if Kind::Snapshot.zxid(&snapshot) == Some(before) => format!(
+            "{} holds all of this log, so `oxkeeper log repair` loses nothing.",
+            snapshot.display()
+        ),
+        Some(snapshot) => format!(
+            "No start needs this log as long as {} is whole: that holds all of it.",
+            snapshot.display()
+        ),
+        None => format!(
+            "The next log goes on at {next}: a start needs a snapshot of {before} or later."
+        ),
+    })
+}
+
+/// Passes the offset, header and payload of every intact record to `each`. An error from `each`
+/// says why no server could apply the record, and ends the scan as damage.
+pub fn scan(
+    path: &Path,
+    progress: &dyn Progress,
+    mut each: impl FnMut(u64, &TxnHeader, &[u8]) -> Result<(), LogProblem>,
+) -> Result<Ending, Error> {
+    let newest = files::next_log(path).is_none();
+    let mut last = None;
+    let mut log =
+        match LogFile::new(TrackedFile::open(path, progress)?, newest, DEFAULT_RECORD_LIMIT) {
+            Ok(log) => log,
+            Err(error) => return damaged(error, 0, None),
+        };
+    let reason = loop {
+        let offset = log.position();
+        match log.step() {
+            Ok(Step::Record { payload, .. }) => {
+                let header = TxnHeader::from_bytes(payload).map_err(LogProblem::Record);
+                match header.and_then(|header| each(offset, &header, payload).map(|()| header)) {
+                    Ok(header) => last = Some(Zxid(header.zxid)),
+                    Err(problem) => {
+                        break Ending { offset, ..ended(EndReason::Damaged(describe(&problem))) };
+                    }
+                }
+            }
+            Ok(Step::End(EndOfLog::EndOfFile)) => {
+                return Ok(Ending { offset, last, ..ended(EndReason::Whole) });
+            }
+            Ok(Step::End(end)) => {
+                let reason =
+                    if end.is_unfinished() { EndReason::Unfinished } else { EndReason::Whole };
+                break Ending { offset, ..ended(reason) };
+            }
+            // Written under a greater limit, and whole.
+            Err(StorageError::Log { problem: LogProblem::TooLong { len, .. }, .. }) => {
+                log.raise_limit(len);
+            }
+            Err(error) => break damaged(error, offset, last)?,
+        }
+    };
+    // A log that begins with damage: its name says what stood there.
+    let before = last.or(Kind::Log.zxid(path).map(|first| Zxid(first.0 - 1)));
+    let file = TrackedFile::open(path, progress)?;
+    let before = before.unwrap_or(Zxid::ZERO);
+    let behind = look_behind_in(file, reason.offset, before, MAX_RECORD_BYTES);
+    Ok(Ending { last, behind: behind?, ..reason })
+}
+
+fn ended(reason: EndReason) -> Ending {
+    Ending { offset: 0, last: None, reason, behind: None }
+}
+
+fn damaged(error: StorageError, offset: u64, last: Option<Zxid>) -> Result<Ending, Error> {
+    match error {
+        StorageError::Disk(error) => Err(error.into()),
+        StorageError::Log { problem, .. } => {
+            Ok(Ending { offset, last, ..ended(EndReason::Damaged(describe(&problem))) })
+        }
+        error => Err(error.into()),
+    }
+}
+
+/// Describes a problem for an operator who examines the file, not for a starting server.
+fn describe(problem: &LogProblem) -> String {
+    match problem {
+        LogProblem::ShortHeader { len: 0 } => {
+            "the file is empty: no transaction was ever written to it".to_owned()
+        }
+        LogProblem::Magic { found: 0x5a4b_534e } => {
+            "this is a snapshot; `oxkeeper snapshot` reads it".to_owned()
+        }
+        LogProblem::Length { found, .. } => {
+            format!("a record claims a length of {found} bytes, and none so long is there")
+        }
+        LogProblem::LoneCheck => format!(
+            "{problem}; Apache ZooKeeper 3.8 wrote it and starts no more, Oxkeeper does with \
+             -Doxkeeper.skipLoneChecks=true"
+        ),
+        problem => problem.to_string(),
+    }
+}

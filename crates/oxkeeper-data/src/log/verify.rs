@@ -1,0 +1,164 @@
+//! Checks that every record of a log is intact and that no transaction is missing.
+
+use std::path::Path;
+
+use oxkeeper_proto::{DecodeError, OpCode, Zxid};
+use oxkeeper_storage::error::LogProblem;
+use serde::Serialize;
+
+use super::missing_end;
+use super::scan::{EndReason, consequence, scan};
+use crate::Error;
+use crate::files::{self, Kind};
+use crate::progress::Progress;
+use crate::text::{count, opt_zxid_text, size};
+
+/// Where a record's type stands in its payload.
+const TYPE_AT: usize = 28;
+/// Gaps that are listed one by one.
+const LISTED: usize = 10;
+
+/// The result of verifying one log.
+#[derive(Debug, Serialize)]
+pub struct Report {
+    /// The path of the log.
+    pub file: String,
+    /// Whether no problem was found.
+    pub whole: bool,
+    /// The number of intact records.
+    pub records: u64,
+    /// The zxid of the first intact record.
+    #[serde(serialize_with = "opt_zxid_text")]
+    pub first: Option<Zxid>,
+    /// The zxid of the last intact record.
+    #[serde(serialize_with = "opt_zxid_text")]
+    pub last: Option<Zxid>,
+    /// The size of the header and the intact records.
+    pub bytes: u64,
+    /// A record was begun at the end and not finished.
+    pub unfinished: bool,
+    /// A description of each problem.
+    pub problems: Vec<String>,
+    /// Says that the log ends before the last acknowledged transaction.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+}
+
+/// Follows the order of transactions.
+struct Order<'a> {
+    path: &'a Path,
+    previous: Option<Zxid>,
+    problems: Vec<String>,
+    more: u64,
+}
+
+impl Order<'_> {
+    fn next(&mut self, offset: u64, zxid: Zxid) {
+        if let Some(previous) = self.previous.replace(zxid)
+            && previous.0 + 1 != zxid.0
+        {
+            self.gap(offset, previous, zxid);
+        }
+    }
+
+    fn gap(&mut self, offset: u64, previous: Zxid, zxid: Zxid) {
+        let before = Zxid(zxid.0 - 1);
+        let problem = if zxid <= previous {
+            format!("at byte {offset}: {zxid} stands behind {previous}")
+        } else if before.counter() == 0 || files::snapshot_of(self.path, before).is_some() {
+            // A new epoch, or what is missing came from the leader as a snapshot.
+            return;
+        } else {
+            format!(
+                "at byte {offset}: {zxid} follows {previous}, what is between is missing; without \
+                 a snapshot of {before} or later no server can start from here"
+            )
+        };
+        if self.problems.len() < LISTED {
+            self.problems.push(problem);
+        } else {
+            self.more += 1;
+        }
+    }
+}
+
+/// Verifies one log. `previous` is the last zxid of the logs before it, for finding gaps.
+pub fn verify(
+    path: &Path,
+    previous: Option<Zxid>,
+    progress: &dyn Progress,
+) -> Result<Report, Error> {
+    let mut order = Order { path, previous, problems: Vec::new(), more: 0 };
+    let (mut records, mut first) = (0, None);
+    let acknowledged = missing_end::acknowledged(path);
+    let ending = scan(path, progress, |offset, header, _| {
+        known(header.kind)?;
+        let zxid = Zxid(header.zxid);
+        order.next(offset, zxid);
+        first.get_or_insert(zxid);
+        records += 1;
+        Ok(())
+    })?;
+    let mut problems = order.problems;
+    if let (Some(named), Some(first)) = (Kind::Log.zxid(path), first)
+        && named != first
+    {
+        problems.push(format!("it begins with {first}, not with {named} as its name says"));
+    }
+    if order.more > 0 {
+        problems.push(format!("{} like these", count(order.more, "more problem")));
+    }
+    if let Some(problem) = ending.problem() {
+        problems.push(problem);
+        problems.extend(consequence(path));
+    }
+    Ok(Report {
+        file: path.display().to_string(),
+        whole: problems.is_empty(),
+        records,
+        first,
+        last: ending.last,
+        bytes: ending.offset,
+        unfinished: ending.reason == EndReason::Unfinished,
+        problems,
+        warning: missing_end::describe(path, ending.last, acknowledged),
+    })
+}
+
+/// Whether a server knows this type of transaction. What a right checksum covers is what was written, so
+/// no more of it is decoded.
+fn known(kind: i32) -> Result<(), LogProblem> {
+    match OpCode::from_code(kind) {
+        // Whole, but it stops every server.
+        Some(OpCode::Check) => Err(LogProblem::LoneCheck),
+        Some(_) => Ok(()),
+        None => Err(LogProblem::Record(DecodeError::BadValue {
+            what: "transaction type",
+            value: kind.into(),
+            at: TYPE_AT,
+        })),
+    }
+}
+
+impl Report {
+    /// Formats the report for people, without a final line end.
+    pub fn text(&self) -> String {
+        let mut text = format!("{}: {}", self.file, if self.whole { "whole" } else { "DAMAGED" });
+        text += &format!(", {}", count(self.records, "record"));
+        if let (Some(first), Some(last)) = (self.first, self.last) {
+            text += &format!(", {first} to {last}");
+        }
+        text += &format!(", {}", size(self.bytes));
+        if self.unfinished && self.whole {
+            text += &format!(
+                "\n  The record at byte {} was never written completely, as when a server dies; a \
+                 start drops it.",
+                self.bytes
+            );
+        }
+        for problem in self.problems.iter().chain(&self.warning) {
+            text += &format!("\n  {problem}");
+        }
+        text
+    }
+}

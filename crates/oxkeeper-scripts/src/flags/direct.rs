@@ -1,0 +1,82 @@
+//! The flags of `oxkeeper server`, which stands in for the `java` command and not for a script.
+//!
+//! Like `java`, it applies the JVM's own variables and options files, and does not apply the
+//! variables of start scripts. Unlike `java`, it reports the settings that it finds in those.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use oxkeeper_config::properties::Property;
+
+use super::{COMMAND_LINE, Flag, Flags, Launcher, java, listed, property, settings};
+use crate::script_env::{self, Finding, ScriptEnv};
+
+/// Returns the options of a server with the command line `words`, in rising precedence, and what to
+/// report about them.
+///
+/// # Errors
+///
+/// Fails if an options file cannot be read, or if a flag is malformed.
+pub fn options(words: &[String], env: &ScriptEnv) -> Result<Flags, String> {
+    let applied = java::options(words, |name| env.get(name), Path::new(""))?;
+    // On the command line, a word that is not a flag is the path of a file.
+    applied.iter().filter(|flag| flag.origin != COMMAND_LINE).try_for_each(Flag::check)?;
+    let name = |flag: &'_ Flag| property::split(&flag.text).map(|(name, _)| name.to_owned());
+    let of_java: Vec<_> = applied
+        .iter()
+        .filter_map(name)
+        .filter(|name| property::is_of_java_security(name))
+        .collect();
+    let warning = (!of_java.is_empty()).then(|| {
+        Finding::warning(format!(
+            "not applied: {}. These flags configure Java's own security providers; use the ssl.* \
+             settings of the server instead",
+            listed(of_java.iter().map(String::as_str))
+        ))
+    });
+    let is_for_server = |flag: &&Flag| flag.origin == COMMAND_LINE || name(flag).is_some();
+    let arguments = applied.iter().filter(is_for_server).map(|flag| flag.text.clone()).collect();
+    Ok(Flags { arguments, applied, findings: warning.into_iter().collect(), ..Flags::default() })
+}
+
+/// Reports the settings that a start script would apply, from `env` and from the shell files beside
+/// `config`, and that neither `applied` nor the `entries` of the configuration have. Losing one
+/// that protects the server is an error.
+pub fn not_applied(
+    mut env: ScriptEnv,
+    config: Option<&Path>,
+    entries: &[Property],
+    applied: &[Flag],
+) -> Vec<Finding> {
+    let mut doubts = Vec::new();
+    if let Some(conf_dir) = config.and_then(Path::parent) {
+        doubts = script_env::read_files(conf_dir, &mut env);
+    }
+    let scripted = Flags::collect(&env, Launcher::Service { is_debian: true, is_kafka: true });
+    let doubts = doubts.iter().chain(&scripted.findings).filter(|finding| finding.grave);
+    let mut findings: Vec<_> = doubts
+        .map(|doubt| Finding::warning(format!("not applied by `oxkeeper server`: {}", doubt.text)))
+        .collect();
+
+    let applied = settings(applied);
+    let mut missing: BTreeMap<&str, (Vec<&str>, bool)> = BTreeMap::new();
+    for (name, (flag, value)) in settings(&scripted.applied) {
+        let is_in_file = entries.iter().any(|entry| entry.key == property::key(name));
+        if !is_in_file && !applied.contains_key(name) {
+            let (names, protects) = missing.entry(&flag.origin).or_default();
+            names.push(name);
+            *protects |= property::protects(name, value);
+        }
+    }
+    findings.extend(missing.into_iter().map(|(origin, (names, protects))| {
+        let effect = if protects { ", so the server would have less protection" } else { "" };
+        let text = format!(
+            "{origin} is not applied by `oxkeeper server`{effect}: {}. Start with `oxkeeper control \
+             start-foreground`, which applies it, or put the flags before the configuration file. If \
+             they are not meant for this server, remove them",
+            listed(names)
+        );
+        Finding { grave: protects, text }
+    }));
+    findings
+}

@@ -1,0 +1,366 @@
+//! Collects the JVM flags that start scripts take from variables, for their `-D` properties.
+//!
+//! Apache ZooKeeper's, Debian's and Kafka's scripts each read their own variables and ignore those
+//! of the others. Oxkeeper replaces all three, so a [`Launcher`] says which script is being
+//! replaced. Where that is not certain, a flag is applied unless this could weaken the server's
+//! protection; then the start stops. Source: `docs/spec/operations.md` 1.4.
+
+pub mod direct;
+pub mod java;
+pub mod property;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use crate::script_env::{self, Finding, ScriptEnv};
+
+/// The origin of a flag that stands directly on a command line.
+const COMMAND_LINE: &str = "the command line";
+
+/// The program that reads a variable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reader {
+    Jvm,
+    Apache,
+    Debian,
+    Kafka,
+}
+
+/// Every variable with flags for the server, in rising precedence.
+const VARIABLES: [(&str, Reader); 14] = [
+    (java::BEFORE[0], Reader::Jvm),
+    (java::BEFORE[1], Reader::Jvm),
+    ("SERVER_JVMFLAGS", Reader::Apache),
+    ("JVMFLAGS", Reader::Apache),
+    ("JAVA_OPTS", Reader::Debian),
+    ("ZOOMAIN", Reader::Debian),
+    ("KAFKA_HEAP_OPTS", Reader::Kafka),
+    ("KAFKA_JVM_PERFORMANCE_OPTS", Reader::Kafka),
+    ("KAFKA_GC_LOG_OPTS", Reader::Kafka),
+    ("KAFKA_JMX_OPTS", Reader::Kafka),
+    ("KAFKA_LOG4J_OPTS", Reader::Kafka),
+    ("KAFKA_OPTS", Reader::Kafka),
+    ("EXTRA_ARGS", Reader::Kafka),
+    (java::AFTER, Reader::Jvm),
+];
+
+/// The start script that this process replaces.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Launcher {
+    /// Any service on a host. The fields say whose files were found there.
+    Service { is_debian: bool, is_kafka: bool },
+    /// `start-zookeeper`, or a container with its own zoo.cfg, which may replace any image.
+    Pod,
+    /// The official image or Bitnami's. Both run `zkServer.sh`.
+    #[default]
+    Image,
+    /// `zookeeper-server-start` of Kafka, which Confluent's image runs too.
+    Kafka,
+}
+
+/// What a launcher does with the flags in a variable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Treatment {
+    /// The replaced script applied them.
+    Applied,
+    /// The replaced script may have ignored them, so they must not weaken the protection.
+    Doubted,
+    /// The replaced script ignored them.
+    Ignored,
+}
+
+impl Launcher {
+    /// Returns the launcher for a service with this configuration directory and file.
+    pub fn of_service(conf_dir: &Path, config: &Path) -> Launcher {
+        Launcher::Service {
+            is_debian: script_env::is_debian(conf_dir),
+            is_kafka: config.extension().is_some_and(|extension| extension == "properties"),
+        }
+    }
+
+    fn treatment(self, reader: Reader) -> Treatment {
+        match (self, reader) {
+            (Launcher::Kafka, Reader::Apache) => Treatment::Doubted,
+            (_, Reader::Jvm | Reader::Apache)
+            | (Launcher::Service { is_debian: true, .. }, Reader::Debian)
+            | (Launcher::Service { is_kafka: true, .. } | Launcher::Kafka, Reader::Kafka) => {
+                Treatment::Applied
+            }
+            (Launcher::Service { .. } | Launcher::Pod, _) => Treatment::Doubted,
+            (Launcher::Image | Launcher::Kafka, _) => Treatment::Ignored,
+        }
+    }
+
+    /// Returns the treatment of flags that the process inherited and that a file then overwrote.
+    fn treatment_of_overwritten(self, reader: Reader) -> Treatment {
+        match (self, reader) {
+            // These containers generate a `java.env` of their own, with a heap size only.
+            (Launcher::Pod | Launcher::Image, Reader::Apache) => Treatment::Applied,
+            // A systemd unit passes its own `JAVA_OPTS` to Java, whatever Debian's files say.
+            (Launcher::Service { .. }, Reader::Debian | Reader::Kafka) => Treatment::Doubted,
+            _ => Treatment::Ignored,
+        }
+    }
+}
+
+/// One JVM option and the place that it comes from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Flag {
+    /// The variable or file that holds it.
+    pub origin: String,
+    /// The option, such as `-Dname=value`.
+    pub text: String,
+}
+
+impl Flag {
+    fn new(origin: &str, text: String) -> Flag {
+        Flag { origin: origin.to_owned(), text }
+    }
+
+    /// Returns name and value if the flag is a setting of the server.
+    pub fn setting(&self) -> Option<(&str, &str)> {
+        property::split(&self.text).filter(|(name, _)| property::is_setting(name))
+    }
+
+    /// Returns an error if the flag was meant as a setting, but cannot be read as one.
+    fn check(&self) -> Result<(), String> {
+        let origin = &self.origin;
+        let name = self.text.split('=').next().unwrap_or_default();
+        if self.setting().is_some() && self.text.contains(char::REPLACEMENT_CHARACTER) {
+            return Err(format!("{name:?} in {origin} is not valid UTF-8. Save it as UTF-8 text"));
+        }
+        let is_property = name.contains("Dzookeeper.") || name.contains("-D");
+        if is_property && !name.starts_with('-') && self.text.contains('=') {
+            return Err(format!(
+                "{name:?} in {origin} is not a JVM flag, because it does not begin with -D. Remove \
+                 the quotes or other characters before it"
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the settings among `flags` by name, each with the flag that wins and its value.
+pub fn settings(flags: &[Flag]) -> BTreeMap<&str, (&Flag, &str)> {
+    flags
+        .iter()
+        .filter_map(|flag| flag.setting().map(|(name, value)| (name, (flag, value))))
+        .collect()
+}
+
+/// Lists properties for a message. Values are left out, because they may be secrets.
+pub fn listed<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
+    let names: BTreeSet<_> = names.into_iter().collect();
+    names.iter().map(|name| format!("-D{}", name.escape_debug())).collect::<Vec<_>>().join(", ")
+}
+
+/// Could this shell text set flags of the server?
+pub fn are_named_in(text: &str) -> bool {
+    text.contains("-D") || VARIABLES.iter().any(|(name, _)| text.contains(name))
+}
+
+/// Does a variable of `env` hold a setting of the server that the same variable of `other` lacks?
+pub fn has_more(env: &ScriptEnv, other: &ScriptEnv) -> bool {
+    VARIABLES.iter().any(|(variable, _)| {
+        let words = env.marked(variable).split_whitespace();
+        let more = words.filter(|word| !other.marked(variable).contains(word));
+        more.filter_map(property::split).any(|(name, _)| property::is_setting(name))
+    })
+}
+
+/// The flags for one start of the server.
+#[derive(Debug, Default)]
+pub struct Flags {
+    /// The words for the server's command line: properties, and the names of options files. Files
+    /// are not expanded, because every user of the machine can read a command line.
+    pub arguments: Vec<String>,
+    /// The JVM's own variables, which the server reads from its environment.
+    pub environment: Vec<(&'static str, String)>,
+    /// All flags that count, with files expanded, in rising precedence.
+    pub applied: Vec<Flag>,
+    /// What to tell the operator. A grave finding must stop the start.
+    pub findings: Vec<Finding>,
+}
+
+impl Flags {
+    /// Collects the flags in the variables of `env`, as `launcher` would pass them to Java.
+    pub fn collect(env: &ScriptEnv, launcher: Launcher) -> Flags {
+        let mut flags = Flags::default();
+        let mut of_scripts: Vec<(Reader, Vec<Flag>)> = Vec::new();
+        for (variable, reader) in VARIABLES {
+            let words = flags.known_words(env, variable, reader, launcher.treatment(reader));
+            let mut overwritten = split(env.inherited(variable), reader).unwrap_or_default();
+            overwritten.retain(|word| !words.contains(word));
+            let origin = format!("the inherited {variable}, which a file overwrites,");
+            let treatment = launcher.treatment_of_overwritten(reader);
+            let inherited = flags.add(&origin, overwritten, reader, treatment);
+
+            let treatment = match reader == Reader::Jvm && !env.is_exported(variable) {
+                // Only systemd's `EnvironmentFile=` passes such a variable on.
+                true => Treatment::Doubted,
+                false => launcher.treatment(reader),
+            };
+            if reader == Reader::Jvm && env.marked(variable) != env.inherited(variable) {
+                flags.environment.push((variable, join_quoted(&words)));
+            }
+            let added = flags.add(variable, words, reader, treatment);
+            if reader != Reader::Jvm {
+                of_scripts.extend([(reader, inherited), (reader, added)]);
+            }
+        }
+        flags.refuse_conflicts(&of_scripts);
+        flags
+    }
+
+    /// Returns the words `-Dname=value`, in rising precedence.
+    pub fn properties(&self) -> Vec<String> {
+        let words = self.applied.iter().map(|flag| &flag.text);
+        words.filter(|word| property::split(word).is_some()).cloned().collect()
+    }
+
+    /// Prints the warnings to stderr.
+    ///
+    /// # Errors
+    ///
+    /// Returns the grave findings, one in each line. The server must not be started then.
+    pub fn report(&self) -> Result<(), String> {
+        let (errors, warnings): (Vec<_>, Vec<_>) =
+            self.findings.iter().partition(|finding| finding.grave);
+        warnings.iter().for_each(|warning| eprintln!("{warning}"));
+        match errors.is_empty() {
+            true => Ok(()),
+            false => Err(errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")),
+        }
+    }
+
+    /// Splits a variable into words, and reports those that only a shell could compute.
+    fn known_words(
+        &mut self,
+        env: &ScriptEnv,
+        variable: &str,
+        reader: Reader,
+        treatment: Treatment,
+    ) -> Vec<String> {
+        let Some(mut words) = split(env.marked(variable), reader) else {
+            self.findings
+                .push(Finding::error(format!("{variable} has a quote that is not closed")));
+            return Vec::new();
+        };
+        words.retain(|word| {
+            let Some((known, place)) = env.doubt(word) else { return true };
+            let what = match property::split(known) {
+                Some((name, _)) if property::is_setting(name) => listed([name]),
+                Some(_) if known.contains('=') => return false,
+                // `ZOOMAIN` is mainly the name of a class.
+                None if variable == "ZOOMAIN" => return false,
+                None if known.len() > 2 && known.starts_with('-') && !java::names_file(known) => {
+                    return false;
+                }
+                _ => "a flag".to_owned(),
+            };
+            let text = format!(
+                "{place}: only a shell can compute {what} in {variable}, so the server could start \
+                 with other settings than before. Write the value out, outside any loop or command"
+            );
+            self.findings.push(Finding { grave: treatment != Treatment::Ignored, text });
+            false
+        });
+        words
+    }
+
+    /// Applies the words of one variable according to `treatment`, and returns what was applied.
+    fn add(
+        &mut self,
+        origin: &str,
+        words: Vec<String>,
+        reader: Reader,
+        treatment: Treatment,
+    ) -> Vec<Flag> {
+        let mut added = Vec::new();
+        for word in words {
+            let flag = Flag::new(origin, word.clone());
+            if treatment == Treatment::Ignored {
+                added.push(flag);
+                continue;
+            }
+            match java::expand(flag, Path::new("")) {
+                Ok(expanded) => added.extend(expanded),
+                Err(text) => self.findings.push(Finding::error(text)),
+            }
+            let is_for_server = property::split(&word).is_some() || java::names_file(&word);
+            if is_for_server && reader != Reader::Jvm {
+                self.arguments.push(word);
+            }
+        }
+        let found = settings(&added);
+        let names = listed(found.keys().copied());
+        if treatment == Treatment::Ignored {
+            if !found.is_empty() {
+                self.findings.push(Finding::warning(format!(
+                    "{origin} is not applied, as by the start script of Apache ZooKeeper that this \
+                     replaces. To apply {names}, write it into the configuration file"
+                )));
+            }
+            return Vec::new();
+        }
+        self.findings
+            .extend(added.iter().filter_map(|flag| flag.check().err()).map(Finding::error));
+        if treatment == Treatment::Doubted && !found.is_empty() {
+            let weakening =
+                found.iter().filter(|(name, (_, value))| property::weakens(name, value));
+            self.findings.push(match listed(weakening.map(|(name, _)| *name)).as_str() {
+                "" => Finding::warning(format!(
+                    "{origin} is applied, although not every start script reads it: {names}"
+                )),
+                weakening => Finding::error(format!(
+                    "{origin} sets {weakening}, which weakens the server's protection, and not \
+                     every start script reads it. If the flag is meant, move it into the \
+                     configuration file; otherwise remove it"
+                )),
+            });
+        }
+        self.applied.extend(added.iter().cloned());
+        added
+    }
+
+    /// Reports each setting that two start scripts would give different values.
+    fn refuse_conflicts(&mut self, groups: &[(Reader, Vec<Flag>)]) {
+        let by_reader = [Reader::Apache, Reader::Debian, Reader::Kafka].map(|wanted| {
+            let own = groups.iter().filter(|(reader, _)| *reader == wanted);
+            own.flat_map(|(_, flags)| flags.iter().cloned()).collect::<Vec<_>>()
+        });
+        let mut seen = BTreeMap::new();
+        for (name, (flag, value)) in by_reader.iter().flat_map(|flags| settings(flags)) {
+            if let Some((other, _)) = seen.insert(name, (flag, value)).filter(|old| old.1 != value)
+            {
+                self.findings.push(Finding::error(format!(
+                    "{} and {} give {} different values, and no start script reads both. Remove \
+                     the one that is not meant",
+                    other.origin,
+                    flag.origin,
+                    listed([name])
+                )));
+            }
+        }
+    }
+}
+
+/// Splits the value of a variable as its reader does. Returns `None` if a quote is not closed.
+fn split(value: &str, reader: Reader) -> Option<Vec<String>> {
+    let at_blanks = || value.split_whitespace().map(str::to_owned).collect();
+    match reader {
+        Reader::Jvm => java::split_quoted(value),
+        // systemd removes quotes from `$JAVA_OPTS`. A shell keeps them, which nobody means.
+        Reader::Debian => java::split_quoted(value).or_else(|| Some(at_blanks())),
+        Reader::Apache | Reader::Kafka => Some(at_blanks()),
+    }
+}
+
+/// Joins words so that [`java::split_quoted`] reads them back.
+fn join_quoted(words: &[String]) -> String {
+    let quoted = words.iter().map(|word| format!("'{}'", word.replace('\'', "'\"'\"'")));
+    quoted.collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests;

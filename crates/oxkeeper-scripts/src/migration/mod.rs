@@ -1,0 +1,42 @@
+//! Finds the JVM flags of an installed Apache ZooKeeper, for `oxkeeper migrate check`.
+//!
+//! `flags` explains what becomes of each flag. `running` compares the flags in the start scripts
+//! with those of the running JVM.
+
+mod flags;
+mod running;
+
+use std::path::Path;
+
+use oxkeeper_admin::Finding;
+
+use crate::control;
+use crate::flags::{Flags, Launcher};
+use crate::script_env::{self, ScriptEnv};
+
+/// Examines the flags of the server whose zoo.cfg has the absolute path `path`. Also returns its
+/// properties as arguments `-Dname=value`.
+pub fn examine_flags(path: &Path) -> (Vec<Finding>, Vec<String>) {
+    let mut findings = Vec::new();
+    let directory = path.parent().unwrap_or(Path::new("/"));
+    // The variables of this shell are not those of the service.
+    let mut env = ScriptEnv::default();
+    let of_files = script_env::read_files(directory, &mut env);
+    let scripted = Flags::collect(&env, Launcher::of_service(directory, path));
+    for said in of_files.iter().chain(&scripted.findings) {
+        let text = said.text.clone();
+        findings.push(match said.grave {
+            true => Finding::problem("scripts", text, "the server does not start with this"),
+            false => Finding::warning("scripts", text, "see whether the server needs it"),
+        });
+    }
+    findings.extend(flags::judge(scripted.applied.iter().map(|flag| flag.text.as_str())));
+    findings.extend(flags::sources(&scripted.applied));
+    let mut properties = scripted.properties();
+    let compared =
+        running::compare(Path::new("/proc"), path, &control::read(path), &scripted.applied);
+    findings.extend(compared.findings);
+    // The rest is judged as the server runs today.
+    properties.extend(compared.missing);
+    (findings, properties)
+}

@@ -1,0 +1,39 @@
+//! How a server is asked on its own machine over TLS: with the keys that its configuration names.
+
+use oxkeeper_cli::Failure;
+use oxkeeper_client::{Access, Scope, StoreKind, TlsSettings};
+use oxkeeper_config::properties::Property;
+
+use crate::control;
+use crate::script::Script;
+
+/// For the server whose configuration zkServer.sh would find.
+pub fn read() -> Result<Access, Failure> {
+    let script = Script::begin(&mut Vec::new()).map_err(Failure::new)?;
+    let config = script.config(None);
+    of_server(&control::read(&config), &script.flags(&config).properties())
+}
+
+/// For the server with these entries in its zoo.cfg, and these words `-Dname=value`.
+pub fn of_server(entries: &[Property], words: &[String]) -> Result<Access, Failure> {
+    let of_word = |key: &str| {
+        let value =
+            |word: &String| word.strip_prefix(&format!("-Dzookeeper.{key}=")).map(str::to_owned);
+        words.iter().rev().find_map(value)
+    };
+    let setting =
+        |key: &str| control::value(entries, key).map(str::to_owned).or_else(|| of_word(key));
+    let failure = |error: &dyn std::fmt::Display| {
+        Failure::new(format!("the keys of the server on this machine: {error}"))
+    };
+    let mut tls = TlsSettings::read(Scope::Client, setting).map_err(|error| failure(&error))?;
+    // Its certificate is for the name that others call it by, not for a loopback address.
+    tls.check_server_name = false;
+    tls.check_revocation = false;
+    // It is known beforehand, and whoever signed it need not be whom the server trusts. Stores of Java do not vouch for
+    // their own keys.
+    if let Some(own) = tls.key_store.as_ref().filter(|own| own.kind == StoreKind::Pem) {
+        tls.trust_store = Some(own.clone());
+    }
+    Access::default().with_tls(&tls).map_err(|error| failure(&error))
+}

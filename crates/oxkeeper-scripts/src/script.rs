@@ -1,0 +1,146 @@
+//! The start that Apache ZooKeeper's scripts share (`zkEnv.sh`): finding the configuration and
+//! reading the variables beside it. Source: `docs/spec/operations.md` 6.
+
+use std::path::{Path, PathBuf};
+
+use crate::flags::{Flags, Launcher};
+use crate::script_env::{self, Finding, ScriptEnv};
+use crate::start::CONFLUENT_CONF_DIR;
+
+/// What every script knows after its beginning.
+#[derive(Debug)]
+pub struct Script {
+    /// Directory of the configuration.
+    pub conf_dir: PathBuf,
+    /// Parent of the directory of the scripts.
+    pub prefix: PathBuf,
+    /// Variables.
+    pub env: ScriptEnv,
+    /// What has to be said about the files that set them, before a server is run with them.
+    pub findings: Vec<Finding>,
+}
+
+impl Script {
+    /// Returns the parent of the directory of the scripts.
+    pub fn prefix() -> PathBuf {
+        script_dir().parent().map_or_else(|| PathBuf::from("/"), Path::to_owned)
+    }
+
+    /// Takes `--config <dir>` from the front of `words`, finds the directory and reads its
+    /// variables.
+    pub fn begin(words: &mut Vec<String>) -> Result<Script, String> {
+        let mut env = ScriptEnv::of_process();
+        let mut asked = None;
+        if words.first().is_some_and(|word| word == "--config") {
+            let dir = words.get(1).ok_or("--config needs a directory")?;
+            asked = Some(PathBuf::from(dir));
+            words.drain(..2);
+        }
+        let bin = script_dir();
+        let prefix = Script::prefix();
+        let conf_dir = asked
+            .or_else(|| env.get("ZOOCFGDIR").map(PathBuf::from))
+            .unwrap_or_else(|| default_conf_dir(&prefix, env.get("ZK_CONF_DIR")));
+        env.set_default("ZOOBINDIR", &bin.display().to_string());
+        env.set_default("ZOOKEEPER_PREFIX", &prefix.display().to_string());
+        let findings = script_env::read_files(&conf_dir, &mut env);
+        Ok(Script { conf_dir, prefix, env, findings })
+    }
+
+    /// Returns the configuration file: `name`, or that of `ZOOCFG`, or the one that the directory
+    /// has. A name without a slash is in the directory of the configuration.
+    pub fn config(&self, name: Option<&str>) -> PathBuf {
+        match name.map(str::to_owned).or_else(|| self.env.get("ZOOCFG")) {
+            Some(path) if path.contains('/') => PathBuf::from(path),
+            Some(name) => self.conf_dir.join(name),
+            None => config_in(&self.conf_dir).unwrap_or_else(|| self.conf_dir.join("zoo.cfg")),
+        }
+    }
+
+    /// Returns the JVM flags for a server with the configuration file `config`.
+    pub fn flags(&self, config: &Path) -> Flags {
+        let mut flags = Flags::collect(&self.env, Launcher::of_service(&self.conf_dir, config));
+        flags.findings.splice(0..0, self.findings.iter().cloned());
+        flags
+    }
+}
+
+/// Returns the configuration file in `dir`, under Apache ZooKeeper's name for it or Kafka's.
+fn config_in(dir: &Path) -> Option<PathBuf> {
+    ["zoo.cfg", "zookeeper.properties"]
+        .iter()
+        .map(|name| dir.join(name))
+        .find(|path| path.is_file())
+}
+
+/// Where the configuration is if nobody says: where zkGenConfig.sh wrote it, beside the scripts, or
+/// where an image has it, ours or one whose place it takes. One that has a file comes before one
+/// that has none.
+fn default_conf_dir(prefix: &Path, generated: Option<String>) -> PathBuf {
+    let candidates = [
+        generated.map(PathBuf::from),
+        Some(prefix.join("conf")),
+        Some(prefix.join("etc/zookeeper")),
+        Some(PathBuf::from("/opt/zookeeper/conf")),
+        Some(PathBuf::from("/conf")),
+        Some(PathBuf::from("/opt/bitnami/zookeeper/conf")),
+        // `start-zookeeper --reconfig=true` keeps the configuration on the data volume.
+        Some(PathBuf::from("/var/lib/zookeeper/data/conf")),
+    ];
+    let candidates = || candidates.iter().flatten();
+    // A host may have Kafka's sample file in this directory, so it counts in the image only.
+    let confluent = PathBuf::from(CONFLUENT_CONF_DIR);
+    let in_image = Some(&confluent).filter(|_| Path::new("/conf").is_dir());
+    let found = candidates().chain(in_image).find(|dir| config_in(dir).is_some());
+    found
+        .or_else(|| candidates().find(|dir| dir.is_dir()))
+        .cloned()
+        .unwrap_or_else(|| prefix.join("conf"))
+}
+
+/// The directory of the script as it was called: of the link, not of the program behind it.
+fn script_dir() -> PathBuf {
+    let called = std::env::args_os().next().map(PathBuf::from).unwrap_or_default();
+    let found = match called.components().count() {
+        0 | 1 => std::env::var_os("PATH").and_then(|path| {
+            let mut dirs = std::env::split_paths(&path);
+            dirs.find(|dir| dir.join(&called).is_file())
+        }),
+        _ => called.parent().map(Path::to_owned),
+    };
+    let dir = found.or_else(|| Some(std::env::current_exe().ok()?.parent()?.to_owned()));
+    let dir = dir.unwrap_or_else(|| PathBuf::from("/usr/bin"));
+    std::path::absolute(&dir).unwrap_or(dir)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    use std::fs;
+
+    #[test]
+    fn a_configuration_file_is_a_name_in_the_directory_or_a_path() {
+        let script = Script {
+            conf_dir: "/c".into(),
+            prefix: "/".into(),
+            env: ScriptEnv::of(&[("ZOOCFG", "other.cfg")]),
+            findings: Vec::new(),
+        };
+        assert_eq!(script.config(None), PathBuf::from("/c/other.cfg"));
+        assert_eq!(script.config(Some("x.cfg")), PathBuf::from("/c/x.cfg"));
+        assert_eq!(script.config(Some("./x.cfg")), PathBuf::from("./x.cfg"));
+    }
+
+    #[test]
+    fn the_directory_of_an_image_is_found_beside_its_scripts() {
+        let dir = tempfile::tempdir().unwrap();
+        assert_eq!(default_conf_dir(dir.path(), None).file_name().unwrap(), "conf");
+        fs::create_dir_all(dir.path().join("etc/zookeeper")).unwrap();
+        assert_eq!(default_conf_dir(dir.path(), None), dir.path().join("etc/zookeeper"));
+        fs::create_dir(dir.path().join("conf")).unwrap();
+        assert_eq!(default_conf_dir(dir.path(), None), dir.path().join("conf"));
+        let generated = dir.path().display().to_string();
+        assert_eq!(default_conf_dir(dir.path(), Some(generated)), dir.path());
+    }
+}

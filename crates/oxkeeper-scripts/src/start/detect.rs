@@ -1,0 +1,341 @@
+//! Finds out for which image a container was made. Source: `docs/spec/kubernetes.md` 4.4.
+//!
+//! Variables are weak evidence, because each image ignores those of the others and containers often
+//! carry leftovers. So a configuration that the user wrote decides first, then the place of the
+//! data, and variables only if there is no data yet.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Access, access};
+
+use super::variables::Variables;
+use super::{bitnami, confluent, data, files, official, options};
+use crate::control;
+
+/// The configuration of this image, where a user may mount one.
+pub const OWN_CONFIG: &str = "/opt/zookeeper/conf/zoo.cfg";
+/// The volume of this image.
+const OWN_VOLUME: &str = "/var/lib/zookeeper";
+/// Exists in the image that takes the place of others, and nowhere else.
+const OTHERS_CONF: &str = "/conf";
+
+/// The image for which a container was made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// This image, with a configuration at [`OWN_CONFIG`].
+    Own,
+    Bitnami,
+    Official,
+    Confluent,
+    /// This image or the tutorial's, for `start-zookeeper`.
+    Pod,
+}
+
+/// The images that generate a configuration. Where the evidence is equal, the first one is chosen.
+const IMAGES: [Kind; 4] = [Kind::Bitnami, Kind::Official, Kind::Confluent, Kind::Pod];
+
+impl Kind {
+    fn name(self) -> &'static str {
+        match self {
+            Kind::Own | Kind::Pod => "start-zookeeper",
+            Kind::Bitnami => "Bitnami's image",
+            Kind::Official => "the official image",
+            Kind::Confluent => "Confluent's image",
+        }
+    }
+
+    /// Does this image read the variable `name`?
+    fn reads(self, name: &str) -> bool {
+        match self {
+            Kind::Own => false,
+            Kind::Bitnami => bitnami::reads(name),
+            Kind::Official => official::reads(name),
+            Kind::Confluent => confluent::reads(name),
+            Kind::Pod => name == "ZK_ENSEMBLE" || options::variables().any(|own| own == name),
+        }
+    }
+}
+
+/// The directories that one image would use in this container.
+struct Place {
+    kind: Kind,
+    data_dir: PathBuf,
+    log_dir: PathBuf,
+    /// The directories are those of a configuration file that the user wrote.
+    is_configured: bool,
+}
+
+/// The variables, files and mounts of a container.
+pub struct Container {
+    pub variables: Variables,
+    /// `/`, except in tests.
+    root: PathBuf,
+    /// The text of `/proc/self/mountinfo`.
+    mounts: String,
+}
+
+impl Container {
+    /// Returns the container that this process runs in.
+    pub fn this() -> Container {
+        let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
+        Container { variables: Variables::of_process(), root: "/".into(), mounts }
+    }
+
+    fn at(&self, path: impl AsRef<Path>) -> PathBuf {
+        let path = path.as_ref();
+        self.root.join(path.strip_prefix("/").unwrap_or(path))
+    }
+
+    fn mount_points(&self) -> impl Iterator<Item = &Path> {
+        self.mounts.lines().filter_map(|line| line.split(' ').nth(4)).map(Path::new)
+    }
+
+    /// Is `path` on a volume, so that its contents outlive the container?
+    fn is_on_volume(&self, path: &Path) -> bool {
+        self.mount_points().any(|point| point != Path::new("/") && path.starts_with(point))
+    }
+
+    /// Is `path` a configuration file that Oxkeeper has not generated?
+    pub fn is_written_by_user(&self, path: impl AsRef<Path>) -> bool {
+        let path = self.at(path);
+        path.exists() && !files::is_generated(&path)
+    }
+
+    /// Is this the production image, which takes the place of others?
+    pub fn replaces_others(&self) -> bool {
+        self.at(OTHERS_CONF).exists()
+    }
+
+    fn place(&self, kind: Kind) -> Place {
+        let variable = |name: &str| self.variables.get(name);
+        let (config, data_dir, log_dir): (PathBuf, _, _) = match kind {
+            Kind::Bitnami => {
+                let (data_dir, log_dir) = bitnami::directories(&self.variables);
+                (Path::new(bitnami::CONF_DIR).join("zoo.cfg"), data_dir, log_dir)
+            }
+            Kind::Official => {
+                let (data_dir, log_dir) = official::directories(&self.variables);
+                (official::conf_dir(&self.variables).join("zoo.cfg"), data_dir, Some(log_dir))
+            }
+            Kind::Confluent => {
+                (confluent::CONFIG.into(), confluent::DATA_DIR, Some(confluent::DATA_LOG_DIR))
+            }
+            Kind::Own | Kind::Pod => (
+                OWN_CONFIG.into(),
+                variable("ZK_DATA_DIR").unwrap_or(confluent::DATA_DIR),
+                variable("ZK_DATA_LOG_DIR").or(Some(confluent::DATA_LOG_DIR)),
+            ),
+        };
+        let is_configured = self.is_written_by_user(&config);
+        // The official image and Bitnami's also keep a configuration that they generated.
+        let counts = is_configured || matches!(kind, Kind::Bitnami | Kind::Official);
+        let entries = if counts { control::read(&self.at(&config)) } else { Vec::new() };
+        let (data_dir, log_dir) = match control::value(&entries, "dataDir") {
+            Some(data_dir) => (data_dir, control::value(&entries, "dataLogDir")),
+            None => (data_dir, log_dir),
+        };
+        let log_dir = log_dir.unwrap_or(data_dir).into();
+        Place { kind, data_dir: data_dir.into(), log_dir, is_configured }
+    }
+
+    /// Returns the places that have data. Snapshots count first, then transaction logs alone, and
+    /// then directories that this user may not look into.
+    fn with_data<'a>(&self, places: &'a [Place]) -> Vec<(&'a Place, &'a Path)> {
+        let find = |dir: fn(&Place) -> &Path, is_readable: bool| -> Vec<_> {
+            let has_data = |path: &Path| data::has_data(&self.at(path)).unwrap_or(!is_readable);
+            places
+                .iter()
+                .map(|place| (place, dir(place)))
+                .filter(|(_, dir)| has_data(dir))
+                .collect()
+        };
+        let rounds = [
+            find(|place| &place.data_dir, true),
+            find(|place| &place.log_dir, true),
+            find(|place| &place.data_dir, false),
+        ];
+        rounds.into_iter().find(|found| !found.is_empty()).unwrap_or_default()
+    }
+
+    /// Is a variable set that points to this image?
+    fn is_hinted(&self, kind: Kind) -> bool {
+        match kind {
+            Kind::Bitnami => bitnami::is_meant(&self.variables),
+            Kind::Pod if files::is_generated(&self.at(OWN_CONFIG)) => true,
+            _ => self.variables.names().any(|name| kind.reads(name)),
+        }
+    }
+
+    /// Ranks the evidence other than data. Members and protection come first, because ignoring
+    /// them does the most harm.
+    fn rank(&self, place: &Place) -> [bool; 8] {
+        let variables = &self.variables;
+        let (names_members, protects) = match place.kind {
+            Kind::Bitnami => {
+                (bitnami::names_members(variables), bitnami::asks_for_protection(variables))
+            }
+            Kind::Official => (official::names_members(variables), false),
+            Kind::Confluent => {
+                (confluent::names_members(variables), confluent::asks_for_protection(variables))
+            }
+            Kind::Own | Kind::Pod => {
+                let replicas =
+                    variables.get("ZK_REPLICAS").is_some_and(|count| count.trim() != "1");
+                (replicas || variables.has("ZK_ENSEMBLE"), false)
+            }
+        };
+        let data_dir = self.at(&place.data_dir);
+        let has_volume = data_dir.join("myid").exists()
+            || match place.kind {
+                // The image declares `/data`, so a volume there shows nothing.
+                Kind::Official => false,
+                Kind::Pod => self.mount_points().any(|point| point.starts_with(OWN_VOLUME)),
+                _ => self.is_on_volume(&place.data_dir),
+            };
+        let is_hinted = self.is_hinted(place.kind)
+            || place.kind == Kind::Bitnami && has_volume && variables.names().any(bitnami::reads);
+        let existing = data_dir.ancestors().find(|dir| dir.exists());
+        let is_writable = existing.is_some_and(|dir| access(dir, Access::WRITE_OK).is_ok());
+        [
+            place.is_configured,
+            names_members,
+            protects,
+            is_hinted && has_volume,
+            is_hinted && is_writable,
+            is_hinted,
+            // Without its variables, Confluent's image does not start.
+            has_volume && (is_hinted || place.kind != Kind::Confluent),
+            !is_hinted && matches!(place.kind, Kind::Official | Kind::Pod),
+        ]
+    }
+
+    /// Returns the image that this container was made for.
+    ///
+    /// # Errors
+    ///
+    /// Fails if two places have data and no configuration says which one is meant.
+    pub fn kind(&self) -> Result<Kind, String> {
+        if !self.replaces_others() {
+            let is_confluent = self.is_hinted(Kind::Confluent);
+            return Ok(if is_confluent { Kind::Confluent } else { Kind::Pod });
+        }
+        if self.is_written_by_user(OWN_CONFIG) {
+            return Ok(Kind::Own);
+        }
+        let places = IMAGES.map(|kind| self.place(kind));
+        let with_data = self.with_data(&places);
+        let configured: Vec<_> = places.iter().filter(|place| place.is_configured).collect();
+        // A file that is mounted for one image is a leftover if variables and data are another's.
+        let is_rival = |(place, _): &(&Place, &Path)| {
+            !place.is_configured
+                && configured.iter().all(|other| other.data_dir != place.data_dir)
+                && self.variables.names().any(|name| {
+                    place.kind.reads(name) && !configured.iter().any(|other| other.kind.reads(name))
+                })
+        };
+        if let ([only], false) = (&configured[..], with_data.iter().any(is_rival)) {
+            return Ok(only.kind);
+        }
+        if let Some((first, dir)) = with_data.first()
+            && let Some((second, other)) =
+                with_data.iter().find(|(_, other)| !self.is_same(dir, other))
+        {
+            return Err(format!(
+                "two places have ZooKeeper data: {}, where {} keeps it, and {}, where {} does. \
+                 Unmount the one that is not meant, or mount a configuration at {OWN_CONFIG} whose \
+                 dataDir names the right one",
+                dir.display(),
+                first.kind.name(),
+                other.display(),
+                second.kind.name()
+            ));
+        }
+        let candidates: Vec<&Place> = match with_data.is_empty() {
+            true => places.iter().collect(),
+            false => with_data.iter().map(|(place, _)| *place).collect(),
+        };
+        // `max_by_key` returns the last of equals.
+        let best = candidates.into_iter().rev().max_by_key(|place| self.rank(place));
+        Ok(best.map_or(Kind::Official, |place| place.kind))
+    }
+
+    /// Returns the image of a container whose command is the entry point of `called`. That settles
+    /// what variables would, but a configuration of the user and data in another place still
+    /// decide.
+    pub fn kind_called_as(&self, called: Kind) -> Result<Kind, String> {
+        let found = self.kind()?;
+        let place = self.place(found);
+        let is_elsewhere = !self.is_same(&place.data_dir, &self.place(called).data_dir)
+            && !self.with_data(std::slice::from_ref(&place)).is_empty();
+        Ok(if found == Kind::Own || is_elsewhere { found } else { called })
+    }
+
+    /// Is `file` in the default configuration directory of an image other than this one?
+    pub fn is_image_config(&self, file: &Path) -> bool {
+        let dirs = [OTHERS_CONF, bitnami::CONF_DIR, confluent::CONF_DIR].map(Path::new);
+        let is_named = self.variables.has("ZOOCFG");
+        !is_named && file.parent().is_some_and(|dir| dirs.contains(&dir))
+    }
+
+    /// Returns `log` in the data directory of a pod if the transaction logs are there and not in
+    /// the default place. The manifest of the Kubernetes tutorial puts them there by a flag.
+    pub fn nested_log_dir(&self) -> Option<PathBuf> {
+        let place = self.place(Kind::Pod);
+        let has_logs = |dir: &Path| data::has_file(&self.at(dir), &["log."]).unwrap_or(false);
+        let nested = place.data_dir.join("log");
+        let is_default = !self.variables.has("ZK_DATA_LOG_DIR");
+        (is_default && !has_logs(&place.log_dir) && has_logs(&nested)).then_some(nested)
+    }
+
+    /// Are these one directory? A volume may be mounted at two paths.
+    fn is_same(&self, one: &Path, other: &Path) -> bool {
+        one == other || files::is_same_file(&self.at(one), &self.at(other))
+    }
+
+    /// Returns warnings about what a start as `kind` ignores or may lose.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the transaction logs of Confluent's image were left behind in another volume.
+    pub fn warnings(&self, kind: Kind) -> Result<Vec<String>, String> {
+        let is_ignored =
+            |name: &&str| !kind.reads(name) && IMAGES.iter().any(|other| other.reads(name));
+        let ignored: Vec<_> = self.variables.names().filter(is_ignored).collect();
+        let place = self.place(kind);
+        let data_dir = place.data_dir.display();
+        let mut warnings = Vec::new();
+        if !ignored.is_empty() && kind != Kind::Own {
+            warnings.push(format!(
+                "not applied: {}. These are variables of another image, and this container runs as \
+                 {} with its data in {data_dir}",
+                ignored.join(", "),
+                kind.name()
+            ));
+        }
+        if kind != Kind::Confluent || self.is_on_volume(&place.log_dir) {
+            return Ok(warnings);
+        }
+        // Confluent's image declares both directories as volumes. This image cannot, because they
+        // would hide the contents of a volume that is mounted at their parent.
+        let remedy = "An unnamed volume of Confluent's image is not carried over to this image: \
+                      mount it by its name, which `docker inspect` of the old container shows";
+        let log_dir = place.log_dir.display();
+        let has_snapshot =
+            data::has_file(&self.at(&place.data_dir), &["snapshot."]).unwrap_or(false);
+        let has_logs = data::has_file(&self.at(&place.data_dir), &["log."]).unwrap_or(false);
+        if has_snapshot && !has_logs && !self.at(&place.log_dir).join("version-2").exists() {
+            return Err(format!(
+                "{data_dir} has snapshots, but {log_dir} is not a volume and has no transaction \
+                 logs, so the newest writes would be missing. {remedy}"
+            ));
+        }
+        warnings.push(format!(
+            "{log_dir} is not a volume, so the data is lost when the container is removed. {remedy}"
+        ));
+        Ok(warnings)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,209 @@
+//! `oxkeeper recover`: brings an ensemble back from one member after a majority has lost its data.
+//!
+//! This module leads the operator through the steps of [`oxkeeper_admin::recover`].
+
+use std::io::{BufRead, Read, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Args;
+use oxkeeper_admin::recover::{
+    self, Asker, DataCopy, History, Members, Outcome, Verdict, read_history, voting_member,
+};
+use oxkeeper_cli::{Failure, Format, ServersArgs, block_on, output, time};
+use oxkeeper_config::{Invocation, ServerConfig};
+use oxkeeper_scripts::environment;
+
+use self::report::Recovery;
+
+mod report;
+
+const AFTER_HELP: &str = "\
+Use this when a majority of the members has lost its data for good. Run it on a member that still
+has its data, as the user that runs the server. That server may be running or stopped, and the other
+members may be started, with empty data directories, before or afterwards.
+
+It shows what this member and the others have, asks for confirmation, copies this member's data to
+<dataDir>/recover-copy-<zxid>, and requests the recovery. All members then continue from this
+member's data. Writes that only the lost members had are gone. If the empty members have already
+formed an ensemble of their own, they set its data aside.
+
+Nothing is changed if this member's ensemble has a quorum, so it is safe to run it twice. Without
+zoo.cfg, the configuration is the one that zkServer.sh would find. --connect is needed only if the
+configuration does not say where the other members take clients.
+
+Exit codes: 0 recovered, requested, or not needed; 1 refused or not confirmed; 2 wrong arguments or
+configuration; 3 requested, but the running server has not taken the request up.
+
+Examples:
+  oxkeeper recover /etc/zookeeper/zoo.cfg
+  kubectl exec -it zk-0 -- oxkeeper recover
+  oxkeeper recover --yes -o json zoo.cfg | jq -r .outcome";
+
+/// Bring an ensemble back from this member's data after a majority has lost its data
+#[derive(Args, Debug)]
+#[command(after_help = AFTER_HELP)]
+pub struct RecoverArgs {
+    /// The configuration of the member that still has its data
+    #[arg(value_name = "zoo.cfg")]
+    path: Option<PathBuf>,
+    /// A process property of the server, as on its command line
+    #[arg(short = 'D', value_name = "name=value")]
+    properties: Vec<String>,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+    /// Make the copy below this existing directory instead of dataDir
+    #[arg(long, value_name = "DIR")]
+    copy_to: Option<PathBuf>,
+    /// Keep no copy, for example because you have taken a snapshot of the volume
+    #[arg(long, conflicts_with = "copy_to")]
+    no_copy: bool,
+    /// How long to wait for a running server to serve again
+    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = time::parse)]
+    wait: Duration,
+    /// How long a server may take to answer a question
+    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
+    timeout: Duration,
+    /// Text or JSON
+    #[arg(long, short, value_name = "FORMAT", default_value = "text")]
+    output: Format,
+    #[command(flatten)]
+    servers: ServersArgs,
+}
+
+/// Runs the command.
+pub fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
+    let config = load_config(args)?;
+    let quorum = voting_member(&config)?;
+    let mut access = args.servers.access()?;
+    let has_no_keys = !access.is_tls() || args.servers.names_no_keys();
+    if has_no_keys && (config.client.is_none() || access.is_tls()) {
+        access = recover::own_keys(&config)?;
+    }
+    let named = match args.servers.named()? {
+        Some(_) => args.servers.connect()?.servers,
+        None => Vec::new(),
+    };
+    let asker = Asker::new(&config, quorum, named, access, args.timeout);
+    let members = block_on(asker.settled())?;
+    let mut recovery = Recovery::new(&members);
+    let outcome = if members.own_is_in_quorum() {
+        // The directory of a member that serves changes all the time, so it is not read.
+        recovery.warnings.extend(recover::warnings_of_serving_member(&members));
+        say(args, &recovery.findings());
+        Outcome::NotNeeded
+    } else {
+        let history = read_history(&config, members.is_running)?;
+        recovery.describe(&history);
+        let is_requested = recover::is_requested(&config);
+        match recover::decide(&members, &history, is_requested) {
+            Verdict::NotNeeded => {
+                say(args, &recovery.findings());
+                Outcome::NotNeeded
+            }
+            Verdict::Refused(failure) => {
+                say(args, &recovery.findings());
+                return Err(failure.into());
+            }
+            Verdict::Recover { warnings } => {
+                recovery.warnings = warnings;
+                say(args, &recovery.findings());
+                if is_requested {
+                    say(args, "A recovery has been requested already.\n");
+                } else {
+                    recovery.copy = request(args, &config, &history)?;
+                }
+                await_outcome(args, &asker, &members, &mut recovery)?
+            }
+        }
+    };
+    match args.output {
+        Format::Text => output::print(&recovery.conclusion(outcome)),
+        Format::Json => output::print(&recovery.json(outcome)),
+    };
+    Ok(if outcome == Outcome::NotTakenUp { 3.into() } else { ExitCode::SUCCESS })
+}
+
+fn load_config(args: &RecoverArgs) -> Result<ServerConfig, Failure> {
+    let (path, mut words) = match &args.path {
+        Some(path) => (path.clone(), Vec::new()),
+        None => environment::own_server().map_err(Failure::usage)?,
+    };
+    let path = std::path::absolute(&path).unwrap_or(path);
+    words.extend(args.properties.iter().map(|property| format!("-D{property}")));
+    words.push(path.display().to_string());
+    let loaded = Invocation::parse(words).and_then(|invocation| ServerConfig::load(&invocation));
+    loaded.map(|(config, _)| config).map_err(|error| {
+        Failure::usage(error.to_string())
+            .hint("Name the zoo.cfg of the member that still has its data.")
+    })
+}
+
+/// Asks for confirmation, keeps the copy, and writes the request. Returns where the copy is.
+fn request(
+    args: &RecoverArgs,
+    config: &ServerConfig,
+    history: &History,
+) -> Result<Option<String>, Failure> {
+    let parent: &Path = args.copy_to.as_deref().unwrap_or(&config.data.data_dir);
+    let copy = (!args.no_copy).then(|| DataCopy::plan(config, history, parent)).transpose()?;
+    let zxid = history.last_zxid;
+    say(
+        args,
+        &format!(
+            "The ensemble will continue from this member's data (zxid {zxid}). Writes that only \
+             the lost members had are gone.\n"
+        ),
+    );
+    if !args.yes && !is_confirmed() {
+        return Err(Failure::new("the recovery was not confirmed, and nothing was changed")
+            .hint("Answer yes, or use --yes in a script."));
+    }
+    let copy = copy.map(|copy| copy.make(config, history)).transpose()?;
+    let copy = copy.map(|path| path.display().to_string());
+    if let Some(path) = &copy {
+        say(args, &format!("A copy of this member's data is in {path}.\n"));
+    }
+    recover::request(config)?;
+    Ok(copy)
+}
+
+/// Reads the answer from standard input, terminal or not. The end of input means no.
+fn is_confirmed() -> bool {
+    /// Longer lines are no answer, and endless input must not be read to its end.
+    const MAX_ANSWER: u64 = 64;
+    let _ = write!(std::io::stderr(), "Recover the ensemble from this member? [y/N] ");
+    let mut answer = String::new();
+    let read = std::io::stdin().lock().take(MAX_ANSWER).read_line(&mut answer);
+    if !std::io::IsTerminal::is_terminal(&std::io::stdin()) || !answer.ends_with('\n') {
+        // Nothing has echoed a newline.
+        let _ = writeln!(std::io::stderr());
+    }
+    read.is_ok() && matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes")
+}
+
+/// Waits for a running server to carry the request out, and notes how the members are then.
+fn await_outcome(
+    args: &RecoverArgs,
+    asker: &Asker,
+    before: &Members,
+    recovery: &mut Recovery,
+) -> Result<Outcome, Failure> {
+    if !before.is_running {
+        return Ok(Outcome::Requested);
+    }
+    say(args, &format!("Waiting up to {:?} for the running server.\n", args.wait));
+    let (outcome, after) = block_on(asker.wait(args.wait))?;
+    recovery.note_missing(&after);
+    Ok(outcome)
+}
+
+/// Prints progress. With `-o json` it goes to standard error, which keeps the output parseable.
+fn say(args: &RecoverArgs, text: &str) {
+    match args.output {
+        Format::Text => _ = output::print(text),
+        Format::Json => _ = write!(std::io::stderr(), "{text}"),
+    }
+}

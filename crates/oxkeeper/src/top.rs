@@ -1,0 +1,315 @@
+//! `oxkeeper top`: what clients ask for a second, by operation, top-level znode and client.
+
+use std::collections::BTreeMap;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use oxkeeper_admin::activity::{ClientRate, Counts, Rates, Sample};
+use oxkeeper_admin::ensemble::Inspector;
+use oxkeeper_cli::{AskArgs, Failure, block_on, output, time};
+
+mod screen;
+
+const AFTER_HELP: &str = "\
+Servers of Oxkeeper tell all of it with an AdminServer (admin.enableServer=true). Others tell
+reads and writes with mntr, requests of each client with cons, and Apache's also those of each
+top-level znode. * stands for all the rest.
+
+Keys: r reads, w writes, b bytes, n requests: sort by these; h clients by host or by session;
+space stops and goes on; q ends.
+
+Examples:
+  oxkeeper top --connect zk-0:2181
+  oxkeeper top --once --every 10s -o csv > load.csv";
+
+/// Show what clients ask for a second: by operation, top-level znode and client
+#[derive(Args, Debug)]
+#[command(after_help = AFTER_HELP)]
+pub struct TopArgs {
+    #[command(flatten)]
+    ask: AskArgs,
+    /// Time between two looks
+    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
+    every: Duration,
+    /// Print one look, and end
+    #[arg(long)]
+    once: bool,
+    /// Shape of what --once prints
+    #[arg(long, short, value_enum, default_value = "table", requires = "once")]
+    output: Output,
+    /// What comes first
+    #[arg(long, value_enum, default_value = "requests")]
+    sort: Sort,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Output {
+    Table,
+    Csv,
+    Json,
+}
+
+/// By what lines are sorted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Sort {
+    Requests,
+    Reads,
+    Writes,
+    Bytes,
+}
+
+impl Sort {
+    fn of(self, counts: &Counts<f64>) -> f64 {
+        match self {
+            Sort::Requests => counts.requests,
+            Sort::Reads => counts.reads.unwrap_or(0.0),
+            Sort::Writes => counts.writes.unwrap_or(0.0),
+            Sort::Bytes => counts.bytes().unwrap_or(0.0),
+        }
+    }
+}
+
+/// Runs it.
+pub fn run(args: &TopArgs) -> Result<ExitCode, Failure> {
+    let inspector = args.ask.inspector()?;
+    match args.once {
+        true => once(args, &inspector),
+        false => screen::run(inspector, args.every, args.sort),
+    }
+}
+
+fn once(args: &TopArgs, inspector: &Arc<Inspector>) -> Result<ExitCode, Failure> {
+    let rates = block_on(async {
+        let servers = inspector.look(&inspector.find().await).await.servers;
+        let before = Sample::take(inspector, &servers).await;
+        tokio::time::sleep(args.every).await;
+        Sample::take(inspector, &servers).await.since(&before)
+    })?;
+    if rates.told.0 == 0 {
+        let hint = "Servers of Oxkeeper tell it with admin.enableServer=true, all others with mntr and cons in \
+                    4lw.commands.whitelist; --admin says where an AdminServer is that is not at port 8080";
+        return Err(Failure {
+            code: 3,
+            ..Failure::new("no server tells what its clients ask for").hint(hint)
+        });
+    }
+    let view = View::of(&rates, args.sort, false);
+    output::print(&match args.output {
+        Output::Json => output::json(&rates),
+        Output::Csv => view.csv(),
+        Output::Table => view.text(),
+    });
+    Ok(if rates.told.0 == rates.told.1 { ExitCode::SUCCESS } else { 1.into() })
+}
+
+/// Rates as lines, sorted.
+struct View {
+    told: (usize, usize),
+    operations: Vec<(String, f64)>,
+    paths: Vec<(String, Counts<f64>)>,
+    clients: Vec<ClientRate>,
+}
+
+impl View {
+    fn of(rates: &Rates, sort: Sort, by_host: bool) -> View {
+        let mut operations: Vec<_> = rates.operations.clone().into_iter().collect();
+        operations.retain(|(_, rate)| *rate > 0.0);
+        operations.sort_by(|one, two| two.1.total_cmp(&one.1));
+        let mut paths: Vec<_> = rates.paths.clone().into_iter().collect();
+        paths.retain(|(_, counts)| counts.requests > 0.0);
+        paths.sort_by(|one, two| sort.of(&two.1).total_cmp(&sort.of(&one.1)));
+        let mut clients = if by_host { hosts(&rates.clients) } else { rates.clients.clone() };
+        clients.sort_by(|one, two| sort.of(&two.counts).total_cmp(&sort.of(&one.counts)));
+        View { told: rates.told, operations, paths, clients }
+    }
+
+    /// One line for all of it.
+    fn summary(&self) -> String {
+        let operations =
+            self.operations.iter().map(|(name, rate)| format!("{name} {}", number(*rate)));
+        let operations = operations.collect::<Vec<_>>().join("  ");
+        match operations.is_empty() {
+            true => "no requests".to_owned(),
+            false => format!("a second: {operations}"),
+        }
+    }
+
+    fn text(&self) -> String {
+        let paths = self
+            .paths
+            .iter()
+            .map(|(path, counts)| std::iter::once(path.clone()).chain(cells(counts)).collect());
+        let mut text = format!("{}\n", self.summary());
+        if !self.paths.is_empty() {
+            text += &format!("\n{}", output::table(&PATH_HEADER, paths));
+        }
+        text +=
+            &format!("\n{}", output::table(&CLIENT_HEADER, self.clients.iter().map(client_cells)));
+        let (told, all) = self.told;
+        if told < all {
+            text += &format!("! {} of {all} servers do not tell.\n", all - told);
+        }
+        text
+    }
+
+    /// All lines in one table; a field that is not known is empty.
+    fn csv(&self) -> String {
+        let mut text =
+            "kind,name,address,requests,reads,writes,read_bytes,written_bytes\n".to_owned();
+        let field = |value: Option<f64>| value.map_or(String::new(), |value| format!("{value:.3}"));
+        let line = |kind: &str, name: &str, address: &str, counts: &Counts<f64>| {
+            let numbers = [
+                Some(counts.requests),
+                counts.reads,
+                counts.writes,
+                counts.read_bytes,
+                counts.written_bytes,
+            ];
+            format!("{kind},{},{address},{}\n", quoted(name), numbers.map(field).join(","))
+        };
+        for (name, rate) in &self.operations {
+            text += &line("operation", name, "", &Counts { requests: *rate, ..Counts::default() });
+        }
+        for (path, counts) in &self.paths {
+            text += &line("path", path, "", counts);
+        }
+        for client in &self.clients {
+            text += &line("client", &client.session, &client.from, &client.counts);
+        }
+        text
+    }
+}
+
+const PATH_HEADER: [&str; 6] = ["PATH", ">REQUESTS", ">READS", ">WRITES", ">READ", ">WRITTEN"];
+const CLIENT_HEADER: [&str; 9] = [
+    "CLIENT",
+    "SESSION",
+    ">REQUESTS",
+    ">READS",
+    ">WRITES",
+    ">READ",
+    ">WRITTEN",
+    ">WAITING",
+    ">WATCHES",
+];
+
+fn cells(counts: &Counts<f64>) -> [String; 5] {
+    let bytes = |rate: Option<f64>| output::or_dash(rate.map(|rate| output::bytes(rate as u64)));
+    [
+        number(counts.requests),
+        output::or_dash(counts.reads.map(number)),
+        output::or_dash(counts.writes.map(number)),
+        bytes(counts.read_bytes),
+        bytes(counts.written_bytes),
+    ]
+}
+
+fn client_cells(client: &ClientRate) -> Vec<String> {
+    let names = [client.from.clone(), client.session.clone()];
+    let ends = [client.outstanding.to_string(), output::or_dash(client.watches)];
+    names.into_iter().chain(cells(&client.counts)).chain(ends).collect()
+}
+
+/// Small rates with a digit behind the point.
+fn number(rate: f64) -> String {
+    match rate {
+        0.0 => "0".to_owned(),
+        rate if rate < 10.0 => format!("{rate:.1}"),
+        rate => format!("{rate:.0}"),
+    }
+}
+
+fn quoted(text: &str) -> String {
+    match text.contains([',', '"', '\n', '\r']) {
+        true => format!("\"{}\"", text.replace('"', "\"\"")),
+        false => text.to_owned(),
+    }
+}
+
+/// Clients of one host as one.
+fn hosts(clients: &[ClientRate]) -> Vec<ClientRate> {
+    let mut hosts: BTreeMap<&str, (usize, ClientRate)> = BTreeMap::new();
+    for client in clients {
+        let host = client.from.rsplit_once(':').map_or(&*client.from, |(host, _)| host);
+        match hosts.get_mut(host) {
+            None => {
+                let client = ClientRate { from: host.to_owned(), ..client.clone() };
+                hosts.insert(host, (1, client));
+            }
+            Some((count, all)) => {
+                *count += 1;
+                all.counts.add(&client.counts);
+                all.outstanding += client.outstanding;
+                all.watches = all.watches.zip(client.watches).map(|(one, two)| one + two);
+            }
+        }
+    }
+    let named = |(count, client)| ClientRate { session: format!("{count} sessions"), ..client };
+    hosts.into_values().map(named).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rates() -> Rates {
+        let counts = |reads, writes| Counts {
+            requests: reads + writes,
+            reads: Some(reads),
+            writes: Some(writes),
+            read_bytes: Some(2048.0),
+            written_bytes: Some(5.0),
+        };
+        let client = |session: &str, from: &str, counts| ClientRate {
+            session: session.to_owned(),
+            from: from.to_owned(),
+            counts,
+            outstanding: 1,
+            watches: Some(2),
+        };
+        Rates {
+            seconds: 1.0,
+            told: (2, 3),
+            operations: [("get_data".to_owned(), 110.0), ("sync".to_owned(), 0.0)].into(),
+            paths: [("/a".to_owned(), counts(100.0, 1.0)), ("/b,c".to_owned(), counts(10.0, 2.5))]
+                .into(),
+            clients: vec![
+                client("0x1", "10.0.0.1:5", counts(100.0, 1.0)),
+                client("0x2", "10.0.0.1:6", counts(10.0, 2.5)),
+            ],
+        }
+    }
+
+    #[test]
+    fn what_asks_for_most_comes_first() {
+        let first = |sort| View::of(&rates(), sort, false).paths[0].0.clone();
+        assert_eq!((first(Sort::Reads), first(Sort::Writes)), ("/a".to_owned(), "/b,c".to_owned()));
+    }
+
+    #[test]
+    fn a_look_is_a_table_that_says_who_is_missing() {
+        assert_eq!(
+            View::of(&rates(), Sort::Requests, true).text(),
+            "\
+a second: get_data 110
+
+PATH  REQUESTS  READS  WRITES  READ  WRITTEN
+/a         101    100     1.0  2.0K        5
+/b,c        12     10     2.5  2.0K        5
+
+CLIENT    SESSION     REQUESTS  READS  WRITES  READ  WRITTEN  WAITING  WATCHES
+10.0.0.1  2 sessions       114    110     3.5  4.0K       10        2        4
+! 1 of 3 servers do not tell.
+"
+        );
+    }
+
+    #[test]
+    fn a_comma_in_a_name_is_none_of_the_table() {
+        let csv = View::of(&rates(), Sort::Requests, false).csv();
+        assert!(csv.contains("\npath,\"/b,c\",,12.500,10.000,2.500,2048.000,5.000\n"), "{csv}");
+        assert!(csv.contains("\nclient,0x2,10.0.0.1:6,"), "{csv}");
+    }
+}

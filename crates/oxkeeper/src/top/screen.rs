@@ -1,0 +1,197 @@
+//! The screen of `oxkeeper top`. One thread asks the servers, this one draws and listens to keys.
+
+use std::io::IsTerminal;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::time::Duration;
+
+use oxkeeper_admin::activity::{Rates, Sample};
+use oxkeeper_admin::ensemble::Inspector;
+use oxkeeper_cli::Failure;
+use ratatui::crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
+use ratatui::layout::{Constraint, Layout, Rect};
+use ratatui::style::{Modifier, Style};
+use ratatui::text::Line;
+use ratatui::widgets::{Cell, Row, Table};
+use ratatui::{DefaultTerminal, Frame};
+use signal_hook::consts::{SIGHUP, SIGTERM};
+use tokio::runtime::Runtime;
+
+use super::{CLIENT_HEADER, PATH_HEADER, Sort, View, cells, client_cells};
+
+/// Between two looks at the keys.
+const TICK: Duration = Duration::from_millis(100);
+/// After so many looks it is asked again who belongs to the ensemble.
+const LOOKS: usize = 30;
+
+/// Shows it until somebody ends it.
+pub fn run(inspector: Arc<Inspector>, every: Duration, sort: Sort) -> Result<ExitCode, Failure> {
+    if !std::io::stdout().is_terminal() {
+        return Err(Failure::usage("this is no terminal").hint("--once prints one look"));
+    }
+    let runtime = Runtime::new().map_err(|error| Failure::new(format!("cannot start: {error}")))?;
+    let (sender, looks) = sync_channel(1);
+    runtime.spawn(look(inspector, every, sender));
+    end_with_terminal().map_err(|error| Failure::new(format!("signals: {error}")))?;
+    // It is restored also by a panic.
+    let shown = ratatui::try_init().and_then(|mut terminal| {
+        let shown = Screen::new(sort).show(&mut terminal, &looks);
+        if shown.is_err() {
+            // Dropped, it would panic where the terminal is gone.
+            std::mem::forget(terminal);
+        }
+        shown
+    });
+    let _ = ratatui::try_restore();
+    runtime.shutdown_background();
+    shown.map_err(|error| Failure::new(format!("the terminal: {error}")))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Ends the process on a signal, and when its terminal is gone: who reads keys from that one reads for ever.
+fn end_with_terminal() -> std::io::Result<()> {
+    let ended = Arc::new(AtomicBool::new(false));
+    for signal in [SIGTERM, SIGHUP] {
+        signal_hook::flag::register(signal, ended.clone())?;
+    }
+    std::thread::spawn(move || {
+        while !ended.load(Ordering::Relaxed) && std::io::stdout().is_terminal() {
+            std::thread::sleep(TICK);
+        }
+        // Where it is gone, nobody can be told that this fails.
+        let _ = ratatui::try_restore();
+        std::process::exit(0);
+    });
+    Ok(())
+}
+
+async fn look(inspector: Arc<Inspector>, every: Duration, looks: SyncSender<Rates>) {
+    loop {
+        let servers = inspector.look(&inspector.find().await).await.servers;
+        let mut before = Sample::take(&inspector, &servers).await;
+        for _ in 0..LOOKS {
+            tokio::time::sleep(every).await;
+            let now = Sample::take(&inspector, &servers).await;
+            // A look that nobody has drawn yet is good enough.
+            let _ = looks.try_send(now.since(&before));
+            before = now;
+        }
+    }
+}
+
+struct Screen {
+    rates: Option<Rates>,
+    sort: Sort,
+    by_host: bool,
+    stands_still: bool,
+}
+
+impl Screen {
+    fn new(sort: Sort) -> Screen {
+        Screen { rates: None, sort, by_host: false, stands_still: false }
+    }
+
+    fn show(
+        mut self,
+        terminal: &mut DefaultTerminal,
+        looks: &Receiver<Rates>,
+    ) -> std::io::Result<()> {
+        loop {
+            if let Ok(rates) = looks.try_recv()
+                && !self.stands_still
+            {
+                self.rates = Some(rates);
+            }
+            terminal.draw(|frame| self.draw(frame))?;
+            if event::poll(TICK)? && !self.take(&event::read()?) {
+                return Ok(());
+            }
+        }
+    }
+
+    /// False: it is to end.
+    fn take(&mut self, event: &Event) -> bool {
+        let Event::Key(key) = event else { return true };
+        if key.kind == KeyEventKind::Release {
+            return true;
+        }
+        match key.code {
+            KeyCode::Char('q') | KeyCode::Esc => return false,
+            KeyCode::Char('c') if key.modifiers.contains(KeyModifiers::CONTROL) => return false,
+            KeyCode::Char('n') => self.sort = Sort::Requests,
+            KeyCode::Char('r') => self.sort = Sort::Reads,
+            KeyCode::Char('w') => self.sort = Sort::Writes,
+            KeyCode::Char('b') => self.sort = Sort::Bytes,
+            KeyCode::Char('h') => self.by_host = !self.by_host,
+            KeyCode::Char(' ') => self.stands_still = !self.stands_still,
+            _ => {}
+        }
+        true
+    }
+
+    fn draw(&self, frame: &mut Frame<'_>) {
+        let keys = "sort by n requests, r reads, w writes, b bytes   h hosts   space stop   q end";
+        let Some(rates) = &self.rates else {
+            frame.render_widget(Line::from("asking the servers …"), frame.area());
+            return;
+        };
+        let view = View::of(rates, self.sort, self.by_host);
+        // Znodes get no more than they need, and half of the lines at most.
+        let of_paths = match view.paths.len() as u16 {
+            0 => 0,
+            count => (count + 2).min(frame.area().height / 2),
+        };
+        let parts = [
+            Constraint::Length(2),
+            Constraint::Length(of_paths),
+            Constraint::Min(2),
+            Constraint::Length(1),
+        ];
+        let [top, paths, clients, bottom] = Layout::vertical(parts).areas(frame.area());
+        let (told, all) = view.told;
+        let still = if self.stands_still { ", stopped" } else { "" };
+        let head = format!("{}   ({told} of {all} servers tell{still})", view.summary());
+        frame.render_widget(Line::from(head), top);
+        let rows = view.paths.iter().map(|(path, counts)| {
+            std::iter::once(path.clone()).chain(cells(counts)).collect::<Vec<_>>()
+        });
+        self.table(frame, paths, &PATH_HEADER, 1, rows);
+        self.table(frame, clients, &CLIENT_HEADER, 2, view.clients.iter().map(client_cells));
+        frame.render_widget(Line::from(keys).style(Modifier::DIM), bottom);
+    }
+
+    /// `names`: so many columns at the left are text, and wide.
+    fn table(
+        &self,
+        frame: &mut Frame<'_>,
+        area: Rect,
+        header: &[&str],
+        names: usize,
+        rows: impl Iterator<Item = Vec<String>>,
+    ) {
+        let sorted = match self.sort {
+            Sort::Requests => ">REQUESTS",
+            Sort::Reads => ">READS",
+            Sort::Writes => ">WRITES",
+            Sort::Bytes => ">READ",
+        };
+        let cell = |column: usize, text: String| {
+            let line = Line::from(text.replace(oxkeeper_files::escape::is_unsafe, "?"));
+            Cell::from(if column < names { line } else { line.right_aligned() })
+        };
+        let head = header.iter().enumerate().map(|(column, name)| {
+            let style = if *name == sorted { Modifier::REVERSED } else { Modifier::BOLD };
+            cell(column, name.trim_start_matches('>').to_owned()).style(Style::from(style))
+        });
+        let rows = rows.take(usize::from(area.height)).map(|row| {
+            Row::new(row.into_iter().enumerate().map(|(column, text)| cell(column, text)))
+        });
+        let widths = (0..header.len()).map(|column| match column < names {
+            true => Constraint::Min(20),
+            false => Constraint::Length(9),
+        });
+        frame.render_widget(Table::new(rows, widths).header(Row::new(head)), area);
+    }
+}
