@@ -9,6 +9,7 @@ use oxkeeper_zab::{Membership, Voted};
 
 use crate::clients::ops::Op;
 use crate::dice::Dice;
+use crate::faults::leader_of;
 use crate::net::ConnId;
 use crate::server::Server;
 use crate::world::World;
@@ -196,6 +197,18 @@ impl World<'_> {
             (files.committed, files.next) = (config, None);
         }
         files.read()
+    }
+
+    /// Whether a removed server has promised a newer epoch than the leader's, and so cannot follow
+    /// it. A leader steps down for that only for members (`docs/spec/quorum-protocol.md` 9.4).
+    pub fn is_turned_away(&self, server: usize) -> bool {
+        let zab = |server: usize| self.servers[server].process.as_ref()?.replica().zab();
+        let (Some(own), Some(leader)) = (zab(server), leader_of(&self.servers).and_then(zab))
+        else {
+            return false;
+        };
+        !leader.members().contains(server as ServerId + 1)
+            && own.accepted_epoch() > leader.accepted_epoch()
     }
 
     /// Is it a server that its own files do not name?

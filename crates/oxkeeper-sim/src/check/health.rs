@@ -72,7 +72,7 @@ impl World<'_> {
         }
         for (index, server) in self.servers.iter().enumerate() {
             let serves = |process: &crate::server::Process| process.replica().is_serving();
-            if server.process.as_ref().is_none_or(serves) {
+            if server.process.as_ref().is_none_or(serves) || self.is_turned_away(index) {
                 self.faults.served[index] = now;
             }
         }

@@ -412,7 +412,10 @@ impl World<'_> {
     /// Is everything over and agreed?
     pub fn is_quiet(&self) -> bool {
         let mut zxids = BTreeSet::new();
-        for server in &self.servers {
+        for (index, server) in self.servers.iter().enumerate() {
+            if self.is_turned_away(index) {
+                continue;
+            }
             let Some(process) = &server.process else { return false };
             let state = process.shared.state.read();
             if !process.replica().is_serving()
@@ -459,6 +462,12 @@ impl World<'_> {
 
     /// What must hold when all is quiet.
     pub fn check_end(&mut self) -> Result<(), Violation> {
+        for server in 0..self.servers.len() {
+            if self.is_turned_away(server) {
+                self.summary.count_event("removed server turned away");
+                self.servers[server].process = None;
+            }
+        }
         self.check_trees()?;
         self.check_kept()?;
         let mut first: Option<(u64, Vec<Vec<u8>>)> = None;
