@@ -10,8 +10,18 @@
 //! | [`port`] | admits connections, and closes idle ones |
 //! | [`recorder`] | records requests so that they can be replayed |
 //! | [`audit`] | writes the audit log |
+//! | [`registry`] | counts the open connections and enforces their limits |
+//! | [`connection`] | runs the task of one connection |
+//! | [`socket`] | writes a connection's output, from its task or from the replica task |
+//! | [`liveness`] | keeps the session of a connection alive while it is held back |
+//! | [`close_reason`] | says why a connection ended |
 
 pub mod audit;
+pub mod close_reason;
+pub mod connection;
 pub mod listeners;
+pub mod liveness;
 pub mod port;
 pub mod recorder;
+pub mod registry;
+pub mod socket;

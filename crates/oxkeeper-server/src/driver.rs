@@ -10,9 +10,11 @@
 //! | [`writers`] | writes replies and watch events when many clients are due at once |
 //! | [`member_files`] | rewrites `zoo.cfg` and the dynamic file after a reconfig |
 //! | [`voters_file`] | records which servers have had a vote |
+//! | [`settings`] | translates the configuration into the settings of each part |
 
 pub mod disk;
 pub mod member_files;
+pub mod settings;
 pub mod task;
 pub mod voters_file;
 pub mod writers;

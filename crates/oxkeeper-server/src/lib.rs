@@ -1,25 +1,32 @@
-//! The driver of a server: everything that touches sockets, files, clocks and threads.
+//! The server: everything that touches sockets, files, clocks and threads.
 //!
-//! | module | what it does |
+//! There are two ways to run it. [`Server::start`] runs a server inside any process and returns a
+//! [`Handle`]. [`main`] takes over the whole process, as `oxkeeper server` does. For tests, the
+//! crate `oxkeeper-testkit` adds free ports and temporary data.
+//!
+//! # Layers
+//!
+//! The folders are layers, listed here from the lowest to the highest. A folder imports only from
+//! the rows before its own, and a test enforces that. A lower layer reaches a higher one through a
+//! callback or a trait.
+//!
+//! | folder | job |
 //! |---|---|
-//! | [`main`] (`server`) | start-up, signals, shutdown |
-//! | [`config`] | zoo.cfg and process properties |
-//! | `logging`, [`termination`] | log lines, the last word |
-//! | `audit` | who changed what |
-//! | `client_port`, `words`, `view` | clients, four-letter words |
-//! | `crowd` | thousands of clients that come or go at once |
-//! | `descriptors` | the reserve of file descriptors for the disk and for peers |
-//! | [`control_group`] | the memory limit of a container or a systemd unit |
-//! | `recorder` | what clients ask for, kept to be sent again |
-//! | `http` | health and metrics |
-//! | `listen` | ports to listeners |
-//! | `acceptor`, `stream` | connections in and out, in the open or over TLS |
-//! | `security`, `identities`, `peer_access` | keys and their files, who clients are, who members are |
-//! | `patience` | logins that must wait for others |
-//! | `election_links`, `quorum_links`, `outbox`, `peers` | the other servers |
-//! | `member_files`, `client_listeners` | what follows when the members change |
-//! | `driver`, [`mailbox`] | the replica task, and what wakes it |
-//! | `disk` | the log thread, snapshots, old proposals |
+//! | `base/` | clocks, mailboxes, and the state that ends a server and its threads |
+//! | `net/` | listening sockets, TCP and TLS |
+//! | `auth/` | keys, certificates and logins of clients and peers |
+//! | `quorum/` | connections to the other servers |
+//! | `driver/` | the replica task and the disk's threads |
+//! | `client/` | client connections and the audit log |
+//! | `monitor/` | four-letter commands, metrics and the AdminServer |
+//! | `server/` | assembles one server from all of these |
+//! | `process/` | signals, the global logger, resource limits and `exit`; used by [`main`] alone |
+//!
+//! # Failures
+//!
+//! After a failed write or fsync, or a panic in the replica task or the log thread, the server
+//! acknowledges nothing more. It makes no orderly shutdown. Under [`main`] the process exits. An
+//! embedded server closes its clients and peers, and its handle reports the [`Failure`].
 
 mod auth;
 mod base;
@@ -30,15 +37,24 @@ mod net;
 mod process;
 mod quorum;
 mod server;
+#[cfg(test)]
+mod tests;
 
+pub use auth::security::SecurityError;
 pub use auth::security::check as check_security;
 pub use auth::security::host_names::own_certificate_mismatch;
+pub use base::failure::{Failure, FailureCause, OnFatal};
 pub use base::mailbox;
+pub use monitor::four_letter::Mode;
+pub use monitor::http::HttpError;
 pub use monitor::metrics;
+pub use net::listen::{BindError, Purpose};
 pub use oxkeeper_config as config;
 pub use oxkeeper_config::{LogFormat, VERSION, catalog, properties};
 pub use oxkeeper_host::{control_group, port_owner, termination};
-pub use server::main;
+pub use process::main;
+pub use quorum::election_links::ElectionError;
+pub use server::{Addresses, Handle, Options, Server, StartError};
 
 /// `user:password` as `DigestAuthenticationProvider.superDigest` and ACLs have it: with the password's hash.
 pub fn digest(user_and_password: &str) -> String {

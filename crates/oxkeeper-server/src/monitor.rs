@@ -9,7 +9,9 @@
 //! | [`four_letter`] | formats the answers to `srvr`, `mntr` and the other commands |
 //! | [`metrics`] | defines metrics and their Prometheus text format |
 //! | [`http`] | serves health checks, metrics and the AdminServer |
+//! | [`admin_stats`] | counts the requests to the AdminServer |
 
+pub mod admin_stats;
 pub mod four_letter;
 pub mod http;
 pub mod metrics;

@@ -1,11 +1,21 @@
 //! Everything that belongs to the process rather than to one server.
 //!
+//! Only [`main`] uses this folder, and only this folder may exit, handle signals, change the
+//! environment or keep mutable statics. A server that is embedded in another program needs none of
+//! it.
+//!
 //! | module | job |
 //! |---|---|
+//! | [`run`] | runs one server from the command line to the exit code |
 //! | [`logging`] | installs the global logger |
-//! | [`signals`] | handles signals |
-//! | [`termination`] | reports why the process ends |
+//! | [`signals`] | handles TERM, INT, HUP and QUIT |
+//! | [`system`] | raises the limit of open files, and sets up the C libraries |
+//! | [`termination`] | reports why the process ends, and exits after a failure |
 
-pub mod logging;
-pub mod signals;
-pub mod termination;
+mod logging;
+mod run;
+mod signals;
+mod system;
+mod termination;
+
+pub use run::main;

@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::direct_file::DirectFile;
@@ -26,8 +27,23 @@ struct Directories {
     logs: PathBuf,
     log_parent: PathBuf,
     one_directory: bool,
-    /// Held, never read: closing releases the locks.
-    _locks: Vec<File>,
+    locks: Vec<File>,
+    /// The threads that close large files which were removed.
+    unlinking: Mutex<Vec<JoinHandle<()>>>,
+}
+
+impl Drop for Directories {
+    fn drop(&mut self) {
+        let unlinking = self.unlinking.get_mut().unwrap_or_else(PoisonError::into_inner);
+        for thread in unlinking.drain(..) {
+            let _ = thread.join();
+        }
+        // Closing is not enough: a child process that is being started shares the descriptors
+        // until its `exec`, and would keep the directories locked.
+        for lock in &self.locks {
+            let _ = rustix::fs::flock(lock, rustix::fs::FlockOperation::Unlock);
+        }
+    }
 }
 
 impl RealDisk {
@@ -68,7 +84,8 @@ impl RealDisk {
             logs,
             log_parent: log_dir.to_owned(),
             one_directory,
-            _locks: locks,
+            locks,
+            unlinking: Mutex::default(),
         })))
     }
 
@@ -220,7 +237,10 @@ impl Disk for RealDisk {
         fs::remove_file(&path)
             .map_err(|error| DiskError::new("remove", self.path(place, name), error))?;
         if let Some(file) = large {
-            let _ = std::thread::Builder::new().name("unlink".to_owned()).spawn(|| drop(file));
+            let closing = thread::Builder::new().name("unlink".to_owned()).spawn(|| drop(file));
+            let mut unlinking = self.0.unlinking.lock().unwrap_or_else(PoisonError::into_inner);
+            unlinking.retain(|thread| !thread.is_finished());
+            unlinking.extend(closing);
         }
         Ok(())
     }

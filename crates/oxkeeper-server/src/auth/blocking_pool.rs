@@ -1,40 +1,43 @@
-//! Steps of logins that may have to wait: for a keytab on a disk, or for a KDC.
+//! Runs the steps of a login that may block on a keytab or on a KDC.
 //!
-//! The C library waits for half a minute if nobody answers, and cannot be told to stop. So its calls have threads of
-//! their own, but only a few at a time: a KDC that is gone takes none from others. Whoever waits here may give up
-//! earlier; the place is free again once the call has ended.
+//! The Kerberos library waits for half a minute if a KDC does not answer, and cannot be cancelled.
+//! Each kind of login therefore has its own pool with a few threads, so that a lost KDC does not
+//! take the threads of the others. A caller may give up earlier, but its permit is free only when
+//! the call has returned.
+
+use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
 
-/// Calls of one kind that may run at once.
-#[derive(Debug)]
-pub struct BlockingPool(Semaphore);
+/// Maximum number of calls that one pool runs at once.
+const MAX_CALLS: usize = 16;
 
-/// For clients that log in.
-pub static CLIENTS: BlockingPool = BlockingPool::new();
-/// For servers that come in.
-pub static MEMBERS: BlockingPool = BlockingPool::new();
-/// For connections to other servers: these ask a KDC.
-pub static CALLS: BlockingPool = BlockingPool::new();
+/// Limits the blocking calls of one kind in one server. Clones share the limit.
+#[derive(Clone, Debug)]
+pub struct BlockingPool(Arc<Semaphore>);
+
+impl Default for BlockingPool {
+    fn default() -> BlockingPool {
+        BlockingPool(Arc::new(Semaphore::new(MAX_CALLS)))
+    }
+}
 
 impl BlockingPool {
-    const fn new() -> BlockingPool {
-        BlockingPool(Semaphore::const_new(16))
-    }
-
-    /// Runs `step` on a thread that may wait, once there is a place for it.
-    pub async fn run<T: Send + 'static>(
-        &'static self,
-        step: impl FnOnce() -> T + Send + 'static,
-    ) -> T {
-        let place = self.0.acquire().await.expect("nobody closes it");
+    /// Waits for a permit, and then runs `step` on a thread that may block.
+    pub async fn run<T: Send + 'static>(&self, step: impl FnOnce() -> T + Send + 'static) -> T {
+        let permit = self.0.clone().acquire_owned().await.expect("the semaphore is never closed");
         let step = move || {
             let done = step();
-            drop(place);
+            drop(permit);
             done
         };
-        spawn_blocking(step).await.expect("a step does not panic")
+        match spawn_blocking(step).await {
+            Ok(done) => done,
+            // The runtime is shutting down, and will drop this task as well.
+            Err(error) if error.is_cancelled() => std::future::pending().await,
+            Err(error) => std::panic::resume_unwind(error.into_panic()),
+        }
     }
 }
 
@@ -49,18 +52,17 @@ mod tests {
 
     #[tokio::test]
     async fn calls_that_hang_hold_up_only_their_own_kind() {
-        static HANGING: BlockingPool = BlockingPool::new();
-        static OTHERS: BlockingPool = BlockingPool::new();
+        let (hanging, others) = (BlockingPool::default(), BlockingPool::default());
         let (release, hangs) = mpsc::channel::<()>();
-        let hangs = std::sync::Arc::new(parking_lot::Mutex::new(hangs));
+        let hangs = Arc::new(parking_lot::Mutex::new(hangs));
         let hang = || {
-            let hangs = hangs.clone();
-            tokio::spawn(HANGING.run(move || hangs.lock().recv().is_err()))
+            let (hangs, hanging) = (hangs.clone(), hanging.clone());
+            tokio::spawn(async move { hanging.run(move || hangs.lock().recv().is_err()).await })
         };
         let all: Vec<_> = (0..600).map(|_| hang()).collect();
         tokio::time::sleep(Duration::from_millis(50)).await;
-        assert!(timeout(Duration::from_millis(50), HANGING.run(|| ())).await.is_err());
-        timeout(Duration::from_secs(20), OTHERS.run(|| ())).await.expect("others have threads");
+        assert!(timeout(Duration::from_millis(50), hanging.run(|| ())).await.is_err());
+        timeout(Duration::from_secs(20), others.run(|| ())).await.expect("others have threads");
         drop(release);
         for call in all {
             assert!(call.await.unwrap());

@@ -14,7 +14,7 @@ use oxkeeper_security::tls::{ClientNames, ClientTrust};
 use rustls::pki_types::CertificateDer;
 use tokio::time::timeout;
 
-use crate::auth::blocking_pool::CLIENTS;
+use crate::auth::blocking_pool::BlockingPool;
 use crate::auth::security::host_names::is_for_address;
 use crate::config::SecurityConfig;
 
@@ -35,6 +35,7 @@ pub struct Identities {
     super_subject: Option<String>,
     logins: Option<Arc<SaslServerSettings>>,
     super_logins: Vec<(String, String)>,
+    pool: BlockingPool,
 }
 
 impl Identities {
@@ -48,6 +49,7 @@ impl Identities {
             super_subject: config.auth.x509_super.clone(),
             logins: config.logins.clone(),
             super_logins: config.super_logins.clone(),
+            pool: BlockingPool::default(),
         }
     }
 
@@ -147,7 +149,9 @@ impl Exchange {
             Ok::<_, SaslError>((server, step))
         };
         let stepped = match may_block {
-            true => timeout(STEP, CLIENTS.run(step)).await.unwrap_or(Err(SaslError::Hangs(STEP))),
+            true => timeout(STEP, identities.pool.run(step))
+                .await
+                .unwrap_or(Err(SaslError::Hangs(STEP))),
             false => step(),
         };
         let (server, step) = stepped?;

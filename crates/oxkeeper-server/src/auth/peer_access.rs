@@ -20,7 +20,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::auth::blocking_pool::{BlockingPool, CALLS, MEMBERS};
+use crate::auth::blocking_pool::BlockingPool;
 use crate::auth::security::host_names::{is_for_address, is_for_dialed_host};
 use crate::config::PeerLogins;
 use crate::net::stream::Stream;
@@ -29,9 +29,9 @@ use crate::net::transport::{Acceptor, Connector};
 /// How servers come in, and are spoken to.
 #[derive(Clone, Debug, Default)]
 pub struct PeerAccess {
-    /// The way in.
+    /// Accepts connections from other servers.
     pub acceptor: Acceptor,
-    /// The way out.
+    /// Dials other servers.
     pub connector: Connector,
     /// `clientHostnameVerification`: whether the certificate of a server that connects must fit its host.
     pub check_names: bool,
@@ -108,38 +108,49 @@ fn wrong_host(certificate: &Certificate<'_>, expected: &str) -> io::Error {
 
 /// Proofs between servers.
 #[derive(Clone, Debug, Default)]
-pub struct Logins(pub Arc<PeerLogins>);
+pub struct Logins {
+    settings: Arc<PeerLogins>,
+    /// For servers that connect to this one.
+    incoming: BlockingPool,
+    /// For connections to other servers, which ask a KDC.
+    outgoing: BlockingPool,
+}
 
 fn wrong(error: impl std::fmt::Display) -> io::Error {
     io::Error::new(io::ErrorKind::PermissionDenied, format!("SASL: {error}"))
 }
 
 impl Logins {
+    /// Creates the logins of one server.
+    pub fn new(settings: PeerLogins) -> Logins {
+        Logins { settings: Arc::new(settings), ..Logins::default() }
+    }
+
     /// Proves to the other side, called by the name of `host`, that this server belongs to the ensemble.
     pub async fn prove(&self, stream: &mut Stream, host: &str, limit: Duration) -> io::Result<()> {
-        let Some(settings) = self.0.proves.clone() else { return Ok(()) };
+        let Some(settings) = self.settings.proves.clone() else { return Ok(()) };
         let principal =
-            quorum_service_principal(&self.0.service_principal, principal_host(host, None));
+            quorum_service_principal(&self.settings.service_principal, principal_host(host, None));
         let late = match settings.may_block() {
             true => format!(
                 "no end in {limit:?}: {host} is slow, or the KDC that has the ticket for {principal}"
             ),
             false => format!("no end in {limit:?}: {host} is slow"),
         };
-        let proved = timeout(limit, prove(stream, settings, principal)).await;
+        let proved = timeout(limit, prove(stream, settings, principal, &self.outgoing)).await;
         proved.unwrap_or_else(|_| Err(wrong(late)))
     }
 
     /// Lets the other side prove that it belongs to the ensemble.
     async fn check(&self, stream: &mut Stream, members: &EnsembleConfig) -> io::Result<()> {
-        let Some(settings) = &self.0.accepts else { return Ok(()) };
+        let Some(settings) = &self.settings.accepts else { return Ok(()) };
         let Some(first) = self.first(stream).await? else { return Ok(()) };
         let addresses = members.servers.values().flat_map(|server| server.quorum_addresses());
         let hosts =
             addresses.map(|address| principal_host(&address.host, None).to_owned()).collect();
         let from = stream.peer_addr()?;
         let settings = Arc::new(settings.at(Port::Quorum { hosts }));
-        let error = match exchange(stream, settings, first).await {
+        let error = match exchange(stream, settings, first, &self.incoming).await {
             Ok(id) => {
                 tracing::info!("{from} has proved to be {id}, a member");
                 return Ok(());
@@ -148,7 +159,7 @@ impl Logins {
         };
         // It may be gone.
         let _ = send(stream, Status::Error, Some(Vec::new())).await;
-        if self.0.demanded {
+        if self.settings.demanded {
             return Err(error);
         }
         tracing::warn!("{from} is let in though it has not proved that it belongs here: {error}");
@@ -158,8 +169,10 @@ impl Logins {
     /// The first packet of a proof. `None`: there is none, and none is demanded.
     async fn first(&self, stream: &mut Stream) -> io::Result<Option<AuthPacket>> {
         match receive(stream).await {
-            Ok(None) if self.0.demanded => Err(wrong("it closed the connection without a proof")),
-            Err(error) if !self.0.demanded && error.kind() == io::ErrorKind::InvalidData => {
+            Ok(None) if self.settings.demanded => {
+                Err(wrong("it closed the connection without a proof"))
+            }
+            Err(error) if !self.settings.demanded && error.kind() == io::ErrorKind::InvalidData => {
                 Ok(None)
             }
             first => first,
@@ -171,8 +184,9 @@ async fn prove(
     stream: &mut Stream,
     settings: SaslClientSettings,
     principal: String,
+    pool: &BlockingPool,
 ) -> io::Result<()> {
-    let pool = settings.may_block().then_some(&CALLS);
+    let pool = settings.may_block().then_some(pool);
     let randomness = crate::base::random::secret_bytes();
     let client = move || Client::new(&settings, &principal, &randomness);
     let mut client = run(pool, client).await?;
@@ -199,8 +213,9 @@ async fn exchange(
     stream: &mut Stream,
     settings: Arc<SaslServerSettings>,
     first: AuthPacket,
+    pool: &BlockingPool,
 ) -> io::Result<AuthorizedId> {
-    let pool = settings.may_block().then_some(&MEMBERS);
+    let pool = settings.may_block().then_some(pool);
     let randomness = crate::base::random::secret_bytes();
     let mut server = run(pool, move || Server::new(settings, &randomness)).await?;
     let mut packet = first;
@@ -220,7 +235,7 @@ async fn exchange(
 
 /// One step of an exchange: where it may wait, if it may.
 async fn run<T: Send + 'static>(
-    pool: Option<&'static BlockingPool>,
+    pool: Option<&BlockingPool>,
     step: impl FnOnce() -> Result<T, SaslError> + Send + 'static,
 ) -> io::Result<T> {
     let done = match pool {

@@ -1,4 +1,4 @@
-//! Keys and certificates from their files to the transports, and anew whenever a file changes.
+//! Loads the keys and certificates of each port, and reloads them whenever a file changes.
 //!
 //! Source: `docs/spec/operations.md` 8.3.
 
@@ -38,7 +38,7 @@ pub enum SecurityError {
     System(#[from] io::Error),
 }
 
-/// The transports of a server.
+/// The TLS and login settings of all ports of a server, ready for use.
 #[derive(Debug, Default)]
 pub struct Transports {
     /// Of the client port.
@@ -64,7 +64,7 @@ impl Transports {
     /// Reads all keys and certificates, and follows their files from now on.
     pub fn open(config: &SecurityConfig) -> Result<Transports, SecurityError> {
         check_logins(config)?;
-        let logins = Logins(Arc::new(config.peer_logins.clone()));
+        let logins = Logins::new(config.peer_logins.clone());
         let mut transports = Transports {
             peers: PeerAccess { logins, ..PeerAccess::default() },
             ..Transports::default()

@@ -12,16 +12,17 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::Duration;
 
+use oxkeeper_proto::ServerId;
 use oxkeeper_replica::{Audit, AuditEvent};
 use oxkeeper_state::auth::AuthSettings;
 
-use crate::config::AuditConfig;
-use crate::process::logging::LogFormat;
+use crate::base::lifecycle::Lifecycle;
+use crate::config::{AuditConfig, LogFormat};
 
 mod entry;
 mod file;
 
-use entry::{Entry, Verdict};
+use entry::{Entry, Style, Verdict};
 use file::{Destination, RotatingFile};
 
 /// Bytes of events that may wait, about.
@@ -30,6 +31,15 @@ const LIMIT: usize = 64 << 20;
 const OVERHEAD: usize = 512;
 /// How long the end of the process waits for the last lines.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// How the host process wants audit lines that do not go to a file.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct AuditOutput {
+    /// The format of the process's log, which is the default of `oxkeeper.audit.format`.
+    pub format: LogFormat,
+    /// Prints a finished line into the process's log. Without it, entries become `tracing` events.
+    pub print: Option<fn(&str)>,
+}
 
 /// The queue before the audit log.
 #[derive(Debug)]
@@ -54,22 +64,24 @@ enum Job {
 }
 
 impl AuditLog {
-    /// Opens the log. `format`: of the server's log. `auth` tells names of users from secrets.
+    /// Opens the log of the server `my_id`. `auth` tells user names from secrets. The writer's
+    /// thread ends when the log is dropped.
     pub fn start(
         config: &AuditConfig,
-        format: LogFormat,
+        output: AuditOutput,
+        my_id: Option<ServerId>,
         auth: AuthSettings,
+        lifecycle: &Lifecycle,
     ) -> io::Result<AuditLog> {
-        let format = config.format.unwrap_or(format);
-        let destination = match &config.file {
-            Some(path) => Destination::File(RotatingFile::open(path)?),
-            None => Destination::Log,
-        };
+        let format = config.format.unwrap_or(output.format);
+        let style = Style { format, my_id };
+        let file = config.file.as_deref().map(RotatingFile::open).transpose()?;
+        let destination = Destination { file, print: output.print };
         let (jobs, queue) = mpsc::channel();
         let backlog = Arc::new(Backlog::default());
         let mut writer =
-            Writer { destination, format, auth, backlog: backlog.clone(), user: entry::own_user() };
-        std::thread::Builder::new().name("audit".to_owned()).spawn(move || writer.run(&queue))?;
+            Writer { destination, style, auth, backlog: backlog.clone(), user: entry::own_user() };
+        lifecycle.spawn("audit", move || writer.run(&queue))?;
         Ok(AuditLog { jobs, backlog })
     }
 
@@ -117,7 +129,7 @@ impl Audit for AuditLog {
 /// The thread's part.
 struct Writer {
     destination: Destination,
-    format: LogFormat,
+    style: Style,
     auth: AuthSettings,
     backlog: Arc<Backlog>,
     /// As whom the server runs.
@@ -138,7 +150,7 @@ impl Writer {
                     self.write(&Entry::own(&self.user, operation, verdict))
                 }
                 Job::Finish(done) => {
-                    // Whoever asked may have lost patience.
+                    // Whoever asked may have given up.
                     let _ = done.send(());
                 }
             }
@@ -150,7 +162,7 @@ impl Writer {
     }
 
     fn write(&mut self, entry: &Entry) {
-        self.destination.write(entry, self.format);
+        self.destination.write(entry, self.style);
     }
 }
 
@@ -164,7 +176,8 @@ mod tests {
 
     fn log(path: &std::path::Path) -> AuditLog {
         let config = AuditConfig { file: Some(path.to_owned()), format: None };
-        AuditLog::start(&config, LogFormat::Pattern, AuthSettings::default()).unwrap()
+        let (output, auth) = (AuditOutput::default(), AuthSettings::default());
+        AuditLog::start(&config, output, None, auth, &Lifecycle::default()).unwrap()
     }
 
     #[test]

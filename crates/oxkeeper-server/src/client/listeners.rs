@@ -12,7 +12,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 use crate::client::port::ClientPort;
-use crate::net::listen;
+use crate::net::listen::{self, Purpose};
 use crate::net::transport::Acceptor;
 
 /// Attempts to open the new address: the sockets of the old one may have the same port, and close in a moment.
@@ -86,7 +86,7 @@ impl ClientListeners {
             open.address = None;
         }
         let listeners =
-            (1..).find_map(|attempt| match listen::bind(&address, self.backlog, "client") {
+            (1..).find_map(|attempt| match listen::bind(&address, self.backlog, Purpose::Client) {
                 Err(error)
                     if attempt < ATTEMPTS && error.source.kind() == io::ErrorKind::AddrInUse =>
                 {

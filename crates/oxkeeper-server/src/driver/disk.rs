@@ -1,12 +1,11 @@
 //! The disk's threads: the log thread runs the node's disk queue; periodic snapshots and old proposals
 //! for learners have threads of their own.
 //!
-//! A failed write or sync ends the process: what the disk holds after it is unknown, and only a
-//! restart reads it back. Source: `docs/spec/operations.md` 9.3.
+//! A failed write or sync makes the server fail ([`Lifecycle::fail`]): what the disk holds after it
+//! is unknown, and only a restart reads it back. Source: `docs/spec/operations.md` 9.3.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
-use std::thread::JoinHandle;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use oxkeeper_node::{
@@ -20,8 +19,9 @@ use oxkeeper_zab::{DiskRequest, LogRead, Membership};
 use parking_lot::Mutex;
 
 use crate::base::clock::Clock;
+use crate::base::lifecycle::Lifecycle;
 use crate::base::mailbox::{ForThread, Mailbox};
-use crate::driver::task::{Event, ExitOnPanic};
+use crate::driver::task::Event;
 
 /// What operators may set about the threads.
 #[derive(Clone, Copy, Debug)]
@@ -31,6 +31,10 @@ pub struct DiskSettings {
     /// Least pause after each piece of a snapshot that nobody waits for: leaves disk and processor to the
     /// writes that go on.
     pub snapshot_pace: Duration,
+    /// `autopurge.snapRetainCount`.
+    pub purge_retain: usize,
+    /// `autopurge.purgeInterval`; zero turns purging off.
+    pub purge_interval: Duration,
 }
 
 /// Counters for operators.
@@ -134,12 +138,14 @@ pub type JobQueue = Mailbox<Job, ForThread<Job>>;
 /// Writes what outlives the process of the members.
 pub type NoteMembers = Box<dyn FnMut(&Membership) + Send>;
 
-/// The queue to the log thread.
+/// The queue to the log thread. Dropping it tells the thread to end.
 pub struct DiskThread {
     queue: Arc<JobQueue>,
     mailbox: Arc<Mailbox<Event>>,
     old_proposals: OldProposals<RealDisk>,
-    thread: JoinHandle<()>,
+    lifecycle: Arc<Lifecycle>,
+    /// Disconnects when the log thread ends.
+    ended: mpsc::Receiver<()>,
 }
 
 impl DiskThread {
@@ -150,11 +156,12 @@ impl DiskThread {
         note_members: NoteMembers,
         mailbox: Arc<Mailbox<Event>>,
         stats: Arc<DiskStats>,
+        lifecycle: Arc<Lifecycle>,
     ) -> std::io::Result<DiskThread> {
         let queue = Arc::new(JobQueue::default());
         let old_proposals = store.old_proposals();
-        sync_mark(&store, Arc::downgrade(&stats))?;
-        watch_recovery(store.disk(), mailbox.clone(), Arc::downgrade(&stats))?;
+        sync_mark(&store, &lifecycle)?;
+        watch_recovery(store.disk(), mailbox.clone(), &lifecycle)?;
         let worker = LogThread {
             store,
             note_members,
@@ -168,10 +175,17 @@ impl DiskThread {
                 rest_us: 0,
                 file_len: 0,
                 asked: Arc::default(),
+                lifecycle: lifecycle.clone(),
             },
         };
-        let thread = std::thread::Builder::new().name("log".to_owned()).spawn(|| worker.run())?;
-        Ok(DiskThread { queue, mailbox, old_proposals, thread })
+        let (running, ended) = mpsc::channel();
+        lifecycle.spawn("log", move || {
+            worker.run();
+            drop(running);
+        })?;
+        let disk = DiskThread { queue, mailbox, old_proposals, lifecycle, ended };
+        schedule_purge(disk.queue(), settings, &disk.lifecycle)?;
+        Ok(disk)
     }
 
     /// Queues work of the protocol, in order, leaving `requests` empty.
@@ -198,34 +212,69 @@ impl DiskThread {
             let input = oxkeeper_zab::Input::LogRead { link, proposals };
             mailbox.push(Event::input(Input::Zab(input)));
         };
-        if let Err(error) = std::thread::Builder::new().name("log-read".to_owned()).spawn(work) {
+        if let Err(error) = self.lifecycle.spawn("log-read", work) {
             tracing::warn!(%error, "no thread to read the log; the learner gets a snapshot");
             let input = oxkeeper_zab::Input::LogRead { link, proposals: None };
             self.mailbox.push(Event::input(Input::Zab(input)));
         }
     }
 
-    /// Waits until everything queued is done.
+    /// Waits until everything queued is done, or until the log thread has failed.
     pub fn finish(self) {
         self.queue.push(Job::Stop);
-        if self.thread.join().is_err() {
-            tracing::error!("the log thread has panicked");
-        }
+        // Nothing is ever sent: the call returns when the log thread drops the sender.
+        let _ = self.ended.recv();
     }
 }
 
-/// Makes the log's mark durable once a second, as long as the server lives.
-fn sync_mark(store: &Store<RealDisk>, server: Weak<DiskStats>) -> std::io::Result<()> {
-    let mark = store.mark_sync().unwrap_or_else(|error| fatal(&error));
-    let work = move || {
-        while server.strong_count() > 0 {
-            if let Err(error) = mark.sync() {
-                fatal(&error);
-            }
-            std::thread::sleep(Duration::from_secs(1));
+impl Drop for DiskThread {
+    fn drop(&mut self) {
+        self.queue.push(Job::Stop);
+    }
+}
+
+/// Makes the log's durable watermark durable once a second.
+fn sync_mark(store: &Store<RealDisk>, lifecycle: &Arc<Lifecycle>) -> std::io::Result<()> {
+    let mark = match store.mark_sync() {
+        Ok(mark) => mark,
+        Err(error) => {
+            lifecycle.fail(error);
+            return Ok(());
         }
     };
-    std::thread::Builder::new().name("mark".to_owned()).spawn(work).map(|_| ())
+    let server = lifecycle.clone();
+    lifecycle.spawn("mark", move || {
+        loop {
+            if let Err(error) = mark.sync() {
+                return server.fail(error);
+            }
+            if !server.sleep(Duration::from_secs(1)) {
+                return;
+            }
+        }
+    })
+}
+
+/// Removes old snapshots and logs at the configured interval. The log thread does the removal,
+/// because nothing else may change the directory meanwhile.
+fn schedule_purge(
+    queue: Arc<JobQueue>,
+    settings: DiskSettings,
+    lifecycle: &Arc<Lifecycle>,
+) -> std::io::Result<()> {
+    if settings.purge_interval.is_zero() {
+        tracing::info!(target: "oxkeeper_server::server", "Purge task is not scheduled.");
+        return Ok(());
+    }
+    let server = lifecycle.clone();
+    lifecycle.spawn("purge", move || {
+        loop {
+            queue.push(Job::Op(Op::Purge { retain: settings.purge_retain }));
+            if !server.sleep(settings.purge_interval) {
+                return;
+            }
+        }
+    })
 }
 
 /// How often a running server looks for the request of `oxkeeper recover`.
@@ -235,13 +284,14 @@ const RECOVERY_POLL: Duration = Duration::from_millis(500);
 fn watch_recovery(
     disk: RealDisk,
     mailbox: Arc<Mailbox<Event>>,
-    server: Weak<DiskStats>,
+    lifecycle: &Arc<Lifecycle>,
 ) -> std::io::Result<()> {
+    let server = lifecycle.clone();
     let work = move || {
         let clock = Clock::start();
         // The start may have found a request.
         let mut was_requested = true;
-        while server.strong_count() > 0 {
+        loop {
             // A read error changes nothing. The next look may succeed.
             if let Ok(request) = read_request(&disk, clock.now().wall_ms) {
                 let requested = request == RecoveryRequest::Pending;
@@ -250,10 +300,12 @@ fn watch_recovery(
                     mailbox.push(Event::input(Input::Zab(input)));
                 }
             }
-            std::thread::sleep(RECOVERY_POLL);
+            if !server.sleep(RECOVERY_POLL) {
+                return;
+            }
         }
     };
-    std::thread::Builder::new().name("recovery".to_owned()).spawn(work).map(|_| ())
+    lifecycle.spawn("recovery", work)
 }
 
 /// Idle time after which the log prepares for what comes.
@@ -268,9 +320,9 @@ struct LogThread {
 impl LogThread {
     fn run(mut self) {
         // A server whose log thread is gone would go on to promise what nobody writes.
-        let _guard = ExitOnPanic;
-        if let Err(error) = self.work() {
-            fatal(&error);
+        let lifecycle = self.out.lifecycle.clone();
+        if let Some(Err(error)) = lifecycle.fail_on_panic(|| self.work()) {
+            lifecycle.fail(error);
         }
     }
 
@@ -282,6 +334,9 @@ impl LogThread {
         while going {
             let deadline = preparing.then(|| Instant::now() + IDLE);
             queue.take(&mut jobs, deadline);
+            if self.out.lifecycle.failure().is_some() {
+                break;
+            }
             if jobs.is_empty() {
                 preparing = self.store.prepare()?;
                 continue;
@@ -326,6 +381,7 @@ struct Answers {
     /// Of the present log file, in bytes.
     file_len: u64,
     asked: Arc<Mutex<AskedSnapshots>>,
+    lifecycle: Arc<Lifecycle>,
 }
 
 /// Who waits for a snapshot.
@@ -398,16 +454,20 @@ impl Answers {
         let history = job.history();
         let (queue, stats, pace) =
             (self.queue.clone(), self.stats.clone(), self.settings.snapshot_pace);
+        let lifecycle = self.lifecycle.clone();
         let publish = move |complete| Job::Op(Op::Publish { history, complete });
         let work = move || {
             let begun = Instant::now();
-            let complete = write_paced(job, pace, &stats).unwrap_or_else(|error| fatal(&error));
+            let complete = match write_paced(job, pace, &stats, &lifecycle) {
+                Ok(complete) => complete,
+                Err(error) => return lifecycle.fail(error),
+            };
             if complete.is_some() {
                 stats.snapshottime.record(begun.elapsed().as_millis() as u64);
             }
             queue.push(publish(complete));
         };
-        if let Err(error) = std::thread::Builder::new().name("snapshot".to_owned()).spawn(work) {
+        if let Err(error) = self.lifecycle.spawn("snapshot", work) {
             tracing::warn!(%error, "no thread for a snapshot; the next roll tries again");
             self.queue.push(publish(None));
         }
@@ -424,6 +484,7 @@ fn write_paced(
     mut job: SnapshotJob<RealDisk>,
     pace: Duration,
     stats: &DiskStats,
+    lifecycle: &Lifecycle,
 ) -> Result<Option<Box<CompleteSnapshot<RealDisk>>>, StorageError> {
     let logged = || stats.sync_processor_request_queued.load(Ordering::Relaxed);
     let mut before = logged();
@@ -433,22 +494,12 @@ fn write_paced(
             SnapshotStep::More => {
                 let busy = std::mem::replace(&mut before, logged()) != before;
                 let yielded = if busy { begun.elapsed() * YIELDS } else { Duration::ZERO };
-                std::thread::sleep(yielded.min(LONGEST_PAUSE).max(pace));
+                if !lifecycle.sleep(yielded.min(LONGEST_PAUSE).max(pace)) {
+                    return Ok(None);
+                }
             }
             SnapshotStep::Complete(complete) => return Ok(Some(complete)),
             SnapshotStep::Outdated => return Ok(None),
         }
     }
-}
-
-/// Ends the process: its disk can no longer be trusted.
-pub fn fatal(error: &StorageError) -> ! {
-    let thread = std::thread::current();
-    let thread = thread.name().unwrap_or("disk");
-    let text = format!("Severe unrecoverable error, from thread : {thread}: {error}");
-    crate::process::termination::report(&text);
-    tracing::error!("Severe unrecoverable error, exiting");
-    tracing::error!("{text}");
-    crate::process::termination::announce(error.exit_code());
-    std::process::exit(error.exit_code())
 }

@@ -13,16 +13,17 @@ use bytes::Bytes;
 use oxkeeper_node::node::FEW;
 use oxkeeper_node::{Node, PortEvent, RoleId, TreeStream};
 use oxkeeper_proto::ServerId;
+use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_proto::quorum::Notification;
 use oxkeeper_replica::{Client, Input, Replica, Service};
 use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership};
 use parking_lot::Mutex;
-use tokio::task::{block_in_place, yield_now};
+use tokio::task::{JoinHandle, block_in_place, yield_now};
 use tokio::time::sleep;
 
 use crate::base::clock::Clock;
+use crate::base::lifecycle::Lifecycle;
 use crate::base::mailbox::{Mailbox, StandIn};
-use crate::client::listeners::ClientListeners;
 use crate::driver::disk::DiskThread;
 use crate::driver::writers::Writers;
 use crate::quorum::election_links::ElectionLinks;
@@ -79,20 +80,20 @@ impl Event {
 /// Everything the task works with.
 pub struct Driver {
     /// The server as a value.
-    pub node: Node,
+    node: Node,
     /// Time.
-    pub clock: Clock,
+    clock: Clock,
     /// What the node reaches.
-    pub io: IoHandles,
+    io: IoHandles,
     /// [`Node::is_calm`], for those who stand in.
-    pub calm: Arc<AtomicBool>,
+    calm: Arc<AtomicBool>,
     /// The end has been asked for, and comes at this time at the latest.
-    pub ends_by: Option<Instant>,
+    ends_by: Option<Instant>,
     /// Whether the server was in read-only mode after the last step.
-    pub read_only: bool,
+    read_only: bool,
 }
 
-/// Disk and peers.
+/// The disk, the peers and the clients, as the node reaches them.
 pub struct IoHandles {
     /// The disk's queue.
     pub disk: DiskThread,
@@ -102,8 +103,8 @@ pub struct IoHandles {
     pub peers: Option<Peers>,
     /// Who writes to many clients.
     pub writers: Arc<Writers>,
-    /// Where clients are accepted.
-    pub clients: Arc<ClientListeners>,
+    /// Moves the client port to the address that the membership gives this server.
+    pub move_client_port: Box<dyn Fn(HostPort) + Send>,
     /// This server, if it is a member.
     pub me: Option<ServerId>,
 }
@@ -111,45 +112,92 @@ pub struct IoHandles {
 /// How long a leader that is to end may take to give leadership away.
 const HANDOVER_LIMIT: Duration = Duration::from_secs(1);
 
-/// Runs a driver until [`Event::Stop`]. A leader lets another member lead first.
-pub async fn run(mut driver: Driver, mailbox: Arc<Mailbox<Event>>) {
-    let _guard = ExitOnPanic;
-    // What the start has left to do.
-    driver.step(&mut Vec::new());
-    let mut deadline = driver.deadline();
-    let calm = driver.calm.clone();
-    let driver = Arc::new(Mutex::new(Some(driver)));
-    mailbox.represent(Box::new(InlineRunner { driver: driver.clone(), calm }));
-    let (mut events, mut company) = (Vec::new(), false);
-    let mut alarm = pin!(sleep(Duration::ZERO));
-    loop {
-        mailbox.wait(deadline, alarm.as_mut()).await;
-        if company {
-            // Behind all connections that can be read now.
-            yield_now().await;
+/// The driver, behind the lock that lets the replica task and the log thread take turns. It is
+/// `None` once the server has ended.
+type SharedDriver = Arc<Mutex<Option<Driver>>>;
+
+/// The running replica task. Dropping it closes the peers and ends the log thread, and no further
+/// event is handled.
+pub struct ReplicaTask {
+    task: JoinHandle<()>,
+    driver: SharedDriver,
+    mailbox: Arc<Mailbox<Event>>,
+    lifecycle: Arc<Lifecycle>,
+}
+
+impl ReplicaTask {
+    /// Runs `driver` on the current runtime. A panic in it makes the server fail.
+    pub fn spawn(
+        driver: Driver,
+        mailbox: Arc<Mailbox<Event>>,
+        lifecycle: Arc<Lifecycle>,
+    ) -> ReplicaTask {
+        let calm = driver.calm.clone();
+        let driver = Arc::new(Mutex::new(Some(driver)));
+        let runner = InlineRunner { driver: driver.clone(), calm, lifecycle: lifecycle.clone() };
+        mailbox.represent(Box::new(runner));
+        let task = tokio::spawn({
+            let (driver, mailbox, lifecycle) = (driver.clone(), mailbox.clone(), lifecycle.clone());
+            async move { lifecycle.fail_on_panic_async(run(&driver, &mailbox, &lifecycle)).await }
+        });
+        ReplicaTask { task, driver, mailbox, lifecycle }
+    }
+
+    /// Lets a leader transfer its leadership, closes the peers and finishes the queued log writes.
+    /// Returns early if the server fails meanwhile.
+    pub async fn stop(&mut self) {
+        self.mailbox.push(Event::Stop);
+        tokio::select! {
+            _ = &mut self.task => {}
+            () = self.lifecycle.failed.wait_async() => {}
         }
-        mailbox.collect(&mut events);
-        let mut slot = driver.lock();
-        let current = slot.as_mut().expect("taken only when the task ends");
-        let goes_on = match events.iter().any(Event::is_long) {
-            true => block_in_place(|| current.step(&mut events)),
-            false => current.step(&mut events),
-        };
-        if !goes_on {
-            // Awake for ever: nobody stands in for a task that has ended.
-            let ended = slot.take().expect("just used");
-            return block_in_place(|| ended.stop());
-        }
-        deadline = current.deadline();
-        company = current.node.replica().outstanding_proposals() > 1;
     }
 }
 
-/// Does the replica task's work while that sleeps.
+impl Drop for ReplicaTask {
+    fn drop(&mut self) {
+        self.task.abort();
+        // The mailbox and the driver refer to each other, so neither would be freed otherwise.
+        let driver = self.driver.lock().take();
+        drop(driver);
+    }
+}
+
+/// Handles events until [`Event::Stop`] is carried out or the server fails.
+async fn run(driver: &SharedDriver, mailbox: &Mailbox<Event>, lifecycle: &Lifecycle) {
+    let mut events = Vec::new();
+    let mut alarm = pin!(sleep(Duration::ZERO));
+    // The first step has no events. It does what the start has left to do.
+    loop {
+        let (deadline, is_busy) = {
+            let mut slot = driver.lock();
+            let (Some(current), None) = (slot.as_mut(), lifecycle.failure()) else { return };
+            let goes_on = match events.iter().any(Event::is_long) {
+                true => block_in_place(|| current.step(&mut events)),
+                false => current.step(&mut events),
+            };
+            if !goes_on {
+                // The mailbox stays awake from here on, so the log thread runs nothing inline.
+                let ended = slot.take().expect("just used");
+                return block_in_place(|| ended.stop());
+            }
+            (current.deadline(), current.node.replica().outstanding_proposals() > 1)
+        };
+        mailbox.wait(deadline, alarm.as_mut()).await;
+        if is_busy {
+            // Lets every connection that has input be read first, which makes the batch larger.
+            yield_now().await;
+        }
+        mailbox.collect(&mut events);
+    }
+}
+
+/// Does the replica task's work on the log thread while the task sleeps.
 struct InlineRunner {
-    driver: Arc<Mutex<Option<Driver>>>,
+    driver: SharedDriver,
     /// [`Driver::calm`].
     calm: Arc<AtomicBool>,
+    lifecycle: Arc<Lifecycle>,
 }
 
 impl StandIn<Event> for InlineRunner {
@@ -160,28 +208,25 @@ impl StandIn<Event> for InlineRunner {
     }
 
     fn run(&self, items: &mut Vec<Event>) -> Option<Instant> {
-        let _guard = ExitOnPanic;
         let mut slot = self.driver.lock();
-        let driver = slot.as_mut().expect("the task is awake once it ends");
-        assert!(driver.step(items), "a stop is never little work");
-        driver.deadline()
-    }
-}
-
-/// A broken invariant must not leave a half-dead server behind, whichever thread finds it.
-pub(crate) struct ExitOnPanic;
-
-impl Drop for ExitOnPanic {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            crate::process::termination::report_panic();
-            crate::process::termination::announce(1);
-            std::process::exit(1);
-        }
+        let (Some(driver), None) = (slot.as_mut(), self.lifecycle.failure()) else {
+            items.clear();
+            return None;
+        };
+        let step = || {
+            assert!(driver.step(items), "a stop is never little work");
+            driver.deadline()
+        };
+        self.lifecycle.fail_on_panic(step).flatten()
     }
 }
 
 impl Driver {
+    /// Creates the driver of a node that has just started.
+    pub fn new(node: Node, clock: Clock, io: IoHandles) -> Driver {
+        Driver { node, clock, io, calm: Arc::default(), ends_by: None, read_only: false }
+    }
+
     /// When the node wants to be called next.
     fn deadline(&self) -> Option<Instant> {
         let node = self.node.next_timeout().map(|at| self.clock.instant(at));
@@ -275,7 +320,7 @@ impl oxkeeper_node::Driver for IoHandles {
         self.disk.members(members.clone());
         let own = self.me.and_then(|me| members.committed().servers.get(&me));
         if let Some(address) = own.and_then(|spec| spec.client.clone()) {
-            self.clients.move_to(address);
+            (self.move_client_port)(address);
         }
     }
 

@@ -6,6 +6,7 @@
 //! Source: `docs/spec/operations.md` 4.2, 4.3, 9.5.
 
 use std::future::Future;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -20,12 +21,14 @@ use tokio::sync::Semaphore;
 
 use self::endpoint::METRICS_IDLE_LIMIT;
 use crate::auth::security::Transports;
+use crate::base::lifecycle::Lifecycle;
 use crate::client::port::ClientPort;
 use crate::config::ServerConfig;
 use crate::driver::disk::JobQueue;
+use crate::monitor::admin_stats::AdminStats;
 use crate::monitor::metrics::{self, Scrape};
 use crate::monitor::view::Inspector;
-use crate::net::listen::{self, BindError};
+use crate::net::listen::{self, BindError, Purpose};
 use crate::net::transport::Acceptor;
 
 mod admin;
@@ -33,8 +36,6 @@ mod endpoint;
 mod process;
 #[cfg(test)]
 mod tests;
-
-pub use admin::AdminStats;
 
 /// How long the replica may take before the server counts as not ready.
 const READY_LIMIT: Duration = Duration::from_millis(800);
@@ -77,6 +78,15 @@ pub struct Http {
     shown: Arc<Shown>,
 }
 
+/// The addresses that the endpoints are bound to.
+#[derive(Clone, Debug, Default)]
+pub struct HttpAddresses {
+    /// Of the AdminServer and the health checks.
+    pub admin: Vec<SocketAddr>,
+    /// Of the metrics.
+    pub metrics: Vec<SocketAddr>,
+}
+
 struct Shown {
     running: OnceLock<Running>,
     /// Of the AdminServer's commands.
@@ -103,8 +113,13 @@ struct Running {
 }
 
 impl Http {
-    /// Opens what `config` asks for, and serves it. The database is not loaded yet.
-    pub fn start(config: &ServerConfig, transports: &Transports) -> Result<Http, HttpError> {
+    /// Opens what `config` asks for, and serves it until the server is released. The database is
+    /// not loaded yet.
+    pub fn start(
+        config: &ServerConfig,
+        transports: &Transports,
+        lifecycle: &Arc<Lifecycle>,
+    ) -> Result<(Http, HttpAddresses), HttpError> {
         let url = config.admin.as_ref().map_or(String::new(), |admin| admin.url.clone());
         let shown = Shown {
             running: OnceLock::new(),
@@ -118,8 +133,9 @@ impl Http {
             gathering: Arc::new(Semaphore::new(1)),
         };
         let http = Http { shown: Arc::new(shown) };
+        let mut bound = HttpAddresses::default();
         if config.admin.is_none() && config.prometheus.is_none() {
-            return Ok(http);
+            return Ok((http, bound));
         }
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -129,7 +145,9 @@ impl Http {
         let mut endpoints = Vec::new();
         if let Some(admin) = &config.admin {
             let (address, url) = (&admin.address, &admin.url);
-            let listeners = listen::bind(address, BACKLOG, "admin").map_err(HttpError::Admin)?;
+            let listeners =
+                listen::bind(address, BACKLOG, Purpose::Admin).map_err(HttpError::Admin)?;
+            bound.admin = listen::local_addresses(&listeners);
             tracing::info!("Started AdminServer on address {address} and command URL {url}");
             tracing::info!("health checks at http://{address}/livez and /readyz");
             let routes = |one| (one, transports.admin.clone(), http.health_routes(), admin.idle);
@@ -143,7 +161,8 @@ impl Http {
             for (scheme, address, acceptor) in ports {
                 let (Some(address), Some(acceptor)) = (address, acceptor) else { continue };
                 let listeners =
-                    listen::bind(address, BACKLOG, "metrics").map_err(HttpError::Metrics)?;
+                    listen::bind(address, BACKLOG, Purpose::Metrics).map_err(HttpError::Metrics)?;
+                bound.metrics.extend(listen::local_addresses(&listeners));
                 tracing::info!("metrics at {scheme}://{address}/metrics");
                 let routes =
                     |one| (one, acceptor.clone(), http.metrics_routes(), METRICS_IDLE_LIMIT);
@@ -152,10 +171,16 @@ impl Http {
         }
         drop(inside);
         let rotation = config.prometheus.is_some().then(|| http.clone().rotate());
-        std::thread::Builder::new()
-            .name("http".to_owned())
-            .spawn(move || runtime.block_on(run(endpoints, rotation)))?;
-        Ok(http)
+        let server = lifecycle.clone();
+        lifecycle.spawn("http", move || {
+            runtime.block_on(async {
+                tokio::select! {
+                    () = run(endpoints, rotation) => {}
+                    () = server.released.wait_async() => {}
+                }
+            });
+        })?;
+        Ok((http, bound))
     }
 
     /// The database is loaded, and the replica runs. At most once.

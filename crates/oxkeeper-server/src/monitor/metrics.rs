@@ -11,7 +11,9 @@ use std::fmt;
 use oxkeeper_replica::histogram::Times;
 use oxkeeper_replica::summary::Distribution;
 
-pub use exposition::{Family, Sample, Scrape, decode, wanted};
+pub use exposition::{Family, Sample, Scrape, wanted};
+
+pub use crate::base::percent::decode;
 pub use still::still;
 
 /// One metric; several of one name differ in their labels.

@@ -5,9 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::mpsc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_proto::{OpCode, ServerId, SessionId, Zxid};
 use oxkeeper_replica::activity::Activity;
 use oxkeeper_replica::client::statistics::Lengths;
@@ -20,27 +21,32 @@ use oxkeeper_zab::{LearnerStatus, Phase, SyncCounts, SyncKind, Zab};
 use self::identity::Identity;
 use crate::auth::security::Followed;
 use crate::base::clock::Clock;
+use crate::base::lifecycle::Lifecycle;
+use crate::base::logging::connection_line;
 use crate::base::mailbox::Mailbox;
 use crate::client::port::{ClientPort, FourLetterCommands};
 use crate::config::ServerConfig;
 use crate::driver::disk::DiskStats;
+use crate::driver::settings::new_sessions;
 use crate::driver::task::{Event, IoHandles};
+use crate::monitor::admin_stats::AdminStats;
 use crate::monitor::four_letter::report::Report;
 use crate::monitor::four_letter::{
     self, Bucket, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Environment, Mode,
     Observer, Place, ServerView, Sessions, Summary, WatchSummary, Watches, Word,
 };
-use crate::monitor::http::AdminStats;
 use crate::monitor::metrics::Metric;
-use crate::process::logging::connection_line;
 use crate::quorum::peers::Peers;
-use crate::server::new_sessions;
 
 mod identity;
 mod metrics;
 
 /// How long a busy replica may take to answer before the server counts as not serving.
 const REPLICA_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How often a thread that waits for the replica checks whether the server has ended, in which case
+/// no answer will come.
+const RELEASE_POLL: Duration = Duration::from_millis(50);
 
 /// Bytes of an answer that count as one packet sent.
 const PIECE: usize = 8192;
@@ -53,6 +59,7 @@ pub struct Inspector {
     clock: Clock,
     certificates: Vec<Arc<Followed>>,
     admin: Arc<AdminStats>,
+    lifecycle: Arc<Lifecycle>,
     /// Told and set by operators; there is nothing here that it would trace.
     trace_mask: AtomicI64,
 }
@@ -63,7 +70,7 @@ struct Role {
     /// The replica has answered.
     known: bool,
     service: Service,
-    mode: Option<&'static str>,
+    mode: Option<Mode>,
     peer_state: Option<String>,
     observer_master: Option<ServerId>,
     proposal_sizes: Lengths,
@@ -109,10 +116,11 @@ impl Inspector {
         clock: Clock,
         certificates: Vec<Arc<Followed>>,
         admin: Arc<AdminStats>,
+        lifecycle: Arc<Lifecycle>,
     ) -> Inspector {
         config.words = config.words.with_read_only_mode(config.rules.read_only_mode);
         let trace_mask = AtomicI64::new(four_letter::DEFAULT_TRACE_MASK);
-        Inspector { config, mailbox, disk, clock, certificates, admin, trace_mask }
+        Inspector { config, mailbox, disk, clock, certificates, admin, lifecycle, trace_mask }
     }
 
     /// Asks the replica task. It is busy at worst; without an answer the server is not serving.
@@ -120,8 +128,14 @@ impl Inspector {
         tokio::task::block_in_place(|| self.ask(REPLICA_TIMEOUT, look).unwrap_or_default())
     }
 
-    /// Blocks for at most `timeout`, unless another thread is stuck while it owns the replica.
-    fn ask<T: Send + 'static>(
+    /// Returns the role in which this server works, or `None` if it has none or is busy. Blocks.
+    pub fn serving_mode(&self) -> Option<Mode> {
+        self.ask(REPLICA_TIMEOUT, |replica, _| mode_of(replica).filter(|_| replica.is_serving()))?
+    }
+
+    /// Runs `look` on the replica task and blocks until it is done. Returns `None` after `timeout`,
+    /// or when the server has ended.
+    pub fn ask<T: Send + 'static>(
         &self,
         timeout: Duration,
         look: impl FnOnce(&Replica, &IoHandles) -> T + Send + 'static,
@@ -131,7 +145,15 @@ impl Inspector {
             // The asker may have given up.
             let _ = answer.send(look(replica, io));
         })));
-        asked.recv_timeout(timeout).ok()
+        let deadline = Instant::now() + timeout;
+        loop {
+            let left = deadline.saturating_duration_since(Instant::now());
+            match asked.recv_timeout(left.min(RELEASE_POLL)) {
+                Err(mpsc::RecvTimeoutError::Timeout)
+                    if left > RELEASE_POLL && !self.lifecycle.released.is_set() => {}
+                result => return result.ok(),
+            }
+        }
     }
 
     /// The role in which clients are served, or why they are not; `None`: the replica is busy. Blocks.
@@ -225,14 +247,25 @@ impl FourLetterCommands for Inspector {
     }
 }
 
+/// Returns the role of a server, or `None` during an election.
+fn mode_of(replica: &Replica) -> Option<Mode> {
+    match replica.zab().map(Zab::state) {
+        None => Some(Mode::Standalone),
+        Some(ServerState::Leading) => Some(Mode::Leader),
+        Some(ServerState::Following) => Some(Mode::Follower),
+        Some(ServerState::Observing) => Some(Mode::Observer),
+        Some(ServerState::Looking) => None,
+    }
+}
+
 /// `<state> - <phase>[ - <diff|snap|trunc>]` of a member of an ensemble.
 fn peer_state(replica: &Replica) -> Option<String> {
     let zab = replica.zab()?;
-    let state = match replica.mode_name() {
-        Some("leader") => "leading",
-        Some("follower") => "following",
-        Some("observer") => "observing",
-        _ => "looking",
+    let state = match zab.state() {
+        ServerState::Leading => "leading",
+        ServerState::Following => "following",
+        ServerState::Observing => "observing",
+        ServerState::Looking => "looking",
     };
     let phase = phase_name(zab.phase());
     let sync = match zab.last_sync_kind().filter(|_| zab.phase() == Phase::Synchronization) {
@@ -284,7 +317,7 @@ fn look_without_sessions(replica: &Replica, io: &IoHandles) -> Role {
     Role {
         known: true,
         service: replica.service(),
-        mode: replica.mode_name(),
+        mode: mode_of(replica),
         peer_state: peer_state(replica),
         observer_master: zab.and_then(|zab| zab.observer_master()),
         proposal_sizes: replica.proposal_sizes(),
@@ -328,12 +361,7 @@ impl View<'_> {
         if self.role.service == Service::ReadOnly {
             return Mode::ReadOnly;
         }
-        match self.role.mode {
-            Some("leader") => Mode::Leader,
-            Some("follower") => Mode::Follower,
-            Some("observer") => Mode::Observer,
-            _ => Mode::Standalone,
-        }
+        self.role.mode.unwrap_or(Mode::Standalone)
     }
 
     fn connection(&self, client: &Arc<Client>, wall_offset_ms: i64) -> Connection {

@@ -22,8 +22,8 @@ pub const DEFAULT_BACKLOG: i32 = 16_384;
 /// A port that could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub struct BindError {
-    /// What it is for: "election", "quorum", "client", "admin", "metrics".
-    pub purpose: &'static str,
+    /// The port that was to be opened.
+    pub purpose: Purpose,
     /// The address as configured.
     pub address: HostPort,
     /// Which of several addresses that the name stands for.
@@ -56,7 +56,7 @@ impl fmt::Display for BindError {
                 f,
                 "{} is no address of this machine. Correct {}",
                 address.host,
-                setting(purpose)
+                purpose.host_setting()
             ),
             (io::ErrorKind::PermissionDenied, _) => write!(
                 f,
@@ -67,22 +67,62 @@ impl fmt::Display for BindError {
     }
 }
 
-/// Where the host of a port is written.
-fn setting(purpose: &str) -> &'static str {
-    match purpose {
-        "client" => "clientPortAddress",
-        "admin" => "admin.serverAddress",
-        "metrics" => "metricsProvider.httpHost",
-        _ => "the host, or set quorumListenOnAllIPs=true",
+/// The ports of a server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Purpose {
+    /// `clientPort`.
+    Client,
+    /// `secureClientPort`.
+    SecureClient,
+    /// The port for leader election.
+    Election,
+    /// The port on which a leader serves its learners.
+    Quorum,
+    /// The port on which a follower serves observers.
+    ObserverMaster,
+    /// The port of the AdminServer.
+    Admin,
+    /// A port for Prometheus metrics.
+    Metrics,
+}
+
+impl Purpose {
+    /// Names the setting to correct if the host of this port is wrong.
+    fn host_setting(self) -> &'static str {
+        match self {
+            Purpose::Client => "clientPortAddress",
+            Purpose::SecureClient => "secureClientPortAddress",
+            Purpose::Admin => "admin.serverAddress",
+            Purpose::Metrics => "metricsProvider.httpHost",
+            Purpose::Election | Purpose::Quorum | Purpose::ObserverMaster => {
+                "the host, or set quorumListenOnAllIPs=true"
+            }
+        }
     }
 }
 
+impl fmt::Display for Purpose {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Purpose::Client => "client",
+            Purpose::SecureClient => "secure client",
+            Purpose::Election => "election",
+            Purpose::Quorum => "quorum",
+            Purpose::ObserverMaster => "observer master",
+            Purpose::Admin => "admin",
+            Purpose::Metrics => "metrics",
+        })
+    }
+}
+
+/// Returns the addresses that `listeners` are bound to.
+pub fn local_addresses(listeners: &[TcpListener]) -> Vec<SocketAddr> {
+    listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect()
+}
+
 /// Listens on all addresses of this machine, IPv6 and IPv4 in one socket where possible.
-pub fn bind_wildcard(
-    port: u16,
-    backlog: i32,
-    purpose: &'static str,
-) -> Result<TcpListener, BindError> {
+pub fn bind_wildcard(port: u16, backlog: i32, purpose: Purpose) -> Result<TcpListener, BindError> {
     open_wildcard(port, backlog).map_err(|source| {
         failed(purpose, HostPort { host: "0.0.0.0".to_owned(), port }, None, source)
     })
@@ -104,7 +144,7 @@ fn open_wildcard(port: u16, backlog: i32) -> io::Result<TcpListener> {
 pub fn bind(
     address: &HostPort,
     backlog: i32,
-    purpose: &'static str,
+    purpose: Purpose,
 ) -> Result<Vec<TcpListener>, BindError> {
     if names::is_wildcard(&address.host) {
         return Ok(vec![bind_wildcard(address.port, backlog, purpose)?]);
@@ -133,12 +173,7 @@ fn is_not_ours(error: &io::Error) -> bool {
         || error.raw_os_error() == Some(rustix::io::Errno::AFNOSUPPORT.raw_os_error())
 }
 
-fn failed(
-    purpose: &'static str,
-    address: HostPort,
-    at: Option<IpAddr>,
-    source: io::Error,
-) -> BindError {
+fn failed(purpose: Purpose, address: HostPort, at: Option<IpAddr>, source: io::Error) -> BindError {
     let owner = match source.kind() {
         io::ErrorKind::AddrInUse => port_owner::find(address.port),
         _ => None,
@@ -166,8 +201,8 @@ mod tests {
     #[tokio::test]
     async fn a_busy_port_is_named_with_its_owner() {
         let address = HostPort { host: "127.0.0.1".to_owned(), port: 21001 };
-        let _held = bind(&address, 8, "election").unwrap();
-        let error = bind(&address, 8, "election").unwrap_err();
+        let _held = bind(&address, 8, Purpose::Election).unwrap();
+        let error = bind(&address, 8, Purpose::Election).unwrap_err();
         assert_eq!(error.owner.as_ref().unwrap().pid, std::process::id());
         let text = error.to_string();
         assert!(text.contains("election port 127.0.0.1:21001"), "{text}");
@@ -177,9 +212,11 @@ mod tests {
     #[tokio::test]
     async fn an_address_of_another_machine_is_named() {
         let address = HostPort { host: "192.0.2.1".to_owned(), port: 21002 };
-        let text = bind(&address, 8, "quorum").unwrap_err().to_string();
+        let text = bind(&address, 8, Purpose::Quorum).unwrap_err().to_string();
         assert!(text.contains("no address of this machine"), "{text}");
-        let text = bind(&address, 8, "client").unwrap_err().to_string();
+        let text = bind(&address, 8, Purpose::SecureClient).unwrap_err().to_string();
+        assert!(text.ends_with("Correct secureClientPortAddress"), "{text}");
+        let text = bind(&address, 8, Purpose::Client).unwrap_err().to_string();
         assert_eq!(
             text,
             "cannot open the client port 192.0.2.1:21002: 192.0.2.1 is no address of this machine. \
@@ -189,7 +226,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_wildcard_takes_both_families() {
-        let _listener = bind_wildcard(21003, 8, "client").unwrap();
+        let _listener = bind_wildcard(21003, 8, Purpose::Client).unwrap();
         tokio::net::TcpStream::connect("127.0.0.1:21003").await.unwrap();
     }
 }

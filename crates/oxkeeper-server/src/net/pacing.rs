@@ -1,32 +1,18 @@
-//! Thousands of clients that come or go at once, as when another server is lost, must not hold up those who stay.
+//! Paces accepting and closing, so that a connection storm does not delay established clients.
+//! Thousands of clients arrive at once when another server is lost.
 
-use std::io;
 use std::time::Duration;
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
-/// Descriptors that the kernel is to have room for from the start; it takes 8 bytes for each.
-const DESCRIPTORS: u64 = 1 << 16;
 /// Connections that are accepted, or closed, in one turn.
 const IN_ONE_TURN: u32 = 4;
 /// But one for each such time that the others' turn has taken.
 const ONE_IN: Duration = Duration::from_micros(500);
 /// Connections that may wait to be closed.
 const MOST_WAITING: usize = 8192;
-
-/// Raises the limit of open files, which is often 1024, and has the kernel's table of them grow now. Once a process has
-/// threads, each doubling of that table stops the `accept` that causes it for an RCU grace period: 10 to 30 ms.
-pub fn provide_descriptors() -> io::Result<()> {
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
-    let highest = maximum.unwrap_or(DESCRIPTORS).min(DESCRIPTORS) as i32 - 1;
-    // The table never shrinks. If this fails, it grows when it must.
-    drop(rustix::io::fcntl_dupfd_cloexec(io::stderr(), highest));
-    Ok(())
-}
 
 /// Makes a loop take turns with everybody else. However busy they are, it is not starved: sessions expire if their
 /// clients do not get in.
@@ -111,13 +97,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn others_have_many_turns_while_a_crowd_leaves() {
+    async fn others_have_many_turns_while_many_clients_leave() {
         let turns = turns(8000, Duration::ZERO).await;
         assert!(turns > 500, "{turns}");
     }
 
     #[tokio::test]
-    async fn long_turns_of_others_do_not_starve_a_crowd() {
+    async fn long_turns_of_others_do_not_starve_the_closing() {
         let turns = turns(1000, 100 * ONE_IN).await;
         assert!(turns < 30, "{turns}");
     }
@@ -125,15 +111,5 @@ mod tests {
     #[tokio::test]
     async fn no_more_than_so_many_descriptors_wait_to_be_closed() {
         assert_eq!(leave(MOST_WAITING + 7).load(Relaxed), 7);
-    }
-
-    #[test]
-    #[cfg(target_os = "linux")]
-    fn the_table_of_descriptors_has_its_size_before_clients_come() {
-        provide_descriptors().unwrap();
-        let status = std::fs::read_to_string("/proc/self/status").unwrap();
-        let size = status.lines().find_map(|line| line.strip_prefix("FDSize:")).unwrap();
-        let wanted = getrlimit(Resource::Nofile).current.unwrap().min(DESCRIPTORS);
-        assert!(size.trim().parse::<u64>().unwrap() >= wanted, "{size}");
     }
 }

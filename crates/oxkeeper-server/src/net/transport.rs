@@ -1,8 +1,8 @@
-//! How connections come in and go out: accepted or dialled, in the open or over TLS.
+//! Turns accepted and dialed TCP connections into streams, in plaintext or over TLS.
 //!
-//! Handshakes run on threads of their own ([`TlsThreads`]): a signature takes up to a millisecond of a processor, and
-//! whoever is served must not wait for strangers. A connection that says nothing costs a task and a place in a
-//! [`PendingHandshakes`], from which the oldest goes first.
+//! Handshakes run on threads of their own ([`TlsThreads`]), because a signature takes up to a
+//! millisecond and established clients must not wait for unauthenticated peers. A silent connection
+//! costs a task and an entry in [`PendingHandshakes`], which closes its oldest entry when it is full.
 //! Source: `docs/spec/client-protocol.md` 13, `docs/spec/quorum-protocol.md` 16.4.
 
 use std::collections::VecDeque;
@@ -176,10 +176,10 @@ pub type Newest<T> = Arc<dyn Fn() -> Arc<T> + Send + Sync>;
 /// The same, of a port: for a client that begins so.
 pub type NewestFor = Arc<dyn Fn(&ClientHello<'_>) -> Arc<ServerConfig> + Send + Sync>;
 
-/// The way in.
+/// Decides whether an accepted connection uses TLS.
 #[derive(Clone, Default)]
 pub enum Acceptor {
-    /// In the open.
+    /// Plaintext only.
     #[default]
     Plain,
     /// Over TLS only.
@@ -246,10 +246,10 @@ impl TlsAcceptor {
     }
 }
 
-/// The way out.
+/// Decides whether a dialed connection uses TLS.
 #[derive(Clone, Default)]
 pub enum Connector {
-    /// In the open.
+    /// Plaintext only.
     #[default]
     Plain,
     /// Over TLS.

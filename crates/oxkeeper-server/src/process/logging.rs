@@ -9,17 +9,15 @@
 //! Source: `docs/spec/operations.md` 7.1, 7.2.
 
 use std::path::Path;
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-pub(crate) use crate::config::LogFormat;
-use crate::config::{Form, Invocation};
+use crate::config::{Form, Invocation, LogFormat};
 
 mod level;
-pub(crate) mod line;
+mod line;
 mod output;
 
 /// Everything logged so far gets this long to reach stdout when the process ends.
@@ -62,22 +60,3 @@ pub(crate) fn print(text: &str) {
 pub(crate) fn print_patiently(text: &str) {
     output::stdout().push_patiently(text.as_bytes());
 }
-
-/// Were the lines of ZooKeeper 3.4 asked for (`OXKEEPER_LOG_COMPAT=3.4`)? It tells at INFO of
-/// every connection and four-letter word what later versions tell at DEBUG.
-pub(crate) fn as_in_3_4() -> bool {
-    static ASKED: OnceLock<bool> = OnceLock::new();
-    *ASKED.get_or_init(|| std::env::var("OXKEEPER_LOG_COMPAT").is_ok_and(|asked| asked == "3.4"))
-}
-
-/// A line about one connection: INFO in the logs of 3.4, DEBUG since.
-macro_rules! connection_line {
-    ($($arg:tt)+) => {
-        if $crate::process::logging::as_in_3_4() {
-            tracing::info!($($arg)+);
-        } else {
-            tracing::debug!($($arg)+);
-        }
-    };
-}
-pub(crate) use connection_line;

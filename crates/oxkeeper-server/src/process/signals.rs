@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::process::logging;
+use super::{logging, termination};
 
 /// How long a shutdown may take before the process simply ends; operators are promised 5 s.
 const SHUTDOWN_LIMIT: Duration = Duration::from_secs(4);
@@ -87,14 +87,14 @@ fn end(phase: &Mutex<Phase>, name: &str, code: i32) {
     match std::mem::replace(&mut *phase, Phase::Stopping) {
         Phase::Starting => {
             tracing::info!("{name} received while starting");
-            crate::process::termination::announce(code);
+            termination::announce(code);
             std::process::exit(code);
         }
         Phase::Running(tell, _) => {
             let limit = move || {
                 std::thread::sleep(SHUTDOWN_LIMIT);
                 tracing::error!("the shutdown takes too long");
-                crate::process::termination::announce(code);
+                termination::announce(code);
                 std::process::exit(code);
             };
             let bounded = std::thread::Builder::new().name("limit".to_owned()).spawn(limit);

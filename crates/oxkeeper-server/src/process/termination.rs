@@ -4,6 +4,11 @@ use std::cell::RefCell;
 
 pub use oxkeeper_host::termination::report;
 
+use crate::base::failure::{Failure, FailureCause};
+
+/// The log target of storage failures.
+const DISK: &str = "oxkeeper_server::driver::disk";
+
 thread_local! {
     /// The last panic of this thread.
     static PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
@@ -17,7 +22,7 @@ pub(crate) fn announce(code: i32) {
     }
 }
 
-/// Panics go to the log, and are remembered for [`report_panic`]: not every panic ends the process.
+/// Panics go to the log, and are remembered for [`exit_after`]: not every panic ends the process.
 pub(crate) fn watch_panics() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
@@ -31,8 +36,19 @@ pub(crate) fn watch_panics() {
     }));
 }
 
-/// The panic of this thread ends the process.
-pub(crate) fn report_panic() {
-    let text = PANIC.with_borrow_mut(Option::take);
-    report(text.as_deref().unwrap_or("a broken invariant"));
+/// Reports `failure` and exits. Runs on the thread that failed.
+pub(crate) fn exit_after(failure: &Failure) -> ! {
+    match failure.cause {
+        FailureCause::Storage(_) => {
+            report(&failure.to_string());
+            tracing::error!(target: DISK, "Severe unrecoverable error, exiting");
+            tracing::error!(target: DISK, "{failure}");
+        }
+        // The panic hook has logged it, and knows its place in the source.
+        FailureCause::Panic(_) => {
+            report(&PANIC.with_borrow_mut(Option::take).unwrap_or_else(|| failure.to_string()));
+        }
+    }
+    announce(failure.exit_code());
+    std::process::exit(failure.exit_code())
 }

@@ -36,10 +36,10 @@ use tracing::{debug, error, info, warn};
 
 use crate::auth::peer_access::PeerAccess;
 use crate::net::descriptors::FileLimit;
-use crate::net::listen::{BindError, Opening, RetryPolicy};
+use crate::net::listen::{BindError, Opening, Purpose, RetryPolicy};
 use crate::net::stream::Stream;
 use crate::net::transport::{self, PendingHandshakes};
-use crate::quorum::election_log;
+use crate::quorum::election_log::ElectionLog;
 use oxkeeper_names as names;
 
 mod handshake;
@@ -136,6 +136,7 @@ pub struct ElectionLinks {
     met: Met,
     mailbox: mpsc::UnboundedSender<Command>,
     events: Events,
+    log: Arc<ElectionLog>,
 }
 
 impl ElectionLinks {
@@ -157,15 +158,28 @@ impl ElectionLinks {
         let events: Events = Arc::new(events);
         let (mailbox, commands) = mpsc::unbounded_channel();
         let met = Met::default();
-        let actor = Actor::new(config, addresses, events.clone(), mailbox.clone(), met.clone());
+        let log = Arc::new(ElectionLog::default());
+        let (received, forward) = (log.clone(), events.clone());
+        let from_peers: Events = Arc::new(move |event| {
+            if let ElectionEvent::Notified { from, notification } = &event {
+                received.received(*from, notification);
+            }
+            forward(event);
+        });
+        let actor = Actor::new(config, addresses, from_peers, mailbox.clone(), met.clone());
         tokio::spawn(actor.run(commands, opening, listeners));
-        Ok(ElectionLinks { me, met, mailbox, events })
+        Ok(ElectionLinks { me, met, mailbox, events, log })
+    }
+
+    /// Returns the log of this server's elections, in which the end of each one is to be noted.
+    pub fn log(&self) -> Arc<ElectionLog> {
+        self.log.clone()
     }
 
     /// Puts a notification into the slot of `to`, in place of one not yet sent. Connects if there
     /// is no connection. A message to oneself comes back as an event.
     pub fn send(&self, to: ServerId, notification: Notification) {
-        election_log::sent(self.me, &notification);
+        self.log.sent(self.me, &notification);
         if to == self.me {
             (self.events)(ElectionEvent::Notified { from: to, notification });
             return;
@@ -639,7 +653,7 @@ fn election_addresses(members: &Membership, id: ServerId) -> Vec<HostPort> {
 /// Begins to open this server's port.
 fn open(config: &ElectionConfig, addresses: &[HostPort]) -> Opening {
     let retry = RetryPolicy { attempts: config.bind_retries, pause: |_| BIND_PAUSE, told: true };
-    Opening::start(addresses, config.listen_on_all, "election", retry)
+    Opening::start(addresses, config.listen_on_all, Purpose::Election, retry)
 }
 
 /// What this server says first on a connection that it has opened.

@@ -17,52 +17,61 @@ struct Own {
     looking_since: Option<Instant>,
 }
 
-static OWN: Mutex<Own> = Mutex::new(Own { state: -1, round: -1, looking_since: None });
+/// Logs the elections of one server.
+pub struct ElectionLog(Mutex<Own>);
 
-/// This server sends `notification`, perhaps one of several alike.
-pub(crate) fn sent(me: ServerId, notification: &Notification) {
-    let mut own = OWN.lock();
-    let looking = notification.state == ServerState::Looking as i32;
-    let news = own.state != notification.state || own.round != notification.election_epoch;
-    own.state = notification.state;
-    own.round = notification.election_epoch;
-    if looking && own.looking_since.is_none() {
-        own.looking_since = Some(Instant::now());
+impl Default for ElectionLog {
+    fn default() -> ElectionLog {
+        ElectionLog(Mutex::new(Own { state: -1, round: -1, looking_since: None }))
     }
-    drop(own);
-    if looking && news {
+}
+
+impl ElectionLog {
+    /// This server sends `notification`, perhaps one of several alike.
+    pub(crate) fn sent(&self, me: ServerId, notification: &Notification) {
+        let mut own = self.0.lock();
+        let looking = notification.state == ServerState::Looking as i32;
+        let news = own.state != notification.state || own.round != notification.election_epoch;
+        own.state = notification.state;
+        own.round = notification.election_epoch;
+        if looking && own.looking_since.is_none() {
+            own.looking_since = Some(Instant::now());
+        }
+        drop(own);
+        if looking && news {
+            tracing::info!(
+                target: "oxkeeper_server::FastLeaderElection",
+                "New election. My id = {me}, proposed zxid={:#x}",
+                notification.zxid.0
+            );
+        }
+    }
+
+    /// A notification has come from server `from`.
+    pub(crate) fn received(&self, from: ServerId, notification: &Notification) {
+        let own = self.0.lock().state;
         tracing::info!(
             target: "oxkeeper_server::FastLeaderElection",
-            "New election. My id = {me}, proposed zxid={:#x}",
+            "Notification: my state:{}; n.sid:{from}, n.state:{}, n.leader:{}, n.round:{:#x}, \
+             n.peerEpoch:{:#x}, n.zxid:{:#x}",
+            state_name(own),
+            state_name(notification.state),
+            notification.leader,
+            notification.election_epoch,
+            notification.peer_epoch,
             notification.zxid.0
         );
     }
-}
 
-/// A notification has come from server `from`.
-pub(crate) fn received(from: ServerId, notification: &Notification) {
-    let own = OWN.lock().state;
-    tracing::info!(
-        target: "oxkeeper_server::FastLeaderElection",
-        "Notification: my state:{}; n.sid:{from}, n.state:{}, n.leader:{}, n.round:{:#x}, \
-         n.peerEpoch:{:#x}, n.zxid:{:#x}",
-        state_name(own),
-        state_name(notification.state),
-        notification.leader,
-        notification.election_epoch,
-        notification.peer_epoch,
-        notification.zxid.0
-    );
-}
-
-/// The election is over; this server takes up the role that `role` names in capitals.
-pub(crate) fn took(role: &'static str) {
-    let since = OWN.lock().looking_since.take();
-    let ms = since.map_or(0, |since| since.elapsed().as_millis());
-    tracing::info!(
-        target: "oxkeeper_server::QuorumPeer",
-        "{role} - LEADER ELECTION TOOK - {ms} MS"
-    );
+    /// The election is over; this server takes up the role that `role` names in capitals.
+    pub(crate) fn took(&self, role: &'static str) {
+        let since = self.0.lock().looking_since.take();
+        let ms = since.map_or(0, |since| since.elapsed().as_millis());
+        tracing::info!(
+            target: "oxkeeper_server::QuorumPeer",
+            "{role} - LEADER ELECTION TOOK - {ms} MS"
+        );
+    }
 }
 
 /// The role has got one stage further.

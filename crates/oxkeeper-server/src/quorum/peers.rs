@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use oxkeeper_node::{PortEvent, RoleId, TreeStream};
@@ -12,9 +13,8 @@ use oxkeeper_zab::LinkId;
 use tokio::runtime::Handle;
 
 use crate::auth::peer_access::PeerAccess;
-use crate::base::mailbox::Mailbox;
 use crate::config::ObserverConfig;
-use crate::driver::task::Event;
+use crate::quorum::election_log::ElectionLog;
 use crate::quorum::quorum_links::{
     DEFAULT_QUEUE_LIMIT, LeaderEvent, LeaderLink, LeaderLinkConfig, LearnerEvent, LearnerListener,
     LinkLimits, ListenerConfig,
@@ -54,19 +54,30 @@ pub enum Port {
     Observers,
 }
 
+/// Receives what happens on the connections of a role. It must not block.
+pub type PortEvents = Arc<dyn Fn(RoleId, PortEvent) + Send + Sync>;
+
 /// Connections to the leader or from learners.
 pub struct Peers {
     config: PeerConfig,
     runtime: Handle,
-    mailbox: Arc<Mailbox<Event>>,
+    election_log: Arc<ElectionLog>,
+    events: PortEvents,
+    next_link: Arc<AtomicU64>,
     leader: Option<LeaderLink>,
     listener: Option<LearnerListener>,
 }
 
 impl Peers {
     /// No connections.
-    pub fn new(config: PeerConfig, runtime: Handle, mailbox: Arc<Mailbox<Event>>) -> Peers {
-        Peers { config, runtime, mailbox, leader: None, listener: None }
+    pub fn new(
+        config: PeerConfig,
+        runtime: Handle,
+        election_log: Arc<ElectionLog>,
+        events: PortEvents,
+    ) -> Peers {
+        let next_link = Arc::new(AtomicU64::new(1));
+        Peers { config, runtime, election_log, events, next_link, leader: None, listener: None }
     }
 
     /// Other members are in force: they may come in at once, and are dialled from the next role on.
@@ -108,8 +119,9 @@ impl Peers {
         };
         let (seed, options) = (self.config.state_seed, self.config.state_options);
         let sink = move || Box::new(StateLoader::new(seed, options));
-        let mailbox = self.mailbox.clone();
-        let events = move |event| mailbox.push(Event::port(role, leader_event(event)));
+        let report = self.events.clone();
+        let events = move |event| report(role, leader_event(event));
+        self.election_log.took("FOLLOWING");
         self.leader = Some(LeaderLink::connect(&self.runtime, config, sink, events));
     }
 
@@ -133,13 +145,17 @@ impl Peers {
             listen_on_all: self.config.listen_on_all,
             first_packet_timeout: self.config.init_limit,
             limits: LinkLimits { queue, ..self.limits() },
+            next_link: self.next_link.clone(),
         };
-        let mailbox = self.mailbox.clone();
+        let report = self.events.clone();
         let events = move |event| {
             if let Some(event) = learner_event(event) {
-                mailbox.push(Event::port(role, event));
+                report(role, event);
             }
         };
+        if port == Port::Quorum {
+            self.election_log.took("LEADING");
+        }
         self.listener = Some(LearnerListener::start(&self.runtime, config, events));
     }
 
@@ -167,7 +183,7 @@ impl Peers {
     }
 
     fn tell(&self, role: RoleId, event: PortEvent) {
-        self.mailbox.push(Event::port(role, event));
+        (self.events)(role, event);
     }
 
     fn limits(&self) -> LinkLimits {

@@ -26,7 +26,7 @@ pub use leader_link::{LeaderEvent, LeaderLink, LeaderLinkConfig};
 pub use learner_listener::{LearnerConnection, LearnerEvent, LearnerListener, ListenerConfig};
 
 /// One connection accepted on this server's quorum port, as `oxkeeper_zab::LinkId`. Increasing, never
-/// reused within a process.
+/// reused while the server runs.
 pub type LinkId = u64;
 
 /// Bytes that may wait for a peer before it is cut off, if nothing else is configured.

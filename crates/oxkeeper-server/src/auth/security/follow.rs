@@ -73,7 +73,11 @@ pub(super) async fn follow<C: Send + Sync + 'static>(tls: Arc<Tls<C>>, seen: Arc
         tokio::time::sleep(LOOK_EVERY).await;
         let looked = tls.clone();
         let reloaded = tokio::task::spawn_blocking(move || looked.reload()).await;
-        let reloaded = reloaded.expect("reading files does not panic");
+        let reloaded = match reloaded {
+            // The server is stopping.
+            Err(error) if error.is_cancelled() => return,
+            reloaded => reloaded.expect("reading files does not panic"),
+        };
         seen.refused.store(reloaded.is_err(), Ordering::Relaxed);
         match reloaded {
             Ok(Reload::Unchanged) => told = None,

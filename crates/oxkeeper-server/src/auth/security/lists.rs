@@ -156,7 +156,7 @@ fn local_path(url: &str) -> Option<PathBuf> {
         url.split_once(':').filter(|(scheme, _)| scheme.eq_ignore_ascii_case("file"))?;
     let path = rest.strip_prefix("//localhost").or_else(|| rest.strip_prefix("//")).unwrap_or(rest);
     // The decoder is made for query strings, in which a plus sign stands for a space.
-    path.starts_with('/').then(|| crate::monitor::metrics::decode(&path.replace('+', "%2B")).into())
+    path.starts_with('/').then(|| crate::base::percent::decode(&path.replace('+', "%2B")).into())
 }
 
 fn read_file(path: &Path) -> io::Result<Vec<u8>> {

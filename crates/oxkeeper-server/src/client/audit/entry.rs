@@ -3,16 +3,24 @@
 use std::fmt::Write;
 
 use oxkeeper_files::escape;
-use oxkeeper_proto::SessionId;
 use oxkeeper_proto::client::Id;
+use oxkeeper_proto::{ServerId, SessionId};
 use oxkeeper_replica::AuditEvent;
 use oxkeeper_state::auth::{AuthSettings, ip_identity, user_name};
 use oxkeeper_state::prepare::deeds;
 use serde_json::Map;
 use tracing::Level;
 
-use crate::process::logging::LogFormat;
-use crate::process::logging::line::{DATE, Source, level_name};
+use crate::base::log_line::{DATE, Source, level_name};
+use crate::config::LogFormat;
+
+/// How the lines of one server are written.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Style {
+    pub(super) format: LogFormat,
+    /// The server's id, or `None` for a standalone server.
+    pub(super) my_id: Option<ServerId>,
+}
 
 /// What came of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,10 +82,18 @@ impl Entry {
         if self.verdict == Verdict::Failure { Level::ERROR } else { Level::INFO }
     }
 
+    /// Passes the entry to the `tracing` subscriber of the host process.
+    pub(super) fn emit(&self) {
+        match self.verdict {
+            Verdict::Failure => tracing::error!(target: LOGGER, "{}", self.text()),
+            _ => tracing::info!(target: LOGGER, "{}", self.text()),
+        }
+    }
+
     /// A line among those of the log.
-    pub(super) fn log_line(&self, format: LogFormat) -> String {
-        let source = Source { level: self.level(), target: LOGGER, line: 0 };
-        let line = match format {
+    pub(super) fn log_line(&self, style: Style) -> String {
+        let source = Source { my_id: style.my_id, level: self.level(), target: LOGGER, line: 0 };
+        let line = match style.format {
             LogFormat::Pattern => source.pattern(&self.text()),
             LogFormat::Json => {
                 let fields = self.fields.iter().map(|(name, value)| (*name, value.as_str()));
@@ -91,13 +107,13 @@ impl Entry {
     }
 
     /// A line of a file that has nothing else.
-    pub(super) fn file_line(&self, format: LogFormat) -> String {
-        match format {
+    pub(super) fn file_line(&self, style: Style) -> String {
+        match style.format {
             LogFormat::Pattern => {
                 let (now, level) = (chrono::Local::now().format(DATE), level_name(self.level()));
                 format!("{now} {level} o.a.z.a.Slf4jAuditLogger: {}\n", self.text())
             }
-            LogFormat::Json => self.log_line(format),
+            LogFormat::Json => self.log_line(style),
         }
     }
 }
@@ -206,7 +222,8 @@ mod tests {
 
     #[test]
     fn json_has_the_same_names() {
-        let line = delete("/a", vec![], Outcome::Deleted).file_line(LogFormat::Json);
+        let line = delete("/a", vec![], Outcome::Deleted)
+            .file_line(Style { format: LogFormat::Json, my_id: None });
         let line: serde_json::Value = serde_json::from_str(&line).unwrap();
         assert_eq!(line["fields"]["operation"], "delete");
         assert_eq!(line["fields"]["result"], "success");

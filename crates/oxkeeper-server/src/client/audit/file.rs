@@ -5,8 +5,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use super::entry::Entry;
-use crate::process::logging::{self, LogFormat};
+use super::entry::{Entry, Style};
 
 /// A file of more bytes gets no more lines. As in the reference's sample configuration.
 const MAX_BYTES: u64 = 10 << 20;
@@ -14,16 +13,18 @@ const MAX_BYTES: u64 = 10 << 20;
 const KEPT: u32 = 10;
 
 /// What the audit log is written to.
-pub(super) enum Destination {
-    Log,
-    File(RotatingFile),
+pub(super) struct Destination {
+    /// Without a file, lines go to the process's log.
+    pub(super) file: Option<RotatingFile>,
+    /// See [`super::AuditOutput::print`].
+    pub(super) print: Option<fn(&str)>,
 }
 
 impl Destination {
     /// What a file does not take goes into the log, so that it is not lost.
-    pub(super) fn write(&mut self, entry: &Entry, format: LogFormat) {
-        if let Destination::File(file) = self {
-            match file.write(entry.file_line(format).as_bytes()) {
+    pub(super) fn write(&mut self, entry: &Entry, style: Style) {
+        if let Some(file) = &mut self.file {
+            match file.write(entry.file_line(style).as_bytes()) {
                 Ok(()) => return,
                 Err(error) => {
                     let path = file.path.display();
@@ -33,7 +34,10 @@ impl Destination {
                 }
             }
         }
-        logging::print_patiently(&entry.log_line(format));
+        match self.print {
+            Some(print) => print(&entry.log_line(style)),
+            None => entry.emit(),
+        }
     }
 }
 

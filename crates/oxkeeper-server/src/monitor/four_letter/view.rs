@@ -101,7 +101,7 @@ pub trait ServerView {
     fn reset_connection_statistics(&self);
 }
 
-/// What a server is.
+/// The role in which a server works.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs)]
 pub enum Mode {

@@ -19,14 +19,13 @@ use axum::extract::{Path, RawQuery, State};
 use axum::http::header::{CONTENT_TYPE, STRICT_TRANSPORT_SECURITY};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
-use oxkeeper_replica::Summary;
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
 
 use self::show::{Fields, Query};
 use super::{Http, METRICS_LIMIT, READY_LIMIT, Running};
+use crate::base::percent::decode;
 use crate::monitor::four_letter::{NOT_SERVING, ServerView};
-use crate::monitor::metrics::decode;
 
 /// Who asks.
 #[derive(Clone, Debug)]
@@ -37,37 +36,6 @@ pub(super) struct Caller {
     pub certificates: Vec<CertificateDer<'static>>,
     /// Over TLS?
     pub secure: bool,
-}
-
-/// What the AdminServer counts.
-#[derive(Debug, Default)]
-pub struct AdminStats {
-    /// Requests in the open on a port that speaks TLS as well.
-    insecure: AtomicU64,
-    snapshot_errors: AtomicU64,
-    snapshots_limited: AtomicU64,
-    restore_errors: AtomicU64,
-    restores_limited: AtomicU64,
-    /// In ms.
-    pub restore_time: Summary,
-    last_snapshot: Mutex<Option<Instant>>,
-    last_restore: Mutex<Option<Instant>>,
-    /// Held while a restore is in progress, so that a second one is refused.
-    restoring: std::sync::Arc<tokio::sync::Mutex<()>>,
-}
-
-impl AdminStats {
-    /// Names and values.
-    pub fn counters(&self) -> [(&'static str, u64); 5] {
-        let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        [
-            ("insecure_admin_count", load(&self.insecure)),
-            ("snapshot_error_count", load(&self.snapshot_errors)),
-            ("snapshot_rate_limited_count", load(&self.snapshots_limited)),
-            ("restore_error_count", load(&self.restore_errors)),
-            ("restore_rate_limited_count", load(&self.restores_limited)),
-        ]
-    }
 }
 
 fn count(counter: &AtomicU64) {

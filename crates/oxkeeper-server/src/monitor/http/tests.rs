@@ -24,7 +24,8 @@ fn loading_with(admin: u16, metrics: u16, settings: &str) -> Result<Http, HttpEr
     );
     std::fs::write(&file, text).unwrap();
     let invocation = Invocation::parse([file.to_str().unwrap()]).unwrap();
-    Http::start(&ServerConfig::load(&invocation).unwrap().0, &Transports::default())
+    let config = ServerConfig::load(&invocation).unwrap().0;
+    Http::start(&config, &Transports::default(), &Arc::default()).map(|(http, _)| http)
 }
 
 /// Status and whole text of an answer.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use super::{Metric, MetricValue, help};
+use crate::base::percent::decode;
 
 /// Metrics of one name.
 #[derive(Clone, Debug, PartialEq)]
@@ -183,26 +184,6 @@ pub fn wanted(query: &str) -> Vec<String> {
     let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
     let named = pairs.filter(|(key, _)| decode(key) == "name[]");
     named.map(|(_, value)| decode(value)).collect()
-}
-
-/// Resolves `%XX` and `+`; what is no escape stays as it is.
-pub fn decode(text: &str) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((&byte, behind)) = rest.split_first() {
-        let hex = |at: usize| char::from(*behind.get(at)?).to_digit(16);
-        let escape = if byte == b'%' { hex(0).zip(hex(1)) } else { None };
-        rest = behind;
-        match escape {
-            Some((high, low)) => {
-                bytes.push((high * 16 + low) as u8);
-                rest = &behind[2..];
-            }
-            None if byte == b'+' => bytes.push(b' '),
-            None => bytes.push(byte),
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 #[cfg(test)]

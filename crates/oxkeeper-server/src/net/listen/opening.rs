@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
-use super::{BindError, DEFAULT_BACKLOG, failed, is_not_ours, open, open_wildcard};
+use super::{BindError, DEFAULT_BACKLOG, Purpose, failed, is_not_ours, open, open_wildcard};
 use oxkeeper_names as names;
 
 /// While another address is open, one that is not is tried again after this, then after twice that,
@@ -67,7 +67,7 @@ impl Opening {
     pub fn start(
         addresses: &[HostPort],
         on_all: bool,
-        purpose: &'static str,
+        purpose: Purpose,
         retry: RetryPolicy,
     ) -> Opening {
         let mut places = Vec::new();
@@ -153,7 +153,7 @@ impl Target {
 /// One address, and what of it is open.
 struct Place {
     address: HostPort,
-    purpose: &'static str,
+    purpose: Purpose,
     bound: Vec<SocketAddr>,
 }
 

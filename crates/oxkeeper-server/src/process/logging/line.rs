@@ -1,34 +1,28 @@
-//! One log line.
+//! Turns a `tracing` event into a line of the log.
 
 use std::fmt::{self, Write};
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use chrono::{Local, SecondsFormat};
-use oxkeeper_files::escape;
 use serde_json::{Map, Value};
 use tracing::field::{Field, Visit};
-use tracing::{Event, Level, Subscriber};
+use tracing::{Event, Subscriber};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
-use super::LogFormat;
+use crate::base::log_line::Source;
+use crate::config::LogFormat;
 
 /// No id: a standalone server, or one that has not read its configuration yet.
 const NO_ID: i64 = i64::MIN;
 static MY_ID: AtomicI64 = AtomicI64::new(NO_ID);
-/// ISO 8601 as Java's loggers have it.
-pub(crate) const DATE: &str = "%Y-%m-%d %H:%M:%S,%3f";
 
 pub(super) fn set_my_id(id: i64) {
     MY_ID.store(id, Ordering::Relaxed);
 }
 
-fn my_id() -> String {
-    match MY_ID.load(Ordering::Relaxed) {
-        NO_ID => String::new(),
-        id => id.to_string(),
-    }
+fn my_id() -> Option<i64> {
+    Some(MY_ID.load(Ordering::Relaxed)).filter(|id| *id != NO_ID)
 }
 
 /// Writes an event as one line. Times are in the local zone (`TZ`, `/etc/localtime`; UTC where
@@ -48,6 +42,7 @@ where
     ) -> fmt::Result {
         let metadata = event.metadata();
         let source = Source {
+            my_id: my_id(),
             level: *metadata.level(),
             target: metadata.target(),
             line: metadata.line().unwrap_or(0),
@@ -67,85 +62,6 @@ where
             }
         };
         writeln!(writer, "{text}")
-    }
-}
-
-/// Who writes a line, now and from this thread.
-pub(crate) struct Source<'a> {
-    pub(crate) level: Level,
-    /// Module or logger.
-    pub(crate) target: &'a str,
-    /// In the source; 0 if that says nothing.
-    pub(crate) line: u32,
-}
-
-impl Source<'_> {
-    /// As ZooKeeper's logs have it.
-    pub(crate) fn pattern(&self, message: &str) -> String {
-        format!(
-            "{} [myid:{}] - {:<5} [{}:{}@{}] - {}",
-            Local::now().format(DATE),
-            my_id(),
-            level_name(self.level),
-            std::thread::current().name().unwrap_or("thread"),
-            component(self.target),
-            self.line,
-            one_line(message),
-        )
-    }
-
-    /// As one object.
-    pub(crate) fn json(&self, message: &str, fields: Map<String, Value>) -> String {
-        let mut line = Map::new();
-        let mut put = |name: &str, value: Value| line.insert(name.to_owned(), value);
-        put("time", Local::now().to_rfc3339_opts(SecondsFormat::Millis, true).into());
-        put("level", level_name(self.level).into());
-        put("myid", my_id().into());
-        put("thread", std::thread::current().name().unwrap_or("thread").into());
-        put("target", self.target.into());
-        put("message", message.into());
-        put("fields", Value::Object(fields));
-        escape::json(&Value::Object(line).to_string()).into_owned()
-    }
-}
-
-pub(crate) fn level_name(level: Level) -> &'static str {
-    match level {
-        Level::ERROR => "ERROR",
-        Level::WARN => "WARN",
-        Level::INFO => "INFO",
-        Level::DEBUG => "DEBUG",
-        Level::TRACE => "TRACE",
-    }
-}
-
-/// Messages quote text that clients have chosen. It must not begin a line or control a terminal.
-fn one_line(text: &str) -> String {
-    escape::lines(&text.replace(['\n', '\r'], " ")).into_owned()
-}
-
-/// Returns the class of Apache ZooKeeper that operators know for the module `target`, or else the
-/// module's own name.
-fn component(target: &str) -> &str {
-    let mut parts = target.strip_prefix("oxkeeper_").unwrap_or(target).split("::");
-    let mut next = || parts.next().unwrap_or_default();
-    let last = target.rsplit("::").next().unwrap_or(target);
-    match (next(), next(), next()) {
-        ("server", "client", "port" | "connection" | "close_reason")
-        | ("server", "monitor", "view") => "NIOServerCnxn",
-        ("server", "net", "listen") => "NIOServerCnxnFactory",
-        ("server", "quorum", "election_links") => "QuorumCnxManager",
-        ("server", "quorum", "quorum_links") if last == "learner_listener" => "LearnerHandler",
-        ("server", "quorum", "quorum_links") => "Learner",
-        ("server", "quorum", "peers") => "QuorumPeer",
-        ("server", "server" | "process", _) => "QuorumPeerMain",
-        ("server", "driver", "disk") => "SyncRequestProcessor",
-        ("server", "driver", "task") | ("replica", _, _) => "ZooKeeperServer",
-        ("zab", "election", _) => "FastLeaderElection",
-        ("zab", "leader", _) => "Leader",
-        ("zab", "learner", _) => "Learner",
-        ("zab", _, _) => "QuorumPeer",
-        _ => last,
     }
 }
 
@@ -220,6 +136,7 @@ mod tests {
     use std::sync::{Arc, Mutex};
 
     use chrono::DateTime;
+    use oxkeeper_files::escape;
     use tracing_subscriber::fmt::MakeWriter;
     use tracing_subscriber::layer::SubscriberExt;
 
@@ -294,23 +211,6 @@ mod tests {
         for format in [LogFormat::Pattern, LogFormat::Json] {
             let text = logged(format, || tracing::warn!(user = name, "{name} is refused"));
             assert!(!text.strip_suffix('\n').unwrap().contains(escape::is_unsafe), "{text:?}");
-        }
-    }
-
-    #[test]
-    fn components_have_the_names_that_people_know() {
-        for (target, expected) in [
-            ("oxkeeper_server::client::port", "NIOServerCnxn"),
-            ("oxkeeper_server::quorum::election_links::link", "QuorumCnxManager"),
-            ("oxkeeper_server::quorum::quorum_links::learner_listener", "LearnerHandler"),
-            ("oxkeeper_server::quorum::quorum_links::leader_link", "Learner"),
-            ("oxkeeper_server::FastLeaderElection", "FastLeaderElection"),
-            ("oxkeeper_zab::zab", "QuorumPeer"),
-            ("oxkeeper_zab::election::round", "FastLeaderElection"),
-            ("oxkeeper_server::base::mailbox", "mailbox"),
-            ("elsewhere", "elsewhere"),
-        ] {
-            assert_eq!(component(target), expected);
         }
     }
 }

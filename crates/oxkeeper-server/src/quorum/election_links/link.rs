@@ -14,7 +14,6 @@ use tracing::warn;
 
 use super::{ElectionEvent, Events};
 use crate::net::stream::{Stream, WriteHalf};
-use crate::quorum::election_log;
 
 /// A peer may send this much in [`WINDOW`]; then it is read no further until the window ends. Far
 /// above what an election needs, and a bound for what a broken peer can put into the mailbox.
@@ -87,7 +86,6 @@ async fn read(input: &mut (impl AsyncRead + Unpin), peer: ServerId, events: &Eve
         }
         match Notification::decode(&frame) {
             Ok(notification) => {
-                election_log::received(peer, &notification);
                 events(ElectionEvent::Notified { from: peer, notification });
             }
             Err(error) => {

@@ -82,7 +82,6 @@ impl LeaderLink {
         new_sink: impl Fn() -> S + Send + Sync + 'static,
         events: impl Fn(LeaderEvent<S>) + Send + Sync + 'static,
     ) -> LeaderLink {
-        election_log::took("FOLLOWING");
         let outbox = Arc::new(OnceLock::new());
         let slot = outbox.clone();
         let task = runtime.spawn(async move {

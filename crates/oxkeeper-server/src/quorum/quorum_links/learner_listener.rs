@@ -21,10 +21,9 @@ use tracing::{info, warn};
 use super::packets::PacketReader;
 use super::{LinkId, LinkLimits, SnapshotSource};
 use crate::auth::peer_access::PeerAccess;
-use crate::net::listen::{BindError, Opening, RetryPolicy};
+use crate::net::listen::{BindError, Opening, Purpose, RetryPolicy};
 use crate::net::stream::WriteHalf;
 use crate::net::transport::{self, PendingHandshakes};
-use crate::quorum::election_log;
 use crate::quorum::outbox::{Outbox, Traffic};
 use crate::quorum::peers::Port;
 
@@ -54,6 +53,8 @@ pub struct ListenerConfig {
     pub first_packet_timeout: Duration,
     /// Bounds of each connection.
     pub limits: LinkLimits,
+    /// The id of the next link. All listeners of a server share it, so that no id is used twice.
+    pub next_link: Arc<AtomicU64>,
 }
 
 /// What happened on the quorum port.
@@ -142,9 +143,6 @@ impl LearnerListener {
         config: ListenerConfig,
         events: impl Fn(LearnerEvent) + Send + Sync + 'static,
     ) -> LearnerListener {
-        if config.port == Port::Quorum {
-            election_log::took("LEADING");
-        }
         let links = Links {
             known: HashMap::new(),
             unsynced: HashMap::new(),
@@ -256,11 +254,11 @@ async fn listen(listening: Arc<Listening>) {
         told: false,
     };
     let (name, retry) = match config.port {
-        Port::Quorum => ("quorum", retry),
+        Port::Quorum => (Purpose::Quorum, retry),
         // Nobody else can do without it: tried for ever.
         Port::Observers => {
             let pause = |attempt: u32| BIND_PAUSE * attempt.clamp(1, 50);
-            ("observer master", RetryPolicy { attempts: 0, pause, told: true })
+            (Purpose::ObserverMaster, RetryPolicy { attempts: 0, pause, told: true })
         }
     };
     let mut opening = Opening::start(&config.addresses, config.listen_on_all, name, retry);
@@ -275,9 +273,8 @@ async fn listen(listening: Arc<Listening>) {
 }
 
 async fn accept(listener: TcpListener, listening: Arc<Listening>) {
-    static NEXT: AtomicU64 = AtomicU64::new(1);
     let admit = |socket, from| {
-        let link = NEXT.fetch_add(1, Ordering::Relaxed);
+        let link = listening.config.next_link.fetch_add(1, Ordering::Relaxed);
         let mut links = listening.links.lock();
         if !links.closed {
             let task = tokio::spawn(serve(listening.clone(), link, socket, from));

@@ -34,6 +34,7 @@ fn listener_config(port: u16) -> ListenerConfig {
         listen_on_all: false,
         first_packet_timeout: Duration::from_millis(500),
         limits: LIMITS,
+        next_link: Arc::new(1.into()),
     }
 }
 

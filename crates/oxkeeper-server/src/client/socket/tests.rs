@@ -1,9 +1,13 @@
 use std::io::Read;
+use std::net::SocketAddr;
+use std::time::Duration;
 
 use oxkeeper_proto::client::{ConnectRequest, put_frame};
 use oxkeeper_proto::{Encode, Zxid};
 use oxkeeper_replica::{ClientPortSettings, EnsembleRules, Now, Replica, ReplicaConfig};
+use oxkeeper_replica::{Input, Shared};
 use oxkeeper_state::State;
+use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
 use crate::net::stream::Stream;

@@ -13,8 +13,10 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, ReadBuf};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::close_reason::CloseReason;
 use super::liveness::{self, CheckTimer};
-use super::{CLOSED_HERE, ClientPort, END_OF_INPUT, NO_SESSION, SPEAKS_TLS, Socket, WORD_ANSWERED};
+use super::port::ClientPort;
+use super::socket::Socket;
 use crate::auth::identities::Exchange;
 use crate::driver::task::Event;
 use crate::net::stream::ReadHalf;
@@ -52,11 +54,11 @@ fn poll_read(
 }
 
 /// Why the input has ended, if `read` says that it has.
-fn end_of_input(read: io::Result<usize>) -> Option<String> {
+fn end_of_input(read: io::Result<usize>) -> Option<CloseReason> {
     match read {
-        Ok(0) => Some(END_OF_INPUT.to_owned()),
+        Ok(0) => Some(CloseReason::ClosedByClient),
         Ok(_) => None,
-        Err(error) => Some(error.to_string()),
+        Err(error) => Some(error.into()),
     }
 }
 
@@ -85,7 +87,7 @@ pub(super) struct Task<'a> {
     greeted: bool,
     /// Why the input has ended, if reading ahead has found its end. The requests before the end
     /// are still served.
-    input_end: Option<String>,
+    input_end: Option<CloseReason>,
     checks: CheckTimer,
 }
 
@@ -111,10 +113,10 @@ impl<'a> Task<'a> {
     }
 
     /// Serves until the connection ends; says why it did.
-    pub async fn run(&mut self) -> String {
+    pub async fn run(&mut self) -> CloseReason {
         match self.four_letter_word().await {
             Ok(false) => {}
-            Ok(true) => return WORD_ANSWERED.to_owned(),
+            Ok(true) => return CloseReason::CommandAnswered,
             Err(reason) => return reason,
         }
         self.port.wait_for_service().await;
@@ -126,7 +128,7 @@ impl<'a> Task<'a> {
     }
 
     /// Takes input, writes output, and waits until there is more to do.
-    async fn turn(&mut self) -> Result<(), String> {
+    async fn turn(&mut self) -> Result<(), CloseReason> {
         let since_us = self.port.clock.mono_us();
         let progress = self.take_input(since_us).await?;
         let (written, complete) = self.write()?;
@@ -152,7 +154,7 @@ impl<'a> Task<'a> {
     }
 
     /// Gives the buffered input to the client, and its writes to the replica. Answers a login.
-    async fn take_input(&mut self, now_us: u64) -> Result<Progress, String> {
+    async fn take_input(&mut self, now_us: u64) -> Result<Progress, CloseReason> {
         let mut progress =
             self.client.on_input(&self.port.shared, &self.input, now_us, &mut self.inputs);
         if self.greeted {
@@ -171,7 +173,7 @@ impl<'a> Task<'a> {
             }
         }
         if let Some(reason) = progress.close {
-            return Err(reason);
+            return Err(CloseReason::Refused(reason));
         }
         if let Some(token) = &mut progress.login {
             Box::pin(self.log_in(std::mem::take(token))).await;
@@ -195,7 +197,7 @@ impl<'a> Task<'a> {
     }
 
     /// Waits for input or a wake-up.
-    async fn wait_for_input(&mut self) -> Result<(), String> {
+    async fn wait_for_input(&mut self) -> Result<(), CloseReason> {
         if let Some(reason) = self.input_end.take() {
             return Err(reason);
         }
@@ -212,7 +214,7 @@ impl<'a> Task<'a> {
     }
 
     /// Waits for a wake-up while the server holds the connection back.
-    async fn wait_for_server(&mut self) -> Result<(), String> {
+    async fn wait_for_server(&mut self) -> Result<(), CloseReason> {
         loop {
             tokio::select! {
                 biased;
@@ -229,11 +231,11 @@ impl<'a> Task<'a> {
 
     /// Writes what the socket takes at once. Returns how many bytes it took, and whether that was
     /// all. The error says why this output was the last.
-    fn write(&self) -> Result<(usize, bool), String> {
+    fn write(&self) -> Result<(usize, bool), CloseReason> {
         let mut writer = self.socket.writer.lock();
-        let written = writer.write(self.client).map_err(|error| error.to_string())?;
+        let written = writer.write(self.client)?;
         if writer.output.is_empty() && writer.closing {
-            return Err(CLOSED_HERE.to_owned());
+            return Err(CloseReason::ClosedByServer);
         }
         Ok((written, writer.output.is_empty()))
     }
@@ -241,7 +243,7 @@ impl<'a> Task<'a> {
     /// Writes the output that a full socket has left. No input is taken meanwhile, so a client that
     /// does not read holds up only itself. Once the server wants to close it, it gets
     /// [`CLOSE_GRACE`].
-    async fn write_slowly(&mut self) -> Result<(), String> {
+    async fn write_slowly(&mut self) -> Result<(), CloseReason> {
         let since = Instant::now();
         let mut blocked = Blocked { since, progressed: since, deadline: None };
         loop {
@@ -266,7 +268,7 @@ impl<'a> Task<'a> {
 
     /// Fails if other clients need the memory of this one's output, and it has stopped reading or
     /// has been reading the same output for a whole session timeout.
-    fn check_budget(&self, blocked: &mut Blocked) -> Result<(), String> {
+    fn check_budget(&self, blocked: &mut Blocked) -> Result<(), CloseReason> {
         let budget = &self.port.shared.output_budget;
         if !budget.is_exhausted() || !self.client.has_large_output() {
             return Ok(());
@@ -278,21 +280,17 @@ impl<'a> Task<'a> {
         if !too_slow && blocked.progressed.elapsed() < STALL_LIMIT {
             return Ok(());
         }
-        Err(format!(
-            "it does not read its replies in time, and the unsent output of all clients has \
-             reached {} bytes",
-            budget.limit()
-        ))
+        Err(CloseReason::OutputBudget { limit: budget.limit() })
     }
 
     /// Whether the full socket takes bytes again, which shows that the client reads.
-    fn probe(&self) -> Result<bool, String> {
-        self.socket.writer.lock().probe(self.client).map_err(|error| error.to_string())
+    fn probe(&self) -> Result<bool, CloseReason> {
+        self.socket.writer.lock().probe(self.client).map_err(CloseReason::Io)
     }
 
     /// Waits until the socket is writable, the task is woken or a check is due. Returns whether the
     /// client is known to have read.
-    async fn wait_for_socket(&mut self, blocked: &Blocked) -> Result<bool, String> {
+    async fn wait_for_socket(&mut self, blocked: &Blocked) -> Result<bool, CloseReason> {
         let late = async {
             match blocked.deadline {
                 Some(deadline) => sleep_until(deadline).await,
@@ -301,9 +299,9 @@ impl<'a> Task<'a> {
         };
         tokio::select! {
             biased;
-            () = late => return Err("client does not read; closed".to_owned()),
+            () = late => return Err(CloseReason::DoesNotRead),
             ready = self.read_half.writable() => {
-                return ready.map(|()| true).map_err(|error| error.to_string());
+                return ready.map(|()| true).map_err(CloseReason::Io);
             }
             () = self.checks.due(self.client) => {}
             () = self.socket.notify.notified() => return Ok(false),
@@ -339,22 +337,22 @@ impl<'a> Task<'a> {
     }
 
     /// Reads the first four bytes; answers if they are a four-letter word.
-    async fn four_letter_word(&mut self) -> Result<bool, String> {
+    async fn four_letter_word(&mut self) -> Result<bool, CloseReason> {
         let mut needed = 4;
         loop {
             while self.input.len() < needed {
                 self.wait_for_input().await?;
                 if self.client.is_closing() {
-                    return Err(NO_SESSION.to_owned());
+                    return Err(CloseReason::NoSession);
                 }
             }
             let word = [self.input[0], self.input[1], self.input[2], self.input[3]];
-            match self.port.words.extra(word) {
-                None if word[0] == transport::TLS_HANDSHAKE => return Err(SPEAKS_TLS.to_owned()),
+            match self.port.commands.extra(word) {
+                None if word[0] == transport::TLS_HANDSHAKE => return Err(CloseReason::SpeaksTls),
                 None => return Ok(false),
                 Some(extra) if self.input.len() < 4 + extra => needed = 4 + extra,
                 Some(extra) => {
-                    let answer = self.port.words.answer(
+                    let answer = self.port.commands.answer(
                         word,
                         &self.input[4..4 + extra],
                         self.client.peer,

@@ -1,0 +1,116 @@
+//! Formats a line of the log or of the audit log, in Apache ZooKeeper's pattern or as JSON.
+
+use chrono::{Local, SecondsFormat};
+use oxkeeper_files::escape;
+use serde_json::{Map, Value};
+use tracing::Level;
+
+/// ISO 8601 as Java's loggers write it.
+pub(crate) const DATE: &str = "%Y-%m-%d %H:%M:%S,%3f";
+
+/// The origin of a line that the current thread writes now.
+pub(crate) struct Source<'a> {
+    /// The server's id, or `None` for a standalone server.
+    pub(crate) my_id: Option<i64>,
+    pub(crate) level: Level,
+    /// Module or logger.
+    pub(crate) target: &'a str,
+    /// In the source; 0 if that says nothing.
+    pub(crate) line: u32,
+}
+
+impl Source<'_> {
+    fn my_id(&self) -> String {
+        self.my_id.map(|id| id.to_string()).unwrap_or_default()
+    }
+
+    /// As ZooKeeper's logs have it.
+    pub(crate) fn pattern(&self, message: &str) -> String {
+        format!(
+            "{} [myid:{}] - {:<5} [{}:{}@{}] - {}",
+            Local::now().format(DATE),
+            self.my_id(),
+            level_name(self.level),
+            std::thread::current().name().unwrap_or("thread"),
+            component(self.target),
+            self.line,
+            one_line(message),
+        )
+    }
+
+    /// As one object.
+    pub(crate) fn json(&self, message: &str, fields: Map<String, Value>) -> String {
+        let mut line = Map::new();
+        let mut put = |name: &str, value: Value| line.insert(name.to_owned(), value);
+        put("time", Local::now().to_rfc3339_opts(SecondsFormat::Millis, true).into());
+        put("level", level_name(self.level).into());
+        put("myid", self.my_id().into());
+        put("thread", std::thread::current().name().unwrap_or("thread").into());
+        put("target", self.target.into());
+        put("message", message.into());
+        put("fields", Value::Object(fields));
+        escape::json(&Value::Object(line).to_string()).into_owned()
+    }
+}
+
+pub(crate) fn level_name(level: Level) -> &'static str {
+    match level {
+        Level::ERROR => "ERROR",
+        Level::WARN => "WARN",
+        Level::INFO => "INFO",
+        Level::DEBUG => "DEBUG",
+        Level::TRACE => "TRACE",
+    }
+}
+
+/// Messages quote text that clients have chosen. It must not begin a line or control a terminal.
+fn one_line(text: &str) -> String {
+    escape::lines(&text.replace(['\n', '\r'], " ")).into_owned()
+}
+
+/// Returns the class of Apache ZooKeeper that operators know for the module `target`, or else the
+/// module's own name.
+fn component(target: &str) -> &str {
+    let mut parts = target.strip_prefix("oxkeeper_").unwrap_or(target).split("::");
+    let mut next = || parts.next().unwrap_or_default();
+    let last = target.rsplit("::").next().unwrap_or(target);
+    match (next(), next(), next()) {
+        ("server", "client", "port" | "connection" | "close_reason")
+        | ("server", "monitor", "view") => "NIOServerCnxn",
+        ("server", "net", "listen") => "NIOServerCnxnFactory",
+        ("server", "quorum", "election_links") => "QuorumCnxManager",
+        ("server", "quorum", "quorum_links") if last == "learner_listener" => "LearnerHandler",
+        ("server", "quorum", "quorum_links") => "Learner",
+        ("server", "quorum", "peers") => "QuorumPeer",
+        ("server", "server" | "process", _) => "QuorumPeerMain",
+        ("server", "driver", "disk") => "SyncRequestProcessor",
+        ("server", "driver", "task") | ("replica", _, _) => "ZooKeeperServer",
+        ("zab", "election", _) => "FastLeaderElection",
+        ("zab", "leader", _) => "Leader",
+        ("zab", "learner", _) => "Learner",
+        ("zab", _, _) => "QuorumPeer",
+        _ => last,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn components_have_the_names_that_people_know() {
+        for (target, expected) in [
+            ("oxkeeper_server::client::port", "NIOServerCnxn"),
+            ("oxkeeper_server::quorum::election_links::link", "QuorumCnxManager"),
+            ("oxkeeper_server::quorum::quorum_links::learner_listener", "LearnerHandler"),
+            ("oxkeeper_server::quorum::quorum_links::leader_link", "Learner"),
+            ("oxkeeper_server::FastLeaderElection", "FastLeaderElection"),
+            ("oxkeeper_zab::zab", "QuorumPeer"),
+            ("oxkeeper_zab::election::round", "FastLeaderElection"),
+            ("oxkeeper_server::base::mailbox", "mailbox"),
+            ("elsewhere", "elsewhere"),
+        ] {
+            assert_eq!(component(target), expected);
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! The reasons why a client connection ends, and the log lines for them.
+
+use std::io;
+use std::net::SocketAddr;
+
+use oxkeeper_proto::SessionId;
+
+use crate::base::logging::connection_line;
+
+/// Why a client connection ended.
+#[derive(Debug, thiserror::Error)]
+pub enum CloseReason {
+    /// The client closed its socket without closing its session.
+    #[error("closed by the client")]
+    ClosedByClient,
+    /// The server chose to close the connection.
+    #[error("closed by the server")]
+    ClosedByServer,
+    /// The connection carried a four-letter command, which has been answered.
+    #[error("four-letter word answered")]
+    CommandAnswered,
+    /// The client did not ask for a session in time.
+    #[error("no session request in time")]
+    NoSession,
+    /// The client began a TLS handshake on a plaintext port.
+    #[error("it speaks TLS, and this port does not: secureClientPort does")]
+    SpeaksTls,
+    /// The client did not read its last replies after the server had decided to close.
+    #[error("client does not read; closed")]
+    DoesNotRead,
+    /// The client's unread replies hold memory that other clients need.
+    #[error(
+        "it does not read its replies in time, and the unsent output of all clients has reached \
+         {limit} bytes"
+    )]
+    OutputBudget {
+        /// The budget of all clients, in bytes.
+        limit: usize,
+    },
+    /// The client's certificate or one of its requests was refused. The text is only logged.
+    #[error("{0}")]
+    Refused(String),
+    /// The socket or the TLS handshake failed.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+impl CloseReason {
+    /// Logs the end of a connection with the lines of Apache ZooKeeper.
+    pub fn log(&self, peer: SocketAddr, session: SessionId) {
+        match self {
+            // Load balancers and probes connect and leave all the time.
+            CloseReason::ClosedByClient if session == 0 => {}
+            CloseReason::ClosedByClient => tracing::info!(
+                "Unable to read additional data from client, it probably closed the socket: \
+                 address = /{peer}, session = {session:#x}"
+            ),
+            CloseReason::CommandAnswered | CloseReason::ClosedByServer => {}
+            _ => tracing::warn!(
+                "Exception causing close of session {session:#x} from client /{peer}: {self}"
+            ),
+        }
+        match session {
+            0 => connection_line!(
+                "Closed socket connection for client /{peer} (no session established for client)"
+            ),
+            _ => connection_line!(
+                "Closed socket connection for client /{peer} which had sessionid {session:#x}"
+            ),
+        }
+    }
+}

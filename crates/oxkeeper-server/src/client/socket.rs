@@ -1,0 +1,140 @@
+//! The write side of a client connection, which its task shares with the replica task.
+//!
+//! The thread that completes a write puts the reply into the socket itself. The connection's task
+//! takes over only when the socket is full.
+
+use std::io;
+use std::sync::Arc;
+
+use oxkeeper_replica::{Client, Connection, Written};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::net::stream::WriteHalf;
+
+/// An output buffer with a larger capacity is freed as soon as it is empty, so that a burst on
+/// thousands of connections does not pin memory. Smaller ones are freed periodically.
+const MAX_KEPT_CAPACITY: usize = 256;
+
+/// Closes the write half of a socket when the connection's task is cancelled. The replica may hold
+/// the client for longer, but must not keep its file descriptor open.
+pub struct CloseOnDrop(pub Arc<Socket>);
+
+impl Drop for CloseOnDrop {
+    fn drop(&mut self) {
+        self.0.writer.lock().half = None;
+    }
+}
+
+/// What the connection's task and the replica share of a socket.
+#[derive(Default)]
+pub struct Socket {
+    /// The write half and the output that is on its way.
+    pub writer: Mutex<Writer>,
+    /// Wakes the connection's task.
+    pub notify: Notify,
+}
+
+/// Whoever holds it writes; so output leaves in the order in which it was taken.
+#[derive(Default)]
+pub struct Writer {
+    /// Nothing before the start and after the end.
+    pub half: Option<WriteHalf>,
+    /// Taken from the client, on its way.
+    pub output: Vec<u8>,
+    /// How much of it the socket has taken.
+    written: usize,
+    /// Close once it is written.
+    pub closing: bool,
+}
+
+impl Connection for Socket {
+    fn wake(&self) {
+        self.notify.notify_one();
+    }
+
+    fn write(&self, client: &Client) -> Written {
+        // Locked, the task is writing; it may have taken the output before this was added.
+        let Some(mut writer) = self.writer.try_lock() else { return Written::NotAll };
+        // A slow client or a lost connection is for the task to deal with.
+        match writer.write(client) {
+            Ok(_) if writer.output.is_empty() => Written::All,
+            _ => Written::NotAll,
+        }
+    }
+
+    fn memory(&self) -> usize {
+        // Locked, it is being written.
+        self.writer.try_lock().map_or(0, |writer| writer.output.capacity())
+    }
+
+    fn rest(&self) {
+        if let Some(mut writer) = self.writer.try_lock()
+            && writer.output.is_empty()
+        {
+            writer.output = Vec::new();
+        }
+    }
+}
+
+impl Writer {
+    /// Writes as much of the client's output as the socket takes; says how many bytes that was.
+    pub fn write(&mut self, client: &Client) -> io::Result<usize> {
+        // What an earlier call has left goes first. Whoever left it was heard only once: what has come
+        // since goes in the same call.
+        let left = self.write_taken(client)?;
+        if !self.output.is_empty() {
+            return Ok(left);
+        }
+        self.closing |= client.take_output(&mut self.output);
+        Ok(left + self.write_taken(client)?)
+    }
+
+    /// Writes to a full socket without waiting until it is reported as writable, which happens only
+    /// when a large part of its buffer is free. Returns whether it took any bytes, which shows that
+    /// the client reads.
+    pub fn probe(&mut self, client: &Client) -> io::Result<bool> {
+        let half = self.half.as_ref().ok_or(io::ErrorKind::NotConnected)?;
+        // The replica's thread may have written the rest meanwhile.
+        if self.output.is_empty() {
+            return Ok(true);
+        }
+        let written = half.probe_write(&self.output[self.written..])?;
+        self.written += written.unwrap_or(0);
+        self.write_taken(client)?;
+        Ok(written.is_some())
+    }
+
+    fn write_taken(&mut self, client: &Client) -> io::Result<usize> {
+        let before = self.written;
+        while self.written < self.output.len() {
+            let Some(half) = &self.half else { return Err(io::ErrorKind::NotConnected.into()) };
+            match half.try_write(&self.output[self.written..]) {
+                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+                Ok(n) => self.written += n,
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    return Ok(self.written - before);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        let bytes = self.written - before;
+        self.written = 0;
+        let was_taken = !self.output.is_empty();
+        empty(&mut self.output);
+        if was_taken {
+            client.output_written();
+        }
+        Ok(bytes)
+    }
+}
+
+fn empty(buffer: &mut Vec<u8>) {
+    buffer.clear();
+    if MAX_KEPT_CAPACITY < buffer.capacity() {
+        *buffer = Vec::new();
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,262 @@
+//! Translates a [`ServerConfig`] into the settings of the node, the disk and the peers.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use oxkeeper_node::{LoadSettings, NodeSettings, SnapshotSettings, StoreSettings};
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_replica::{Audit, ClientPortSettings, EnsembleRules, NewSessions, ReplicaConfig};
+use oxkeeper_state::prepare::PrepareSettings;
+use oxkeeper_state::{Options, OwnerRules};
+use oxkeeper_storage::{LoadOptions, LogOptions, OnLostTail};
+use oxkeeper_zab::ObserverRules;
+
+use super::disk::{DiskSettings, NoteMembers};
+use super::member_files::MemberFiles;
+use super::voters_file::VotersFile;
+use crate::auth::peer_access::PeerAccess;
+use crate::base::random::random;
+use crate::config::{QuorumConfig, ServerConfig};
+use crate::quorum::election_links::ElectionConfig;
+use crate::quorum::peers::PeerConfig;
+
+/// Pause after each 256 KiB of a periodic snapshot.
+const SNAPSHOT_PACE: Duration = Duration::from_millis(2);
+
+/// Returns the settings of the election port.
+pub fn election_config(quorum: &QuorumConfig, access: PeerAccess) -> ElectionConfig {
+    ElectionConfig {
+        me: quorum.me,
+        access,
+        members: quorum.members.clone(),
+        listen_on_all: quorum.listen_on_all,
+        multi_address: quorum.multi_address,
+        connect_timeout: Duration::from_millis(quorum.election_connect_ms),
+        handshake_timeout: Duration::from_millis(quorum.election_handshake_ms),
+        bind_retries: quorum.election_bind_retries,
+        keepalive: quorum.election_keepalive,
+    }
+}
+
+/// Returns the settings of the node, with `audit` as the receiver of audit events.
+pub fn node_settings(
+    config: &ServerConfig,
+    store: StoreSettings,
+    audit: Option<Arc<dyn Audit>>,
+) -> NodeSettings {
+    NodeSettings {
+        store,
+        clients: client_port_settings(config),
+        replica: replica_config(config, audit),
+        zab: config.quorum.as_ref().map(|quorum| zab_config(config, quorum)),
+        watch_seed: random(),
+        random: Box::new(random),
+    }
+}
+
+fn zab_config(config: &ServerConfig, quorum: &QuorumConfig) -> oxkeeper_zab::Config {
+    oxkeeper_zab::Config {
+        me: quorum.me,
+        members: quorum.members.clone(),
+        tick_ms: config.tick_ms,
+        init_limit: quorum.init_limit,
+        sync_limit: quorum.sync_limit,
+        commit_log_count: config.storage.commit_log_count,
+        force_snapshot_sync: quorum.force_snapshot_sync,
+        observers: ObserverRules {
+            masters: quorum.observers.master_port.is_some(),
+            in_memory: !quorum.observers.sync_enabled,
+            seed: random(),
+            election_delay_ms: quorum.observers.election_delay_ms,
+            reconnect_delay_ms: quorum.observers.reconnect_delay_ms,
+        },
+        fast_election: true,
+        limits: oxkeeper_zab::Limits {
+            queued_bytes: max_queued_bytes(config.max_record()),
+            ..oxkeeper_zab::Limits::default()
+        },
+    }
+}
+
+/// Bytes of proposals that may wait in one queue. A few of the longest transactions must fit, or a
+/// single request could end the leader's role.
+fn max_queued_bytes(max_record: usize) -> usize {
+    oxkeeper_zab::MAX_QUEUED_BYTES.max(max_record.saturating_mul(4))
+}
+
+fn replica_config(config: &ServerConfig, audit: Option<Arc<dyn Audit>>) -> ReplicaConfig {
+    let (rules, quorum) = (&config.rules, config.quorum.as_ref());
+    ReplicaConfig {
+        prepare: PrepareSettings {
+            auth: config.security.auth.clone(),
+            extended_types: rules.extended_types,
+            enforce_quota: rules.enforce_quota,
+            digests: config.storage.digests,
+            multi_create2_as_create: false,
+            nothing_to_reconfigure: rules.reconfig && config.quorum.is_none(),
+            reap_never_used_ms: rules.container_never_used_ms,
+            versions_skip_any: config.compat.versions_skip_any,
+            max_txn_bytes: config.max_record(),
+            close_session_lists_paths: rules.close_session_lists_paths,
+        },
+        reap_interval_ms: rules.container_check_ms,
+        reap_per_minute: rules.container_max_per_minute,
+        leader_serves: config.quorum.as_ref().is_none_or(|quorum| quorum.leader_serves),
+        ensemble: EnsembleRules {
+            new_sessions: new_sessions(config),
+            read_only_mode: rules.read_only_mode,
+            standalone_enabled: quorum.is_none_or(|quorum| quorum.standalone_enabled),
+            multi_address: quorum.is_some_and(|quorum| quorum.multi_address),
+        },
+        audit,
+    }
+}
+
+/// Who is to know the sessions that this server makes; a single server knows them all.
+pub fn new_sessions(config: &ServerConfig) -> NewSessions {
+    match (config.rules.local_sessions && config.quorum.is_some(), config.rules.upgraded_sessions) {
+        (false, _) => NewSessions::Global,
+        (true, false) => NewSessions::Local,
+        (true, true) => NewSessions::LocalAtFirst,
+    }
+}
+
+fn client_port_settings(config: &ServerConfig) -> ClientPortSettings {
+    ClientPortSettings {
+        // A standalone server is 0 to operators, but its session ids carry a 1.
+        server: config.quorum.as_ref().map_or(1, |quorum| quorum.me),
+        tick_ms: config.tick_ms,
+        min_session_timeout_ms: config.min_session_timeout_ms,
+        max_session_timeout_ms: config.max_session_timeout_ms,
+        auth: config.security.auth.clone(),
+        activity: config.activity,
+        limits: config.clients.limits.clone(),
+    }
+}
+
+/// Returns the settings of the disk's threads.
+pub fn disk_settings(config: &ServerConfig) -> DiskSettings {
+    DiskSettings {
+        slow_sync: Duration::from_millis(config.storage.fsync_warning_ms),
+        snapshot_pace: SNAPSHOT_PACE,
+        purge_retain: config.storage.purge_retain,
+        purge_interval: config.storage.purge_interval,
+    }
+}
+
+/// Returns the options of every tree that this server builds.
+pub fn state_options(config: &ServerConfig) -> Options {
+    let owners = OwnerRules {
+        extended_types: config.rules.extended_types,
+        emulate_353_ttl: config.rules.emulate_353_ttl,
+    };
+    Options { digests: config.storage.digests, owners }
+}
+
+/// Returns the settings of the log, of snapshots and of loading.
+pub fn store_settings(config: &ServerConfig) -> StoreSettings {
+    let storage = &config.storage;
+    let record_limit = config.max_record();
+    let kib = |limit: Option<u64>| limit.and_then(|kib| i64::try_from(kib).ok()).unwrap_or(-1);
+    StoreSettings {
+        log: LogOptions {
+            preallocate_kib: storage.preallocate_kib,
+            force_sync: storage.force_sync,
+            record_limit,
+        },
+        snap_count: i64::try_from(storage.snap_count).unwrap_or(i64::MAX),
+        snap_size_kib: kib(storage.snap_size_limit_kib),
+        log_size_kib: kib(storage.log_size_limit_kib),
+        snapshot_size_factor: storage.snapshot_size_factor,
+        snapshot: SnapshotSettings {
+            compression: storage.compression,
+            last_zxid_section: storage.last_zxid_section,
+        },
+        load: LoadSettings {
+            options: LoadOptions {
+                trust_empty: storage.trust_empty_snapshot,
+                autocreate: config.data.create_database,
+                record_limit,
+                recent: storage.commit_log_count,
+                on_lost_tail: on_lost_tail(config),
+                skip_lone_checks: storage.skip_lone_checks,
+            },
+            seed: random(),
+            state: state_options(config),
+        },
+    }
+}
+
+/// A member of an ensemble copies what it has lost from the others, be it an observer of one voter; who
+/// is alone cannot.
+fn on_lost_tail(config: &ServerConfig) -> OnLostTail {
+    let alone = |quorum: &QuorumConfig| is_alone(quorum.me, quorum.members.last_seen());
+    if config.storage.accept_lost_tail {
+        OnLostTail::Accept
+    } else if config.quorum.as_ref().is_none_or(alone) {
+        OnLostTail::Refuse
+    } else {
+        OnLostTail::Report
+    }
+}
+
+fn is_alone(me: ServerId, ensemble: &EnsembleConfig) -> bool {
+    ensemble.voters().all(|id| id == me)
+}
+
+/// Returns the settings of the quorum connections.
+pub fn peer_config(
+    config: &ServerConfig,
+    quorum: &QuorumConfig,
+    access: PeerAccess,
+    load: &LoadSettings,
+) -> PeerConfig {
+    let ticks = |ticks: u64| Duration::from_millis(ticks.saturating_mul(config.tick_ms));
+    PeerConfig {
+        me: quorum.me,
+        ensemble: quorum.members.committed().clone(),
+        listen_on_all: quorum.listen_on_all,
+        access,
+        observers: quorum.observers,
+        max_len: config.max_record(),
+        init_limit: ticks(quorum.init_limit),
+        connect_limit: ticks(quorum.connect_limit),
+        state_seed: load.seed,
+        state_options: load.state,
+    }
+}
+
+/// Keeps the files in step that tell of the members.
+pub fn note_members(config: &ServerConfig) -> NoteMembers {
+    let mut files = member_files(config);
+    let mut voters = config
+        .quorum
+        .as_ref()
+        .map(|quorum| VotersFile::new(&config.data.data_dir, quorum.members.voted.ids().clone()));
+    Box::new(move |members| {
+        voters.iter_mut().for_each(|file| file.changed(members));
+        files.iter_mut().for_each(|files| files.changed(members));
+    })
+}
+
+/// Keeps the configuration files in step with the members, if these can change.
+fn member_files(config: &ServerConfig) -> Option<MemberFiles> {
+    let (quorum, file) = (config.quorum.as_ref()?, config.file.as_ref()?);
+    let version = (!quorum.members_in_file).then(|| quorum.members.committed().version);
+    quorum.members.is_dynamic().then(|| MemberFiles::new(file, quorum.me, version))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_single_voter_has_nobody_to_copy_from() {
+        let parse = |text| EnsembleConfig::parse(text).unwrap();
+        let observed = parse("server.1=a:1:2:participant\nserver.2=b:1:2:observer");
+        assert!(is_alone(1, &observed) && !is_alone(2, &observed));
+        let two = parse("server.1=a:1:2:participant\nserver.2=b:1:2:participant");
+        assert!(!is_alone(1, &two) && !is_alone(2, &two));
+    }
+}

@@ -1,0 +1,39 @@
+//! The counters and rate limits of the AdminServer, which the metrics show.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
+
+use oxkeeper_replica::Summary;
+use parking_lot::Mutex;
+
+/// What the AdminServer counts.
+#[derive(Debug, Default)]
+pub struct AdminStats {
+    /// Requests in the open on a port that speaks TLS as well.
+    pub insecure: AtomicU64,
+    pub snapshot_errors: AtomicU64,
+    pub snapshots_limited: AtomicU64,
+    pub restore_errors: AtomicU64,
+    pub restores_limited: AtomicU64,
+    /// In ms.
+    pub restore_time: Summary,
+    pub last_snapshot: Mutex<Option<Instant>>,
+    pub last_restore: Mutex<Option<Instant>>,
+    /// Held while a restore is in progress, so that a second one is refused.
+    pub restoring: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl AdminStats {
+    /// Names and values.
+    pub fn counters(&self) -> [(&'static str, u64); 5] {
+        let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        [
+            ("insecure_admin_count", load(&self.insecure)),
+            ("snapshot_error_count", load(&self.snapshot_errors)),
+            ("snapshot_rate_limited_count", load(&self.snapshots_limited)),
+            ("restore_error_count", load(&self.restore_errors)),
+            ("restore_rate_limited_count", load(&self.restores_limited)),
+        ]
+    }
+}

@@ -1,0 +1,77 @@
+//! Owns the runtime and the threads of one server, from before its start until after its end.
+
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+
+use tokio::runtime::{Builder, Runtime};
+
+use super::StartError;
+use crate::base::lifecycle::Lifecycle;
+use crate::client::audit::{AuditLog, AuditOutput};
+use crate::config::ServerConfig;
+
+/// The resources that a server runs on. Dropping them ends every task and joins every thread, also
+/// after a start that failed halfway. The [`Running`](super::running::Running) server must be
+/// dropped first.
+pub struct Resources {
+    pub(super) lifecycle: Arc<Lifecycle>,
+    /// The number of threads that serve connections.
+    pub(super) workers: usize,
+    pub(super) audit: Option<Arc<AuditLog>>,
+    /// `None` only after the server has ended.
+    runtime: Option<Runtime>,
+}
+
+impl Resources {
+    /// Starts the runtime, and the audit log if `config` has one.
+    pub fn new(
+        config: &ServerConfig,
+        lifecycle: Arc<Lifecycle>,
+        workers: Option<NonZeroUsize>,
+        audit_output: AuditOutput,
+    ) -> Result<Resources, StartError> {
+        let workers = workers.map_or_else(default_workers, NonZeroUsize::get);
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(workers)
+            .enable_all()
+            .thread_name("net")
+            .build()?;
+        let audit = config.audit.as_ref().map(|audit| {
+            let me = config.quorum.as_ref().map(|quorum| quorum.me);
+            AuditLog::start(audit, audit_output, me, config.security.auth.clone(), &lifecycle)
+        });
+        let audit = audit.transpose().map_err(StartError::Audit)?.map(Arc::new);
+        Ok(Resources { lifecycle, workers, audit, runtime: Some(runtime) })
+    }
+
+    pub(super) fn runtime(&self) -> &Runtime {
+        self.runtime.as_ref().expect("a server that has ended needs no runtime")
+    }
+
+    /// Flushes the audit log and cancels all tasks, but waits for no thread. This is for a process
+    /// that is about to exit, which nothing that hangs may delay.
+    pub fn abandon(&mut self) {
+        if let Some(audit) = &self.audit {
+            audit.finish();
+        }
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
+impl Drop for Resources {
+    fn drop(&mut self) {
+        self.lifecycle.released.set();
+        // Drops all tasks, and with them their sockets.
+        self.runtime = None;
+        // The audit thread ends when it has written everything and its queue has no sender left.
+        self.audit = None;
+        self.lifecycle.join_threads();
+    }
+}
+
+/// All processors but one, which is left to the log thread and the kernel's network stack.
+fn default_workers() -> usize {
+    std::thread::available_parallelism().map_or(1, |processors| (processors.get() - 1).max(1))
+}

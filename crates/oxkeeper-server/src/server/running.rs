@@ -1,0 +1,282 @@
+//! Starts the parts of a server in order, connects them, and shuts them down in order.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use oxkeeper_node::{LoadSettings, LoadedState, Started, load_state};
+use oxkeeper_proto::ensemble::HostPort;
+use oxkeeper_replica::{Audit, Input};
+use oxkeeper_storage::RealDisk;
+use tokio::net::TcpListener;
+
+use super::resources::Resources;
+use super::{Addresses, StartError};
+use crate::auth::identities::Identities;
+use crate::auth::security::Transports;
+use crate::base::clock::Clock;
+use crate::base::mailbox::Mailbox;
+use crate::client::listeners::ClientListeners;
+use crate::client::port::ClientPort;
+use crate::config::ServerConfig;
+use crate::driver::disk::{DiskStats, DiskThread, LoadTimer};
+use crate::driver::settings;
+use crate::driver::task::{Driver, Event, IoHandles, ReplicaTask};
+use crate::driver::writers::Writers;
+use crate::monitor::http::{Http, HttpAddresses};
+use crate::monitor::view::Inspector;
+use crate::net::listen::{self, BindError, Purpose};
+use crate::quorum::election_links::{ElectionEvent, ElectionLinks};
+use crate::quorum::peers::Peers;
+
+/// A server that has started. Dropping it closes its clients and peers without the orderly steps of
+/// [`Running::shut_down`], which is what a failed server needs.
+pub struct Running {
+    pub(super) addresses: Addresses,
+    pub(super) inspector: Arc<Inspector>,
+    /// The client connections, and through them the state.
+    pub port: Arc<ClientPort>,
+    listeners: Vec<Arc<ClientListeners>>,
+    http: Http,
+    replica: ReplicaTask,
+    /// Owns the threads for TLS handshakes.
+    _transports: Transports,
+}
+
+/// A server whose ports are open and whose data is loaded. It accepts no client yet.
+struct Prepared {
+    disk: RealDisk,
+    stats: Arc<DiskStats>,
+    loaded: LoadedState,
+    clock: Clock,
+    transports: Transports,
+    http: Http,
+    http_addresses: HttpAddresses,
+    plain: Vec<TcpListener>,
+    secure: Vec<TcpListener>,
+}
+
+impl Running {
+    /// Opens the ports, loads the data, calls `after_load` and begins to accept clients. It blocks,
+    /// so the calling thread must not run async tasks.
+    pub fn start(
+        resources: &Resources,
+        mut config: ServerConfig,
+        after_load: fn(),
+    ) -> Result<Running, StartError> {
+        let _inside = resources.runtime().enter();
+        let store = settings::store_settings(&config);
+        let started = Prepared::new(resources, &mut config, &store.load, after_load)
+            .and_then(|prepared| prepared.connect(resources, config, store));
+        if let Ok(running) = &started {
+            running.accept();
+        }
+        if let Some(audit) = &resources.audit {
+            audit.started(started.is_ok());
+        }
+        started
+    }
+
+    fn accept(&self) {
+        tokio::spawn(self.port.clone().reap_idle());
+        tokio::spawn(self.port.clone().shrink_buffers());
+        self.listeners.iter().for_each(|listeners| listeners.accept());
+    }
+
+    /// Stops serving, in this order: readiness ends and new clients are refused, a leader transfers
+    /// its leadership, the peers are closed, queued log writes are finished, and the clients are
+    /// closed. Their sessions remain.
+    pub fn shut_down(&mut self, resources: &Resources) {
+        if let Some(audit) = &resources.audit {
+            audit.stopping();
+        }
+        self.refuse_clients();
+        resources.runtime().block_on(self.replica.stop());
+        self.port.close_all();
+    }
+
+    fn refuse_clients(&self) {
+        self.http.stopping();
+        self.port.shared.shut_down();
+        self.listeners.iter().for_each(|listeners| listeners.close());
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.refuse_clients();
+        self.port.close_all();
+    }
+}
+
+impl Prepared {
+    fn new(
+        resources: &Resources,
+        config: &mut ServerConfig,
+        load: &LoadSettings,
+        after_load: fn(),
+    ) -> Result<Prepared, StartError> {
+        config.data.prepare()?;
+        let disk = RealDisk::open(&config.data.data_dir, &config.data.log_dir, config.data.create)?;
+        let transports = Transports::open(&config.security)?;
+        let (http, http_addresses) = Http::start(config, &transports, &resources.lifecycle)?;
+        // The ports come before the data, so that a busy port is reported without a long wait.
+        let backlog = config.client_backlog;
+        let plain = bind(&mut config.client, backlog, Purpose::Client)?;
+        let secure = bind(&mut config.secure_client, backlog, Purpose::SecureClient)?;
+        let clock = Clock::start();
+        let stats = Arc::new(DiskStats::default());
+        let timer = LoadTimer::new(stats.clone());
+        let loaded = load_state(&disk, load, &|milestone| timer.reached(milestone))?;
+        after_load();
+        for warning in &loaded.warnings {
+            tracing::warn!("{warning}");
+        }
+        tracing::info!(
+            zxid = %loaded.history.last_zxid,
+            znodes = loaded.state.tree.len(),
+            replayed = loaded.replayed,
+            "database loaded in {} ms",
+            clock.mono_ms()
+        );
+        Ok(Prepared { disk, stats, loaded, clock, transports, http, http_addresses, plain, secure })
+    }
+
+    /// Builds the node and connects it to its peers, its disk, its clients and the monitoring.
+    fn connect(
+        self,
+        resources: &Resources,
+        config: ServerConfig,
+        store: oxkeeper_node::StoreSettings,
+    ) -> Result<Running, StartError> {
+        let Prepared {
+            disk,
+            stats,
+            loaded,
+            clock,
+            transports,
+            http,
+            http_addresses,
+            plain,
+            secure,
+        } = self;
+        let (runtime, lifecycle) = (resources.runtime().handle(), &resources.lifecycle);
+        let addresses = Addresses {
+            client: listen::local_addresses(&plain),
+            secure_client: listen::local_addresses(&secure),
+            admin: http_addresses.admin,
+            metrics: http_addresses.metrics,
+        };
+
+        let load = store.load;
+        let audit = resources.audit.clone().map(|audit| audit as Arc<dyn Audit>);
+        let node_settings = settings::node_settings(&config, store, audit);
+        let Started { shared, node, store, .. } =
+            oxkeeper_node::start(disk, loaded, node_settings, clock.now())?;
+        let mailbox = Arc::new(Mailbox::default());
+        let (election, peers) =
+            join_ensemble(resources, &config, &transports, &load, &mailbox)?.unzip();
+        let disk = DiskThread::start(
+            store,
+            settings::disk_settings(&config),
+            settings::note_members(&config),
+            mailbox.clone(),
+            stats.clone(),
+            lifecycle.clone(),
+        )?;
+        if let Some(failure) = lifecycle.failure() {
+            return Err(failure.clone().into());
+        }
+
+        let inspector = Arc::new(Inspector::new(
+            config,
+            mailbox.clone(),
+            stats,
+            clock,
+            transports.followed.clone(),
+            http.stats(),
+            lifecycle.clone(),
+        ));
+        let config = inspector.config();
+        let identities = Identities::new(&config.security, transports.client_trust.clone());
+        let (limits, commands) = (config.clients.clone(), inspector.clone());
+        let port = ClientPort::new(shared, mailbox.clone(), clock, limits, (commands, identities));
+        let listeners = |acceptor, address: &Option<HostPort>, sockets| {
+            let (runtime, backlog) = (runtime.clone(), config.client_backlog);
+            ClientListeners::new(
+                runtime,
+                (port.clone(), acceptor),
+                backlog,
+                address.clone(),
+                sockets,
+            )
+        };
+        let plain = listeners(transports.clients.clone(), &config.client, plain);
+        let secure = (transports.secure_clients.clone())
+            .map(|acceptor| listeners(acceptor, &config.secure_client, secure));
+        let listeners = std::iter::once(plain.clone()).chain(secure).collect();
+
+        let queue = disk.queue();
+        let io = IoHandles {
+            disk,
+            election,
+            peers,
+            writers: Writers::start(runtime, resources.workers),
+            move_client_port: Box::new(move |address| plain.move_to(address)),
+            me: config.quorum.as_ref().map(|quorum| quorum.me),
+        };
+        let replica = ReplicaTask::spawn(Driver::new(node, clock, io), mailbox, lifecycle.clone());
+        http.show(inspector.clone(), port.clone(), queue);
+        Ok(Running {
+            addresses,
+            inspector,
+            port,
+            listeners,
+            http,
+            replica,
+            _transports: transports,
+        })
+    }
+}
+
+/// Opens a client port if it is configured. Port 0 is replaced by the port that the system chose.
+fn bind(
+    address: &mut Option<HostPort>,
+    backlog: i32,
+    purpose: Purpose,
+) -> Result<Vec<TcpListener>, BindError> {
+    let Some(address) = address else { return Ok(Vec::new()) };
+    let listeners = listen::bind(address, backlog, purpose)?;
+    address.port =
+        listen::local_addresses(&listeners).first().map_or(address.port, SocketAddr::port);
+    Ok(listeners)
+}
+
+/// Opens the election port and prepares the quorum connections. A standalone server has neither.
+fn join_ensemble(
+    resources: &Resources,
+    config: &ServerConfig,
+    transports: &Transports,
+    load: &LoadSettings,
+    mailbox: &Arc<Mailbox<Event>>,
+) -> Result<Option<(ElectionLinks, Peers)>, StartError> {
+    let Some(quorum) = &config.quorum else { return Ok(None) };
+    let runtime = resources.runtime();
+    let (for_election, for_peers) = (mailbox.clone(), mailbox.clone());
+    let election_events = move |event| {
+        use oxkeeper_zab::Input as Zab;
+        let input = match event {
+            ElectionEvent::Notified { from, notification } => Zab::Notified { from, notification },
+            ElectionEvent::Link { peer, up } => Zab::ElectionLink { peer, up },
+        };
+        for_election.push(Event::input(Input::Zab(input)));
+    };
+    let election_config = settings::election_config(quorum, transports.peers.clone());
+    let election = runtime.block_on(ElectionLinks::start(election_config, election_events))?;
+    let peers = Peers::new(
+        settings::peer_config(config, quorum, transports.peers.clone(), load),
+        runtime.handle().clone(),
+        election.log(),
+        Arc::new(move |role, event| for_peers.push(Event::port(role, event))),
+    );
+    Ok(Some((election, peers)))
+}
