@@ -10,7 +10,7 @@ use oxkeeper_scripts::{control, gen_config, links, metrics, purge, ready, start,
 
 use crate::{
     bundle, certs, check, context, digest, ensemble, errors, log, members, migrate, recover,
-    server_cmd, sessions, settings, shell, snapshot, status, top,
+    server_cmd, sessions, settings, shell, snapshot, status, test_server, top,
 };
 
 const AFTER_HELP: &str = "\
@@ -23,6 +23,9 @@ Five minutes:
   oxkeeper bench --workload mixed      how fast is it?
   oxkeeper ensemble --tls              the same with TLS everywhere
   oxkeeper certs ca                    an authority and certificates for servers of your own
+
+In the tests of an application:
+  oxkeeper test-server                 a temporary server on a free port
 
 Before a start, and when something is wrong:
   oxkeeper check zoo.cfg               configuration, disks, names, ports
@@ -74,6 +77,7 @@ struct Cli {
 enum Command {
     Server(server_cmd::ServerArgs),
     Ensemble(ensemble::EnsembleArgs),
+    TestServer(test_server::TestServerArgs),
     Shell(shell::ShellArgs),
     Bench(load::BenchArgs),
     Members(members::MembersArgs),
@@ -144,6 +148,7 @@ pub fn main() -> ExitCode {
         Command::Server(args) => return server_cmd::run(args),
         Command::Shell(args) => return shell::run(args),
         Command::Ensemble(args) => ensemble::run(&args),
+        Command::TestServer(args) => test_server::run(&args),
         Command::Bench(args) => load::run(args),
         Command::Start(args) => return start_pod(&args.args),
         Command::Control(args) => return control::run(args),

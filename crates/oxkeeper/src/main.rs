@@ -5,6 +5,7 @@
 //! | library | commands |
 //! |---|---|
 //! | `oxkeeper-server` | `server` |
+//! | `oxkeeper-testkit` | `test-server` |
 //! | `oxkeeper-admin` | `status`, `top`, `sessions`, `members`, `check`, `migrate`, `recover` |
 //! | `oxkeeper-data` | `log`, `snapshot` |
 //! | `oxkeeper-shell` | `shell` |
@@ -31,6 +32,7 @@ mod settings;
 mod shell;
 mod snapshot;
 mod status;
+mod test_server;
 mod top;
 
 fn main() -> std::process::ExitCode {

@@ -1,21 +1,19 @@
 //! The commands of a pod as processes: links, supervisor, probe, scripts. Loopback and temporary
 //! directories only.
 
-#![allow(clippy::unwrap_used)] // helpers of tests are tests
-
-use std::fs::{self, File};
+use std::fs;
 use std::io::Read;
 use std::net::TcpListener;
 use std::os::unix::fs::symlink;
-use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
+use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use tempfile::TempDir;
 
-const LIMIT: Duration = Duration::from_secs(30);
+use crate::process::{Process, free_port, until};
 
 /// An installation of its own: `bin` with the program and a link per name.
 struct Image {
@@ -95,63 +93,6 @@ impl Image {
         let mut command = self.command("start-zookeeper");
         command.args(self.start_words(port)).env("OXKEEPER_SUPERVISE", "1");
         Process::spawn(command, &self.path("out"))
-    }
-}
-
-/// A process with its descendants in a group, all of which end with this value.
-struct Process {
-    child: Child,
-    out: PathBuf,
-}
-
-impl Process {
-    fn spawn(mut command: Command, out: &Path) -> Process {
-        let file = File::create(out).unwrap();
-        let errors = file.try_clone().unwrap();
-        let child = command.process_group(0).stdout(file).stderr(errors).spawn().unwrap();
-        Process { child, out: out.to_owned() }
-    }
-
-    fn pid(&self) -> Pid {
-        Pid::from_raw(i32::try_from(self.child.id()).unwrap()).unwrap()
-    }
-
-    fn signal(&self, signal: Signal) {
-        kill_process(self.pid(), signal).unwrap();
-    }
-
-    fn output(&self) -> String {
-        fs::read_to_string(&self.out).unwrap_or_default()
-    }
-
-    fn end(&mut self) -> ExitStatus {
-        let begin = Instant::now();
-        loop {
-            if let Some(status) = self.child.try_wait().unwrap() {
-                return status;
-            }
-            assert!(begin.elapsed() < LIMIT, "it does not end: {}", self.output());
-            std::thread::sleep(Duration::from_millis(20));
-        }
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = rustix::process::kill_process_group(self.pid(), Signal::KILL);
-        let _ = self.child.wait();
-    }
-}
-
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
-}
-
-fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let begin = Instant::now();
-    while !is_so() {
-        assert!(begin.elapsed() < LIMIT, "not within {LIMIT:?}: {what}");
-        std::thread::sleep(Duration::from_millis(50));
     }
 }
 

@@ -1,99 +1,40 @@
-//! The client library against a server's process: in the open, over TLS, with logins.
+//! The client library against test servers: in plaintext, over TLS, with logins.
 //! Source: `docs/spec/client-protocol.md` 10, 12, 13, 18.
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 
 #[allow(dead_code, unused_macros)]
-#[path = "../../oxkeeper-client/examples/greeting.rs"]
+#[path = "../../examples/greeting.rs"]
 mod greeting;
 
+mod authority;
+
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use authority::Authority;
 use oxkeeper_client::{
     ANY_VERSION, Access, Acl, Client, CreateMode, Error, ErrorCode, Event, EventKind, Found,
     HostPort, Operation, Outcome, Read, Scope, Session, Settings, State, Target, TlsSettings,
     WatchKind, words,
 };
-use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, IsCa, KeyPair,
-    KeyUsagePurpose,
-};
+use oxkeeper_testkit::{TestEnsemble, TestServer};
 use tokio::io::copy_bidirectional;
 use tokio::time::timeout;
 
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// A standalone server's process; killed when the test ends.
-struct Server {
-    child: Child,
-    port: u16,
-    dir: tempfile::TempDir,
-    words: Vec<String>,
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        self.stop();
-    }
-}
-
-fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
-}
-
-impl Server {
-    /// Starts it with lines in its zoo.cfg and words `-Dname=value`.
-    fn start(settings: &str, words: &[&str]) -> Server {
-        let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
-        let data = dir.path().join("data");
-        let text = format!(
-            "tickTime=500\ndataDir={}\nclientPort={port}\nclientPortAddress=127.0.0.1\n{settings}",
-            data.display()
-        );
-        fs::write(dir.path().join("zoo.cfg"), text).unwrap();
-        let words: Vec<_> = words.iter().map(|word| (*word).to_owned()).collect();
-        let child = run(dir.path(), &words);
-        Server { child, port, dir, words }
-    }
-
-    fn stop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-
-    fn start_again(&mut self) {
-        self.child = run(self.dir.path(), &self.words);
-    }
-
-    async fn client(&self) -> Client {
-        client(settings(&format!("127.0.0.1:{}", self.port))).await
-    }
-}
-
-fn run(dir: &Path, words: &[String]) -> Child {
-    Command::new(env!("CARGO_BIN_EXE_oxkeeper"))
-        .arg("server")
-        .args(words)
-        .arg(dir.join("zoo.cfg"))
-        .env_remove("RUST_LOG")
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap()
+async fn connect(server: &TestServer) -> Client {
+    client(settings(&server.connect_string())).await
 }
 
 fn settings(connect: &str) -> Settings {
     Settings { session_timeout: Duration::from_secs(10), ..Settings::new(connect).unwrap() }
 }
 
-/// Connects to a server that may still be starting.
 async fn client(settings: Settings) -> Client {
     let client = Client::open(settings, |_| ());
     timeout(LIMIT, client.connected()).await.expect("a session in time").unwrap();
@@ -106,15 +47,14 @@ async fn make(client: &Client, path: &str, data: Option<&[u8]>) {
 
 #[tokio::test]
 async fn the_example_of_the_documentation_runs() {
-    let server = Server::start("", &[]);
-    server.client().await;
-    greeting::greet(&format!("127.0.0.1:{}", server.port)).await.unwrap();
+    let server = TestServer::start().unwrap();
+    greeting::greet(&server.connect_string()).await.unwrap();
 }
 
 #[tokio::test]
 async fn every_operation_is_answered() {
-    let server = Server::start("", &[]);
-    let client = server.client().await;
+    let server = TestServer::start().unwrap();
+    let client = connect(&server).await;
     let open = Acl::open_unsafe();
 
     make(&client, "/null", None).await;
@@ -153,8 +93,8 @@ async fn every_operation_is_answered() {
 
 #[tokio::test]
 async fn a_multi_does_all_or_nothing() {
-    let server = Server::start("", &[]);
-    let client = server.client().await;
+    let server = TestServer::start().unwrap();
+    let client = connect(&server).await;
     let open = Acl::open_unsafe();
     let create =
         |path| Operation::Create { path, data: None, acl: &open, mode: CreateMode::Persistent };
@@ -175,8 +115,8 @@ async fn a_multi_does_all_or_nothing() {
 
 #[tokio::test]
 async fn requests_are_carried_out_in_the_order_of_the_calls() {
-    let server = Server::start("", &[]);
-    let client = server.client().await;
+    let server = TestServer::start().unwrap();
+    let client = connect(&server).await;
     make(&client, "/n", None).await;
     let replies: Vec<_> =
         (0..2000).map(|version| client.set_data("/n", Some(b"x"), version)).collect();
@@ -187,10 +127,10 @@ async fn requests_are_carried_out_in_the_order_of_the_calls() {
 
 #[tokio::test]
 async fn a_chroot_stands_before_every_path_and_nobody_sees_it() {
-    let server = Server::start("", &[]);
-    let outside = server.client().await;
+    let server = TestServer::start().unwrap();
+    let outside = connect(&server).await;
     make(&outside, "/app", Some(b"top")).await;
-    let inside = client(settings(&format!("127.0.0.1:{}/app", server.port))).await;
+    let inside = client(settings(&format!("{}/app", server.connect_string()))).await;
     assert_eq!(inside.get_data("/", false).await.unwrap().0.unwrap(), b"top");
     let mut events = inside.events();
     inside.add_watch("/", true).await.unwrap();
@@ -243,12 +183,12 @@ impl Line {
 
 #[tokio::test]
 async fn what_happened_while_there_was_no_connection_is_told_by_the_watches() {
-    let server = Server::start("", &[]);
-    let other = server.client().await;
+    let server = TestServer::start().unwrap();
+    let other = connect(&server).await;
     for path in ["/data", "/children", "/gone", "/quiet"] {
         make(&other, path, None).await;
     }
-    let line = Line::to(server.port).await;
+    let line = Line::to(server.address().port()).await;
     let watcher = client(settings(&format!("127.0.0.1:{}", line.port))).await;
     let session = watcher.session();
     watcher.get_data("/data", true).await.unwrap();
@@ -305,26 +245,46 @@ async fn what_happened_while_there_was_no_connection_is_told_by_the_watches() {
 
 #[tokio::test]
 async fn a_session_outlives_its_server() {
-    let mut server = Server::start("", &[]);
-    let client = server.client().await;
+    let mut server = TestServer::start().unwrap();
+    let client = connect(&server).await;
     client.create("/mine", None, &Acl::open_unsafe(), CreateMode::Ephemeral).await.unwrap();
     let mut states = client.states();
-    server.stop();
+    server.stop().unwrap();
     timeout(LIMIT, states.wait_for(|state| *state == State::Connecting)).await.unwrap().unwrap();
     assert!(matches!(client.sync("/").await, Err(Error::ConnectionLoss(_))));
-    server.start_again();
+    server.restart().unwrap();
     timeout(LIMIT, client.connected()).await.unwrap().unwrap();
     let stat = client.exists("/mine", false).await.unwrap().unwrap();
     assert_eq!(stat.ephemeral_owner, client.session().unwrap().id);
 }
 
 #[tokio::test]
+async fn a_session_moves_to_another_member_with_its_watches() {
+    let mut ensemble = TestEnsemble::start(3).unwrap();
+    let watcher = client(settings(&ensemble.connect_string())).await;
+    let (session, mut events) = (watcher.session(), watcher.events());
+    assert_eq!(watcher.exists("/later", true).await.unwrap(), None);
+    // One of these restarts takes the watcher's server away.
+    (0..3).for_each(|index| ensemble.restart(index).unwrap());
+    make(&connect(&ensemble.servers()[0]).await, "/later", None).await;
+    loop {
+        if let Event::Changed { kind, path, .. } =
+            timeout(LIMIT, events.recv()).await.unwrap().unwrap()
+        {
+            assert_eq!((kind, path.as_str()), (EventKind::NodeCreated, "/later"));
+            break;
+        }
+    }
+    assert_eq!(watcher.session(), session);
+}
+
+#[tokio::test]
 async fn a_session_goes_on_in_another_client_or_has_expired() {
-    let server = Server::start("", &[]);
-    let client = server.client().await;
+    let server = TestServer::start().unwrap();
+    let client = connect(&server).await;
     let session = client.session();
     drop(client);
-    let resumed = Settings { resume: session, ..settings(&format!("127.0.0.1:{}", server.port)) };
+    let resumed = Settings { resume: session, ..settings(&server.connect_string()) };
     let next = Client::connect(resumed.clone()).await.unwrap();
     assert_eq!(next.session(), session);
     next.close().await;
@@ -335,57 +295,7 @@ async fn a_session_goes_on_in_another_client_or_has_expired() {
     assert_eq!(forged.unwrap_err(), Error::Refused(ErrorCode::SessionExpired));
 }
 
-/// An authority and what it has signed, as PEM files.
-struct Authority {
-    issuer: CertifiedIssuer<'static, KeyPair>,
-    dir: tempfile::TempDir,
-}
-
 impl Authority {
-    fn new() -> Authority {
-        let mut params = CertificateParams::new(Vec::new()).unwrap();
-        params.distinguished_name.push(DnType::CommonName, "authority");
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-        let authority = Authority { issuer, dir: tempfile::tempdir().unwrap() };
-        fs::write(authority.path("ca.crt"), authority.issuer.pem()).unwrap();
-        authority
-    }
-
-    fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
-    }
-
-    /// Writes NAME.crt, NAME.key, and both together as NAME.pem; the certificate is for this host.
-    fn issue(&self, name: &str, host: &str) {
-        let key = KeyPair::generate().unwrap();
-        let mut params = CertificateParams::new(vec![host.to_owned()]).unwrap();
-        params.distinguished_name = DistinguishedName::new();
-        params.distinguished_name.push(DnType::CommonName, name);
-        let certificate = params.signed_by(&key, &self.issuer).unwrap().pem();
-        fs::write(self.path(&format!("{name}.crt")), &certificate).unwrap();
-        fs::write(self.path(&format!("{name}.key")), key.serialize_pem()).unwrap();
-        fs::write(self.path(&format!("{name}.pem")), key.serialize_pem() + &certificate).unwrap();
-    }
-
-    /// A server whose certificate is for `host`; its port for TLS.
-    fn server(&self, host: &str, more: &str) -> (Server, u16) {
-        self.issue("server", host);
-        self.issue("ann", "ann");
-        let (port, ca) = (free_port(), self.path("ca.crt"));
-        let server = Server::start(
-            &format!(
-                "secureClientPort={port}\nssl.keyStore.location={}\nssl.trustStore.location={}\n\
-                 ssl.trustStore.type=PEM\n{more}",
-                self.path("server.pem").display(),
-                ca.display(),
-            ),
-            &[],
-        );
-        (server, port)
-    }
-
     fn access(&self, own: Option<&str>) -> Access {
         let path = |name: &str| Some(self.path(name).display().to_string());
         let setting = |key: &str| match key {
@@ -401,8 +311,8 @@ impl Authority {
 #[tokio::test]
 async fn a_client_with_a_certificate_is_who_it_says_over_tls() {
     let authority = Authority::new();
-    let (server, port) = authority.server("localhost", "");
-    server.client().await;
+    let (_server, reserved) = authority.server("localhost");
+    let port = reserved.port();
     let access = authority.access(Some("ann.pem"));
     let secured = Settings { access: access.clone(), ..settings(&format!("localhost:{port}")) };
     let client = client(secured).await;
@@ -421,8 +331,8 @@ async fn a_client_with_a_certificate_is_who_it_says_over_tls() {
 #[tokio::test]
 async fn tls_refuses_a_server_of_another_name_and_a_client_without_a_certificate() {
     let authority = Authority::new();
-    let (server, port) = authority.server("elsewhere", "");
-    server.client().await;
+    let (_server, reserved) = authority.server("elsewhere");
+    let port = reserved.port();
     let refusal = |access| async move {
         let settings = Settings { access, ..settings(&format!("localhost:{port}")) };
         Client::connect(settings).await.unwrap_err().to_string()
@@ -432,8 +342,8 @@ async fn tls_refuses_a_server_of_another_name_and_a_client_without_a_certificate
     let text = refusal(Access::default()).await;
     assert!(text.contains("connection lost: localhost"), "{text}");
 
-    let (server, port) = authority.server("localhost", "");
-    server.client().await;
+    let (_server, reserved) = authority.server("localhost");
+    let port = reserved.port();
     let settings =
         Settings { access: authority.access(None), ..settings(&format!("localhost:{port}")) };
     let text = Client::connect(settings).await.unwrap_err().to_string();
@@ -451,10 +361,11 @@ async fn a_client_logs_in_with_its_password_on_every_connection() {
     const MODULE: &str = "org.apache.zookeeper.server.auth.DigestLoginModule required";
     let dir = tempfile::tempdir().unwrap();
     let file = jaas(dir.path(), "server", &format!("Server {{ {MODULE} user_bob=\"secret\"; }};"));
-    let word = format!("-Djava.security.auth.login.config={}", file.display());
-    let provider = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n";
-    let mut server = Server::start(provider, &[&word]);
-    server.client().await;
+    let mut server = TestServer::start_with(&[
+        ("java.security.auth.login.config", file.to_str().unwrap()),
+        ("authProvider.1", "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"),
+    ])
+    .unwrap();
 
     let with_password = |password: &str| {
         let text = format!("Client {{ {MODULE} username=\"bob\" password=\"{password}\"; }};");
@@ -464,7 +375,7 @@ async fn a_client_logs_in_with_its_password_on_every_connection() {
             "zookeeper.fips-mode" => Some("false".to_owned()),
             _ => None,
         });
-        Settings { access: access.unwrap(), ..settings(&format!("127.0.0.1:{}", server.port)) }
+        Settings { access: access.unwrap(), ..settings(&server.connect_string()) }
     };
     let wrong = Client::connect(with_password("guessed")).await.unwrap_err();
     assert_eq!(wrong.code(), ErrorCode::AuthFailed.code());
@@ -474,22 +385,22 @@ async fn a_client_logs_in_with_its_password_on_every_connection() {
         |ids: Vec<oxkeeper_client::Id>| ids.iter().any(|id| id.scheme == "sasl" && id.id == "bob");
     assert!(is_bob(bob.who_am_i().await.unwrap()));
     let mut states = bob.states();
-    server.stop();
+    server.stop().unwrap();
     timeout(LIMIT, states.wait_for(|state| *state == State::Connecting)).await.unwrap().unwrap();
-    server.start_again();
+    server.restart().unwrap();
     timeout(LIMIT, bob.connected()).await.unwrap().unwrap();
     assert!(is_bob(bob.who_am_i().await.unwrap()));
 }
 
 #[tokio::test]
 async fn identities_are_proven_again_on_every_connection() {
-    let mut server = Server::start("", &[]);
-    let client = server.client().await;
+    let mut server = TestServer::start().unwrap();
+    let client = connect(&server).await;
     client.add_auth("digest", "ben:passwd").await.unwrap();
     let mut states = client.states();
-    server.stop();
+    server.stop().unwrap();
     timeout(LIMIT, states.wait_for(|state| *state == State::Connecting)).await.unwrap().unwrap();
-    server.start_again();
+    server.restart().unwrap();
     timeout(LIMIT, client.connected()).await.unwrap().unwrap();
     assert!(client.who_am_i().await.unwrap().iter().any(|id| id.scheme == "digest"));
 
@@ -497,111 +408,4 @@ async fn identities_are_proven_again_on_every_connection() {
     assert_eq!(refused.code(), ErrorCode::AuthFailed.code());
     assert_eq!(client.state(), State::AuthFailed);
     assert_eq!(client.sync("/").await.unwrap_err(), refused);
-}
-
-/// Runs a command of the binary; its exit code and all that it says.
-fn command(words: &[&str], variables: &[(&str, &Path)]) -> (i32, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_oxkeeper"))
-        .args(words)
-        .envs(variables.iter().copied())
-        .stdin(Stdio::null())
-        .output()
-        .unwrap();
-    let text = [output.stdout, output.stderr].concat();
-    (output.status.code().unwrap(), String::from_utf8(text).unwrap())
-}
-
-/// Repeats a command until it succeeds.
-fn succeeds(words: &[&str], variables: &[(&str, &Path)]) -> String {
-    let start = Instant::now();
-    loop {
-        match command(words, variables) {
-            (0, text) => return text,
-            (code, text) => assert!(start.elapsed() < LIMIT, "{words:?}: {code} {text}"),
-        }
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
-#[test]
-fn every_command_speaks_tls() {
-    let authority = Authority::new();
-    let (server, port) = authority.server("localhost", "4lw.commands.whitelist=*\n");
-    let (port, at) = (port.to_string(), format!("localhost:{port}"));
-    let [ca, cert, key] =
-        ["ca.crt", "ann.crt", "ann.key"].map(|name| authority.path(name).display().to_string());
-    let keys = ["--ca", &ca, "--cert", &cert, "--key", &key];
-    let with = |words: &[&str]| succeeds(&[words, &keys].concat(), &[]);
-
-    assert!(with(&["ready", &port, "--host", "localhost"]).contains("is serving (standalone)"));
-    assert!(
-        with(&["bench", "-c", &at, "--duration", "100ms", "--warmup", "0s", "--json"])
-            .contains("errors")
-    );
-    assert!(with(&["journal", "write", "--connect", &at, "--count", "2"]).contains("ack 1 "));
-    let shell =
-        |words: &[&str]| succeeds(&[&["shell", "-server", &at], &keys[..], words].concat(), &[]);
-    assert_eq!(shell(&["create", "/hello", "world"]), "Created /hello\n");
-    assert_eq!(shell(&["get", "/hello"]), "world\n");
-
-    // On the server's machine its own keys do.
-    let conf = [("ZOOCFGDIR", server.dir.path())];
-    assert!(succeeds(&["ready", &port, "--tls"], &conf).contains("is serving (standalone)"));
-    assert!(succeeds(&["metrics", &port, "--tls"], &conf).contains("zk_version"));
-    let (code, text) = command(&["ready", &port], &conf);
-    assert_eq!(code, 1, "{text}");
-}
-
-/// Source: `docs/spec/operations.md` 3.6.
-#[test]
-fn what_clients_asked_for_is_sent_again() {
-    let admin = free_port();
-    let server = Server::start(
-        &format!(
-            "admin.serverPort={admin}\nadmin.serverAddress=127.0.0.1\nadmin.record.enabled=true\n"
-        ),
-        &[],
-    );
-    let at = format!("127.0.0.1:{}", server.port);
-    let began = Instant::now();
-    while command(&["ready", &server.port.to_string()], &[]).0 != 0 {
-        assert!(began.elapsed() < LIMIT, "no server");
-    }
-    let file = server.dir.path().join("clients.rec");
-    let (file, place) = (file.to_str().unwrap(), format!("127.0.0.1:{admin}"));
-    let load = ["bench", "-c", &at, "--workload", "lock", "-n", "4", "--duration", "3s", "--json"];
-    let load = std::thread::scope(|scope| {
-        let load = scope.spawn(|| succeeds(&load, &[]));
-        std::thread::sleep(Duration::from_millis(1000));
-        let words = ["bench", "-c", &at, "--record", file, "--admin", &place, "--duration", "1s"];
-        let told = succeeds(&words, &[]);
-        assert!(told.contains(" requests of 4 connections"), "{told}");
-        // What is there is not overwritten.
-        assert_eq!(command(&words, &[]).0, 1);
-        load.join().unwrap()
-    });
-    let report = |text: &str| -> serde_json::Value { serde_json::from_str(text).unwrap() };
-    assert_eq!(report(&load)["errors"], serde_json::json!({}));
-
-    let replayed =
-        succeeds(&["bench", "-c", &at, "--replay", file, "--speed", "0.5", "--json"], &[]);
-    let replayed = report(&replayed);
-    assert_eq!((&replayed["workload"], &replayed["connections"]), (&"replay".into(), &4.into()));
-    let count = |kind: &str| replayed["latency"][kind]["count"].as_u64().unwrap();
-    assert!(count("create") > 0 && count("list") > 0, "{replayed}");
-    // A lock that was held when the recording began cannot be given back.
-    assert!(count("create").abs_diff(count("delete")) <= 8, "{replayed}");
-    let clean = succeeds(&["shell", "-server", &at, "ls", "/"], &[]);
-    assert_eq!(clean.trim(), "zookeeper");
-}
-
-#[test]
-fn bench_lists_and_watches_on_what_answers_at_once() {
-    for load in ["list", "watch", "watch --persistent --idle-watches 3"] {
-        let words = format!("bench --bare --json -n 4 -d 1s --warmup 200ms -w {load}");
-        let report = succeeds(&words.split(' ').collect::<Vec<_>>(), &[]);
-        let report: serde_json::Value = serde_json::from_str(&report).unwrap();
-        assert!(report["operations"].as_u64().unwrap() > 8, "{report}");
-        assert_eq!(report["errors"], serde_json::json!({}));
-    }
 }

@@ -1,63 +1,34 @@
 //! Health and metrics of running servers, over their ports.
 
-#![allow(clippy::unwrap_used)]
-
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-struct Server {
-    process: Child,
-    _data: tempfile::TempDir,
-}
+use rustix::process::Signal;
 
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
+use crate::process::{Process, ask};
 
 const PROMETHEUS: &str = "metricsProvider.className=org.apache.zookeeper.metrics.prometheus.\
                           PrometheusMetricsProvider\nmetricsProvider.httpHost=127.0.0.1";
 
-fn start(client: u16, more: &str) -> Server {
+fn start(client: u16, more: &str) -> Process {
     start_in(tempfile::tempdir().unwrap(), client, more)
 }
 
-fn start_in(data: tempfile::TempDir, client: u16, more: &str) -> Server {
-    let file = data.path().join("zoo.cfg");
-    let text = format!(
-        "dataDir={}\nclientPort={client}\nclientPortAddress=127.0.0.1\n\
-         4lw.commands.whitelist=*\nadmin.serverAddress=127.0.0.1\n{more}\n",
-        data.path().display()
+fn start_in(data: tempfile::TempDir, client: u16, more: &str) -> Process {
+    let config = format!(
+        "dataDir=DIR\nclientPort={client}\nclientPortAddress=127.0.0.1\n\
+         4lw.commands.whitelist=*\nadmin.serverAddress=127.0.0.1\n{more}\n"
     );
-    std::fs::write(&file, text).unwrap();
-    let process = Command::new(env!("CARGO_BIN_EXE_oxkeeper"))
-        .arg("server")
-        .arg(&file)
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    Server { process, _data: data }
-}
-
-fn exchange(port: u16, request: &str) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-    stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-    stream.write_all(request.as_bytes())?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text)?;
-    Ok(text)
+    Process::server_in(data, &config, &[], &[])
 }
 
 /// Status line and body.
 fn get(port: u16, path: &str) -> Option<(String, String)> {
     let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-    let text = exchange(port, &request).ok()?;
+    let text = ask(port, &request).ok()?;
     let (head, body) = text.split_once("\r\n\r\n")?;
     Some((head.lines().next()?.to_owned(), body.to_owned()))
 }
@@ -85,7 +56,10 @@ fn parse(text: &str) -> BTreeMap<String, f64> {
             let sentence;
             (family, sentence) = help.split_once(' ').expect("a help text");
             let is_sentence = sentence.starts_with(char::is_uppercase) && sentence.ends_with('.');
-            assert!(is_sentence, "explain {family} in metrics/help.rs of the server: {line}");
+            assert!(
+                is_sentence,
+                "explain {family} in monitor/metrics/help.rs of the server: {line}"
+            );
             let rest = lines.next().unwrap().strip_prefix(&format!("# TYPE {family} "));
             kind = rest.expect("a type behind each help");
             assert!(["gauge", "counter", "summary", "histogram"].contains(&kind), "{line}");
@@ -187,14 +161,13 @@ fn a_standalone_server_shows_health_and_metrics_until_it_is_told_to_stop() {
     assert!(samples["response_bytes"] >= 80.0);
 
     // The same registry, in the forms of this provider.
-    let mntr = exchange(21031, "mntr").unwrap();
+    let mntr = ask(21031, "mntr").unwrap();
     for line in ["zk_znode_count\t5.0\n", "zk_readlatency{quantile=\"0.9\"}\t0.0\n"] {
         assert!(mntr.contains(line), "{mntr}");
     }
 
-    let pid = server.process.id().to_string();
-    assert!(Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());
-    assert_eq!(server.process.wait().unwrap().code(), Some(143));
+    server.signal(Signal::TERM);
+    assert_eq!(server.end().code(), Some(143));
 }
 
 /// Runs `promtool check metrics`. It may object to names, which are Apache ZooKeeper's and cannot
@@ -260,7 +233,7 @@ fn leader_follower_and_observer_export_valid_metrics() {
 fn without_a_provider_mntr_has_the_forms_of_the_default_one() {
     let _server = start(21034, "admin.serverPort=21035");
     wait_until_ready(21035);
-    let mntr = exchange(21034, "mntr").unwrap();
+    let mntr = ask(21034, "mntr").unwrap();
     for line in [
         "zk_znode_count\t5\n",
         "zk_commit_count\t0\n",
@@ -280,9 +253,8 @@ fn without_a_provider_mntr_has_the_forms_of_the_default_one() {
 #[test]
 fn an_unknown_metrics_provider_is_an_invalid_configuration() {
     let mut server = start(21036, "metricsProvider.className=org.example.Nothing");
-    assert_eq!(server.process.wait().unwrap().code(), Some(2));
-    let mut text = String::new();
-    server.process.stderr.take().unwrap().read_to_string(&mut text).unwrap();
+    assert_eq!(server.end().code(), Some(2));
+    let text = server.output();
     assert!(text.contains("metrics provider class was not found"), "{text}");
 }
 
@@ -290,14 +262,14 @@ fn an_unknown_metrics_provider_is_an_invalid_configuration() {
 fn nothing_is_open_that_was_not_asked_for() {
     let _server = start(21037, "");
     let deadline = Instant::now() + Duration::from_secs(20);
-    while exchange(21037, "ruok").ok().as_deref() != Some("imok") {
+    while ask(21037, "ruok").ok().as_deref() != Some("imok") {
         assert!(Instant::now() < deadline, "not started in time");
         std::thread::sleep(Duration::from_millis(50));
     }
     assert!(TcpStream::connect("127.0.0.1:21038").is_err(), "a port of nobody");
     let sockets = std::fs::read_to_string("/proc/net/tcp").unwrap();
     let sockets = sockets + &std::fs::read_to_string("/proc/net/tcp6").unwrap_or_default();
-    let inodes: Vec<_> = std::fs::read_dir(format!("/proc/{}/fd", _server.process.id()))
+    let inodes: Vec<_> = std::fs::read_dir(format!("/proc/{}/fd", _server.child.id()))
         .unwrap()
         .filter_map(|file| std::fs::read_link(file.unwrap().path()).ok())
         .filter_map(|target| Some(target.to_str()?.strip_prefix("socket:[")?.replace(']', "")))

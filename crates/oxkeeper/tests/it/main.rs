@@ -1,0 +1,11 @@
+//! Tests that run the `oxkeeper` program.
+
+#![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
+
+mod client_port;
+mod commands;
+mod http;
+mod pod;
+mod process;
+mod server_process;
+mod test_server;
