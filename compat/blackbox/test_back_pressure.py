@@ -70,8 +70,9 @@ def test_large_reads_between_two_requests_are_all_answered_in_order(kind, tmp_pa
         # The first write keeps the sync from being answered before the reads have arrived.
         requests = [rawclient.set_data("/"), first, *reads, rawclient.set_data("/large"), reads[0]]
         xids = client.send_all(requests)
-        replies = [(int.from_bytes(reply[:4], "big"), len(reply) > 500_000) for reply in (client.recv_frame() for _ in xids)]
-    assert replies == list(zip(xids, [False] * 2 + [True] * 200 + [False] * 2))
+        frames = (client.recv_frame() for _ in xids)
+        replies = [(int.from_bytes(reply[:4], "big"), len(reply) > 500_000) for reply in frames]
+    assert replies == list(zip(xids, [False] * 2 + [True] * 200 + [False] * 2, strict=True))
 
 
 def test_only_a_client_that_reads_keeps_its_session(kind, tmp_path):

@@ -171,7 +171,8 @@ def test_the_log_tools_report_a_truncated_newest_log(tmp_path, clients, extra):
 def test_files_that_are_put_back_start_the_server(tmp_path, clients):
     server = filled(tmp_path, clients, starts=2)
     snapshot = server.data / "version-2/snapshot.0"
-    for file, advice in zip([*logs(server.data), snapshot], ["put the missing file back", "put it back", "Put it back"]):
+    advised = ["put the missing file back", "put it back", "Put it back"]
+    for file, advice in zip([*logs(server.data), snapshot], advised, strict=True):
         file.rename(tmp_path / "away")
         assert advice in refusal(server.start())
         (tmp_path / "away").rename(file)

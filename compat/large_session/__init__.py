@@ -2,8 +2,8 @@
 
     python3 -m compat.large_session --ephemerals 1000000
 
-The ensemble has the default limits (tickTime 2000, initLimit 10, syncLimit 5, jute.maxbuffer unset). Oxkeeper leads; one
-follower is Oxkeeper and the other is Apache ZooKeeper. Paths have 100 bytes. The exit status is 1 if a check fails.
+The ensemble has the default limits (tickTime 2000, initLimit 10, syncLimit 5, jute.maxbuffer unset). Oxkeeper leads;
+one follower is Oxkeeper and the other is Apache ZooKeeper. Paths have 100 bytes. The exit status is 1 if a check fails.
 """
 
 import sys

@@ -8,7 +8,12 @@ import harness
 
 from . import steps
 
-DEFAULT_LIMITS: dict[str, object] = {"tickTime": 2000, "initLimit": 10, "preAllocSize": 65536, "maxSessionTimeout": 120000}
+DEFAULT_LIMITS: dict[str, object] = {
+    "tickTime": 2000,
+    "initLimit": 10,
+    "preAllocSize": 65536,
+    "maxSessionTimeout": 120000,
+}
 SESSION_TIMEOUT_MS = 20000
 
 
@@ -16,7 +21,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="compat.large_session", description=__doc__)
     parser.add_argument("--ephemerals", type=int, default=1_000_000, help="ephemerals of the session")
     parser.add_argument("--partner", default="apache-3.9.7", choices=harness.KINDS, help="kind of the second follower")
-    parser.add_argument("--sync-limit", type=int, default=5, help="syncLimit; a debug build needs more than the default")
+    parser.add_argument("--sync-limit", type=int, default=5, help="syncLimit; a debug build needs a higher one")
     args = parser.parse_args()
     settings = {**DEFAULT_LIMITS, "syncLimit": args.sync_limit}
     # Each round gets new servers: Apache ZooKeeper keeps its last 500 transactions in memory.
