@@ -22,10 +22,8 @@ from pathlib import Path
 
 COMPAT = Path(__file__).resolve().parent
 CACHE = COMPAT / ".cache"
-DEBIAN_JARS = Path("/usr/share/java")
-# Netty tells TLS from plain connections between servers.
-NETTY = [f"netty-{part}" for part in ("handler", "buffer", "common", "codec", "transport")]
-ZKCLI = Path("/usr/share/zookeeper/bin/zkCli.sh")
+DEBIAN_JARS = CACHE / "zookeeper-3.8.0"
+ZKCLI = DEBIAN_JARS / "bin/zkCli.sh"
 
 JARS = {f"apache-{version}": CACHE / f"zookeeper-{version}" for version in ("3.9.7", "3.9.5", "3.8.6")}
 #: The release before this one: `compat/upgrade`.
@@ -66,7 +64,7 @@ def classpath(kind):
     if kind in JARS:
         return f"{COMPAT / 'apache'}:{JARS[kind]}/*"
     if kind == "apache-3.8.0":
-        return ":".join(f"{DEBIAN_JARS}/{name}.jar" for name in ("zookeeper", "slf4j-simple", *NETTY))
+        return f"{DEBIAN_JARS}/*"
     raise ValueError(f"not an Apache kind: {kind}")
 
 

@@ -17,6 +17,10 @@ PIDFile=/var/lib/zookeeper/zookeeper_server.pid
 ExecStart=/usr/share/zookeeper/bin/zkServer.sh start
 ExecStop=/usr/share/zookeeper/bin/zkServer.sh stop
 """
+INSTALL = """rm -rf /etc/zookeeper /usr/share/zookeeper /usr/share/java /var/lib/zookeeper
+cp -a debian/. /
+ln -s conf_example /etc/zookeeper/conf
+"""
 MEMBERS = [f"zk-{number}" for number in range(3)]
 
 
@@ -68,6 +72,8 @@ def hosts(node):
         host.start()
         pods.until(lambda host=host: host.exec("true").returncode == 0, 10, lambda host=host: f"{host} runs")
         shutil.copy(harness.binary(), Path(host.rootfs, "root/oxkeeper"))
+        pods.run("cp", "-a", harness.CACHE / "debian-zookeeper", Path(host.rootfs, "root/debian"))
+        do(host, INSTALL)
         tools = Path(host.rootfs, "usr/local/bin")
         shutil.copy(pods.COMPAT / "pod/systemctl", tools / "systemctl")
         (tools / "sudo").write_text('#!/bin/sh\nexec "$@"\n')

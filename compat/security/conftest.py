@@ -11,7 +11,7 @@ import pytest
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 # Debian's python3-kerberos, which kazoo's SASL library looks for as it is loaded; on PyPI there are only its sources.
-sys.path.append("/usr/lib/python3/dist-packages")
+sys.path.append(str(Path(__file__).resolve().parents[1] / ".cache/debian-kerberos/usr/lib/python3/dist-packages"))
 
 from membership.conftest import (  # noqa: E402,F401  (fixtures and hooks that work here as they do there)
     _end_servers,

@@ -2,7 +2,6 @@
 
 import os
 import subprocess
-from pathlib import Path
 
 from harness import free_port, until
 
@@ -59,17 +58,15 @@ class Realm:
         }
 
     def run(self, program, *words, script=None):
-        path = Path("/usr/sbin") / program
-        found = str(path) if path.exists() else program
         env = {**os.environ, **self.environment}
-        done = subprocess.run([found, *words], input=script, env=env, capture_output=True, text=True, timeout=30)
+        done = subprocess.run([program, *words], input=script, env=env, capture_output=True, text=True, timeout=30)
         assert done.returncode == 0, f"{program}: {done.stdout}{done.stderr}"
         return done.stdout
 
     def start(self):
         with (self.folder / "kdc.out").open("ab") as out:
             env = {**os.environ, **self.environment}
-            self.process = subprocess.Popen(["/usr/sbin/krb5kdc", "-n"], env=env, stdout=out, stderr=out)
+            self.process = subprocess.Popen(["krb5kdc", "-n"], env=env, stdout=out, stderr=out)
         until(lambda: "commencing operation" in self.log(), 10, lambda: f"the KDC runs\n{self.log()}")
         return self
 

@@ -1,9 +1,8 @@
 """Kerberos: clients and servers prove with tickets who they are (client-protocol.md 12, quorum-protocol.md 16.5).
 
-    cargo build --profile quick -p oxkeeper --features gssapi
-    OXKEEPER_BIN=target/quick/oxkeeper compat/.cache/venv/bin/python -m pytest compat/security/test_kerberos.py
+    cargo xtask test kerberos
 
-It needs Debian's krb5-kdc, krb5-admin-server and python3-kerberos, and a binary with the feature `gssapi`.
+It needs a KDC, python3-kerberos and a binary with the feature `gssapi`, which that command provides.
 """
 
 import base64
@@ -12,7 +11,6 @@ import os
 import socket
 import subprocess
 import time
-from pathlib import Path
 
 import harness
 import pytest
@@ -24,11 +22,11 @@ from membership.group import Group
 from security.realm import REALM, Realm
 from security.test_ensembles import roll
 
-kerberos = pytest.importorskip("kerberos", reason="`cargo xtask install` installs it")
+kerberos = pytest.importorskip("kerberos", reason="`cargo xtask test kerberos` installs it")
 
 SASL = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
 SERVICE = "zookeeper/127.0.0.1"
-FAKETIME = Path("/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1")
+FAKETIME = harness.CACHE / f"debian-kerberos/usr/lib/{os.uname().machine}-linux-gnu/faketime/libfaketime.so.1"
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -1,7 +1,6 @@
 //! Chores of the workspace: `cargo xtask test` is what CI runs, the others are its parts and the measurements.
 
 mod compare;
-mod deploy;
 mod earlier;
 mod explore;
 mod fuzz;
@@ -10,7 +9,6 @@ mod install;
 mod loc;
 mod mutations;
 mod sim;
-mod stages;
 mod test;
 mod tools;
 
@@ -30,7 +28,7 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Chore {
-    /// Install what the tests need, then run all of them: what CI runs
+    /// Install the tools and run the first tier of tests, as CI does; `--all` runs every test
     Test(test::TestArgs),
     /// Only install what the black-box tests and `compare` need
     Install,

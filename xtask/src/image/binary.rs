@@ -31,8 +31,8 @@ pub fn build(program: &str, kind: Kind, profile: &str) -> Outcome<PathBuf> {
     Ok(binary)
 }
 
-/// Cargo with the flags of such a build: what it leaves serves every other command with these flags.
-pub fn cargo(words: &[&str], kind: Kind, profile: &str) -> Outcome<Command> {
+/// Cargo with the flags of such a build.
+fn cargo(words: &[&str], kind: Kind, profile: &str) -> Outcome<Command> {
     let (target, commit) = (&rustc("host: ")?, rustc("commit-hash: ")?);
     if !target.ends_with("-linux-gnu") {
         return Err(Failure(format!("images are built on linux-gnu, not on {target}")));
@@ -71,7 +71,7 @@ pub fn cargo(words: &[&str], kind: Kind, profile: &str) -> Outcome<Command> {
 }
 
 /// Where a build leaves it.
-pub fn path(program: &str, kind: Kind, profile: &str) -> Outcome<PathBuf> {
+fn path(program: &str, kind: Kind, profile: &str) -> Outcome<PathBuf> {
     let folder = if profile == "dev" { "debug" } else { profile };
     Ok(build_dir(kind).join(rustc("host: ")?).join(folder).join(program))
 }
@@ -90,7 +90,8 @@ fn build_dir(kind: Kind) -> PathBuf {
     target.join(if kind == Kind::Static { "image" } else { "image-kerberos" })
 }
 
-fn check(binary: &Path, kind: Kind) -> Outcome {
+/// Fails unless the executable is linked as `kind` requires.
+pub fn check(binary: &Path, kind: Kind) -> Outcome {
     let bytes = fs::read(binary)?;
     match interpreter(&bytes) {
         Some(dynamic) if dynamic == (kind == Kind::Kerberos) => Ok(()),

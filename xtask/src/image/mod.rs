@@ -10,8 +10,7 @@ mod debian;
 mod tree;
 
 use std::fs;
-use std::path::PathBuf;
-use std::process::Command;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 
@@ -50,41 +49,19 @@ pub struct ImageArgs {
 /// The chore.
 pub fn run(args: &ImageArgs) -> Outcome {
     let directory = args.out.clone().unwrap_or_else(images);
-    build(args.image, args.kerberos, directory, &args.profile)
+    let kind = if args.kerberos { Kind::Kerberos } else { Kind::Static };
+    let server = binary::build(SERVER, kind, &args.profile)?;
+    build(args.image, kind, &server, &directory, true)
 }
 
-/// Cargo's profile for what is tested.
-const TESTED: &str = "quick";
-
-/// Both images, where the tests find them.
-pub fn run_both() -> Outcome {
-    build(Image::Production, false, images(), TESTED)?;
-    build(Image::Tutorial, false, images(), TESTED)
-}
-
-/// Builds the server that is in these images.
-pub fn build_server() -> Outcome {
-    binary::build(SERVER, Kind::Static, TESTED).map(drop)
-}
-
-/// Builds one that knows Kerberos.
-pub fn build_kerberos() -> Outcome<PathBuf> {
-    binary::build(SERVER, Kind::Kerberos, TESTED)
-}
-
-/// Cargo as it builds that server, so that everything is compiled once.
-pub fn cargo_beside(words: &[&str]) -> Outcome<Command> {
-    binary::cargo(words, Kind::Static, TESTED)
-}
-
-/// Another program, built as that server is.
-pub fn build_beside(program: &str) -> Outcome<PathBuf> {
-    binary::build(program, Kind::Static, TESTED)
-}
-
-/// Where that is.
-pub fn server() -> Outcome<PathBuf> {
-    binary::path(SERVER, Kind::Static, TESTED)
+/// Builds both images around a static server, in the directory where the tests look for them.
+pub fn build_for_tests(server: &Path) -> Outcome {
+    binary::check(server, Kind::Static)?;
+    // The symbols of unoptimized code alone would push the image over the size that is tested.
+    let stripped = server.with_extension("stripped");
+    output(command("strip", &["-o"]).arg(&stripped).arg(server))?;
+    build(Image::Production, Kind::Static, &stripped, &images(), false)?;
+    build(Image::Tutorial, Kind::Static, &stripped, &images(), false)
 }
 
 /// Where archives are written.
@@ -92,11 +69,13 @@ pub fn images() -> PathBuf {
     target_dir().join("images")
 }
 
-fn build(image: Image, kerberos: bool, directory: PathBuf, profile: &str) -> Outcome {
+/// Writes the archive of an image. With `describe`, also prints its packages and its sizes, for
+/// which each layer is compressed.
+fn build(image: Image, kind: Kind, server: &Path, directory: &Path, describe: bool) -> Outcome {
     let time = time()?;
     let mut contents = Contents::read(&table(), image)?;
-    let kind = if kerberos { Kind::Kerberos } else { Kind::Static };
-    let binary = fs::read(binary::build(SERVER, kind, profile)?)?;
+    let kerberos = kind == Kind::Kerberos;
+    let binary = fs::read(server)?;
     if kerberos {
         contents.packages.push(KERBEROS.to_owned());
         contents.env.push(REPLAYS.to_owned());
@@ -106,7 +85,9 @@ fn build(image: Image, kerberos: bool, directory: PathBuf, profile: &str) -> Out
     if !contents.packages.is_empty() {
         let (base, packages) = debian::tree(&contents.packages, &images().join("debian"))?;
         let list = debian::list(&packages);
-        print!("{list}");
+        if describe {
+            print!("{list}");
+        }
         own.insert(PACKAGES, Node::file(0o644, list.into_bytes()))?;
         layers.push(("Debian packages", base));
     }
@@ -127,14 +108,19 @@ fn build(image: Image, kerberos: bool, directory: PathBuf, profile: &str) -> Out
     for (kind, tree) in layers {
         let mut bytes = Vec::new();
         tree.write(&mut bytes, time)?;
-        sizes.push((kind, bytes.len() as u64, archive::compressed_size(&bytes)?));
+        if describe {
+            sizes.push((kind, bytes.len() as u64, archive::compressed_size(&bytes)?));
+        }
         parts.layers.push((kind, bytes));
     }
     let name = parts.name.to_owned();
     let Archive { bytes, id, digest } = archive::write(parts)?;
-    fs::create_dir_all(&directory)?;
+    fs::create_dir_all(directory)?;
     let path = directory.join(format!("{}.tar", name.replace(':', "-")));
     fs::write(&path, bytes).map_err(|error| Failure(format!("{}: {error}", path.display())))?;
+    if !describe {
+        return Ok(());
+    }
 
     println!("image    {name}\nid       {id}\ndigest   {digest}");
     println!("{:<20} {:>14} {:>14}", "layer", "bytes", "gzip");

@@ -74,6 +74,7 @@ impl Workshop {
             .args(["--profile", "quick", "--quiet", "--message-format", "json"])
             .current_dir(self.copy.path())
             .env("CARGO_TARGET_DIR", &self.target)
+            .env("CARGO_INCREMENTAL", "1")
             .stderr(Stdio::null());
         let output = command.output().map_err(|_| DoesNotBuild)?;
         let text = String::from_utf8_lossy(&output.stdout);

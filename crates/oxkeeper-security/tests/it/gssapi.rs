@@ -1,10 +1,10 @@
 //! Kerberos exchanges with a KDC of their own, on loopback and in a temporary folder.
 //!
-//! `cargo test -p oxkeeper-security --features gssapi` needs Debian's `libkrb5-dev` and `libclang-dev` to build, and
-//! `krb5-kdc` with `krb5-admin-server` to run these tests; without the latter two they do nothing.
+//! `cargo xtask test kerberos` runs them. It builds with the feature `gssapi` and puts the programs
+//! of a KDC on the path.
 
 use std::net::{TcpListener, TcpStream};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,8 +32,7 @@ impl Drop for Kdc {
 }
 
 fn program(name: &str, folder: &Path) -> Command {
-    let sbin = PathBuf::from("/usr/sbin").join(name);
-    let mut command = Command::new(if sbin.exists() { sbin } else { name.into() });
+    let mut command = Command::new(name);
     command
         .env("KRB5_CONFIG", folder.join("krb5.conf"))
         .env("KRB5_KDC_PROFILE", folder.join("kdc.conf"))
@@ -81,8 +80,9 @@ fn start_kdc(folder: &Path) -> Kdc {
 
 #[test]
 fn kerberos_proves_clients_and_servers() {
-    if !Path::new("/usr/sbin/krb5kdc").exists() {
-        eprintln!("skipped: no krb5kdc");
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    if !std::env::split_paths(&path).any(|directory| directory.join("krb5kdc").exists()) {
+        eprintln!("skipped: krb5kdc is not on the path; run `cargo xtask test kerberos`");
         return;
     }
     let folder = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! TLS with Java's own clients and servers: `cargo test -p oxkeeper-security --test it java:: -- --ignored`. Needs a JDK.
+//! TLS with Java's own clients and servers: `cargo xtask test java`. Needs a JDK.
 //!
 //! The certificates are those of ZooKeeper's and Kafka's guides: every member signs its own, and all are in one trust
 //! store. Each test runs keytool and `java/Peer.java` in a folder of its own.

@@ -1,0 +1,168 @@
+//! Debian's packages. Servers are unpacked into the cache, because installing one would enable its
+//! service. Compilers, libraries and command-line tools are installed system-wide.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use super::{add_program, jars, once};
+use crate::tools::{self, Failure, Outcome, command, compat_cache, on_path, output};
+
+/// The packages that are installed system-wide, each with a file that shows that it is there.
+const SYSTEM: [(&str, &str); 9] = [
+    ("default-jdk-headless", "/usr/bin/javac"),
+    ("maven", "/usr/bin/mvn"),
+    ("python3", "/usr/bin/python3"),
+    ("python3-venv", "/usr/share/doc/python3-venv"),
+    ("openssl", "/usr/bin/openssl"),
+    ("runc", "/usr/sbin/runc"),
+    ("iproute2", "/usr/share/doc/iproute2"),
+    // The feature `gssapi` is built with these two.
+    ("libkrb5-dev", "/usr/include/gssapi/gssapi_krb5.h"),
+    ("libclang-dev", "/usr/share/doc/libclang-dev"),
+];
+
+/// ZooKeeper 3.8.0 and its libraries, each with the jars that it adds to the class path.
+const ZOOKEEPER: [(&str, &str); 14] = [
+    ("zookeeper", ""),
+    ("libzookeeper-java", "zookeeper zookeeper-jute"),
+    ("libcommons-cli-java", "commons-cli"),
+    ("libcommons-io-java", "commons-io"),
+    ("libdropwizard-metrics-java", "metrics-core"),
+    ("libjackson2-annotations-java", "jackson-annotations"),
+    ("libjackson2-core-java", "jackson-core"),
+    ("libjackson2-databind-java", "jackson-databind"),
+    ("libjctools-java", "jctools-core"),
+    (
+        "libjetty9-java",
+        "jetty9-http jetty9-io jetty9-security jetty9-server jetty9-servlet jetty9-util",
+    ),
+    (
+        "libnetty-java",
+        "netty-buffer netty-codec netty-common netty-handler netty-resolver netty-transport \
+         netty-transport-native-epoll netty-transport-native-unix-common",
+    ),
+    ("libservlet-api-java", "servlet-api"),
+    ("libslf4j-java", "slf4j-api slf4j-simple"),
+    ("libsnappy-java", "snappy-java"),
+];
+
+/// Replaces Debian's `zkEnv.sh`, which names the system's directories.
+const ZOOKEEPER_ENVIRONMENT: &str = r#"JAVA=java
+CLASSPATH="$ZOOBINDIR/../*"
+JVMFLAGS=-Dorg.slf4j.simpleLogger.defaultLogLevel=off
+"#;
+
+/// A KDC, its tools, and the libraries that `libkrb5-dev` does not bring.
+const KERBEROS: [&str; 9] = [
+    "krb5-kdc",
+    "krb5-admin-server",
+    "krb5-user",
+    "libev4",
+    "libss2",
+    "libverto1",
+    "libverto-libev1",
+    "libfaketime",
+    "python3-kerberos",
+];
+
+/// Installs the missing packages of [`SYSTEM`].
+pub fn system_packages() -> Outcome {
+    let missing = SYSTEM.iter().filter(|(_, file)| !Path::new(file).exists());
+    let missing: Vec<&str> = missing.map(|(name, _)| *name).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    if !on_path("apt-get") {
+        return Err(Failure(format!(
+            "apt-get is missing; install {} yourself",
+            missing.join(", ")
+        )));
+    }
+    update()?;
+    let mut install = as_root(&["apt-get", "install", "-qq", "-y", "--no-install-recommends"])?;
+    tools::run(install.args(missing).env("DEBIAN_FRONTEND", "noninteractive").stdout(Stdio::null()))
+}
+
+/// Unpacks ZooKeeper 3.8.0, and collects its jars and `zkCli.sh` in `zookeeper-3.8.0`.
+pub fn zookeeper() -> Outcome {
+    let directory = jars("3.8.0");
+    let wanted = format!("{ZOOKEEPER:?}\n{ZOOKEEPER_ENVIRONMENT}");
+    once(&directory.join("installed.txt"), &wanted, || {
+        let share = unpack("zookeeper", &ZOOKEEPER.map(|(package, _)| package))?.join("usr/share");
+        fs::create_dir_all(directory.join("bin"))?;
+        for name in ZOOKEEPER.iter().flat_map(|(_, jars)| jars.split_whitespace()) {
+            let jar = format!("{name}.jar");
+            fs::copy(share.join("java").join(&jar), directory.join(&jar))
+                .map_err(|error| format!("cannot copy Debian's {jar}: {error}"))?;
+        }
+        fs::copy(share.join("zookeeper/bin/zkCli.sh"), directory.join("bin/zkCli.sh"))?;
+        Ok(fs::write(directory.join("bin/zkEnv.sh"), ZOOKEEPER_ENVIRONMENT)?)
+    })
+}
+
+/// Unpacks Prometheus, and adds the programs `prometheus` and `promtool`.
+pub fn prometheus() -> Outcome {
+    once(&compat_cache().join("debian-prometheus/installed.txt"), "prometheus", || {
+        unpack("prometheus", &["prometheus"])?;
+        ["prometheus", "promtool"].into_iter().try_for_each(|name| {
+            add_program(name, &format!(r#"exec "$cache/debian-prometheus/usr/bin/{name}" "$@""#))
+        })
+    })
+}
+
+/// Unpacks a KDC, and adds its programs. They find their libraries and plugins in the cache.
+pub fn kerberos() -> Outcome {
+    let directory = compat_cache().join("debian-kerberos");
+    let (shown, triple) = (directory.display(), format!("{}-linux-gnu", std::env::consts::ARCH));
+    let environment = format!(
+        "export LD_LIBRARY_PATH=\"{shown}/usr/lib/{triple}:{shown}/lib/{triple}\"\n\
+         export KRB5_CONFIG=\"$KRB5_CONFIG:{shown}/plugins.conf\""
+    );
+    once(&directory.join("installed.txt"), &format!("{KERBEROS:?}\n{environment}"), || {
+        unpack("kerberos", &KERBEROS)?;
+        let plugins = format!("db_module_dir = {shown}/usr/lib/{triple}/krb5/plugins/kdb");
+        fs::write(directory.join("plugins.conf"), format!("[dbmodules]\n{plugins}\n"))?;
+        for path in ["sbin/krb5kdc", "sbin/kdb5_util", "sbin/kadmin.local", "bin/kinit"] {
+            let script = format!("{environment}\nexec \"{shown}/usr/{path}\" \"$@\"");
+            add_program(path.rsplit('/').next().unwrap_or(path), &script)?;
+        }
+        Ok(())
+    })
+}
+
+/// Downloads exactly these packages and unpacks them into `debian-<name>` in the cache, without
+/// running their scripts. Returns that directory.
+fn unpack(name: &str, packages: &[&str]) -> Outcome<PathBuf> {
+    let directory = compat_cache().join(format!("debian-{name}"));
+    let archives = directory.join("archives");
+    fs::create_dir_all(&archives)?;
+    // apt's own user may not write to the cache.
+    let mut download = command("apt-get", &["download", "-qq", "-oAPT::Sandbox::User="]);
+    download.args(packages).current_dir(&archives);
+    // Old package lists may name versions that are gone, and a new machine has no lists.
+    if tools::run(&mut download).is_err() {
+        update()?;
+        tools::run(&mut download)?;
+    }
+    for archive in fs::read_dir(&archives)? {
+        output(command("dpkg-deb", &["--extract"]).arg(archive?.path()).arg(&directory))?;
+    }
+    Ok(directory)
+}
+
+fn update() -> Outcome {
+    tools::run(&mut as_root(&["apt-get", "update", "-qq"])?)
+}
+
+/// The command as root: through sudo if this process is not root.
+pub fn as_root(args: &[&str]) -> Outcome<Command> {
+    let is_root = output(&mut command("id", &["-u"]))?.trim() == "0";
+    if is_root {
+        return Ok(command(args[0], &args[1..]));
+    }
+    if !on_path("sudo") {
+        return Err(Failure(format!("not root and no sudo; run `{}` as root", args.join(" "))));
+    }
+    Ok(command("sudo", args))
+}

@@ -1,0 +1,112 @@
+//! Installs the tools that the tests need, by package name, and only those that are missing.
+//!
+//! Nearly everything goes into `compat/.cache`:
+//!
+//! | from | what | where |
+//! |---|---|---|
+//! | Debian | ZooKeeper 3.8.0, Prometheus, a KDC; unpacked, not installed | `debian-*`, `bin` |
+//! | PyPI | `compat/requirements.txt` | `venv` |
+//! | Maven Central | Apache ZooKeeper 3.9.7, 3.9.5 and 3.8.6 | `zookeeper-<version>` |
+//! | conda-forge | cargo-deny, Helm, kubectl | `<package>-<version>`, `bin` |
+//!
+//! Only compilers, libraries and command-line tools are installed system-wide. No service is.
+
+mod debian;
+mod prebuilt;
+
+use std::ffi::OsString;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::{env, fs, thread};
+
+pub use self::debian::{as_root, kerberos};
+pub use self::prebuilt::cargo_deny;
+use crate::tools::{self, Failure, Outcome, command, compat_cache, root};
+
+/// The versions of Apache ZooKeeper that come from Maven Central. The first is the reference of the
+/// differential, migration and mixed tests.
+const APACHE: [&str; 3] = ["3.9.7", "3.9.5", "3.8.6"];
+
+/// Installs whatever is missing, from all registries in parallel.
+pub fn run() -> Outcome {
+    fs::create_dir_all(programs())?;
+    thread::scope(|scope| {
+        let kubernetes = scope.spawn(prebuilt::kubernetes_tools);
+        debian::system_packages()?;
+        let python = scope.spawn(python_packages);
+        let maven = scope.spawn(|| APACHE.into_iter().try_for_each(apache));
+        debian::zookeeper()?;
+        debian::prometheus()?;
+        [kubernetes, python, maven].into_iter().try_for_each(|thread| {
+            thread.join().unwrap_or_else(|_| Err(Failure::from("an installation panicked")))
+        })
+    })
+}
+
+/// The Python that has kazoo and pytest.
+pub fn python() -> PathBuf {
+    compat_cache().join("venv/bin/python")
+}
+
+/// The directory with the jars of Apache ZooKeeper 3.9.5, which the benchmarks measure.
+pub fn apache_jars() -> PathBuf {
+    jars("3.9.5")
+}
+
+/// The `PATH` of this process, with the installed programs in front.
+pub fn search_path() -> OsString {
+    let mut path = programs().into_os_string();
+    path.push(":");
+    path.push(env::var_os("PATH").unwrap_or_default());
+    path
+}
+
+/// The directory of the installed programs.
+fn programs() -> PathBuf {
+    compat_cache().join("bin")
+}
+
+fn jars(version: &str) -> PathBuf {
+    compat_cache().join(format!("zookeeper-{version}"))
+}
+
+/// Adds a program that is a shell script. The script finds the cache directory in `$cache`.
+fn add_program(name: &str, script: &str) -> Outcome {
+    let path = programs().join(name);
+    fs::write(&path, format!("#!/bin/sh\ncache=\"${{0%/*}}/..\"\n{script}\n"))?;
+    Ok(fs::set_permissions(path, fs::Permissions::from_mode(0o755))?)
+}
+
+/// Runs `install` unless the file `stamp` shows that it has succeeded for the same `wanted` text.
+fn once(stamp: &Path, wanted: &str, install: impl FnOnce() -> Outcome) -> Outcome {
+    if !fs::read_to_string(stamp).is_ok_and(|installed| installed == wanted) {
+        install()?;
+        fs::write(stamp, wanted)?;
+    }
+    Ok(())
+}
+
+fn python_packages() -> Outcome {
+    let wanted = fs::read_to_string(root().join("compat/requirements.txt"))?;
+    once(&compat_cache().join("venv/installed.txt"), &wanted, || {
+        if !compat_cache().join("venv/bin/pip").exists() {
+            // Debian's python3-kerberos is compiled for Debian's Python.
+            tools::run(&mut command("/usr/bin/python3", &["-m", "venv", "compat/.cache/venv"]))?;
+        }
+        let pip = ["-m", "pip", "install", "-q", "--disable-pip-version-check", "-r"];
+        tools::run(command(python(), &pip).arg("compat/requirements.txt"))
+    })
+}
+
+fn apache(version: &str) -> Outcome {
+    let wanted = fs::read_to_string(root().join("compat/apache/pom.xml"))?;
+    once(&jars(version).join("pom.xml"), &wanted, || {
+        let args = ["-q", "-B", "-f", "compat/apache/pom.xml", "dependency:copy-dependencies"];
+        let mut maven = command("mvn", &args);
+        maven
+            .arg("-DincludeScope=runtime")
+            .arg(format!("-Dzookeeper.version={version}"))
+            .arg(format!("-DoutputDirectory={}", jars(version).display()));
+        tools::run(&mut maven)
+    })
+}

@@ -1,0 +1,184 @@
+//! Jobs: child processes with a time limit, whose output goes to a log file.
+
+use std::fs::{self, File};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus};
+use std::sync::Mutex;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::report::{Record, Report, Skip};
+use super::stages::Stage;
+use crate::install;
+use crate::tools::{Failure, Outcome, command, shown};
+
+/// Time limit of a job that sets no other. It only ends a job that hangs.
+const DEFAULT_LIMIT: Duration = Duration::from_secs(30 * 60);
+/// Time between the signal that asks a job to stop and the signal that kills it.
+const GRACE: Duration = Duration::from_secs(20);
+/// Number of lines that a failed job shows from the end of its log.
+const SHOWN_LINES: usize = 250;
+
+/// A command that belongs to a stage.
+pub struct Job {
+    stage: Stage,
+    name: String,
+    command: Command,
+    limit: Duration,
+    /// The job is one Rust test: it passes without a line on the terminal.
+    is_rust_test: bool,
+}
+
+impl Job {
+    /// The command finds the installed tools on its `PATH`.
+    pub fn new(stage: Stage, name: impl Into<String>, mut command: Command) -> Job {
+        command.env("PATH", install::search_path());
+        Job { stage, name: name.into(), command, limit: DEFAULT_LIMIT, is_rust_test: false }
+    }
+
+    /// One Rust test. It gets a process group, so that its servers end with it at the time limit.
+    pub fn rust_test(stage: Stage, name: String, mut command: Command, limit: Duration) -> Job {
+        command.process_group(0);
+        Job { limit, is_rust_test: true, ..Job::new(stage, name, command) }
+    }
+
+    /// Lowers the job's priority, so that it uses only the CPU time that the tests leave.
+    pub fn in_background(self) -> Job {
+        let mut nice = command("nice", &["-n", "15"]);
+        nice.arg(self.command.get_program()).args(self.command.get_args());
+        nice.envs(self.command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        if let Some(directory) = self.command.get_current_dir() {
+            nice.current_dir(directory);
+        }
+        Job { command: nice, ..self }
+    }
+
+    /// Runs the job and records its result. Returns its output if it passed.
+    pub fn run(mut self, report: &Report) -> Option<String> {
+        if !report.may_run(self.stage) {
+            return None;
+        }
+        let log = self.log_path(report.logs());
+        let start = Instant::now();
+        let mut outcome = self.wait(&log);
+        let output = String::from_utf8_lossy(&fs::read(&log).unwrap_or_default()).into_owned();
+        if self.is_rust_test && outcome.is_ok() && !output.contains("running 1 test\n") {
+            outcome = Err(Failure::from("the test binary has no test of this name"));
+        }
+        let passed = outcome.is_ok();
+        if !passed {
+            let lines: Vec<&str> = output.lines().collect();
+            let end = lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n");
+            eprintln!("\n--- $ {}\n{end}\n--- whole log: {}", shown(&self.command), log.display());
+        }
+        let record = Record {
+            stage: self.stage,
+            skips: skips(&self.name, &output),
+            name: self.name,
+            took: start.elapsed(),
+            outcome,
+        };
+        report.add(record, !(self.is_rust_test && passed));
+        passed.then_some(output)
+    }
+
+    fn log_path(&self, directory: &Path) -> PathBuf {
+        let name = self.name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '_', "-");
+        directory.join(format!("{}-{name:.200}.log", self.stage.name()))
+    }
+
+    fn wait(&mut self, log: &Path) -> Outcome {
+        let file = File::create(log)?;
+        let spawned = self.command.stdout(file.try_clone()?).stderr(file).spawn();
+        let mut child = spawned.map_err(|error| format!("cannot start: {error}"))?;
+        let target = format!("{}{}", if self.is_rust_test { "-" } else { "" }, child.id());
+        let mut wait_for = |limit: Duration| -> Outcome<Option<ExitStatus>> {
+            let start = Instant::now();
+            loop {
+                let status = child.try_wait()?;
+                if status.is_some() || limit < start.elapsed() {
+                    return Ok(status);
+                }
+                // Most Rust tests end within milliseconds, so the first pauses are short.
+                let pause = start.elapsed() / 10 + Duration::from_millis(1);
+                thread::sleep(pause.min(Duration::from_millis(100)));
+            }
+        };
+        if let Some(status) = wait_for(self.limit)? {
+            return if status.success() { Ok(()) } else { Err(Failure(status.to_string())) };
+        }
+        // On SIGINT, pytest still stops the servers of its fixtures.
+        for signal in ["INT", "KILL"] {
+            command("sh", &["-c", &format!("kill -s {signal} -- {target}")]).status()?;
+            if wait_for(GRACE)?.is_some() {
+                break;
+            }
+        }
+        Err(Failure(format!("stopped at its time limit of {} s", self.limit.as_secs())))
+    }
+}
+
+/// Runs the jobs in their order, `workers` of them at a time.
+pub fn run_all(jobs: Vec<Job>, workers: usize, report: &Report) {
+    let queue = Mutex::new(jobs.into_iter());
+    let next = || queue.lock().ok()?.next();
+    thread::scope(|scope| {
+        for _ in 0..workers.max(1) {
+            scope.spawn(|| {
+                while let Some(job) = next() {
+                    job.run(report);
+                }
+            });
+        }
+    });
+}
+
+/// Finds the skipped tests in the output of a job.
+///
+/// Rust's test harness prints `test NAME ... ignored, REASON`. A Rust test that cannot run prints
+/// `skipped: REASON`. The pytest plugin prints `skipped test: ID<tab>REASON`.
+fn skips(job: &str, output: &str) -> Vec<Skip> {
+    let skip = |line: &str| {
+        let (test, reason) = if let Some(rest) = line.strip_prefix("skipped test: ") {
+            let (id, reason) = rest.split_once('\t')?;
+            (id.to_owned(), reason)
+        } else if let Some(reason) = line.strip_prefix("skipped: ") {
+            (job.to_owned(), reason)
+        } else {
+            let (name, rest) = line.strip_prefix("test ")?.split_once(" ... ignored")?;
+            let test = if job.ends_with(name) { job.to_owned() } else { name.to_owned() };
+            (test, rest.strip_prefix(", ").unwrap_or("ignored without a reason"))
+        };
+        Some(Skip { test, reason: reason.to_owned() })
+    };
+    output.lines().filter_map(skip).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_form_of_a_skip_is_found() {
+        let output = "test a::b ... ignored, measures\ntest src/lib.rs - (line 3) ... ignored\n\
+                      skipped: no IPv6\nskipped test: x.py::y[1]\tneeds root\ntest c ... ok\n";
+        let found = skips("crate a::b", output);
+        let found: Vec<_> = found.iter().map(|skip| (&*skip.test, &*skip.reason)).collect();
+        let expected = [
+            ("crate a::b", "measures"),
+            ("src/lib.rs - (line 3)", "ignored without a reason"),
+            ("crate a::b", "no IPv6"),
+            ("x.py::y[1]", "needs root"),
+        ];
+        assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn a_job_is_stopped_at_its_time_limit() {
+        let sleep = command("sleep", &["100"]);
+        let mut job = Job::rust_test(Stage::Test, "sleep".into(), sleep, Duration::from_millis(50));
+        let failure = job.wait(Path::new("/dev/null")).unwrap_err();
+        assert!(failure.0.contains("time limit"), "{failure}");
+    }
+}

@@ -1,0 +1,141 @@
+//! `cargo xtask test`: installs the tools, builds the workspace once, and runs checks and tests.
+//!
+//! Without arguments it runs the first tier, as CI does. `--all` adds the second tier. The run has
+//! three phases, and each keeps all cores busy:
+//!
+//! 1. The build, in parallel with the downloads and the quick checks.
+//! 2. The tests, several at a time. Most of them wait for servers, so Clippy, rustdoc, the
+//!    simulator and the explorer run in parallel with them, at a low priority.
+//! 3. The stages of the second tier.
+
+mod checks;
+mod job;
+mod lists;
+mod report;
+mod rust;
+mod stages;
+mod suites;
+
+use std::{env, fs, thread};
+
+use clap::Args;
+
+use self::job::Job;
+use self::lists::{AllowedSkips, SecondTier};
+use self::report::Report;
+use self::rust::TestBinary;
+use self::stages::{Selection, Stage};
+use self::suites::Suites;
+use crate::tools::{self, Outcome, cargo, command, target_dir};
+use crate::{image, install};
+
+/// Seeds of the simulator in the first tier, and in the whole stage. They are fixed, so that a
+/// failure belongs to the change under test. `cargo xtask sim --fresh` tries new ones.
+const SHORT_SIM_SEEDS: &str = "0..100";
+const WHOLE_SIM_SEEDS: &str = "0..1000";
+
+#[derive(Args)]
+pub struct TestArgs {
+    /// Run only these stages, whole, after the stages that they need
+    #[arg(conflicts_with = "all")]
+    stages: Vec<Stage>,
+    /// Run both tiers: whole suites, more seeds, Kerberos, upgrades and the long campaigns
+    #[arg(long)]
+    all: bool,
+    /// Number of tests that run at a time [default: one more than the number of cores]
+    #[arg(long)]
+    jobs: Option<usize>,
+    /// Rounds of the black-box fault tests; 50 is the full campaign [default: 3; first tier: 1]
+    #[arg(long)]
+    rounds: Option<u32>,
+    /// Kinds of server for the black-box suites
+    #[arg(long, default_value = "oxkeeper")]
+    kinds: String,
+}
+
+/// Runs the selected stages and prints the summary.
+pub fn run(args: &TestArgs) -> Outcome {
+    let selection = Selection::new(&args.stages, args.all);
+    let left_out = if selection.whole { SecondTier::default() } else { SecondTier::read()? };
+    let allowed = AllowedSkips::read()?;
+    let logs = target_dir().join("test-logs");
+    fs::create_dir_all(&logs)?;
+    eprintln!("The output of each job goes to a file in {}.", logs.display());
+    let report = Report::new(selection, logs);
+    let suites = Suites { args, report: &report, left_out: &left_out };
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    let workers = args.jobs.unwrap_or(cores + 1);
+
+    let binaries = install_and_build(&report);
+    run_tests(&binaries, &suites, workers)?;
+    run_second_tier(&suites, workers);
+    compare_with_last_release(&report);
+    report.summary(&allowed, env::var("CI").is_ok_and(|ci| ci == "true"))
+}
+
+fn install_and_build(report: &Report) -> Vec<TestBinary> {
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            checks::fmt().run(report);
+            report.step(Stage::Install, "tools", install::run);
+            checks::python(report);
+            checks::deny(report);
+        });
+        rust::build(report)
+    })
+}
+
+fn run_tests(binaries: &[TestBinary], suites: &Suites<'_>, workers: usize) -> Outcome {
+    let (report, whole) = (suites.report, suites.report.selection.whole);
+    let seeds = if whole { WHOLE_SIM_SEEDS } else { SHORT_SIM_SEEDS };
+    let sim = command(rust::program("oxkeeper-sim"), &["--seeds", seeds]);
+    let explore = command(rust::program("oxkeeper-explore"), &["--short"]);
+    let background = checks::compiler_checks().into_iter().chain([
+        Job::new(Stage::Sim, format!("seeds {seeds}"), sim),
+        Job::new(Stage::Explore, "short run", explore),
+    ]);
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            // Cargo locks the target directory, so its commands take turns on this thread.
+            rust::doctests().run(report);
+            job::run_all(background.map(Job::in_background).collect(), 1, report);
+        });
+        report.step(Stage::Image, "both images", || image::build_for_tests(&rust::server()));
+        let mut jobs = Vec::new();
+        if report.may_run(Stage::Test) || report.may_run(Stage::Java) {
+            jobs = rust::tests(binaries, suites.left_out, whole)?;
+        }
+        jobs.extend(suites.jobs()?);
+        job::run_all(jobs, workers, report);
+        Ok(())
+    })
+}
+
+fn run_second_tier(suites: &Suites<'_>, workers: usize) {
+    let report = suites.report;
+    thread::scope(|scope| {
+        scope.spawn(|| job::run_all(suites::campaigns().into(), 1, report));
+        scope.spawn(|| {
+            if report.step(Stage::Kerberos, "install a KDC", install::kerberos).is_some()
+                && let Some(rust_test) = rust::build_with_kerberos(report)
+            {
+                job::run_all(vec![rust_test, suites.kerberos()], 1, report);
+            }
+        });
+        let jobs = report.step(Stage::Upgrade, "build earlier releases", || suites.upgrade());
+        job::run_all(jobs.unwrap_or_default(), workers, report);
+    });
+}
+
+/// Prints how speed has changed since the last tag. It runs last, because it needs an idle
+/// machine. The figures are not judged: machines are too noisy for that.
+fn compare_with_last_release(report: &Report) {
+    match command("git", &["describe", "--tags", "--abbrev=0", "--match", "v[0-9]*"]).output() {
+        Ok(found) if found.status.success() => {
+            let tag = String::from_utf8_lossy(&found.stdout);
+            let args = ["xtask", "compare", "--against", tag.trim(), "--pairs", "5"];
+            report.step(Stage::Pairs, tag.trim(), || tools::run(&mut cargo(&args)));
+        }
+        _ => report.skip(Stage::Pairs, "no release is tagged"),
+    }
+}

@@ -1,0 +1,159 @@
+//! Builds the workspace once, and turns each Rust test into a job.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use super::job::Job;
+use super::lists::SecondTier;
+use super::report::Report;
+use super::stages::Stage;
+use crate::tools::{self, Failure, Outcome, command, output, root, target_dir};
+
+/// The Cargo profile of everything that is tested.
+const PROFILE: &str = "quick";
+/// Time limit of one Rust test.
+const TEST_LIMIT: Duration = Duration::from_secs(300);
+/// Schedules of each random Zab test in the first tier. The second tier uses the test's default.
+const SHORT_ZAB_SEEDS: &str = "300";
+/// The package whose `java::` and `gssapi::` tests belong to stages of their own.
+const SECURITY: &str = "oxkeeper-security";
+
+/// A Cargo subcommand on the whole workspace, in the profile of the tests.
+///
+/// Selecting single packages would change the features of dependencies and build them again.
+pub fn cargo(subcommand: &str, args: &[&str]) -> Command {
+    let mut cargo = cargo_in_profile(subcommand);
+    cargo.args(["--workspace", "--locked"]).args(args);
+    cargo
+}
+
+/// A Cargo subcommand in the profile of the tests.
+pub fn cargo_in_profile(subcommand: &str) -> Command {
+    let mut cargo = tools::cargo(&[subcommand, "--quiet", "--profile", PROFILE]);
+    cargo.env("PATH", crate::install::search_path());
+    cargo
+}
+
+/// Like [`cargo`], and links the server statically, as the images need it.
+fn cargo_build(subcommand: &str, args: &[&str]) -> Command {
+    let mut cargo = cargo(subcommand, args);
+    cargo.env("RUSTC_WORKSPACE_WRAPPER", root().join("xtask/link-static"));
+    cargo
+}
+
+/// The path of a program of the workspace after a build.
+pub fn program(name: &str) -> PathBuf {
+    target_dir().join(PROFILE).join(name)
+}
+
+/// The server under test. It is a copy, because a build with Kerberos replaces the original.
+pub fn server() -> PathBuf {
+    target_dir().join("tested/oxkeeper")
+}
+
+/// An executable that contains Rust tests.
+pub struct TestBinary {
+    /// The package's directory, in which Cargo would run the tests.
+    directory: PathBuf,
+    executable: PathBuf,
+}
+
+/// Builds all programs, and the Rust tests if a selected stage runs them.
+pub fn build(report: &Report) -> Vec<TestBinary> {
+    let with_tests = report.selection.has(Stage::Test) || report.selection.has(Stage::Java);
+    // Examples also turn on the features of dev-dependencies, so both builds share all libraries.
+    let targets = ["--bins", if with_tests { "--tests" } else { "--examples" }];
+    let Some(binaries) = build_targets(Stage::Build, &targets, report) else { return Vec::new() };
+    report.step(Stage::Build, "copy the server", || copy(&program("oxkeeper"), &server()));
+    binaries
+}
+
+/// Builds the server and the integration tests with Kerberos, and returns the Rust Kerberos test.
+pub fn build_with_kerberos(report: &Report) -> Option<Job> {
+    let targets = ["--features", "oxkeeper/gssapi", "--bin", "oxkeeper", "--test", "it"];
+    let binaries = build_targets(Stage::Kerberos, &targets, report)?;
+    report.step(Stage::Kerberos, "find the Rust test", || {
+        let binary = binaries.iter().find(|binary| binary.package() == SECURITY);
+        let binary = binary.ok_or("the security crate has no integration tests")?;
+        let test = "gssapi::kerberos_proves_clients_and_servers";
+        Ok(binary.job(Stage::Kerberos, test, |_| {}))
+    })
+}
+
+fn build_targets(stage: Stage, targets: &[&str], report: &Report) -> Option<Vec<TestBinary>> {
+    Job::new(stage, "cargo build", cargo_build("build", targets)).run(report)?;
+    // The second run builds nothing. It keeps Cargo's JSON messages out of the first run's log.
+    report.step(stage, "find the test binaries", || {
+        let messages = output(cargo_build("build", targets).arg("--message-format=json"))?;
+        Ok(messages.lines().filter_map(TestBinary::from_message).collect())
+    })
+}
+
+/// Copies a program. The target is replaced, not overwritten, because it may be running.
+fn copy(from: &Path, to: &Path) -> Outcome {
+    let temporary = to.with_extension("new");
+    fs::create_dir_all(to.parent().unwrap_or(to))?;
+    fs::copy(from, &temporary).map_err(|error| format!("{}: {error}", from.display()))?;
+    Ok(fs::rename(temporary, to)?)
+}
+
+/// The doctests of all crates.
+pub fn doctests() -> Job {
+    // With --quiet alone, the harness would print dots instead of the names of ignored tests.
+    let args = ["--doc", "--no-fail-fast", "--", "--format", "pretty"];
+    Job::new(Stage::Test, "doctests", cargo_build("test", &args))
+}
+
+/// One job for each Rust test. A process for each test gives it a time limit and its own log.
+pub fn tests(binaries: &[TestBinary], left_out: &SecondTier, whole: bool) -> Outcome<Vec<Job>> {
+    let mut jobs = Vec::new();
+    for binary in binaries {
+        let list = output(&mut command(&binary.executable, &["--list", "--format", "terse"]))?;
+        for test in list.lines().filter_map(|line| line.strip_suffix(": test")) {
+            if binary.package() == SECURITY && test.starts_with("java::") {
+                jobs.push(binary.job(Stage::Java, test, |test| _ = test.arg("--include-ignored")));
+            } else if !left_out.contains(&binary.name_of(test)) {
+                jobs.push(binary.job(Stage::Test, test, |test| {
+                    if !whole {
+                        test.env("SEEDS", SHORT_ZAB_SEEDS);
+                    }
+                }));
+            }
+        }
+    }
+    if jobs.is_empty() { Err(Failure::from("the build contains no test")) } else { Ok(jobs) }
+}
+
+impl TestBinary {
+    /// Reads one of Cargo's JSON messages, if it announces a test executable.
+    fn from_message(line: &str) -> Option<TestBinary> {
+        let message: serde_json::Value = serde_json::from_str(line).ok()?;
+        if message["profile"]["test"] != true {
+            return None;
+        }
+        Some(TestBinary {
+            directory: Path::new(message["manifest_path"].as_str()?).parent()?.to_owned(),
+            executable: message["executable"].as_str()?.into(),
+        })
+    }
+
+    fn package(&self) -> &str {
+        self.directory.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+    }
+
+    /// The name of a test in the summary and in the lists of `.ci/`.
+    fn name_of(&self, test: &str) -> String {
+        format!("{} {test}", self.package())
+    }
+
+    fn job(&self, stage: Stage, test: &str, adjust: impl FnOnce(&mut Command)) -> Job {
+        // With one thread, the harness would print the test's name and its output on one line.
+        let args = ["--exact", test, "--nocapture", "--test-threads=2"];
+        let mut command = command(&self.executable, &args);
+        command.current_dir(&self.directory).env("CARGO_MANIFEST_DIR", &self.directory);
+        adjust(&mut command);
+        Job::rust_test(stage, self.name_of(test), command, TEST_LIMIT)
+    }
+}

@@ -1,0 +1,146 @@
+//! The stages of `cargo xtask test`, and which of them a command line selects.
+
+use clap::ValueEnum;
+
+/// One line of the summary. A stage consists of one or more jobs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub enum Stage {
+    /// Download the tools that the tests need
+    Install,
+    /// rustfmt
+    Fmt,
+    /// ruff and mypy on Python files that are not exempt
+    Python,
+    /// Licenses, sources and versions of dependencies
+    Deny,
+    /// Clippy on all targets, with the feature gssapi
+    Clippy,
+    /// rustdoc, with warnings denied
+    Doc,
+    /// Check that the fuzz targets compile
+    Fuzz,
+    /// Build the server, the simulator, the explorer and the Rust tests
+    Build,
+    /// Rust tests and doctests
+    Test,
+    /// TLS with Java's clients and servers
+    Java,
+    /// Build both container images
+    Image,
+    /// The simulator, on fixed seeds
+    Sim,
+    /// The explorer's short run
+    Explore,
+    /// Kubernetes manifests, the Helm chart and the alerts
+    Deploy,
+    /// The images in containers
+    Pod,
+    /// Clients, faults, damaged directories and mixed ensembles
+    Blackbox,
+    /// Details of the client protocol
+    Traps,
+    /// Reconfiguration, read-only mode and local sessions
+    Membership,
+    /// TLS, SASL and audit logging
+    Security,
+    /// The AdminServer, backups and metrics
+    Admin,
+    /// The commands for operators
+    Ops,
+    /// Both shells
+    Zkcli,
+    /// The commands for logs and snapshots
+    DataTools,
+    /// The same requests to Apache ZooKeeper and to Oxkeeper
+    Differential,
+    /// Starts on damaged files
+    StorageFaults,
+    /// Migration of an Apache ZooKeeper ensemble under load
+    Migration,
+    /// Kerberos, with a KDC on loopback (second tier)
+    Kerberos,
+    /// Data directories and ensembles of earlier releases (second tier)
+    Upgrade,
+    /// Long runs of the storage-fault and lost-disk campaigns (second tier)
+    Campaigns,
+    /// Benchmark against the last tagged release; reported, not judged (second tier)
+    Pairs,
+}
+
+impl Stage {
+    /// The name on the command line.
+    pub fn name(self) -> String {
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+
+    fn is_second_tier(self) -> bool {
+        matches!(self, Stage::Kerberos | Stage::Upgrade | Stage::Campaigns | Stage::Pairs)
+    }
+
+    /// Whether this stage cannot run without the stage `other`.
+    pub fn needs(self, other: Stage) -> bool {
+        use Stage::*;
+        match other {
+            Install => !matches!(self, Install | Fmt | Deny | Fuzz | Build | Sim | Explore | Pairs),
+            Build => Build < self && !matches!(self, Deploy | Kerberos | Pairs),
+            Image => self == Pod,
+            _ => false,
+        }
+    }
+}
+
+/// The stages to run, with everything that they need.
+pub struct Selection {
+    stages: Vec<Stage>,
+    /// Whether the stages run whole. Otherwise they run their first tier.
+    pub whole: bool,
+}
+
+impl Selection {
+    /// Named stages run whole. Without names, `all` chooses between both tiers and the first.
+    pub fn new(named: &[Stage], all: bool) -> Selection {
+        let every = || Stage::value_variants().iter().copied();
+        let asked: Vec<Stage> = match named {
+            [] => every().filter(|stage| all || !stage.is_second_tier()).collect(),
+            named => named.to_vec(),
+        };
+        let needed = |stage: &Stage| asked.iter().any(|one| one == stage || one.needs(*stage));
+        Selection { stages: every().filter(needed).collect(), whole: all || !named.is_empty() }
+    }
+
+    /// The selected stages, in the order of the summary.
+    pub fn stages(&self) -> &[Stage] {
+        &self.stages
+    }
+
+    pub fn has(&self, stage: Stage) -> bool {
+        self.stages.contains(&stage)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_second_tier_runs_only_with_all_or_by_name() {
+        let first = Selection::new(&[], false);
+        assert!(first.has(Stage::Migration) && !first.has(Stage::Upgrade) && !first.whole);
+        let all = Selection::new(&[], true);
+        assert!(all.stages() == Stage::value_variants() && all.whole);
+    }
+
+    #[test]
+    fn a_named_stage_runs_whole_after_the_stages_that_it_needs() {
+        let pod = Selection::new(&[Stage::Pod], false);
+        assert_eq!(pod.stages(), [Stage::Install, Stage::Build, Stage::Image, Stage::Pod]);
+        assert!(pod.whole);
+        assert_eq!(Selection::new(&[Stage::Fmt], false).stages(), [Stage::Fmt]);
+    }
+
+    #[test]
+    fn a_mistyped_name_is_refused() {
+        assert_eq!(Stage::from_str("data-tools", false), Ok(Stage::DataTools));
+        assert!(Stage::from_str("blackbx", false).is_err());
+    }
+}

@@ -1,0 +1,181 @@
+//! The Python suites as jobs. Each test file is one pytest process.
+//!
+//! The tests of a file share servers and may depend on their order, so a file is not split. The
+//! harness reserves ports with file locks, so any number of files can run at the same time.
+
+use std::env;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::TestArgs;
+use super::job::Job;
+use super::lists::{Part, SecondTier};
+use super::report::Report;
+use super::rust;
+use super::stages::Stage;
+use crate::tools::{Outcome, command, root};
+use crate::{earlier, image, install};
+
+/// The folders of pytest files. Those with the longest files come first, so that the run does not
+/// end with one long job.
+const FOLDERS: [(Stage, &str); 13] = [
+    (Stage::Blackbox, "compat/blackbox"),
+    (Stage::Migration, "compat/migration"),
+    (Stage::Pod, "compat/pod"),
+    (Stage::DataTools, "compat/data_tools"),
+    (Stage::Membership, "compat/membership"),
+    (Stage::Admin, "compat/admin"),
+    (Stage::Zkcli, "compat/zkcli"),
+    (Stage::Zkcli, "compat/shell"),
+    (Stage::StorageFaults, "compat/storage_faults"),
+    (Stage::Deploy, "deploy/tests"),
+    (Stage::Ops, "compat/ops"),
+    (Stage::Traps, "compat/traps"),
+    (Stage::Security, "compat/security"),
+];
+
+/// This file needs another build of the server, so it belongs to a stage of its own.
+const KERBEROS_TESTS: &str = "compat/security/test_kerberos.py";
+
+/// The arguments of `compat.differential` in the first tier, and in the whole stage.
+const SHORT_DIFFERENTIAL: [&str; 2] = [
+    "--scenario s9_multi --scenario s10_set_watches --scenario s2_sessions --seeds 0..5",
+    "--ensemble members --ops 60 --seeds 0..4",
+];
+const WHOLE_DIFFERENTIAL: [&str; 2] =
+    ["--scenario all --seeds 0..5", "--ensemble all --ops 60 --seeds 0..49"];
+
+/// The long campaigns. Their seeds are fixed, so that a failure belongs to the change under test.
+const CAMPAIGNS: [&str; 2] = [
+    "compat.storage_faults --seed 1 --trials 100 --jobs 1",
+    "compat.lost_disks --seed 1 --runs 8 --jobs 1",
+];
+
+/// The profile in which earlier releases are built; see `.cargo/config.toml`.
+const EARLIER_PROFILE: &str = "earlier";
+
+/// Creates the jobs of the Python suites.
+pub struct Suites<'a> {
+    pub args: &'a TestArgs,
+    pub report: &'a Report,
+    pub left_out: &'a SecondTier,
+}
+
+impl Suites<'_> {
+    /// The jobs that need no build of their own, including those of stages that are not selected.
+    pub fn jobs(&self) -> Outcome<Vec<Job>> {
+        self.probe_containers();
+        let mut jobs = Vec::new();
+        let whole = self.report.selection.whole;
+        for args in if whole { WHOLE_DIFFERENTIAL } else { SHORT_DIFFERENTIAL } {
+            // Shrinking a difference takes minutes, so it is shown as it was found.
+            let mut run = python(&["compat.differential", "--no-shrink", "--target", "oxkeeper"]);
+            run.args(args.split(' '));
+            jobs.push(Job::new(Stage::Differential, args, run));
+        }
+        for (stage, folder) in FOLDERS {
+            for file in test_files(folder)?.iter().filter(|file| *file != KERBEROS_TESTS) {
+                jobs.extend(self.file(stage, file));
+            }
+        }
+        let alerts = command("promtool", &["test", "rules", "deploy/tests/alerts.yaml"]);
+        jobs.push(Job::new(Stage::Deploy, "alerts", alerts));
+        let folder = "deploy/kubernetes";
+        let steps = python(&["unittest", "discover", "-q", "-s", folder, "-t", folder]);
+        jobs.push(Job::new(Stage::Deploy, folder, steps));
+        Ok(jobs)
+    }
+
+    /// The job that runs the selected part of a file, if any test of it is selected.
+    fn file(&self, stage: Stage, file: &str) -> Option<Job> {
+        let mut pytest = self.pytest(stage);
+        match self.left_out.part_of(file) {
+            Part::Only(tests) if tests.is_empty() => return None,
+            Part::Only(tests) => _ = pytest.args(tests),
+            Part::Except(tests) => {
+                // pytest matches these against ids that are relative to the folder of pytest.ini.
+                let ids = tests.iter().filter_map(|test| test.split_once('/'));
+                pytest.arg(file).args(ids.map(|(_, id)| format!("--deselect={id}")));
+            }
+        }
+        Some(Job::new(stage, file, pytest))
+    }
+
+    fn pytest(&self, stage: Stage) -> Command {
+        let mut pytest = python(&["pytest", "-q", "--durations=0"]);
+        if !matches!(stage, Stage::Pod | Stage::Zkcli | Stage::DataTools | Stage::Deploy) {
+            pytest.arg(format!("--kinds={}", self.args.kinds));
+        }
+        if stage == Stage::Blackbox {
+            let default = if self.report.selection.whole { 3 } else { 1 };
+            pytest.env("ROUNDS", self.args.rounds.unwrap_or(default).to_string());
+        }
+        pytest.env("OXKEEPER_IMAGES", image::images());
+        pytest
+    }
+
+    /// Skips the stage `pod` if this machine does not permit containers.
+    fn probe_containers(&self) {
+        if self.report.may_run(Stage::Pod)
+            && let Ok(probe) = command(install::python(), &["compat/pod/pods.py"]).output()
+            && !probe.status.success()
+        {
+            self.report.skip(Stage::Pod, String::from_utf8_lossy(&probe.stderr).trim());
+        }
+    }
+
+    /// The Kerberos tests, against the server that was last built, which must have the feature.
+    pub fn kerberos(&self) -> Job {
+        let mut pytest = self.pytest(Stage::Kerberos);
+        pytest.arg(KERBEROS_TESTS).env("OXKEEPER_BIN", rust::program("oxkeeper"));
+        Job::new(Stage::Kerberos, KERBEROS_TESTS, pytest)
+    }
+
+    /// Builds the earlier releases from this repository's history. The jobs open the data of every
+    /// one of them, and form ensembles with the latest.
+    pub fn upgrade(&self) -> Outcome<Vec<Job>> {
+        let mut jobs = Vec::new();
+        let older = vec!["compat/upgrade/test_directories.py".to_owned()];
+        for (list, files) in [("older", older), ("previous", test_files("compat/upgrade")?)] {
+            let releases = fs::read_to_string(root().join("compat/upgrade").join(list))?;
+            for commit in releases.lines().filter_map(|line| line.split_whitespace().next()) {
+                let server = earlier::build(commit, EARLIER_PROFILE)?;
+                for file in &files {
+                    let mut pytest = self.pytest(Stage::Upgrade);
+                    pytest.arg(file).env("OXKEEPER_PREVIOUS_BIN", &server);
+                    jobs.push(Job::new(Stage::Upgrade, format!("{file} with {commit:.7}"), pytest));
+                }
+            }
+        }
+        Ok(jobs)
+    }
+}
+
+/// The jobs of the stage `campaigns`.
+pub fn campaigns() -> [Job; 2] {
+    CAMPAIGNS
+        .map(|line| Job::new(Stage::Campaigns, line, python(&line.split(' ').collect::<Vec<_>>())))
+}
+
+/// Runs a Python module against `$OXKEEPER_BIN`, or else against the server that was built.
+fn python(module: &[&str]) -> Command {
+    let server = env::var_os("OXKEEPER_BIN").map_or_else(rust::server, PathBuf::from);
+    let mut python = command(install::python(), &["-m"]);
+    python.args(module).env("OXKEEPER_BIN", server);
+    python
+}
+
+/// The pytest files in a folder, as sorted paths from the root of the workspace.
+fn test_files(folder: &str) -> Outcome<Vec<String>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(root().join(folder))? {
+        let name = entry?.file_name().to_string_lossy().into_owned();
+        if name.starts_with("test_") && Path::new(&name).extension().is_some_and(|end| end == "py")
+        {
+            files.push(format!("{folder}/{name}"));
+        }
+    }
+    files.sort();
+    Ok(files)
+}
