@@ -56,8 +56,8 @@ pub fn diagnose(ensemble: &Ensemble) -> Vec<(String, String)> {
 
 fn of_server(server: &Server, leader: Option<&Server>) -> Vec<String> {
     let mut found = Vec::new();
-    if let Some(silence) = &server.silence {
-        found.push(format!("no answer: {silence}"));
+    if let Some(unreachable) = &server.unreachable {
+        found.push(format!("no answer: {unreachable}"));
     } else if let Some(why) = identity::why_not_serving(server) {
         found.push(why);
     } else if server.mode().is_none() {
@@ -226,9 +226,9 @@ mod tests {
 
     #[test]
     fn who_does_not_answer_is_told_of_once() {
-        let silence = Some("connection refused: no server runs there".to_owned());
+        let unreachable = Some(crate::ensemble::Unreachable::Refused);
         let summary = Summary::default();
-        let server = Server { silence, summary, ..server(2, "", Zxid::ZERO, "") };
+        let server = Server { unreachable, summary, ..server(2, "", Zxid::ZERO, "") };
         assert_eq!(said(server), ["server 2 no answer: connection refused: no server runs there"]);
     }
 

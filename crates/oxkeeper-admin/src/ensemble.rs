@@ -1,24 +1,27 @@
-//! Who belongs to an ensemble, and what each server tells: one value for every kind of server and every way to ask it.
+//! Finds the members of an ensemble, and asks each of them for its state. The result has the same
+//! form for Oxkeeper and Apache ZooKeeper, however a server was asked.
 //!
-//! An AdminServer is asked first, then the client port with four-letter words, of which `srvr` is always allowed, and
-//! at Oxkeeper's servers `oxst`. All servers are asked at the same time, and none holds up the
-//! others for longer than [`Inspector::limit`].
+//! The AdminServer is asked first, then the client port with four-letter commands. Of these, `srvr`
+//! and Oxkeeper's `oxst` need no whitelist. All servers are asked in parallel, and no query takes
+//! longer than [`Inspector::limit`]. The module `discovery` finds the client addresses.
+
+mod discovery;
 
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use oxkeeper_client::{Access, Client, ConnectString, HostPort, Settings, Target};
+use oxkeeper_client::{Access, ConnectString, HostPort, Target};
 use oxkeeper_host::port_owner;
-use oxkeeper_proto::ensemble::{EnsembleConfig, ServerSpec};
+use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::{ServerId, Zxid};
 use tokio::time::timeout;
 
+pub(crate) use self::discovery::configured_addresses;
 use crate::admin_server::{Admin, AdminAddress, AdminError, Answer, DEFAULT_PORT};
 use crate::answers::{self, Connection, Dump, Metrics, SessionId, Summary};
-use crate::four_letter;
-use crate::membership::{Way, client_address};
+use crate::four_letter::{self, Refusal};
 use crate::report::{self, Report};
 use crate::tasks::join_all;
 
@@ -79,21 +82,53 @@ pub const DIGESTS: Question<std::collections::BTreeMap<Zxid, i64>> = Question {
     of_text: answers::digests_of_text,
 };
 
-/// Why a question was not answered.
+/// The reason why a [`Question`] was not answered.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QueryError {
     /// It is not in the whitelist, and no AdminServer answers.
     #[error("{0} is not in its 4lw.commands.whitelist, and no AdminServer answers")]
-    Closed(&'static str),
+    NotWhitelisted(&'static str),
     /// The server runs, but does not serve.
     #[error("it does not serve")]
-    Idle,
+    NotServing,
+    /// The client address of the server is not known.
+    #[error("nobody says where its clients connect")]
+    NoAddress,
     /// The server could not be reached.
-    #[error("{0}")]
-    Failed(String),
+    #[error(transparent)]
+    Unreachable(#[from] Unreachable),
 }
 
-/// One server, as far as it tells.
+/// The reason why a server gave no answer at its client port.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unreachable {
+    /// Nothing listens at the port, so the server is certainly not running.
+    #[error("connection refused: no server runs there")]
+    Refused,
+    /// It did not answer within this time. It may be running behind a firewall.
+    #[error("no answer within {0:?}")]
+    Timeout(Duration),
+    /// It closed a plaintext connection without a reply, as a TLS port does.
+    #[error("it closed the connection; if this port expects TLS, use --tls or --ca")]
+    PlaintextRejected,
+    /// The server with this id answers in its place.
+    #[error("server {0} answers at its address; name all members in --connect")]
+    OtherServer(ServerId),
+    /// The connection failed with this message.
+    #[error("{0}")]
+    Other(String),
+}
+
+impl From<io::Error> for Unreachable {
+    fn from(error: io::Error) -> Unreachable {
+        match error.kind() {
+            io::ErrorKind::ConnectionRefused => Unreachable::Refused,
+            _ => Unreachable::Other(error.to_string()),
+        }
+    }
+}
+
+/// The state of one server, as far as it is known.
 #[derive(Clone, Debug, Default)]
 pub struct Server {
     /// None if neither the configuration of an ensemble nor the server itself tells it.
@@ -102,8 +137,8 @@ pub struct Server {
     pub address: Option<HostPort>,
     /// Its AdminServer, if one answers.
     pub admin: Option<Admin>,
-    /// Why it does not answer.
-    pub silence: Option<String>,
+    /// The reason why its client port gave no answer.
+    pub unreachable: Option<Unreachable>,
     /// Its answer to `srvr`.
     pub summary: Summary,
     /// Its answer to `oxst`; `None` from Apache ZooKeeper and from releases without that command.
@@ -116,7 +151,7 @@ pub struct Server {
     pub memory: Option<u64>,
 }
 
-/// All servers.
+/// The servers of one ensemble.
 #[derive(Clone, Debug, Default)]
 pub struct Ensemble {
     /// None: a single server, or nobody could say.
@@ -135,6 +170,18 @@ impl Ensemble {
     pub fn serves(&self) -> bool {
         self.servers.iter().any(Server::serves)
     }
+}
+
+/// Advises how to reach those of `servers` whose address was not found, if there are any.
+pub(crate) fn unknown_addresses(servers: &[Server]) -> Option<String> {
+    let unknown = servers.iter().filter(|server| !server.is_known());
+    let names = unknown.map(Server::name).collect::<Vec<_>>().join(", ");
+    (!names.is_empty()).then(|| {
+        format!(
+            "The configuration does not say where clients of {names} connect: name them all in \
+             --connect."
+        )
+    })
 }
 
 /// Is this the version of one of our servers?
@@ -167,7 +214,17 @@ impl Server {
         self.address.is_some() || self.admin.is_some()
     }
 
-    /// How others call it.
+    /// Its mode for a table, or `not serving`, `no answer`, or `-` if it could not be asked.
+    pub fn role(&self) -> &str {
+        match (self.mode(), &self.unreachable) {
+            (Some(mode), _) => mode,
+            (None, Some(_)) => "no answer",
+            (None, None) if !self.is_known() => "-",
+            (None, None) => "not serving",
+        }
+    }
+
+    /// Its name in messages: `server 3`, or its address if its id is not known.
     pub fn name(&self) -> String {
         match (self.id, &self.address) {
             (Some(id), _) => format!("server {id}"),
@@ -178,44 +235,11 @@ impl Server {
 }
 
 impl Inspector {
-    /// Who there is. Nothing is known of them yet but where they are.
-    pub async fn find(self: &Arc<Self>) -> Ensemble {
-        let named = || self.connect.servers.iter().cloned();
-        let alone = || Ensemble { config: None, servers: named().map(Server::at).collect() };
-        let Some((asked, mode)) = self.first_serving().await else { return alone() };
-        if mode == "standalone" {
-            return alone();
-        }
-        let Some(config) = self.config(&asked).await else { return alone() };
-        self.members(config, asked).await
-    }
-
-    /// The members of `config` and where their clients connect. `first` is the client address of
-    /// one of them. Where the configuration leaves an address open, the named servers are tried.
-    pub async fn members(self: &Arc<Self>, config: EnsembleConfig, first: HostPort) -> Ensemble {
-        let named = self.connect.servers.iter().cloned();
-        let told = match config.servers.values().all(|spec| spec.client.is_some()) {
-            true => Vec::new(),
-            false => join_all(named.map(|at| self.clone().who_is(at))).await,
-        };
-        let way = Way { first, access: self.access.clone() };
-        let servers = config.servers.iter().map(|(id, spec)| Server {
-            id: Some(*id),
-            address: told
-                .iter()
-                .find(|(other, _)| *other == Some(*id))
-                .map(|(_, address)| address.clone())
-                .or_else(|| address(&config, spec, &way)),
-            ..Server::default()
-        });
-        Ensemble { servers: servers.collect(), config: Some(config) }
-    }
-
-    /// Asks all servers what they are and how they do.
+    /// Asks all servers that were `found` for their role, their metrics and their report.
     pub async fn look(self: &Arc<Self>, found: &Ensemble) -> Ensemble {
         let mut servers = found.servers.clone();
         // Asked before the others tell theirs: who is not that far by then is behind.
-        let asked = servers.iter().map(|server| self.clone().introduce(server.clone()));
+        let asked = servers.iter().map(|server| self.clone().introduce_member(server.clone()));
         let (introduced, admins) = tokio::join!(join_all(asked), self.find_admins(&found.servers));
         servers = introduced;
         for (server, (admin, phase)) in servers.iter_mut().zip(admins) {
@@ -228,7 +252,7 @@ impl Inspector {
         Ensemble { config: found.config.clone(), servers: join_all(asked).await }
     }
 
-    /// Asks one server, over whichever way it answers.
+    /// Asks one server through its AdminServer, or else with the four-letter command.
     pub async fn ask<T>(&self, server: &Server, question: &Question<T>) -> Result<T, QueryError> {
         let asked = async {
             if let Some(admin) = &server.admin
@@ -236,20 +260,16 @@ impl Inspector {
             {
                 return Ok((question.of_json)(&answer));
             }
-            let Some(address) = &server.address else {
-                return Err(QueryError::Failed("nobody says where its clients connect".to_owned()));
-            };
+            let address = server.address.as_ref().ok_or(QueryError::NoAddress)?;
             let answer = four_letter::ask_any(&self.access, address, question.word).await;
-            let answer = answer.map_err(|error| QueryError::Failed(why(&error)))?;
-            if answer.contains("is not executed because it is not in the whitelist") {
-                Err(QueryError::Closed(question.word))
-            } else if answer.starts_with("This ZooKeeper instance is not") {
-                Err(QueryError::Idle)
-            } else {
-                Ok((question.of_text)(&answer))
+            let answer = answer.map_err(Unreachable::from)?;
+            match Refusal::of(&answer) {
+                Some(Refusal::NotWhitelisted) => Err(QueryError::NotWhitelisted(question.word)),
+                Some(Refusal::NotServing) => Err(QueryError::NotServing),
+                None => Ok((question.of_text)(&answer)),
             }
         };
-        timeout(self.limit, asked).await.unwrap_or_else(|_| Err(QueryError::Failed(self.slow())))
+        timeout(self.limit, asked).await.unwrap_or(Err(Unreachable::Timeout(self.limit).into()))
     }
 
     /// Asks all servers at the same time; the answers are in their order.
@@ -271,73 +291,19 @@ impl Inspector {
         asked.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into()))
     }
 
-    fn slow(&self) -> String {
-        format!("no answer within {:?}", self.limit)
-    }
-
-    async fn srvr(&self, address: &HostPort) -> Result<Summary, String> {
-        let asked = four_letter::ask_any(&self.access, address, "srvr");
-        match timeout(self.limit, asked).await {
-            Ok(Ok(answer)) => Ok(Summary::read(&answer)),
-            Ok(Err(error)) => Err(why(&error)),
-            Err(_) => Err(self.slow()),
-        }
-    }
-
-    /// The first of the named servers that says that it serves, and as what.
-    async fn first_serving(self: &Arc<Self>) -> Option<(HostPort, String)> {
-        let mut asked = tokio::task::JoinSet::new();
-        for address in self.connect.servers.clone() {
-            let inspector = self.clone();
-            asked.spawn(async move {
-                let summary = inspector.srvr(&address).await.ok()?;
-                summary.mode.map(|mode| (address, mode))
-            });
-        }
-        while let Some(answer) = asked.join_next().await {
-            if let Ok(Some(serving)) = answer {
-                return Some(serving);
-            }
-        }
-        None
-    }
-
-    /// The members as this server knows them. `conf` costs nothing; a session costs two
-    /// transactions, but nobody can forbid it to tell.
-    async fn config(&self, server: &HostPort) -> Option<EnsembleConfig> {
-        let asked = four_letter::ask_any(&self.access, server, "conf");
-        if let Ok(Ok(conf)) = timeout(self.limit, asked).await
-            && conf.contains("serverId=")
-        {
-            return EnsembleConfig::parse(answers::membership(&conf)?).ok();
-        }
-        let client = Client::open(
-            Settings {
-                connect: ConnectString { servers: vec![server.clone()], chroot: String::new() },
-                session_timeout: Duration::from_secs(10),
-                read_only: true,
-                access: self.access.clone(),
-                resume: None,
-            },
-            |_| (),
-        );
-        let read = client.get_config(false).within(self.limit).await;
-        let _ = timeout(self.limit, client.close()).await;
-        let (data, _) = read.ok()?;
-        let config = EnsembleConfig::parse(&String::from_utf8_lossy(&data?)).ok()?;
-        (!config.servers.is_empty()).then_some(config)
-    }
-
-    /// The id of a server that is not told of by its address.
-    async fn who_is(self: Arc<Self>, address: HostPort) -> (Option<ServerId>, HostPort) {
-        let asked = four_letter::ask_any(&self.access, &address, "conf");
-        let conf = timeout(self.limit, asked).await.ok().and_then(Result::ok).unwrap_or_default();
-        let id = conf.lines().find_map(|line| line.strip_prefix("serverId="));
-        let id = match id.and_then(|id| id.parse().ok()) {
-            Some(id) => Some(id),
-            None => self.introduce(Server::at(address.clone())).await.id,
+    async fn srvr(&self, address: &HostPort) -> Result<Summary, Unreachable> {
+        /// The first bytes of a TLS alert record.
+        const TLS_ALERT: &str = "\x15\x03";
+        let asked = timeout(self.limit, four_letter::ask_any(&self.access, address, "srvr"));
+        let answer = asked.await.map_err(|_| Unreachable::Timeout(self.limit))?;
+        let is_rejected = match &answer {
+            Ok(answer) => answer.is_empty() || answer.starts_with(TLS_ALERT),
+            Err(error) => error.kind() == io::ErrorKind::ConnectionReset,
         };
-        (id, address)
+        if is_rejected && !self.access.is_tls() {
+            return Err(Unreachable::PlaintextRejected);
+        }
+        Ok(Summary::read(&answer?))
     }
 
     /// Asks a server the commands that need no whitelist: `srvr` and `oxst`.
@@ -345,11 +311,11 @@ impl Inspector {
         let Some(address) = &server.address else { return server };
         match self.srvr(address).await {
             Ok(summary) => server.summary = summary,
-            Err(error) => server.silence = Some(error),
+            Err(error) => server.unreachable = Some(error),
         }
         // Apache ZooKeeper logs a warning for an unknown command, so it is not asked. A server
         // that does not serve does not tell its version, though.
-        if server.silence.is_none() && server.summary.version.as_deref().is_none_or(is_ours) {
+        if server.unreachable.is_none() && server.summary.version.as_deref().is_none_or(is_ours) {
             let asked = four_letter::ask_any(&self.access, address, report::COMMAND);
             let answer = timeout(self.limit, asked).await.ok().and_then(Result::ok);
             server.report = answer.and_then(|answer| Report::read(&answer));
@@ -358,15 +324,27 @@ impl Inspector {
         server
     }
 
-    /// Everything else.
+    /// As [`Inspector::introduce`], but discards the answers if they come from a server with
+    /// another id, so that no member is counted twice.
+    pub(crate) async fn introduce_member(self: Arc<Self>, member: Server) -> Server {
+        let server = self.introduce(member.clone()).await;
+        match server.report.as_ref().and_then(|report| report.server_id) {
+            Some(id) if server.id != Some(id) => {
+                Server { unreachable: Some(Unreachable::OtherServer(id)), ..member }
+            }
+            _ => server,
+        }
+    }
+
+    /// Adds the metrics and the memory of a server that has been introduced.
     async fn examine(self: Arc<Self>, mut server: Server) -> Server {
-        let is_heard = server.address.is_some() && server.silence.is_none();
+        let is_heard = server.address.is_some() && server.unreachable.is_none();
         match &server.admin {
             None if !is_heard => return server,
             // Its client port may be closed to who asks.
             Some(admin) if !is_heard => {
                 if let Ok(answer) = self.ask_admin(admin, "server_stats").await {
-                    (server.summary, server.silence) = (Summary::of_json(&answer), None);
+                    (server.summary, server.unreachable) = (Summary::of_json(&answer), None);
                 }
             }
             _ => {}
@@ -470,27 +448,6 @@ impl AdminIdentity {
         };
         let is_alone = || all.iter().filter(|other| is_here(other)).count() == 1;
         is_here(server) && (ports.is_some() || is_alone())
-    }
-}
-
-/// Where a member's clients connect, unless the configuration leaves it open.
-fn address(config: &EnsembleConfig, spec: &ServerSpec, way: &Way) -> Option<HostPort> {
-    let says = spec.secure_client.is_some() || (spec.client.is_some() && !way.access.is_tls());
-    if says {
-        return client_address(spec, way);
-    }
-    // Members of several machines have one port for clients, as a rule.
-    let host = &spec.addresses.first()?.host;
-    let hosts = config.servers.values().filter_map(|other| Some(&other.addresses.first()?.host));
-    (hosts.filter(|other| *other == host).count() == 1)
-        .then(|| HostPort { host: host.clone(), port: way.first.port })
-}
-
-/// An error in the words of who asked.
-fn why(error: &io::Error) -> String {
-    match error.kind() {
-        io::ErrorKind::ConnectionRefused => "connection refused: no server runs there".to_owned(),
-        _ => error.to_string(),
     }
 }
 

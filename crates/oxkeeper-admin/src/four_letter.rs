@@ -7,7 +7,7 @@ use oxkeeper_client::{Access, HostPort};
 use tokio::runtime::Builder;
 use tokio::time::timeout;
 
-pub use oxkeeper_client::words::{ask_any, mode};
+pub use oxkeeper_client::words::{Refusal, ask_any, mode};
 
 /// Asks `word` and returns the whole answer; `limit` bounds everything together. Of several addresses the first counts
 /// that takes connections.

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::diagnosis::{diagnose, ensembles, fsync_p99, lag};
-use crate::ensemble::{Ensemble, Server};
+use crate::ensemble::{Ensemble, Server, unknown_addresses};
 use crate::membership::margin;
 use crate::report::SetAside;
 
@@ -103,14 +103,7 @@ impl Status {
 
 fn hints(ensemble: &Ensemble) -> Vec<String> {
     let mut hints = Vec::new();
-    let unknown = ensemble.servers.iter().filter(|server| !server.is_known());
-    let unknown: Vec<_> = unknown.map(Server::name).collect();
-    if !unknown.is_empty() {
-        let names = unknown.join(", ");
-        hints.push(format!(
-            "The configuration does not say where clients of {names} connect: name them all in --connect."
-        ));
-    }
+    hints.extend(unknown_addresses(&ensemble.servers));
     if ensemble.servers.iter().any(|server| server.serves() && server.metrics.is_empty()) {
         hints.push(
             "More is told by servers with mntr in 4lw.commands.whitelist, or with an AdminServer \
@@ -124,12 +117,7 @@ fn hints(ensemble: &Ensemble) -> Vec<String> {
 impl Row {
     fn of(server: &Server, leader: Option<&Server>) -> Row {
         let (summary, metrics) = (&server.summary, &server.metrics);
-        let role = match (server.mode(), &server.silence) {
-            (Some(mode), _) => mode,
-            (None, Some(_)) => "no answer",
-            (None, None) if !server.is_known() => "-",
-            (None, None) => "not serving",
-        };
+        let role = server.role();
         let report = server.report.clone().unwrap_or_default();
         // A member without a quorum answers `srvr` with no figures, but reports what it has.
         let zxid = summary.zxid.or(report.zxid.map(|zxid| zxid.0));

@@ -51,9 +51,40 @@ pub fn mode(srvr: &str) -> Option<&str> {
     srvr.lines().find_map(|line| line.strip_prefix("Mode: ")).map(str::trim)
 }
 
+/// An answer with which a server declines a four-letter command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// The command is not in the server's `4lw.commands.whitelist`.
+    NotWhitelisted,
+    /// The server has no quorum, or is still starting.
+    NotServing,
+}
+
+impl Refusal {
+    /// Recognizes the fixed sentences of the protocol. Returns `None` for any other answer.
+    pub fn of(answer: &str) -> Option<Refusal> {
+        // Later lines may quote the names of znodes.
+        let first = answer.lines().next()?;
+        if first.contains("is not executed because it is not in the whitelist") {
+            Some(Refusal::NotWhitelisted)
+        } else {
+            first.starts_with("This ZooKeeper instance is not").then_some(Refusal::NotServing)
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_refusal_is_recognized_in_the_first_line_only() {
+        let closed = "dump is not executed because it is not in the whitelist.\n";
+        assert_eq!(Refusal::of(closed), Some(Refusal::NotWhitelisted));
+        assert_eq!(Refusal::of(&format!("SessionTracker dump:\n\t/{closed}")), None);
+        let idle = "This ZooKeeper instance is not currently serving requests\n";
+        assert_eq!((Refusal::of(idle), Refusal::of("")), (Some(Refusal::NotServing), None));
+    }
 
     #[test]
     fn the_mode_tells_a_serving_server_from_one_without_a_quorum() {

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use clap::Args;
-use oxkeeper_admin::four_letter;
+use oxkeeper_admin::four_letter::{self, Refusal};
 use oxkeeper_cli::{Failure, ServersArgs};
 use oxkeeper_client::{Access, HostPort};
 
@@ -41,7 +41,7 @@ pub fn run(args: &MetricsArgs) -> Result<(), Failure> {
             println!("# {server}");
         }
         let answer = ask(&access, server)?;
-        if answer.contains("is not executed because") {
+        if Refusal::of(&answer) == Some(Refusal::NotWhitelisted) {
             return Err(Failure::new(format!("{server} does not answer mntr"))
                 .hint("add it to 4lw.commands.whitelist in its zoo.cfg, and start it anew"));
         }

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use oxkeeper_admin::four_letter;
+use oxkeeper_admin::four_letter::{self, Refusal};
 use oxkeeper_cli::{Failure, ServersArgs, time};
 use oxkeeper_client::{Access, HostPort};
 
@@ -67,9 +67,10 @@ fn ask(access: &Access, server: &HostPort, timeout: Duration) -> Result<String, 
         Some(mode) => return Ok(mode.to_owned()),
         None => {}
     }
-    Err(if answer.contains("not currently serving") {
+    let refusal = Refusal::of(&answer);
+    Err(if refusal == Some(Refusal::NotServing) {
         not("runs but does not serve: it has no quorum, or is still starting".to_owned())
-    } else if answer.contains("not in the whitelist") {
+    } else if refusal == Some(Refusal::NotWhitelisted) {
         not("does not answer srvr: its 4lw.commands.whitelist leaves it out".to_owned())
     } else if answer.is_empty() {
         not("closed the connection without an answer: not a ZooKeeper client port?".to_owned())

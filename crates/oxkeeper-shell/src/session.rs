@@ -119,7 +119,7 @@ async fn reason(access: &Access, server: &HostPort) -> String {
     match timeout(LIMIT, words::ask_any(access, server, "srvr")).await {
         Ok(Ok(answer)) => match words::mode(&answer) {
             Some(mode) => format!("serves ({mode}), but gave no session"),
-            None if answer.starts_with("This ZooKeeper instance") => {
+            None if words::Refusal::of(&answer) == Some(words::Refusal::NotServing) => {
                 "runs but does not serve: it has no quorum, or is still starting".to_owned()
             }
             None => "is no ZooKeeper server, or does not answer srvr".to_owned(),

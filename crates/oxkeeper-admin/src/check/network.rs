@@ -12,9 +12,10 @@ use oxkeeper_proto::ensemble::{EnsembleConfig, ServerSpec};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::Finding;
 use crate::admin_server::{Admin, DEFAULT_PORT};
+use crate::four_letter::{self, Refusal};
 use crate::tasks::join_all;
-use crate::{Finding, four_letter};
 
 /// Seconds that clocks may differ. The header `Date` has no fractions.
 const CLOCKS_S: u64 = 3;
@@ -111,7 +112,8 @@ async fn running(client: &HostPort, limit: Duration) -> Option<PortOwner> {
     let open = Access::default();
     let asked = timeout(limit, four_letter::ask_any(&open, &here, "srvr")).await;
     let answer = asked.ok()?.ok()?;
-    let is_server = answer.starts_with("Zookeeper version") || answer.starts_with("This ZooKeeper");
+    let is_server =
+        four_letter::mode(&answer).is_some() || Refusal::of(&answer) == Some(Refusal::NotServing);
     if is_server { port_owner::find(client.port) } else { None }
 }
 

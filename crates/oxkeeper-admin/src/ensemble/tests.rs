@@ -50,7 +50,7 @@ async fn a_server_tells_by_words_what_it_is_allowed_to() {
     let found = inspector.look(&inspector.find().await).await;
     let one = &found.servers[0];
     assert_eq!((one.mode(), one.metrics.count("watch_count")), (Some("standalone"), Some(7)));
-    assert_eq!(inspector.ask(one, &DUMP).await, Err(QueryError::Closed("dump")));
+    assert_eq!(inspector.ask(one, &DUMP).await, Err(QueryError::NotWhitelisted("dump")));
 }
 
 #[tokio::test]
@@ -80,25 +80,13 @@ async fn who_never_answers_and_who_talks_nonsense_holds_nobody_up() {
     let silent = server(|_| None).await;
     let found = inspector(&silent, vec![AdminAddress::Port(silent.port)]);
     let found = found.look(&found.find().await).await;
-    assert_eq!(found.servers[0].silence.as_deref(), Some("no answer within 300ms"));
+    assert_eq!(
+        found.servers[0].unreachable,
+        Some(Unreachable::Timeout(Duration::from_millis(300)))
+    );
     let mad = server(|_| Some("\u{0}\u{1}[](){}\n\n=,Mode:Zxid: 0xq".to_owned())).await;
     let found = inspector(&mad, vec![AdminAddress::Port(mad.port)]);
     let found = found.look(&found.find().await).await;
-    assert!(!found.serves() && found.servers[0].silence.is_none());
+    assert!(!found.serves() && found.servers[0].unreachable.is_none());
     assert!(start.elapsed() < Duration::from_secs(5));
-}
-
-#[test]
-fn members_without_an_address_for_clients_are_looked_for_at_their_peers_host() {
-    let way =
-        Way { first: HostPort { host: "zk".to_owned(), port: 2182 }, access: Access::default() };
-    let of = |text: &str| {
-        let config = EnsembleConfig::parse(text).unwrap();
-        let addresses = config.servers.values().map(|spec| address(&config, spec, &way));
-        addresses.map(|address| address.map(|address| address.to_string())).collect::<Vec<_>>()
-    };
-    let apart = "server.1=zk-0:1:2:participant\nserver.2=zk-1:1:2:participant;5";
-    assert_eq!(of(apart), [Some("zk-0:2182".to_owned()), Some("zk-1:5".to_owned())]);
-    let together = "server.1=zk-0:1:2:participant\nserver.2=zk-0:3:4:participant";
-    assert_eq!(of(together), [None, None]);
 }

@@ -7,9 +7,10 @@ use oxkeeper_client::{Error as ClientError, ReconfigRequest};
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, Role, ServerSpec};
 
-use super::view::{State, View};
+use super::view::View;
 use super::{Membership, refused};
 use crate::Error;
+use crate::ensemble::Server;
 
 /// Between two looks at a server.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -20,8 +21,8 @@ pub fn add(ensemble: &Membership, lines: &[String], force: bool) -> Result<View,
     let before = ensemble.look()?;
     let mut after = before.config.clone();
     after.servers.extend(joining.servers.clone());
-    wait_for_joiners(ensemble, &before, &joining)?;
-    let after = View::of(after, &ensemble.way);
+    wait_for_joiners(ensemble, &before, &ensemble.view_of(after.clone()))?;
+    let after = ensemble.view_of(after);
     check_quorum(&after, force)?;
     let text: Vec<_> = lines.iter().map(|line| line.trim().to_owned()).collect();
     reconfigure(ensemble, &before.config, Some(text.join(",")), None)?;
@@ -40,7 +41,9 @@ pub fn remove(ensemble: &Membership, ids: &[ServerId], force: bool) -> Result<Vi
     }
     let mut config = before.config.clone();
     config.servers.retain(|id, _| !ids.contains(id));
-    let after = View { config, states: before.states.clone() };
+    let remaining =
+        before.servers.iter().filter(|server| !server.id.is_some_and(|id| ids.contains(&id)));
+    let after = View { config, servers: remaining.cloned().collect() };
     check_quorum(&after, force)?;
     let leaving: Vec<_> = ids.iter().map(ToString::to_string).collect();
     reconfigure(ensemble, &before.config, None, Some(leaving.join(",")))?;
@@ -122,22 +125,21 @@ fn parse(lines: &[String]) -> Result<EnsembleConfig, Error> {
 }
 
 /// A server that is to vote must have what the others have, and show it by following the leader.
-fn wait_for_joiners(
-    ensemble: &Membership,
-    before: &View,
-    joining: &EnsembleConfig,
-) -> Result<(), Error> {
-    let new = joining.servers.iter().filter(|(id, _)| !before.config.servers.contains_key(id));
-    for (id, spec) in new {
+fn wait_for_joiners(ensemble: &Membership, before: &View, after: &View) -> Result<(), Error> {
+    let members = after.config.servers.keys().zip(&after.servers);
+    for (id, joiner) in members.filter(|(id, _)| !before.config.servers.contains_key(id)) {
         let end = Instant::now() + ensemble.timeout;
         loop {
-            let state = State::of(spec, &ensemble.way);
+            let state = ensemble.ask_again(joiner);
             if state.mode().is_some() {
                 break;
             }
             if end < Instant::now() {
-                let what =
-                    if state.answers { "runs, and follows nobody" } else { "does not answer" };
+                let what = if state.is_known() && state.unreachable.is_none() {
+                    "runs, and follows nobody"
+                } else {
+                    "does not answer"
+                };
                 return Err(Error::failed(format!("server {id} {what}: nothing was changed")).hint(
                     "start it first, with its own server line and those of the members in its zoo.cfg, and its \
                      id in myid",
@@ -185,8 +187,7 @@ fn reconfigure(
 }
 
 fn plays_its_part(view: &View, id: ServerId) -> bool {
-    let mode =
-        view.states.iter().find(|(other, _)| *other == id).and_then(|(_, state)| state.mode());
+    let mode = view.member(id).and_then(Server::mode);
     match view.config.servers.get(&id).map(|spec| spec.role) {
         Some(Role::Observer) => mode == Some("observer"),
         _ => matches!(mode, Some("leader" | "follower")),

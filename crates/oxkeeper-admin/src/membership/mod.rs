@@ -8,6 +8,7 @@ mod session;
 mod transfer;
 mod view;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use oxkeeper_client::{Access, ConnectString, Error as ClientError, Settings};
@@ -17,14 +18,18 @@ use oxkeeper_proto::ensemble::EnsembleConfig;
 pub use self::change::{Scaled, add, remove, scale};
 use self::session::Session;
 pub use self::transfer::{Transfer, transfer_leader};
-pub use self::view::{State, View};
-pub(crate) use self::view::{Way, client_address, margin};
+pub use self::view::View;
+pub(crate) use self::view::margin;
 use crate::Error;
+use crate::ensemble::{Inspector, Server};
+
+/// How long a member may take to report its role.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A session with an ensemble, for reading and changing its members.
 pub struct Membership {
     session: Session,
-    way: Way,
+    inspector: Arc<Inspector>,
     timeout: Duration,
 }
 
@@ -35,14 +40,25 @@ impl Membership {
         access: Access,
         timeout: Duration,
     ) -> Result<Membership, Error> {
-        let first = connect.servers[0].clone();
-        let session = open(connect, &access)?;
-        Ok(Membership { session, way: Way { first, access }, timeout })
+        let session = open(connect.clone(), &access)?;
+        let inspector = Inspector { connect, access, admins: Vec::new(), limit: QUERY_TIMEOUT };
+        Ok(Membership { session, inspector: Arc::new(inspector), timeout })
     }
 
     /// The members as the servers know them, and what each does now.
     pub fn look(&self) -> Result<View, Error> {
-        Ok(View::of(self.config()?, &self.way))
+        Ok(self.view_of(self.config()?))
+    }
+
+    /// Asks the members of `config`, which need not be in force yet.
+    fn view_of(&self, config: EnsembleConfig) -> View {
+        self.session.block_on(View::of(&self.inspector, config))
+    }
+
+    /// Asks one member again, at the address that was found for it.
+    fn ask_again(&self, member: &Server) -> Server {
+        let member = Server { id: member.id, address: member.address.clone(), ..Server::default() };
+        self.session.block_on(self.inspector.clone().introduce_member(member))
     }
 
     fn config(&self) -> Result<EnsembleConfig, Error> {

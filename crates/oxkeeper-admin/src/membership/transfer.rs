@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use oxkeeper_client::{ConnectString, Error as ClientError, ErrorCode, OpCode};
 use oxkeeper_proto::ServerId;
 
-use super::view::{State, View, client_address};
+use super::view::View;
 use super::{Membership, open, refused};
 use crate::Error;
 
@@ -37,11 +37,12 @@ pub fn transfer_leader(
             "server {transferee} is no participant: it cannot lead"
         )));
     }
-    let spec = &view.config.servers[&leader];
-    let address = client_address(spec, &ensemble.way)
+    let address = view
+        .member(leader)
+        .and_then(|leader| leader.address.clone())
         .ok_or_else(|| Error::failed(format!("leader {leader} tells no address for clients")))?;
     let connect = ConnectString { servers: vec![address], chroot: String::new() };
-    let session = open(connect, &ensemble.way.access)?;
+    let session = open(connect, &ensemble.inspector.access)?;
     let since = Instant::now();
     match session.wait(session.client().request(OpCode::Handover, &transferee.unwrap_or(-1))) {
         Ok(_) => {}
@@ -68,8 +69,7 @@ fn wait_for_another(view: &View, ensemble: &Membership, leader: ServerId) -> Opt
     let end = Instant::now() + TIMEOUT;
     while Instant::now() < end {
         for id in view.config.voters().filter(|id| *id != leader) {
-            let state = State::of(&view.config.servers[&id], &ensemble.way);
-            if state.mode() == Some("leader") {
+            if ensemble.ask_again(view.member(id)?).mode() == Some("leader") {
                 return Some(id);
             }
         }

@@ -1,111 +1,44 @@
 //! The members and what each of them does now.
 
 use std::fmt;
-use std::time::Duration;
+use std::sync::Arc;
 
-use oxkeeper_client::Access;
 use oxkeeper_proto::ServerId;
-use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort, Role, ServerSpec};
+use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort, Role};
 
-use crate::answers::Summary;
-use crate::four_letter;
+use crate::ensemble::{Inspector, Server, unknown_addresses};
+use crate::tasks::join_all;
 
-/// How long a member may take to say what it does.
-const LIMIT: Duration = Duration::from_secs(1);
-
-/// How members are reached.
-#[derive(Clone, Debug)]
-pub struct Way {
-    /// The server that was asked first. Its host counts for members that name none for their clients, or one that
-    /// means another machine wherever it is read; its port for those that tell no port with TLS, if there is TLS.
-    pub first: HostPort,
-    pub access: Access,
-}
-
-/// What a member says of itself.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct State {
-    /// Empty if it serves nobody.
-    pub summary: Summary,
-    /// Does anything answer there?
-    pub answers: bool,
-}
-
-/// All members.
+/// The members and their present roles. It is displayed as a table.
 #[derive(Debug)]
 pub struct View {
     /// The configuration of the ensemble.
     pub config: EnsembleConfig,
-    /// The state of each member.
-    pub states: Vec<(ServerId, State)>,
+    /// The answers of the members, in the order of their ids.
+    pub servers: Vec<Server>,
 }
 
 impl View {
-    /// Asks all members at the same time.
-    pub fn of(config: EnsembleConfig, way: &Way) -> View {
-        let states = std::thread::scope(|scope| {
-            let asked: Vec<_> = config
-                .servers
-                .iter()
-                .map(|(id, spec)| (*id, scope.spawn(|| State::of(spec, way))))
-                .collect();
-            let answer = |(id, thread): (_, std::thread::ScopedJoinHandle<'_, State>)| {
-                (id, thread.join().unwrap_or_default())
-            };
-            asked.into_iter().map(answer).collect()
-        });
-        View { config, states }
+    /// Finds the members of `config`, and asks all of them in parallel.
+    pub(crate) async fn of(inspector: &Arc<Inspector>, config: EnsembleConfig) -> View {
+        let found = inspector.members(config.clone(), inspector.connect.servers[0].clone()).await;
+        let ask = |server| inspector.clone().introduce_member(server);
+        View { config, servers: join_all(found.servers.into_iter().map(ask)).await }
     }
 
-    /// Does the member serve?
+    /// Returns the member with this id.
+    pub fn member(&self, id: ServerId) -> Option<&Server> {
+        self.servers.iter().find(|server| server.id == Some(id))
+    }
+
+    /// Whether this member accepts writes.
     pub fn serves(&self, id: ServerId) -> bool {
-        let serves = |state: &State| state.mode().is_some_and(|mode| mode != "read-only");
-        self.states.iter().any(|(other, state)| *other == id && serves(state))
+        self.member(id).is_some_and(Server::serves)
     }
 
-    /// Who leads.
+    /// Returns the id of the leader.
     pub fn leader(&self) -> Option<ServerId> {
-        let leads = |(_, state): &&(ServerId, State)| state.mode() == Some("leader");
-        self.states.iter().find(leads).map(|(id, _)| *id)
-    }
-}
-
-/// Where a member's clients connect.
-pub fn client_address(spec: &ServerSpec, way: &Way) -> Option<HostPort> {
-    let (host, port) = match (&spec.secure_client, &spec.client) {
-        (Some(secure), _) if way.access.is_tls() => (Some(&secure.host), secure.port),
-        (_, client) if way.access.is_tls() => {
-            (client.as_ref().map(|client| &client.host), way.first.port)
-        }
-        (_, client) => client.as_ref().map(|client| (Some(&client.host), client.port))?,
-    };
-    let named = host.filter(|host| *host != "0.0.0.0" && *host != "::");
-    let peer = spec.addresses.first().map(|address| &address.host);
-    let host = named.or(peer).unwrap_or(&way.first.host).clone();
-    Some(HostPort { host, port })
-}
-
-impl State {
-    /// Asks the server.
-    pub fn of(spec: &ServerSpec, way: &Way) -> State {
-        let Some(address) = client_address(spec, way) else { return State::default() };
-        match four_letter::ask(&way.access, &address, "srvr", LIMIT) {
-            Ok(answer) => State { summary: Summary::read(&answer), answers: true },
-            Err(_) => State::default(),
-        }
-    }
-
-    /// `leader`, `follower`, `observer`, `read-only`. Without it, it serves nobody.
-    pub fn mode(&self) -> Option<&str> {
-        self.summary.mode.as_deref()
-    }
-
-    fn name(&self) -> &str {
-        match self.mode() {
-            Some(mode) => mode,
-            None if self.answers => "not serving",
-            None => "no answer",
-        }
+        self.servers.iter().find(|server| server.mode() == Some("leader"))?.id
     }
 }
 
@@ -114,8 +47,7 @@ impl fmt::Display for View {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rows =
             vec![["ID", "PART", "STATE", "ZXID", "VERSION", "CLIENTS", "PEERS"].map(str::to_owned)];
-        for (id, state) in &self.states {
-            let spec = &self.config.servers[id];
+        for ((id, spec), server) in self.config.servers.iter().zip(&self.servers) {
             let part = match (spec.role, self.config.weight(*id)) {
                 (Role::Observer, _) => "observer".to_owned(),
                 (Role::Participant, 1) => "participant".to_owned(),
@@ -128,13 +60,13 @@ impl fmt::Display for View {
                 format!("{quorum}:{}", address.election_port)
             });
             let peers = peers.collect::<Vec<_>>().join("|");
-            let zxid = state.summary.zxid.map(|zxid| zxid.to_string());
+            let zxid = server.summary.zxid.map(|zxid| zxid.to_string());
             rows.push([
                 id.to_string(),
                 part,
-                state.name().to_owned(),
+                server.role().to_owned(),
                 or_dash(zxid),
-                or_dash(state.summary.version.clone()),
+                or_dash(server.summary.version.clone()),
                 or_dash(clients),
                 peers,
             ]);
@@ -151,7 +83,9 @@ impl fmt::Display for View {
 
 impl View {
     fn margin(&self) -> String {
-        let margin = margin(&self.config, |id| self.serves(id));
+        // Nothing can be said of the quorum while the state of a member is unknown.
+        let margin = unknown_addresses(&self.servers)
+            .unwrap_or_else(|| margin(&self.config, |id| self.serves(id)));
         format!("{margin} Configuration version {:x}.", self.config.version)
     }
 }
@@ -180,6 +114,8 @@ mod tests {
     use oxkeeper_proto::Zxid;
 
     use super::*;
+    use crate::answers::Summary;
+    use crate::ensemble::Unreachable;
 
     const TEXT: &str = "server.1=zk-0:2888:3888:participant;0.0.0.0:2181\n\
                         server.2=zk-1:2888:3888:participant;0.0.0.0:2181\n\
@@ -187,17 +123,20 @@ mod tests {
                         server.4=zk-3:2888:3888:observer;10.0.0.4:2182\nversion=100000000";
 
     fn view(modes: [Option<&str>; 4]) -> View {
-        let state = |mode: Option<&str>| State {
+        let server = |(id, mode): (ServerId, Option<&str>)| Server {
+            id: Some(id),
+            address: Some(HostPort { host: "zk".to_owned(), port: 2181 }),
             summary: Summary {
                 mode: mode.map(str::to_owned),
                 zxid: mode.map(|_| Zxid::new(1, 7)),
                 version: mode.map(|_| "3.9.5".to_owned()),
                 ..Summary::default()
             },
-            answers: mode.is_some(),
+            unreachable: mode.is_none().then_some(Unreachable::Refused),
+            ..Server::default()
         };
-        let states = (1..).zip(modes.map(state)).collect();
-        View { config: EnsembleConfig::parse(TEXT).unwrap(), states }
+        let servers = (1..).zip(modes).map(server).collect();
+        View { config: EnsembleConfig::parse(TEXT).unwrap(), servers }
     }
 
     #[test]
@@ -221,24 +160,25 @@ ID  PART         STATE      ZXID         VERSION  CLIENTS        PEERS
     }
 
     #[test]
-    fn five_members_bear_the_loss_of_two() {
-        let line = |id: u64| format!("server.{id}=zk-{id}:2888:3888:participant;2181\n");
-        let text: String = (1..=5).map(line).collect();
-        let state = || State {
-            summary: Summary { mode: Some("follower".to_owned()), ..Summary::default() },
-            answers: true,
-        };
-        let states = (1..=5).map(|id| (id, state())).collect();
-        let view = View { config: EnsembleConfig::parse(&text).unwrap(), states };
-        assert!(view.margin().starts_with("5 of 5 participants serve: any two of them may fail."));
+    fn members_without_a_known_address_are_not_reported_as_a_lost_quorum() {
+        let mut view = view([Some("leader"), None, None, None]);
+        view.servers[1] = Server { id: Some(2), ..Server::default() };
+        assert!(view.margin().contains("clients of server 2 connect"), "{view}");
+        assert!(!view.margin().contains("no quorum"), "{view}");
     }
 
     #[test]
-    fn clients_of_all_addresses_find_the_server_where_its_peers_do() {
-        let config = EnsembleConfig::parse(TEXT).unwrap();
-        let way =
-            Way { first: HostPort { host: "here".to_owned(), port: 1 }, access: Access::default() };
-        let address = |id| client_address(&config.servers[&id], &way).unwrap().to_string();
-        assert_eq!((address(1), address(4)), ("zk-0:2181".to_owned(), "10.0.0.4:2182".to_owned()));
+    fn five_members_bear_the_loss_of_two() {
+        let line = |id: u64| format!("server.{id}=zk-{id}:2888:3888:participant;2181\n");
+        let text: String = (1..=5).map(line).collect();
+        let server = |id| Server {
+            id: Some(id),
+            address: Some(HostPort { host: "zk".to_owned(), port: 2181 }),
+            summary: Summary { mode: Some("follower".to_owned()), ..Summary::default() },
+            ..Server::default()
+        };
+        let servers = (1..=5).map(server).collect();
+        let view = View { config: EnsembleConfig::parse(&text).unwrap(), servers };
+        assert!(view.margin().starts_with("5 of 5 participants serve: any two of them may fail."));
     }
 }

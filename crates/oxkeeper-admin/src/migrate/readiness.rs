@@ -10,7 +10,7 @@ use oxkeeper_config::properties::{self, Property};
 
 use super::versions;
 use crate::diagnosis::diagnose;
-use crate::ensemble::{CONNECTIONS, Ensemble, Inspector};
+use crate::ensemble::{CONNECTIONS, Ensemble, Inspector, configured_addresses};
 use crate::{Finding, text};
 
 /// Returns a connect string for the members that a configuration names.
@@ -19,16 +19,12 @@ pub fn client_addresses(config: &ServerConfig) -> Option<String> {
     let Some(quorum) = &config.quorum else {
         return Some(format!("127.0.0.1:{}", own.port));
     };
-    let address = |spec: &oxkeeper_proto::ensemble::ServerSpec| {
-        let host = &spec.addresses.first()?.host;
-        let port = spec.client.as_ref().map_or(own.port, |client| client.port);
-        Some(match host.contains(':') {
-            true => format!("[{host}]:{port}"),
-            false => format!("{host}:{port}"),
-        })
-    };
-    let all: Vec<_> = quorum.members.committed().servers.values().filter_map(address).collect();
-    (!all.is_empty()).then(|| all.join(","))
+    let configured = configured_addresses(quorum.members.committed(), false, own.port);
+    let mut all: Vec<_> = configured.values().map(|found| found.address.to_string()).collect();
+    if !configured.contains_key(&quorum.me) {
+        all.push(format!("127.0.0.1:{}", own.port));
+    }
+    Some(all.join(","))
 }
 
 /// Lists the optional features that the zoo.cfg at `path` uses.

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use super::Outcome;
 use crate::Error;
-use crate::ensemble::{Inspector, Server};
+use crate::ensemble::{Inspector, Server, Unreachable};
 use crate::report::Report;
 use crate::tasks::join_all;
 
@@ -75,13 +75,13 @@ pub fn is_in_quorum(server: &Server) -> bool {
 
 /// Whether a server answers at its client port.
 pub fn answers(server: &Server) -> bool {
-    server.address.is_some() && server.silence.is_none()
+    server.address.is_some() && server.unreachable.is_none()
 }
 
 /// Whether a server is certainly not running. One that merely does not answer may be behind a
 /// firewall that lets only the members' own ports through.
 fn is_down(server: &Server) -> bool {
-    server.silence.as_ref().is_some_and(|why| why.starts_with("connection refused"))
+    server.unreachable == Some(Unreachable::Refused)
 }
 
 /// Knows where the members are, and how to ask them.
@@ -153,7 +153,7 @@ impl Asker {
                 false => {
                     let mut reports =
                         members.others.iter().filter_map(|other| other.report.as_ref());
-                    (members.is_running && members.own.silence.is_some())
+                    (members.is_running && members.own.unreachable.is_some())
                         || reports.any(|report| report.in_quorum && report.ensemble_id.is_none())
                 }
             };

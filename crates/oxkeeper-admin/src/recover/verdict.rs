@@ -193,8 +193,8 @@ mod tests {
 
     fn down(id: ServerId) -> Server {
         let address = Some(HostPort { host: "zk".to_owned(), port: 2181 });
-        let silence = Some("connection refused".to_owned());
-        Server { id: Some(id), address, silence, ..Server::default() }
+        let unreachable = Some(crate::ensemble::Unreachable::Refused);
+        Server { id: Some(id), address, unreachable, ..Server::default() }
     }
 
     /// A running member of ensemble `of` at zxid 0x100000000 + `counter`.
@@ -206,7 +206,7 @@ mod tests {
             in_quorum,
             ..Report::default()
         };
-        Server { silence: None, report: Some(report), ..down(id) }
+        Server { unreachable: None, report: Some(report), ..down(id) }
     }
 
     /// The verdict about server 1 of ensemble `aa` at zxid 0x100000005, as text.
@@ -271,7 +271,7 @@ mod tests {
     #[test]
     fn an_ensemble_without_an_id_is_not_overruled() {
         let summary = Summary { mode: Some("leader".to_owned()), ..Summary::default() };
-        let apache = Server { silence: None, summary, ..down(2) };
+        let apache = Server { unreachable: None, summary, ..down(2) };
         let said = verdict(down(1), vec![apache, down(3)]);
         assert!(said.starts_with("refused: an ensemble without an id serves at server 2"));
     }

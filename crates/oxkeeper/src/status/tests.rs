@@ -1,5 +1,5 @@
 use oxkeeper_admin::answers::{Metrics, Summary};
-use oxkeeper_admin::ensemble::{Ensemble, Server};
+use oxkeeper_admin::ensemble::{Ensemble, Server, Unreachable};
 use oxkeeper_client::HostPort;
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::ensemble::EnsembleConfig;
@@ -54,10 +54,10 @@ ID  ADDRESS    ROLE      EPOCH         ZXID  LAG  CLIENTS  WATCHES  ZNODES  FSYN
 #[test]
 fn what_is_not_told_is_a_dash_and_the_end_says_how_to_see_it() {
     let mut ensemble = ensemble();
-    let silence = Some("no answer within 2s".to_owned());
+    let unreachable = Some(Unreachable::Timeout(Duration::from_secs(2)));
     ensemble.servers[0].metrics = Metrics::default();
     let address = ensemble.servers[1].address.clone();
-    ensemble.servers[1] = Server { id: Some(2), address, silence, ..Server::default() };
+    ensemble.servers[1] = Server { id: Some(2), address, unreachable, ..Server::default() };
     let status = Status::of(&ensemble);
     let text = Table(&status).to_string();
     let line = "2   zk-1:2181  no answer      -            -    -        -        -       -      -       -  -\n";

@@ -1,0 +1,241 @@
+//! Finds the members of an ensemble and their client addresses. Every command uses this module.
+//!
+//! The configuration comes from the first named server that serves. It may state a member's client
+//! address (`server.1=zk-0:2888:3888;2181`). If it does not, as in the classic zoo.cfg with one
+//! `clientPort`, the member is assumed to take clients at its own host and at the port of the named
+//! server.
+//!
+//! That fails for members that share a host, and for ports that Docker or `kubectl` forwards. The
+//! named servers are then asked for their ids. A named address never replaces a configured one that
+//! works, because it may belong to a load balancer, which leads to another member each time.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use oxkeeper_client::{Client, ConnectString, HostPort, Settings};
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::ensemble::{EnsembleConfig, ServerSpec};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::{Ensemble, Inspector, Server};
+use crate::tasks::join_all;
+use crate::{answers, four_letter};
+
+/// A member's client address, as far as the configuration shows it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Configured {
+    pub address: HostPort,
+    /// False if the port is only assumed to be that of the named server.
+    is_stated: bool,
+}
+
+/// Returns the client addresses that follow from `config`, for TLS or for plaintext. `usual_port`
+/// is assumed for a member that states no such port and has a host to itself.
+pub(crate) fn configured_addresses(
+    config: &EnsembleConfig,
+    is_tls: bool,
+    usual_port: u16,
+) -> BTreeMap<ServerId, Configured> {
+    let of = |spec: &ServerSpec| {
+        let stated = if is_tls { &spec.secure_client } else { &spec.client };
+        if let Some(HostPort { host, port }) = stated {
+            let host = specific(host).or(peer_host(spec))?.to_owned();
+            return Some(Configured { address: HostPort { host, port: *port }, is_stated: true });
+        }
+        let host = peer_host(spec)?;
+        let on_host = config.servers.values().filter(|other| peer_host(other) == Some(host));
+        let is_tls_only = spec.secure_client.is_some();
+        let address = HostPort { host: host.to_owned(), port: usual_port };
+        (on_host.count() == 1 && !is_tls_only).then_some(Configured { address, is_stated: false })
+    };
+    config.servers.iter().filter_map(|(id, spec)| Some((*id, of(spec)?))).collect()
+}
+
+/// The host at which the other members reach this one. A member's own line may have a wildcard.
+fn peer_host(spec: &ServerSpec) -> Option<&str> {
+    specific(&spec.addresses.first()?.host)
+}
+
+/// Returns `host` unless it is a wildcard address.
+fn specific(host: &str) -> Option<&str> {
+    Some(host).filter(|host| !host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()))
+}
+
+impl Inspector {
+    /// Finds the members and their client addresses. [`Inspector::look`] then asks for their state.
+    ///
+    /// Returns the named servers if they are standalone, or if none of them gives a configuration.
+    pub async fn find(self: &Arc<Self>) -> Ensemble {
+        let named = &self.connect.servers;
+        if let Some((first, mode)) = self.first_serving(named.clone()).await
+            && mode != "standalone"
+            && let Some(config) = self.config(&first).await
+        {
+            return self.members(config, first).await;
+        }
+        Ensemble { config: None, servers: named.iter().cloned().map(Server::at).collect() }
+    }
+
+    /// Finds the client addresses of the members of `config`. `first` is the address of one member.
+    pub async fn members(self: &Arc<Self>, config: EnsembleConfig, first: HostPort) -> Ensemble {
+        let configured = configured_addresses(&config, self.access.is_tls(), first.port);
+        let mut addresses: BTreeMap<ServerId, HostPort> =
+            configured.iter().map(|(id, found)| (*id, found.address.clone())).collect();
+        if !self.is_sufficient(&config, &configured).await {
+            self.match_named(&config, &configured, &mut addresses).await;
+        }
+        let member = |id: &ServerId| Server {
+            id: Some(*id),
+            address: addresses.get(id).cloned(),
+            ..Server::default()
+        };
+        Ensemble { servers: config.servers.keys().map(member).collect(), config: Some(config) }
+    }
+
+    /// Whether the named servers can add nothing to the configured addresses.
+    async fn is_sufficient(
+        self: &Arc<Self>,
+        config: &EnsembleConfig,
+        configured: &BTreeMap<ServerId, Configured>,
+    ) -> bool {
+        if configured.len() < config.servers.len() {
+            return false;
+        }
+        let addresses: Vec<_> = configured.values().map(|found| found.address.clone()).collect();
+        self.connect.servers.iter().all(|named| addresses.contains(named))
+            || (configured.values().all(|found| found.is_stated)
+                && self.first_serving(addresses).await.is_some())
+    }
+
+    /// Corrects and completes `addresses` with those of the named servers.
+    async fn match_named(
+        self: &Arc<Self>,
+        config: &EnsembleConfig,
+        configured: &BTreeMap<ServerId, Configured>,
+        addresses: &mut BTreeMap<ServerId, HostPort>,
+    ) {
+        let named = &self.connect.servers;
+        let ids: Vec<_> = config.servers.keys().copied().collect();
+        let asked = named.iter().cloned().map(|named| {
+            let (inspector, ids, configured) = (self.clone(), ids.clone(), configured.clone());
+            async move {
+                let id = inspector.server_id(&named, &ids).await?;
+                let keeps_configured = match configured.get(&id) {
+                    Some(found) => inspector.is_preferred(id, found, &named).await,
+                    None => false,
+                };
+                Some((id, keeps_configured))
+            }
+        });
+        let mut unidentified = Vec::new();
+        for (named, answer) in named.iter().zip(join_all(asked).await) {
+            let Some((id, keeps_configured)) = answer else {
+                unidentified.push(named);
+                continue;
+            };
+            addresses.retain(|other, address| *other == id || address != named);
+            if !keeps_configured {
+                addresses.insert(id, named.clone());
+            }
+        }
+        // A stopped server cannot give its id, but it is known if it is the only one left.
+        unidentified.retain(|named| addresses.values().all(|address| address != *named));
+        let missing: Vec<_> = ids.iter().filter(|id| !addresses.contains_key(id)).collect();
+        if let ([id], [named]) = (&missing[..], &unidentified[..]) {
+            addresses.insert(**id, (*named).clone());
+        }
+    }
+
+    /// Whether member `id`, which answers at `named`, should be asked at its configured address.
+    async fn is_preferred(
+        self: &Arc<Self>,
+        id: ServerId,
+        configured: &Configured,
+        named: &HostPort,
+    ) -> bool {
+        let Configured { address, is_stated } = configured;
+        if address == named || (!is_stated && address.port != named.port) {
+            return false;
+        }
+        let member = Server { id: Some(id), ..Server::at(address.clone()) };
+        self.clone().introduce_member(member).await.unreachable.is_none()
+    }
+
+    /// Asks a server which of `members` it is.
+    async fn server_id(self: &Arc<Self>, at: &HostPort, members: &[ServerId]) -> Option<ServerId> {
+        let server = self.clone().introduce(Server::at(at.clone())).await;
+        if server.id.is_some() || server.unreachable.is_some() {
+            return server.id;
+        }
+        let conf = self.conf(at).await.unwrap_or_default();
+        if let Some(id) = conf.lines().find_map(|line| line.strip_prefix("serverId=")) {
+            return id.parse().ok();
+        }
+        // Apache ZooKeeper with the default whitelist reveals its id only in the session ids that
+        // it gives out: their highest byte is the lowest byte of the server id.
+        server.mode()?;
+        let client = self.open_session(at);
+        let _ = client.ready().within(self.limit).await;
+        let session = client.session();
+        let _ = timeout(self.limit, client.close()).await;
+        let byte = session?.id.to_be_bytes()[0];
+        let mut matching = members.iter().copied().filter(|id| id.to_le_bytes()[0] == byte);
+        matching.next().filter(|_| matching.next().is_none())
+    }
+
+    /// Returns the first of `addresses` to report that it serves, and its mode.
+    async fn first_serving(
+        self: &Arc<Self>,
+        addresses: Vec<HostPort>,
+    ) -> Option<(HostPort, String)> {
+        let mut asked = JoinSet::new();
+        for address in addresses {
+            let inspector = self.clone();
+            asked.spawn(async move {
+                let summary = inspector.srvr(&address).await.ok()?;
+                summary.mode.map(|mode| (address, mode))
+            });
+        }
+        while let Some(answer) = asked.join_next().await {
+            if let Ok(Some(serving)) = answer {
+                return Some(serving);
+            }
+        }
+        None
+    }
+
+    /// Reads the configuration from `server`. `conf` is tried first, because a session costs two
+    /// transactions. A session needs no whitelist, though.
+    async fn config(&self, server: &HostPort) -> Option<EnsembleConfig> {
+        if let Some(conf) = self.conf(server).await.filter(|conf| conf.contains("serverId=")) {
+            return EnsembleConfig::parse(answers::membership(&conf)?).ok();
+        }
+        let client = self.open_session(server);
+        let read = client.get_config(false).within(self.limit).await;
+        let _ = timeout(self.limit, client.close()).await;
+        let (data, _) = read.ok()?;
+        let config = EnsembleConfig::parse(&String::from_utf8_lossy(&data?)).ok()?;
+        (!config.servers.is_empty()).then_some(config)
+    }
+
+    async fn conf(&self, server: &HostPort) -> Option<String> {
+        timeout(self.limit, four_letter::ask_any(&self.access, server, "conf")).await.ok()?.ok()
+    }
+
+    fn open_session(&self, server: &HostPort) -> Client {
+        let settings = Settings {
+            connect: ConnectString { servers: vec![server.clone()], chroot: String::new() },
+            session_timeout: Duration::from_secs(10),
+            read_only: true,
+            access: self.access.clone(),
+            resume: None,
+        };
+        Client::open(settings, |_| ())
+    }
+}
+
+#[cfg(test)]
+mod tests;
