@@ -32,11 +32,11 @@ pub mod four_letter;
 pub mod membership;
 pub mod migrate;
 pub mod recover;
-pub mod report;
 pub mod status;
 mod tasks;
 pub mod text;
 
 pub use error::{Error, ErrorKind};
 pub use finding::{Finding, Level};
+pub use oxkeeper_config::report;
 pub use tasks::join_all;

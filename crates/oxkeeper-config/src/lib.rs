@@ -10,6 +10,7 @@
 //! | [`catalog`] | declares every setting with its default and its help text |
 //! | [`properties`] | parses and writes Java properties files |
 //! | [`compat`] | lists the differences between the releases that `oxkeeper.compat` can name |
+//! | [`report`] | defines the answer to `oxst`, which the server writes and the tools read |
 //! | [`voters`] | reads the file that lists the servers that have had a vote |
 //!
 //! # Adding a setting
@@ -46,6 +47,7 @@ mod numbers;
 mod problems;
 pub mod properties;
 mod quorum;
+pub mod report;
 mod rules;
 mod secret_files;
 mod security;
@@ -67,7 +69,7 @@ pub use invocation::{Form, Invocation};
 pub use log_format::LogFormat;
 pub use membership::read_my_id;
 pub use numbers::decode_long;
-pub use problems::{Level, LoadError, Warning};
+pub use problems::{Level, LoadError, Warning, WarningKind};
 pub use quorum::{ObserverConfig, QuorumConfig};
 pub use rules::RuleConfig;
 pub use security::{AdminTls, PeerLogins, SecurityConfig};

@@ -20,19 +20,33 @@ pub struct Warning {
     pub level: Level,
     /// One line.
     pub text: String,
+    /// Identifies the warnings that tools treat specially.
+    pub kind: WarningKind,
+}
+
+/// The subject of a [`Warning`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum WarningKind {
+    /// The configuration describes no ensemble, so the server runs standalone.
+    Standalone,
+    /// The key at this place was set before, and this value counts.
+    DuplicateKey(Place),
+    /// Any other subject.
+    Other,
 }
 
 impl Warning {
     pub(super) fn info(text: impl Into<String>) -> Warning {
-        Warning { level: Level::Info, text: text.into() }
+        Warning { level: Level::Info, text: text.into(), kind: WarningKind::Other }
     }
 
     pub(super) fn warn(text: impl Into<String>) -> Warning {
-        Warning { level: Level::Warn, text: text.into() }
+        Warning { level: Level::Warn, text: text.into(), kind: WarningKind::Other }
     }
 
     pub(super) fn error(text: impl Into<String>) -> Warning {
-        Warning { level: Level::Error, text: text.into() }
+        Warning { level: Level::Error, text: text.into(), kind: WarningKind::Other }
     }
 }
 
@@ -64,6 +78,15 @@ pub enum LoadError {
         message: String,
         /// What to do.
         hint: String,
+    },
+    /// A member of an ensemble has no `myid` file.
+    #[error(
+        "{path}: myid file is missing. Create it with this server's number, the N of its server.N \
+         line: echo 1 > myid"
+    )]
+    MissingMyId {
+        /// The path at which the file is expected.
+        path: String,
     },
     /// Keys, certificates or logins cannot be used as the settings say.
     #[error("{0}")]

@@ -84,7 +84,7 @@ pub(super) fn read(
     config.secure_client = membership.secure_client_address(me).or(config.secure_client.take());
     if !distributed {
         let text = "Either no config or no quorum defined in config, running in standalone mode";
-        settings.warn(Warning::warn(text));
+        settings.warn(Warning { kind: crate::WarningKind::Standalone, ..Warning::warn(text) });
         return Ok(());
     }
     let limit = |key: &str, fallback: Option<u64>| match settings.number_or(key, 0i32)? {
@@ -175,10 +175,7 @@ fn own_id(
     ensemble: &EnsembleConfig,
 ) -> Result<ServerId, LoadError> {
     let path = config.data.data_dir.join("myid").display().to_string();
-    let me = me.ok_or_else(|| {
-        let hint = "Create it with this server's number, the N of its server.N line: echo 1 > myid";
-        LoadError::of_file(&path, "myid file is missing", hint)
-    })?;
+    let me = me.ok_or_else(|| LoadError::MissingMyId { path: path.clone() })?;
     if ensemble.servers.contains_key(&me) {
         return Ok(me);
     }

@@ -110,7 +110,8 @@ impl Settings {
             let new = Setting { text: value, place };
             if let Some(old) = settings.entries.get(&key) {
                 let text = format!("{key} was set in {} already; the last one counts", old.place);
-                settings.warn(Warning::warn(format!("{}: {text}", new.place)));
+                let kind = crate::WarningKind::DuplicateKey(new.place.clone());
+                settings.warn(Warning { kind, ..Warning::warn(format!("{}: {text}", new.place)) });
             }
             settings.entries.insert(key, new);
         }

@@ -4,7 +4,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_config::properties::{self, Property};
-use oxkeeper_config::{self as config, Form, Invocation, Level as Loudness, ServerConfig, Warning};
+use oxkeeper_config::{
+    self as config, Form, Invocation, Level as Loudness, LoadError, Place, ServerConfig, Warning,
+    WarningKind,
+};
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 use crate::Finding;
@@ -36,9 +39,8 @@ pub fn check(
     let mut findings = vec![Finding::ok(OF, summary(path, &config))];
     findings.extend(missing);
     // Of a single server, which the first line tells.
-    let is_known =
-        |text: &str| config.quorum.is_none() && text.ends_with("running in standalone mode");
-    for warning in warnings.into_iter().filter(|warning| !is_known(&warning.text)) {
+    let is_known = |warning: &Warning| warning.kind == WarningKind::Standalone;
+    for warning in warnings.into_iter().filter(|warning| !is_known(warning)) {
         findings.extend(match warning.level {
             Loudness::Info => None,
             Loudness::Warn | Loudness::Error => {
@@ -58,12 +60,10 @@ fn load(
     path: &Path,
     config_only: bool,
 ) -> Result<(Loaded, Option<Finding>), String> {
-    let error = match ServerConfig::load(invocation) {
+    match ServerConfig::load(invocation) {
         Ok(loaded) => return Ok((loaded, None)),
-        Err(error) => error.to_string(),
-    };
-    if !error.contains("myid file is missing") {
-        return Err(error);
+        Err(LoadError::MissingMyId { .. }) => {}
+        Err(error) => return Err(error.to_string()),
     }
     let (mut config, warnings) = load_as_first(invocation, path)?;
     if config_only {
@@ -102,8 +102,9 @@ fn load_as_first(invocation: &Invocation, path: &Path) -> Result<Loaded, String>
     warnings.splice(..0, encoding_warning);
     // The copy names the directory twice, and the server says so.
     let lines = text.iter().filter(|byte| **byte == b'\n').count();
-    let said = format!(" line {}: dataDir was set in", lines + 3);
-    warnings.retain(|warning| !warning.text.contains(&said));
+    warnings.retain(|warning| {
+        !matches!(warning.kind, WarningKind::DuplicateKey(Place::Line(_, line)) if line as usize == lines + 3)
+    });
     let data_dir = PathBuf::from(value(&entries, "dataDir").unwrap_or_default());
     config.data.log_dir =
         value(&entries, "dataLogDir").map_or_else(|| data_dir.clone(), PathBuf::from);

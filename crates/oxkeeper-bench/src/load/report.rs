@@ -6,14 +6,20 @@ use std::fmt::Write;
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-use super::Plan;
 use super::measure::{Kind, Results};
+use super::{Plan, Workload};
 
 /// Everything a run found out; this is also the JSON form.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     /// Name of the workload.
     pub workload: String,
+    /// The workload itself.
+    #[serde(skip)]
+    kind: Workload,
+    /// Whether a mix was run in its place.
+    #[serde(skip)]
+    is_mix: bool,
     /// Servers the connections were spread over.
     pub servers: Vec<String>,
     /// Connections.
@@ -120,6 +126,8 @@ impl Report {
         let from_ms = window.from_ns / 1_000_000;
         let (gap, gap_at) = results.longest_gap(from_ms, window.end_ns / 1_000_000);
         Report {
+            kind: plan.workload,
+            is_mix: plan.mix.is_some(),
             workload: match plan.mix {
                 Some(mix) => format!("mix {}", mix.name()),
                 None => plan.workload.name().to_owned(),
@@ -146,14 +154,16 @@ impl Report {
     /// The table for a terminal.
     pub fn table(&self) -> String {
         let mut text = String::new();
-        let load = if matches!(self.workload.as_str(), "session" | "watch" | "reconnect" | "replay")
-        {
+        let load = if matches!(
+            self.kind,
+            Workload::Session | Workload::Watch | Workload::Reconnect | Workload::Replay
+        ) {
             format!("{} connections", self.connections)
         } else {
             let rate = self.rate.map_or(String::new(), |rate| format!(", {rate} a second"));
             format!("{} connections x {} outstanding{rate}", self.connections, self.outstanding)
         };
-        let size = match self.workload.starts_with("mix ") || self.workload == "replay" {
+        let size = match self.is_mix || self.kind == Workload::Replay {
             true => String::new(),
             false => format!(", {} bytes", self.size),
         };

@@ -4,7 +4,7 @@
 //! one word needs. Source: `docs/spec/operations.md` 2, `docs/spec/client-protocol.md` 2.2.
 
 mod format;
-pub mod report;
+pub use oxkeeper_config::report;
 #[cfg(test)]
 mod tests;
 mod view;

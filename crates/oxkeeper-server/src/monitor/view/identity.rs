@@ -6,7 +6,9 @@ use oxkeeper_zab::Zab;
 
 use super::View;
 use crate::monitor::four_letter::ServerView;
-use crate::monitor::four_letter::report::{DigestMismatches, ForeignMember, Report, SetAside};
+use crate::monitor::four_letter::report::{
+    DigestMismatches, ForeignMember, HexZxid, Report, SetAside,
+};
 
 /// The ensemble identity of a member, copied from the replica task.
 #[derive(Default)]
@@ -72,10 +74,10 @@ impl View<'_> {
         let mismatches = state.first_digest_mismatch().zip(state.last_digest_mismatch());
         Some(Report {
             server_id: me,
-            mode: self.serving().then(|| self.mode().name()),
+            mode: self.serving().then(|| self.mode().name().to_owned()),
             in_quorum: self.role.in_quorum,
-            phase: me.map(|_| self.role.phase),
-            zxid: (state.last_zxid() > Zxid::ZERO).then(|| state.last_zxid().to_string()),
+            phase: me.map(|_| self.role.phase.to_owned()),
+            zxid: (state.last_zxid() > Zxid::ZERO).then(|| HexZxid(state.last_zxid())),
             // As in `srvr`, the root counts twice.
             znodes: state.tree.len() as u64 + 1,
             ensemble_id: identity.ensemble_id.clone(),
@@ -86,8 +88,8 @@ impl View<'_> {
             lost_tail: self.role.lost_tail,
             digest_mismatches: mismatches.map(|(first, last)| DigestMismatches {
                 count: state.digest_mismatches(),
-                first_zxid: first.zxid.to_string(),
-                last_zxid: last.zxid.to_string(),
+                first_zxid: HexZxid(first.zxid),
+                last_zxid: HexZxid(last.zxid),
             }),
             set_aside,
         })
@@ -103,8 +105,8 @@ impl View<'_> {
         let describe = |entry: &set_aside::Entry| SetAside {
             number: entry.number,
             needs_attention: entry.needs_attention(),
-            reason: entry.reason(),
-            zxid: entry.last.to_string(),
+            reason: entry.reason().to_owned(),
+            zxid: HexZxid(entry.last),
             bytes: entry.bytes,
         };
         entries.iter().map(describe).collect()

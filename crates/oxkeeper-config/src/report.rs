@@ -1,0 +1,170 @@
+//! The answer to `oxst`, the one four-letter command that Apache ZooKeeper does not have.
+//!
+//! `oxkeeper status` and `oxkeeper recover` need it most when a member does not serve, and cannot
+//! expect a whitelist to have been prepared, so it is always answered. Anyone who reaches the
+//! client port may read it. It therefore holds no address, path, znode name or digest.
+//! The format is in `docs/operations.md`, "The oxst command".
+
+use oxkeeper_proto::{ServerId, Zxid};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+/// The four-letter command.
+pub const COMMAND: &str = "oxst";
+
+/// Version of the format. Adding a key does not change it.
+const FORMAT: u32 = 1;
+
+/// The ensemble that a server belongs to, and the condition of its data. Zxids are hexadecimal
+/// strings, because many JSON readers round numbers that large.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Report {
+    /// `myid`; `None` for a standalone server.
+    pub server_id: Option<ServerId>,
+    /// The `Mode` of `srvr`; `None` if the server does not serve clients.
+    pub mode: Option<String>,
+    /// Whether this member leads or follows a quorum, even if it does not serve clients itself.
+    pub in_quorum: bool,
+    /// `election`, `discovery`, `synchronization` or `broadcast`; `None` for a standalone server.
+    pub phase: Option<String>,
+    /// The last transaction applied; `None` if the server has no data.
+    pub zxid: Option<HexZxid>,
+    /// The `Node count` of `srvr`.
+    pub znodes: u64,
+    /// `None` until the member has been part of an ensemble that has an id.
+    pub ensemble_id: Option<String>,
+    /// Members heard recently that belong to another ensemble, and are refused.
+    pub foreign_members: Vec<ForeignMember>,
+    /// Whether `oxkeeper recover` was run on this member and the recovery has not finished.
+    pub recovering: bool,
+    /// Leaders without an ensemble id that the recovery refuses to follow.
+    pub refused_without_id: Vec<ServerId>,
+    /// Whether a recovery on another member has overruled this server's history.
+    pub overruled: bool,
+    /// Whether acknowledged transactions are missing from the end of the log.
+    pub lost_tail: bool,
+    /// `None` if every digest matched since the tree was last loaded or replaced.
+    pub digest_mismatches: Option<DigestMismatches>,
+    /// Histories that were replaced and kept.
+    pub set_aside: Vec<SetAside>,
+}
+
+/// A member of another ensemble.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForeignMember {
+    /// Its `myid`.
+    pub server_id: ServerId,
+    /// The ensemble that it belongs to.
+    pub ensemble_id: String,
+}
+
+/// Transactions after which the tree had another digest than the leader's.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DigestMismatches {
+    /// How many there were.
+    pub count: u64,
+    /// The first of them.
+    pub first_zxid: HexZxid,
+    /// The latest of them.
+    pub last_zxid: HexZxid,
+}
+
+/// A history that was replaced and kept.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetAside {
+    /// Its number in `oxkeeper log set-aside list`.
+    pub number: u64,
+    /// Whether it may be the last copy of committed writes.
+    pub needs_attention: bool,
+    /// Why it is kept, as a clause.
+    pub reason: String,
+    /// Its last transaction.
+    pub zxid: HexZxid,
+    /// Its size on disk.
+    pub bytes: u64,
+}
+
+/// A zxid that JSON holds as a hexadecimal string, such as `"0x100000002"`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HexZxid(pub Zxid);
+
+impl Serialize for HexZxid {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(&self.0)
+    }
+}
+
+impl<'de> Deserialize<'de> for HexZxid {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<HexZxid, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        let number = u64::from_str_radix(text.trim_start_matches("0x"), 16);
+        number.map(|number| HexZxid(Zxid(number as i64))).map_err(serde::de::Error::custom)
+    }
+}
+
+/// A report as it is sent, with the version of its format as the first key.
+#[derive(Serialize, Deserialize)]
+struct Versioned<R> {
+    format: u32,
+    #[serde(flatten)]
+    report: R,
+}
+
+impl Report {
+    /// Returns the answer: one line of JSON.
+    pub fn text(&self) -> String {
+        let versioned = Versioned { format: FORMAT, report: self };
+        serde_json::to_string(&versioned).expect("a report consists of text and numbers") + "\n"
+    }
+
+    /// Parses an answer. Returns `None` for anything else, as from a server without the command.
+    pub fn read(answer: &str) -> Option<Report> {
+        // The texts of a report are printed, so they must not hold escaped control characters.
+        if answer.contains('\\') || answer.trim_end().contains(char::is_control) {
+            return None;
+        }
+        let Versioned { format, report } = serde_json::from_str(answer).ok()?;
+        (format == FORMAT).then_some(report)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_is_read_as_it_was_written() {
+        let zxid = HexZxid(Zxid::new(1, 5));
+        let report = Report {
+            mode: Some("leader".to_owned()),
+            zxid: Some(zxid),
+            digest_mismatches: Some(DigestMismatches {
+                count: 1,
+                first_zxid: zxid,
+                last_zxid: zxid,
+            }),
+            ..Report::default()
+        };
+        let text = report.text();
+        assert!(text.starts_with(r#"{"format":1,"server_id":null,"mode":"leader","#), "{text}");
+        assert!(text.contains(r#""zxid":"0x100000005""#), "{text}");
+        assert_eq!(Report::read(&text), Some(report));
+    }
+
+    #[test]
+    fn unknown_keys_are_ignored_and_other_answers_are_no_report() {
+        let report = Report::read(r#"{"format":1,"server_id":2,"zxid":"0x100000005","new":0}"#);
+        let report = report.unwrap();
+        assert_eq!((report.server_id, report.zxid), (Some(2), Some(HexZxid(Zxid::new(1, 5)))));
+        for other in [
+            "",
+            "{}",
+            r#"{"format":2}"#,
+            r#"{"format":1,"zxid":"soon"}"#,
+            r#"{"format":1,"ensemble_id":"\u001b[2J"}"#,
+            "This ZooKeeper instance is not currently serving requests\n",
+        ] {
+            assert_eq!(Report::read(other), None, "{other}");
+        }
+    }
+}
