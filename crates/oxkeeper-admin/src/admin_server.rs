@@ -2,19 +2,12 @@
 //!
 //! Source: `docs/spec/operations.md` 3.
 
-use std::fmt;
-use std::io;
 use std::str::FromStr;
 use std::time::SystemTime;
+use std::{fmt, io};
 
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::body::{Bytes, Incoming};
-use hyper::client::conn::http1;
-use hyper::header::{AUTHORIZATION, DATE, HOST};
-use hyper::http::response::Parts;
-use hyper::{Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
 use oxkeeper_client::{Access, HostPort, Target};
+use oxkeeper_http::{Response, StatusCode};
 use serde_json::{Map, Value};
 
 /// The port at which Apache ZooKeeper's AdminServer listens by default.
@@ -52,14 +45,8 @@ pub enum AdminError {
     #[error(transparent)]
     Connection(#[from] io::Error),
     /// The HTTP exchange failed.
-    #[error("HTTP: {0}")]
-    Http(#[from] hyper::Error),
-    /// The request could not be built.
-    #[error("HTTP: {0}")]
-    Request(#[from] hyper::http::Error),
-    /// The body was incomplete or too long.
-    #[error("the answer breaks off, or is too long: {0}")]
-    Body(Box<dyn std::error::Error + Send + Sync>),
+    #[error(transparent)]
+    Http(#[from] oxkeeper_http::Error),
     /// The status was not 200.
     #[error("the answer is {0}")]
     Status(StatusCode),
@@ -80,8 +67,7 @@ impl Admin {
 
     /// Asks for a command's data. The caller bounds the time.
     pub async fn get(&self, access: &Access, command: &str) -> Result<Answer, AdminError> {
-        let (head, body) = self.exchange(access, command, None, whole).await?;
-        read(head.status, &body)
+        read_whole(self.send(access, command, None).await?).await
     }
 
     /// Hands over what a command sends, as it comes, if the server knows who asks.
@@ -96,38 +82,31 @@ impl Admin {
             Some(auth) => [b"digest ", &auth.proof[..]].concat(),
             None => b"ip".to_vec(),
         };
-        let pieces = async move |answer: Response<Incoming>| {
-            if answer.status() != StatusCode::OK {
-                let (head, body) = whole(answer).await?;
-                return read(head.status, &body).map(drop);
-            }
-            let mut body = answer.into_body();
-            while let Some(frame) = body.frame().await {
-                if let Ok(piece) = frame?.into_data() {
-                    take(&piece)?;
-                }
-            }
-            Ok(())
-        };
-        self.exchange(access, command, Some(proof), pieces).await
+        let mut response = self.send(access, command, Some(&proof)).await?;
+        if response.status() != StatusCode::OK {
+            return read_whole(response).await.map(drop);
+        }
+        while let Some(piece) = response.chunk().await? {
+            take(&piece)?;
+        }
+        Ok(())
     }
 
     /// The time that the server has, to the second.
     pub async fn date(&self) -> Option<SystemTime> {
-        let (head, _) = self.exchange(&Access::default(), "ruok", None, whole).await.ok()?;
-        httpdate::parse_http_date(head.headers.get(DATE)?.to_str().ok()?).ok()
+        let response = self.send(&Access::default(), "ruok", None).await.ok()?;
+        httpdate::parse_http_date(response.header("date")?).ok()
     }
 
-    /// Sends a request, with a proof of who asks, and lets `take` have the answer.
-    async fn exchange<T>(
+    /// Sends a command. `proof` is the value of the `Authorization` header.
+    async fn send(
         &self,
         access: &Access,
         command: &str,
-        proof: Option<Vec<u8>>,
-        take: impl AsyncFnOnce(Response<Incoming>) -> Result<T, AdminError>,
-    ) -> Result<T, AdminError> {
-        let open = Access::default();
-        let access = if self.is_tls { access } else { &open };
+        proof: Option<&[u8]>,
+    ) -> Result<Response, AdminError> {
+        let plaintext = Access::default();
+        let access = if self.is_tls { access } else { &plaintext };
         let mut stream = Err(io::ErrorKind::NotFound.into());
         for target in Target::resolve(&self.at).await? {
             stream = access.connect(&target).await;
@@ -135,26 +114,14 @@ impl Admin {
                 break;
             }
         }
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream?)).await?;
         let path = format!("{}/{command}", self.path);
-        let mut request = Request::get(path).header(HOST, self.at.to_string());
-        if let Some(proof) = proof {
-            request = request.header(AUTHORIZATION, proof);
-        }
-        let request = request.body(Empty::<Bytes>::new())?;
-        let exchange = async { take(sender.send_request(request).await?).await };
-        // The connection moves the bytes. What ends it badly, the exchange says.
-        tokio::select! {
-            answer = exchange => answer,
-            never = async { let _ = connection.await; std::future::pending().await } => never,
-        }
+        Ok(oxkeeper_http::get(stream?, &self.at.to_string(), &path, proof).await?)
     }
 }
 
-async fn whole(answer: Response<Incoming>) -> Result<(Parts, Bytes), AdminError> {
-    let (head, body) = answer.into_parts();
-    let body = Limited::new(body, MAX_ANSWER).collect().await.map_err(AdminError::Body)?;
-    Ok((head, body.to_bytes()))
+async fn read_whole(mut response: Response) -> Result<Answer, AdminError> {
+    let body = response.body(MAX_ANSWER).await?;
+    read(response.status(), &body)
 }
 
 fn read(status: StatusCode, body: &[u8]) -> Result<Answer, AdminError> {

@@ -3,15 +3,19 @@
 //!
 //! None of them opens a session. Source: `docs/spec/kubernetes.md` 4.3.
 
-use std::io::{self, ErrorKind, Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::four_letter::{self, Refusal};
 use oxkeeper_cli::{Failure, ServersArgs, time};
 use oxkeeper_client::{Access, HostPort};
+use oxkeeper_http::StatusCode;
+use tokio::net::TcpStream;
+use tokio::runtime::Builder;
+use tokio::time::timeout;
 
 use crate::{environment, own_access};
 
@@ -158,33 +162,20 @@ impl Probe {
     }
 }
 
-/// Does `GET path` give status 200? `limit` bounds everything together.
+/// Whether `GET path` gives status 200. `limit` bounds the connection and the answer together.
 fn is_http_ok(server: SocketAddr, path: &str, limit: Duration) -> io::Result<bool> {
-    let deadline = Instant::now() + limit;
-    let mut stream = TcpStream::connect_timeout(&server, limit)?;
-    let request = format!("GET {path} HTTP/1.0\r\nHost: {server}\r\nConnection: close\r\n\r\n");
-    stream.set_write_timeout(Some(limit))?;
-    stream.write_all(request.as_bytes())?;
-    // `HTTP/1.x 200 `: what follows does not matter.
-    let (mut line, mut filled) = ([0; 13], 0);
-    while filled < line.len() {
-        let left = deadline.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Err(ErrorKind::TimedOut.into());
-        }
-        stream.set_read_timeout(Some(left))?;
-        match stream.read(&mut line[filled..]) {
-            Ok(0) => break,
-            Ok(n) => filled += n,
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(line.starts_with(b"HTTP/1.") && line[8..12] == *b" 200")
+    let get = async {
+        let stream = TcpStream::connect(server).await?;
+        let response = oxkeeper_http::get(stream, &server.to_string(), path, None).await;
+        Ok(response.map_err(io::Error::other)?.status() == StatusCode::OK)
+    };
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(async { timeout(limit, get).await? })
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::{Read, Write};
     use std::net::TcpListener;
 
     use super::*;
@@ -273,12 +264,12 @@ mod tests {
 
     #[test]
     fn a_probe_of_the_admin_port_wants_status_200() {
-        let live = "GET /livez HTTP/1.0\r\n";
+        let live = "GET /livez HTTP/1.1\r\n";
         assert!(passes(&["--admin"], live, "HTTP/1.0 200 OK\r\n\r\nok"));
         assert!(passes(&["--admin"], live, "HTTP/1.1 200 OK\r\n\r\n"));
         assert!(!passes(&["--admin"], live, "HTTP/1.0 404 Not Found\r\n\r\n"));
         assert!(!passes(&["--admin"], live, "200"));
-        let ready = "GET /readyz HTTP/1.0\r\n";
+        let ready = "GET /readyz HTTP/1.1\r\n";
         let quorum = ["--admin", "--quorum"];
         assert!(!passes(&quorum, ready, "HTTP/1.0 503 Service Unavailable\r\n\r\n"));
         assert!(passes(&quorum, ready, "HTTP/1.0 200 OK\r\n\r\n"));

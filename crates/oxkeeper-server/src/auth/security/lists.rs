@@ -13,11 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use axum::body::{Body, to_bytes};
-use axum::http::header::{HOST, LOCATION};
-use axum::http::{self, Request, StatusCode, Uri};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use axum::http::{self, StatusCode, Uri};
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_security::tls::Tls;
 use tokio::net::TcpStream;
@@ -56,11 +52,9 @@ enum FetchError {
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error(transparent)]
-    Http(#[from] hyper::Error),
+    Http(#[from] oxkeeper_http::Error),
     #[error("the answer is {0}")]
     Status(StatusCode),
-    #[error("the answer breaks off, or is too long: {0}")]
-    Body(axum::Error),
     #[error("no whole answer within {} s", LIMIT.as_secs())]
     Slow,
 }
@@ -181,15 +175,9 @@ async fn get(url: &str, redirects: usize) -> Result<Vec<u8>, FetchError> {
     let host = authority.host().trim_start_matches('[').trim_end_matches(']').to_owned();
     let host = HostPort { host, port: authority.port_u16().unwrap_or(80) };
     let socket = TcpStream::connect(&*names::resolve(&host).await?).await?;
-    let (mut sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
-    // It moves the bytes, and ends with the last of them or with this task.
-    let mut transport = JoinSet::new();
-    transport.spawn(connection);
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
-    let request = Request::get(path).header(HOST, authority.as_str()).body(Body::empty())?;
-    let response = sender.send_request(request).await?;
-    let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
-    if let Some(location) = location
+    let mut response = oxkeeper_http::get(socket, authority.as_str(), path, None).await?;
+    if let Some(location) = response.header("location")
         && response.status().is_redirection()
         && redirects > 0
     {
@@ -199,8 +187,7 @@ async fn get(url: &str, redirects: usize) -> Result<Vec<u8>, FetchError> {
     if response.status() != StatusCode::OK {
         return Err(FetchError::Status(response.status()));
     }
-    let body = to_bytes(Body::new(response.into_body()), LONGEST).await;
-    Ok(body.map_err(FetchError::Body)?.to_vec())
+    Ok(response.body(LONGEST).await?.to_vec())
 }
 
 #[cfg(test)]
