@@ -4,20 +4,15 @@
 //! `check` compares such lines with what is there. Between the two, servers are killed, nodes
 //! drained, ensembles restarted. Source: `docs/spec/client-protocol.md` 2, 4, 5.
 
-use std::borrow::Cow;
 use std::collections::HashSet;
 use std::io::{self, BufRead, Write};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use oxkeeper_cli::{Failure, ServersArgs, time};
-use oxkeeper_client::{Access, Hello, OpenError, Session, Target, Wire, bad_reply, reply};
-use oxkeeper_proto::client::{
-    AclEntry, CreateRequest, PathRequest, ReadRequest, RequestHeader, perms, put_frame,
-};
-use oxkeeper_proto::ensemble::HostPort;
-use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode};
+use oxkeeper_client::{Acl, Client, CreateMode, Error, ErrorCode, Event, Reply, Settings};
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, sleep, timeout};
 
 const AFTER_HELP: &str = "\
@@ -29,7 +24,7 @@ Examples:
 `gap <ms> same-session|new-session <why>` when it is connected again after a loss.
 `check` exits with 0 if all of them are there, with 1 and their numbers if not.";
 
-/// Address and handshake of one server may take this long; then the next one is tried.
+/// Timeout of one attempt to connect. The next attempt tries the servers in another order.
 const OPEN_LIMIT: Duration = Duration::from_secs(2);
 /// Pause after a failed attempt to connect.
 const BACKOFF: Duration = Duration::from_millis(50);
@@ -87,7 +82,7 @@ pub fn run(args: JournalArgs) -> Result<(), Failure> {
         .build()
         .map_err(|error| Failure::new(format!("cannot start: {error}")))?;
     match args.task {
-        Task::Write(args) => runtime.block_on(write_until_told(&args)),
+        Task::Write(args) => runtime.block_on(write_until_signal(&args)),
         Task::Check(target) => {
             let acknowledged = acknowledged(io::stdin().lock())?;
             let found = runtime.block_on(found(&target))?;
@@ -97,7 +92,7 @@ pub fn run(args: JournalArgs) -> Result<(), Failure> {
 }
 
 /// The process may be the first one of a container, which no signal ends by itself.
-async fn write_until_told(args: &WriteArgs) -> Result<(), Failure> {
+async fn write_until_signal(args: &WriteArgs) -> Result<(), Failure> {
     let no_signals = |error| Failure::new(format!("cannot listen for signals: {error}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(no_signals)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(no_signals)?;
@@ -110,249 +105,181 @@ async fn write_until_told(args: &WriteArgs) -> Result<(), Failure> {
 
 /// Writes number after number; every line is out before the next write begins.
 async fn write(args: &WriteArgs, mut out: impl Write) -> Result<(), Failure> {
-    let mut client = Client::new(&args.target)?;
-    let path = client.path.clone();
-    timeout(args.target.limit, client.connect()).await.map_err(|_| client.no_session())?;
-    client.make_parents().await?;
-    let first = client.numbers().await?.into_iter().max().map_or(0, |last| last + 1);
+    let mut journal = Journal::new(&args.target)?;
+    timeout(args.target.limit, journal.connect()).await.map_err(|_| journal.no_session())?;
+    journal.make_parents().await?;
+    let numbers = journal.numbers().await;
+    let numbers = numbers.map_err(|(request, error)| refused(request, &journal.path, &error))?;
+    let first = numbers.into_iter().max().map_or(0, |last| last + 1);
     let period = Duration::from_secs(1) / args.rate;
     let mut due = Instant::now();
     for number in first..first.saturating_add(args.count.unwrap_or(u64::MAX)) {
         tokio::time::sleep_until(due).await;
         // Time lost is not made up for: a burst after an outage would hide how it recovers.
         due = Instant::now().max(due + period);
-        let line = client.write(&format!("{path}/{number}"), number, &mut out).await?;
-        told(&mut out, &line)?;
+        journal.write(number, &mut out).await?;
     }
     Ok(())
 }
 
-fn told(out: &mut impl Write, line: &str) -> Result<(), Failure> {
+fn record(out: &mut impl Write, line: &str) -> Result<(), Failure> {
     out.write_all(line.as_bytes())
         .and_then(|()| out.flush())
         .map_err(|error| Failure::new(format!("cannot record an acknowledged write: {error}")))
 }
 
-/// One session, kept alive from server to server.
-struct Client {
-    servers: Vec<HostPort>,
-    access: Access,
+/// The journal's session. The client library moves it from server to server; this type replaces it
+/// when it has expired, and records each outage.
+struct Journal {
+    settings: Settings,
+    /// The parent of the numbered znodes, with the chroot.
     path: String,
-    session_timeout_ms: i32,
-    /// A server that is silent for longer is left.
-    reply_limit: Duration,
-    next: usize,
-    wire: Option<Wire>,
-    session: Option<Session>,
-    xid: i32,
-    last_zxid: i64,
+    client: Client,
+    /// The events of `client`. They reveal a connection that was lost between two writes.
+    events: UnboundedReceiver<Event>,
     last_error: String,
 }
 
-/// What became of one request.
-enum Outcome {
-    Reply {
-        err: i32,
-        body: Vec<u8>,
-    },
-    /// The connection is gone, and nobody knows whether the request was carried out.
-    Unknown(String),
-}
-
-impl Client {
-    fn new(target: &JournalTarget) -> Result<Client, Failure> {
-        let connect = target.servers.connect()?;
+impl Journal {
+    /// Begins to connect. Must be called inside a runtime.
+    fn new(target: &JournalTarget) -> Result<Journal, Failure> {
+        let mut connect = target.servers.connect()?;
         let path = target.path.as_str();
         if !path.starts_with('/') || path.ends_with('/') || path.contains("//") {
             return Err(Failure::usage(format!("--path '{path}' is not the path of a znode"))
                 .hint("write it as /name or /parent/name"));
         }
-        let session_timeout_ms = i32::try_from(target.session_timeout.as_millis())
-            .map_err(|_| Failure::usage("--session-timeout is longer than 24 days"))?;
-        Ok(Client {
-            servers: connect.servers,
+        if i32::try_from(target.session_timeout.as_millis()).is_err() {
+            return Err(Failure::usage("--session-timeout is longer than 24 days"));
+        }
+        // The client gets no chroot, so that it can create a chroot that does not exist yet.
+        let path = std::mem::take(&mut connect.chroot) + path;
+        let settings = Settings {
+            connect,
+            session_timeout: target.session_timeout,
+            read_only: false,
             access: target.servers.access()?,
-            path: format!("{}{path}", connect.chroot),
-            session_timeout_ms,
-            reply_limit: target.session_timeout * 2 / 3,
-            next: 0,
-            wire: None,
-            session: None,
-            xid: 0,
-            last_zxid: 0,
-            last_error: "nothing was tried".to_owned(),
-        })
+            resume: None,
+        };
+        let client = Client::open(settings.clone(), |_| ());
+        let events = client.events();
+        Ok(Journal { settings, path, client, events, last_error: "nothing".to_owned() })
     }
 
     fn no_session(&self) -> Failure {
         Failure::new(format!("no server gives a session; the last try said {}", self.last_error))
     }
 
-    /// Tries address after address until a session is there; true if it is the old one.
-    async fn connect(&mut self) -> bool {
-        loop {
-            let server = self.servers[self.next % self.servers.len()].clone();
-            let error = match timeout(OPEN_LIMIT, self.open(&server)).await {
-                Ok(Ok((wire, session))) => {
-                    self.wire = Some(wire);
-                    return self.session.replace(session).is_some();
-                }
-                Ok(Err(error)) => {
-                    if matches!(error, OpenError::Expired) {
-                        self.session = None;
-                    }
-                    error.to_string()
-                }
-                Err(_) => format!("no session within {OPEN_LIMIT:?}"),
+    /// Replaces the client after `error`. The session is resumed unless it has expired.
+    fn reopen(&mut self, error: &Error) {
+        let is_expired = *error == Error::Refused(ErrorCode::SessionExpired);
+        let resume = self.client.session().filter(|_| !is_expired);
+        self.client = Client::open(Settings { resume, ..self.settings.clone() }, |_| ());
+        self.events = self.client.events();
+    }
+
+    /// Waits for a connection, however long that takes.
+    async fn connect(&mut self) {
+        while let Err(error) = self.client.ready().within(OPEN_LIMIT).await {
+            self.last_error = match error {
+                Error::Timeout => format!("no session within {OPEN_LIMIT:?}"),
+                _ => describe(&error),
             };
-            self.last_error = format!("{}:{}: {error}", server.host, server.port);
-            self.next += 1;
+            // A new client tries again at once, where the old one would add its pause to the gap.
             sleep(BACKOFF).await;
+            self.reopen(&error);
         }
+        while self.events.try_recv().is_ok() {}
     }
 
-    /// One address of one server, a different one each time.
-    async fn open(&self, server: &HostPort) -> Result<(Wire, Session), OpenError> {
-        let targets = Target::resolve(server).await?;
-        let target = &targets[self.next / self.servers.len() % targets.len()];
-        let hello = Hello {
-            timeout_ms: self.session_timeout_ms,
-            session: self.session,
-            last_zxid: self.session.map_or(0, |_| self.last_zxid),
-            read_only: false,
-        };
-        let (wire, opened) = Wire::open(&self.access, target, hello).await?;
-        Ok((wire, opened.session))
+    /// Waits for a reply. A server that takes two thirds of the session timeout is given up.
+    async fn wait<T>(&self, reply: Reply<T>) -> Result<T, Error> {
+        reply.within(self.settings.session_timeout * 2 / 3).await
     }
 
-    /// One request and its reply, on the connection there is.
-    async fn ask(&mut self, op: OpCode, body: impl FnOnce(&mut Vec<u8>)) -> Outcome {
-        self.xid = self.xid.checked_add(1).unwrap_or(1);
-        let (xid, limit) = (self.xid, self.reply_limit);
-        let Some(wire) = &mut self.wire else {
-            return Outcome::Unknown("not connected".to_owned());
-        };
-        put_frame(wire.out(), |out| {
-            RequestHeader { xid, op: op.code() }.encode(out);
-            body(out);
-        });
-        let answer = match timeout(limit, wire.wait_frame()).await {
-            Ok(Ok(frame)) => reply(frame).and_then(|(header, body)| match header.xid == xid {
-                true => Ok((header, body.to_vec())),
-                false => Err(bad_reply(format!("xid {} instead of {xid}", header.xid))),
-            }),
-            Ok(Err(error)) => Err(error),
-            Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, format!("silent for {limit:?}"))),
-        };
-        match answer {
-            Ok((header, body)) => {
-                self.last_zxid = self.last_zxid.max(header.zxid);
-                Outcome::Reply { err: header.err, body }
-            }
-            Err(error) => {
-                self.wire = None;
-                self.next += 1;
-                Outcome::Unknown(error.to_string())
-            }
-        }
+    async fn create(&self, path: &str, data: &[u8]) -> Result<(), Error> {
+        let acl = Acl::open_unsafe();
+        self.wait(self.client.create(path, Some(data), &acl, CreateMode::Persistent))
+            .await
+            .map(drop)
     }
 
-    async fn create(&mut self, path: &str, data: &[u8]) -> Outcome {
-        self.ask(OpCode::Create, |out| {
-            let scheme = Some(Cow::Borrowed("world"));
-            let id = Some(Cow::Borrowed("anyone"));
-            let acl = Some(vec![AclEntry { perms: perms::ALL, scheme, id }]);
-            let path = Cow::Borrowed(path);
-            CreateRequest { path, data: Some(data), acl, flags: 0 }.encode(out);
-        })
-        .await
-    }
-
-    async fn make_parents(&mut self) -> Result<(), Failure> {
-        let path = self.path.clone();
-        let ends = path.match_indices('/').map(|(at, _)| at).skip(1).chain([path.len()]);
-        for end in ends {
+    async fn make_parents(&self) -> Result<(), Failure> {
+        let path = &self.path;
+        for end in path.match_indices('/').map(|(at, _)| at).skip(1).chain([path.len()]) {
             match self.create(&path[..end], b"").await {
-                Outcome::Reply { err, .. } if made(err) => {}
-                outcome => return Err(refused("create", &path[..end], outcome)),
+                Ok(()) | Err(Error::Refused(ErrorCode::NodeExists)) => {}
+                Err(error) => return Err(refused("create", &path[..end], &error)),
             }
         }
         Ok(())
     }
 
-    /// Writes one number, again and again until its fate is known; the lines to be told.
+    /// Writes one number, repeating until the outcome is known, and records its `ack` line.
     ///
-    /// The number is its own identity: if a retry finds the znode there, an earlier try made it.
-    async fn write(
-        &mut self,
-        path: &str,
-        number: u64,
-        out: &mut impl Write,
-    ) -> Result<String, Failure> {
-        let data = number.to_string();
-        let mut first_try = true;
+    /// The number is its own identity: if a retry finds the znode, an earlier try has made it.
+    async fn write(&mut self, number: u64, out: &mut impl Write) -> Result<(), Failure> {
+        let (path, data) = (format!("{}/{number}", self.path), number.to_string());
+        if self.events.try_recv().is_ok() {
+            let error = Error::ConnectionLoss("the connection was lost between writes".to_owned());
+            self.reconnect(&error, out).await?;
+        }
+        let mut is_retry = false;
         loop {
-            match self.create(path, data.as_bytes()).await {
-                Outcome::Reply { err: 0, .. } => break,
-                Outcome::Reply { err, .. } if made(err) && !first_try => break,
-                // The session has ended while the connection lasted: the write was not made.
-                Outcome::Reply { err, .. } if err == ErrorCode::SessionExpired.code() => {
-                    self.wire = None;
-                    self.session = None;
-                    self.reconnect("the session has expired", out).await?;
-                }
-                Outcome::Reply { err, .. } if err == ErrorCode::SessionMoved.code() => {
-                    self.wire = None;
-                    self.reconnect("the session has moved", out).await?;
-                }
-                Outcome::Unknown(why) => self.reconnect(&why, out).await?,
-                outcome => return Err(refused("create", path, outcome)),
+            match self.create(&path, data.as_bytes()).await {
+                Ok(()) => break,
+                Err(Error::Refused(ErrorCode::NodeExists)) if is_retry => break,
+                Err(error) if is_interruption(&error) => self.reconnect(&error, out).await?,
+                Err(error) => return Err(refused("create", &path, &error)),
             }
-            first_try = false;
+            is_retry = true;
         }
-        Ok(format!("ack {number} {}\n", unix_ms()))
+        record(out, &format!("ack {number} {}\n", unix_ms()))
     }
 
-    async fn reconnect(&mut self, why: &str, out: &mut impl Write) -> Result<(), Failure> {
-        let since = Instant::now();
-        let session = if self.connect().await { "same-session" } else { "new-session" };
-        told(out, &format!("gap {} {session} {why}\n", since.elapsed().as_millis()))
+    /// Connects again after `error`, and records the `gap` line.
+    async fn reconnect(&mut self, error: &Error, out: &mut impl Write) -> Result<(), Failure> {
+        let (since, before) = (Instant::now(), self.client.session());
+        // After a lost connection the client is reconnecting by itself.
+        if !matches!(error, Error::ConnectionLoss(_)) {
+            self.reopen(error);
+        }
+        self.connect().await;
+        let session = if self.client.session() == before { "same-session" } else { "new-session" };
+        record(out, &format!("gap {} {session} {}\n", since.elapsed().as_millis(), describe(error)))
     }
 
-    /// The numbers below the path, as of now at the leader.
-    async fn numbers(&mut self) -> Result<HashSet<u64>, Failure> {
-        let path = self.path.clone();
-        let path = Cow::Borrowed(path.as_str());
-        let synced = self.ask(OpCode::Sync, |out| PathRequest { path: path.clone() }.encode(out));
-        match synced.await {
-            Outcome::Reply { err: 0, .. } => {}
-            outcome => return Err(refused("sync", &path, outcome)),
-        }
-        let request = ReadRequest { path: path.clone(), watch: false };
-        let body = match self.ask(OpCode::GetChildren, |out| request.encode(out)).await {
-            Outcome::Reply { err: 0, body } => body,
-            outcome => return Err(refused("getChildren", &path, outcome)),
-        };
-        let children = Vec::<String>::from_bytes(&body)
-            .map_err(|error| Failure::new(bad_reply(error.to_string()).to_string()))?;
+    /// Reads the numbers that the leader has now. An error comes with the name of its request.
+    async fn numbers(&self) -> Result<HashSet<u64>, (&'static str, Error)> {
+        self.wait(self.client.sync(&self.path)).await.map_err(|error| ("sync", error))?;
+        let children = self.wait(self.client.get_children(&self.path, false)).await;
+        let children = children.map_err(|error| ("getChildren", error))?;
         Ok(children.iter().filter_map(|name| name.parse().ok()).collect())
     }
 }
 
-/// Is the znode there after this reply to a create?
-fn made(err: i32) -> bool {
-    err == 0 || err == ErrorCode::NodeExists.code()
+/// Whether the request may succeed on another connection or in another session.
+fn is_interruption(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::ConnectionLoss(_)
+            | Error::Timeout
+            | Error::AuthFailed(_)
+            | Error::Refused(ErrorCode::SessionExpired | ErrorCode::SessionMoved)
+    )
 }
 
-fn refused(what: &str, path: &str, outcome: Outcome) -> Failure {
-    let why = match outcome {
-        Outcome::Reply { err, .. } => match ErrorCode::from_code(err) {
-            Some(code) => code.to_string(),
-            None => format!("error {err}"),
-        },
-        Outcome::Unknown(why) => why,
-    };
-    Failure::new(format!("{what} {path}: {why}"))
+fn describe(error: &Error) -> String {
+    match error {
+        Error::ConnectionLoss(reason) => reason.clone(),
+        Error::Refused(ErrorCode::SessionExpired) => "the session has expired".to_owned(),
+        Error::Refused(ErrorCode::SessionMoved) => "the session has moved".to_owned(),
+        error => error.to_string(),
+    }
+}
+
+fn refused(request: &str, path: &str, error: &Error) -> Failure {
+    Failure::new(format!("{request} {path}: {}", describe(error)))
 }
 
 fn unix_ms() -> u128 {
@@ -381,19 +308,20 @@ fn acknowledged(lines: impl BufRead) -> Result<Vec<u64>, Failure> {
     Ok(numbers)
 }
 
-/// What the ensemble has; connections that break meanwhile are made again within the limit.
+/// Reads the numbers that the ensemble has. An interrupted read is repeated within the limit.
 async fn found(target: &JournalTarget) -> Result<HashSet<u64>, Failure> {
-    let mut client = Client::new(target)?;
+    let mut journal = Journal::new(target)?;
     let deadline = Instant::now() + target.limit;
     loop {
-        let connected = tokio::time::timeout_at(deadline, client.connect()).await;
-        connected.map_err(|_| client.no_session())?;
-        match client.numbers().await {
-            // Only a lost connection takes itself down.
-            Err(failure) if client.wire.is_none() && Instant::now() < deadline => {
-                client.last_error = failure.what;
+        let connected = tokio::time::timeout_at(deadline, journal.connect()).await;
+        connected.map_err(|_| journal.no_session())?;
+        match journal.numbers().await {
+            Ok(numbers) => return Ok(numbers),
+            Err((_, error)) if is_interruption(&error) && Instant::now() < deadline => {
+                journal.last_error = describe(&error);
+                journal.reopen(&error);
             }
-            numbers => return numbers,
+            Err((request, error)) => return Err(refused(request, &journal.path, &error)),
         }
     }
 }
@@ -419,8 +347,10 @@ mod tests {
     use std::io::Read;
     use std::net::{TcpListener, TcpStream};
 
-    use oxkeeper_proto::Reader;
-    use oxkeeper_proto::client::{ConnectRequest, ConnectResponse, ReplyHeader};
+    use oxkeeper_proto::client::{
+        ConnectRequest, ConnectResponse, PathRequest, ReplyHeader, RequestHeader, put_frame,
+    };
+    use oxkeeper_proto::{Decode, Encode, OpCode, Reader};
 
     use super::*;
 
@@ -443,7 +373,7 @@ mod tests {
         let (mut stream, _) = listener.accept().unwrap();
         let request = receive(&mut stream);
         let asked = ConnectRequest::from_bytes(&request).unwrap().session;
-        let timeout_ms = if session == 0 { 0 } else { 10_000 };
+        let timeout_ms = if session == 0 { 0 } else { 600_000 };
         let response =
             ConnectResponse { timeout_ms, session, password: [7; 16], read_only: Some(false) };
         send(&mut stream, |out| response.encode(out));
@@ -460,7 +390,9 @@ mod tests {
         let Some(err) = err else { return };
         send(stream, |out| {
             ReplyHeader { xid: header.xid, zxid: 5, err }.encode(out);
-            if op == OpCode::GetChildren {
+            if op == OpCode::Create && err == 0 {
+                path.to_owned().encode(out);
+            } else if op == OpCode::GetChildren {
                 vec!["4".to_owned(), "x".to_owned()].encode(out);
             }
         });
@@ -480,8 +412,8 @@ mod tests {
     fn args(port: u16, count: u64) -> WriteArgs {
         let target = JournalTarget {
             path: "/j".to_owned(),
-            session_timeout: Duration::from_secs(10),
-            limit: Duration::from_secs(5),
+            session_timeout: Duration::from_secs(600),
+            limit: Duration::from_secs(60),
             servers: ServersArgs::default().meaning(&format!("127.0.0.1:{port}/a")),
         };
         WriteArgs { target, rate: 1000, count: Some(count) }
@@ -523,6 +455,18 @@ mod tests {
             serve(&mut stream, OpCode::Create, "/a/j/6", Some(ErrorCode::NodeExists.code()));
         });
         assert_eq!(told.unwrap(), ["ack 5", "gap same-session", "ack 6"]);
+    }
+
+    #[test]
+    fn a_session_that_has_moved_is_resumed() {
+        let told = lines(1, |listener| {
+            let mut stream = begin(&listener);
+            serve(&mut stream, OpCode::Create, "/a/j/5", Some(ErrorCode::SessionMoved.code()));
+            let (mut stream, asked) = accept(&listener, 1);
+            assert_eq!(asked, 1);
+            serve(&mut stream, OpCode::Create, "/a/j/5", Some(0));
+        });
+        assert_eq!(told.unwrap(), ["gap same-session", "ack 5"]);
     }
 
     #[test]
