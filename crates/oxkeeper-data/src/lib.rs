@@ -15,6 +15,7 @@
 //! | [`log`] | scans, verifies, dumps and repairs one transaction log |
 //! | [`snapshot`] | reads, verifies, summarizes, exports and compares snapshots |
 //! | [`directory`] | loads a whole data directory as a server would |
+//! | [`compare`] | compares two trees, from files or from servers |
 //! | [`progress`] | lets the caller follow how much of a file has been read |
 //! | [`java`] | reproduces the orders and names in the output of Apache ZooKeeper's tools |
 //! | [`text`] | formats sizes, counts, times and ACLs for reports |
@@ -22,6 +23,7 @@
 //! Loops over all records of a file belong here, because release builds optimize this crate fully
 //! and the crates of the command line less.
 
+pub mod compare;
 pub mod directory;
 mod error;
 pub mod files;

@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use oxkeeper_cli::{Failure, Format, Out, ProgressBar, Verdict};
+use oxkeeper_data::compare::Change;
 use oxkeeper_data::files::{self, Kind};
-use oxkeeper_data::snapshot::{self, Change, Damage, Difference};
+use oxkeeper_data::snapshot::{self, Damage, Difference};
 use oxkeeper_data::text::{count, grouped};
 
 const AFTER_HELP: &str = "\

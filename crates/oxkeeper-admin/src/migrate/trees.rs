@@ -1,16 +1,15 @@
-//! Whole trees: of live servers, read over the client protocol while they change, and of data directories. In what do
-//! they differ?
+//! Compares trees that are read from running servers or from data directories, with
+//! [`oxkeeper_data::compare`].
 //!
-//! What is read at different times differs where somebody writes meanwhile. So whatever seems to differ is read again,
-//! after a `sync`, until it is equal or stays as it is.
+//! Servers are read at different moments, so a znode that clients are writing seems to differ. Each
+//! such znode is read again after a `sync`, until it is equal or has stopped changing.
 
-use std::collections::{HashSet, VecDeque};
-use std::hash::BuildHasher;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hashbrown::{DefaultHashBuilder, HashMap};
 use oxkeeper_client::{Acl, Client, Error, ErrorCode, Reply, Stat};
+use oxkeeper_data::compare::{Fingerprint, Fingerprinter, Part, differences, is_quota_usage};
 use oxkeeper_proto::Encode;
 use oxkeeper_state::{NodeId, State, Tree};
 
@@ -37,9 +36,9 @@ pub enum Depth {
 
 /// A znode in a few bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Print {
+struct Print {
     /// Of all that is compared.
-    hash: u64,
+    fingerprint: Fingerprint,
     /// The last changes of its data and of its children.
     moved: (i64, i64),
     /// Its data may not be read.
@@ -51,18 +50,22 @@ pub struct Print {
 impl Print {
     /// Whether `other` agrees with this znode of the first side.
     fn is_matched_by(&self, other: &Print) -> bool {
-        self.hash == other.hash && self.next_sequence <= other.next_sequence
+        // A copy may be ahead in its sequence numbers, which are all that counts of its stat.
+        let is_ahead = self.next_sequence < other.next_sequence && self.hidden == other.hidden;
+        self.fingerprint
+            .differing_parts(other.fingerprint)
+            .all(|part| part == Part::Stat && is_ahead)
     }
 }
 
 /// The number that the next sequential child of a znode gets: how many children it has ever had.
-pub fn next_sequence(stat: &Stat) -> u32 {
+pub(super) fn next_sequence(stat: &Stat) -> u32 {
     // Each create and each delete raises the cversion that clients see, which may have wrapped.
     stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2
 }
 
 /// Znodes by path.
-type Prints = HashMap<Box<str>, Print>;
+type Prints = Vec<(Box<str>, Print)>;
 
 /// A tree that can be read.
 #[derive(Clone)]
@@ -76,7 +79,7 @@ pub enum Side {
 /// Makes prints, which can be compared with all others that it makes.
 #[derive(Clone)]
 pub struct Printer {
-    hasher: DefaultHashBuilder,
+    fingerprinter: Fingerprinter,
     depth: Depth,
 }
 
@@ -103,7 +106,7 @@ pub struct Compared {
 }
 
 /// Does it belong to the servers?
-pub fn is_system(path: &str) -> bool {
+pub(super) fn is_system(path: &str) -> bool {
     path.strip_prefix("/zookeeper").is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
@@ -115,8 +118,9 @@ pub async fn compare(sides: &[Side], printer: &Printer) -> Result<Compared, Erro
     };
     let trees =
         join_all(sides.iter().map(read)).await.into_iter().collect::<Result<Vec<_>, _>>()?;
-    let (znodes, hidden) = (trees[0].len(), trees[0].values().filter(|print| print.hidden).count());
-    let mut open: Vec<Open> = unequal(&trees, &printer.hasher).into_iter().map(Open::new).collect();
+    let (znodes, hidden) =
+        (trees[0].len(), trees[0].iter().filter(|(_, print)| print.hidden).count());
+    let mut open: Vec<Open> = unequal(&trees).into_iter().map(Open::new).collect();
     drop(trees);
     for _ in 0..LOOKS {
         // What still moves was read at different times; what stays as it is differs.
@@ -170,28 +174,16 @@ impl Open {
 /// One znode on all sides.
 type Row = Vec<Option<Print>>;
 
-/// Paths that are not equal on all sides.
-fn unequal(trees: &[Prints], hasher: &DefaultHashBuilder) -> Vec<String> {
-    let Some((first, others)) = trees.split_first() else { return Vec::new() };
-    // In any order, and quicker than looking for each of the one in the other.
-    let sum = |tree: &Prints| {
-        let parts = tree
-            .iter()
-            .map(|(path, print)| hasher.hash_one((path, print.hash, print.next_sequence)));
-        parts.fold(tree.len() as u64, u64::wrapping_add)
-    };
-    let whole = sum(first);
-    let others = others.iter().filter(|other| sum(other) != whole);
-    let mut found = HashSet::new();
-    for other in others {
-        for (path, print) in first {
-            if other.get(path).is_none_or(|other| !print.is_matched_by(other)) {
-                found.insert(path.as_ref());
-            }
-        }
-        found.extend(other.keys().filter(|path| !first.contains_key(*path)).map(AsRef::as_ref));
+/// Returns the paths at which any tree has another fingerprint than the first.
+fn unequal(trees: &[Prints]) -> Vec<String> {
+    fn fingerprints(tree: &Prints) -> Vec<(&str, Fingerprint)> {
+        tree.iter().map(|(path, print)| (&**path, print.fingerprint)).collect()
     }
-    found.into_iter().map(str::to_owned).collect()
+    let Some((first, others)) = trees.split_first() else { return Vec::new() };
+    let first = fingerprints(first);
+    let found = others.iter().flat_map(|other| differences(&first, &fingerprints(other)));
+    let paths: BTreeSet<_> = found.map(|(path, _)| path).collect();
+    paths.into_iter().map(str::to_owned).collect()
 }
 
 /// Reads some znodes on all sides.
@@ -216,21 +208,23 @@ struct Asked {
 impl Printer {
     /// Returns a printer with a random hash key.
     pub fn new(depth: Depth) -> Printer {
-        Printer { hasher: DefaultHashBuilder::default(), depth }
+        Printer { fingerprinter: Fingerprinter::default(), depth }
     }
 
-    /// `data`: none if it may not be read.
+    /// `data` is `None` if it may not be read.
     fn print(&self, data: Option<Option<&[u8]>>, stat: &Stat, acl: &[Acl]) -> Print {
-        let stat_part = match self.depth {
-            Depth::Exact => stat.to_bytes(),
-            // Who is a session elsewhere is somebody else here.
-            _ => vec![u8::from(stat.ephemeral_owner != 0)],
-        };
-        let mut acl: Vec<_> = acl.iter().map(Encode::to_bytes).collect();
-        acl.sort_unstable();
-        let hash = self.hasher.hash_one((data, stat_part, acl));
         let next_sequence = if self.depth == Depth::Copied { next_sequence(stat) } else { 0 };
-        Print { hash, moved: (stat.mzxid, stat.pzxid), hidden: data.is_none(), next_sequence }
+        let mut stat_part = match self.depth {
+            Depth::Exact => stat.to_bytes(),
+            // Session ids have no meaning in another ensemble.
+            Depth::Content => vec![u8::from(stat.ephemeral_owner != 0)],
+            Depth::Copied => next_sequence.to_be_bytes().to_vec(),
+        };
+        let hidden = data.is_none();
+        stat_part.push(u8::from(hidden));
+        let acl = self.fingerprinter.acl(acl);
+        let fingerprint = self.fingerprinter.znode(data.flatten(), acl, &stat_part);
+        Print { fingerprint, moved: (stat.mzxid, stat.pzxid), hidden, next_sequence }
     }
 
     fn wants_acl(&self) -> bool {
@@ -239,8 +233,7 @@ impl Printer {
 
     /// Each server has the time of the configuration's znode and what quotas count for itself.
     fn wants(&self, path: &str) -> bool {
-        let is_count = path.starts_with("/zookeeper/quota/") && path.ends_with("/zookeeper_stats");
-        let is_own = is_count || path == "/zookeeper/config";
+        let is_own = is_quota_usage(path) || path == "/zookeeper/config";
         !is_own && (self.depth != Depth::Copied || !is_system(path))
     }
 
@@ -349,7 +342,7 @@ async fn read_live(client: &Client, printer: &Printer) -> Result<Prints, Error> 
                     continue;
                 };
                 if printer.wants(&path) {
-                    prints.insert(path.as_str().into(), print);
+                    prints.push((path.as_str().into(), print));
                 }
                 if children > 0 {
                     let names = client.get_children(&path, false);
@@ -379,7 +372,7 @@ fn read_still(state: &State, printer: &Printer) -> Prints {
         if printer.wants(&path)
             && let Some(print) = printer.still(state, node)
         {
-            prints.insert(path.into(), print);
+            prints.push((path.into(), print));
         }
     }
     prints
@@ -398,8 +391,8 @@ mod tests {
         };
         for (copy, differs) in [(6, true), (206, false), (300, false)] {
             let trees = [tree(206), tree(copy)];
-            assert_eq!(unequal(&trees, &printer.hasher).len(), usize::from(differs));
-            let row = trees.iter().map(|tree| Some(tree["/queue"])).collect();
+            assert_eq!(unequal(&trees).len(), usize::from(copy != 206));
+            let row = trees.iter().map(|tree| Some(tree[0].1)).collect();
             assert_eq!(Open::new("/queue".to_owned()).seen(row).is_some(), differs);
         }
     }

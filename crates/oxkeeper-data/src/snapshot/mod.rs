@@ -20,7 +20,7 @@ use oxkeeper_storage::snapshot_reader::read_stream;
 use oxkeeper_storage::{Compression, SnapshotInfo, StorageError};
 
 pub use self::big::{Entry, Usage, Weight, usage};
-pub use self::compare::{Change, Compared, Difference, compare};
+pub use self::compare::{Compared, Difference, compare};
 pub use self::export::export;
 pub use self::summary::{Summary, summarize};
 pub use self::verify::{Report, verify};

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use oxkeeper_client::{Acl, Client, Error};
+use oxkeeper_data::compare::{Fingerprinter, differences};
 use serde_json::{Value, json};
 
 use super::look::known;
@@ -14,7 +15,6 @@ use crate::run::Run;
 use crate::session::{client_settings, connected};
 
 /// What is compared of a znode.
-#[derive(PartialEq, Eq)]
 struct Content {
     data: Option<Vec<u8>>,
     /// Sorted; none if ACLs do not count.
@@ -108,14 +108,17 @@ fn compare(
     left: &BTreeMap<String, Content>,
     right: &BTreeMap<String, Content>,
 ) -> Result<bool, Fail> {
-    let mut paths: Vec<_> = left.keys().chain(right.keys()).collect();
-    paths.sort_unstable();
-    paths.dedup();
-    let mut differs = false;
-    for path in paths {
+    let fingerprinter = Fingerprinter::default();
+    let [left_prints, right_prints] = [left, right].map(|tree| {
+        let prints = tree.iter().map(|(path, Content { data, acl })| {
+            (path.as_str(), fingerprinter.znode(data.as_deref(), fingerprinter.acl(acl), &[]))
+        });
+        prints.collect::<Vec<_>>()
+    });
+    let found = differences(&left_prints, &right_prints);
+    for &(path, _) in &found {
         let (left, right) = (left.get(path), right.get(path));
         let text = match (left, right) {
-            (left, right) if left == right => continue,
             (Some(left), Some(right)) => format!("~ {path}  {} -> {}", left.text(), right.text()),
             (left, right) => {
                 let sign = if left.is_some() { '-' } else { '+' };
@@ -123,9 +126,8 @@ fn compare(
                 format!("{sign} {path}  {only}")
             }
         };
-        differs = true;
         let (left, right) = (left.map(Content::value), right.map(Content::value));
         run.row(json!({"path": path, "left": left, "right": right}), text)?;
     }
-    Ok(differs)
+    Ok(!found.is_empty())
 }
