@@ -1,14 +1,16 @@
 //! Exports the znodes of a snapshot as JSON lines.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::path::Path;
 
+use base64::Engine;
 use base64::display::Base64Display;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use oxkeeper_proto::Acl;
 use oxkeeper_proto::snapshot::{NodeRecord, OPEN_ACL_ID, SnapshotSink};
 use oxkeeper_state::{OwnerKind, OwnerRules};
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Damage, read, shown};
 use crate::Error;
@@ -31,31 +33,60 @@ struct Export<'a> {
     acls: HashMap<i64, Vec<String>>,
 }
 
-/// A znode as it is stored: `cversion` counts creations of children only.
-#[derive(Serialize)]
-struct Line<'a> {
-    path: &'a str,
-    #[serde(serialize_with = "base64")]
-    data: Option<&'a [u8]>,
-    /// Null: the table has none of this id.
-    acl: Option<&'a Vec<String>>,
-    kind: &'static str,
+/// One line of an [`export`]: a znode as the snapshot stores it. `oxkeeper shell import` reads it.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ExportedZnode<'a> {
+    /// The absolute path.
+    pub path: Cow<'a, str>,
+    /// The data, in JSON as base64. Null and empty differ, as in a znode.
+    #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
+    pub data: Option<Cow<'a, [u8]>>,
+    /// The entries as `scheme:id:permissions`; `None` if the snapshot lacks the ACL.
+    pub acl: Option<Cow<'a, [String]>>,
+    /// How long the znode lives.
+    pub kind: ZnodeKind,
+    /// The owner of an ephemeral znode, in hexadecimal.
     #[serde(skip_serializing_if = "Option::is_none")]
-    session: Option<String>,
+    pub session: Option<String>,
+    /// The time to live of a [`ZnodeKind::Ttl`].
     #[serde(skip_serializing_if = "Option::is_none")]
-    ttl_ms: Option<i64>,
+    pub ttl_ms: Option<i64>,
     czxid: String,
     mzxid: String,
     pzxid: String,
     ctime_ms: i64,
     mtime_ms: i64,
     version: i32,
+    /// Unlike the value that clients see, this counts only the creations of children.
     cversion: i32,
     aversion: i32,
 }
 
-/// Null and empty differ, here as in a znode.
-fn base64<S: Serializer>(data: &Option<&[u8]>, serializer: S) -> Result<S::Ok, S::Error> {
+/// How long a znode lives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ZnodeKind {
+    /// Until it is deleted.
+    Persistent,
+    /// Until its last child is deleted.
+    Container,
+    /// Until it has had no child and no change for its time to live.
+    Ttl,
+    /// Until its session ends.
+    Ephemeral,
+}
+
+fn from_base64<'de, 'a, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Cow<'a, [u8]>>, D::Error> {
+    let Some(text) = Option::<String>::deserialize(deserializer)? else { return Ok(None) };
+    BASE64.decode(text).map(|data| Some(data.into())).map_err(serde::de::Error::custom)
+}
+
+fn to_base64<S: Serializer>(
+    data: &Option<Cow<'_, [u8]>>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     match data {
         Some(data) => serializer.collect_str(&Base64Display::new(data, &BASE64)),
         None => serializer.serialize_none(),
@@ -72,15 +103,17 @@ impl SnapshotSink for Export<'_> {
     fn node(&mut self, node: NodeRecord<'_>) -> Result<(), String> {
         let stat = &node.stat;
         let (kind, session, ttl_ms) = match OwnerRules::default().kind(stat.ephemeral_owner) {
-            OwnerKind::None => ("persistent", None, None),
-            OwnerKind::Container => ("container", None, None),
-            OwnerKind::Ttl { ttl_ms } => ("ttl", None, Some(ttl_ms)),
-            OwnerKind::Ephemeral(session) => ("ephemeral", Some(format!("{session:#x}")), None),
+            OwnerKind::None => (ZnodeKind::Persistent, None, None),
+            OwnerKind::Container => (ZnodeKind::Container, None, None),
+            OwnerKind::Ttl { ttl_ms } => (ZnodeKind::Ttl, None, Some(ttl_ms)),
+            OwnerKind::Ephemeral(session) => {
+                (ZnodeKind::Ephemeral, Some(format!("{session:#x}")), None)
+            }
         };
-        let line = serde_json::to_string(&Line {
-            path: shown(&node.path),
-            data: node.data,
-            acl: self.acls.get(&node.acl),
+        let line = serde_json::to_string(&ExportedZnode {
+            path: shown(&node.path).into(),
+            data: node.data.map(Cow::Borrowed),
+            acl: self.acls.get(&node.acl).map(Cow::from),
             kind,
             session,
             ttl_ms,

@@ -21,7 +21,7 @@ use oxkeeper_storage::{Compression, SnapshotInfo, StorageError};
 
 pub use self::big::{Entry, Usage, Weight, usage};
 pub use self::compare::{Compared, Difference, compare};
-pub use self::export::export;
+pub use self::export::{ExportedZnode, ZnodeKind, export};
 pub use self::summary::{Summary, summarize};
 pub use self::verify::{Report, verify};
 use crate::progress::{Progress, TrackedFile};

@@ -11,7 +11,11 @@
 //! `path` is below the subtree, whose own is empty. `data` is text and `base64` all else; without either the znode has no
 //! data, which is not the same as empty data. `container` and `ttl` (ms) say how long a znode stays. Without the end a
 //! file is not whole, and is refused.
+//!
+//! [`read`] also accepts the lines of `oxkeeper snapshot export` ([`ExportedZnode`]), as the subtree
+//! `/`. That format has no first and no last line of its own.
 
+use std::borrow::Cow;
 use std::io::{self, BufRead, BufReader, Read, Write};
 
 use base64::Engine;
@@ -20,12 +24,14 @@ use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use oxkeeper_client::{Acl, CreateMode};
+use oxkeeper_data::snapshot::{ExportedZnode, ZnodeKind};
 use oxkeeper_files::text;
 use oxkeeper_proto::jute::{put_bool, put_buffer, put_long, put_string, put_vec};
 use oxkeeper_proto::{DecodeError, Reader};
 use serde::{Deserialize, Serialize};
 
 use crate::format::{acl_entry, parse_acl_entry};
+use crate::run::is_system;
 
 const VERSION: u32 = 1;
 const MAGIC: &[u8; 8] = b"OXKTREE1";
@@ -104,20 +110,21 @@ impl Line {
     fn znode(self) -> Result<Znode, String> {
         let base64 = self.base64.map(|text| BASE64_STANDARD.decode(text)).transpose();
         let data = self.data.map(String::into_bytes);
-        let mut complaints = Vec::new();
-        let entries = self.acl.iter().filter_map(|entry| parse_acl_entry(entry, &mut complaints));
-        let acl = entries.collect();
-        match complaints.into_iter().next() {
-            Some(complaint) => Err(complaint),
-            None => Ok(Znode {
-                path: self.path,
-                data: data.or(base64.map_err(|error| error.to_string())?),
-                acl,
-                container: self.container,
-                ttl: self.ttl,
-            }),
-        }
+        Ok(Znode {
+            path: self.path,
+            acl: parse_entries(&self.acl)?,
+            data: data.or(base64.map_err(|error| error.to_string())?),
+            container: self.container,
+            ttl: self.ttl,
+        })
     }
+}
+
+/// Parses the entries of an ACL. The error describes the first wrong one.
+fn parse_entries(entries: &[String]) -> Result<Vec<Acl>, String> {
+    let mut complaints = Vec::new();
+    let acl = entries.iter().filter_map(|entry| parse_acl_entry(entry, &mut complaints)).collect();
+    complaints.into_iter().next().map_or(Ok(acl), Err)
 }
 
 /// Writes a file, znode by znode.
@@ -189,8 +196,19 @@ fn put_record(out: &mut impl Write, record: &[u8]) -> io::Result<()> {
     out.write_all(record)
 }
 
-/// Reads a whole file of either kind: the path of the subtree, and its znodes.
-pub fn read(source: impl Read) -> Result<(String, Vec<Znode>), String> {
+/// The contents of a file.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Contents {
+    /// The path from which the znodes were exported.
+    pub subtree: String,
+    /// The znodes to import, parents first.
+    pub znodes: Vec<Znode>,
+    /// The number of ephemeral znodes that were left out.
+    pub ephemerals: usize,
+}
+
+/// Reads a whole file of any kind.
+pub fn read(source: impl Read) -> Result<Contents, String> {
     let mut source = BufReader::new(source);
     let begins = source.fill_buf().map_err(|error| error.to_string())?;
     match begins.starts_with(GZIP) {
@@ -202,13 +220,16 @@ pub fn read(source: impl Read) -> Result<(String, Vec<Znode>), String> {
 const CUT: &str = "the file has no end: it was cut, or its export was interrupted";
 const FOREIGN: &str = "this is no file of `export`";
 
-fn read_lines(mut source: impl Read) -> Result<(String, Vec<Znode>), String> {
+fn read_lines(mut source: impl Read) -> Result<Contents, String> {
     let mut bytes = Vec::new();
     source.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
     let (bytes, _) = text::normalize(&bytes).map_err(|error| format!("{FOREIGN}: {error}"))?;
     let lines = bytes.split(|byte| *byte == b'\n').zip(1..);
     let mut lines = lines.filter(|(line, _)| !line.trim_ascii().is_empty());
     let (line, at) = lines.next().ok_or_else(|| format!("{FOREIGN}: it is empty"))?;
+    if serde_json::from_slice::<ExportedZnode<'_>>(line).is_ok() {
+        return read_snapshot_export(std::iter::once((line, at)).chain(lines));
+    }
     let begin: Begin = serde_json::from_slice(line).map_err(|_| {
         format!(r#"{FOREIGN}: line {at} is not of the form {{"subtree":"/path","version":1}}"#)
     })?;
@@ -232,14 +253,46 @@ fn read_lines(mut source: impl Read) -> Result<(String, Vec<Znode>), String> {
     Err(CUT.to_owned())
 }
 
-fn whole(subtree: String, znodes: Vec<Znode>, end: u64) -> Result<(String, Vec<Znode>), String> {
+/// Reads the numbered lines of `oxkeeper snapshot export`. As in an `export` of `/`, ephemeral
+/// znodes and those below `/zookeeper` are left out.
+fn read_snapshot_export<'a>(
+    lines: impl Iterator<Item = (&'a [u8], usize)>,
+) -> Result<Contents, String> {
+    let mut contents = Contents { subtree: "/".to_owned(), znodes: Vec::new(), ephemerals: 0 };
+    for (line, at) in lines {
+        let wrong = |what: String| format!("line {at}: {what}");
+        let znode: ExportedZnode<'_> =
+            serde_json::from_slice(line).map_err(|error| wrong(error.to_string()))?;
+        if is_system(&znode.path) {
+            continue;
+        }
+        if !znode.path.starts_with('/') {
+            return Err(wrong("the path does not begin with /".to_owned()));
+        }
+        if znode.kind == ZnodeKind::Ephemeral {
+            contents.ephemerals += 1;
+            continue;
+        }
+        let acl = znode.acl.ok_or_else(|| wrong("the znode has no ACL".to_owned()))?;
+        contents.znodes.push(Znode {
+            path: if znode.path == "/" { String::new() } else { znode.path.into_owned() },
+            data: znode.data.map(Cow::into_owned),
+            acl: parse_entries(&acl).map_err(wrong)?,
+            container: znode.kind == ZnodeKind::Container,
+            ttl: znode.ttl_ms.unwrap_or(0),
+        });
+    }
+    Ok(contents)
+}
+
+fn whole(subtree: String, znodes: Vec<Znode>, end: u64) -> Result<Contents, String> {
     match znodes.len() as u64 == end {
-        true => Ok((subtree, znodes)),
+        true => Ok(Contents { subtree, znodes, ephemerals: 0 }),
         false => Err(format!("the file has {} znodes, and should have {end}", znodes.len())),
     }
 }
 
-fn read_binary(mut source: impl Read) -> Result<(String, Vec<Znode>), String> {
+fn read_binary(mut source: impl Read) -> Result<Contents, String> {
     let cut = |error: io::Error| match error.kind() {
         io::ErrorKind::UnexpectedEof => CUT.to_owned(),
         _ => error.to_string(),
@@ -315,11 +368,50 @@ mod tests {
         datas.map(|(path, data)| znode(path, data)).into_iter().chain([znode("/t", None)]).collect()
     }
 
+    fn contents() -> Contents {
+        Contents { subtree: "/app".to_owned(), znodes: znodes(), ephemerals: 0 }
+    }
+
+    #[test]
+    fn the_lines_of_snapshot_export_are_read_without_what_cannot_be_created() {
+        let line = |path: &str, data: &str, rest: &str| {
+            format!(
+                r#"{{"path":"{path}","data":{data},"acl":["ip:::1:r"],{rest},"czxid":"0x1",
+                "mzxid":"0x1","pzxid":"0x1","ctime_ms":5,"mtime_ms":5,"version":0,"cversion":0,
+                "aversion":0}}"#
+            )
+            .replace('\n', "")
+        };
+        let file = [
+            line("/", r#""""#, r#""kind":"persistent""#),
+            line("/zookeeper/quota", "null", r#""kind":"persistent""#),
+            line("/c", "null", r#""kind":"container""#),
+            line("/c/lock", "null", r#""kind":"ephemeral","session":"0x7""#),
+            line("/t", r#""/wA=""#, r#""kind":"ttl","ttl_ms":5000"#),
+        ]
+        .join("\n");
+        let znode = |path: &str, data, container, ttl| {
+            let acl = vec![Acl::new(1, "ip", "::1")];
+            Znode { path: path.to_owned(), data, acl, container, ttl }
+        };
+        let znodes = vec![
+            znode("", Some(vec![]), false, 0),
+            znode("/c", None, true, 0),
+            znode("/t", Some(vec![255, 0]), false, 5000),
+        ];
+        let expected = Contents { subtree: "/".to_owned(), znodes, ephemerals: 1 };
+        assert_eq!(read(file.as_bytes()).unwrap(), expected);
+        let cut = read(&file.as_bytes()[..file.len() - 1]).unwrap_err();
+        assert!(cut.starts_with("line 5: "), "{cut}");
+        let without_acl = file.replace(r#"["ip:::1:r"]"#, "null");
+        assert_eq!(read(without_acl.as_bytes()).unwrap_err(), "line 1: the znode has no ACL");
+    }
+
     #[test]
     fn both_kinds_of_files_keep_everything() {
         for is_binary in [false, true] {
             let file = written(is_binary, &znodes());
-            assert_eq!(read(file.as_slice()).unwrap(), ("/app".to_owned(), znodes()));
+            assert_eq!(read(file.as_slice()).unwrap(), contents());
         }
     }
 
@@ -340,7 +432,7 @@ mod tests {
         let saved = format!("\u{feff}\r\n{}", clean.replace('\n', "\r\n\r\n"));
         for file in [saved.encode_utf16().flat_map(u16::to_le_bytes).collect(), saved.into_bytes()]
         {
-            assert_eq!(read(file.as_slice()).unwrap(), ("/app".to_owned(), znodes()));
+            assert_eq!(read(file.as_slice()).unwrap(), contents());
         }
         let error = read(clean.repeat(2).as_bytes()).unwrap_err();
         assert!(error.starts_with("line 8: a second export begins"), "{error}");

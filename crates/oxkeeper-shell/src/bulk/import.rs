@@ -10,7 +10,7 @@ use oxkeeper_client::{ANY_VERSION, Acl, Error, ErrorCode};
 use serde_json::json;
 
 use super::Progress;
-use super::file::{Znode, read};
+use super::file::{Contents, Znode, read};
 use crate::fail::{Done, Fail, is_lost};
 use crate::format::check_path;
 use crate::run::Run;
@@ -47,7 +47,8 @@ pub async fn run(run: &Run<'_>) -> Done {
         "-" => read(io::stdin().lock()),
         name => File::open(name).map_err(|error| error.to_string()).and_then(read),
     };
-    let (top, znodes) = file.map_err(|error| format!("{name}: {error}"))?;
+    let Contents { subtree: top, znodes, ephemerals } =
+        file.map_err(|error| format!("{name}: {error}"))?;
     let top = run.p.args.get(1).unwrap_or(&top).trim_end_matches('/');
     let placed =
         znodes.into_iter().map(|znode| place(top, znode)).collect::<Result<Vec<_>, _>>()?;
@@ -79,6 +80,9 @@ pub async fn run(run: &Run<'_>) -> Done {
     let value = json!({"created": created, "overwritten": overwritten, "skipped": skipped,
         "same": same, "failed": failed.len()});
     run.row(value, text)?;
+    if ephemerals > 0 {
+        run.show.note(&format!("{ephemerals} ephemeral znodes left out: they belong to a session"));
+    }
     match failed.is_empty() {
         true => Ok(()),
         false => Err(Fail::Partly("not imported:", failed)),
