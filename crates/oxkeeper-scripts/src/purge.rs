@@ -1,4 +1,4 @@
-//! `oxkeeper purge`, `zkCleanup.sh`: removes old snapshots and logs. Inspector:
+//! `oxkeeper purge`, `zkCleanup.sh`: removes old snapshots and logs. Source:
 //! `docs/spec/operations.md` 6.2.
 
 use std::collections::BTreeMap;

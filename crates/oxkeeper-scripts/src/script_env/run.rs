@@ -8,7 +8,7 @@ use super::{Finding, MARK, ScriptEnv, read_text};
 use crate::flags;
 use crate::sh::{self, Argument, Assignment, Effect, Otherwise, Piece};
 
-/// Maximum number of files that are read, so that files which inspector each other come to an end.
+/// Maximum number of files that are read, so that files which source each other come to an end.
 const MAX_FILES: u32 = 32;
 /// Maximum size of a value, in bytes: the kernel passes no longer one to a process.
 pub const MAX_VALUE: usize = 128 << 10;
@@ -107,8 +107,7 @@ impl<'a> Run<'a> {
             self.is_incomplete = false;
             if let Effect::Unreadable(why) = statement.effect {
                 let text = format!("{}: the rest of the file is not applied: {why}", self.here());
-                self.findings
-                    .push(Finding { grave: flags::are_named_in(statement.inspector), text });
+                self.findings.push(Finding { grave: flags::are_named_in(statement.source), text });
                 break;
             }
             if self.effect(&statement.effect, is_certain) == Status::Ended {
@@ -118,7 +117,7 @@ impl<'a> Run<'a> {
                 // Values are not shown, because they may be secrets.
                 let ends_name = |c: char| c == '=' || c.is_whitespace();
                 let begin: String =
-                    statement.inspector.chars().take_while(|c| !ends_name(*c)).take(40).collect();
+                    statement.source.chars().take_while(|c| !ends_name(*c)).take(40).collect();
                 self.findings.push(Finding::warning(format!(
                     "{}: not applied: only a shell can run the statement that begins with {begin:?}",
                     self.here()
@@ -173,7 +172,7 @@ impl<'a> Run<'a> {
             Effect::Unset(names) => {
                 names.iter().for_each(|name| self.set(name, String::new(), false))
             }
-            Effect::Inspector(path) => return self.inspector(path, is_certain),
+            Effect::Source(path) => return self.source(path, is_certain),
             Effect::Test(arguments) => return self.test(arguments, is_certain),
             Effect::Fail => return Status::Failed,
             Effect::If { condition, then, otherwise } => {
@@ -215,7 +214,7 @@ impl<'a> Run<'a> {
         Status::Unknown
     }
 
-    fn inspector(&mut self, path: &[Piece], is_certain: bool) -> Status {
+    fn source(&mut self, path: &[Piece], is_certain: bool) -> Status {
         let path = self.expand(path, is_certain);
         if path.contains([MARK, '*', '?']) || self.is_unknown_path(&path) {
             return self.refuse("it computes which file to read");

@@ -1,9 +1,9 @@
+use oxkeeper_admin::text::quote;
 use proptest::prelude::*;
 
 use super::run::MAX_VALUE;
 use super::*;
 use crate::flags::{Flags, Launcher};
-use crate::server_process;
 
 fn read_with(text: &str) -> (ScriptEnv, Vec<Finding>) {
     let mut env = ScriptEnv::default();
@@ -391,7 +391,7 @@ proptest! {
 
     #[test]
     fn a_quoted_value_is_read_back(value in "[^\r]{0,80}") {
-        let (env, findings) = read_with(&format!("A={}\n", server_process::quote(&value)));
+        let (env, findings) = read_with(&format!("A={}\n", quote(&value)));
         prop_assert_eq!(env.values.get("A"), Some(&value));
         prop_assert_eq!(findings, []);
     }

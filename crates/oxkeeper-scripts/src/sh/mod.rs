@@ -1,6 +1,6 @@
 //! Parses a shell file that sets variables, such as `java.env`, without running a shell.
 //!
-//! Assignments, `inspector`, and `if`, `&&` and `||` with `test` conditions are understood. Of any
+//! Assignments, `source`, and `if`, `&&` and `||` with `test` conditions are understood. Of any
 //! other construct the parser reports the assignments that it may perform, so that the caller knows
 //! which values are in doubt. The ready-made shell parsers bring dozens of packages with them, or a
 //! license that does not fit.
@@ -18,7 +18,7 @@ pub struct Statement<'a> {
     /// Where it begins, from 1.
     pub line: u32,
     /// Its text.
-    pub inspector: &'a str,
+    pub source: &'a str,
     /// What it does.
     pub effect: Effect,
 }
@@ -32,8 +32,8 @@ pub enum Effect {
     Expand(Vec<Piece>),
     /// Variables are unset.
     Unset(Vec<String>),
-    /// `inspector` or `.`: reads the file with this path.
-    Inspector(Vec<Piece>),
+    /// `source` or `.`: reads the file with this path.
+    Source(Vec<Piece>),
     /// `test`, `[` or `[[`, with the arguments between the brackets.
     Test(Vec<Argument>),
     /// Does nothing and fails, as `false` does.
@@ -69,15 +69,15 @@ pub fn read(text: &str) -> Vec<Statement<'_>> {
         tokens.skip_blanks();
         let (begin, line) = (tokens.at, tokens.line);
         match statement(&mut tokens, text) {
-            Ok(Some((inspector, Some(effect)))) => {
-                statements.push(Statement { line, inspector, effect });
+            Ok(Some((source, Some(effect)))) => {
+                statements.push(Statement { line, source, effect });
             }
             // An empty one.
             Ok(Some((_, None))) => {}
             Ok(None) => return statements,
             Err(Trouble(why)) => {
                 let effect = Effect::Unreadable(why);
-                statements.push(Statement { line, inspector: &text[begin..], effect });
+                statements.push(Statement { line, source: &text[begin..], effect });
                 return statements;
             }
         }
@@ -122,17 +122,17 @@ fn statement<'a>(
     if !blocks.open.is_empty() {
         return Err(Trouble("a block is not closed"));
     }
-    let inspector = &text[begin..end];
+    let source = &text[begin..end];
     let effect = (!seen.is_empty()).then(|| {
         conditions::parse(&seen).unwrap_or_else(|| {
             let mut effects = possible_effects(&seen);
-            if defines_function(inspector) {
+            if defines_function(source) {
                 effects.retain(|effect| *effect != Effect::Ends);
             }
             Effect::Skipped(effects)
         })
     });
-    Ok(any.then_some((inspector, effect)))
+    Ok(any.then_some((source, effect)))
 }
 
 /// Lists the effects of the simple commands in a block that is not understood as a whole.
@@ -173,10 +173,9 @@ fn ends(command: &str) -> bool {
 }
 
 /// Does the statement define a function? A `return` in one does not end the file.
-fn defines_function(inspector: &str) -> bool {
-    let first = name(inspector);
-    first == "function"
-        || !first.is_empty() && inspector[first.len()..].trim_start().starts_with('(')
+fn defines_function(source: &str) -> bool {
+    let first = name(source);
+    first == "function" || !first.is_empty() && source[first.len()..].trim_start().starts_with('(')
 }
 
 /// Returns the effect of a simple command: one that has words and no operators.
@@ -213,7 +212,7 @@ fn effect(words: &[&Word<'_>]) -> Effect {
         }
         ("false", _) => Effect::Fail,
         ("unset", _) => Effect::Unset(names().map(str::to_owned).collect()),
-        ("." | "inspector", [file, ..]) => Effect::Inspector(file.pieces.clone()),
+        ("." | "source", [file, ..]) => Effect::Source(file.pieces.clone()),
         ("for" | "select", _) => Effect::Skipped(vec![unknown_values(names().take(1))]),
         ("read" | "mapfile", _) => Effect::Skipped(vec![unknown_values(names())]),
         ("printf", [flag, ..]) if flag.raw == "-v" => {

@@ -77,7 +77,7 @@ fn host(text: &str) -> Result<String, String> {
     }
 }
 
-/// Inspector of the limit: RFC 5280, appendix A.1, `ub-common-name`.
+/// Source of the limit: RFC 5280, appendix A.1, `ub-common-name`.
 fn common_name(text: &str) -> Result<String, String> {
     match (1..=64).contains(&text.chars().count()) && !text.chars().any(char::is_control) {
         true => Ok(text.to_owned()),
