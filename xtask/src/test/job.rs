@@ -16,7 +16,7 @@ use crate::tools::{Failure, Outcome, command, shown};
 /// Time limit of a job that sets no other. It only ends a job that hangs.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// Time between the signal that asks a job to stop and the signal that kills it.
-const GRACE: Duration = Duration::from_secs(20);
+const GRACE: Duration = Duration::from_secs(10);
 /// Number of lines that a failed job shows from the end of its log.
 const SHOWN_LINES: usize = 250;
 
@@ -109,7 +109,8 @@ impl Job {
             return if status.success() { Ok(()) } else { Err(Failure(status.to_string())) };
         }
         // On SIGINT, pytest still stops the servers of its fixtures.
-        for signal in ["INT", "KILL"] {
+        let signals: &[&str] = if self.is_rust_test { &["KILL"] } else { &["INT", "KILL"] };
+        for signal in signals {
             command("sh", &["-c", &format!("kill -s {signal} -- {target}")]).status()?;
             if wait_for(GRACE)?.is_some() {
                 break;

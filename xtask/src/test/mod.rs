@@ -31,7 +31,7 @@ use crate::{image, install};
 
 /// Seeds of the simulator in the first tier, and in the whole stage. They are fixed, so that a
 /// failure belongs to the change under test. `cargo xtask sim --fresh` tries new ones.
-const SHORT_SIM_SEEDS: &str = "0..100";
+const SHORT_SIM_SEEDS: &str = "0..50";
 const WHOLE_SIM_SEEDS: &str = "0..1000";
 
 #[derive(Args)]

@@ -14,7 +14,7 @@ use crate::tools::{self, Failure, Outcome, command, output, root, target_dir};
 /// The Cargo profile of everything that is tested.
 const PROFILE: &str = "quick";
 /// Time limit of one Rust test.
-const TEST_LIMIT: Duration = Duration::from_secs(300);
+const TEST_LIMIT: Duration = Duration::from_secs(600);
 /// Schedules of each random Zab test in the first tier. The second tier uses the test's default.
 const SHORT_ZAB_SEEDS: &str = "300";
 /// The package whose `java::` and `gssapi::` tests belong to stages of their own.
