@@ -81,18 +81,35 @@ impl Inspector {
 
     /// Finds the client addresses of the members of `config`. `first` is the address of one member.
     pub async fn members(self: &Arc<Self>, config: EnsembleConfig, first: HostPort) -> Ensemble {
-        let configured = configured_addresses(&config, self.access.is_tls(), first.port);
+        let (mut servers, unidentified) = self.locate(&config, &first).await;
+        // A stopped server cannot give its id, but it can be inferred if it is the only one left.
+        let mut missing: Vec<_> = servers.iter_mut().filter(|server| !server.is_known()).collect();
+        if let ([member], [named]) = (&mut missing[..], &unidentified[..]) {
+            member.address = Some(named.clone());
+        }
+        Ensemble { config: Some(config), servers }
+    }
+
+    /// Returns the members, and the named addresses that were assigned to none of them because no
+    /// id was given there. Unlike [`Inspector::members`], it infers nothing from a silent address.
+    pub(crate) async fn locate(
+        self: &Arc<Self>,
+        config: &EnsembleConfig,
+        first: &HostPort,
+    ) -> (Vec<Server>, Vec<HostPort>) {
+        let configured = configured_addresses(config, self.access.is_tls(), first.port);
         let mut addresses: BTreeMap<ServerId, HostPort> =
             configured.iter().map(|(id, found)| (*id, found.address.clone())).collect();
-        if !self.is_sufficient(&config, &configured).await {
-            self.match_named(&config, &configured, &mut addresses).await;
-        }
+        let unidentified = match self.is_sufficient(config, &configured).await {
+            true => Vec::new(),
+            false => self.match_named(config, &configured, &mut addresses).await,
+        };
         let member = |id: &ServerId| Server {
             id: Some(*id),
             address: addresses.get(id).cloned(),
             ..Server::default()
         };
-        Ensemble { servers: config.servers.keys().map(member).collect(), config: Some(config) }
+        (config.servers.keys().map(member).collect(), unidentified)
     }
 
     /// Whether the named servers can add nothing to the configured addresses.
@@ -110,13 +127,14 @@ impl Inspector {
                 && self.first_serving(addresses).await.is_some())
     }
 
-    /// Corrects and completes `addresses` with those of the named servers.
+    /// Corrects and completes `addresses` with those of the named servers, and returns the named
+    /// addresses that remain unidentified.
     async fn match_named(
         self: &Arc<Self>,
         config: &EnsembleConfig,
         configured: &BTreeMap<ServerId, Configured>,
         addresses: &mut BTreeMap<ServerId, HostPort>,
-    ) {
+    ) -> Vec<HostPort> {
         let named = &self.connect.servers;
         let ids: Vec<_> = config.servers.keys().copied().collect();
         let asked = named.iter().cloned().map(|named| {
@@ -133,7 +151,7 @@ impl Inspector {
         let mut unidentified = Vec::new();
         for (named, answer) in named.iter().zip(join_all(asked).await) {
             let Some((id, keeps_configured)) = answer else {
-                unidentified.push(named);
+                unidentified.push(named.clone());
                 continue;
             };
             addresses.retain(|other, address| *other == id || address != named);
@@ -141,12 +159,8 @@ impl Inspector {
                 addresses.insert(id, named.clone());
             }
         }
-        // A stopped server cannot give its id, but it is known if it is the only one left.
-        unidentified.retain(|named| addresses.values().all(|address| address != *named));
-        let missing: Vec<_> = ids.iter().filter(|id| !addresses.contains_key(id)).collect();
-        if let ([id], [named]) = (&missing[..], &unidentified[..]) {
-            addresses.insert(**id, (*named).clone());
-        }
+        unidentified.retain(|named| addresses.values().all(|address| address != named));
+        unidentified
     }
 
     /// Whether member `id`, which answers at `named`, should be asked at its configured address.

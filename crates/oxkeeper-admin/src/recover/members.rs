@@ -124,7 +124,8 @@ impl Asker {
     /// Asks all members at the same time.
     async fn ask(&self) -> Members {
         let mut servers = match &self.own {
-            Some(own) => self.inspector.members(self.config.clone(), own.clone()).await.servers,
+            // An inferred address must not count as proof that a member is down.
+            Some(own) => self.inspector.locate(&self.config, own).await.0,
             None => {
                 let unknown = |id: &ServerId| Server { id: Some(*id), ..Server::default() };
                 self.config.servers.keys().map(unknown).collect()

@@ -1,7 +1,7 @@
 //! Runs the server of a container that was made for another image.
 //!
-//! [`super::detect`] finds out which image that was. Each image has a module that turns its variables
-//! into a [`Layout`]. The rest is the same for all: directories, `myid`, a configuration if there is
+//! The module `detect` finds out which image that was. Each image has a module that turns its variables
+//! into a `Layout`. The rest is the same for all: directories, `myid`, a configuration if there is
 //! none, and the server. Source: `docs/spec/kubernetes.md` 4.4.
 
 use std::os::unix::fs::{MetadataExt, lchown};
