@@ -452,7 +452,7 @@ impl Replica {
             Mode::Ensemble(zab) => zab.next_timeout(),
             Mode::Solo(_) => None,
         };
-        let expiry = if self.proposes() { self.tracker.next_deadline() } else { None };
+        let expiry = if self.expires_sessions() { self.tracker.next_deadline() } else { None };
         let reap = (self.next_reap_ms != u64::MAX).then_some(self.next_reap_ms);
         let local = self.local.next_deadline();
         let pause = self.pause_timeout_ms();
@@ -484,8 +484,10 @@ impl Replica {
             self.note_election(now);
             self.perform(zab_out, now, out);
         }
-        if self.proposes() {
+        if self.expires_sessions() {
             self.expire_sessions(now, out);
+        }
+        if self.proposes() {
             self.reap_containers(now, out);
         }
         self.check_restore();
@@ -501,6 +503,12 @@ impl Replica {
     /// Whether this server makes proposals now: it is standalone or leads, serves, and is not paused.
     fn proposes(&self) -> bool {
         self.is_serving() && self.leading() && !self.is_paused()
+    }
+
+    /// Whether this server decides about session expiry now. A leader that has been removed could
+    /// not propose the closeSession, and would refuse a session that lives on at its successor.
+    fn expires_sessions(&self) -> bool {
+        self.proposes() && !self.zab().is_some_and(Zab::retires)
     }
 
     /// Standalone counts as leading.

@@ -247,6 +247,11 @@ impl Zab {
         matches!(&self.role, Role::Leading(leader) if leader.restores())
     }
 
+    /// Whether this leader has named its successor, and will propose nothing more.
+    pub fn retires(&self) -> bool {
+        matches!(&self.role, Role::Leading(leader) if leader.retires())
+    }
+
     /// Observer: the server that serves it, be it the leader.
     pub fn observer_master(&self) -> Option<ServerId> {
         match &self.role {

@@ -17,7 +17,7 @@ fn number<T: std::str::FromStr>(word: &str) -> T {
 }
 
 /// The first line of a script: `solo`, or `ensemble n [leader-does-not-serve] [snapshots] [local-sessions]
-/// [observers n] [masters] [queue-limit bytes] [max-buffer bytes] [read-only]`.
+/// [observers n] [masters] [queue-limit bytes] [max-buffer bytes] [read-only] [reconfig]`.
 pub fn rules(line: &str) -> Rules {
     let words: Vec<&str> = line.split(' ').collect();
     let after = |word| words.iter().position(|it| *it == word).map(|at| words[at + 1]);
@@ -31,6 +31,7 @@ pub fn rules(line: &str) -> Rules {
         queue_limit: after("queue-limit").map(number),
         max_buffer: after("max-buffer").map(number),
         read_only_mode: words.contains(&"read-only"),
+        reconfig: words.contains(&"reconfig"),
     }
 }
 

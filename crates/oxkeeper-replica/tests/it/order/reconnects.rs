@@ -116,3 +116,23 @@ fn a_leadership_transfer_keeps_the_requests_that_wait_for_their_barrier() {
     run(&mut world, "A: set /a new; get /a | release 1 2 | settle");
     assert_eq!(heard(&mut world, "A"), [RESUMED, "set /a new -> ok", "get /a -> \"new\""]);
 }
+
+/// A removed leader proposes nothing more, so it must not decide that a session has expired.
+#[test]
+fn a_removed_leader_does_not_report_a_living_session_as_expired() {
+    let mut refusals = 0;
+    for silent_ms in (0..800).step_by(100) {
+        let mut world = start("ensemble 3 reconfig");
+        run(&mut world, "B connects 3 | A connects 3 400");
+        let session = world.session_of("A");
+        run(&mut world, &format!("A vanishes | pass {silent_ms} | hold 1 2 | B: remove 3"));
+        // The followers acknowledge the change, but hear of its commit only later.
+        run(&mut world, "stall 1 2 | release 1 2 | pass 190 | A resumes 3 | flow 1 2");
+        assert!(!world.replica(1).zab().expect("a member").members().contains(3));
+        let is_alive = world.replica(1).shared().state.read().session(session).is_some();
+        let is_refused = heard(&mut world, "A").iter().any(|line| line.contains("expired"));
+        assert!(!(is_alive && is_refused), "after {silent_ms} ms");
+        refusals += usize::from(is_refused);
+    }
+    assert!(refusals > 0, "the longest silence expires the session");
+}

@@ -198,6 +198,13 @@ fn request(words: &str) -> (i32, Vec<u8>) {
             put_int(&mut body, -1);
             OpCode::SetData
         }
+        "remove" => {
+            put_buffer(&mut body, None);
+            put_string(&mut body, path);
+            put_buffer(&mut body, None);
+            (-1_i64).encode(&mut body);
+            OpCode::Reconfig
+        }
         "malformed" => OpCode::SetData,
         "badmulti" => OpCode::Multi,
         "handover" => {

@@ -45,6 +45,8 @@ pub struct Rules {
     pub max_buffer: Option<usize>,
     /// A server without a leader serves clients that only read.
     pub read_only_mode: bool,
+    /// Any client may change the members.
+    pub reconfig: bool,
 }
 
 /// What travels on a quorum link.
@@ -194,7 +196,8 @@ impl World {
             config.prepare.max_txn_bytes = 2 * bytes;
         }
         let (voters, snapshots, now) = (self.rules.voters, self.rules.snapshots, self.now());
-        let Rules { observers, masters, queue_limit, .. } = self.rules;
+        let Rules { observers, masters, queue_limit, reconfig, .. } = self.rules;
+        config.prepare.auth.skip_acl = reconfig;
         let mut limits = oxkeeper_zab::Limits::default();
         limits.queued_bytes = queue_limit.unwrap_or(limits.queued_bytes);
         let server = self.server(id);
@@ -206,9 +209,13 @@ impl World {
         server.replica = Some(if voters == 0 {
             Replica::solo(shared, config, now, &mut out)
         } else {
+            let members = match reconfig {
+                true => Membership::dynamic(ensemble(voters, observers), None),
+                false => Membership::fixed(ensemble(voters, observers)),
+            };
             let zab = oxkeeper_zab::Config {
                 me: id,
-                members: Membership::fixed(ensemble(voters, observers)),
+                members,
                 tick_ms: TICK_MS,
                 init_limit: 10,
                 sync_limit: 5,
