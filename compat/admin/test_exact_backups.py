@@ -251,3 +251,17 @@ def test_an_observer_without_a_log_starts_again_after_a_backup(tmp_path):
     with connect(group.leader()) as client:
         client.call(*wire.create("/meanwhile")).ok()
     assert children(observer.start().wait_serving(), "/") == ["before", "meanwhile", "zookeeper"]
+
+
+def test_a_member_without_a_quorum_takes_no_backup(tmp_path):
+    """After a restart its tree may hold transactions that were never committed."""
+    group = ensemble("oxkeeper", tmp_path)
+    with connect(group.leader()) as client:
+        client.call(*wire.create("/before")).ok()
+    alone = group.leader()
+    for server in group:
+        if server is not alone:
+            server.stop()
+    harness.until(lambda: ask(alone, "/readyz")[0] == 503, 60, "the leader steps down")
+    status, _, answer = ask(alone, "/commands/snapshot", **SUPER)
+    assert status == 500 and "quorum" in json.loads(answer)["error"]

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use oxkeeper_node::Op;
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::replica::Restored;
-use oxkeeper_replica::{Input, Service, StateId};
+use oxkeeper_replica::{Input, StateId};
 use oxkeeper_state::{Options, State, StateLoader};
 use oxkeeper_storage::{MemDisk, Place, read_snapshot};
 
@@ -121,8 +121,7 @@ impl World<'_> {
     fn ask_for_backup(&mut self, server: usize) {
         let Some(process) = &mut self.servers[server].process else { return };
         let state = process.shared.state.read();
-        let serves = process.replica().service() != Service::None;
-        if !serves || !state.is_exact() || state.last_zxid() < Zxid::ZERO {
+        if !process.replica().is_serving() || !state.is_exact() || state.last_zxid() < Zxid::ZERO {
             return;
         }
         drop(state);

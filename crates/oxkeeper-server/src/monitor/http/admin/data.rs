@@ -16,7 +16,7 @@ use axum::body::{Body, Bytes};
 use axum::http::StatusCode;
 use hyper::body::Frame;
 use oxkeeper_proto::Zxid;
-use oxkeeper_replica::{Shared, StateId};
+use oxkeeper_replica::StateId;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
@@ -27,7 +27,7 @@ use crate::driver::disk::Job;
 
 /// Bytes of a snapshot that are sent at once.
 const PIECE: usize = 256 * 1024;
-/// Maximum time that a backup waits for a server's tree to become exact.
+/// Maximum time that a backup waits for a quorum and an exact tree.
 const EXACT_LIMIT: Duration = Duration::from_secs(10);
 /// Maximum number of snapshots that are begun for one backup.
 const SNAPSHOT_ATTEMPTS: u32 = 5;
@@ -72,7 +72,7 @@ pub(super) async fn snapshot(http: &Http, running: &Running, request: Request) -
 async fn take_snapshot(running: &Running) -> io::Result<(Zxid, File, u64)> {
     let shared = &running.port.shared;
     for _ in 0..SNAPSHOT_ATTEMPTS {
-        let exact = wait_until_exact(shared).await?;
+        let exact = wait_until_exact(running).await?;
         let (answer, taken) = oneshot::channel();
         running.disk.push(Job::Snapshot(Box::new(move |snapshot| {
             // The asker may have gone.
@@ -92,23 +92,22 @@ async fn take_snapshot(running: &Running) -> io::Result<(Zxid, File, u64)> {
     )))
 }
 
-/// Waits until the server has a tree that is exact, and returns the id of that state.
-async fn wait_until_exact(shared: &Shared) -> io::Result<StateId> {
-    let exact = || {
-        let state = shared.state.read();
-        // Zxid -1 is an empty database that has never been synchronized.
-        (state.is_exact() && state.last_zxid() >= Zxid::ZERO).then(|| shared.state_id())
-    };
+/// Waits until the server has a quorum and an exact tree, and returns the id of that state. Without
+/// a quorum, the tree may be out of date or hold transactions that were never committed.
+async fn wait_until_exact(running: &Running) -> io::Result<StateId> {
+    let shared = &running.port.shared;
     let until = Instant::now() + EXACT_LIMIT;
     while Instant::now() < until {
-        if let Some(id) = exact() {
+        let (id, inspector) = (shared.state_id(), running.inspector.clone());
+        let mode = tokio::task::spawn_blocking(move || inspector.serving_mode()).await;
+        if mode.map_err(io::Error::other)?.is_some() && shared.state.read().is_exact() {
             return Ok(id);
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     Err(io::Error::other(
-        "this server's tree is incomplete until it has synchronized with a leader. Take the \
-         snapshot from a server that serves clients",
+        "this server has no quorum, or is still synchronizing with its leader. Take the snapshot \
+         from a member that has a quorum, or copy the data files",
     ))
 }
 
