@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::path::Path;
 
-use oxkeeper_config::{Form, Invocation, Level, ServerConfig};
+use oxkeeper_config::{Form, Invocation, Level, ServerConfig, WarningKind};
 use oxkeeper_server::{Handle, Mode, Options, Server, StartError};
 use tempfile::TempDir;
 
@@ -122,8 +122,10 @@ impl TestServer {
         let form = Form::File(self.directory().join("zoo.cfg"));
         let loaded = ServerConfig::load(&Invocation { properties: Vec::new(), form });
         let (config, warnings) = loaded.map_err(StartError::from)?;
-        for warning in warnings.iter().filter(|warning| warning.level != Level::Info) {
-            tracing::warn!("{}", warning.text);
+        for warning in warnings {
+            if warning.level != Level::Info && warning.kind != WarningKind::Standalone {
+                tracing::warn!("{}", warning.text);
+            }
         }
         // Many tests run at once, and none of them needs every processor.
         let mut options = Options::default();

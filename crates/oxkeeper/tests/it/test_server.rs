@@ -42,6 +42,14 @@ fn it_ends_with_its_input_and_prints_only_the_connect_string() {
 }
 
 #[test]
+fn a_normal_run_prints_no_warning() {
+    let mut command = Command::new(PROGRAM);
+    command.arg("test-server").env_remove("RUST_LOG").stdin(Stdio::piped());
+    let output = command.output().unwrap();
+    assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
+}
+
+#[test]
 fn without_input_it_runs_until_a_signal() {
     for (input, signal) in
         [("</dev/null", Signal::TERM), ("<&-", Signal::INT), ("<&-", Signal::HUP)]
