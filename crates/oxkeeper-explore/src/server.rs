@@ -1,6 +1,6 @@
 //! One server as a value: the production core, its disk, and the driver between them, as the
 //! documentation of `oxkeeper_zab` asks for it. What it does with an event depends on nothing else, so
-//! [`Server::handle`] is a function, and its results can be kept ([`crate::world::Driver`]).
+//! [`Server::handle`] is a function, and its results can be kept (`crate::world::Driver`).
 
 use std::hash::{Hash, Hasher};
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -526,7 +526,7 @@ impl Replica {
         &self.shared
     }
 
-    /// The state that a [`PortRequest::SnapshotToLearner`](oxkeeper_zab::PortRequest::SnapshotToLearner) of the
+    /// The state that a [`PortRequest::SnapshotToLearner`] of the
     /// last step speaks of. The role may have ended since, and the state taken in what no quorum vouches for.
     pub fn stream_state(&self) -> StateId {
         self.stream_state

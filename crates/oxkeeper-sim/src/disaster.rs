@@ -3,7 +3,7 @@
 //! The empty servers may form an ensemble of their own and take writes. A server counts as
 //! *foreign* from the loss until it has the survivors' ensemble id. The rules about the committed
 //! history ignore foreign servers and their clients, but the writes that they commit must stay on
-//! some disk ([`crate::check::kept`]).
+//! some disk (`crate::check::kept`).
 //!
 //! When the recovered ensemble has its first leader, the checkers forget the committed writes that
 //! this leader lacks. It must have all that were on the disk on which `recover` ran.

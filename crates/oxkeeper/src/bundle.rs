@@ -64,6 +64,7 @@ struct BundleArgs {
     #[arg(value_name = "zoo.cfg")]
     config: Option<PathBuf>,
     /// The archive [default: oxkeeper-debug-<time>.tar.gz]
+    #[allow(rustdoc::invalid_html_tags, reason = "the comment is help text")]
     #[arg(long, short, value_name = "FILE.tar.gz")]
     file: Option<PathBuf>,
     /// Directory with the server's logs

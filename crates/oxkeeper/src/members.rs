@@ -45,6 +45,7 @@ enum Command {
     #[command(visible_alias = "change")]
     Add {
         /// As in zoo.cfg: server.ID=HOST:QUORUM_PORT:ELECTION_PORT[:observer];[HOST:]CLIENT_PORT
+        #[allow(rustdoc::broken_intra_doc_links, reason = "the comment is help text")]
         #[arg(required = true, value_name = "SERVER")]
         servers: Vec<String>,
         /// Also if too few of the members would be there

@@ -2,7 +2,7 @@
 //!
 //! Back-pressure bounds the output of one connection, but to no less than one reply, which may have
 //! 64 MiB, and a client may open many connections (CVE-2026-100302). So a connection with at least
-//! [`LARGE_OUTPUT`] bytes is charged for them until its socket has taken the last one. While the
+//! `LARGE_OUTPUT` bytes is charged for them until its socket has taken the last one. While the
 //! budget is exhausted, reads with large replies wait, and the driver closes charged connections
 //! that do not read. Small replies never wait for it.
 

@@ -14,7 +14,7 @@ use crate::client::Client;
 use crate::client::output::MUCH;
 use crate::shared::Shared;
 
-/// Most bytes that all with [`MUCH`] unread may have together when they are counted; they are when so much has come
+/// Most bytes that all with `MUCH` unread may have together when they are counted; they are when so much has come
 /// again.
 pub const LIMIT: usize = 128 << 20;
 

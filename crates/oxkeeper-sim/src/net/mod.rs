@@ -1,7 +1,7 @@
 //! Connections between nodes: bytes in order, delays, cuts, breaks.
 //!
 //! What a cut holds back is on its way; it arrives after the healing, or the connection breaks. A connection
-//! between servers holds only so many bytes; see [`outbox`] for what happens to the rest.
+//! between servers holds only so many bytes; see `outbox` for what happens to the rest.
 
 mod cuts;
 mod outbox;

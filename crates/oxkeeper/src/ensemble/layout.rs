@@ -159,7 +159,7 @@ pub fn members(
     Ok(existing)
 }
 
-/// Gives every member an AdminServer and metrics, as asked for; [`write`] keeps it.
+/// Gives every member an AdminServer and metrics, as asked for; [`write()`] keeps it.
 pub fn open_ports(members: &mut [Member], admin: bool, metrics: bool) -> Result<(), Failure> {
     for member in members {
         for (wanted, offset, port) in [

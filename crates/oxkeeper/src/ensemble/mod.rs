@@ -61,6 +61,7 @@ pub struct EnsembleArgs {
     #[arg(long, default_value = "./oxkeeper-data")]
     dir: PathBuf,
     /// TLS everywhere: clients need a certificate. One is made, and kept in <dir>/certificates
+    #[allow(rustdoc::invalid_html_tags, reason = "the comment is help text")]
     #[arg(long)]
     tls: bool,
     /// With AdminServers, at ports from 8080; kept for later starts
