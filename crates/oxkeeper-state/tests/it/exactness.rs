@@ -63,6 +63,20 @@ fn a_fuzzy_snapshot_is_exact_only_when_the_log_reaches_its_end() {
     }
 }
 
+/// Apache ZooKeeper changes the znodes before it records the digest, so its snapshot can hold the
+/// transaction after the one that the digest section names.
+#[test]
+fn a_digest_section_that_lags_by_one_transaction_causes_no_mismatch() {
+    let (log, live) = history();
+    let before_last = log[3].digest.unwrap().tree as u64;
+    let mut database = database(&body_of(&live), 2, Some((Zxid(4), before_last)), true);
+    for payload in &log[2..] {
+        assert_ne!(database.apply(payload, &[]), Ok(DigestCheck::Unequal));
+    }
+    let state = database.into_state();
+    assert_eq!((state.is_verified(), state.digest_mismatches()), (true, 0));
+}
+
 #[test]
 fn a_snapshot_without_traces_of_later_transactions_is_exact_without_a_log() {
     let (_, mut live) = history();
