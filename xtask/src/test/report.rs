@@ -103,7 +103,10 @@ impl Report {
         for Skip { test, reason } in &skips {
             let listed = allowed.allows(test, reason);
             unlisted += usize::from(!listed);
-            println!("skipped{}: {test}: {reason}", if listed { "" } else { " (NOT ALLOWED)" });
+            println!(
+                "skipped ({}): {test}: {reason}",
+                if listed { "allowed" } else { "NOT ALLOWED" }
+            );
         }
         let mut failed = 0;
         for Record { stage, name, outcome, .. } in records.iter() {
