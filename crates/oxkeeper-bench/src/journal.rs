@@ -128,8 +128,8 @@ fn record(out: &mut impl Write, line: &str) -> Result<(), Failure> {
         .map_err(|error| Failure::new(format!("cannot record an acknowledged write: {error}")))
 }
 
-/// The journal's session. The client library moves it from server to server; this type replaces it
-/// when it has expired, and records each outage.
+/// The journal's session. This type moves it from server to server in turn, replaces it when it has
+/// expired, and records each outage.
 struct Journal {
     settings: Settings,
     /// The parent of the numbered znodes, with the chroot.
@@ -161,7 +161,7 @@ impl Journal {
             access: target.servers.access()?,
             resume: None,
         };
-        let client = Client::open(settings.clone(), |_| ());
+        let client = open_first(settings.clone());
         let events = client.events();
         Ok(Journal { settings, path, client, events, last_error: "nothing".to_owned() })
     }
@@ -170,11 +170,12 @@ impl Journal {
         Failure::new(format!("no server gives a session; the last try said {}", self.last_error))
     }
 
-    /// Replaces the client after `error`. The session is resumed unless it has expired.
+    /// Moves to the next server after `error`. The session is resumed unless it has expired.
     fn reopen(&mut self, error: &Error) {
         let is_expired = *error == Error::Refused(ErrorCode::SessionExpired);
         let resume = self.client.session().filter(|_| !is_expired);
-        self.client = Client::open(Settings { resume, ..self.settings.clone() }, |_| ());
+        self.settings.connect.servers.rotate_left(1);
+        self.client = open_first(Settings { resume, ..self.settings.clone() });
         self.events = self.client.events();
     }
 
@@ -240,8 +241,8 @@ impl Journal {
     /// Connects again after `error`, and records the `gap` line.
     async fn reconnect(&mut self, error: &Error, out: &mut impl Write) -> Result<(), Failure> {
         let (since, before) = (Instant::now(), self.client.session());
-        // After a lost connection the client is reconnecting by itself.
-        if !matches!(error, Error::ConnectionLoss(_)) {
+        // After a lost connection the client is reconnecting to the same server by itself.
+        if !matches!(error, Error::ConnectionLoss(_)) || self.settings.connect.servers.len() > 1 {
             self.reopen(error);
         }
         self.connect().await;
@@ -256,6 +257,13 @@ impl Journal {
         let children = children.map_err(|error| ("getChildren", error))?;
         Ok(children.iter().filter_map(|name| name.parse().ok()).collect())
     }
+}
+
+/// Opens a client for the first server only. With all of them, each new client would choose at
+/// random, and could choose a server that hangs again and again.
+fn open_first(mut settings: Settings) -> Client {
+    settings.connect.servers.truncate(1);
+    Client::open(settings, |_| ())
 }
 
 /// Whether the request may succeed on another connection or in another session.
@@ -417,6 +425,24 @@ mod tests {
             servers: ServersArgs::default().meaning(&format!("127.0.0.1:{port}/a")),
         };
         WriteArgs { target, rate: 1000, count: Some(count) }
+    }
+
+    #[tokio::test]
+    async fn servers_are_tried_in_turn() {
+        let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let addresses = listeners.each_ref().map(|it| it.local_addr().unwrap().to_string());
+        let mut target = args(1, 1).target;
+        target.servers = ServersArgs::default().meaning(&addresses.join(","));
+        let mut journal = Journal::new(&target).unwrap();
+        let mut accepted = Vec::new();
+        for listener in listeners.iter().cycle().take(6) {
+            listener.set_nonblocking(true).unwrap();
+            let listener =
+                tokio::net::TcpListener::from_std(listener.try_clone().unwrap()).unwrap();
+            let stream = tokio::time::timeout(Duration::from_secs(30), listener.accept()).await;
+            accepted.push(stream.expect("the next server is tried").unwrap());
+            journal.reopen(&Error::Timeout);
+        }
     }
 
     /// Runs `write` against the server of `script`; the lines without their times.
