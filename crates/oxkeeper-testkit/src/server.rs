@@ -1,9 +1,9 @@
 //! One test server, standalone or as a member of an ensemble.
 
-use std::fs;
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::path::Path;
+use std::{fs, io};
 
 use oxkeeper_config::{Form, Invocation, Level, ServerConfig, WarningKind};
 use oxkeeper_server::{Handle, Mode, Options, Server, StartError};
@@ -51,9 +51,14 @@ impl TestServer {
     pub(crate) fn create(mut zoo_cfg: ZooCfg, my_id: Option<usize>) -> Result<TestServer, Error> {
         let port = ReservedPort::new()?;
         let directory = tempfile::Builder::new().prefix("oxkeeper-test-").tempdir()?;
+        let Some(data_dir) = directory.path().to_str() else {
+            let text =
+                "the path of the temporary directory is not UTF-8. Set TMPDIR to another one";
+            return Err(io::Error::new(io::ErrorKind::InvalidInput, text).into());
+        };
         zoo_cfg.set("clientPort", port.port());
         zoo_cfg.set("clientPortAddress", port.address().ip());
-        zoo_cfg.set("dataDir", directory.path().display());
+        zoo_cfg.set("dataDir", data_dir);
         fs::write(directory.path().join("zoo.cfg"), zoo_cfg.text())?;
         if let Some(id) = my_id {
             fs::write(directory.path().join("myid"), format!("{id}\n"))?;

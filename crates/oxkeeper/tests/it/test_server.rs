@@ -87,3 +87,17 @@ fn a_wrong_setting_is_named_and_leaves_no_data() {
         assert!(!has_data(&tmp));
     }
 }
+
+#[test]
+fn a_temporary_directory_that_is_not_utf8_is_refused() {
+    use std::os::unix::ffi::OsStrExt;
+    let outer = tempfile::tempdir().unwrap();
+    let tmp = outer.path().join(std::ffi::OsStr::from_bytes(b"u\xff"));
+    fs::create_dir(&tmp).unwrap();
+    let mut command = Command::new(PROGRAM);
+    let output = command.arg("test-server").env("TMPDIR", &tmp).stdin(Stdio::piped()).output();
+    let output = output.unwrap();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("TMPDIR"));
+    assert_eq!(fs::read_dir(outer.path()).unwrap().count(), 1);
+}
