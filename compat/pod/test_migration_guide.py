@@ -17,8 +17,9 @@ PIDFile=/var/lib/zookeeper/zookeeper_server.pid
 ExecStart=/usr/share/zookeeper/bin/zkServer.sh start
 ExecStop=/usr/share/zookeeper/bin/zkServer.sh stop
 """
-INSTALL = """rm -rf /etc/zookeeper /usr/share/zookeeper /usr/share/java /var/lib/zookeeper
-cp -a debian/. /
+INSTALL = """rm -rf /etc/zookeeper /usr/share/zookeeper /usr/share/java
+cp -a debian/etc debian/usr /
+mkdir -p /var/log/zookeeper
 ln -s conf_example /etc/zookeeper/conf
 """
 MEMBERS = [f"zk-{number}" for number in range(3)]
