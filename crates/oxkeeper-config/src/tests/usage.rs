@@ -148,7 +148,8 @@ fn the_server_reads_every_field_of_the_configuration() {
         }
     }
     assert!(fields.len() > 100, "{fields:?}");
-    // The server reads this field through `ServerConfig::max_record`.
-    fields.retain(|field| *field != "extra_size" && !is_read(field));
+    // The server reads the first through `ServerConfig::max_record`. The others are deprecated copies.
+    let unread = ["extra_size", "connection_weight_global", "connection_weight_renew"];
+    fields.retain(|field| !unread.contains(field) && !is_read(field));
     assert!(fields.is_empty(), "these are parsed and never used: {fields:?}");
 }
