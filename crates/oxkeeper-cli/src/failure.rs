@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 
 use oxkeeper_files::escape;
 
-/// A failure of a command, ready to be shown to whoever typed it.
+/// A failure of a command, ready to be shown to the user.
 #[derive(Debug)]
 pub struct Failure {
     /// What was wrong, and where.

@@ -17,7 +17,8 @@ use crate::environment;
 /// Selects the shape of the output; `3.4` is the old one.
 const SHAPE: &str = "OXKEEPER_CLI_COMPAT";
 
-/// `zkCli.sh`: exactly as scripts call the reference's. At a terminal, without a command, it is the pleasant shell.
+/// Replaces Apache ZooKeeper's `zkCli.sh`. At a terminal and without a command, it starts
+/// Oxkeeper's own shell.
 pub fn run(words: Vec<String>) -> ExitCode {
     let (settings, command) = match prepare(words) {
         Ok(prepared) => prepared,

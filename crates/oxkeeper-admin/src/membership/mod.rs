@@ -95,7 +95,7 @@ fn open(connect: ConnectString, access: &Access) -> Result<Session, Error> {
     Ok(session)
 }
 
-/// What an error means to whoever wants to change the members.
+/// Explains to the operator why a membership change was refused.
 fn refused(what: &str, error: &ClientError) -> Error {
     let why = match error {
         ClientError::ConnectionLoss(why) => format!("no server answers: {why}"),

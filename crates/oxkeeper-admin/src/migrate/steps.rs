@@ -74,8 +74,8 @@ fn set_of(pod: &str) -> &str {
     pod.rsplit_once('-').map_or(pod, |(set, _)| set)
 }
 
-/// What Kubernetes is told of each server: `oxkeeper ready`, and whether the port is open. The image has no
-/// shell, which commands and probes of others often need.
+/// The Kubernetes probes of each server: `oxkeeper ready`, and whether the port is open. The image
+/// has no shell, which the commands and probes of other images often need.
 fn pod_patch(image: &str, port: u16) -> String {
     let open = |period: u32, failures: u32| json!({"tcpSocket": {"port": port}, "periodSeconds": period, "failureThreshold": failures});
     let ready = ["oxkeeper".to_owned(), "ready".to_owned(), port.to_string()];

@@ -1,5 +1,6 @@
 //! Recorded courses of events: each file in `scenarios/` is a script, a line `----`, and what clients and
-//! servers saw. `UPDATE=1 cargo test -p oxkeeper-replica --test it scenarios::` records anew; read the diff.
+//! servers saw. `UPDATE=1 cargo test -p oxkeeper-replica --test it scenarios::` records them
+//! again; read the diff.
 //!
 //! Zxids are written `epoch.counter`. What servers say to each other is told only where a client is
 //! concerned; `oxkeeper-zab` has scenarios of its own.

@@ -150,7 +150,7 @@ impl Writer {
                     self.write(&Entry::own(&self.user, operation, verdict))
                 }
                 Job::Finish(done) => {
-                    // Whoever asked may have given up.
+                    // The caller may have stopped waiting.
                     let _ = done.send(());
                 }
             }

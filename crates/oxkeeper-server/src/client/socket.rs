@@ -35,7 +35,7 @@ pub struct Socket {
     pub notify: Notify,
 }
 
-/// Whoever holds it writes; so output leaves in the order in which it was taken.
+/// Only its holder writes to the socket, so output leaves in the order in which it was taken.
 #[derive(Default)]
 pub struct Writer {
     /// Nothing before the start and after the end.

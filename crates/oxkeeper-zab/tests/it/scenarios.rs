@@ -1,5 +1,6 @@
 //! Recorded conversations: each file in `scenarios/` is a script, a line `----`, and what the servers
-//! said and did. `UPDATE=1 cargo test -p oxkeeper-zab --test it scenarios::` records anew; read the diff.
+//! said and did. `UPDATE=1 cargo test -p oxkeeper-zab --test it scenarios::` records them
+//! again; read the diff.
 //!
 //! Zxids are written `epoch.counter`. Votes and pings are left out unless the script says `votes`.
 
