@@ -8,12 +8,15 @@
 //! | [`ServersArgs`], [`servers`] | `--connect`, `--context`, `--auth` and the TLS and SASL flags |
 //! | [`AskArgs`] | the same with `--admin` and `--timeout`, for commands that inspect an ensemble |
 //! | [`context`] | ensembles that the user has saved under a name |
-//! | [`output`] | tables and JSON for short results |
+//! | [`OutputArgs`] | the flag `-o json` |
+//! | [`output`], [`out!`], [`outln!`], [`errln!`] | tables, JSON, and printing that never panics |
+//! | [`Activity`] | the progress of any work that takes more than two seconds |
 //! | [`Out`], [`Format`], [`Verdict`] | buffered output and exit codes of commands that read files |
 //! | [`ProgressBar`] | the progress of reading a long file |
 //! | [`time`] | durations in arguments, and dates in output |
 
 mod access;
+mod activity;
 pub mod context;
 mod failure;
 mod inspect;
@@ -25,9 +28,10 @@ mod stdout;
 pub mod time;
 
 pub use access::AccessArgs;
+pub use activity::Activity;
 pub use failure::Failure;
 pub use inspect::{AskArgs, block_on};
-pub use outcome::{Format, Verdict};
+pub use outcome::{Format, OutputArgs, Verdict};
 pub use progress::ProgressBar;
 pub use servers::ServersArgs;
 pub use stdout::Out;

@@ -1,17 +1,48 @@
-//! The output format and the exit code of commands that examine files.
+//! The output format of every command, and the exit code of commands that examine something.
 
 use std::process::ExitCode;
 
-use clap::ValueEnum;
+use clap::{Args, ValueEnum};
 
 /// How a result is written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// For people
+    /// Text for people
     #[default]
+    #[value(alias = "table")]
     Text,
-    /// For scripts: one JSON object a line
+    /// JSON for scripts
     Json,
+}
+
+/// The flag `-o`, and `--json` as another spelling of `-o json`.
+#[derive(Args, Clone, Copy, Debug, Default)]
+#[command(about = None, long_about = None)]
+pub struct OutputArgs {
+    /// Output format
+    #[arg(short, long, value_name = "FORMAT", default_value = "text", help_heading = None)]
+    output: Format,
+    /// The same as `-o json`
+    #[arg(long, hide = true)]
+    json: bool,
+}
+
+impl OutputArgs {
+    /// Returns the format that the user chose.
+    pub fn format(self) -> Format {
+        if self.json { Format::Json } else { self.output }
+    }
+
+    /// Returns whether the user chose JSON.
+    pub fn is_json(self) -> bool {
+        self.format() == Format::Json
+    }
+}
+
+impl From<Format> for OutputArgs {
+    fn from(output: Format) -> OutputArgs {
+        OutputArgs { output, json: false }
+    }
 }
 
 /// What a command found, as its exit code says it. Files that cannot be opened are 2, as are wrong

@@ -1,10 +1,35 @@
 //! Formats tables, numbers and JSON, and prints them safely to standard output.
 
-use std::io::Write;
+use std::io::{self, ErrorKind, Write};
+use std::sync::OnceLock;
 
 use comfy_table::{CellAlignment, Table, presets};
 pub use oxkeeper_admin::text::{bytes, counted};
 use oxkeeper_files::escape;
+
+/// The first error in writing to standard output, other than a closed pipe.
+static WRITE_ERROR: OnceLock<io::Error> = OnceLock::new();
+
+/// Like `print!`, but escapes control characters and never panics. See [`output::print`].
+///
+/// [`output::print`]: crate::output::print
+#[macro_export]
+macro_rules! out {
+    ($($arg:tt)*) => {{ $crate::output::print(&::std::format!($($arg)*)); }};
+}
+
+/// Like `println!`, but escapes control characters and never panics.
+#[macro_export]
+macro_rules! outln {
+    () => { $crate::out!("\n") };
+    ($($arg:tt)*) => {{ $crate::output::print(&(::std::format!($($arg)*) + "\n")); }};
+}
+
+/// Like `eprintln!`, but escapes control characters and never panics.
+#[macro_export]
+macro_rules! errln {
+    ($($arg:tt)*) => { $crate::output::print_to_stderr(&(::std::format!($($arg)*) + "\n")) };
+}
 
 /// A value, or `-` for what is not known.
 pub fn or_dash(value: Option<impl ToString>) -> String {
@@ -40,20 +65,42 @@ pub fn time(ms: i64) -> String {
     }
 }
 
-/// Writes to stdout, with control characters other than tabs and line ends escaped. Returns false
-/// if nobody reads it any more, which is no error.
+/// Writes to standard output, and escapes control characters other than tabs and line ends.
+///
+/// Returns false if the text could not be written. The process goes on, so that a closed pipe does
+/// not interrupt a change halfway. A command that prints in a loop must stop by itself.
 pub fn print(text: &str) -> bool {
-    write(&escape::lines(text))
+    print_verbatim(&escape::lines(text))
+}
+
+/// Writes to standard error like [`print()`], and ignores a failure.
+pub fn print_to_stderr(text: &str) {
+    let _ = io::stderr().write_all(escape::lines(text).as_bytes());
+}
+
+/// Returns the first error in writing to standard output, such as a full disk. A closed pipe is not
+/// an error. The program checks this before it exits, so that lost output is not a success.
+pub fn write_error() -> Option<&'static io::Error> {
+    WRITE_ERROR.get()
 }
 
 /// Clears the terminal and moves the cursor to its first line.
 pub fn clear_screen() {
-    write("\x1b[H\x1b[J");
+    print_verbatim("\x1b[H\x1b[J");
 }
 
-fn write(text: &str) -> bool {
-    let mut out = std::io::stdout().lock();
-    out.write_all(text.as_bytes()).and_then(|()| out.flush()).is_ok()
+/// Like [`print()`], but without escaping. The text must not come from clients or servers.
+pub fn print_verbatim(text: &str) -> bool {
+    let mut out = io::stdout().lock();
+    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+        Ok(()) => true,
+        Err(error) => {
+            if error.kind() != ErrorKind::BrokenPipe {
+                let _ = WRITE_ERROR.set(error);
+            }
+            false
+        }
+    }
 }
 
 /// A value as JSON, in lines.
