@@ -7,6 +7,7 @@
 use std::collections::VecDeque;
 
 use oxkeeper_proto::client::Id;
+use oxkeeper_proto::ids::session_password;
 use oxkeeper_proto::quorum::{PacketKind, Request, RevalidateRequest};
 use oxkeeper_proto::{Decode, ErrorCode, OpCode, SessionId};
 use oxkeeper_zab::{CloseReason, LinkId, Misbehaved, PortRequest};
@@ -132,6 +133,10 @@ impl Replica {
         if !waits {
             return Some(work);
         }
+        if class == Class::Resume && is_authenticated(&work) {
+            // The client is alive now, however long its handshake has to wait.
+            self.tracker.touch(session, None, now.mono_ms);
+        }
         if DISCONNECT_BYTES < self.backlog.bytes
             && let Work::Input(Input::Zab(oxkeeper_zab::Input::FromLearner(link, _))) = work
         {
@@ -227,6 +232,17 @@ fn classify(work: &Work) -> Option<(Class, SessionId, usize)> {
         // Session 0, because an attempt to resume the session fails without waiting.
         Work::Expire(_) => (Class::Session, 0, 0),
     })
+}
+
+/// Whether an attempt to resume a session has the right password. A learner checks the password
+/// before it sends a REVALIDATE.
+fn is_authenticated(work: &Work) -> bool {
+    match work {
+        Work::Input(Input::Connect { session, password, .. }) => {
+            *password == Some(session_password(*session))
+        }
+        _ => true,
+    }
 }
 
 fn class_of_op(op: i32) -> Class {

@@ -98,6 +98,32 @@ fn a_session_without_held_requests_resumes_at_once() {
     assert_eq!(heard(&mut world, "B")[1..], ["the same session, timeout 30000 ms"]);
 }
 
+/// Fills the leader's queues with writes of A, whose timeout is 400 ms. The attempt to resume the
+/// session comes before that timeout ends, and waits until after it.
+fn resume_while_congested(attempt: &str) -> World {
+    let mut world = start(SMALL_QUEUES);
+    run(&mut world, "A connects 3 400 | A: create /a old | hold 1 2");
+    burst(&mut world);
+    run(&mut world, &format!("pass 350 | {attempt} | pass 350 | release 1 2"));
+    world
+}
+
+#[test]
+fn a_resume_that_waits_for_held_requests_keeps_its_session_alive() {
+    for server in [1, 3, 4] {
+        let mut world = resume_while_congested(&format!("A resumes {server} 400"));
+        let heard = heard(&mut world, "A");
+        let resumed = "the same session, timeout 400 ms";
+        assert!(heard.iter().any(|line| line == resumed), "server {server}: {heard:?}");
+    }
+}
+
+#[test]
+fn a_wrong_password_that_waits_for_held_requests_keeps_no_session_alive() {
+    let world = resume_while_congested("B guesses 3 as A");
+    assert_eq!(world.replica(3).tracker().len(), 0);
+}
+
 #[test]
 fn a_standalone_server_holds_requests_back_while_its_disk_is_behind() {
     let mut world = with_client("solo", 1);
