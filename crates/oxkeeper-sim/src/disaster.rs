@@ -8,7 +8,7 @@
 //! When the recovered ensemble has its first leader, the checkers forget the committed writes that
 //! this leader lacks. It must have all that were on the disk on which `recover` ran.
 
-use oxkeeper_proto::identity::EnsembleId;
+use oxkeeper_proto::identity::{EnsembleId, Identity};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 use oxkeeper_storage::identity::{self, Stored};
 use oxkeeper_zab::{DiskRequest, Input as Z};
@@ -62,8 +62,13 @@ impl World<'_> {
 
     /// The confirmed ensemble id on a server's disk.
     fn stored_id(&self, server: usize) -> Option<EnsembleId> {
+        self.stored_identity(server)?.confirmed()
+    }
+
+    /// The identity on a server's disk, whether it is confirmed or not.
+    pub fn stored_identity(&self, server: usize) -> Option<Identity> {
         match identity::read(&self.servers[server].disk.mem.copy()) {
-            Ok(Stored::Identity(identity)) => identity.confirmed(),
+            Ok(Stored::Identity(identity)) => Some(identity),
             _ => None,
         }
     }

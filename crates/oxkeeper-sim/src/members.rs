@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use oxkeeper_proto::ensemble::{EnsembleConfig, Role};
-use oxkeeper_proto::{ErrorCode, ServerId};
+use oxkeeper_proto::{ErrorCode, ServerId, Zxid};
 use oxkeeper_zab::{Membership, Voted};
 
 use crate::clients::ops::Op;
@@ -226,6 +226,18 @@ impl World<'_> {
     pub fn is_blank(&self, server: usize) -> bool {
         let served = |server: &Server| server.trust.current > 0;
         !served(&self.servers[server]) && self.servers.iter().any(served)
+            || self.has_only_a_failed_founding(server)
+    }
+
+    /// Whether this server has no transaction, and an id that a later epoch did not take over. Its
+    /// peers cannot tell it from a member that has lost its disk and then met other empty ones.
+    fn has_only_a_failed_founding(&self, server: usize) -> bool {
+        let me = &self.servers[server];
+        let mut later = (0..self.servers.len())
+            .filter(|other| me.trust.current < self.servers[*other].trust.current);
+        let id = |server| self.stored_identity(server).map(|identity| identity.id);
+        me.durable <= Zxid::ZERO
+            && later.any(|other| id(server).zip(id(other)).is_some_and(|(mine, its)| mine != its))
     }
 
     /// Do all others that have a vote know that this one had one?

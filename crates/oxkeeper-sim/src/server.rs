@@ -234,7 +234,7 @@ impl World<'_> {
     }
 
     /// It has warned of nothing that it need not.
-    fn check_overheard(&self, server: usize) -> Result<(), Violation> {
+    pub fn check_overheard(&self, server: usize) -> Result<(), Violation> {
         match overheard::take() {
             Some(warning) if !self.may_warn_of_loss(server, &warning) => {
                 Err(Rule::Accusation.broken(format!("s{} says: {warning}", server + 1)))

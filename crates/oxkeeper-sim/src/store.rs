@@ -202,6 +202,8 @@ impl World<'_> {
         }
         let replaces = busy.iter().any(|op| matches!(phase(op), Phase::Cut | Phase::Adoption));
         let result = self.carry_out(server, busy);
+        // Checked now, or a warning would be blamed on the next server that takes a step.
+        self.check_overheard(server)?;
         if !self.survives(server, result, "disk queue")? {
             return Ok(());
         }
