@@ -50,7 +50,7 @@ fn connections(kind: Kind, count: usize, samples: &mut Samples) -> Outcome {
     let reads = |at: &str, rate: usize| crowd(Bench::new(at, "read"), count).with("--rate", rate);
     let (_, bytes) = growth(kind, |at| reads(at, 1))?;
     let idle = Measure::new(
-        format!("**{count} idle connections, each**"),
+        format!("Memory for each of {count} idle connections"),
         "B",
         Goal::AtMost(4096.0, 4096.0),
     );
@@ -58,11 +58,11 @@ fn connections(kind: Kind, count: usize, samples: &mut Samples) -> Outcome {
     let ensemble = started(kind, 1)?;
     let (report, cpu_us) = with_cpu(&ensemble, &reads(&ensemble.connect(), count).after(3))?;
     for (part, unit, value) in [
-        ("answered", "/s", report.throughput),
-        ("p99", "ms", report.latency()?.p99_us / 1000.0),
-        ("CPU", "us", cpu_us),
+        ("replies", "/s", report.throughput),
+        ("p99 latency", "ms", report.latency()?.p99_us / 1000.0),
+        ("CPU per read", "us", cpu_us),
     ] {
-        let words = format!("each with a read a second: {part}");
+        let words = format!("One read per second on each connection: {part}");
         samples.add(kind, Measure::new(words, unit, Goal::None), value);
     }
     Ok(())
@@ -74,15 +74,15 @@ fn watches(kind: Kind, count: usize, samples: &mut Samples) -> Outcome {
     let (_, few) = growth(kind, |at| watch(at).after(settled_s))?;
     let (report, many) =
         growth(kind, |at| watch(at).with("--idle-watches", WATCHES).after(settled_s))?;
-    let words = format!("**{WATCHES} watches on each of {count} connections, each**");
+    let words = format!("Memory for a watch, with {WATCHES} on each of {count} connections");
     samples.add(
         kind,
         Measure::new(words, "B", Goal::AtMost(24.0, 24.0)),
         (many - few) / (count * WATCHES) as f64,
     );
     for (words, us) in [
-        ("a change told to all of them: p99", report.latency_of("event")?.p99_us),
-        ("until its author has the answer: p50", report.latency_of("write")?.p50_us),
+        ("Notification of all these connections, p99", report.latency_of("event")?.p99_us),
+        ("Latency of the write that causes it, median", report.latency_of("write")?.p50_us),
     ] {
         samples.add(kind, Measure::new(words, "ms", Goal::None), us / 1000.0);
     }
@@ -97,14 +97,14 @@ fn storm(kind: Kind, count: usize, samples: &mut Samples) -> Outcome {
     let other = other.with("--duration", "10m").with("--timeout", "120s").flag("--keep").spawn()?;
     let report = crowd(Bench::new(&ensemble.connect(), "reconnect"), count).after(2).run();
     let other = other.interrupt()?.latency()?;
-    let words = format!("**{count} clients come back at once, p99**");
+    let words = format!("Reconnect of {count} clients at once, p99");
     samples.add(
         kind,
         Measure::new(words, "s", Goal::AtMost(1.0, 1.0)),
         report?.latency_of("return")?.p99_us / 1e6,
     );
     let reads = Measure::new(
-        "others' reads while they come, come back and go: p99",
+        "Other clients' reads while they connect, reconnect and close, p99",
         "ms",
         Goal::AtMost(10.0, 10.0),
     );

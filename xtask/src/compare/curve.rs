@@ -74,18 +74,20 @@ fn middle(points: &[Point]) -> Point {
 
 fn page(points: &BTreeMap<(usize, usize, Kind), Point>, effort: &Effort) -> String {
     let mut text = format!(
-        "# From one client to a thousand\n\n\
-         Ensembles of three, Apache ZooKeeper 3.9.5 / Oxkeeper, by turns on one machine that also carries the load; each \
-         client waits for each answer. Machine: {}. Medians of {} rounds of 3 s. This page is written by\n\n\
-         ```sh\ncargo xtask compare --curve\n```\n\n![The same as curves](performance-curve.svg)\n",
+        "# Performance by number of clients\n\n\
+         Each client waits for a reply before it sends the next request. Both ensembles have three servers, and are \
+         measured in alternating runs of 3 s, as described in [Performance](performance.md#method).\n\n\
+         Measured on {} with `cargo xtask compare --curve --rounds {}`, which writes this page.\n\n\
+         ![Throughput and latency for 1 to 1,024 clients](performance-curve.svg)\n\n\
+         Each cell shows Apache ZooKeeper 3.9.5 / Oxkeeper.\n",
         machine(),
         effort.rounds,
     );
     for (index, (_, words)) in WORKLOADS.into_iter().enumerate() {
         let _ = write!(
             text,
-            "\n## {}{}\n\n| clients | /s | ratio | p50 ms | p99 ms | p99.9 ms | ratio | CPU us |\n\
-             |--:|--:|--:|--:|--:|--:|--:|--:|\n",
+            "\n## {}{}\n\n| clients | operations per second | p50 (ms) | p99 (ms) | p99.9 (ms) | CPU per operation (µs) |\n\
+             |--:|--:|--:|--:|--:|--:|\n",
             words[..1].to_uppercase(),
             &words[1..]
         );
@@ -95,16 +97,13 @@ fn page(points: &BTreeMap<(usize, usize, Kind), Point>, effort: &Effort) -> Stri
                 continue;
             };
             let both = |part: usize| format!("{} / {}", number(apache[part]), number(ours[part]));
-            let ratio = |part: usize| number(ours[part] / apache[part]);
             let _ = writeln!(
                 text,
-                "| {connections} | {} | {} | {} | {} | {} | {} | {} |",
+                "| {connections} | {} | {} | {} | {} | {} |",
                 both(0),
-                ratio(0),
                 both(1),
                 both(2),
                 both(3),
-                ratio(3),
                 both(4)
             );
         }

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use super::bench::{Bench, Report};
 use super::servers::{Ensemble, Kind};
-use super::table::{Goal, Measure, Samples, median};
+use super::table::{Goal, Measure, Samples, cell, median, number};
 use super::{Effort, Row};
 use crate::tools::{Failure, Outcome, target_dir};
 
@@ -15,6 +15,10 @@ const GAIN: f64 = 1.03;
 const WARMING_SECONDS: u64 = 3;
 /// Of a run that finds the limit.
 const LIMIT_TIME: &str = "2s";
+
+/// The names of the two loads that the summary shows.
+pub const WRITES: &str = "Write 100 B";
+pub const READS: &str = "Read 100 B";
 
 /// A load on fresh servers.
 pub struct Load {
@@ -60,66 +64,66 @@ const fn mix(words: &'static str, workload: &'static str, connections: usize) ->
 /// All loads.
 pub const LOADS: &[Load] = &[
     Load {
-        words: "write 100 B, 64 connections x 8",
+        words: WRITES,
         guarded: true,
         goals: [Goal::TimesMore(5.5, 8.0), Goal::Share(1.0 / 3.0, 0.2), Goal::AtMost(8.0, 5.0)],
         ..PIPELINES
     },
     Load {
-        words: "write 1 KiB, 64 x 8",
+        words: "Write 1 KiB",
         size: 1024,
         goals: [Goal::TimesMore(4.5, 6.0), Goal::Share(1.0 / 3.0, 0.2), Goal::None],
         ..PIPELINES
     },
     Load {
-        words: "create 100 B, 64 x 8",
+        words: "Create 100 B",
         workload: "create",
         goals: [Goal::TimesMore(5.0, 7.0), Goal::Share(1.0 / 3.0, 0.2), Goal::None],
         ..PIPELINES
     },
     Load {
-        words: "90 % reads, 10 % writes, 1 KiB, 64 x 8",
+        words: "90 % reads and 10 % writes, 1 KiB",
         workload: "mixed",
         size: 1024,
         goals: [Goal::TimesMore(6.5, 8.0), Goal::Share(1.0 / 3.0, 0.2), Goal::None],
         ..PIPELINES
     },
     Load {
-        words: "read 100 B, 64 x 8",
+        words: READS,
         guarded: true,
         workload: "read",
         goals: [Goal::TimesMore(7.0, 10.0), Goal::None, Goal::Share(0.25, 0.125)],
         ..PIPELINES
     },
     Load {
-        words: "create and delete, 64 connections x 1",
+        words: "Create and delete",
         guarded: true,
         workload: "create-delete",
         goals: [Goal::TimesMore(4.0, 6.0), Goal::Share(1.0 / 3.0, 0.2), Goal::AtMost(20.0, 12.0)],
         ..CLIENTS
     },
     Load {
-        words: "lock recipe (create, list, delete), 64 x 1",
+        words: "Lock recipe (create, list, delete)",
         workload: "lock",
         goals: [Goal::TimesMore(4.0, 6.0), Goal::Share(1.0 / 3.0, 0.2), Goal::None],
         ..CLIENTS
     },
     Load {
-        words: "sessions opened and closed, 64 at once",
+        words: "Open and close a session",
         guarded: true,
         workload: "session",
         goals: [Goal::TimesMore(4.0, 6.0), Goal::Share(1.0 / 3.0, 0.2), Goal::AtMost(80.0, 50.0)],
         ..CLIENTS
     },
     Load {
-        words: "1000 watchers, each set again",
+        words: "Notify 1,000 one-time watchers",
         workload: "watch",
         connections: 1000,
         goals: [Goal::TimesMore(2.5, 4.0), Goal::None, Goal::AtMost(10.0, 10.0)],
         ..CLIENTS
     },
     Load {
-        words: "1000 persistent watchers",
+        words: "Notify 1,000 persistent watchers",
         workload: "watch",
         persistent: true,
         connections: 1000,
@@ -127,21 +131,21 @@ pub const LOADS: &[Load] = &[
         ..CLIENTS
     },
     Load {
-        words: "one server alone, write 100 B, 64 x 1",
+        words: "Write 100 B, standalone server",
         servers: 1,
         goals: [Goal::TimesMore(2.5, 4.0), Goal::Share(1.0 / 3.0, 0.2), Goal::None],
         ..CLIENTS
     },
-    mix("mix read: getData 90, getChildren 10; 32 x 1", "mix read", 32),
-    mix("mix hot: getData of one znode; 32 x 1", "mix hot", 32),
-    mix("mix list: getChildren 75, getData 25; 32 x 1", "mix list", 32),
-    mix("mix write: create and delete 60, setData 40; 32 x 1", "mix write", 32),
-    mix("mix churn: create and delete 80, setData 20; 32 x 1", "mix churn", 32),
-    mix("mix production; 32 x 1", "mix production", 32),
-    mix("mix production; 640 x 1", "mix production", 640),
-    mix("mix multi: half are multis of 5 to 15; 32 x 1", "mix multi", 32),
-    mix("mix large-multi: multis of 10 to 30; 32 x 1", "mix large-multi", 32),
-    mix("mix large-data: production with 1 to 4 KiB; 32 x 1", "mix large-data", 32),
+    mix("read: 90 % getData, 10 % getChildren", "mix read", 32),
+    mix("hot: getData of one znode", "mix hot", 32),
+    mix("list: 75 % getChildren, 25 % getData", "mix list", 32),
+    mix("write: 60 % create or delete, 40 % setData", "mix write", 32),
+    mix("churn: 80 % create or delete, 20 % setData", "mix churn", 32),
+    mix("production", "mix production", 32),
+    mix("production, 640 clients", "mix production", 640),
+    mix("multi: half are multis of 5 to 15 operations", "mix multi", 32),
+    mix("large-multi: multis of 10 to 30 operations", "mix large-multi", 32),
+    mix("large-data: production with 1 to 4 KiB", "mix large-data", 32),
 ];
 
 impl Load {
@@ -149,17 +153,13 @@ impl Load {
     pub fn enter(&self, kind: Kind, figures: (f64, f64, Option<f64>), samples: &mut Samples) {
         let (words, [rate, tail, cost]) = (self.words, self.goals);
         let (throughput, p999_us, cpu_us) = figures;
-        samples.add(kind, Measure::new(format!("**{words}**"), "/s", rate), throughput);
+        samples.add(kind, Measure::new(words, "/s", rate), throughput);
         // What sets the limit does not say when it has sent a notification.
         if kind != Kind::Bare || self.workload != "watch" {
-            samples.add(
-                kind,
-                Measure::new(format!("{words}: p99.9"), "ms", tail),
-                p999_us / 1000.0,
-            );
+            samples.add(kind, Measure::new(tail_of(words), "ms", tail), p999_us / 1000.0);
         }
         if let Some(cpu_us) = cpu_us {
-            samples.add(kind, Measure::new(format!("{words}: CPU"), "us", cost), cpu_us);
+            samples.add(kind, Measure::new(cpu_of(words), "us", cost), cpu_us);
         }
     }
 
@@ -180,6 +180,41 @@ impl Load {
         // A mix has its own sizes.
         if self.row == Row::Mixes { bench } else { bench.with("--size", self.size) }
     }
+}
+
+/// The name of a load's p99.9 latency.
+pub fn tail_of(load: &str) -> String {
+    format!("{load}: p99.9")
+}
+
+fn cpu_of(load: &str) -> String {
+    format!("{load}: CPU")
+}
+
+/// The table for the manual: a line for each load and kind of server.
+pub fn table(samples: &Samples, kinds: &[Kind]) -> String {
+    let mut text = String::from(
+        "| workload | server | operations per second | p99.9 latency | CPU per operation |\n\
+         |---|---|--:|--:|--:|\n",
+    );
+    for load in LOADS {
+        let measured = kinds.iter().filter(|kind| !samples.values(load.words, **kind).is_empty());
+        for (nth, kind) in measured.enumerate() {
+            let middle = |measure: String, unit: &str| {
+                let median = samples.median(&measure, *kind);
+                median.map_or_else(|| "-".to_owned(), |value| format!("{} {unit}", number(value)))
+            };
+            text += &format!(
+                "| {} | {} | {} | {} | {} |\n",
+                if nth == 0 { load.words } else { "" },
+                kind.title(),
+                cell(samples.values(load.words, *kind), ""),
+                middle(tail_of(load.words), "ms"),
+                middle(cpu_of(load.words), "µs"),
+            );
+        }
+    }
+    text
 }
 
 /// The ensembles of those kinds that have one, all at the same time: so their runs can follow each other within seconds.
@@ -239,7 +274,7 @@ pub fn measure(row: Row, kinds: &[Kind], effort: &Effort, samples: &mut Samples)
 pub fn single(kinds: &[Kind], effort: &Effort, samples: &mut Samples) -> Outcome {
     let ensembles = started(kinds, 3, effort)?;
     for (workload, goal) in [("write", Goal::Share(0.58, 0.45)), ("read", Goal::Share(0.7, 0.5))] {
-        let measure = Measure::new(format!("**one connection x 1: {workload} p50**"), "us", goal);
+        let measure = Measure::new(format!("Median latency of a {workload}"), "us", goal);
         let mut benches = Vec::new();
         for (kind, ensemble) in &ensembles {
             // Many requests are needed to warm a JVM, so it is warmed with the full load on all servers.
@@ -260,11 +295,14 @@ pub fn single(kinds: &[Kind], effort: &Effort, samples: &mut Samples) -> Outcome
                 samples.add(*kind, measure.clone(), report.latency()?.p50_us);
             }
             if with_limit(kinds, effort) && workload == "write" {
-                let measure =
-                    Measure::new("disk: 4 KiB overwritten and flushed, p50", "us", Goal::None);
+                let measure = Measure::new(
+                    "Disk: median time to overwrite and flush 4 KiB",
+                    "us",
+                    Goal::None,
+                );
                 samples.add(Kind::Bare, measure, flush_us(4096, 0)?);
                 let measure =
-                    Measure::new("disk: appended, flushed every 256 KiB", "MB/s", Goal::None);
+                    Measure::new("Disk: appends with a flush every 256 KiB", "MB/s", Goal::None);
                 samples.add(
                     Kind::Bare,
                     measure,

@@ -9,8 +9,10 @@ mod bench;
 mod crowds;
 mod curve;
 mod etcd;
+mod headline;
 mod load;
 mod outage;
+mod page;
 mod probe;
 mod servers;
 mod snapshot;
@@ -18,15 +20,13 @@ mod table;
 mod tls;
 mod trees;
 
-use std::fs;
-
 use clap::{Args, ValueEnum};
 
 use self::servers::Kind;
 use self::table::Samples;
 use self::tls::Certificates;
 use self::trees::{Join, Tree};
-use crate::tools::{self, Failure, Outcome, cargo, root};
+use crate::tools::{self, Failure, Outcome, cargo};
 use crate::{earlier, install};
 
 /// A group of measures that share their set-up.
@@ -63,7 +63,7 @@ pub enum Row {
 /// Measure Apache ZooKeeper 3.9.5 and Oxkeeper side by side
 #[derive(Args)]
 pub struct CompareArgs {
-    /// Rows to measure; without it, those of the page in docs/
+    /// Rows to measure. Each replaces its table in docs/performance.md
     #[arg(long, value_enum, value_delimiter = ',')]
     rows: Vec<Row>,
     /// Kinds to measure
@@ -75,7 +75,7 @@ pub struct CompareArgs {
     /// One round, short runs, 300 000 znodes: to see that it works, not for figures to keep
     #[arg(long)]
     quick: bool,
-    /// Print only, leave the page in docs/ as it is
+    /// Only print the results, and do not change the manual
     #[arg(long)]
     no_write: bool,
     /// Clients and servers speak TLS; rows load and single
@@ -145,11 +145,6 @@ impl CompareArgs {
             ],
         }
     }
-
-    /// The page that a full run writes.
-    fn page(&self) -> &'static str {
-        if self.tls { "docs/performance-tls.md" } else { "docs/performance.md" }
-    }
 }
 
 /// The chore.
@@ -168,37 +163,42 @@ pub fn run(args: &CompareArgs) -> Outcome {
     if args.curve {
         return curve::run(&effort, !args.quick && !args.no_write);
     }
-    let mut samples = Samples::default();
+    let writes_pages = !args.no_write && !args.quick;
+    let mut all = Samples::default();
     let mut failed = Vec::new();
     for row in args.rows() {
-        let mut note = |outcome: Outcome| {
-            if let Err(failure) = outcome {
+        println!("{row:?}");
+        let mut samples = Samples::default();
+        match measure(row, &args.kinds, &effort, &mut samples) {
+            Err(failure) => {
                 println!("  FAILED: {failure}");
                 failed.push(format!("{row:?}: {failure}"));
             }
-        };
-        println!("{row:?}");
-        note(in_all_rounds(row, &args.kinds, &effort, &mut samples));
-        for _ in 0..effort.rounds {
-            for kind in &args.kinds {
-                note(alone(row, *kind, &effort, &mut samples));
+            Ok(()) if writes_pages => {
+                let table = match row {
+                    Row::Load | Row::Clients | Row::Mixes => load::table(&samples, &args.kinds),
+                    _ => samples.for_manual(&args.kinds),
+                };
+                let table = format!("{table}\n{}", method(args, row, &effort));
+                page::write(&(name(&row) + if args.tls { "-tls" } else { "" }), &table)?;
             }
+            Ok(()) => {}
         }
+        all.append(samples);
     }
-    let table = samples.markdown(&args.kinds);
-    println!("\n{table}");
+    println!("\n{}", all.with_targets(&args.kinds));
     if !failed.is_empty() {
         return Err(Failure(format!("not measured: {}", failed.join("; "))));
     }
-    if args.no_write || args.quick || !args.rows.is_empty() {
-        println!("{} is left as it is: only a full run writes it.", args.page());
-        return Ok(());
+    if writes_pages && !args.tls { headline::write(&all) } else { Ok(()) }
+}
+
+/// Measures one row in all rounds.
+fn measure(row: Row, kinds: &[Kind], effort: &Effort, samples: &mut Samples) -> Outcome {
+    in_all_rounds(row, kinds, effort, samples)?;
+    for _ in 0..effort.rounds {
+        kinds.iter().try_for_each(|kind| alone(row, *kind, effort, samples))?;
     }
-    let path = root().join(args.page());
-    // What people have written below the table stays.
-    let old = fs::read_to_string(&path).unwrap_or_default();
-    let notes = old.find("\n## ").map_or("", |at| &old[at..]);
-    fs::write(path, page(&table, &effort) + notes)?;
     Ok(())
 }
 
@@ -236,26 +236,20 @@ fn alone(row: Row, kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcom
     }
 }
 
-/// The whole page: a file that only this chore writes.
-fn page(table: &str, effort: &Effort) -> String {
-    let machine = table::machine();
+/// Says how a table was measured.
+fn method(args: &CompareArgs, row: Row, effort: &Effort) -> String {
+    let kinds: Vec<_> = args.kinds.iter().map(name).collect();
+    let tls = if args.tls { " --tls" } else { "" };
     let rounds = effort.rounds;
-    let (title, protection, option) = match effort.certificates {
-        Some(_) => {
-            let how = " Clients and servers speak TLS 1.3 with certificates on both sides; Apache's with Netty and OpenSSL.";
-            ("Performance over TLS", how, " --tls")
-        }
-        None => ("Performance", "", ""),
-    };
     format!(
-        "# {title}\n\n\
-         Apache ZooKeeper 3.9.5 and Oxkeeper on the same machine, by turns, with the same `zoo.cfg` and the same load.{protection} \
-         This page is written by\n\n\
-         ```sh\ncargo xtask compare{option}\n```\n\n\
-         Machine: {machine}, which also carries the load. Medians of {rounds} rounds, in brackets the least and the \
-         most. A JVM (`-Xmx1000m`, as its own scripts set it; 1.2 GiB for each million of a large tree) is warmed by runs of the same load until two in a row \
-         bring no gain. CPU time is user and system time of all servers divided by operations. The limit is what the same \
-         load reaches on a thread that answers at once and does nothing: it is set by sockets and the load itself. That of \
-         a restart is the time to read its files.\n\n{table}"
+        "Measured on {} with `cargo xtask compare --rows {} --kinds {} --rounds {rounds}{tls}`.\n",
+        table::machine(),
+        name(&row),
+        kinds.join(","),
     )
+}
+
+/// The name of a row or a kind on the command line.
+fn name(value: &impl ValueEnum) -> String {
+    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }

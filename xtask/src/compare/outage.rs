@@ -9,6 +9,8 @@ use super::table::{Goal, Measure, Samples};
 use super::{Effort, load, probe};
 use crate::tools::Outcome;
 
+/// The name of the measure of a failover.
+pub const FAILOVER: &str = "Longest pause in acknowledged writes after `kill -9` of the leader";
 /// How long a load runs before its leader is killed.
 const BEFORE_KILL: Duration = Duration::from_secs(2);
 const COLD_START_LIMIT: Duration = Duration::from_secs(60);
@@ -25,10 +27,9 @@ pub fn failover(kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
         let leader = ensemble.leader()?;
         ensemble.servers[leader].kill();
         let report = running.finish()?;
-        let words = "**longest gap in acknowledged writes, leader killed -9**";
         samples.add(
             kind,
-            Measure::new(words, "ms", Goal::NeverAbove(120.0, 40.0)),
+            Measure::new(FAILOVER, "ms", Goal::NeverAbove(120.0, 40.0)),
             report.longest_gap_ms,
         );
         ensemble.servers[leader].start()?;
@@ -47,7 +48,7 @@ pub fn cold_start(kind: Kind, samples: &mut Samples) -> Outcome {
     }
     let written = probe::first_write(&ports, COLD_START_LIMIT)?;
     let took_ms = (written - start).as_secs_f64() * 1000.0;
-    let words = "**cold start of 3 servers until the first write**";
+    let words = "Time from starting three servers to the first write";
     samples.add(kind, Measure::new(words, "ms", Goal::AtMost(800.0, 300.0)), took_ms);
     Ok(())
 }

@@ -41,7 +41,7 @@ impl Kind {
         match self {
             Kind::Apache => "Apache 3.9.5",
             Kind::Oxkeeper => "Oxkeeper",
-            Kind::Bare => "limit",
+            Kind::Bare => "No-op server",
             Kind::Etcd => "etcd 3.7",
             Kind::Earlier => "Oxkeeper before",
         }

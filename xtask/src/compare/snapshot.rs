@@ -35,17 +35,17 @@ pub fn measure(kind: Kind, tree: Tree, effort: &Effort, samples: &mut Samples) -
         let start = Instant::now();
         let took = probe::snapshot(admin_port).map(|()| start.elapsed().as_secs_f64());
         let during = running.interrupt();
-        let words = format!("**a snapshot of {tree} under writes, 64 x 1**");
+        let words = format!("Time for a snapshot of {tree}");
         samples.add(kind, Measure::new(words, "s", Goal::None), took?);
         let during = p999_ms(during?)?;
         for (part, unit, goal, value) in [
-            ("an empty server", "ms", Goal::None, without),
-            ("the full one", "ms", Goal::None, with),
-            ("during its snapshot", "ms", Goal::None, during),
-            ("full over empty", "x", FLAT, with / without),
-            ("during over empty", "x", FLAT, during / without),
+            ("on an empty server", "ms", Goal::None, without),
+            ("with the data", "ms", Goal::None, with),
+            ("during the snapshot", "ms", Goal::None, during),
+            ("with the data, relative to the empty server", "x", FLAT, with / without),
+            ("during the snapshot, relative to the empty server", "x", FLAT, during / without),
         ] {
-            let words = format!("{tree}, write p99.9: {part}");
+            let words = format!("Write p99.9 ({tree}) {part}");
             samples.add(kind, Measure::new(words, unit, goal), value);
         }
     }

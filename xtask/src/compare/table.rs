@@ -61,8 +61,37 @@ impl Samples {
         self.lines[at].1.entry(kind).or_default().push(value);
     }
 
-    /// The table in markdown; a measure without values has no line.
-    pub fn markdown(&self, kinds: &[Kind]) -> String {
+    /// Adds the lines of `other`.
+    pub fn append(&mut self, other: Samples) {
+        self.lines.extend(other.lines);
+    }
+
+    /// The values of the measure with these words.
+    pub fn values(&self, words: &str, kind: Kind) -> &[f64] {
+        let line = self.lines.iter().find(|(measure, _)| measure.words == words);
+        line.map_or(&[], |(_, values)| of(values, kind))
+    }
+
+    /// The median of the measure with these words.
+    pub fn median(&self, words: &str, kind: Kind) -> Option<f64> {
+        median(self.values(words, kind))
+    }
+
+    /// The table for the manual, which has no targets.
+    pub fn for_manual(&self, kinds: &[Kind]) -> String {
+        let titles: Vec<_> = kinds.iter().map(|kind| kind.title()).collect();
+        let alignment = "--:|".repeat(kinds.len());
+        let mut text = format!("| | {} |\n|---|{alignment}\n", titles.join(" | "));
+        for (measure, values) in &self.lines {
+            let cells: Vec<_> =
+                kinds.iter().map(|kind| cell(of(values, *kind), measure.unit)).collect();
+            let _ = writeln!(text, "| {} | {} |", measure.words, cells.join(" | "));
+        }
+        text
+    }
+
+    /// The table for developers, which says whether each target is reached.
+    pub fn with_targets(&self, kinds: &[Kind]) -> String {
         let mut text = String::from("| measure |");
         for kind in kinds {
             let _ = write!(text, " {} |", kind.title());
@@ -148,19 +177,29 @@ fn reached(
 }
 
 /// Median and, with several values, the range.
-fn cell(values: &[f64], unit: &str) -> String {
+pub fn cell(values: &[f64], unit: &str) -> String {
     let Some(median) = median(values) else { return "-".to_owned() };
+    let unit = match unit {
+        "" | "/s" => unit.to_owned(),
+        "us" => " µs".to_owned(),
+        unit => format!(" {unit}"),
+    };
     let least = values.iter().copied().fold(f64::INFINITY, f64::min);
     let most = values.iter().copied().fold(0.0, f64::max);
     if values.len() == 1 {
-        return format!("{} {unit}", number(median));
+        return format!("{}{unit}", number(median));
     }
-    format!("{} {unit} ({}-{})", number(median), number(least), number(most))
+    format!("{}{unit} ({}–{})", number(median), number(least), number(most))
 }
 
-/// Three significant digits, or all before the point.
+/// Three significant digits, or all before the point, with commas between thousands.
 pub fn number(value: f64) -> String {
     match value {
+        value if value.round() >= 1000.0 => {
+            let digits = format!("{value:.0}");
+            let groups = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy);
+            groups.collect::<Vec<_>>().join(",")
+        }
         value if value >= 100.0 => format!("{value:.0}"),
         value if value >= 10.0 => format!("{value:.1}"),
         value => format!("{value:.2}"),
@@ -184,7 +223,7 @@ pub fn machine() -> String {
     let info = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = info.lines().find_map(|line| line.strip_prefix("model name")).unwrap_or_default();
     let cores = thread::available_parallelism().map_or(1, usize::from);
-    format!("{cores} cores, {}", model.trim_start_matches([' ', '\t', ':']))
+    format!("{cores} cores ({})", model.trim_start_matches([' ', '\t', ':']))
 }
 
 #[cfg(test)]
@@ -226,9 +265,10 @@ mod tests {
             samples.add(Kind::Apache, read.clone(), value);
             samples.add(Kind::Oxkeeper, read.clone(), value / 4.0);
         }
-        let table = samples.markdown(&[Kind::Apache, Kind::Oxkeeper]);
-        assert!(table.contains(
-            "| 2000 us (1000-3000) | 500 us (250-750) | 0.25 | <= 0.70 x | <= 0.50 x | aim |"
-        ));
+        let kinds = [Kind::Apache, Kind::Oxkeeper];
+        let figures = "| read | 2,000 µs (1,000–3,000) | 500 µs (250–750) |";
+        let targets = " 0.25 | <= 0.70 x | <= 0.50 x | aim |";
+        assert!(samples.with_targets(&kinds).ends_with(&format!("{figures}{targets}\n")));
+        assert!(samples.for_manual(&kinds).ends_with(&format!("{figures}\n")));
     }
 }

@@ -40,7 +40,7 @@ pub struct Tree {
 
 impl fmt::Display for Tree {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let shape = if self.shape == Shape::Production { " production" } else { "" };
+        let shape = if self.shape == Shape::Production { " production-like" } else { "" };
         write!(f, "{} M{shape} znodes", self.count as f64 / 1e6)
     }
 }
@@ -64,8 +64,7 @@ impl Tree {
             let mut fill = cargo(&[
                 "run",
                 "-q",
-                "--profile",
-                "dist",
+                "--release",
                 "-p",
                 "oxkeeper-storage",
                 "--example",
@@ -136,7 +135,7 @@ pub fn restarts(kind: Kind, tree: Tree, goals: RestartGoals, samples: &mut Sampl
 /// A standalone server until its first reply, and its memory then. The limit is the time to read its files.
 fn restart(kind: Kind, tree: Tree, form: Form, goals: [Goal; 2], samples: &mut Samples) -> Outcome {
     let from = if form == Form::Log { "the log" } else { "a snapshot" };
-    let time = Measure::new(format!("**restart with {tree} from {from}**"), "s", goals[0]);
+    let time = Measure::new(format!("Restart with {tree}, from {from}"), "s", goals[0]);
     if kind == Kind::Bare {
         let files = tree.files(form)?;
         // Servers find them in the page cache, too.
@@ -150,7 +149,7 @@ fn restart(kind: Kind, tree: Tree, form: Form, goals: [Goal; 2], samples: &mut S
     let start = Instant::now();
     ensemble.start()?;
     samples.add(kind, time, start.elapsed().as_secs_f64());
-    let memory = Measure::new(format!("resident with {tree} from {from}"), "MiB", goals[1]);
+    let memory = Measure::new(format!("Resident memory with {tree}, from {from}"), "MiB", goals[1]);
     samples.add(kind, memory, ensemble.servers[0].resident_mib()?);
     Ok(())
 }
@@ -215,14 +214,14 @@ impl Join {
         thread::sleep(Duration::from_millis(2500));
         let took = late.start().and_then(|()| late.wait_serving());
         let writes = running.interrupt()?.latency()?;
-        let words = format!("**an empty follower joins {tree} under {rate} writes/s**");
+        let words = format!("Time for an empty follower to join {tree}, at {rate} writes/s");
         samples.add(kind, Measure::new(words, "s", time), took?.as_secs_f64());
         for (part, goal, us) in [
-            ("p99.9 before it comes", Goal::None, before.p999_us),
+            ("p99.9 before the follower joins", Goal::None, before.p999_us),
             ("p99.9 while it joins", tail, writes.p999_us),
-            ("longest while it joins", longest, writes.max_us),
+            ("maximum while it joins", longest, writes.max_us),
         ] {
-            let words = format!("{tree}, {rate} writes/s: {part}");
+            let words = format!("Write latency with {tree}: {part}");
             samples.add(kind, Measure::new(words, "ms", goal), us / 1000.0);
         }
         Ok(())
@@ -254,10 +253,14 @@ pub fn children(kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
     list(1).without_load()?;
     let many = Tree::plain(effort.znodes);
     for (words, unit, value) in [
-        (format!("**getChildren of {many}, p50**"), "ms", listed.p50_us / 1000.0),
-        ("meanwhile: another client's longest write".to_owned(), "ms", other.max_us / 1000.0),
-        ("meanwhile: most memory beyond that before".to_owned(), "MiB", peak),
-        (format!("**one client deletes {many}**"), "s", start.elapsed().as_secs_f64()),
+        (format!("Median latency of getChildren for {many}"), "ms", listed.p50_us / 1000.0),
+        (
+            "Longest write of another client during that time".to_owned(),
+            "ms",
+            other.max_us / 1000.0,
+        ),
+        ("Peak additional memory during that time".to_owned(), "MiB", peak),
+        (format!("Time for one client to delete {many}"), "s", start.elapsed().as_secs_f64()),
     ] {
         samples.add(kind, Measure::new(words, unit, Goal::None), value);
     }
