@@ -7,7 +7,7 @@
 //! | Debian | ZooKeeper 3.8.0, Prometheus, a KDC; unpacked, not installed | `debian-*`, `bin` |
 //! | PyPI | `compat/requirements.txt` | `venv` |
 //! | Maven Central | Apache ZooKeeper 3.9.7, 3.9.5 and 3.8.6 | `zookeeper-<version>` |
-//! | conda-forge | cargo-deny, Helm, kubectl | `<package>-<version>`, `bin` |
+//! | conda-forge | cargo-deny, Helm, kubectl, mdBook, lychee | `<package>-<version>`, `bin` |
 //!
 //! Only compilers, libraries and command-line tools are installed system-wide. No service is.
 
@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs, thread};
 
 pub use self::debian::{as_root, kerberos};
-pub use self::prebuilt::cargo_deny;
+pub use self::prebuilt::{cargo_deny, lychee, mdbook};
 use crate::tools::{self, Failure, Outcome, command, compat_cache, root};
 
 /// The versions of Apache ZooKeeper that come from Maven Central. The first is the reference of the

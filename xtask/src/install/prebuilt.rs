@@ -7,6 +7,8 @@ use crate::tools::{self, Outcome, cargo, command, compat_cache, on_path};
 
 /// The version is fixed, so that the findings do not change by themselves.
 const CARGO_DENY: &str = "0.19.0";
+const MDBOOK: &str = "0.5.2";
+const LYCHEE: &str = "0.23.0";
 /// The version of Helm that is installed if none is on the path. It renders the snapshots.
 const HELM: &str = "3.19.0";
 /// The version of kubectl, which includes kustomize, that is installed if none is on the path.
@@ -14,15 +16,29 @@ const KUBECTL: &str = "1.34";
 
 /// Installs cargo-deny and returns its path.
 pub fn cargo_deny() -> Outcome<PathBuf> {
-    let prefix = compat_cache().join(format!("cargo-deny-{CARGO_DENY}"));
-    if !from_conda("cargo-deny", "cargo-deny", CARGO_DENY) {
-        // A check takes a second even without optimization.
-        let args = ["install", "cargo-deny", "--quiet", "--locked", "--debug", "--version"];
-        let mut install = cargo(&args);
-        install.args([CARGO_DENY, "--root"]).arg(&prefix).env("CARGO_PROFILE_DEV_DEBUG", "0");
+    rust_program("cargo-deny", CARGO_DENY)
+}
+
+/// Installs mdBook and returns its path.
+pub fn mdbook() -> Outcome<PathBuf> {
+    rust_program("mdbook", MDBOOK)
+}
+
+/// Installs the link checker lychee and returns its path.
+pub fn lychee() -> Outcome<PathBuf> {
+    rust_program("lychee", LYCHEE)
+}
+
+/// Installs a program that has the same name in conda-forge and on crates.io.
+fn rust_program(name: &str, version: &str) -> Outcome<PathBuf> {
+    let prefix = compat_cache().join(format!("{name}-{version}"));
+    if !from_conda(name, name, version) {
+        // These programs finish in seconds even without optimization.
+        let mut install = cargo(&["install", name, "--quiet", "--locked", "--debug", "--version"]);
+        install.args([version, "--root"]).arg(&prefix).env("CARGO_PROFILE_DEV_DEBUG", "0");
         tools::run(&mut install)?;
     }
-    Ok(prefix.join("bin/cargo-deny"))
+    Ok(prefix.join("bin").join(name))
 }
 
 /// Installs kubectl and Helm. If one cannot be installed, its tests report that they are skipped.

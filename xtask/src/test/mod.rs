@@ -27,7 +27,7 @@ use self::rust::TestBinary;
 use self::stages::{Selection, Stage};
 use self::suites::Suites;
 use crate::tools::{self, Outcome, cargo, command, target_dir};
-use crate::{image, install};
+use crate::{image, install, manual};
 
 /// Seeds of the simulator in the first tier, and in the whole stage. They are fixed, so that a
 /// failure belongs to the change under test. `cargo xtask sim --fresh` tries new ones.
@@ -80,6 +80,7 @@ fn install_and_build(report: &Report) -> Vec<TestBinary> {
             report.step(Stage::Install, "tools", install::run);
             checks::python(report);
             checks::deny(report);
+            report.step(Stage::Manual, "site and links", manual::run);
         });
         rust::build(report)
     })

@@ -13,6 +13,8 @@ pub enum Stage {
     Python,
     /// Licenses, sources and versions of dependencies
     Deny,
+    /// Build the manual as a site, and check all links
+    Manual,
     /// Clippy on all targets, with the feature gssapi
     Clippy,
     /// rustdoc, with warnings denied
@@ -81,7 +83,10 @@ impl Stage {
     pub fn needs(self, other: Stage) -> bool {
         use Stage::*;
         match other {
-            Install => !matches!(self, Install | Fmt | Deny | Fuzz | Build | Sim | Explore | Pairs),
+            Install => !matches!(
+                self,
+                Install | Fmt | Deny | Manual | Fuzz | Build | Sim | Explore | Pairs
+            ),
             Build => Build < self && !matches!(self, Deploy | Kerberos | Pairs),
             Image => self == Pod,
             _ => false,
