@@ -1,0 +1,61 @@
+"""The commands of README.md, run as printed on a host of their own.
+
+A stand-in for `cargo` uses the server that is under test, because a release build takes too long
+for this suite. The release checklist runs the real `cargo install` and `cargo xtask dist`.
+"""
+
+import shutil
+from pathlib import Path
+
+import harness
+import pods
+import pytest
+import tomllib
+from test_migration_guide import Host, Machine, blocks, do
+
+ROOT = pods.COMPAT.parent
+CARGO = """#!/bin/sh
+case "$*" in
+'run --release -- '*) shift 3; exec /root/built "$@" ;;
+'install --locked --path crates/oxkeeper') exec cp /root/built /usr/local/bin/oxkeeper ;;
+*) echo "unexpected: cargo $*" >&2; exit 1 ;;
+esac
+"""
+
+
+def readme_blocks():
+    first, tour = blocks((ROOT / "README.md").read_text())
+    return first.splitlines(), tour
+
+
+@pytest.fixture
+def host(node):
+    host = Host(node, "zk-0", Machine()).place()
+    node.pods.append(host)
+    host.start()
+    pods.until(lambda: host.exec("true").returncode == 0, 10, lambda: f"{host} runs")
+    shutil.copy(harness.binary(), Path(host.rootfs, "root/built"))
+    cargo = Path(host.rootfs, "usr/local/bin/cargo")
+    cargo.write_text(CARGO)
+    cargo.chmod(0o755)
+    return host
+
+
+def test_the_tour_works_after_the_commands_to_run_and_install(host):
+    (run, install, *_), tour = readme_blocks()
+    do(host, install)
+    do(host, f"{{\n{run}\n}} </dev/null >ensemble.log 2>&1 &")
+    for port in (2181, 2182, 2183):
+        pods.until(lambda port=port: host.exec("oxkeeper", "ready", str(port)).returncode == 0, 30, lambda: "serving")
+    assert "\nhello\n" in do(host, tour)
+
+
+def test_cargo_knows_the_package_and_the_tasks():
+    (_, _, *tasks), _ = readme_blocks()
+    workspace = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]
+    assert workspace["default-members"] == ["crates/oxkeeper"]
+    main = (ROOT / "xtask/src/main.rs").read_text()
+    assert len(tasks) == 2
+    for task in tasks:
+        cargo, xtask, name = task.split("#")[0].split()
+        assert (cargo, xtask) == ("cargo", "xtask") and f"Chore::{name.title()}(" in main
