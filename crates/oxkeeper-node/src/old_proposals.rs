@@ -45,7 +45,11 @@ impl<D: Disk> OldProposals<D> {
         let span = match self.span(from, to) {
             Ok(span) => span?,
             Err(error) => {
-                tracing::warn!(%error, "cannot read the log for a learner; it gets a snapshot");
+                tracing::warn!(
+                    %error,
+                    "Cannot read the transaction log to synchronize a learner, so it gets a \
+                     snapshot instead. Check the log with `oxkeeper log verify`"
+                );
                 return None;
             }
         };

@@ -27,7 +27,11 @@ pub struct Overflow {
 
 impl fmt::Display for Overflow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "it does not read: {} bytes are waiting", self.bytes)
+        write!(
+            f,
+            "the other server does not read fast enough: {} bytes are waiting to be sent to it",
+            self.bytes
+        )
     }
 }
 

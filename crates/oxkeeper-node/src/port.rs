@@ -221,7 +221,11 @@ impl Port {
             PortEvent::SnapshotReceived(loader) => match loader.finish(*snap_zxid) {
                 Ok(state) => take(Input::SnapshotReceived(Box::new(state))),
                 Err(reason) => {
-                    tracing::error!(reason, "the leader's snapshot makes no tree");
+                    tracing::error!(
+                        reason,
+                        "The snapshot from the leader is not a valid tree. This server discards it \
+                         and will synchronize again"
+                    );
                     take(Input::Zab(Z::LeaderClosed));
                 }
             },

@@ -126,9 +126,9 @@ impl<D: Disk> SnapshotJob<D> {
                 }
                 if begun.walk.is_abandoned() {
                     tracing::warn!(
-                        "The snapshot of zxid {} is given up because znodes change faster than \
-                         the disk can write it. The log has all transactions, and a later \
-                         snapshot will try again.",
+                        "Abandoned the snapshot of zxid {}, because znodes change faster than the \
+                         disk can write it. No data is lost: the log has all transactions, and the \
+                         server will try again later",
                         begun.walk.zxid()
                     );
                     return Ok(SnapshotStep::Outdated);

@@ -102,8 +102,8 @@ fn read_identity<D: Disk>(
         Stored::Missing => Identity::default(),
         Stored::Damaged => {
             tracing::warn!(
-                "the file `{}` in the data directory is damaged. This server takes the ensemble id \
-                 from its next leader",
+                "The file `{}` in the data directory is damaged. This server will take the \
+                 ensemble id from its next leader",
                 identity::ENSEMBLE
             );
             Identity::default()
@@ -112,8 +112,8 @@ fn read_identity<D: Disk>(
     let request = identity::read_request(disk, now.wall_ms)?;
     if request == RecoveryRequest::Expired {
         tracing::warn!(
-            "the request of `oxkeeper recover` is damaged or older than 24 hours, and is dropped. \
-             Run the command again if the ensemble still needs it"
+            "Ignoring the request of `oxkeeper recover`, because it is damaged or older than 24 \
+             hours. Run the command again if the ensemble still needs to be recovered"
         );
         identity::remove_request(disk)?;
     }

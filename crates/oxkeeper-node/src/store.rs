@@ -394,6 +394,7 @@ impl<D: Disk> Store<D> {
 }
 
 fn published<D: Disk>(zxid: Zxid, name: String, done: &mut impl FnMut(Done<D>)) {
+    // Apache ZooKeeper's line, which scripts wait for.
     tracing::info!("Snapshotting: {zxid} to {name}");
     done(Done::Published { zxid, name });
 }

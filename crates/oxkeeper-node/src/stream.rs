@@ -80,8 +80,9 @@ impl TreeStream {
         });
         if walk.is_abandoned() {
             tracing::warn!(
-                "A snapshot stream is given up because znodes change faster than the learner \
-                 receives them. The learner will connect again."
+                "Abandoned sending a snapshot to a learner, because znodes change faster than the \
+                 learner receives them. The learner will connect again. If this repeats, check the \
+                 network or reduce the write load"
             );
             return StreamStep::Outdated;
         }

@@ -164,21 +164,15 @@ pub struct EnsembleConfig {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs)]
 pub enum ConfigError {
-    #[error(
-        "{0} does not have the form server_config or server_config;client_config where server_config is the pipe separated list of host:port:port or host:port:port:type and client_config is port or host:port"
-    )]
+    #[error("{0} does not have the form host:quorumPort:electionPort[:role][;[host:]clientPort]")]
     Form(String),
     #[error("Unrecognised peertype: {0}")]
     PeerType(String),
-    #[error("Address unresolved: {0}")]
+    #[error("Address unresolved: {0} has an invalid port")]
     BadPort(String),
-    #[error(
-        "Client and election port must be different! Please update the configuration file on server.{0}"
-    )]
+    #[error("The quorum port and the election port of server.{0} must be different")]
     EqualPorts(ServerId),
-    #[error(
-        "Multiple address feature is disabled, but multiple addresses were specified for sid {0}"
-    )]
+    #[error("Multiple address feature is disabled, but server.{0} has several addresses")]
     MultiAddress(ServerId),
     #[error("Unrecognised parameter: {0}")]
     Parameter(String),

@@ -14,7 +14,7 @@ pub const DEFAULT_MAX_BUFFER: usize = 0xf_ffff;
 #[derive(Clone, Debug, PartialEq, Hash, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The input ended inside a field.
-    #[error("message ends at byte {at}: {needed} more bytes needed")]
+    #[error("the data is truncated: the field at byte {at} needs {needed} more bytes")]
     Eof {
         /// Where the field starts.
         at: usize,

@@ -146,7 +146,7 @@ pub trait Connection: Send + Sync {
 
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "client {} of {} session {:#x}", self.id, self.peer, self.session())
+        write!(f, "connection {} of client /{} (session {:#x})", self.id, self.peer, self.session())
     }
 }
 
@@ -483,7 +483,8 @@ impl Inner {
     fn cut_off_slow_reader(&mut self, client: &Client) {
         let bytes = self.out.unpaced_len();
         tracing::warn!(
-            "{client:?} is closed: {bytes} bytes of notifications and replies wait for it"
+            "Closing {client:?}: the client does not read fast enough, and {bytes} bytes of watch \
+             notifications and replies are waiting for it"
         );
         self.cut_off();
     }
@@ -512,7 +513,8 @@ impl Inner {
             self.ids.iter().chain(&new).map(|id| id.scheme.len() + id.id.len()).sum();
         if most < self.ids.len() + new.len() || most_bytes < bytes {
             return Err(format!(
-                "a connection has {most} identities with {most_bytes} bytes at most"
+                "a connection may have at most {most} authenticated identities, with {most_bytes} \
+                 bytes in total"
             ));
         }
         Arc::make_mut(&mut self.ids).extend(new);

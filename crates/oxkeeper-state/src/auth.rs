@@ -166,7 +166,10 @@ pub enum AuthFailed {
     #[error("authentication failed")]
     Refused,
     /// Not answered at all: the client is meant for another ensemble and should try another server.
-    #[error("the client is meant for another ensemble")]
+    #[error(
+        "the client asked for an ensemble that is not in ensembleAuthName. Check the \
+         client's connect string"
+    )]
     OtherEnsemble,
 }
 

@@ -109,7 +109,10 @@ impl Database for StateDatabase {
     fn apply(&mut self, payload: &Payload<'_>, _bytes: &[u8]) -> Result<DigestCheck, String> {
         match &mut self.stage {
             Stage::Loaded(state) => Ok(apply_and_compare(state, payload)),
-            _ => Err("a transaction came before the snapshot was complete".to_owned()),
+            _ => {
+                Err("a transaction was replayed before the snapshot was completely loaded"
+                    .to_owned())
+            }
         }
     }
 

@@ -14,7 +14,7 @@ use crate::state::{CONFIG_NODE, Options, State};
 use crate::tree::{AddedTwice, NewNode, NodeId, Tree};
 
 fn added_twice(tree: &Tree, twice: AddedTwice) -> String {
-    format!("node {:?} of the snapshot is there twice", tree.path(twice.0))
+    format!("znode {:?} occurs twice in the snapshot", tree.path(twice.0))
 }
 
 /// Receives the body of a snapshot; [`StateLoader::finish`] gives the state.
@@ -68,7 +68,7 @@ impl StateLoader {
     /// reached every zxid in its stats.
     pub(crate) fn finish_for_replay(self, zxid: Zxid) -> Result<State, String> {
         if !self.root_seen {
-            return Err("the snapshot has no root node".to_owned());
+            return Err("the snapshot has no root znode".to_owned());
         }
         let mut state = self.state;
         state.tree.flush_load().map_err(|twice| added_twice(&state.tree, twice))?;
@@ -82,7 +82,7 @@ impl StateLoader {
 
     fn root(&mut self, node: &NodeRecord<'_>) -> Result<(), String> {
         if std::mem::replace(&mut self.root_seen, true) {
-            return Err("the snapshot has two root nodes".to_owned());
+            return Err("the snapshot has two root znodes".to_owned());
         }
         let tree = &mut self.state.tree;
         tree.set_data(Tree::ROOT, node.data);
@@ -93,9 +93,9 @@ impl StateLoader {
 
     fn child(&mut self, node: &NodeRecord<'_>) -> Result<(), String> {
         let path = &*node.path;
-        let wrong = |what: &str| Err(format!("node {path:?} of the snapshot {what}"));
+        let wrong = |what: &str| Err(format!("znode {path:?} in the snapshot {what}"));
         let Some((parent_path, name)) = split_path(path) else {
-            return wrong("has an impossible path");
+            return wrong("has an invalid path");
         };
         if !self.root_seen {
             return wrong("comes before the root");

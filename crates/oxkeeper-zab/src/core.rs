@@ -205,7 +205,7 @@ impl Core {
             return;
         }
         if identity.standing == Standing::Confirmed && own.confirmed() != Some(identity.id) {
-            tracing::info!("the ensemble id is {}", identity.id);
+            tracing::info!("The ensemble id is {}", identity.id);
         }
         own.clone_from(&identity);
         self.identities.saving += 1;
@@ -269,7 +269,7 @@ impl Core {
         let Some(before) = self.members.activate(config) else { return };
         let members = self.members.committed();
         tracing::info!(
-            "members of configuration version {:x} are in force: {:?}",
+            "Configuration version {:x} is now in effect. The members are {:?}",
             members.version,
             members.servers.keys().collect::<Vec<_>>()
         );

@@ -558,18 +558,19 @@ impl Election {
         let missing: Vec<_> = members.voters().filter(|id| !heard(id)).collect();
         if self.told_of != blank {
             let remedy = match missing.is_empty() {
-                true => {
-                    "Nobody else is missing. If there is no other copy of their data,".to_owned()
-                }
+                true => "All other voters are running. If there is no other copy of the lost data,"
+                    .to_owned(),
                 false => format!(
-                    "Start the servers that are missing: {missing:?}. If their data are lost, too,"
+                    "Start the servers that are missing: {missing:?}. If their data is lost too,"
                 ),
             };
             tracing::warn!(
-                "no leader yet: servers {blank:?} have no data, but have voted before, perhaps for what is not \
-                 here, so their votes do not count until a leader has brought them up to date. {remedy} \
-                 run `oxkeeper recover` on the member that has the newest data (docs/operations.md, \
-                 \"A majority has lost its data\"). oxkeeper.acceptEmptyVoters=true also lets their votes count"
+                "Cannot elect a leader: servers {blank:?} have no data but have voted before, so \
+                 they may have acknowledged writes that this server lacks. Their votes do not \
+                 count until a leader has synchronized them. Keep this server's data. {remedy} run \
+                 `oxkeeper recover` on the member that has the newest data. See \"A majority has \
+                 lost its data\" in the manual. oxkeeper.acceptEmptyVoters=true also lets their \
+                 votes count, at the risk of losing those writes"
             );
             self.told_of = blank;
         }

@@ -10,44 +10,55 @@ use crate::history::HistorySummary;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[allow(missing_docs)]
 pub enum Misbehaved {
-    #[error("unexpected {got} while {phase}")]
+    #[error("received an unexpected {got} while {phase}")]
     Unexpected { phase: &'static str, got: String },
-    #[error("{packet} cannot be read: {error}")]
+    #[error("received a malformed {packet} packet: {error}")]
     Malformed { packet: &'static str, error: oxkeeper_proto::DecodeError },
-    #[error("proposal {got} does not follow {previous}")]
+    #[error("received proposal {got}, which does not directly follow zxid {previous}")]
     Gap { previous: Zxid, got: Zxid },
-    #[error("packet {packet} proposes transaction {payload}")]
+    #[error("received a packet with zxid {packet} that contains transaction {payload}")]
     WrongZxid { packet: Zxid, payload: Zxid },
-    #[error("{got} is beyond the leader's epoch {epoch:#x}")]
+    #[error("received zxid {got}, which is beyond the leader's epoch {epoch:#x}")]
     BeyondEpoch { epoch: Epoch, got: Zxid },
-    #[error("commit of {got}, but the oldest pending proposal is {oldest:?}")]
+    #[error("received a COMMIT of zxid {got}, but the oldest pending proposal is {oldest:?}")]
     CommitOutOfOrder { oldest: Option<Zxid>, got: Zxid },
-    #[error("ACK of {got}, but the last proposal is {proposed}")]
+    #[error("received an ACK of zxid {got}, but the last proposal is {proposed}")]
     AckOfUnproposed { proposed: Zxid, got: Zxid },
-    #[error("the leader's epoch {got:#x} is older than the accepted epoch {accepted:#x}")]
+    #[error("its epoch {got:#x} is older than epoch {accepted:#x}, which this server has accepted")]
     OldEpoch { accepted: Epoch, got: Epoch },
     #[error(
-        "the leader was elected with {theirs} of epoch {epoch:#x}, this server has {ours}, and could say so \
-         only by this refusal"
+        "it was elected with zxid {theirs} in epoch {epoch:#x}, but this server has the newer zxid \
+         {ours} and refuses to follow it"
     )]
     BehindLearner { epoch: Epoch, theirs: Zxid, ours: Zxid },
-    #[error("ACKEPOCH of epoch {got:#x} by a server that has promised epoch {promised:#x}")]
+    #[error("it acknowledged epoch {got:#x}, although it had already accepted epoch {promised:#x}")]
     BrokenPromise { promised: Epoch, got: Epoch },
-    #[error("a check outside a multi was proposed as {0}; no server could load it again")]
+    #[error(
+        "transaction {0} is a check outside a multi, which no server could replay from its log"
+    )]
     TopLevelCheck(Zxid),
-    #[error("{0} changes the members to what cannot be read")]
+    #[error("the membership configuration in zxid {0} cannot be parsed")]
     UnreadableMembers(Zxid),
     #[error("server {server} has a newer history ({theirs}) than this leader ({ours})")]
     NewerThanLeader { server: ServerId, theirs: HistorySummary, ours: HistorySummary },
-    #[error("server {server} has configuration version {theirs:#x}, this leader {ours:#x}")]
+    #[error(
+        "server {server} has configuration version {theirs:#x}, which is newer than this leader's \
+         version {ours:#x}"
+    )]
     NewerConfig { server: ServerId, theirs: i64, ours: i64 },
-    #[error("more than {0} syncs wait for an answer")]
+    #[error("it has more than {0} sync requests waiting for an answer")]
     TooManySyncs(usize),
-    #[error("nothing heard for {0} ms")]
+    #[error(
+        "nothing was received from it for {0} ms. Check that server and the network, or raise \
+         syncLimit and initLimit"
+    )]
     Silent(u64),
-    #[error("a proposal was not acknowledged for {0} ms")]
+    #[error(
+        "it did not acknowledge a proposal within {0} ms. Check the disk of that server, or raise \
+         syncLimit"
+    )]
     Slow(u64),
-    #[error("it belongs to ensemble {theirs}, and this server to ensemble {ours}")]
+    #[error("it belongs to ensemble {theirs}, but this server belongs to ensemble {ours}")]
     ForeignEnsemble { theirs: EnsembleId, ours: EnsembleId },
     #[error("it has no confirmed ensemble id, which a recovery requires")]
     NoEnsembleId,
@@ -85,37 +96,61 @@ impl Misbehaved {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[allow(missing_docs)]
 pub enum Lost {
-    #[error("no quorum in time while {waiting}")]
+    #[error(
+        "no quorum was reached in time while {waiting}. Check that the members can reach this \
+         server's quorum port, and that initLimit is long enough"
+    )]
     NoQuorumInTime { waiting: &'static str },
-    #[error("no quorum of voters is connected")]
+    #[error(
+        "this leader has lost its quorum: too few voting members are connected. Check the other \
+         members and the network"
+    )]
     NoQuorum,
-    #[error("server {server} has accepted epoch {theirs:#x}, this is {ours:#x}")]
+    #[error(
+        "server {server} has accepted epoch {theirs:#x}, which is newer than this leader's epoch \
+         {ours:#x}"
+    )]
     PromisedNewer { server: ServerId, theirs: Epoch, ours: Epoch },
-    #[error("server {0} leads from now on")]
+    #[error("leadership was transferred to server {0}")]
     HandedOver(ServerId),
-    #[error("another member is to lead")]
+    #[error("this leader stepped down so that another member can be elected")]
     SteppedAside,
-    #[error("the members have changed, and with them the leader or the part of this server")]
+    #[error("a reconfig has changed the leader, its address or the role of this server")]
     MembersChanged,
-    #[error("it has taken over a tree that the others are to get")]
+    #[error(
+        "this leader has restored a snapshot, and the other members must synchronize with it again"
+    )]
     Restored,
-    #[error("the epoch's zxids are used up")]
+    #[error(
+        "the zxid counter of this epoch is exhausted, so a new epoch must begin. No action is \
+         needed"
+    )]
     ZxidsUsedUp,
-    #[error("the disk has not written {oldest} within {ms} ms")]
+    #[error("the disk has not flushed zxid {oldest} within {ms} ms. Check this server's disks")]
     DiskHangs { oldest: Zxid, ms: u64 },
-    #[error("the disk does not keep up: {bytes} bytes wait for it")]
+    #[error(
+        "the disk is too slow: {bytes} bytes are waiting to be written to the transaction log. \
+         Check this server's disks"
+    )]
     DiskTooSlow { bytes: usize },
-    #[error("no quorum keeps up: proposals of {bytes} bytes wait for it")]
+    #[error(
+        "the followers are too slow: {bytes} bytes of proposals are waiting for a quorum of \
+         acknowledgements. Check their disks and the network"
+    )]
     QuorumTooSlow { bytes: usize },
     #[error(
-        "{bytes} bytes from leader {leader} wait for the end of the synchronization, or for their commits"
+        "too much data from leader {leader} is queued: {bytes} bytes are waiting to be committed, \
+         or for the synchronization to end"
     )]
     TooMuchQueued { leader: ServerId, bytes: usize },
-    #[error("the connection to leader {0} is closed")]
+    #[error("the connection to leader {0} was closed or could not be opened")]
     LeaderClosed(ServerId),
     #[error("leader {leader}: {error}")]
     Leader { leader: ServerId, error: Misbehaved },
-    #[error("the log cannot be cut where leader {0} says")]
+    #[error(
+        "the transaction log cannot be truncated at the zxid that leader {0} asked for, so this \
+         server will ask for a snapshot"
+    )]
     CannotCut(ServerId),
     #[error("an operator has requested a recovery from this server's history")]
     Recovering,
@@ -136,11 +171,11 @@ impl Lost {
 pub enum CloseReason {
     #[error("learner {}: {error}", server.map_or("unknown".to_owned(), |id| id.to_string()))]
     Misbehaved { server: Option<ServerId>, error: Misbehaved },
-    #[error("the leader is taking over another tree")]
+    #[error("the leader is restoring a snapshot")]
     Restoring,
-    #[error("there are {0} learners already")]
+    #[error("the limit of {0} connected learners is reached")]
     TooMany(usize),
-    #[error("learner {0}: connected again")]
+    #[error("server {0} has opened a newer connection")]
     ConnectedAgain(ServerId),
 }
 

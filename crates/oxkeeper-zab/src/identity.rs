@@ -138,11 +138,11 @@ impl Identities {
             return;
         }
         tracing::error!(
-            "server {server} belongs to another ensemble: its ensemble id is {theirs}, and this \
+            "Server {server} belongs to another ensemble: its ensemble id is {theirs}, and this \
              server's is {}. They do not vote or synchronize with each other, and both keep their \
              data. If a majority of the members lost their data, run `oxkeeper recover` on the \
-             member that still has it (docs/operations.md, \"A majority has lost its data\"). \
-             Otherwise check the server addresses and data directories of both",
+             member that still has it. Otherwise check the server addresses and data directories \
+             of both. See \"Members belong to different ensembles\" in the manual",
             self.own.id
         );
     }
@@ -157,6 +157,6 @@ pub fn packet(identity: &Identity) -> Packet {
 pub fn from_packet(packet: &Packet) -> Result<Identity, Misbehaved> {
     packet.data.as_deref().and_then(Identity::decode).ok_or_else(|| Misbehaved::Unexpected {
         phase: "exchanging ensemble ids",
-        got: "IDENTITY that cannot be read".to_owned(),
+        got: "malformed IDENTITY packet".to_owned(),
     })
 }

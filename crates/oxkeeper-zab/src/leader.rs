@@ -45,7 +45,7 @@ enum Wait {
 impl Wait {
     fn name(self) -> &'static str {
         match self {
-            Wait::Epoch => "waiting for accepted epochs",
+            Wait::Epoch => "waiting for the followers to report their accepted epochs",
             Wait::SavingAccepted => "writing acceptedEpoch",
             Wait::EpochAcks => "waiting for a quorum of ACKEPOCH",
             Wait::SavingCurrent => "writing currentEpoch",

@@ -420,9 +420,11 @@ impl Learner {
         let (leader, me) = (self.leader, core.config.me);
         if epoch < core.claimed_history().0 && core.refuse_newer(leader, epoch) {
             tracing::error!(
-                "leader {leader} is refused: its epoch {epoch:#x} is older than the history of this \
-                 server {me} (epoch {:#x}, last zxid {}; accepted epoch {:#x}). Have other members \
-                 lost their data? This server does not follow it; keep its data directory until you know",
+                "Refusing to follow leader {leader}: its epoch {epoch:#x} is older than the \
+                 history of this server {me} (epoch {:#x}, last zxid {}, accepted epoch {:#x}). \
+                 Have other members lost their data? Keep this server's data directory, which may \
+                 hold the only copy of committed writes. See \"A majority has lost its data\" in \
+                 the manual",
                 core.current,
                 core.marks.applied(),
                 core.accepted

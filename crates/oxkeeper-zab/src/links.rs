@@ -265,7 +265,7 @@ pub fn learner_info(core: &Core, packet: &Packet) -> Result<LearnerInfo, Misbeha
         .map_err(|error| Misbehaved::Malformed { packet: "FOLLOWERINFO", error })?;
     let (server, promised) = (info.server, packet.zxid.epoch());
     if server == core.config.me || MAX_EPOCH < promised {
-        let got = format!("server {server} with accepted epoch {promised:#x}");
+        let got = format!("server id {server} or accepted epoch {promised:#x}");
         return Err(Misbehaved::Unexpected { phase: Stage::New.name(), got });
     }
     let (theirs, ours) = (info.config_version, core.members.committed().version);

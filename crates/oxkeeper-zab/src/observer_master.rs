@@ -234,7 +234,9 @@ impl ObserverMaster {
         match self.syncs.pop_front() {
             Some(SyncFor::Link(id)) if !self.links.contains_key(&id) => {}
             Some(who) => who.done(out),
-            None => tracing::warn!("the leader answered a sync that this server did not request"),
+            None => tracing::warn!(
+                "Ignoring the leader's answer to a sync that this server did not request"
+            ),
         }
     }
 }

@@ -631,9 +631,10 @@ impl Zab {
         self.publish_identity();
         if let Some(acknowledged) = self.core.lost_tail {
             tracing::warn!(
-                "this server has acknowledged transactions up to {acknowledged}, and its log ends at \
-                 {}: it has no vote until a leader has brought it up to date. That takes a majority of \
-                 the others; as long as there is none, keep their data directories and this one",
+                "This server has acknowledged transactions up to zxid {acknowledged}, but its log \
+                 ends at zxid {}. It cannot vote until a leader has synchronized it, so the other \
+                 members must form a quorum without it. Until they do, keep the data directories \
+                 of all members",
                 self.core.marks.applied()
             );
         }
@@ -760,7 +761,11 @@ impl Zab {
         } else {
             self.failures += 1;
         }
-        tracing::info!(server = self.core.config.me, reason = %lost, "leaving the role");
+        tracing::info!(
+            server = self.core.config.me,
+            reason = %lost,
+            "This server is leaving the role that it took after the last election"
+        );
         self.last_loss = Some(lost);
         if let Some(leader) = heir {
             let zxid = self.core.marks.applied();

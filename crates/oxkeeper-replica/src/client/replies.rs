@@ -133,7 +133,9 @@ impl Inner {
     /// request. The replica answers in order, so this is a bug, and debug builds panic. A release
     /// build keeps serving, because a client could otherwise use the bug to end the server.
     fn out_of_order(&mut self, client: &Client, request: std::fmt::Arguments<'_>) {
-        tracing::error!("{client:?} is closed: {request} was completed out of order");
+        tracing::error!(
+            "Closing {client:?}: {request} was completed out of order. This is a bug in Oxkeeper"
+        );
         self.phase = ConnectionPhase::Closing;
         debug_assert!(false, "{request} of {client:?} was completed out of order");
     }

@@ -80,7 +80,8 @@ impl Batch<'_> {
                 Err(len) => {
                     progress.close = Some(format!(
                         "a message with advertised length of {len} is either malformed or larger \
-                         than jute.maxbuffer={max_buffer}"
+                         than jute.maxbuffer={max_buffer}. Send smaller requests, or raise \
+                         jute.maxbuffer on all servers and clients"
                     ));
                 }
             }
@@ -162,7 +163,7 @@ impl Batch<'_> {
         }
         let mut reader = Reader::new(frame);
         let header = RequestHeader::decode(&mut reader)
-            .map_err(|error| format!("request header: {error}"))?;
+            .map_err(|error| format!("the request header is malformed: {error}"))?;
         self.request(inner, header, reader.rest())
     }
 
@@ -171,14 +172,18 @@ impl Batch<'_> {
         let service = self.shared.service();
         if service == Service::None {
             count(&meters.cnxn_closed_without_zk_server_running);
-            return Err("not serving (no quorum, or starting)".to_owned());
+            return Err(
+                "this server is not serving clients: it is starting, has no quorum, or leads with \
+                 leaderServes=no"
+                    .to_owned(),
+            );
         }
         let request = ConnectRequest::from_bytes(frame)
-            .map_err(|error| format!("connect request: {error}"))?;
+            .map_err(|error| format!("the connect request is malformed: {error}"))?;
         if service == Service::ReadOnly && request.read_only != Some(true) {
-            return Err(
-                "no quorum: only clients that say that they only read are served".to_owned()
-            );
+            return Err("this server has no quorum and is in read-only mode, and the client does \
+                        not allow read-only connections"
+                .to_owned());
         }
         count(&meters.connection_request_count);
         self.operations.add(OpCode::CreateSession);
@@ -193,12 +198,16 @@ impl Batch<'_> {
         };
         if !self.shared.connection_throttle.lock().take(self.now_ms(), weight) {
             count(&meters.connection_drop_count);
-            return Err("connection throttle: no token left".to_owned());
+            return Err("the connection throttle refused the session request \
+                        (connection_throttle_tokens)"
+                .to_owned());
         }
         let last_zxid = self.state.last_zxid();
         if request.last_zxid_seen > last_zxid.0 {
             return Err(format!(
-                "client has seen zxid {:#x}, this server only {last_zxid}; it must try another one",
+                "the client has seen zxid {:#x}, but this server's last zxid is {last_zxid}, so \
+                 the client must try another server. If all servers refuse it, they have lost data \
+                 or were restored, and the client must be restarted",
                 request.last_zxid_seen
             ));
         }
@@ -250,8 +259,10 @@ impl Batch<'_> {
         match op {
             OpCode::Auth => return self.auth(inner, header, body),
             OpCode::Sasl => {
-                let token = Reader::new(body).buffer().map_err(|error| format!("sasl: {error}"))?;
-                let token = token.ok_or("sasl: the token is null")?;
+                let token = Reader::new(body)
+                    .buffer()
+                    .map_err(|error| format!("the SASL request is malformed: {error}"))?;
+                let token = token.ok_or("the SASL request has no token")?;
                 if self.shared.settings.auth.sasl_logins {
                     inner.login = Some(header.xid);
                     self.login = Some(token.to_vec());
@@ -270,7 +281,10 @@ impl Batch<'_> {
             op if op.needs_quorum() => return self.write(inner, header, body),
             // Only the server may ask for it (CVE-2026-79993). Apache ZooKeeper sends no reply.
             OpCode::DeleteContainer => {
-                tracing::warn!("{:?} is closed: it sent deleteContainer", self.client);
+                tracing::warn!(
+                    "Closing {:?}: it sent deleteContainer, which only the server itself may use",
+                    self.client
+                );
                 inner.phase = ConnectionPhase::Closing;
             }
             // Other internal operations, and a check outside a multi.
@@ -317,8 +331,8 @@ impl Batch<'_> {
     ) -> Result<(), String> {
         let xid = header.xid;
         let settings = &self.shared.settings.auth;
-        let AuthRequest { scheme, auth, .. } =
-            AuthRequest::from_bytes(body).map_err(|error| format!("auth: {error}"))?;
+        let AuthRequest { scheme, auth, .. } = AuthRequest::from_bytes(body)
+            .map_err(|error| format!("the auth request is malformed: {error}"))?;
         let found = match scheme.as_deref() {
             // The TLS handshake has granted the identity already, and the packet's data is ignored.
             Some("x509") if inner.ids.iter().any(|id| id.scheme == "x509") => Ok(Vec::new()),
@@ -339,14 +353,16 @@ impl Batch<'_> {
             Ok(granted) => {
                 inner
                     .grant(self.client.id, self.shared, granted)
-                    .map_err(|error| format!("auth: {error}"))?;
+                    .map_err(|error| format!("the auth request was refused: {error}"))?;
                 self.decided(inner, Pending::Authed { xid });
             }
             Err(AuthFailed::Refused) => {
                 let code = ErrorCode::AuthFailed;
                 self.decided(inner, Pending::Failed { xid, code, close: true });
             }
-            Err(failed @ AuthFailed::OtherEnsemble) => return Err(format!("auth: {failed}")),
+            Err(failed @ AuthFailed::OtherEnsemble) => {
+                return Err(format!("the auth request was refused: {failed}"));
+            }
         }
         Ok(())
     }
@@ -391,8 +407,8 @@ impl Batch<'_> {
             in_flight.fetch_sub(large, Ordering::Relaxed);
             count(&self.shared.meters.large_requests_rejected);
             return Err(format!(
-                "a request of {len} bytes would bring the large requests in flight above \
-                 largeRequestMaxBytes={}",
+                "a request of {len} bytes would raise the total size of the large requests in \
+                 progress above largeRequestMaxBytes={}",
                 limits.large_max_bytes
             ));
         }

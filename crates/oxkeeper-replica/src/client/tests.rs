@@ -189,7 +189,7 @@ fn a_client_has_as_many_identities_as_it_can_use_and_no_more() {
         assert_eq!(log_in(user.to_string()), None);
         assert_eq!(log_in("1".to_owned()), None, "nothing new");
     }
-    assert!(log_in("another".to_owned()).unwrap().contains("256 identities"));
+    assert!(log_in("another".to_owned()).unwrap().contains("256 authenticated identities"));
     let (shared, client) = connected();
     let mut frame = Vec::new();
     request(&mut frame, -4, OpCode::Auth, |out| {

@@ -187,7 +187,7 @@ impl Replica {
         let learner = self.zab().and_then(|zab| zab.learners().find(|it| it.link == link));
         // Without a learner the link is closed already.
         let Some(learner) = learner else { return };
-        let got = format!("another request, with {} bytes of requests waiting", self.backlog.bytes);
+        let got = format!("request ({} bytes of requests are already waiting)", self.backlog.bytes);
         let error = Misbehaved::Unexpected { phase: "congested", got };
         let reason = CloseReason::Misbehaved { server: Some(learner.server), error };
         out.push(Output::Port(PortRequest::CloseLearner { link, reason }));

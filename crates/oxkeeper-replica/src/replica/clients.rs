@@ -482,7 +482,10 @@ impl Replica {
         let sessions = &self.sessions;
         let heard = |session| sessions.get(&session).map(|client| client.heard_ms());
         for session in self.tracker.expired(now.mono_ms, heard) {
-            tracing::info!(session = format_args!("{session:#x}"), "session expired");
+            tracing::info!(
+                session = format_args!("{session:#x}"),
+                "A session expired, because its client sent nothing within the session timeout"
+            );
             self.shared.meters.stale_sessions_expired.fetch_add(1, Ordering::Relaxed);
             self.admit(now, Work::Expire(session), out);
         }

@@ -215,7 +215,9 @@ impl Replica {
     /// Completes the oldest sync of an ensemble member. Everything committed must be applied.
     pub(super) fn on_sync_done(&mut self, now: Now, out: &mut Vec<Output>) {
         let Some(sync) = self.syncs.pop_front() else {
-            tracing::warn!("the leader answered a sync that this server did not request");
+            tracing::warn!(
+                "Ignoring the leader's answer to a sync that this server did not request"
+            );
             return;
         };
         self.syncs_done += 1;

@@ -84,7 +84,11 @@ impl Replica {
         let sessions = &self.sessions;
         let heard = |session| sessions.get(&session).map(|client| client.heard_ms());
         for session in self.local.expired(now.mono_ms, heard) {
-            tracing::info!(session = format_args!("{session:#x}"), "local session expired");
+            tracing::info!(
+                session = format_args!("{session:#x}"),
+                "A local session expired, because its client sent nothing within the session \
+                 timeout"
+            );
             self.local.remove(session);
             if let Some(client) = self.sessions.remove(&session) {
                 client.close();

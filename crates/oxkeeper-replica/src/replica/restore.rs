@@ -34,7 +34,7 @@ impl Replica {
     /// report the first.
     pub(super) fn restore(&mut self, now: Now, mut state: Box<State>, out: &mut Vec<Output>) {
         if matches!(self.restored, Restored::Waiting | Restored::Saving) {
-            tracing::info!("a restore is dropped, because another one is in progress");
+            tracing::info!("Ignoring a restore, because another one is in progress");
             return;
         }
         let highest = state.highest_zxid().max(Zxid::ZERO).epoch();

@@ -231,7 +231,10 @@ impl Replica {
 
     /// No leader for a while: clients that only read get what there is.
     pub(super) fn serve_readers(&mut self, now: Now) {
-        tracing::warn!("no quorum: serving clients that only read, until there is one");
+        tracing::warn!(
+            "This server has no quorum. Until it has one, it serves only read-only clients, and \
+             its data may be out of date"
+        );
         self.service = Service::ReadOnly;
         self.shared.set_serving_since(now.mono_ms);
         self.shared.set_service(Service::ReadOnly);
@@ -319,7 +322,7 @@ impl Replica {
     /// A learner asks whether a session that turned to it still lives.
     fn on_revalidate(&mut self, now: Now, link: LinkId, data: &Bytes, out: &mut Vec<Output>) {
         let Ok(request) = RevalidateRequest::from_bytes(data) else {
-            tracing::warn!(link, "a learner sent a REVALIDATE that is too short; dropped");
+            tracing::warn!(link, "Ignoring a truncated REVALIDATE packet from a learner");
             return;
         };
         self.shared.meters.revalidate_count.fetch_add(1, Ordering::Relaxed);
@@ -349,7 +352,10 @@ impl Replica {
     /// The leader's answer for a client that wants to resume its session, here or at an observer.
     fn on_revalidated(&mut self, now: Now, data: &Bytes, out: &mut Vec<Output>) {
         let Ok(reply) = RevalidateReply::from_bytes(data) else {
-            tracing::warn!("the leader sent a REVALIDATE that is too short");
+            tracing::warn!(
+                "The leader sent a truncated REVALIDATE packet. Clients that are waiting to resume \
+                 their sessions must connect again"
+            );
             return self.abandon_revalidations();
         };
         // Nobody waits if the client has disconnected meanwhile.

@@ -41,7 +41,8 @@ pub(super) fn cut_off(shared: &Shared, clients: &Map<WatcherId, Arc<Client>>) ->
         total -= unread;
         client.cut_off();
         tracing::warn!(
-            "{client:?} is closed: it has left {unread} bytes unread, and all clients together more than {limit}"
+            "Closing {client:?}: the client has left {unread} bytes unread, and the unread output \
+             of all slow clients exceeds the limit of {limit} bytes"
         );
         gone.push(client.clone());
     }

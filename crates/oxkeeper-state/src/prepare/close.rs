@@ -73,7 +73,8 @@ impl Attempt<'_> {
         tracing::info!(
             session = format_args!("{session:#x}"),
             ephemerals = ephemerals.len(),
-            "Closing a session whose ephemerals are too many to list in one transaction"
+            "Closing a session in several transactions, because its ephemeral znodes do not fit \
+             into one"
         );
         self.size.try_reserve(size::INT);
         let longest = Size::new(self.settings.max_txn_bytes).left() - size::INT;

@@ -382,13 +382,13 @@ fn impossible_snapshots_are_refused_with_the_node_named() {
     };
     assert_eq!(body(&["", "/a", "/a/b"]), Ok(()));
     let check = |nodes: &[&str], error: &str| assert_eq!(body(nodes), Err(error.to_owned()));
-    check(&[], "the snapshot has no root node");
-    check(&["", ""], "the snapshot has two root nodes");
-    check(&["/a", ""], "node \"/a\" of the snapshot comes before the root");
-    check(&["", "/a/b"], "node \"/a/b\" of the snapshot has no parent");
-    check(&["", "/a", "/a"], "node \"/a\" of the snapshot is there twice");
+    check(&[], "the snapshot has no root znode");
+    check(&["", ""], "the snapshot has two root znodes");
+    check(&["/a", ""], "znode \"/a\" in the snapshot comes before the root");
+    check(&["", "/a/b"], "znode \"/a/b\" in the snapshot has no parent");
+    check(&["", "/a", "/a"], "znode \"/a\" occurs twice in the snapshot");
     for path in ["a", "/a/", "//a"] {
-        let error = format!("node {path:?} of the snapshot has an impossible path");
+        let error = format!("znode {path:?} in the snapshot has an invalid path");
         check(&["", path], &error);
     }
     assert!(StateLoader::new(1, Options::default()).finish(Zxid(0)).is_err());

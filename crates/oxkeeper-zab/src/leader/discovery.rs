@@ -80,9 +80,11 @@ impl Leader {
             Some(theirs) => {
                 if core.refuse_newer(server, self.epoch) {
                     tracing::error!(
-                        "server {server} is refused: its history ({theirs}) is newer than that of this \
-                         leader ({ours}). Have other members lost their data? The ensemble goes on \
-                         without server {server}; keep its data directory until you know"
+                        "Refusing server {server}: its history ({theirs}) is newer than that of \
+                         this leader ({ours}). Have other members lost their data? The ensemble \
+                         continues without server {server}. Keep its data directory, which may \
+                         hold the only copy of committed writes. See \"A majority has lost its \
+                         data\" in the manual"
                     );
                 }
                 Ok(())

@@ -89,7 +89,9 @@ impl Leader {
                 return;
             }
             if let Err(why) = self.check_others(core, wanted) {
-                tracing::info!("this server goes on leading: {why}");
+                tracing::info!(
+                    "Cannot transfer leadership, so this server remains the leader: {why}"
+                );
                 self.handover = None;
                 return;
             }
@@ -108,17 +110,20 @@ impl Leader {
     fn check_others(&self, core: &Core, wanted: Option<ServerId>) -> Result<(), String> {
         // Before, some say that they have the epoch's start, and would not follow one that has less.
         if self.proposed.epoch() != self.epoch {
-            return Err("it has proposed nothing yet".to_owned());
+            return Err("it has not proposed a transaction in this epoch yet".to_owned());
         }
         let mut heirs = self.heirs(core).map(|(_, _, id)| id);
         match wanted {
-            Some(wanted) if !heirs.any(|id| id == wanted) => {
-                Err(format!("server {wanted} has not answered that it can take over"))
-            }
+            Some(wanted) if !heirs.any(|id| id == wanted) => Err(format!(
+                "server {wanted} has not confirmed that it can take over. It must be a \
+                 synchronized voting follower that runs Oxkeeper"
+            )),
             None if heirs.next().is_none() => {
                 let others = |id| id != core.config.me && self.is_with(core, id);
                 let can = core.members.is_quorum(others);
-                can.then_some(()).ok_or_else(|| "the others are no quorum".to_owned())
+                can.then_some(()).ok_or_else(|| {
+                    "the other connected members do not form a quorum without it".to_owned()
+                })
             }
             _ => Ok(()),
         }

@@ -95,7 +95,7 @@ impl Leader {
         match self.restore {
             Some(Restore::Draining { until_ms, .. }) if until_ms <= core.now_ms => {
                 Err(Lost::NoQuorumInTime {
-                    waiting: "committing what comes before a restored tree",
+                    waiting: "committing the pending proposals before a restore",
                 })
             }
             Some(Restore::Saving { until_ms }) if until_ms <= core.now_ms => {

@@ -54,7 +54,7 @@ impl Learner {
         let leader = self.serving_server();
         if identities.own.recovering && identities.refused_leader.replace(leader) != Some(leader) {
             tracing::error!(
-                "the recovery cannot overrule server {leader}, which leads without an ensemble id, \
+                "The recovery cannot overrule server {leader}, which leads without an ensemble id, \
                  as Apache ZooKeeper and older releases do. This server does not follow it, and \
                  keeps its data. Stop the servers that lost their data, move their new data \
                  directories away, and start them again one at a time"

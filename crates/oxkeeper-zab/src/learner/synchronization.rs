@@ -122,7 +122,7 @@ impl Learner {
             return Ok(None);
         };
         let data = packet.data.as_deref().unwrap_or_default();
-        let leader = data.first_chunk().ok_or_else(|| unexpected("changing members", packet))?;
+        let leader = data.first_chunk().ok_or_else(|| unexpected("applying a reconfig", packet))?;
         let leader = Some(ServerId::from_be_bytes(*leader));
         core.activate_members(config, leader, out);
         Ok(leader)

@@ -142,9 +142,9 @@ impl Zab {
             return;
         }
         tracing::warn!(
-            "`oxkeeper recover` has overruled this server's history (ensemble id {}, last zxid {}), \
-             as server {by} reports. This server sets its data aside and takes that of the \
-             recovered ensemble",
+            "`oxkeeper recover` has overruled this server's history (ensemble id {}, last zxid \
+             {}), as server {by} reports. This server will set its data aside and copy the data of \
+             the recovered ensemble",
             self.identity().id,
             self.core.marks.applied()
         );
@@ -164,11 +164,11 @@ impl Zab {
             return;
         }
         if !requested {
-            tracing::warn!("the request for recovery was withdrawn or has expired");
+            tracing::warn!("The request for recovery was withdrawn or has expired");
             return self.end_recovery(out);
         }
         if let Err(reason) = self.check_recovery() {
-            tracing::info!("the request for recovery is dropped: {reason}");
+            tracing::info!("Ignoring the request for recovery: {reason}");
             return out.push(Output::Disk(DiskRequest::EndRecovery));
         }
         let mut identity = Identity { standing: Standing::Confirmed, ..self.identity().clone() };
@@ -176,8 +176,9 @@ impl Zab {
             identity.id = self.core.identities.fresh;
         }
         tracing::warn!(
-            "recovering ensemble {} from this server's history (last zxid {}). The votes of empty \
-             members count, and members of any other ensemble set their data aside",
+            "This server is recovering ensemble {} from its own history (last zxid {}). The votes \
+             of members without data now count, and members of any other ensemble will set their \
+             data aside",
             identity.id,
             self.core.marks.applied()
         );
