@@ -65,13 +65,16 @@ impl Identities {
         match self.names {
             ClientNames::Checked if !is_for(&own, from, self.reverse_lookup).await => {
                 let subject = own.subject();
-                return Err(format!("the certificate of {subject} is not for the address {from}"));
+                return Err(format!(
+                    "the client certificate of {subject} is not valid for the client's address \
+                     {from}. Issue a certificate for that host, or set \
+                     ssl.clientHostnameVerification=false"
+                ));
             }
             ClientNames::Refused => {
-                return Err(
-                    "names of clients are to be checked, and cannot be while fips-mode is on"
-                        .into(),
-                );
+                return Err("the host names of clients cannot be verified while fips-mode is on. \
+                            Set fips-mode=false, or ssl.clientHostnameVerification=false"
+                    .into());
             }
             _ => {}
         }
@@ -84,7 +87,9 @@ impl Identities {
     /// ZooKeeper, the chain is therefore checked against `ssl.trustStore` as well.
     pub fn of_admin_certificates(&self, chain: &[CertificateDer<'_>]) -> Result<Vec<Id>, String> {
         let trust = self.client_trust.as_ref().ok_or("ssl.trustStore.location is not set")?;
-        trust.check(chain).map_err(|error| format!("ssl.trustStore refuses it: {error}"))?;
+        trust.check(chain).map_err(|error| {
+            format!("the certificate is not trusted by ssl.trustStore: {error}")
+        })?;
         let own = Certificate::read(&chain[0]).map_err(|error| error.to_string())?;
         Ok(self.of_certificate(&own))
     }

@@ -87,7 +87,9 @@ impl PeerAccess {
             return Ok(stream);
         }
         let chain = stream.certificates();
-        let own = chain.first().ok_or_else(|| io::Error::other("it shows no certificate"))?;
+        let own = chain
+            .first()
+            .ok_or_else(|| io::Error::other("the other server presented no certificate"))?;
         let own = Certificate::read(own).map_err(io::Error::other)?;
         let fits = is_for_dialed_host(&own, host, address, self.reverse_lookup);
         match timeout_at(deadline, fits).await {
@@ -99,8 +101,8 @@ impl PeerAccess {
 
 fn wrong_host(certificate: &Certificate<'_>, expected: &str) -> io::Error {
     let text = format!(
-        "TLS handshake: the certificate is for {}, not for {expected}. Issue a certificate for that \
-         host, or turn the check off with ssl.quorum.hostnameVerification=false",
+        "TLS handshake failed: the certificate is for {}, not for {expected}. Issue a certificate \
+         for that host, or turn the check off with ssl.quorum.hostnameVerification=false",
         certificate.describe_hosts()
     );
     io::Error::new(io::ErrorKind::PermissionDenied, text)
@@ -117,7 +119,7 @@ pub struct Logins {
 }
 
 fn wrong(error: impl std::fmt::Display) -> io::Error {
-    io::Error::new(io::ErrorKind::PermissionDenied, format!("SASL: {error}"))
+    io::Error::new(io::ErrorKind::PermissionDenied, format!("SASL authentication failed: {error}"))
 }
 
 impl Logins {
@@ -133,9 +135,10 @@ impl Logins {
             quorum_service_principal(&self.settings.service_principal, principal_host(host, None));
         let late = match settings.may_block() {
             true => format!(
-                "no end in {limit:?}: {host} is slow, or the KDC that has the ticket for {principal}"
+                "timed out after {limit:?} while waiting for {host}, or for the KDC to issue a \
+                 ticket for {principal}"
             ),
-            false => format!("no end in {limit:?}: {host} is slow"),
+            false => format!("timed out after {limit:?} while waiting for {host}"),
         };
         let proved = timeout(limit, prove(stream, settings, principal, &self.outgoing)).await;
         proved.unwrap_or_else(|_| Err(wrong(late)))
@@ -152,7 +155,7 @@ impl Logins {
         let settings = Arc::new(settings.at(Port::Quorum { hosts }));
         let error = match exchange(stream, settings, first, &self.incoming).await {
             Ok(id) => {
-                tracing::info!("{from} has proved to be {id}, a member");
+                tracing::info!("The server at {from} has authenticated with SASL as {id}");
                 return Ok(());
             }
             Err(error) => error,
@@ -162,16 +165,20 @@ impl Logins {
         if self.settings.demanded {
             return Err(error);
         }
-        tracing::warn!("{from} is let in though it has not proved that it belongs here: {error}");
+        tracing::warn!(
+            "Accepting the server at {from} without authentication, because \
+             quorum.auth.serverRequireSasl is false: {error}"
+        );
         Ok(())
     }
 
     /// The first packet of a proof. `None`: there is none, and none is demanded.
     async fn first(&self, stream: &mut Stream) -> io::Result<Option<AuthPacket>> {
         match receive(stream).await {
-            Ok(None) if self.settings.demanded => {
-                Err(wrong("it closed the connection without a proof"))
-            }
+            Ok(None) if self.settings.demanded => Err(wrong(
+                "the other server closed the connection without authenticating. Check that it has \
+                 quorum.auth.learnerRequireSasl=true",
+            )),
             Err(error) if !self.settings.demanded && error.kind() == io::ErrorKind::InvalidData => {
                 Ok(None)
             }
@@ -199,10 +206,15 @@ async fn prove(
         } else if step.done.is_some() {
             return Ok(());
         }
-        let packet =
-            receive(stream).await?.ok_or_else(|| wrong("the server closed the connection"))?;
+        let packet = receive(stream)
+            .await?
+            .ok_or_else(|| wrong("the other server closed the connection"))?;
         match packet.status {
-            Status::Error => return Err(wrong("the server refuses this one; its log says why")),
+            Status::Error => {
+                return Err(wrong(
+                    "the other server rejected this server's credentials. Its log gives the reason",
+                ));
+            }
             Status::Success if step.done.is_some() => return Ok(()),
             _ => token = packet.token.unwrap_or_default(),
         }
@@ -228,9 +240,11 @@ async fn exchange(
             return Ok(id);
         }
         send(stream, Status::InProgress, step.reply).await?;
-        packet = receive(stream).await?.ok_or_else(|| wrong("it closed the connection"))?;
+        packet = receive(stream)
+            .await?
+            .ok_or_else(|| wrong("the other server closed the connection"))?;
     }
-    Err(wrong("it needs too many rounds"))
+    Err(wrong("the exchange took too many rounds"))
 }
 
 /// One step of an exchange: where it may wait, if it may.
@@ -265,7 +279,7 @@ async fn receive(stream: &mut Stream) -> io::Result<Option<AuthPacket>> {
                     _ => io::ErrorKind::PermissionDenied,
                 };
                 stream.put_back(buf);
-                return Err(io::Error::new(kind, format!("SASL: {error}")));
+                return Err(io::Error::new(kind, format!("SASL authentication failed: {error}")));
             }
         }
         if stream.read_buf(&mut buf).await? == 0 {

@@ -31,7 +31,7 @@ pub enum SecurityError {
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// Nobody can log in, or this server cannot.
-    #[error("SASL, {0}: {1}")]
+    #[error("cannot set up SASL for {0}: {1}")]
     Login(&'static str, SaslError),
     /// No threads for handshakes.
     #[error("cannot start the threads for TLS: {0}")]
@@ -83,7 +83,7 @@ impl Transports {
             transports.secure_clients = Some(acceptor(settings, tls, false, &threads));
         }
         if let Some(settings) = &config.peers {
-            let tls = keys.of_port(settings, "the ports between servers")?;
+            let tls = keys.of_port(settings, "the quorum and election ports")?;
             transports.peers.acceptor = acceptor(settings, tls, config.peers_either, &threads);
             transports.peers.check_names = settings.client_names == ClientNames::Checked;
             transports.peers.check_dialed_names = settings.check_server_name;
@@ -104,7 +104,7 @@ impl Transports {
         }
         if let Some(settings) = &config.admin_identities {
             let trust = Arc::new(ClientTrust::load(settings)?);
-            keys.follow(&trust, settings, "x509 logins at the AdminServer");
+            keys.follow(&trust, settings, "x509 authentication at the AdminServer");
             transports.client_trust = Some(trust);
         }
         if let Some(settings) = &config.metrics {
@@ -133,9 +133,9 @@ fn check_logins(config: &SecurityConfig) -> Result<(), SecurityError> {
     let members = config.peer_logins.accepts.as_ref().map(|logins| logins.check());
     let own = config.peer_logins.proves.as_ref().map(|login| login.check());
     let wrong = |of| move |error| SecurityError::Login(of, error);
-    clients.transpose().map_err(wrong("how clients log in"))?;
-    members.transpose().map_err(wrong("how other servers log in here"))?;
-    own.transpose().map_err(wrong("how this server logs in to others"))?;
+    clients.transpose().map_err(wrong("clients"))?;
+    members.transpose().map_err(wrong("connections from other servers"))?;
+    own.transpose().map_err(wrong("connections to other servers"))?;
     Ok(())
 }
 

@@ -8,6 +8,9 @@ use oxkeeper_storage::StorageError;
 ///
 /// After a failed write or fsync the content of the disk is unknown, and after a panic the state
 /// in memory is. Only a new start, which reads the disk again, can recover.
+///
+/// The text begins as Apache ZooKeeper's does, because log alerts match "Severe unrecoverable
+/// error".
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("Severe unrecoverable error, from thread : {thread}: {cause}")]
 #[non_exhaustive]
@@ -26,7 +29,7 @@ pub enum FailureCause {
     #[error("{0}")]
     Storage(Arc<StorageError>),
     /// The replica task or the log thread panicked with this message.
-    #[error("panicked: {0}")]
+    #[error("the thread panicked: {0}")]
     Panic(String),
 }
 

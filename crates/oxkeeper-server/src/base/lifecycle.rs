@@ -67,7 +67,7 @@ impl Lifecycle {
         };
         let formatted = panic.downcast_ref::<String>().map(String::as_str);
         let message = formatted.or_else(|| panic.downcast_ref::<&str>().copied());
-        self.fail(FailureCause::Panic(message.unwrap_or("a broken invariant").to_owned()));
+        self.fail(FailureCause::Panic(message.unwrap_or("no message").to_owned()));
         None
     }
 

@@ -5,6 +5,8 @@ use oxkeeper_files::escape;
 use serde_json::{Map, Value};
 use tracing::Level;
 
+use super::logging::as_in_3_4;
+
 /// ISO 8601 as Java's loggers write it.
 pub(crate) const DATE: &str = "%Y-%m-%d %H:%M:%S,%3f";
 
@@ -32,7 +34,7 @@ impl Source<'_> {
             self.my_id(),
             level_name(self.level),
             std::thread::current().name().unwrap_or("thread"),
-            component(self.target),
+            component(self.target, as_in_3_4()),
             self.line,
             one_line(message),
         )
@@ -68,27 +70,34 @@ fn one_line(text: &str) -> String {
     escape::lines(&text.replace(['\n', '\r'], " ")).into_owned()
 }
 
-/// Returns the class of Apache ZooKeeper that operators know for the module `target`, or else the
-/// module's own name.
-fn component(target: &str) -> &str {
+/// Returns the part of the server that the module `target` belongs to, or else the module's own
+/// name.
+///
+/// With `as_in_3_4`, lines about client connections name the Java class `NIOServerCnxn`, because
+/// the Kubernetes tutorial shows it (`docs/kubernetes/tutorial.md`).
+fn component(target: &str, as_in_3_4: bool) -> &str {
     let mut parts = target.strip_prefix("oxkeeper_").unwrap_or(target).split("::");
     let mut next = || parts.next().unwrap_or_default();
     let last = target.rsplit("::").next().unwrap_or(target);
     match (next(), next(), next()) {
         ("server", "client", "port" | "connection" | "close_reason")
-        | ("server", "monitor", "view") => "NIOServerCnxn",
-        ("server", "net", "listen") => "NIOServerCnxnFactory",
-        ("server", "quorum", "election_links") => "QuorumCnxManager",
-        ("server", "quorum", "quorum_links") if last == "learner_listener" => "LearnerHandler",
-        ("server", "quorum", "quorum_links") => "Learner",
-        ("server", "quorum", "peers") => "QuorumPeer",
-        ("server", "server" | "process", _) => "QuorumPeerMain",
-        ("server", "driver", "disk") => "SyncRequestProcessor",
-        ("server", "driver", "task") | ("replica", _, _) => "ZooKeeperServer",
-        ("zab", "election", _) => "FastLeaderElection",
-        ("zab", "leader", _) => "Leader",
-        ("zab", "learner", _) => "Learner",
-        ("zab", _, _) => "QuorumPeer",
+        | ("server", "monitor", "view") => match as_in_3_4 {
+            true => "NIOServerCnxn",
+            false => "client",
+        },
+        ("server", "client", "listeners") | ("replica", "client", _) => "client",
+        ("server", "auth", _) => "security",
+        ("server", "net", _) => "network",
+        ("server", "monitor", "http") => "http",
+        ("server", "quorum", "election_links" | "election_log") | ("zab", "election", _) => {
+            "election"
+        }
+        ("server", "quorum", _) if last == "learner_listener" => "leader",
+        ("server", "quorum", "quorum_links") | ("zab", "learner", _) => "learner",
+        ("zab", "leader", _) => "leader",
+        ("server", "quorum", _) | ("zab", _, _) => "quorum",
+        ("server", "driver", "disk") | ("node" | "storage", _, _) => "storage",
+        ("server", "server" | "process" | "driver", _) | ("replica" | "state", _, _) => "server",
         _ => last,
     }
 }
@@ -98,19 +107,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn components_have_the_names_that_people_know() {
+    fn a_line_names_the_part_of_the_server_that_wrote_it() {
         for (target, expected) in [
-            ("oxkeeper_server::client::port", "NIOServerCnxn"),
-            ("oxkeeper_server::quorum::election_links::link", "QuorumCnxManager"),
-            ("oxkeeper_server::quorum::quorum_links::learner_listener", "LearnerHandler"),
-            ("oxkeeper_server::quorum::quorum_links::leader_link", "Learner"),
-            ("oxkeeper_server::FastLeaderElection", "FastLeaderElection"),
-            ("oxkeeper_zab::zab", "QuorumPeer"),
-            ("oxkeeper_zab::election::round", "FastLeaderElection"),
+            ("oxkeeper_server::client::port", "client"),
+            ("oxkeeper_server::quorum::election_links::link", "election"),
+            ("oxkeeper_server::quorum::quorum_links::learner_listener", "leader"),
+            ("oxkeeper_server::quorum::quorum_links::leader_link", "learner"),
+            ("oxkeeper_zab::zab", "quorum"),
+            ("oxkeeper_zab::election::round", "election"),
+            ("oxkeeper_node::store", "storage"),
             ("oxkeeper_server::base::mailbox", "mailbox"),
             ("elsewhere", "elsewhere"),
         ] {
-            assert_eq!(component(target), expected);
+            assert_eq!(component(target, false), expected);
         }
+    }
+
+    #[test]
+    fn only_the_lines_of_the_kubernetes_tutorial_name_a_java_class() {
+        assert_eq!(component("oxkeeper_server::client::port", true), "NIOServerCnxn");
+        assert_eq!(component("oxkeeper_server::monitor::view", true), "NIOServerCnxn");
+        assert_eq!(component("oxkeeper_zab::election", true), "election");
     }
 }

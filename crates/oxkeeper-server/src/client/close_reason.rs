@@ -11,27 +11,30 @@ use crate::base::logging::connection_line;
 #[derive(Debug, thiserror::Error)]
 pub enum CloseReason {
     /// The client closed its socket without closing its session.
-    #[error("closed by the client")]
+    #[error("the client closed the connection")]
     ClosedByClient,
     /// The server chose to close the connection.
-    #[error("closed by the server")]
+    #[error("the server closed the connection")]
     ClosedByServer,
     /// The connection carried a four-letter command, which has been answered.
-    #[error("four-letter word answered")]
+    #[error("the four-letter command was answered")]
     CommandAnswered,
     /// The client did not ask for a session in time.
-    #[error("no session request in time")]
+    #[error("the client did not request a session in time (nio.sessionlessCnxnTimeout)")]
     NoSession,
     /// The client began a TLS handshake on a plaintext port.
-    #[error("it speaks TLS, and this port does not: secureClientPort does")]
+    #[error(
+        "the client started a TLS handshake on a plaintext port. Connect it to secureClientPort, \
+         or turn TLS off in the client"
+    )]
     SpeaksTls,
     /// The client did not read its last replies after the server had decided to close.
-    #[error("client does not read; closed")]
+    #[error("the client did not read its last replies in time")]
     DoesNotRead,
     /// The client's unread replies hold memory that other clients need.
     #[error(
-        "it does not read its replies in time, and the unsent output of all clients has reached \
-         {limit} bytes"
+        "the client does not read its replies in time, and the unsent output of all clients has \
+         reached the limit of {limit} bytes"
     )]
     OutputBudget {
         /// The budget of all clients, in bytes.
@@ -46,7 +49,10 @@ pub enum CloseReason {
 }
 
 impl CloseReason {
-    /// Logs the end of a connection with the lines of Apache ZooKeeper.
+    /// Logs the end of a connection.
+    ///
+    /// "Unable to read additional data" is Apache ZooKeeper's line, which log alerts match. The
+    /// Kubernetes tutorial and its end-to-end test depend on "Closed socket connection".
     pub fn log(&self, peer: SocketAddr, session: SessionId) {
         match self {
             // Load balancers and probes connect and leave all the time.
@@ -57,7 +63,7 @@ impl CloseReason {
             ),
             CloseReason::CommandAnswered | CloseReason::ClosedByServer => {}
             _ => tracing::warn!(
-                "Exception causing close of session {session:#x} from client /{peer}: {self}"
+                "Closing the connection of client /{peer} (session {session:#x}): {self}"
             ),
         }
         match session {

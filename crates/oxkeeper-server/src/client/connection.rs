@@ -191,7 +191,10 @@ impl<'a> Task<'a> {
         });
         if let Login::Done { ids, .. } = &login {
             let names: Vec<_> = ids.iter().map(|id| format!("{}:{}", id.scheme, id.id)).collect();
-            tracing::info!("Session {session:#x}: adding SASL authorization {}", names.join(", "));
+            tracing::info!(
+                "Session {session:#x} has authenticated with SASL as {}",
+                names.join(", ")
+            );
         }
         self.client.on_login(&port.shared, login);
     }

@@ -60,6 +60,7 @@ impl ClientListeners {
     fn accept_on(&self, open: &mut Open, listeners: Vec<TcpListener>) {
         for listener in listeners {
             if let Ok(address) = listener.local_addr() {
+                // Testcontainers and other wait strategies match this line of Apache ZooKeeper.
                 tracing::info!("binding to port {address}");
             }
             open.accepting.push(
@@ -102,8 +103,9 @@ impl ClientListeners {
                 open.address = Some(address);
             }
             Err(error) => tracing::error!(
-                "{error}. The members say that clients find this server there; until it can be opened, \
-                 they do not. Change the server's address again, or restart this server"
+                "{error}. The ensemble's configuration gives this as the server's client address, \
+                 so clients cannot connect there. Change the address with another reconfig, or fix \
+                 the cause and restart this server"
             ),
         }
     }

@@ -138,7 +138,9 @@ impl ClientPort {
     /// Returns the identities of a caller that presented `chain` to the AdminServer.
     pub fn identify(&self, chain: &[CertificateDer<'_>], from: IpAddr) -> Result<Vec<Id>, String> {
         let ids = self.identities.of_admin_certificates(chain);
-        ids.inspect_err(|error| tracing::debug!("the x509 login from {from} has failed: {error}"))
+        ids.inspect_err(|error| {
+            tracing::debug!("The x509 authentication of {from} at the AdminServer failed: {error}")
+        })
     }
 
     /// Keeps what clients ask for from now on, unless somebody else has that done. With `data`, znodes' data too.
@@ -161,7 +163,7 @@ impl ClientPort {
                 self.clone().accepted(socket, peer, acceptor.clone(), closer.clone());
             } else {
                 self.shared.meters.connection_rejected.fetch_add(1, Ordering::Relaxed);
-                refusals.log(format_args!("/{peer} is refused: {limit}"));
+                refusals.log(format_args!("/{peer} was refused because of {limit}"));
             }
         };
         transport::accept_all(listener, "client", admit).await;
@@ -187,12 +189,13 @@ impl ClientPort {
         connection_line!("Accepted socket connection from /{peer}");
         if let Err(error) = socket2::SockRef::from(&tcp).set_recv_buffer_size(RECEIVE_BUFFER_BYTES)
         {
-            tracing::debug!(%peer, %error, "cannot limit the receive buffer");
+            tracing::debug!(%peer, %error, "Cannot set the receive buffer size of a client \
+                                            connection");
         }
         if self.limits.keepalive
             && let Err(error) = socket2::SockRef::from(&tcp).set_keepalive(true)
         {
-            tracing::debug!(%peer, %error, "no TCP keepalive");
+            tracing::debug!(%peer, %error, "Cannot enable TCP keepalive on a client connection");
         }
         tokio::spawn(async move {
             let socket = CloseOnDrop(socket);
@@ -266,15 +269,21 @@ impl ClientPort {
         Ok(stream)
     }
 
-    /// Tells of a connection that is one too many; some of them, if there are many.
+    /// Logs a connection that a limit refused, at WARN at most every ten seconds. The line begins
+    /// as Apache ZooKeeper's does, because log alerts match it.
     fn refused(&self, from: IpAddr, limit: usize) {
         let now_ms = self.clock.mono_ms();
         let due_ms = self.refusals_told_ms.load(Ordering::Relaxed);
         if due_ms <= now_ms {
             self.refusals_told_ms.store(now_ms + REFUSALS_TOLD_EVERY_MS, Ordering::Relaxed);
-            tracing::warn!("Too many connections from /{from} - max is {limit}");
+            tracing::warn!(
+                "Too many connections from /{from} - max is {limit} (maxClientCnxns or maxCnxns). \
+                 Run `oxkeeper sessions --by-host` to see which hosts hold them"
+            );
         } else {
-            tracing::debug!("Too many connections from /{from} - max is {limit}");
+            tracing::debug!(
+                "Too many connections from /{from} - max is {limit} (maxClientCnxns or maxCnxns)"
+            );
         }
     }
 

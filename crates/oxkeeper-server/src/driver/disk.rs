@@ -213,7 +213,8 @@ impl DiskThread {
             mailbox.push(Event::input(Input::Zab(input)));
         };
         if let Err(error) = self.lifecycle.spawn("log-read", work) {
-            tracing::warn!(%error, "no thread to read the log; the learner gets a snapshot");
+            tracing::warn!(%error, "Cannot start a thread to read the transaction log, so a \
+                                    learner gets a snapshot instead of a DIFF");
             let input = oxkeeper_zab::Input::LogRead { link, proposals: None };
             self.mailbox.push(Event::input(Input::Zab(input)));
         }
@@ -263,7 +264,11 @@ fn schedule_purge(
     lifecycle: &Arc<Lifecycle>,
 ) -> std::io::Result<()> {
     if settings.purge_interval.is_zero() {
-        tracing::info!(target: "oxkeeper_server::server", "Purge task is not scheduled.");
+        tracing::info!(
+            target: "oxkeeper_server::server",
+            "Purge task is not scheduled. Old snapshots and transaction logs accumulate unless \
+             you set autopurge.purgeInterval or run `oxkeeper purge`"
+        );
         return Ok(());
     }
     let server = lifecycle.clone();
@@ -414,9 +419,13 @@ impl Answers {
                 }
             }
             Done::Reached(milestone) => self.timer.reached(milestone),
-            Done::Purged(Ok(purged)) => tracing::info!(?purged, "purge task completed"),
+            Done::Purged(Ok(purged)) => {
+                tracing::info!(?purged, "Finished purging old snapshots and transaction logs")
+            }
             Done::Purged(Err(error)) => {
-                tracing::warn!(%error, "purge failed; trying again next time");
+                tracing::warn!(%error, "Cannot purge old snapshots and transaction logs. The \
+                                        server will try again after autopurge.purgeInterval; watch \
+                                        the free disk space");
             }
         }
     }
@@ -439,9 +448,10 @@ impl Answers {
         stats.sync_processor_request_queued.fetch_add(batch, Ordering::Relaxed);
         if self.settings.slow_sync < synced.took {
             stats.slow_syncs.fetch_add(1, Ordering::Relaxed);
+            // Log alerts match Apache ZooKeeper's wording up to the file size, typos included.
             tracing::warn!(
                 "fsync-ing the write ahead log in log took {}ms which will adversely effect \
-                 operation latency.File size is {} bytes. See the ZooKeeper troubleshooting guide",
+                 operation latency.File size is {} bytes. See \"Writes are slow\" in the manual",
                 synced.took.as_millis(),
                 self.file_len + synced.bytes as u64
             );
@@ -468,7 +478,8 @@ impl Answers {
             queue.push(publish(complete));
         };
         if let Err(error) = self.lifecycle.spawn("snapshot", work) {
-            tracing::warn!(%error, "no thread for a snapshot; the next roll tries again");
+            tracing::warn!(%error, "Cannot start a thread to write a snapshot. The server will try \
+                                    again when the next snapshot is due");
             self.queue.push(publish(None));
         }
     }

@@ -34,8 +34,9 @@ pub struct MemberFiles {
 fn told(result: Written) {
     if let Err((path, error)) = result {
         tracing::error!(
-            "cannot write {}: {error}. The members are in force all the same; make the directory writable, \
-             or this server will start next time with the members that zoo.cfg names, and ask the others",
+            "Cannot write {}: {error}. The new membership is in effect, but is not saved. Make the \
+             directory writable. Otherwise this server will restart with the members in zoo.cfg, \
+             and must learn the current ones from the other servers",
             path.display()
         );
     }

@@ -261,12 +261,8 @@ impl Driver {
     fn log_read_only_mode(&mut self) {
         let read_only = self.node.replica().service() == Service::ReadOnly;
         match (std::mem::replace(&mut self.read_only, read_only), read_only) {
-            (false, true) => tracing::info!(
-                target: "oxkeeper_server::ReadOnlyZooKeeperServer",
-                "Read-only server started"
-            ),
+            (false, true) => tracing::info!("Read-only server started"),
             (true, false) => tracing::info!(
-                target: "oxkeeper_server::ReadOnlyZooKeeperServer",
                 "Read-only server stopped: read-only clients are disconnected, and this member is \
                  rejoining the ensemble"
             ),

@@ -32,8 +32,9 @@ impl VotersFile {
         match replace(self.path.clone(), text.as_bytes()) {
             Ok(()) => self.written.clone_from(voted),
             Err((path, error)) => tracing::error!(
-                "cannot write {}: {error}. The server goes on, but after its next start it would take a \
-                 member that has lost its data for a new one. Make the directory writable",
+                "Cannot write {}: {error}. The server keeps running, but after a restart it could \
+                 mistake a member that has lost its data for a new member. Make the directory \
+                 writable",
                 path.display()
             ),
         }

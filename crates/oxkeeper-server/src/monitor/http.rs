@@ -58,7 +58,7 @@ pub enum HttpError {
     #[error(transparent)]
     Metrics(BindError),
     /// The thread that serves them.
-    #[error("cannot start the thread for HTTP: {0}")]
+    #[error("cannot start the thread for the AdminServer and the metrics port: {0}")]
     System(#[from] std::io::Error),
 }
 
@@ -148,8 +148,9 @@ impl Http {
             let listeners =
                 listen::bind(address, BACKLOG, Purpose::Admin).map_err(HttpError::Admin)?;
             bound.admin = listen::local_addresses(&listeners);
+            // Wait strategies of test containers match this line of Apache ZooKeeper.
             tracing::info!("Started AdminServer on address {address} and command URL {url}");
-            tracing::info!("health checks at http://{address}/livez and /readyz");
+            tracing::info!("Serving health checks at http://{address}/livez and /readyz");
             let routes = |one| (one, transports.admin.clone(), http.health_routes(), admin.idle);
             endpoints.extend(listeners.into_iter().map(routes));
         }
@@ -163,7 +164,7 @@ impl Http {
                 let listeners =
                     listen::bind(address, BACKLOG, Purpose::Metrics).map_err(HttpError::Metrics)?;
                 bound.metrics.extend(listen::local_addresses(&listeners));
-                tracing::info!("metrics at {scheme}://{address}/metrics");
+                tracing::info!("Serving Prometheus metrics at {scheme}://{address}/metrics");
                 let routes =
                     |one| (one, acceptor.clone(), http.metrics_routes(), METRICS_IDLE_LIMIT);
                 endpoints.extend(listeners.into_iter().map(routes));
@@ -200,12 +201,13 @@ impl Http {
     }
 
     fn health_routes(&self) -> Router {
-        const PATHS: &str =
-            "/livez, /readyz, /healthz/live, /healthz/ready, /healthz/quorum, and commands";
+        const PATHS: &str = "/livez, /readyz, /healthz/live, /healthz/ready and /healthz/quorum, \
+                             and the commands under admin.commandURL (/commands by default)";
         let live = || async { "ok\n" };
-        let refuse = || async { (StatusCode::METHOD_NOT_ALLOWED, "only GET is served here\n") };
+        let refuse =
+            || async { (StatusCode::METHOD_NOT_ALLOWED, "This path accepts only GET requests.\n") };
         let missing =
-            || async { (StatusCode::NOT_FOUND, format!("no such path; there are {PATHS}\n")) };
+            || async { (StatusCode::NOT_FOUND, format!("Not found. This port serves {PATHS}.\n")) };
         Router::new()
             .route("/livez", get(live))
             .route("/healthz/live", get(live))
@@ -223,7 +225,8 @@ impl Http {
     fn metrics_routes(&self) -> Router {
         let read = MethodFilter::GET.or(MethodFilter::POST);
         let options = || async { [(header::ALLOW, "GET, HEAD, POST, TRACE, OPTIONS")] };
-        let missing = || async { (StatusCode::NOT_FOUND, "no such path; there is /metrics\n") };
+        let missing =
+            || async { (StatusCode::NOT_FOUND, "Not found. This port serves only /metrics.\n") };
         Router::new()
             .route(
                 "/metrics",
@@ -244,7 +247,12 @@ impl Http {
             return Err("loading the database".to_owned());
         };
         let asking = self.shown.asking.clone();
-        let busy = || format!("the replica has not answered for {} ms", READY_LIMIT.as_millis());
+        let busy = || {
+            format!(
+                "the server is overloaded or stalled: it did not report its state within {} ms",
+                READY_LIMIT.as_millis()
+            )
+        };
         let answer = async move {
             let permit = asking.acquire_owned().await.ok()?;
             let ask = move || {
@@ -331,7 +339,7 @@ async fn scrape(State(http): State<Http>, RawQuery(query): RawQuery) -> Response
     match http.exposition(names).await {
         Some(text) => ([(header::CONTENT_TYPE, EXPOSITION)], text).into_response(),
         None => {
-            let text = "the server is too busy to tell its metrics\n";
+            let text = "The server is too busy to collect its metrics. Try again later.\n";
             (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
         }
     }

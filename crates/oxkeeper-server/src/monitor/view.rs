@@ -171,10 +171,13 @@ impl Inspector {
         Some(match (serving, mode) {
             (true, Some(mode)) if port.shared.service() == Service::Full => Ok(mode),
             (true, _) => Err("this leader does not serve clients (leaderServes=no)".to_owned()),
-            (false, None) => Err(identity
-                .why_not_ready()
-                .unwrap_or_else(|| format!("no quorum yet, looking for a leader ({state})"))),
-            (false, Some(_)) => Err(format!("not synchronized with a quorum yet ({state})")),
+            (false, None) => Err(identity.why_not_ready().unwrap_or_else(|| {
+                format!("no quorum: this server is looking for a leader ({state})")
+            })),
+            (false, Some(_)) => Err(format!(
+                "a leader is elected, but this server is not synchronized with a quorum yet \
+                 ({state})"
+            )),
         })
     }
 

@@ -54,13 +54,14 @@ impl fmt::Display for BindError {
             ),
             (io::ErrorKind::AddrNotAvailable, _) => write!(
                 f,
-                "{} is no address of this machine. Correct {}",
+                "{} is not an address of this machine. Correct {}",
                 address.host,
                 purpose.host_setting()
             ),
             (io::ErrorKind::PermissionDenied, _) => write!(
                 f,
-                "permission denied (ports below 1024 need a privilege). Choose a higher port"
+                "permission denied. Ports below 1024 need root or CAP_NET_BIND_SERVICE; choose a \
+                 higher port"
             ),
             _ => write!(f, "{source}"),
         }
@@ -96,7 +97,7 @@ impl Purpose {
             Purpose::Admin => "admin.serverAddress",
             Purpose::Metrics => "metricsProvider.httpHost",
             Purpose::Election | Purpose::Quorum | Purpose::ObserverMaster => {
-                "the host, or set quorumListenOnAllIPs=true"
+                "the host in this server's server.N line, or set quorumListenOnAllIPs=true"
             }
         }
     }
@@ -213,14 +214,14 @@ mod tests {
     async fn an_address_of_another_machine_is_named() {
         let address = HostPort { host: "192.0.2.1".to_owned(), port: 21002 };
         let text = bind(&address, 8, Purpose::Quorum).unwrap_err().to_string();
-        assert!(text.contains("no address of this machine"), "{text}");
+        assert!(text.contains("not an address of this machine"), "{text}");
         let text = bind(&address, 8, Purpose::SecureClient).unwrap_err().to_string();
         assert!(text.ends_with("Correct secureClientPortAddress"), "{text}");
         let text = bind(&address, 8, Purpose::Client).unwrap_err().to_string();
         assert_eq!(
             text,
-            "cannot open the client port 192.0.2.1:21002: 192.0.2.1 is no address of this machine. \
-             Correct clientPortAddress"
+            "cannot open the client port 192.0.2.1:21002: 192.0.2.1 is not an address of this \
+             machine. Correct clientPortAddress"
         );
     }
 

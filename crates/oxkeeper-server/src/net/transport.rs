@@ -61,7 +61,7 @@ impl Refusals {
             0 => String::new(),
             skipped => format!(" ({skipped} more since the last such message)"),
         };
-        tracing::warn!("cannot accept a connection on the {} port: {reason}{more}", self.purpose);
+        tracing::warn!("Cannot accept a connection on the {} port: {reason}{more}", self.purpose);
     }
 }
 
@@ -77,7 +77,7 @@ pub async fn accept(
         let limit = FileLimit::current();
         match limit.admits(PortKind::Internal, &socket) {
             true => admit(socket, from),
-            false => refusals.log(format_args!("/{from} is refused: {limit}")),
+            false => refusals.log(format_args!("/{from} was refused because of {limit}")),
         }
     };
     accept_all(listener, purpose, admit).await;
@@ -285,7 +285,10 @@ impl Connector {
         let Connector::Tls(tls) = self else { return Ok(socket.into()) };
         let connector = tokio_rustls::TlsConnector::from((tls.config)());
         let name = ServerName::try_from(host.to_owned()).map_err(|_| {
-            io::Error::new(io::ErrorKind::InvalidInput, format!("'{host}' is no name of a host"))
+            io::Error::new(
+                io::ErrorKind::InvalidInput,
+                format!("'{host}' is not a valid host name for TLS"),
+            )
         })?;
         let shake = async move |socket| {
             let (socket, connection) = connector.connect(name, socket).await?.into_inner();
@@ -308,7 +311,8 @@ where
     // A socket belongs to the runtime that waits for it.
     let socket = socket.into_std()?;
     let shake = async move {
-        let silent = || io::Error::new(io::ErrorKind::TimedOut, format!("no end in {limit:?}"));
+        let silent =
+            || io::Error::new(io::ErrorKind::TimedOut, format!("timed out after {limit:?}"));
         let done = timeout(limit, shake(TcpStream::from_std(socket)?)).await;
         let (socket, connection) = done.unwrap_or_else(|_| Err(silent()))?;
         Ok((socket.into_std()?, connection))
@@ -327,12 +331,17 @@ fn told(error: &io::Error) -> io::Error {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<E>());
     let text = match cause {
         Some(E::InvalidMessage(InvalidMessage::InvalidContentType)) => {
-            "it does not speak TLS".to_owned()
+            "the other side does not use TLS. Check that TLS is enabled on both sides".to_owned()
         }
-        Some(E::AlertReceived(alert)) => format!("it refuses this server ({alert:?})"),
-        Some(E::NoCertificatesPresented) => "it shows no certificate".to_owned(),
-        Some(E::InvalidCertificate(why)) => format!("its certificate is refused: {why:?}"),
+        Some(E::AlertReceived(alert)) => format!(
+            "the other side rejected the connection with the alert {alert:?}. Check that it trusts \
+             this server's certificate, and see its log"
+        ),
+        Some(E::NoCertificatesPresented) => "the other side presented no certificate".to_owned(),
+        Some(E::InvalidCertificate(why)) => {
+            format!("the certificate of the other side was rejected: {why:?}")
+        }
         _ => error.to_string(),
     };
-    io::Error::new(error.kind(), format!("TLS handshake: {text}"))
+    io::Error::new(error.kind(), format!("TLS handshake failed: {text}"))
 }

@@ -14,11 +14,11 @@ thread_local! {
     static PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// Says in the log that the process ends. That is no error if a signal asked for it.
+/// Logs that the process is exiting: at INFO after a normal end or a signal, otherwise at ERROR.
 pub(crate) fn announce(code: i32) {
     match code {
-        0 | 129 | 130 | 143 => tracing::info!("Exiting JVM with code {code}"),
-        _ => tracing::error!("Exiting JVM with code {code}"),
+        0 | 129 | 130 | 143 => tracing::info!("Exiting with code {code}"),
+        _ => tracing::error!("Exiting with code {code}"),
     }
 }
 
@@ -28,10 +28,11 @@ pub(crate) fn watch_panics() {
     std::panic::set_hook(Box::new(move |info| {
         let thread = std::thread::current();
         let name = thread.name().unwrap_or("?").to_owned();
+        // Log alerts match "Severe unrecoverable error", which is Apache ZooKeeper's wording.
         let text = format!("Severe unrecoverable error, from thread : {name}: {info}");
         // Somebody may read stderr only.
         before(info);
-        tracing::error!("{text}");
+        tracing::error!("{text}. This is a bug in Oxkeeper. Keep this log for a bug report");
         PANIC.with_borrow_mut(|last| *last = Some(text));
     }));
 }

@@ -108,7 +108,10 @@ pub enum ElectionEvent {
 #[derive(Debug, thiserror::Error)]
 pub enum ElectionError {
     /// This server is not in the list of members.
-    #[error("My id {0} not in the peer list")]
+    #[error(
+        "My id {0} not in the peer list. Correct the myid file, or add a server.{0} line to the \
+         configuration"
+    )]
     NotAMember(ServerId),
     /// The port cannot be opened.
     #[error("{0}")]
@@ -301,7 +304,8 @@ impl Peer {
 }
 
 impl Peer {
-    /// Tells that an attempt has failed, now and then: while a member is away there are many.
+    /// Logs a failed attempt to connect, with a rate limit: while a member is down there are many.
+    /// The line is Apache ZooKeeper's, because log alerts match it.
     fn tell_unreachable(&mut self, id: ServerId, configured: &[HostPort], error: &io::Error) {
         let addresses: Vec<_> = configured.iter().map(HostPort::to_string).collect();
         let at = if addresses.is_empty() { "unknown".to_owned() } else { addresses.join("|") };
@@ -445,7 +449,10 @@ impl Actor {
                     let accept = move |listener| accept(listener, mailbox.clone());
                     opening.serve(listeners, accept).await;
                 }
-                Err(error) => error!("{error}. Others cannot call this server at its new address"),
+                Err(error) => error!(
+                    "{error}. Other servers cannot reach this server at its new election address. \
+                     Fix the cause and restart this server"
+                ),
             }
         }));
     }
@@ -493,7 +500,10 @@ impl Actor {
             }
         }
         if addresses.is_empty() {
-            debug!("server {id} is not in the configuration and has told no address");
+            debug!(
+                "Cannot connect to server {id}: it is not in the configuration and has announced \
+                 no address"
+            );
             self.forget_stranger(id);
             return;
         }
@@ -555,13 +565,17 @@ impl Actor {
         }
         if peer == self.config.me {
             error!(
-                "a server at {from} says it is server {peer}, which is this server. Give every \
-                 server its own number in its myid file"
+                "The server at {from} claims to be server {peer}, which is this server's id. Give \
+                 every server its own number in its myid file"
             );
             return;
         }
         if !self.admits(peer) {
-            warn!("connection of unknown server {peer} at {from} refused: too many strangers");
+            warn!(
+                "Refused the election connection of unknown server {peer} at {from}: too many \
+                 servers that are not in the configuration are connected. Check which hosts can \
+                 reach the election port"
+            );
             return;
         }
         self.peer(peer).announced = announced;
@@ -570,7 +584,7 @@ impl Actor {
         }
         // A smaller id asks to be called; the old connection is stale.
         drop(stream);
-        self.take_down(peer, "the server asks to be called anew");
+        self.take_down(peer, "that server asked for a new connection");
         self.peer(peer).knocked_from = Some(from.ip().to_canonical());
         self.attempt_now(peer);
     }
@@ -583,7 +597,7 @@ impl Actor {
     }
 
     fn install(&mut self, id: ServerId, stream: Stream) {
-        self.take_down(id, "replaced by a newer connection");
+        self.take_down(id, "a newer connection has replaced it");
         self.next_id += 1;
         let link_id = self.next_id;
         if self.members.contains(id)
@@ -591,7 +605,7 @@ impl Actor {
         {
             self.met.lock().insert(id, address.ip().to_canonical());
         }
-        info!("election connection to server {id} is up");
+        info!("The election connection to server {id} is up");
         (self.events)(ElectionEvent::Link { peer: id, up: true });
         let (events, mailbox) = (self.events.clone(), self.mailbox.clone());
         let peer = self.peers.entry(id).or_insert_with(Peer::new);
@@ -613,7 +627,7 @@ impl Actor {
     /// Ends the connection to a peer, if there is one.
     fn take_down(&mut self, id: ServerId, reason: &str) {
         if let Some(link) = self.peer(id).link.take() {
-            info!("election connection to server {id} is down: {reason}");
+            info!("The election connection to server {id} is down: {reason}");
             link.close();
             (self.events)(ElectionEvent::Link { peer: id, up: false });
         }

@@ -1,4 +1,5 @@
-//! Tells of elections in the words that operators search for (`docs/spec/operations.md` 7.2).
+//! Logs elections with the lines of Apache ZooKeeper, which operators search for and log alerts
+//! match (`docs/spec/operations.md` 7.2).
 //!
 //! Everything here is seen from the ports: what this server sends and receives, and which role it
 //! takes up afterwards.
@@ -39,11 +40,7 @@ impl ElectionLog {
         }
         drop(own);
         if looking && news {
-            tracing::info!(
-                target: "oxkeeper_server::FastLeaderElection",
-                "New election. My id = {me}, proposed zxid={:#x}",
-                notification.zxid.0
-            );
+            tracing::info!("New election. My id = {me}, proposed zxid={:#x}", notification.zxid.0);
         }
     }
 
@@ -51,7 +48,6 @@ impl ElectionLog {
     pub(crate) fn received(&self, from: ServerId, notification: &Notification) {
         let own = self.0.lock().state;
         tracing::info!(
-            target: "oxkeeper_server::FastLeaderElection",
             "Notification: my state:{}; n.sid:{from}, n.state:{}, n.leader:{}, n.round:{:#x}, \
              n.peerEpoch:{:#x}, n.zxid:{:#x}",
             state_name(own),
@@ -67,16 +63,13 @@ impl ElectionLog {
     pub(crate) fn took(&self, role: &'static str) {
         let since = self.0.lock().looking_since.take();
         let ms = since.map_or(0, |since| since.elapsed().as_millis());
-        tracing::info!(
-            target: "oxkeeper_server::QuorumPeer",
-            "{role} - LEADER ELECTION TOOK - {ms} MS"
-        );
+        tracing::info!("{role} - LEADER ELECTION TOOK - {ms} MS");
     }
 }
 
 /// The role has got one stage further.
 pub(crate) fn stage(role: &str, stage: &str) {
-    tracing::info!(target: "oxkeeper_server::QuorumPeer", "Peer state changed: {role} - {stage}");
+    tracing::info!("Peer state changed: {role} - {stage}");
 }
 
 fn state_name(state: i32) -> &'static str {

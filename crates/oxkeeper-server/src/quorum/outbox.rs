@@ -285,8 +285,9 @@ fn produce(mut source: Box<dyn SnapshotSource>) -> io::Result<Piece> {
     match source.next_chunk(&mut piece) {
         StreamStep::More => Ok((Some(source), piece)),
         StreamStep::End => Ok((None, piece)),
-        StreamStep::Outdated => {
-            Err(io::Error::other("the tree was replaced while it was being sent"))
-        }
+        StreamStep::Outdated => Err(io::Error::other(
+            "the snapshot transfer was abandoned, because this server's data was replaced or \
+             changed faster than it could be sent",
+        )),
     }
 }

@@ -107,7 +107,10 @@ impl Peers {
     /// Connects to a leader or a master of observers. `met_at`: where it was met during the election.
     pub fn dial(&mut self, role: RoleId, port: Port, server: ServerId, met_at: Option<IpAddr>) {
         let Some(addresses) = self.addresses(server, port) else {
-            tracing::error!("server {server}, to be followed, is not in the configuration");
+            tracing::error!(
+                "Cannot follow server {server}, because it is not in this server's configuration. \
+                 Check that the server.N lines are the same on all members"
+            );
             return self.tell(role, PortEvent::LeaderClosed);
         };
         let config = LeaderLinkConfig {
@@ -210,7 +213,8 @@ fn learner_event(event: LearnerEvent) -> Option<PortEvent> {
     Some(match event {
         LearnerEvent::Listening => return None,
         LearnerEvent::ListenFailed(error) => {
-            tracing::error!(%error, "cannot open the quorum port");
+            tracing::error!(%error, "Cannot open the quorum port, so no other server can follow \
+                                     this one");
             PortEvent::ListenFailed
         }
         LearnerEvent::Connected { link } => PortEvent::LearnerConnected(link),

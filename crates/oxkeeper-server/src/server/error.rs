@@ -35,7 +35,10 @@ pub enum StartError {
     #[error("cannot write the audit log (oxkeeper.audit.file): {0}")]
     Audit(std::io::Error),
     /// The operating system refused a thread or a file descriptor.
-    #[error("cannot start a thread or the runtime: {0}")]
+    #[error(
+        "cannot start the server's threads: {0}. Check the limits on processes, open files and \
+         memory"
+    )]
     System(#[from] std::io::Error),
     /// The server failed while it was starting.
     #[error(transparent)]

@@ -110,7 +110,7 @@ impl Server {
     pub fn start_with(config: ServerConfig, options: Options) -> Result<Handle, StartError> {
         if let Some(path) = &config.security.krb5_conf {
             tracing::warn!(
-                "an embedded server does not change the environment. Set KRB5_CONFIG={path} for \
+                "An embedded server does not change the environment. Set KRB5_CONFIG={path} for \
                  the process, or the Kerberos library will not read that file"
             );
         }

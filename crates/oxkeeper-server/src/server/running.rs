@@ -135,7 +135,7 @@ impl Prepared {
             zxid = %loaded.history.last_zxid,
             znodes = loaded.state.tree.len(),
             replayed = loaded.replayed,
-            "database loaded in {} ms",
+            "The database loaded in {} ms",
             clock.mono_ms()
         );
         Ok(Prepared { disk, stats, loaded, clock, transports, http, http_addresses, plain, secure })

@@ -84,11 +84,15 @@ pub(super) async fn follow<C: Send + Sync + 'static>(tls: Arc<Tls<C>>, seen: Arc
             Ok(Reload::Changed) => {
                 told = None;
                 seen.reloads.fetch_add(1, Ordering::Relaxed);
-                tracing::info!("TLS of {of}: new connections use the changed certificates");
+                tracing::info!(
+                    "TLS for {of}: reloaded the key store and trust store. New connections use the \
+                     changed certificates"
+                );
             }
             Err(error) => {
-                let text = "the changed files cannot be used, what was there before still is";
-                tell_once(&mut told, &format!("TLS of {of}: {text}"), &error);
+                let text = "the changed files cannot be used, so the previous certificates stay in \
+                            use until the files are corrected";
+                tell_once(&mut told, &format!("TLS for {of}: {text}"), &error);
             }
         }
     }
@@ -106,10 +110,12 @@ pub(super) fn tell_once(told: &mut Option<String>, what: &str, error: &dyn Displ
 fn tell_of_end(of: &str, left_s: i64) {
     match left_s {
         ..=0 => tracing::error!(
-            "TLS of {of}: a certificate has expired. Others refuse it: replace its file"
+            "TLS for {of}: a certificate has expired, and handshakes that depend on it will fail. \
+             Replace it in the key store or trust store; no restart is needed"
         ),
         _ => tracing::warn!(
-            "TLS of {of}: a certificate expires in {} days. Replace its file",
+            "TLS for {of}: a certificate expires in {} days. Replace it in the key store or trust \
+             store; no restart is needed",
             left_s / DAY_S
         ),
     }

@@ -97,7 +97,7 @@ pub fn own_certificate_mismatch(config: &ServerConfig) -> Option<String> {
     let certified: Vec<_> = own.iter().map(Certificate::describe_hosts).collect();
     Some(format!(
         "the certificate in ssl.quorum.keyStore.location is for {}, not for {host}, the host of \
-         server.{}: servers that check host names refuse it",
+         server.{}. Servers that verify host names will reject it",
         certified.join(", "),
         quorum.me
     ))

@@ -44,18 +44,19 @@ const MAX_REDIRECTS: usize = 5;
 #[derive(Debug, thiserror::Error)]
 enum FetchError {
     #[error(
-        "only http:// and local file: URLs are fetched: name the list's file in oxkeeper.ssl.crl.files"
+        "only http:// and local file: URLs are supported. Download the list, and name the file in \
+         oxkeeper.ssl.crl.files"
     )]
     Scheme,
-    #[error("it is no URL: {0}")]
+    #[error("the URL is invalid: {0}")]
     Url(#[from] http::Error),
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error(transparent)]
     Http(#[from] oxkeeper_http::Error),
-    #[error("the answer is {0}")]
+    #[error("the server answered with HTTP status {0}")]
     Status(StatusCode),
-    #[error("no whole answer within {} s", LIMIT.as_secs())]
+    #[error("the download did not finish within {} s", LIMIT.as_secs())]
     Slow,
 }
 
@@ -104,8 +105,8 @@ async fn keep<C: Send + Sync + 'static>(tls: Arc<Tls<C>>, url: String, seen: Arc
                 tls.crl_failed(&url);
                 let of = seen.of;
                 let what = format!(
-                    "TLS of {of}: no list of revoked certificates from {url}. Without a valid one all whose \
-                     certificates name it are refused"
+                    "TLS for {of}: cannot fetch the certificate revocation list (CRL) from {url}. \
+                     Certificates that name this URL are rejected while there is no valid list"
                 );
                 tell_once(&mut told, &what, &error);
                 SHORTEST_PAUSE_S

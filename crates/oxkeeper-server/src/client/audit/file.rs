@@ -29,7 +29,8 @@ impl Destination {
                 Err(error) => {
                     let path = file.path.display();
                     tracing::error!(
-                        "the audit log {path} cannot be written, its lines are here: {error}"
+                        "Cannot write the audit log {path}, so audit events go to this log \
+                         instead: {error}"
                     );
                 }
             }

@@ -231,7 +231,7 @@ async fn answer(http: &Http, name: &str, posted: bool, request: Request) -> Answ
     let by_post = !matches!(command.work, Look(_) | Work::Snapshot | Work::Record);
     if posted != by_post {
         let needed = if by_post { "POST" } else { "GET" };
-        let error = format!("{name} is asked for with {needed}");
+        let error = format!("The command {name} needs the HTTP method {needed}");
         return Answer::error(StatusCode::METHOD_NOT_ALLOWED, error).named(name);
     }
     // It is loading its database.

@@ -35,7 +35,11 @@ pub(super) async fn serve(
         let connection = async move {
             let stream = match acceptor.enter(socket).await {
                 Ok(stream) => stream,
-                Err(error) => return tracing::debug!("HTTP connection of {from}: {error}"),
+                Err(error) => {
+                    return tracing::debug!(
+                        "Cannot accept the HTTP connection from {from}: {error}"
+                    );
+                }
             };
             let caller = Caller {
                 address: from.ip(),
@@ -49,7 +53,7 @@ pub(super) async fn serve(
                 .max_buf_size(BUFFER)
                 .serve_connection(TokioIo::new(stream), TowerToHyperService::new(routes));
             if let Err(error) = connection.await {
-                tracing::debug!("HTTP connection of {from} ended: {error}");
+                tracing::debug!("The HTTP connection from {from} failed: {error}");
             }
         };
         open.enter(next, tokio::spawn(connection).abort_handle());

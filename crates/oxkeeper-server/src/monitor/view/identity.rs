@@ -38,16 +38,18 @@ impl Identity {
     pub fn why_not_ready(&self) -> Option<String> {
         if let Some(leader) = self.refused_without_id.first() {
             return Some(format!(
-                "recovering, but server {leader} leads an ensemble without an id, which cannot be \
-                 overruled; see `oxkeeper status`"
+                "this server is recovering, but server {leader} leads an ensemble without an id, \
+                 which a recovery cannot overrule. Run `oxkeeper status` for the next steps"
             ));
         }
         if self.overruled {
-            let text = "a recovery has overruled this member's data, waiting for the leader's";
+            let text = "a recovery on another member has overruled this server's data. It is \
+                        waiting for the data of the new leader";
             return Some(text.to_owned());
         }
         if self.recovering {
-            let text = "recovering the ensemble from this member's data, waiting for a majority";
+            let text = "this server is recovering the ensemble from its own data, and is waiting \
+                        for a majority of the members to join";
             return Some(text.to_owned());
         }
         let other = &self.foreign_members.first()?.ensemble_id;
@@ -55,8 +57,8 @@ impl Identity {
         let ids: Vec<ServerId> = of_other.map(|member| member.server_id).collect();
         let own = self.ensemble_id.as_deref().unwrap_or("without an id");
         Some(format!(
-            "this member's data belongs to ensemble {own}, and it refuses servers {ids:?} of \
-             another ensemble ({other}); see `oxkeeper status` and `oxkeeper recover --help`"
+            "this server's data belongs to ensemble {own}, so it refuses servers {ids:?} of \
+             another ensemble ({other}). Run `oxkeeper status`, and see `oxkeeper recover --help`"
         ))
     }
 }
@@ -99,7 +101,7 @@ impl View<'_> {
     pub(super) fn set_aside(&self) -> Vec<SetAside> {
         let data = &self.inspector.config.data;
         let entries = set_aside::list_in(&data.data_dir, &data.log_dir).unwrap_or_else(|error| {
-            tracing::debug!("cannot list the histories that were set aside: {error}");
+            tracing::debug!("Cannot list the histories that were set aside: {error}");
             Vec::new()
         });
         let describe = |entry: &set_aside::Entry| SetAside {

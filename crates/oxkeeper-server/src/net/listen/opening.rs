@@ -142,8 +142,10 @@ impl Target {
     fn tell(&mut self) {
         let text = self.error.as_ref().map(BindError::to_string);
         match (&text, &self.told) {
-            (Some(text), told) if told.as_ref() != Some(text) => warn!("{text}; trying again"),
-            (None, Some(told)) => info!("no longer: {told}"),
+            (Some(text), told) if told.as_ref() != Some(text) => {
+                warn!("{text}. The server is trying again in the background")
+            }
+            (None, Some(told)) => info!("Opening the port no longer fails. The error was: {told}"),
             _ => {}
         }
         self.told = text;

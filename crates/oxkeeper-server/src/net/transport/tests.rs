@@ -145,15 +145,19 @@ async fn a_handshake_that_fails_says_why() {
         let acceptor = Acceptor::Tls(acceptor(&credentials, Duration::from_millis(300)));
         acceptor.enter(near).await.unwrap_err().to_string()
     };
-    assert_eq!(refusal(b"\0\0\0\x2d\0\0\0\0\0\0").await, "TLS handshake: it does not speak TLS");
-    assert_eq!(refusal(b"").await, "TLS handshake: no end in 300ms");
+    assert_eq!(
+        refusal(b"\0\0\0\x2d\0\0\0\0\0\0").await,
+        "TLS handshake failed: the other side does not use TLS. Check that TLS is enabled on both \
+         sides"
+    );
+    assert_eq!(refusal(b"").await, "TLS handshake failed: timed out after 300ms");
     let (near, far) = pair().await;
     let (acceptor, stranger) =
         (Acceptor::Tls(acceptor(&credentials, LIMIT)), caller(&Credentials::new()));
     let (near, far) = tokio::join!(acceptor.enter(near), stranger.greet(far, "localhost", LIMIT));
     let (near, far) = (near.unwrap_err().to_string(), far.unwrap_err().to_string());
-    assert!(far.starts_with("TLS handshake: its certificate is refused: "), "{far}");
-    assert!(near.starts_with("TLS handshake: it refuses this server"), "{near}");
+    assert!(far.contains("the certificate of the other side was rejected: "), "{far}");
+    assert!(near.contains("the other side rejected the connection"), "{near}");
 }
 
 #[tokio::test]

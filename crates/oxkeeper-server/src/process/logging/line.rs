@@ -177,11 +177,11 @@ mod tests {
         let text = logged(LogFormat::Pattern, || {
             tracing::info!(target: "oxkeeper_server::client::port", zxid = 7, "hello\nworld");
         });
-        // 2026-11-28 21:50:00,123 [myid:] - INFO  [..:NIOServerCnxn@123] - hello world zxid=7
+        // 2026-11-28 21:50:00,123 [myid:] - INFO  [..:client@123] - hello world zxid=7
         let (time, rest) = text.split_at(23);
         assert!(chrono::NaiveDateTime::parse_from_str(time, "%Y-%m-%d %H:%M:%S,%3f").is_ok());
         let thread = std::thread::current().name().unwrap().to_owned();
-        let start = format!(" [myid:] - INFO  [{thread}:NIOServerCnxn@");
+        let start = format!(" [myid:] - INFO  [{thread}:client@");
         let rest = rest.strip_prefix(start.as_str()).unwrap_or_else(|| panic!("{text}"));
         let (line, message) = rest.split_once("] - ").unwrap();
         assert!(line.parse::<u32>().is_ok(), "{text}");

@@ -127,8 +127,10 @@ impl Inner {
             // Nobody reads any more: the lines are lost, the server goes on.
             let _ = write_all(&mut sink, &text);
             if dropped > 0 {
-                let text =
-                    format!("{dropped} log lines dropped: the reader of stdout was stalled\n");
+                let text = format!(
+                    "{dropped} log lines dropped, because the process that reads standard output \
+                     did not keep up\n"
+                );
                 let _ = write_all(&mut sink, text.as_bytes());
             }
             let mut queue = self.queue.lock();

@@ -76,15 +76,18 @@ pub(super) async fn receive(
             Some(Greeting { stream, from, peer: message.server, announced })
         }
         Ok(Ok(None)) => {
-            debug!("{from} closed its election connection before saying who it is");
+            debug!("{from} closed its election connection before sending its server id");
             None
         }
         Ok(Err(reason)) => {
-            warn!("election connection from {from} closed: {reason}");
+            warn!("Closed the election connection from {from}: {reason}");
             None
         }
         Err(_) => {
-            warn!("election connection from {from} closed: silent for {limit:?}");
+            warn!(
+                "Closed the election connection from {from}: it did not send its server id within \
+                 {limit:?}"
+            );
             None
         }
     }
@@ -98,15 +101,20 @@ async fn read_message(stream: &mut Stream) -> Result<Option<InitialMessage>, Str
                 stream.put_back(buf.split_off(len));
                 return Ok(Some(message));
             }
-            Ok(None) if buf.len() >= MAX_MESSAGE => return Err("no end of its message".into()),
+            Ok(None) if buf.len() >= MAX_MESSAGE => {
+                return Err("its first message is too long".into());
+            }
             Ok(None) => {}
             Err(_) if buf.starts_with(&[0x16, 3]) => {
                 return Err(
-                    "it speaks TLS, this server does not: sslQuorum is set on one of them only"
+                    "it uses TLS, and this server does not. Set sslQuorum to the same value on all \
+                     servers"
                         .into(),
                 );
             }
-            Err(error) => return Err(format!("this is no ZooKeeper server: {error}")),
+            Err(error) => {
+                return Err(format!("it does not use ZooKeeper's election protocol: {error}"));
+            }
         }
         if stream.read_buf(&mut buf).await.map_err(|error| error.to_string())? == 0 {
             return Ok(None);

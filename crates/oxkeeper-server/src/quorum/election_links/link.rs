@@ -90,9 +90,9 @@ async fn read(input: &mut (impl AsyncRead + Unpin), peer: ServerId, events: &Eve
             }
             Err(error) => {
                 malformed += 1;
-                warn!("notification of server {peer} ignored: {error}");
+                warn!("Ignoring a malformed election notification from server {peer}: {error}");
                 if malformed >= MAX_MALFORMED {
-                    return "too many malformed notifications".to_owned();
+                    return "it sent too many malformed notifications".to_owned();
                 }
             }
         }
@@ -105,18 +105,21 @@ async fn read_frame(
     frame: &mut Vec<u8>,
 ) -> Result<(), String> {
     let closed = |error: io::Error| match error.kind() {
-        io::ErrorKind::UnexpectedEof => "closed by the other side".to_owned(),
+        io::ErrorKind::UnexpectedEof => "the other side closed the connection".to_owned(),
         _ => error.to_string(),
     };
     let len = input.read_u32().await.map_err(closed)?;
     if !ELECTION_FRAME.contains(&(len as usize)) {
-        return Err(format!("frame of {} bytes: not an election message", len as i32));
+        return Err(format!(
+            "it sent a frame of {} bytes, which cannot be an election message",
+            len as i32
+        ));
     }
     frame.clear();
     // Grows with what arrives, not with what is announced.
     let read = input.take(len.into()).read_to_end(frame).await.map_err(closed)?;
     if read < len as usize {
-        return Err("closed by the other side inside a message".to_owned());
+        return Err("the other side closed the connection in the middle of a message".to_owned());
     }
     Ok(())
 }

@@ -91,6 +91,7 @@ impl LeaderLink {
             };
             // `close` has aborted this task, unless the end and the close met.
             if !slot.get().is_some_and(|outbox: &Arc<Outbox>| closed_by_owner(outbox)) {
+                // Log alerts match this line of Apache ZooKeeper, and "Disconnected from leader".
                 warn!("Exception when following the leader: {reason}");
                 events(LeaderEvent::Closed { reason });
             }
@@ -173,7 +174,7 @@ async fn serve<S: SnapshotSink + Send + 'static>(
     let (read_half, write_half) = stream.into_split();
     let outbox = slot.get_or_init(|| Outbox::start(write_half, config.limits.queue)).clone();
     let _end = CloseOnDrop(outbox.clone());
-    info!("connected to the leader at {address}");
+    info!("Connected to the leader at {address}");
     election_log::stage("following", "discovery");
     let since = Instant::now();
     events(LeaderEvent::Connected { address });
@@ -193,11 +194,12 @@ struct CloseOnDrop(Arc<Outbox>);
 
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        self.0.close(Some("the reader ended".to_owned()));
+        self.0.close(Some("this server stopped reading from the leader".to_owned()));
     }
 }
 
-/// Tells how this server gets the leader's history. True: it has it.
+/// Logs the steps of the synchronization in Apache ZooKeeper's words, which operators search for.
+/// Returns true once this server is up to date.
 fn tell_of_sync(packets: &[Packet]) -> bool {
     for packet in packets {
         let zxid = packet.zxid.0;
@@ -235,7 +237,7 @@ async fn read<S: SnapshotSink + Send + 'static>(
             Err(reason) => return reason,
         };
         if outbox.is_closed() {
-            return "closed".to_owned();
+            return "this server closed the connection".to_owned();
         }
         if !*synced {
             *synced = tell_of_sync(&packets);

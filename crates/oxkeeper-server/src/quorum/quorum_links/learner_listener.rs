@@ -205,7 +205,7 @@ impl LearnerListener {
     pub fn close(&self, link: LinkId, reason: &str) {
         let outbox = self.listening.links.lock().remove(link);
         if let Some(outbox) = outbox {
-            info!("closing the link of learner {link}: {reason}");
+            info!("Closing learner connection {link}: {reason}");
             outbox.close(None);
         }
     }
@@ -289,10 +289,10 @@ async fn serve(listening: Arc<Listening>, link: LinkId, socket: TcpStream, from:
     let members = listening.links.lock().members.clone();
     let first = match timeout(limit, introduction(&listening.config, &members, socket)).await {
         Ok(result) => result,
-        Err(_) => Err(format!("silent for {limit:?}")),
+        Err(_) => Err(format!("it did not identify itself within {limit:?}")),
     };
     let first = first.inspect_err(|reason| {
-        warn!("a learner's connection from {from} is closed: {reason}");
+        warn!("Closed the connection from {from} to the quorum port: {reason}");
     });
     let Some((mut reader, outbox, packets)) = listening.introduced(link, first.ok(), from) else {
         return;
@@ -303,7 +303,7 @@ async fn serve(listening: Arc<Listening>, link: LinkId, socket: TcpStream, from:
     outbox.close(Some(reason.clone()));
     // Whoever takes it out of the table, here or in `close`, says that the link has ended.
     if listening.links.lock().remove(link).is_some() {
-        warn!(link, "******* GOODBYE /{from} ********: {reason}");
+        warn!(link, "Lost the connection to the learner at {from}: {reason}");
         (listening.events)(LearnerEvent::Closed { link, reason });
     }
 }
@@ -325,7 +325,8 @@ fn learner_id(first: &Packet) -> Option<ServerId> {
     Some(ServerId::from_be_bytes(*data))
 }
 
-/// Tells how a learner's history is brought up to date, if `packets` begin with that. True: told.
+/// If `packets` begin a synchronization, logs its kind in Apache ZooKeeper's words, which operators
+/// search for, and returns true.
 fn tell_of_sync(sid: ServerId, packets: &[u8], max_len: usize) -> bool {
     let Ok(Some((packet, _))) = Packet::decode(packets, max_len) else { return false };
     let zxid = packet.zxid.0;
@@ -356,7 +357,7 @@ impl Listening {
         let since_ms = crate::base::clock::wall_ms();
         links.known.insert(link, Known { outbox: outbox.clone(), remote: from, since_ms });
         if let Some(sid) = packets.first().and_then(learner_id) {
-            info!(link, "Follower sid: {sid} : info : {from}");
+            info!(link, "Server {sid} has connected as a learner from {from}");
             links.unsynced.insert(link, sid);
         }
         Some((reader, outbox, packets))
@@ -395,7 +396,9 @@ async fn introduction(
                 return Ok(Introduced { reader, write_half, packets });
             }
             Some((kind, _)) => {
-                return Err(format!("its first packet has type {kind}, not FOLLOWERINFO"));
+                return Err(format!(
+                    "its first packet has type {kind}, but must be FOLLOWERINFO or OBSERVERINFO"
+                ));
             }
         }
     }
@@ -411,7 +414,7 @@ async fn read(
 ) -> String {
     loop {
         if outbox.is_closed() {
-            return "closed".to_owned();
+            return "this server closed the connection".to_owned();
         }
         if !packets.is_empty() {
             outbox.received(packets.len());

@@ -43,11 +43,15 @@ impl PacketReader {
     async fn fill_by(&mut self, room: usize) -> Result<(), String> {
         // Several items of full length cannot be incomplete at once.
         if self.buf.len() > self.max_len.saturating_mul(2).saturating_add(SLACK) {
-            return Err("a packet has no end".to_owned());
+            return Err(
+                "a packet exceeds the size limit. Check that jute.maxbuffer is the same on all \
+                 servers"
+                    .to_owned(),
+            );
         }
         self.buf.reserve(room);
         match self.half.read_buf(&mut self.buf).await {
-            Ok(0) => Err("closed by the other side".to_owned()),
+            Ok(0) => Err("the other side closed the connection".to_owned()),
             Ok(_) => Ok(()),
             Err(error) => Err(error.to_string()),
         }
@@ -57,7 +61,7 @@ impl PacketReader {
     pub(super) fn batch(&mut self, last: Option<PacketKind>) -> Result<Vec<Packet>, String> {
         self.check_protocol()?;
         let (packets, used) = Packet::decode_all(&self.buf, self.max_len, last)
-            .map_err(|error| format!("not a packet: {error}"))?;
+            .map_err(|error| format!("it sent an invalid or oversized quorum packet: {error}"))?;
         self.buf.advance(used);
         self.fresh &= packets.is_empty();
         Ok(packets)
@@ -71,7 +75,10 @@ impl PacketReader {
             _ => return Ok(()),
         };
         match self.fresh {
-            true => Err(format!("it speaks {other}, which this server does not")),
+            true => Err(format!(
+                "it uses {other}, and this server does not. Give that setting the same value on \
+                 all servers"
+            )),
             false => Ok(()),
         }
     }
@@ -109,7 +116,7 @@ impl PacketReader {
         body: &mut BodyDecoder,
         sink: &mut impl SnapshotSink,
     ) -> Result<bool, String> {
-        let wrong = |error: String| format!("the snapshot stream is wrong: {error}");
+        let wrong = |error: String| format!("the snapshot from the leader is invalid: {error}");
         let mut used = 0;
         let mut ended = false;
         while !ended
@@ -130,7 +137,12 @@ impl PacketReader {
         }
         match Reader::new(&self.buf[..LEN]).string() {
             Ok(text) if text == SNAP_SIGNATURE => {}
-            _ => return Err("the snapshot stream does not end with its signature".to_owned()),
+            _ => {
+                return Err(
+                    "the snapshot from the leader does not end with the expected signature"
+                        .to_owned(),
+                );
+            }
         }
         self.buf.advance(LEN);
         Ok(())

@@ -41,8 +41,9 @@ pub(super) fn check(running: &Running, request: &Request, enabled: Enabled) -> R
         true => Ok(()),
         false if guarded => Err(Answer::error(
             StatusCode::FORBIDDEN,
-            "Not authorized: that / is open to all is not enough. Give it an ACL, use the super user, or write \
-             admin.snapshot.enabled=true, or the same for restore or record",
+            "Not authorized: a world:anyone ACL on / does not grant this command. Authenticate as \
+             the super user, or give your user all permissions on /. To let the open ACL count, \
+             set admin.snapshot.enabled=true, or the same for restore or record",
         )),
         false => Err(Answer::error(StatusCode::FORBIDDEN, "Not authorized")),
     }
@@ -102,7 +103,10 @@ pub(super) async fn transfer_leader(
         None => None,
         Some(Ok(id)) => Some(id),
         Some(Err(_)) => {
-            return Some(Answer::error(StatusCode::BAD_REQUEST, "write it as ?to=ID"));
+            return Some(Answer::error(
+                StatusCode::BAD_REQUEST,
+                "The parameter `to` must be a server id, as in ?to=2",
+            ));
         }
     };
     let ids = match identities(running, &request) {
@@ -111,7 +115,7 @@ pub(super) async fn transfer_leader(
     };
     let shared = &running.port.shared;
     if !may_change_members(&shared.state.read(), &with_acl_checks(running), &ids) {
-        let error = "that user may not write /zookeeper/config";
+        let error = "Not authorized: this command needs WRITE permission on /zookeeper/config";
         return Some(Answer::error(StatusCode::FORBIDDEN, error));
     }
     Some(match http.readiness().await {
@@ -119,6 +123,10 @@ pub(super) async fn transfer_leader(
             running.port.mailbox.push(Event::input(Input::Handover(to)));
             Answer::status(StatusCode::ACCEPTED)
         }
-        _ => Answer::error(StatusCode::CONFLICT, "this server does not lead"),
+        _ => Answer::error(
+            StatusCode::CONFLICT,
+            "This server is not the leader, or is not serving clients. Send the request to the \
+             leader, which `oxkeeper status` shows",
+        ),
     })
 }

@@ -63,7 +63,7 @@ pub(super) async fn snapshot(http: &Http, running: &Running, request: Request) -
     Some(taken.map(|(zxid, file, len)| sent(zxid, streams.then_some(file), len)).unwrap_or_else(
         |error| {
             count(&stats.snapshot_errors);
-            tracing::warn!("the snapshot that an operator has asked for cannot be sent: {error}");
+            tracing::warn!("The AdminServer's snapshot command failed: {error}");
             Answer::error(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
         },
     ))
@@ -87,7 +87,7 @@ async fn take_snapshot(running: &Running) -> io::Result<(Zxid, File, u64)> {
         return Ok((zxid, file, len));
     }
     Err(io::Error::other(format!(
-        "{SNAPSHOT_ATTEMPTS} snapshots in a row were given up, because this server was \
+        "the snapshot was abandoned {SNAPSHOT_ATTEMPTS} times in a row, because this server was \
          synchronizing or its znodes changed faster than its disk can write them. Try again later"
     )))
 }
@@ -170,12 +170,18 @@ pub(super) fn record(running: &Running, request: Request) -> Option<Answer> {
         None => RECORDED,
         Some(Ok(seconds)) => Duration::from_secs(seconds.into()),
         Some(Err(_)) => {
-            return Some(Answer::error(StatusCode::BAD_REQUEST, "write it as ?seconds=10"));
+            return Some(Answer::error(
+                StatusCode::BAD_REQUEST,
+                "The parameter `seconds` must be a whole number, as in ?seconds=10",
+            ));
         }
     };
     let data = request.query.get("data").is_some_and(|text| text.eq_ignore_ascii_case("true"));
     let Some(recording) = running.port.record(data) else {
-        return Some(Answer::error(StatusCode::CONFLICT, "another recording goes on"));
+        return Some(Answer::error(
+            StatusCode::CONFLICT,
+            "Another recording is in progress on this server. Try again when it has ended",
+        ));
     };
     let (pieces, taken) = mpsc::channel(2);
     tokio::spawn(async move {
@@ -229,7 +235,10 @@ pub(super) async fn shed_connections(
         }
     }
     running.port.shared.meters.connections_shed.fetch_add(shed, Ordering::Relaxed);
-    tracing::info!("shed {shed} connections ({percentage}%)");
+    tracing::info!(
+        "Closed {shed} client connections for the command shed_connections ({percentage}% \
+         requested)"
+    );
     let mut answer = Answer::status(StatusCode::OK);
     answer.fields.insert("connections_shed".to_owned(), shed.into());
     answer.fields.insert("percentage_requested".to_owned(), percentage.into());

@@ -75,7 +75,11 @@ pub(in crate::monitor::http::admin) async fn restore(
         drop(in_progress);
         answer
     });
-    let failed = |error| format!("the outcome of the restore is unknown: {error}");
+    let failed = |error| {
+        format!(
+            "the outcome of the restore is unknown: {error}. Check the data before you repeat it"
+        )
+    };
     Some(
         task.await.unwrap_or_else(|error| {
             Answer::error(StatusCode::INTERNAL_SERVER_ERROR, failed(error))
@@ -88,7 +92,11 @@ async fn run(http: &Http, running: &Running, mut body: Body) -> Answer {
     let (stats, begun) = (&http.shown.stats, Instant::now());
     let restored = async {
         if !matches!(http.readiness().await?, "leader" | "standalone") {
-            return Err("restore at the leader: the others get the tree from it".to_owned());
+            return Err(
+                "this server is not the leader, so nothing was changed. Run the restore at the \
+                 leader, which sends the data to the other members"
+                    .to_owned(),
+            );
         }
         let Backup { state, zxid, repairs } = read(running, &mut body).await?;
         install(http, running, state).await?;
@@ -97,7 +105,10 @@ async fn run(http: &Http, running: &Running, mut body: Body) -> Answer {
     match restored.await {
         Ok((zxid, repairs)) => {
             stats.restore_time.record(begun.elapsed().as_millis() as u64);
-            tracing::info!("restored the snapshot of {zxid} in {} ms", begun.elapsed().as_millis());
+            tracing::info!(
+                "Restored the snapshot of zxid {zxid} in {} ms",
+                begun.elapsed().as_millis()
+            );
             let mut answer = Answer::status(StatusCode::OK);
             answer.fields.insert("last_zxid".to_owned(), zxid.0.into());
             report(repairs, &mut answer);
@@ -105,7 +116,7 @@ async fn run(http: &Http, running: &Running, mut body: Body) -> Answer {
         }
         Err(error) => {
             count(&stats.restore_errors);
-            tracing::warn!("not restored: {error}");
+            tracing::warn!("The AdminServer's restore command failed: {error}");
             discard(body);
             Answer::error(StatusCode::INTERNAL_SERVER_ERROR, error)
         }
@@ -142,9 +153,13 @@ fn discard(mut body: Body) {
 
 /// The next bytes of the upload, or `None` at its end.
 async fn next_piece(body: &mut Body) -> Result<Option<Bytes>, String> {
-    let stalled = |_| format!("the upload has stalled for {} s", UPLOAD_IDLE_LIMIT.as_secs());
+    let stalled = |_| {
+        format!("the upload stalled for {} s, so nothing was changed", UPLOAD_IDLE_LIMIT.as_secs())
+    };
     let frame = tokio::time::timeout(UPLOAD_IDLE_LIMIT, body.frame()).await.map_err(stalled)?;
-    let frame = frame.transpose().map_err(|error| format!("the upload has broken off: {error}"))?;
+    let frame = frame
+        .transpose()
+        .map_err(|error| format!("the upload was interrupted, so nothing was changed: {error}"))?;
     Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
 }
 
@@ -162,7 +177,10 @@ async fn read(running: &Running, body: &mut Body) -> Result<Backup, String> {
         let mut state = Box::new(loader.finish(zxid)?);
         let highest = state.highest_zxid();
         if highest > Zxid::new(MAX_BACKUP_EPOCH, u32::MAX) {
-            return Err(format!("the snapshot has zxid {highest}, which leaves no higher epoch"));
+            return Err(format!(
+                "the snapshot cannot be restored: it contains zxid {highest}, which leaves no \
+                 higher epoch for the ensemble to continue in"
+            ));
         }
         let repairs = state.prepare_for_restore();
         Ok(Backup { state, zxid, repairs })
@@ -207,22 +225,25 @@ async fn install(http: &Http, running: &Running, state: Box<State>) -> Result<()
         let restored = tokio::task::spawn_blocking(move || inspector.restored()).await;
         match restored.ok().flatten() {
             Some(Restored::GivenUp | Restored::Never) => {
-                return Err("this server does not lead any more: nothing was changed".to_owned());
+                return Err("this server is no longer the leader, so nothing was changed. Repeat \
+                            the restore at the new leader"
+                    .to_owned());
             }
             Some(Restored::Done) if http.readiness().await.is_ok() => {
                 // The other members may have elected a leader that lacks the restored tree.
                 if running.port.shared.state.read().is_restored() {
                     return Ok(());
                 }
-                return Err("another server became the leader, and its tree has replaced the \
-                            restored one here. Repeat the restore at the leader"
+                return Err("another server became the leader, and its data has replaced the \
+                            restored data on this server. Repeat the restore at the new leader"
                     .to_owned());
             }
             _ => {}
         }
     }
     Err(format!(
-        "the server does not serve after {} minutes, and the restore may still take effect",
+        "the server is still not serving after {} minutes, and the restore may yet take effect. \
+         Run `oxkeeper status` and check the data before you repeat it",
         RESTORE_LIMIT.as_secs() / 60
     ))
 }
