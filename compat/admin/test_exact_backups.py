@@ -265,3 +265,27 @@ def test_a_member_without_a_quorum_takes_no_backup(tmp_path):
     harness.until(lambda: ask(alone, "/readyz")[0] == 503, 60, "the leader steps down")
     status, _, answer = ask(alone, "/commands/snapshot", **SUPER)
     assert status == 500 and "quorum" in json.loads(answer)["error"]
+
+
+def test_a_member_in_read_only_mode_takes_no_backup(tmp_path):
+    """It serves readers, but no quorum vouches for its tree."""
+    group = harness.Ensemble(["oxkeeper"] * 3, tmp_path)
+    for server in group:
+        open_ports(server).jvm_flags.append("-Dreadonlymode.enabled=true")
+    group.start()
+    alone, *others = group
+    with connect(alone) as client:
+        client.call(*wire.create("/before")).ok()
+    status, _, file = ask(alone, "/commands/snapshot", **SUPER)
+    assert status == 200 and "/before" in parse(file)[0], "with a quorum, the same request succeeds"
+
+    for server in others:
+        server.kill()
+    harness.until(lambda: alone.mode() == "read-only", 60, "the member is read-only")
+    status, _, reason = ask(alone, "/readyz")
+    assert status == 503 and reason.startswith(b"not ready: no quorum: this server is looking for a leader")
+    status, headers, answer = ask(alone, "/commands/snapshot", **SUPER)
+    assert status == 500 and "has no quorum" in json.loads(answer)["error"]
+    assert "last_zxid" not in headers
+    assert alone.mode() == "read-only", "it served readers all the while"
+    assert alone.metrics()["zk_snapshot_error_count"] == "1"
