@@ -189,8 +189,11 @@ impl ClientPort {
         connection_line!("Accepted socket connection from /{peer}");
         if let Err(error) = socket2::SockRef::from(&tcp).set_recv_buffer_size(RECEIVE_BUFFER_BYTES)
         {
-            tracing::debug!(%peer, %error, "Cannot set the receive buffer size of a client \
-                                            connection");
+            tracing::debug!(
+                %peer,
+                %error,
+                "Cannot set the receive buffer size of a client connection"
+            );
         }
         if self.limits.keepalive
             && let Err(error) = socket2::SockRef::from(&tcp).set_keepalive(true)

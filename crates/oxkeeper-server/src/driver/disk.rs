@@ -213,8 +213,11 @@ impl DiskThread {
             mailbox.push(Event::input(Input::Zab(input)));
         };
         if let Err(error) = self.lifecycle.spawn("log-read", work) {
-            tracing::warn!(%error, "Cannot start a thread to read the transaction log, so a \
-                                    learner gets a snapshot instead of a DIFF");
+            tracing::warn!(
+                %error,
+                "Cannot start a thread to read the transaction log, so a learner gets a snapshot \
+                 instead of a DIFF"
+            );
             let input = oxkeeper_zab::Input::LogRead { link, proposals: None };
             self.mailbox.push(Event::input(Input::Zab(input)));
         }
@@ -423,9 +426,11 @@ impl Answers {
                 tracing::info!(?purged, "Finished purging old snapshots and transaction logs")
             }
             Done::Purged(Err(error)) => {
-                tracing::warn!(%error, "Cannot purge old snapshots and transaction logs. The \
-                                        server will try again after autopurge.purgeInterval; watch \
-                                        the free disk space");
+                tracing::warn!(
+                    %error,
+                    "Cannot purge old snapshots and transaction logs. The server will try again \
+                     after autopurge.purgeInterval; watch the free disk space"
+                );
             }
         }
     }
@@ -478,8 +483,11 @@ impl Answers {
             queue.push(publish(complete));
         };
         if let Err(error) = self.lifecycle.spawn("snapshot", work) {
-            tracing::warn!(%error, "Cannot start a thread to write a snapshot. The server will try \
-                                    again when the next snapshot is due");
+            tracing::warn!(
+                %error,
+                "Cannot start a thread to write a snapshot. The server will try again when the \
+                 next snapshot is due"
+            );
             self.queue.push(publish(None));
         }
     }

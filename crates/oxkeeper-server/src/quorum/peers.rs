@@ -213,8 +213,10 @@ fn learner_event(event: LearnerEvent) -> Option<PortEvent> {
     Some(match event {
         LearnerEvent::Listening => return None,
         LearnerEvent::ListenFailed(error) => {
-            tracing::error!(%error, "Cannot open the quorum port, so no other server can follow \
-                                     this one");
+            tracing::error!(
+                %error,
+                "Cannot open the quorum port, so no other server can follow this one"
+            );
             PortEvent::ListenFailed
         }
         LearnerEvent::Connected { link } => PortEvent::LearnerConnected(link),

@@ -128,6 +128,6 @@ mod tests {
         let why = identity.why_not_ready().unwrap();
         assert!(why.contains("ensemble aa") && why.contains("[2, 3] of another ensemble (bb)"));
         identity.recovering = true;
-        assert!(identity.why_not_ready().unwrap().starts_with("recovering"));
+        assert!(identity.why_not_ready().unwrap().starts_with("this server is recovering"));
     }
 }
