@@ -1,9 +1,14 @@
-//! Metrics as `mntr`, the AdminServer's `monitor` and the Prometheus port show them: one registry, three surfaces.
+//! Defines metrics, and formats them for `mntr`, the AdminServer's `monitor` and Prometheus.
+//!
+//! To add a metric, gather it in `view/metrics.rs`, describe it in `help.rs`, and regenerate
+//! `docs/metrics.md` as the failing test says.
 //!
 //! Source: `docs/spec/operations.md` 4.
 
+pub(crate) mod catalog;
 mod exposition;
 mod help;
+mod reference;
 mod still;
 
 use std::fmt;
@@ -14,6 +19,8 @@ use oxkeeper_replica::summary::Distribution;
 pub use exposition::{Family, Sample, Scrape, wanted};
 
 pub use crate::base::percent::decode;
+pub use reference::reference;
+pub(crate) use still::NO_JAVA;
 pub use still::still;
 
 /// One metric; several of one name differ in their labels.

@@ -355,15 +355,12 @@ impl Memory {
 pub(crate) struct MemoryLimit {
     /// `None`: not known.
     pub bytes: Option<u64>,
-    /// Is it the control group's limit, and not all that the machine has?
-    pub of_group: bool,
 }
 
 impl MemoryLimit {
     /// As it is now.
     pub fn look() -> MemoryLimit {
-        let Memory { max, total, .. } = Memory::look();
-        MemoryLimit { bytes: max, of_group: max != total }
+        MemoryLimit { bytes: Memory::look().max }
     }
 }
 

@@ -1,10 +1,10 @@
-//! The Prometheus text format, as the reference writes it: a comma behind the last label, numbers as
-//! doubles, counters without `_total`.
+//! Writes the Prometheus text format as Apache ZooKeeper does: with a comma after the last label,
+//! numbers as doubles, and counters without `_total`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-use super::{Metric, MetricValue, help};
+use super::{Metric, MetricValue, catalog};
 use crate::base::percent::decode;
 
 /// Metrics of one name.
@@ -132,7 +132,7 @@ pub(super) fn escaped(label: &str) -> String {
 
 /// A metric without a text of its own repeats its name, as in Apache ZooKeeper.
 fn help_text(name: &str) -> String {
-    help::of(name).unwrap_or_else(|| name.to_owned())
+    catalog::find(name).map_or(name, |entry| entry.help).to_owned()
 }
 
 impl Metric {

@@ -1,188 +1,198 @@
-//! The HELP text of each metric that Oxkeeper measures.
+//! The table of the metrics that Oxkeeper measures. It gives the HELP lines and `docs/metrics.md`.
 //!
-//! Metrics that are always 0 have their texts in `still.rs`, and `process_*` and `jvm_*` in
-//! `http/process.rs`. A test fails if a running server exports a metric without a text.
+//! Metrics that are always 0 are in `still.rs`. `compat/admin/test_metrics_reference.py` fails if
+//! running servers export a metric that is missing here, or with another type or label.
 
-/// Returns the HELP text of a metric, by its name in the registry.
-pub(super) fn of(name: &str) -> Option<String> {
-    if let Some((_, text)) = TEXTS.iter().find(|(known, _)| *known == name) {
-        return Some((*text).to_owned());
-    }
-    let operation = name.strip_prefix("op_count_")?.replace('_', " ");
-    Some(format!("Number of '{operation}' requests from clients of this server."))
-}
+use super::catalog::Kind::{Advanced, Basic, Counter, Gauge, Histogram};
+use super::catalog::{SERVER_ID, Section, entry};
+
+const NAMESPACE: &str = "`key`: namespace";
 
 #[rustfmt::skip]
-const TEXTS: &[(&str, &str)] = &[
-    // Data and sessions.
-    ("znode_count", "Number of znodes in the tree."),
-    ("ephemerals_count", "Number of ephemeral znodes in the tree."),
-    ("approximate_data_size", "Total size of the paths and data of all znodes, in bytes."),
-    ("digest_mismatches_count", "Number of times that the digest of the tree differed from the recorded one. It must stay 0."),
-    ("global_sessions", "Number of open sessions that the whole ensemble knows."),
-    ("local_sessions", "Number of open sessions that only this server knows."),
-    ("stale_sessions_expired", "Number of sessions that this server expired because their timeout had passed."),
-    ("revalidate_count", "Number of session checks that this server answered for learners."),
-
-    // Watches.
-    ("watch_count", "Number of data and child watches set on this server. A persistent watch counts twice."),
-    ("watch_bytes", "Bytes of watch notifications sent to clients, without length prefixes."),
-    ("node_created_watch_count", "Watches fired by the creation of znodes, per transaction that fired any."),
-    ("node_deleted_watch_count", "Watches fired by the deletion of znodes, per transaction that fired any."),
-    ("node_changed_watch_count", "Watches fired by changes of data, per transaction that fired any."),
-    ("node_children_watch_count", "Watches fired by changes of children, per transaction that fired any."),
-
-    // Connections.
-    ("num_alive_connections", "Number of open client connections."),
-    ("connection_request_count", "Number of requests to open or resume a session."),
-    ("connection_revalidate_count", "Number of requests to resume an existing session."),
-    ("connection_rejected", "Number of client connections refused because of a connection limit, such as maxClientCnxns."),
-    ("connection_drop_count", "Number of session requests refused by the connection throttle."),
-    ("connection_drop_probability", "Chance that the connection throttle drops a request at random. Always 0: it drops requests only when it has no tokens."),
-    ("connections_shed", "Number of client connections closed by an operator's command to shed connections."),
-    ("cnxn_closed_without_zk_server_running", "Number of connections closed because they asked for a session while the server was not serving."),
-    ("sessionless_connections_expired", "Number of connections closed because they did not open a session in time."),
-    ("ensemble_auth_success", "Number of 'ensemble' auth packets that named this ensemble."),
-    ("ensemble_auth_fail", "Number of 'ensemble' auth packets that were refused."),
-    ("ensemble_auth_skip", "Number of 'ensemble' auth packets accepted unchecked, because the client or the server gave no name."),
-
-    // Requests.
-    ("packets_received", "Number of packets received from clients since the start or the last srst command."),
-    ("packets_sent", "Number of packets sent to clients since the start or the last srst command."),
-    ("bytes_received_count", "Bytes of requests received from clients."),
-    ("response_bytes", "Bytes of replies sent to clients, without length prefixes."),
-    ("last_client_response_size", "Size of the last reply or notification in bytes, or -1 if there was none."),
-    ("min_client_response_size", "Size of the smallest reply or notification in bytes, or -1 if there was none."),
-    ("max_client_response_size", "Size of the largest reply or notification in bytes, or -1 if there was none."),
-    ("outstanding_requests", "Number of client requests that this server has accepted and not yet answered."),
-    ("op_count_total", "Number of requests from clients of this server, summed over the other op_count metrics."),
-    ("large_requests_rejected", "Number of requests refused because of largeRequestMaxBytes."),
-    ("request_throttle_wait_count", "Number of times that the request throttle made a connection wait."),
-    ("throttled_ops", "Number of requests answered with the error THROTTLEDOP."),
-    ("audit_events_lost", "Number of audit events dropped because the queue of the audit log was full."),
-    ("avg_latency", "Mean time from a request to its reply since the start or the last srst command, in milliseconds."),
-    ("min_latency", "Shortest time from a request to its reply since the start or the last srst command, in milliseconds."),
-    ("max_latency", "Longest time from a request to its reply since the start or the last srst command, in milliseconds."),
-    ("readlatency", "Time from a read request to its reply on this server, in milliseconds."),
-    ("updatelatency", "Time from a write request to its reply on this server, in milliseconds."),
-    ("read_latency", "Time from a read request to its reply on this server, in seconds."),
-    ("write_latency", "Time from a write request to its reply on this server, in seconds."),
-
-    // Namespaces: the first component of a path.
-    ("read_per_namespace", "Bytes per read by clients of this server, by top-level znode."),
-    ("write_per_namespace", "Bytes of path and data per change of a znode, by top-level znode."),
-    ("quota_count_limit_per_namespace", "Number of znodes that quotas allow, by top-level znode."),
-    ("quota_bytes_limit_per_namespace", "Bytes of data that quotas allow, by top-level znode."),
-    ("quota_count_usage_per_namespace", "Number of znodes that count against quotas, by top-level znode."),
-    ("quota_bytes_usage_per_namespace", "Bytes of data that count against quotas, by top-level znode."),
-    ("quota_exceeded_error_per_namespace", "Number of writes that this server refused because of a hard quota, by top-level znode."),
-
-    // TLS.
-    ("auth_failed_count", "Number of client connections that failed the TLS handshake or whose certificate was refused."),
-    ("unsuccessful_handshake", "Number of TLS handshakes with clients that failed."),
-    ("outstanding_tls_handshake", "Number of TLS handshakes with clients that are in progress."),
-    ("non_mtls_local_conn_count", "Number of plaintext client connections accepted from loopback addresses. It is 0 unless TLS is configured."),
-    ("non_mtls_remote_conn_count", "Number of plaintext client connections accepted from other than loopback addresses. It is 0 unless TLS is configured."),
-    ("tls_certificate_seconds_left", "Seconds until the first certificate that this server presents or trusts expires, negative afterwards."),
-    ("tls_files_refused", "Number of TLS configurations that keep their old keys because the changed files cannot be used."),
-    ("tls_files_reloaded", "Number of times that changed key stores or trust stores were taken into use."),
-    ("tls_revocation_lists_missing", "Number of CRL distribution points that gave no revocation list when last asked."),
-
-    // Replication.
-    ("prep_processor_request_queued", "Number of writes and session requests that this server prepared as leader or standalone server."),
-    ("proposal_count", "Number of transactions that this server proposed as leader."),
-    ("commit_count", "Number of transactions that this server committed as leader of an ensemble."),
-    ("learner_proposal_received_count", "Number of proposals that this server received from a leader."),
-    ("learner_commit_received_count", "Number of committed transactions that this member applied while it was not serving as leader."),
-    ("request_commit_queued", "Number of committed transactions that this member applied, in any role."),
-    ("last_proposal_size", "Size of this leader's last proposal in bytes, or -1 if there was none."),
-    ("min_proposal_size", "Size of this leader's smallest proposal in bytes, or -1 if there was none."),
-    ("max_proposal_size", "Size of this leader's largest proposal in bytes, or -1 if there was none."),
-    ("pending_syncs", "Number of sync requests that wait at this leader for earlier proposals to commit."),
-    ("proposal_latency", "Time from a proposal to its commit on the leader, in milliseconds."),
-    ("quorum_ack_latency", "Time until a quorum has acknowledged a proposal, in milliseconds. It equals proposal_latency."),
-    ("propagation_latency", "Time from a proposal until this server applies it, in milliseconds, by the wall clocks of both servers."),
-    ("commit_propagation_latency", "Time from a proposal until this learner applies it, in milliseconds, by the wall clocks of both servers."),
-    ("ack_latency", "Time from a proposal to its acknowledgement in milliseconds, by server id. One proposal at a time is sampled."),
-    ("proposal_ack_creation_latency", "Time from a proposal to this server's own acknowledgement, in milliseconds. One proposal at a time is sampled."),
-    ("learner_lag", "Number of proposals that a follower of this leader has not yet acknowledged, by server id."),
-    ("learner_handler_qp_size", "Number of buffers queued for a learner at the time of the scrape, by server id."),
-    ("learner_handler_qp_time_ms", "Time that packets wait in the queue for a learner, by server id. Always 0: it is not measured."),
-
-    // Members and elections.
-    ("quorum_size", "Number of voting members in the current configuration."),
-    ("learners", "Number of followers and observers connected to this leader."),
-    ("synced_followers", "Number of voting followers that are synchronized with this leader."),
-    ("synced_non_voting_followers", "Number of followers without a vote that are synchronized with this leader."),
-    ("synced_observers", "Number of observers that are synchronized with this leader or observer master."),
-    ("uptime", "Time since this server began to serve in its current role, in milliseconds."),
-    ("leader_uptime", "Time since this server began to serve as leader, in milliseconds."),
-    ("looking_count", "Number of times that this member began to look for a leader."),
-    ("election_time", "Time that this member spent in an election, in milliseconds."),
-    ("unavailable_time", "Time that this member was without a serving role before it took up the next one, in milliseconds."),
-    ("leader_unavailable_time", "Time that this member was without a serving role before it began to lead, in milliseconds."),
-    ("follower_sync_time", "Time from the end of an election until this member served as follower, in milliseconds."),
-    ("observer_sync_time", "Time from the end of an election until this member served as observer, in milliseconds."),
-    ("diff_count", "Number of learners that this server synchronized by sending them transactions (DIFF)."),
-    ("snap_count", "Number of learners that this server synchronized by sending them a snapshot (SNAP)."),
-    ("inflight_diff_count", "Number of DIFF and TRUNC synchronizations in progress at the time of the scrape."),
-    ("inflight_snap_count", "Number of SNAP synchronizations in progress at the time of the scrape."),
-
-    // Lost data and recovery.
-    ("lost_tail", "Whether acknowledged transactions are missing from the end of this member's log, which costs it its vote (1 or 0)."),
-    ("foreign_members", "Number of recently heard servers that this member refuses because they belong to another ensemble."),
-    ("recovering", "Whether a recovery requested by 'oxkeeper recover' on this member is still unfinished (1 or 0)."),
-    ("refused_newer_histories", "Number of times that a learner was refused because its history is newer than the leader's epoch."),
-    ("set_aside_histories", "Number of histories that were set aside and may hold the last copy of committed writes."),
-    ("set_aside_bytes", "Size on disk of all histories that were set aside, in bytes."),
-
-    // Log and snapshots.
-    ("fsync", "Time of one flush of the transaction log to disk, in seconds."),
-    ("fsynctime", "Time of one flush of the transaction log to disk, in milliseconds."),
-    ("sync_processor_queue_flush_time_ms", "Time of one flush of the transaction log to disk, in milliseconds. It equals fsynctime."),
-    ("fsync_threshold_exceed_count", "Number of log flushes that took longer than fsync.warningthresholdms."),
-    ("sync_processor_request_queued", "Number of transactions handed to the log thread."),
-    ("sync_processor_queue_size", "Number of transactions waiting each time that the log thread took up work."),
-    ("sync_processor_batch_size", "Number of transactions made durable by one flush of the log."),
-    ("snapshottime", "Time to write a snapshot, in milliseconds."),
-    ("dbinittime", "Time to load the snapshot and the log from disk, in milliseconds."),
-    ("startup_snap_load_time", "Time to read the snapshot while loading the database, in milliseconds."),
-    ("startup_txns_load_time", "Time to replay the log while loading the database, in milliseconds."),
-    ("startup_txns_loaded", "Number of transactions replayed from the log while loading the database."),
-
-    // The AdminServer.
-    ("insecure_admin_count", "Number of plaintext commands sent to an AdminServer port that also accepts TLS."),
-    ("snapshot_error_count", "Number of snapshot commands of the AdminServer that failed."),
-    ("snapshot_rate_limited_count", "Number of snapshot commands of the AdminServer refused by the rate limit."),
-    ("restore_error_count", "Number of restore commands of the AdminServer that failed."),
-    ("restore_rate_limited_count", "Number of restore commands of the AdminServer refused by the rate limit."),
-    ("restore_time", "Time of a successful restore command of the AdminServer, in milliseconds."),
-
-    // Resources.
-    ("open_file_descriptor_count", "Number of file descriptors that the process has open."),
-    ("max_file_descriptor_count", "Maximum number of file descriptors that the process may have open."),
-    ("memory_bytes", "Memory used by the tree, the watches, the sessions and the client connections, in bytes."),
-    ("queue_bytes", "Bytes waiting in a bounded queue: proposals, packets for the slowest learner, or replies to slow clients."),
-    ("queue_limit_bytes", "Maximum number of bytes for the queue with the same label in queue_bytes."),
+pub(super) const MEASURED: &[Section] = &[
+    Section { title: "Data and sessions", note: "", entries: &[
+        entry("znode_count", Gauge, "znodes", "Number of znodes in the tree."),
+        entry("ephemerals_count", Gauge, "znodes", "Number of ephemeral znodes in the tree."),
+        entry("approximate_data_size", Gauge, "bytes", "Total size of the paths and data of all znodes, in bytes."),
+        entry("digest_mismatches_count", Counter, "mismatches", "Number of times that the digest of the tree differed from the one recorded with a transaction. It must stay 0."),
+        entry("global_sessions", Gauge, "sessions", "Number of open sessions that the whole ensemble knows."),
+        entry("local_sessions", Gauge, "sessions", "Number of open sessions that only this server knows."),
+        entry("stale_sessions_expired", Counter, "sessions", "Number of global sessions that this server expired, as leader or standalone server, because their timeout had passed."),
+        entry("revalidate_count", Counter, "requests", "Number of times that a learner asked this leader whether a session is still valid."),
+    ] },
+    Section { title: "Watches", note: "", entries: &[
+        entry("watch_count", Gauge, "watches", "Number of data and child watches set on this server. A persistent watch counts twice."),
+        entry("watch_bytes", Counter, "bytes", "Bytes of watch notifications sent to clients, without length prefixes."),
+        entry("node_created_watch_count", Basic, "watches", "Number of watches fired by the creation of znodes, per transaction that fired any."),
+        entry("node_deleted_watch_count", Basic, "watches", "Number of watches fired by the deletion of znodes, per transaction that fired any."),
+        entry("node_changed_watch_count", Basic, "watches", "Number of watches fired by changes of data, per transaction that fired any."),
+        entry("node_children_watch_count", Basic, "watches", "Number of watches fired by changes of children, per transaction that fired any."),
+    ] },
+    Section { title: "Connections", note: "", entries: &[
+        entry("num_alive_connections", Gauge, "connections", "Number of open client connections."),
+        entry("connection_request_count", Counter, "requests", "Number of requests to open or resume a session that arrived while this server was serving."),
+        entry("connection_revalidate_count", Counter, "requests", "Number of requests to resume an existing session."),
+        entry("connection_rejected", Counter, "connections", "Number of client connections refused because of maxClientCnxns, maxCnxns or the limit on open files."),
+        entry("connection_drop_count", Counter, "requests", "Number of session requests refused by the connection throttle (connection_throttle_tokens)."),
+        entry("connections_shed", Counter, "connections", "Number of client connections closed by the AdminServer's command shed_connections.").own(),
+        entry("cnxn_closed_without_zk_server_running", Counter, "connections", "Number of connections closed because they asked for a session while the server was not serving."),
+        entry("sessionless_connections_expired", Counter, "connections", "Number of connections closed because they did not open a session within nio.sessionlessCnxnTimeout."),
+        entry("ensemble_auth_success", Counter, "requests", "Number of auth requests with the scheme 'ensemble' that named this ensemble."),
+        entry("ensemble_auth_fail", Counter, "requests", "Number of auth requests with the scheme 'ensemble' that were refused."),
+        entry("ensemble_auth_skip", Counter, "requests", "Number of auth requests with the scheme 'ensemble' that were accepted unchecked, because the client or the server gave no name."),
+    ] },
+    Section { title: "Requests", note: "The summaries count whole milliseconds, so most reads count as 0. Use the histograms for short times.", entries: &[
+        entry("outstanding_requests", Gauge, "requests", "Number of client requests that this server has accepted and not yet answered."),
+        entry("read_latency", Histogram, "seconds", "Time from a read request to its reply on this server, in seconds.").own(),
+        entry("write_latency", Histogram, "seconds", "Time from a write request to its reply on this server, in seconds.").own(),
+        entry("readlatency", Advanced, "milliseconds", "Time from a read request to its reply on this server, in milliseconds."),
+        entry("updatelatency", Advanced, "milliseconds", "Time from a write request to its reply on this server, in milliseconds."),
+        entry("avg_latency", Gauge, "milliseconds", "Mean time from a request to its reply since the start or the last srst command, in milliseconds."),
+        entry("min_latency", Gauge, "milliseconds", "Shortest time from a request to its reply since the start or the last srst command, in milliseconds."),
+        entry("max_latency", Gauge, "milliseconds", "Longest time from a request to its reply since the start or the last srst command, in milliseconds."),
+        entry("packets_received", Gauge, "packets", "Number of packets received from clients since the start or the last srst command."),
+        entry("packets_sent", Gauge, "packets", "Number of packets sent to clients since the start or the last srst command."),
+        entry("bytes_received_count", Counter, "bytes", "Bytes of requests received from clients."),
+        entry("response_bytes", Counter, "bytes", "Bytes of replies sent to clients, without length prefixes."),
+        entry("last_client_response_size", Gauge, "bytes", "Size of the last reply or notification in bytes, or -1 if there was none."),
+        entry("min_client_response_size", Gauge, "bytes", "Size of the smallest reply or notification in bytes, or -1 if there was none."),
+        entry("max_client_response_size", Gauge, "bytes", "Size of the largest reply or notification in bytes, or -1 if there was none."),
+        entry("large_requests_rejected", Counter, "requests", "Number of requests refused because of largeRequestMaxBytes."),
+        entry("request_throttle_wait_count", Counter, "waits", "Number of times that a connection had to wait because of request_throttle_max_requests."),
+        entry("throttled_ops", Counter, "requests", "Number of requests answered with the error THROTTLEDOP because they waited longer than throttled_op_wait_time."),
+        entry("audit_events_lost", Counter, "events", "Number of audit events dropped because the queue of the audit log was full.").own(),
+    ] },
+    Section { title: "Requests by operation", note: "These count the requests of this server's own clients. The operations inside a multi are not counted separately. Apache ZooKeeper has these metrics from version 3.10.", entries: &[
+        entry("op_count_total", Counter, "requests", "Number of requests from clients of this server, summed over the other op_count metrics."),
+        entry("op_count_add_watch", Counter, "requests", "Number of addWatch requests from clients of this server."),
+        entry("op_count_check", Counter, "requests", "Number of check requests sent outside a multi, which the server refuses."),
+        entry("op_count_check_watches", Counter, "requests", "Number of checkWatches requests from clients of this server."),
+        entry("op_count_close_session", Counter, "requests", "Number of closeSession requests from clients of this server."),
+        entry("op_count_create", Counter, "requests", "Number of create, create2, createContainer and createTTL requests from clients of this server."),
+        entry("op_count_create_session", Counter, "requests", "Number of requests to open or resume a session."),
+        entry("op_count_delete", Counter, "requests", "Number of delete requests from clients of this server."),
+        entry("op_count_exists", Counter, "requests", "Number of exists requests from clients of this server."),
+        entry("op_count_get_acl", Counter, "requests", "Number of getACL requests from clients of this server."),
+        entry("op_count_get_all_children_number", Counter, "requests", "Number of getAllChildrenNumber requests from clients of this server."),
+        entry("op_count_get_children", Counter, "requests", "Number of getChildren and getChildren2 requests from clients of this server."),
+        entry("op_count_get_data", Counter, "requests", "Number of getData requests from clients of this server."),
+        entry("op_count_get_ephemerals", Counter, "requests", "Number of getEphemerals requests from clients of this server."),
+        entry("op_count_multi", Counter, "requests", "Number of multi requests from clients of this server."),
+        entry("op_count_multi_read", Counter, "requests", "Number of multiRead requests from clients of this server."),
+        entry("op_count_ping", Counter, "requests", "Number of ping requests from clients of this server."),
+        entry("op_count_reconfig", Counter, "requests", "Number of reconfig requests from clients of this server."),
+        entry("op_count_remove_watches", Counter, "requests", "Number of removeWatches requests from clients of this server."),
+        entry("op_count_set_acl", Counter, "requests", "Number of setACL requests from clients of this server."),
+        entry("op_count_set_data", Counter, "requests", "Number of setData requests from clients of this server."),
+        entry("op_count_set_watches", Counter, "requests", "Number of setWatches and setWatches2 requests from clients of this server."),
+        entry("op_count_sync", Counter, "requests", "Number of sync requests from clients of this server."),
+        entry("op_count_who_am_i", Counter, "requests", "Number of whoAmI requests from clients of this server."),
+    ] },
+    Section { title: "Namespaces and quotas", note: "A namespace is a top-level znode: `/app/a/b` belongs to `app`. For reads, writes and refusals, namespaces beyond the first 256 share the label `*`. `oxkeeper.activity=false` turns off `read_per_namespace` and `write_per_namespace`.", entries: &[
+        entry("read_per_namespace", Basic, "bytes", "Size of each read by a client of this server in bytes, counting the path, the stat, and the data or child names.").label(NAMESPACE),
+        entry("write_per_namespace", Basic, "bytes", "Size of the path and data of each change to a znode in bytes, whichever server received the write.").label(NAMESPACE),
+        entry("quota_count_limit_per_namespace", Gauge, "znodes", "Number of znodes that the quotas in a namespace allow: the hard limits, or else the soft ones.").label(NAMESPACE),
+        entry("quota_bytes_limit_per_namespace", Gauge, "bytes", "Bytes of data that the quotas in a namespace allow: the hard limits, or else the soft ones.").label(NAMESPACE),
+        entry("quota_count_usage_per_namespace", Gauge, "znodes", "Number of znodes that count against the quotas in a namespace.").label(NAMESPACE),
+        entry("quota_bytes_usage_per_namespace", Gauge, "bytes", "Bytes of data that count against the quotas in a namespace.").label(NAMESPACE),
+        entry("quota_exceeded_error_per_namespace", Counter, "requests", "Number of writes that this server refused, as leader or standalone server, because of a hard quota.").label(NAMESPACE),
+    ] },
+    Section { title: "TLS", note: "The metrics whose names begin with `tls_` exist only if TLS is configured.", entries: &[
+        entry("tls_certificate_seconds_left", Gauge, "seconds", "Seconds until the earliest expiry of a certificate that this server presents or trusts. It is negative once one has expired.").own(),
+        entry("tls_files_refused", Gauge, "configurations", "Number of TLS configurations that keep their old keys because the changed files cannot be used.").own(),
+        entry("tls_files_reloaded", Gauge, "reloads", "Number of times since the start that changed key stores or trust stores were reloaded.").own(),
+        entry("tls_revocation_lists_missing", Gauge, "URLs", "Number of CRL distribution points from which the last attempt to fetch a revocation list failed.").own(),
+        entry("auth_failed_count", Gauge, "connections", "Number of client connections since the start that failed the TLS handshake or whose certificate was refused."),
+        entry("unsuccessful_handshake", Counter, "handshakes", "Number of TLS handshakes with clients that failed."),
+        entry("outstanding_tls_handshake", Gauge, "handshakes", "Number of TLS handshakes with clients that are in progress."),
+        entry("non_mtls_local_conn_count", Gauge, "connections", "Number of plaintext client connections accepted from loopback addresses since the start. It is 0 unless TLS is configured."),
+        entry("non_mtls_remote_conn_count", Gauge, "connections", "Number of plaintext client connections accepted from remote addresses since the start. It is 0 unless TLS is configured."),
+    ] },
+    Section { title: "Replication", note: "Only a serving leader exports `learner_lag`, `pending_syncs` and the proposal sizes.", entries: &[
+        entry("learner_lag", Gauge, "proposals", "Number of this leader's proposals that a voting member, or the leader itself, has not yet acknowledged.").label(SERVER_ID).own(),
+        entry("proposal_count", Counter, "transactions", "Number of transactions that this server proposed as leader or standalone server."),
+        entry("commit_count", Counter, "transactions", "Number of transactions that this server committed as leader of an ensemble."),
+        entry("learner_proposal_received_count", Counter, "transactions", "Number of proposals that this server received from a leader."),
+        entry("learner_commit_received_count", Counter, "transactions", "Number of committed transactions that this member applied while it was not serving as leader."),
+        entry("request_commit_queued", Counter, "transactions", "Number of committed transactions that this server applied as a member of an ensemble, in any role."),
+        entry("prep_processor_request_queued", Counter, "requests", "Number of writes and session requests that this server prepared as leader or standalone server."),
+        entry("last_proposal_size", Gauge, "bytes", "Size of this leader's last proposal in bytes, or -1 if there was none."),
+        entry("min_proposal_size", Gauge, "bytes", "Size of this leader's smallest proposal in bytes, or -1 if there was none."),
+        entry("max_proposal_size", Gauge, "bytes", "Size of this leader's largest proposal in bytes, or -1 if there was none."),
+        entry("pending_syncs", Gauge, "requests", "Number of sync requests that wait at this leader for earlier proposals to commit."),
+        entry("proposal_latency", Advanced, "milliseconds", "Time from a proposal until this leader has committed and applied it, in milliseconds."),
+        entry("quorum_ack_latency", Advanced, "milliseconds", "Time until a quorum has acknowledged a proposal, in milliseconds. It equals proposal_latency."),
+        entry("propagation_latency", Advanced, "milliseconds", "Time from a proposal until this server applies it, in milliseconds, by the wall clocks of both servers."),
+        entry("commit_propagation_latency", Advanced, "milliseconds", "Time from a proposal until this learner or standalone server applies it, in milliseconds, by the wall clocks of both servers."),
+        entry("ack_latency", Advanced, "milliseconds", "Time from a proposal of this leader to its acknowledgement by each member, in milliseconds. One proposal at a time is sampled.").label(SERVER_ID),
+        entry("proposal_ack_creation_latency", Advanced, "milliseconds", "Time from a proposal to this server's own acknowledgement, in milliseconds. One proposal at a time is sampled."),
+        entry("learner_handler_qp_size", Basic, "buffers", "Number of buffers queued for a learner at the time of the scrape.").label(SERVER_ID),
+    ] },
+    Section { title: "Members and elections", note: "Only a serving leader exports `learners`, `leader_uptime` and the `synced_` metrics, except that a follower may export `synced_observers`. A standalone server has no `quorum_size`, and `uptime` is absent while a server is not serving.", entries: &[
+        entry("quorum_size", Gauge, "servers", "Number of voting members in the current configuration."),
+        entry("learners", Gauge, "servers", "Number of followers and observers connected to this leader."),
+        entry("synced_followers", Gauge, "servers", "Number of voting followers that are synchronized with this leader."),
+        entry("synced_non_voting_followers", Gauge, "servers", "Number of followers without a vote that are synchronized with this leader."),
+        entry("synced_observers", Gauge, "servers", "Number of observers that are synchronized with this leader or observer master."),
+        entry("uptime", Gauge, "milliseconds", "Time since this server began to serve in its current role, in milliseconds."),
+        entry("leader_uptime", Gauge, "milliseconds", "Time since this server began to serve as leader, in milliseconds."),
+        entry("looking_count", Counter, "elections", "Number of leader elections that this member has completed."),
+        entry("election_time", Basic, "milliseconds", "Time that this member spent in an election, in milliseconds."),
+        entry("unavailable_time", Basic, "milliseconds", "Time for which this member did not serve before it began to serve in a new role, in milliseconds."),
+        entry("leader_unavailable_time", Basic, "milliseconds", "Time for which this member did not serve before it began to serve as leader, in milliseconds."),
+        entry("follower_sync_time", Basic, "milliseconds", "Time from the end of an election until this member served as follower, in milliseconds."),
+        entry("observer_sync_time", Basic, "milliseconds", "Time from the end of an election until this member served as observer, in milliseconds."),
+        entry("diff_count", Counter, "synchronizations", "Number of times that this server synchronized a learner by sending it transactions (DIFF)."),
+        entry("snap_count", Counter, "synchronizations", "Number of times that this server synchronized a learner by sending it a snapshot (SNAP)."),
+        entry("inflight_diff_count", Basic, "synchronizations", "Number of DIFF and TRUNC synchronizations in progress at the time of the scrape."),
+        entry("inflight_snap_count", Basic, "synchronizations", "Number of SNAP synchronizations in progress at the time of the scrape."),
+    ] },
+    Section { title: "Lost data and recovery", note: "A standalone server exports only `refused_newer_histories`. See [Disaster recovery](operations.md#disaster-recovery).", entries: &[
+        entry("lost_tail", Gauge, "0 or 1", "Whether acknowledged transactions are missing from the end of this member's log, so that it cannot vote (1 or 0).").own(),
+        entry("foreign_members", Gauge, "servers", "Number of servers that this member has recently refused because they belong to another ensemble.").own(),
+        entry("recovering", Gauge, "0 or 1", "Whether a recovery requested by 'oxkeeper recover' on this member is still unfinished (1 or 0).").own(),
+        entry("refused_newer_histories", Counter, "refusals", "Number of times that this member refused a learner or a leader because the learner's history is newer than the leader's.").own(),
+        entry("set_aside_histories", Gauge, "histories", "Number of histories that were set aside and may hold the last copy of committed writes.").own(),
+        entry("set_aside_bytes", Gauge, "bytes", "Size on disk of all histories that were set aside, in bytes.").own(),
+    ] },
+    Section { title: "Transaction log and snapshots", note: "The server loads the database when it starts, and again after it has truncated its log.", entries: &[
+        entry("fsync", Histogram, "seconds", "Time of one flush of the transaction log to disk, in seconds.").own(),
+        entry("fsynctime", Basic, "milliseconds", "Time of one flush of the transaction log to disk, in milliseconds."),
+        entry("sync_processor_queue_flush_time_ms", Advanced, "milliseconds", "Time of one flush of the transaction log to disk, in milliseconds. It equals fsynctime."),
+        entry("fsync_threshold_exceed_count", Counter, "flushes", "Number of log flushes that took longer than fsync.warningthresholdms."),
+        entry("sync_processor_request_queued", Counter, "transactions", "Number of transactions written and flushed to the transaction log."),
+        entry("sync_processor_queue_size", Basic, "jobs", "Number of jobs, such as appends, that were waiting each time that the log thread took up work."),
+        entry("sync_processor_batch_size", Basic, "transactions", "Number of transactions made durable by one flush of the log."),
+        entry("snapshottime", Basic, "milliseconds", "Time to write a snapshot, in milliseconds."),
+        entry("dbinittime", Basic, "milliseconds", "Time to load the snapshot and the log from disk, in milliseconds."),
+        entry("startup_snap_load_time", Basic, "milliseconds", "Time to read the snapshot while loading the database, in milliseconds."),
+        entry("startup_txns_load_time", Basic, "milliseconds", "Time to replay the log while loading the database, in milliseconds."),
+        entry("startup_txns_loaded", Basic, "transactions", "Number of transactions replayed from the log while loading the database."),
+    ] },
+    Section { title: "AdminServer", note: "", entries: &[
+        entry("insecure_admin_count", Counter, "requests", "Number of plaintext commands sent to an AdminServer port that also accepts TLS."),
+        entry("snapshot_error_count", Counter, "requests", "Number of snapshot commands of the AdminServer that failed."),
+        entry("snapshot_rate_limited_count", Counter, "requests", "Number of snapshot commands of the AdminServer refused by the rate limit."),
+        entry("restore_error_count", Counter, "requests", "Number of restore commands of the AdminServer that failed, or were refused because another restore was in progress."),
+        entry("restore_rate_limited_count", Counter, "requests", "Number of restore commands of the AdminServer refused by the rate limit."),
+        entry("restore_time", Basic, "milliseconds", "Time of a successful restore command of the AdminServer, in milliseconds."),
+    ] },
+    Section { title: "Memory, queues and file descriptors", note: "Each queue has a bound. `proposals` is the fullest queue of proposals that wait for the disk or a commit, `learner` is the output for the slowest learner, and `clients` is the output of clients that have left 1 MiB or more unread.", entries: &[
+        entry("memory_bytes", Gauge, "bytes", "Memory used by the tree, the watches, the sessions or the client connections, in bytes.").label("`key`: `tree`, `watches`, `sessions`, `clients`").own(),
+        entry("queue_bytes", Gauge, "bytes", "Bytes waiting in a bounded queue: proposals, packets for the slowest learner, or replies to slow clients.").label("`key`: `proposals`, `learner`, `clients`").own(),
+        entry("queue_limit_bytes", Gauge, "bytes", "Maximum number of bytes for the queue with the same label in queue_bytes.").label("`key`: `proposals`, `learner`, `clients`").own(),
+        entry("open_file_descriptor_count", Gauge, "descriptors", "Number of file descriptors that the process has open."),
+        entry("max_file_descriptor_count", Gauge, "descriptors", "Maximum number of file descriptors that the process may have open."),
+    ] },
+    Section { title: "Process", note: "Only the Prometheus endpoint has these, and `metricsProvider.exportJvmInfo=false` turns them off. There is no JVM: the three `jvm_` metrics describe the process, so that existing dashboards and alerts work.", entries: &[
+        entry("process_cpu_seconds_total", Counter, "seconds", "User and system CPU time that the process has used, in seconds."),
+        entry("process_start_time_seconds", Gauge, "seconds", "Start time of the process, in seconds since the Unix epoch."),
+        entry("process_open_fds", Gauge, "descriptors", "Number of file descriptors that the process has open."),
+        entry("process_max_fds", Gauge, "descriptors", "Maximum number of file descriptors that the process may have open."),
+        entry("process_virtual_memory_bytes", Gauge, "bytes", "Virtual memory of the process, in bytes."),
+        entry("process_resident_memory_bytes", Gauge, "bytes", "Resident memory of the process, in bytes."),
+        entry("jvm_threads_current", Gauge, "threads", "Number of threads in the process."),
+        entry("jvm_memory_bytes_used", Gauge, "bytes", "Resident memory of the process, in bytes.").label("`area`: `heap`"),
+        entry("jvm_memory_bytes_max", Gauge, "bytes", "Memory limit of the process's control group in bytes, or the memory of the machine if there is no limit.").label("`area`: `heap`"),
+    ] },
 ];
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-    use crate::monitor::metrics::still;
-
-    /// This includes the metrics that only some servers have, such as those of TLS.
-    #[test]
-    fn each_metric_has_one_text_and_that_is_a_sentence() {
-        let constant = still().map(|metric| (metric.name, metric.help.unwrap()));
-        let mut names = BTreeSet::new();
-        for (name, text) in TEXTS.iter().copied().chain(constant) {
-            assert!(names.insert(name), "{name} has two texts");
-            let is_sentence = text.starts_with(char::is_uppercase) && text.ends_with('.');
-            assert!(is_sentence && text.split(' ').count() >= 5, "{name}: {text}");
-            assert!(!text.contains(['\\', '\n']), "{name}: the text would need escaping");
-        }
-    }
-}

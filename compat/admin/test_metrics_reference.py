@@ -1,0 +1,53 @@
+"""docs/metrics.md describes the metrics that running servers export."""
+
+import re
+from pathlib import Path
+
+import rawclient as wire
+from servers import ask, ensemble
+
+PAGE = Path(__file__).resolve().parents[2] / "docs" / "metrics.md"
+ROW = re.compile(r"^\| `(\w+)` \| (gauge|counter|summary|histogram) \| [^|]+ \| ([^|]*) \| (.+) \|$", re.M)
+
+
+def documented():
+    """Name -> (type, label names, quantiles, HELP text)."""
+    found = {}
+    for name, kind, labels, text in ROW.findall(PAGE.read_text()):
+        names = {label.split("`")[1] for label in labels.split("; ") if label}
+        found[name] = (kind, names, set(re.findall(r"0\.\d+", labels)), text.removesuffix(" *Oxkeeper only.*"))
+    return found
+
+
+def exported(server):
+    """Name -> (type, HELP text, lines of its samples)."""
+    text = ask(server, "/metrics", port="metricsProvider.httpPort")[2].decode()
+    found = {}
+    for family in text.split("# HELP ")[1:]:
+        first, second, *samples = family.splitlines()
+        name, help_text = first.split(" ", 1)
+        found[name] = (second.split()[-1], help_text, samples)
+    return found
+
+
+def test_the_reference_has_the_type_labels_and_text_of_every_metric(tmp_path):
+    group = ensemble("oxkeeper", tmp_path, prometheus=True)
+    with wire.Client.connect(("127.0.0.1", group.leader().client_port), wait_s=60) as client:
+        client.call(*wire.create("/app", b"data")).ok()
+        client.call(*wire.get_data("/app")).ok()
+
+    page, seen = documented(), set()
+    for server in group:
+        for name, (kind, help_text, samples) in exported(server).items():
+            assert name in page, f"describe {name} in monitor/metrics/help.rs of the server"
+            seen.add(name)
+            page_kind, labels, quantiles, page_text = page[name]
+            assert (kind, help_text) == (page_kind, page_text), name
+            if samples:
+                lines = "\n".join(samples)
+                assert set(re.findall(r'(\w+)="', lines)) == labels, name
+                assert set(re.findall(r'quantile="([^"]+)"', lines)) == quantiles, name
+            if "Always 0" in help_text:
+                assert {line.split()[-1] for line in samples} <= {"0.0", "NaN"}, name
+    # These servers have no TLS.
+    assert {name for name in page.keys() - seen if not name.startswith("tls_")} == set()
