@@ -669,7 +669,7 @@ impl Zab {
             leader = vote.leader,
             zxid = %vote.zxid,
             round = vote.round,
-            "elected"
+            "A leader is elected"
         );
         if vote.leader == config.me {
             assert!(self.core.lost_tail.is_none(), "who lacks what it acknowledged does not lead");
