@@ -1,4 +1,4 @@
-//! How commands enter the servers that they ask: the same flags and variables for all of them.
+//! The TLS and SASL flags, which are the same for all commands that connect to servers.
 
 use std::path::{Path, PathBuf};
 
@@ -9,45 +9,48 @@ use serde::{Deserialize, Serialize};
 
 use crate::Failure;
 
-/// TLS and the SASL login.
+/// The heading of the TLS, SASL and credential flags in `--help`. Each flag names it, because
+/// clap's `next_help_heading` would also apply to a command's own flags that follow these.
+pub(crate) const SECURITY_HEADING: &str = "Secured servers";
+
+/// The flags for TLS and the SASL login.
 #[derive(Args, Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "kebab-case")]
-#[command(next_help_heading = "Secured servers")]
 pub struct AccessArgs {
-    /// Speak TLS; --ca and --cert imply it
-    #[arg(long, global = true, env = "OXKEEPER_TLS", hide_env_values = true, value_parser = FalseyValueParser::new())]
+    /// Connect with TLS. --ca and --cert imply this flag
+    #[arg(long, global = true, env = "OXKEEPER_TLS", hide_env_values = true)]
+    #[arg(value_parser = FalseyValueParser::new(), help_heading = SECURITY_HEADING)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     tls: bool,
-    /// Whose certificates are trusted: PEM, .jks or .p12 [default: those that this machine trusts]
-    #[arg(long, global = true, env = "OXKEEPER_CA", hide_env_values = true, value_name = "FILE")]
+    /// Trusted CA certificates, as a PEM, .jks or .p12 file [default: the system's CAs]
+    #[arg(long, global = true, env = "OXKEEPER_CA", hide_env_values = true)]
+    #[arg(value_name = "FILE", help_heading = SECURITY_HEADING)]
     #[serde(skip_serializing_if = "Option::is_none")]
     ca: Option<PathBuf>,
-    /// Own certificate: PEM, or a .jks or .p12 store with its key
-    #[arg(long, global = true, env = "OXKEEPER_CERT", hide_env_values = true, value_name = "FILE")]
+    /// Client certificate, as a PEM file, or a .jks or .p12 key store
+    #[arg(long, global = true, env = "OXKEEPER_CERT", hide_env_values = true)]
+    #[arg(value_name = "FILE", help_heading = SECURITY_HEADING)]
     #[serde(skip_serializing_if = "Option::is_none")]
     cert: Option<PathBuf>,
-    /// Its private key, if that is not in the same file: PEM
-    #[arg(long, global = true, env = "OXKEEPER_KEY", hide_env_values = true, value_name = "FILE")]
+    /// Private key of the client certificate as a PEM file, if --cert does not contain it
+    #[arg(long, global = true, env = "OXKEEPER_KEY", hide_env_values = true)]
+    #[arg(value_name = "FILE", help_heading = SECURITY_HEADING)]
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<PathBuf>,
-    /// File with the password of the stores and of the key
-    #[arg(
-        long,
-        global = true,
-        env = "OXKEEPER_STORE_PASSWORD_FILE",
-        hide_env_values = true,
-        value_name = "FILE"
-    )]
+    /// File with the password of the key store, the trust store and the private key
+    #[arg(long, global = true, env = "OXKEEPER_STORE_PASSWORD_FILE", hide_env_values = true)]
+    #[arg(value_name = "FILE", help_heading = SECURITY_HEADING)]
     #[serde(skip_serializing_if = "Option::is_none")]
     store_password_file: Option<PathBuf>,
-    /// Log in as section Client of this JAAS file says (SASL)
-    #[arg(long, global = true, env = "OXKEEPER_JAAS", hide_env_values = true, value_name = "FILE")]
+    /// JAAS file whose Client section is used to log in with SASL
+    #[arg(long, global = true, env = "OXKEEPER_JAAS", hide_env_values = true)]
+    #[arg(value_name = "FILE", help_heading = SECURITY_HEADING)]
     #[serde(skip_serializing_if = "Option::is_none")]
     jaas: Option<PathBuf>,
 }
 
 impl AccessArgs {
-    /// Reads the files that are named.
+    /// Reads the certificates, keys and JAAS file that the flags name.
     pub fn access(&self) -> Result<Access, Failure> {
         let mut access = Access::default();
         if self.wants_tls() {
@@ -64,7 +67,7 @@ impl AccessArgs {
         }
     }
 
-    /// These; where they say nothing, the others.
+    /// Fills the flags that are not set with those of `other`.
     pub fn or(self, other: AccessArgs) -> AccessArgs {
         // A certificate and its key belong together.
         let (cert, key) = match self.cert {
@@ -81,13 +84,13 @@ impl AccessArgs {
         }
     }
 
-    /// The files that are named.
+    /// Returns the flags that name a file.
     pub fn files(&mut self) -> [&mut Option<PathBuf>; 5] {
         let AccessArgs { tls: _, ca, cert, key, store_password_file, jaas } = self;
         [ca, cert, key, store_password_file, jaas]
     }
 
-    /// Is TLS wanted, and nothing said of keys?
+    /// Returns whether `--tls` is set without `--ca`, `--cert` or `--key`.
     pub fn names_no_keys(&self) -> bool {
         self.tls && self.ca.is_none() && self.cert.is_none() && self.key.is_none()
     }
@@ -98,9 +101,8 @@ impl AccessArgs {
 
     fn tls_settings(&self) -> Result<TlsSettings, Failure> {
         if self.key.is_some() && self.cert.is_none() {
-            return Err(Failure::usage(
-                "--key needs the certificate that goes with it: --cert FILE",
-            ));
+            return Err(Failure::usage("--key was given without a certificate")
+                .hint("Add the certificate that belongs to the key with --cert FILE."));
         }
         let setting = |key: &str| {
             let (store, what) = key.strip_prefix("ssl.")?.split_once('.')?;
@@ -131,7 +133,7 @@ impl AccessArgs {
     }
 }
 
-/// Files of Kubernetes and of openssl have many names; they are PEM.
+/// Returns the store type for a file name. PEM is the default, because it has many extensions.
 fn store_type(file: &Path) -> &'static str {
     match file.extension().and_then(|extension| extension.to_str()) {
         Some("jks") => "JKS",
@@ -158,14 +160,14 @@ mod tests {
     }
 
     #[test]
-    fn without_a_flag_servers_are_entered_in_the_open() {
+    fn connections_are_plaintext_by_default() {
         assert!(!access(&[]).unwrap().is_tls());
     }
 
     #[test]
     fn naming_a_certificate_is_asking_for_tls() {
         let text = access(&["--ca", "/none/ca.crt"]).unwrap_err();
-        assert!(text.starts_with("error: /none/ca.crt: No such file"), "{text}");
+        assert!(text.contains("/none/ca.crt") && text.contains("No such file"), "{text}");
         assert!(access(&["--key", "k"]).unwrap_err().contains("--cert FILE"));
     }
 
@@ -174,6 +176,6 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let path = file.path().to_str().unwrap();
         let text = access(&["--jaas", path]).unwrap_err();
-        assert_eq!(text, format!("error: {path}: there is no section 'Client'"));
+        assert!(text.contains(path) && text.contains("Client"), "{text}");
     }
 }

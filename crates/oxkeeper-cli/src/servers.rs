@@ -1,4 +1,4 @@
-//! Which servers a command asks: the same flags, variables and contexts for all commands.
+//! Selects the servers that a command connects to, from flags, variables and contexts.
 
 use std::convert::Infallible;
 use std::path::PathBuf;
@@ -8,39 +8,28 @@ use oxkeeper_client::{Access, ConnectString, ConnectStringError, HostPort, Targe
 use oxkeeper_security::secret::Secret;
 
 use crate::Failure;
-use crate::access::AccessArgs;
+use crate::access::{AccessArgs, SECURITY_HEADING};
 use crate::context::{self, Context};
 
 const DEFAULT: &str = "127.0.0.1:2181";
 
-/// Servers, and how they are entered.
+/// The flags that select servers and say how to connect to them.
 #[derive(Args, Clone, Debug, Default)]
 pub struct ServersArgs {
-    /// Servers of one ensemble, and a chroot if wanted: host:port,host:port/path
-    /// [env: OXKEEPER_CONNECT] [default: those of the context in use, else 127.0.0.1:2181]
+    /// Connect string, as host:port,host:port with an optional /chroot
+    /// [default: the current context, or 127.0.0.1:2181] [env: OXKEEPER_CONNECT]
     #[arg(long, short, global = true, visible_alias = "server", value_name = "SERVERS")]
     connect: Option<String>,
-    /// Servers by the name that `oxkeeper context` keeps for them [env: OXKEEPER_CONTEXT]
+    /// Use the servers and credentials saved with `oxkeeper context add` [env: OXKEEPER_CONTEXT]
     #[arg(long, global = true, value_name = "NAME")]
     context: Option<String>,
-    /// Who asks, as scheme:proof, for example digest:user:password
-    #[arg(
-        long,
-        global = true,
-        env = "OXKEEPER_AUTH",
-        hide_env_values = true,
-        value_name = "PROOF",
-        value_parser = secret
-    )]
+    /// Credentials as scheme:auth, for example digest:user:password
+    #[arg(long, global = true, env = "OXKEEPER_AUTH", hide_env_values = true)]
+    #[arg(value_name = "CREDENTIALS", value_parser = secret, help_heading = SECURITY_HEADING)]
     auth: Option<Secret>,
-    /// File that holds such a proof, so that no list of processes shows it
-    #[arg(
-        long,
-        global = true,
-        env = "OXKEEPER_AUTH_FILE",
-        hide_env_values = true,
-        value_name = "FILE"
-    )]
+    /// File with the credentials of --auth, which keeps them out of the process list
+    #[arg(long, global = true, env = "OXKEEPER_AUTH_FILE", hide_env_values = true)]
+    #[arg(value_name = "FILE", help_heading = SECURITY_HEADING)]
     auth_file: Option<PathBuf>,
     #[command(flatten)]
     access: AccessArgs,
@@ -51,12 +40,12 @@ fn secret(text: &str) -> Result<Secret, Infallible> {
 }
 
 impl ServersArgs {
-    /// The servers.
+    /// Returns the connect string of the selected servers.
     pub fn connect(&self) -> Result<ConnectString, Failure> {
         parse(&self.chosen()?.1.connect)
     }
 
-    /// Proves `auth` if the command line proves nothing.
+    /// Uses the credentials from `auth` if neither `--auth` nor `--auth-file` is set.
     pub fn or_auth(mut self, auth: impl FnOnce() -> Option<String>) -> ServersArgs {
         if self.auth_file.is_none() {
             self.auth = self.auth.or_else(|| auth().map(Secret::new));
@@ -64,17 +53,17 @@ impl ServersArgs {
         self
     }
 
-    /// How they are entered: TLS, the SASL login, and the identity that is proven.
+    /// Returns the TLS settings, the SASL login and the credentials for the selected servers.
     pub fn access(&self) -> Result<Access, Failure> {
         self.chosen()?.1.access()
     }
 
-    /// The same flags for another server. No context counts for it.
+    /// Returns the same flags for another server, without any context.
     pub fn at(&self, server: &HostPort) -> ServersArgs {
         ServersArgs { connect: Some(server.to_string()), context: None, ..self.clone() }
     }
 
-    /// The same flags for the servers that a word means: the name of a context, else a connect string.
+    /// Returns the same flags for `word`, which is the name of a context or else a connect string.
     pub fn meaning(&self, word: &str) -> ServersArgs {
         let (connect, context) = match context::find(word) {
             Ok(_) => (None, Some(word.to_owned())),
@@ -83,18 +72,19 @@ impl ServersArgs {
         ServersArgs { connect, context, ..self.clone() }
     }
 
-    /// The servers by name, if they have one, and what enters them.
+    /// Returns the selected servers and their credentials, with the name of their context if any.
     pub fn chosen(&self) -> Result<(Option<String>, Context), Failure> {
         Ok(self.named()?.unwrap_or_else(|| (None, self.own(DEFAULT.to_owned()))))
     }
 
-    /// The same as flags, variables and the context in use say, in this order; `None` if nothing does. What enters the
-    /// servers of a context is never shown to others.
+    /// Like [`ServersArgs::chosen`], but returns `None` if no flag, variable or current context
+    /// selects servers. A context's credentials are never used for other servers.
     pub fn named(&self) -> Result<Option<(Option<String>, Context)>, Failure> {
         let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
         let (connect, name) = match (self.connect.clone(), self.context.clone()) {
             (Some(_), Some(_)) => {
-                return Err(Failure::usage("--connect and --context both name servers: use one"));
+                return Err(Failure::usage("--connect and --context cannot be used together")
+                    .hint("Both select the servers. Remove one of them."));
             }
             (None, None) => (variable("OXKEEPER_CONNECT"), variable("OXKEEPER_CONTEXT")),
             flags => flags,
@@ -116,7 +106,7 @@ impl ServersArgs {
         }
     }
 
-    /// Is TLS wanted, and nothing said of keys?
+    /// Returns whether `--tls` is set without `--ca`, `--cert` or `--key`.
     pub fn names_no_keys(&self) -> bool {
         self.access.names_no_keys()
     }
@@ -127,22 +117,24 @@ pub fn parse(connect: &str) -> Result<ConnectString, Failure> {
     connect.parse().map_err(|error: ConnectStringError| {
         Failure::usage(error.to_string()).hint(match error {
             ConnectStringError::NoServer(_) => {
-                "write it as host:port,host:port, for example 127.0.0.1:2181"
+                "Write the servers as host:port,host:port, for example 127.0.0.1:2181."
             }
             ConnectStringError::BadServer { .. } => {
-                "write it as host:port,host:port; an IPv6 address needs brackets: [::1]:2181"
+                "Write the servers as host:port,host:port. An IPv6 address needs brackets: [::1]:2181."
             }
         })
     })
 }
 
-/// Resolves every server; a name may stand for several addresses, of which the first is taken.
+/// Resolves every server to the first address of its name.
 pub async fn resolve(servers: &[HostPort]) -> Result<Vec<Target>, Failure> {
     let mut targets = Vec::new();
     for server in servers {
         let found = Target::resolve(server).await;
-        let found =
-            found.map_err(|error| Failure::new(format!("cannot resolve '{server}': {error}")))?;
+        let found = found.map_err(|error| {
+            Failure::new(format!("cannot resolve '{server}': {error}"))
+                .hint("Check the host name in the connect string.")
+        })?;
         targets.extend(found.into_iter().next());
     }
     Ok(targets)
