@@ -1,6 +1,7 @@
-//! Contexts: ensembles by name, with what enters them, in `~/.config/oxkeeper/contexts.toml`.
+//! Contexts: connect strings and credentials that the user has saved under a name.
 //!
-//! Only its owner may read the file, for it may hold a password.
+//! They are stored in `~/.config/oxkeeper/contexts.toml`. Only the owner may read that file,
+//! because it can contain passwords.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
@@ -13,18 +14,18 @@ use oxkeeper_client::Access;
 use oxkeeper_files::text;
 use serde::{Deserialize, Serialize};
 
-use crate::Failure;
 use crate::access::AccessArgs;
+use crate::{Failure, errln};
 
-/// Servers and what enters them.
+/// A connect string with the credentials and TLS settings for its servers.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Context {
     /// Connect string.
     pub connect: String,
-    /// scheme:proof
+    /// Credentials as `scheme:auth`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auth: Option<String>,
-    /// File that holds it.
+    /// The file that contains the credentials.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub auth_file: Option<PathBuf>,
     /// TLS and SASL.
@@ -33,7 +34,7 @@ pub struct Context {
 }
 
 impl Context {
-    /// This; where it says nothing, the other.
+    /// Fills the credentials and TLS settings that are not set with those of `other`.
     pub fn or(self, other: Context) -> Context {
         let has_auth = self.auth.is_some() || self.auth_file.is_some();
         let (auth, auth_file) = match has_auth {
@@ -43,20 +44,25 @@ impl Context {
         Context { connect: self.connect, auth, auth_file, access: self.access.or(other.access) }
     }
 
-    /// How the servers are entered.
+    /// Reads the credentials, certificates and keys.
     pub fn access(&self) -> Result<Access, Failure> {
         let access = self.access.access()?;
         let read = |file: &PathBuf| {
             let text = fs::read(file).and_then(|bytes| Ok(text::secret(&bytes)?));
-            text.map_err(|error| Failure::usage(format!("{}: {error}", file.display())))
+            text.map_err(|error| {
+                Failure::usage(format!(
+                    "cannot read the credentials in {}: {error}",
+                    file.display()
+                ))
+            })
         };
         let auth = match (&self.auth, &self.auth_file) {
             (Some(auth), _) => auth.clone(),
             (None, Some(file)) => {
                 let auth = read(file)?;
                 if auth.trim() != auth {
-                    eprintln!(
-                        "warning: {}: the spaces around the text count as part of the identity",
+                    errln!(
+                        "warning: {}: the text begins or ends with spaces, which are used as part of the credentials",
                         file.display()
                     );
                 }
@@ -65,7 +71,8 @@ impl Context {
             (None, None) => return Ok(access),
         };
         let (scheme, proof) = auth.split_once(':').ok_or_else(|| {
-            Failure::usage("the identity is not scheme:proof, for example digest:super:secret")
+            Failure::usage("the credentials have no scheme")
+                .hint("Write them as scheme:auth, for example digest:super:secret.")
         })?;
         Ok(access.with_auth(scheme, proof))
     }
@@ -107,8 +114,8 @@ impl ContextFile {
         let has_password = saved.context.values().any(|context| context.auth.is_some());
         let mode = fs::metadata(&path).map_err(|error| about(&error))?.permissions().mode();
         match has_password && mode & 0o077 != 0 {
-            true => Err(about(&"it holds a password, and others can read it")
-                .hint(format!("chmod 600 {}", path.display()))),
+            true => Err(about(&"the file contains a password, and others can read it")
+                .hint(format!("Restrict it with: chmod 600 {}", path.display()))),
             false => Ok(saved),
         }
     }
@@ -129,16 +136,20 @@ impl ContextFile {
 
     /// Replaces the file atomically, readable by its owner only.
     pub fn write(&self) -> Result<(), Failure> {
-        let path = path().ok_or_else(|| Failure::new("there is no home to keep contexts in"))?;
+        let path = path().ok_or_else(|| {
+            Failure::new("cannot save contexts, because there is no home directory")
+                .hint("Set HOME or XDG_CONFIG_HOME.")
+        })?;
         let text = toml::to_string(self).map_err(|error| Failure::new(error.to_string()))?;
-        replace(&path, &text).map_err(|error| Failure::new(format!("{}: {error}", path.display())))
+        replace(&path, &text)
+            .map_err(|error| Failure::new(format!("cannot write {}: {error}", path.display())))
     }
 
     /// Returns the context with this name, or a usage error.
     pub fn named(&self, name: &str) -> Result<&Context, Failure> {
         self.context.get(name).ok_or_else(|| {
             Failure::usage(format!("there is no context '{name}'"))
-                .hint("oxkeeper context list shows all, oxkeeper context add makes one")
+                .hint("List the contexts with `oxkeeper context list`, or save one with `oxkeeper context add`.")
         })
     }
 }
@@ -150,19 +161,19 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     oxkeeper_files::replace(path, text.as_bytes(), oxkeeper_files::Access::OwnerOnly)
 }
 
-/// The context of this name.
+/// Returns the saved context with this name.
 pub fn find(name: &str) -> Result<Context, Failure> {
     ContextFile::read()?.named(name).cloned()
 }
 
-/// The one in use.
+/// Returns the current context and its name, if there is one.
 pub fn current() -> Result<Option<(Context, String)>, Failure> {
     let saved = ContextFile::read()?;
     let Some(name) = &saved.current else { return Ok(None) };
     Ok(Some((saved.named(name)?.clone(), name.clone())))
 }
 
-/// Finds servers for the shell, which takes what is no name for a connect string.
+/// Returns the connect string and credentials of a context, or `None` if `name` is not one.
 pub fn lookup_for_shell(name: &str) -> Option<Result<(String, Access), String>> {
     let context = ContextFile::read().ok()?.context.remove(name)?;
     let access = context.access().map_err(|failure| failure.what);

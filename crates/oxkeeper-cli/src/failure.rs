@@ -61,13 +61,14 @@ impl From<oxkeeper_data::Error> for Failure {
         use oxkeeper_data::Error;
         let failure = Failure::usage(error.to_string());
         match error {
-            Error::NoFiles(..) => failure
-                .hint("Name a file, or a directory that zoo.cfg has as dataDir or dataLogDir."),
+            Error::NoFiles(..) => {
+                failure.hint("Name a file, or the dataDir or dataLogDir of a server's zoo.cfg.")
+            }
             Error::IsDirectory(_) => {
-                failure.hint("Name the damaged log; `oxkeeper log verify` finds it.")
+                failure.hint("Name the damaged log file. `oxkeeper log verify DIR` finds it.")
             }
             Error::Write(_, error) if error.kind() == ErrorKind::AlreadyExists => {
-                failure.hint("Nothing is overwritten: choose another name with --to.")
+                failure.hint("Existing files are never overwritten. Choose another name with --to.")
             }
             _ => failure,
         }

@@ -10,21 +10,23 @@ use tokio::runtime::Runtime;
 
 use crate::{Failure, ServersArgs, time};
 
-/// Whom to ask, and for how long.
+/// The flags that select the servers to inspect, and the timeout of each request.
 #[derive(Args, Clone, Debug)]
 pub struct AskArgs {
     #[command(flatten)]
     servers: ServersArgs,
-    /// AdminServers: a port of all hosts, or host:port of each, or URLs [default: 8080, if one answers there]
-    #[arg(long, env = "OXKEEPER_ADMIN", value_name = "PLACES", value_delimiter = ',')]
+    /// AdminServer addresses: one port for all hosts, or a comma-separated list of host:port or
+    /// URLs [default: port 8080, if it answers]
+    #[arg(long, env = "OXKEEPER_ADMIN", hide_env_values = true)]
+    #[arg(value_name = "ADDRESSES", value_delimiter = ',')]
     admin: Vec<AdminAddress>,
-    /// How long a server may take to answer a question
+    /// Timeout of each request to a server
     #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
     timeout: Duration,
 }
 
 impl AskArgs {
-    /// Does a flag, a variable or a context say whom to ask?
+    /// Returns whether a flag, a variable or a context selects the servers.
     pub fn names_servers(&self) -> Result<bool, Failure> {
         Ok(self.servers.named()?.is_some())
     }
@@ -48,7 +50,8 @@ impl AskArgs {
 /// Runs `future` on a new runtime. A task that still hangs afterwards does not keep the process
 /// alive.
 pub fn block_on<F: Future>(future: F) -> Result<F::Output, Failure> {
-    let runtime = Runtime::new().map_err(|error| Failure::new(format!("cannot start: {error}")))?;
+    let runtime = Runtime::new()
+        .map_err(|error| Failure::new(format!("cannot start the I/O runtime: {error}")))?;
     let output = runtime.block_on(future);
     runtime.shutdown_background();
     Ok(output)

@@ -19,8 +19,9 @@ pub enum Format {
 #[derive(Args, Clone, Copy, Debug, Default)]
 #[command(about = None, long_about = None)]
 pub struct OutputArgs {
-    /// Output format
+    /// Output format: text or json
     #[arg(short, long, value_name = "FORMAT", default_value = "text", help_heading = None)]
+    #[arg(hide_possible_values = true)]
     output: Format,
     /// The same as `-o json`
     #[arg(long, hide = true)]

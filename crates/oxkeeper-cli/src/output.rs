@@ -109,6 +109,12 @@ pub fn json(value: &impl serde::Serialize) -> String {
     format!("{}\n", escape::json(&text))
 }
 
+/// Formats `value` as JSON on one line, with a line end.
+pub fn json_line(value: &impl serde::Serialize) -> String {
+    let text = serde_json::to_string(value).expect("it is made of text and numbers");
+    format!("{}\n", escape::json(&text))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

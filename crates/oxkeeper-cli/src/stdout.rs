@@ -7,9 +7,9 @@ use std::process;
 use oxkeeper_files::escape;
 use serde::Serialize;
 
-/// Buffered standard output. Writing never fails: when nobody reads any more (`… | head`) the process
-/// ends quietly, and when the output cannot be written it ends with a word and code 2. So only
-/// commands that leave nothing half done may use it.
+/// Buffered standard output. A failed write ends the process: quietly after a closed pipe
+/// (`… | head`), and otherwise with a message and exit code 2. Commands that change something must
+/// not use it, because they could stop halfway.
 pub struct Out {
     writer: BufWriter<StdoutLock<'static>>,
     /// Whether control characters in text are escaped.
@@ -79,7 +79,7 @@ fn end_on_error(result: io::Result<()>) {
         Ok(()) => {}
         Err(error) if error.kind() == ErrorKind::BrokenPipe => process::exit(0),
         Err(error) => {
-            eprintln!("error: cannot write the output: {error}");
+            crate::errln!("error: cannot write the output: {error}");
             process::exit(2);
         }
     }

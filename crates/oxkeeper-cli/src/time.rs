@@ -16,10 +16,11 @@ pub fn parse(text: &str) -> Result<Duration, String> {
         "h" => 3600.0,
         _ => return Err(format!("unknown unit '{unit}': use ms, s, m or h")),
     };
-    let number: f64 = number.parse().map_err(|_| "write it as 10s, 500ms or 2m".to_owned())?;
+    let number: f64 =
+        number.parse().map_err(|_| "expected a duration such as 10s, 500ms or 2m".to_owned())?;
     let seconds = number * factor;
     if seconds > 30.0 * 86400.0 {
-        return Err("longer than 30 days".to_owned());
+        return Err("the duration must not be longer than 30 days".to_owned());
     }
     Ok(Duration::from_secs_f64(seconds))
 }
