@@ -1,4 +1,4 @@
-//! `oxkeeper journal`: writes that are remembered, and whether the ensemble still has them.
+//! `oxkeeper journal`: records acknowledged writes, and checks that the ensemble still has them.
 //!
 //! `write` makes one numbered znode after another and prints a line for each that was acknowledged;
 //! `check` compares such lines with what is there. Between the two, servers are killed, nodes
@@ -9,20 +9,27 @@ use std::io::{self, BufRead, Write};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::{Failure, ServersArgs, time};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, output, time};
 use oxkeeper_client::{Acl, Client, CreateMode, Error, ErrorCode, Event, Reply, Settings};
+use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, sleep, timeout};
 
 const AFTER_HELP: &str = "\
+Use this to show that an upgrade, a failover or a migration loses no data. Run `write` during the \
+change, save its output, and pass that output to `check` afterwards.
+
+`write` prints `ack NUMBER TIME` for each acknowledged write, with the time in milliseconds since \
+1970. After each reconnection, it prints `gap MILLISECONDS same-session|new-session REASON`. With \
+-o json, each line is a JSON object instead. `check` reads both formats.
+
+Exit codes of `check`: 0 if all writes exist, 1 if some are lost or the check fails, 2 if the input \
+has no acknowledged writes.
+
 Examples:
   oxkeeper journal write --connect zk-cs:2181 --rate 100 > acknowledged
-  oxkeeper journal check --connect zk-cs:2181 < acknowledged
-
-`write` prints `ack <number> <ms since 1970>` for every acknowledged write, and
-`gap <ms> same-session|new-session <why>` when it is connected again after a loss.
-`check` exits with 0 if all of them are there, with 1 and their numbers if not.";
+  oxkeeper journal check --connect zk-cs:2181 < acknowledged";
 
 /// Timeout of one attempt to connect. The next attempt tries the servers in another order.
 const OPEN_LIMIT: Duration = Duration::from_secs(2);
@@ -41,9 +48,9 @@ pub struct JournalArgs {
 
 #[derive(Subcommand, Debug)]
 enum Task {
-    /// Make numbered znodes, one after another, and print those acknowledged, until TERM or Ctrl-C
+    /// Create numbered znodes and print each acknowledged write, until Ctrl-C or SIGTERM
     Write(WriteArgs),
-    /// Read acknowledged writes from standard input and look for each of them
+    /// Read the output of `write` from standard input, and check that every znode exists
     Check(JournalTarget),
 }
 
@@ -51,26 +58,28 @@ enum Task {
 struct WriteArgs {
     #[command(flatten)]
     target: JournalTarget,
-    /// Writes per second, at most: each waits for the one before
+    /// Maximum number of writes per second. Each write waits for the previous one
     #[arg(long, default_value_t = 100, value_name = "N",
         value_parser = clap::value_parser!(u32).range(1..=100_000))]
     rate: u32,
-    /// End after so many acknowledged writes
+    /// Stop after this many acknowledged writes
     #[arg(long, value_name = "N")]
     count: Option<u64>,
 }
 
 #[derive(Args, Debug)]
 struct JournalTarget {
-    /// Parent of the numbered znodes; `write` makes it if it is absent
+    /// Parent of the numbered znodes. `write` creates it if it is missing
     #[arg(long, default_value = "/journal")]
     path: String,
-    /// Session timeout to ask for
+    /// Session timeout to request
     #[arg(long, default_value = "10s", value_name = "TIME", value_parser = time::parse)]
     session_timeout: Duration,
-    /// How long the first connection, or the whole check, may take
+    /// Timeout for the first connection of `write`, or for the whole `check`
     #[arg(long, default_value = "30s", value_name = "TIME", value_parser = time::parse)]
     limit: Duration,
+    #[command(flatten)]
+    output: OutputArgs,
     #[command(flatten)]
     servers: ServersArgs,
 }
@@ -80,20 +89,22 @@ pub fn run(args: JournalArgs) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::new(format!("cannot start: {error}")))?;
+        .map_err(|error| Failure::new(format!("cannot start the I/O runtime: {error}")))?;
     match args.task {
         Task::Write(args) => runtime.block_on(write_until_signal(&args)),
         Task::Check(target) => {
             let acknowledged = acknowledged(io::stdin().lock())?;
+            let activity = Activity::start("Reading the journal's znodes");
             let found = runtime.block_on(found(&target))?;
-            verdict(&acknowledged, &found)
+            drop(activity);
+            verdict(&acknowledged, &found, target.output)
         }
     }
 }
 
 /// The process may be the first one of a container, which no signal ends by itself.
 async fn write_until_signal(args: &WriteArgs) -> Result<(), Failure> {
-    let no_signals = |error| Failure::new(format!("cannot listen for signals: {error}"));
+    let no_signals = |error| Failure::new(format!("cannot install signal handlers: {error}"));
     let mut terminate = signal(SignalKind::terminate()).map_err(no_signals)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(no_signals)?;
     tokio::select! {
@@ -104,9 +115,12 @@ async fn write_until_signal(args: &WriteArgs) -> Result<(), Failure> {
 }
 
 /// Writes number after number; every line is out before the next write begins.
-async fn write(args: &WriteArgs, mut out: impl Write) -> Result<(), Failure> {
+async fn write(args: &WriteArgs, out: impl Write) -> Result<(), Failure> {
+    let mut out = Recorder { out, is_json: args.target.output.is_json(), is_closed: false };
     let mut journal = Journal::new(&args.target)?;
+    let activity = Activity::start("Connecting");
     timeout(args.target.limit, journal.connect()).await.map_err(|_| journal.no_session())?;
+    drop(activity);
     journal.make_parents().await?;
     let numbers = journal.numbers().await;
     let numbers = numbers.map_err(|(request, error)| refused(request, &journal.path, &error))?;
@@ -118,14 +132,45 @@ async fn write(args: &WriteArgs, mut out: impl Write) -> Result<(), Failure> {
         // Time lost is not made up for: a burst after an outage would hide how it recovers.
         due = Instant::now().max(due + period);
         journal.write(number, &mut out).await?;
+        if out.is_closed {
+            break;
+        }
     }
     Ok(())
 }
 
-fn record(out: &mut impl Write, line: &str) -> Result<(), Failure> {
-    out.write_all(line.as_bytes())
-        .and_then(|()| out.flush())
-        .map_err(|error| Failure::new(format!("cannot record an acknowledged write: {error}")))
+/// Prints the lines of `journal write`.
+struct Recorder<W> {
+    out: W,
+    is_json: bool,
+    /// Whether the reader has closed the pipe, after which the command ends quietly.
+    is_closed: bool,
+}
+
+impl<W: Write> Recorder<W> {
+    fn ack(&mut self, number: u64) -> Result<(), Failure> {
+        let time_ms = unix_ms();
+        let object = json!({ "event": "ack", "number": number, "time_ms": time_ms });
+        self.put(format!("ack {number} {time_ms}\n"), &object)
+    }
+
+    fn gap(&mut self, length: Duration, is_same: bool, reason: &str) -> Result<(), Failure> {
+        let ms = length.as_millis() as u64;
+        let session = if is_same { "same-session" } else { "new-session" };
+        let object =
+            json!({ "event": "gap", "duration_ms": ms, "same_session": is_same, "reason": reason });
+        self.put(format!("gap {ms} {session} {reason}\n"), &object)
+    }
+
+    fn put(&mut self, text: String, object: &Value) -> Result<(), Failure> {
+        let line = if self.is_json { output::json_line(object) } else { text };
+        match self.out.write_all(line.as_bytes()).and_then(|()| self.out.flush()) {
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => self.is_closed = true,
+            Err(error) => return Err(Failure::new(format!("cannot write the output: {error}"))),
+            Ok(()) => {}
+        }
+        Ok(())
+    }
 }
 
 /// The journal's session. This type moves it from server to server in turn, replaces it when it has
@@ -146,11 +191,11 @@ impl Journal {
         let mut connect = target.servers.connect()?;
         let path = target.path.as_str();
         if !path.starts_with('/') || path.ends_with('/') || path.contains("//") {
-            return Err(Failure::usage(format!("--path '{path}' is not the path of a znode"))
-                .hint("write it as /name or /parent/name"));
+            return Err(Failure::usage(format!("--path '{path}' is not a valid znode path"))
+                .hint("Write it as /name or /parent/name."));
         }
         if i32::try_from(target.session_timeout.as_millis()).is_err() {
-            return Err(Failure::usage("--session-timeout is longer than 24 days"));
+            return Err(Failure::usage("--session-timeout must not be longer than 24 days"));
         }
         // The client gets no chroot, so that it can create a chroot that does not exist yet.
         let path = std::mem::take(&mut connect.chroot) + path;
@@ -163,11 +208,13 @@ impl Journal {
         };
         let client = open_first(settings.clone());
         let events = client.events();
-        Ok(Journal { settings, path, client, events, last_error: "nothing".to_owned() })
+        Ok(Journal { settings, path, client, events, last_error: "no answer".to_owned() })
     }
 
     fn no_session(&self) -> Failure {
-        Failure::new(format!("no server gives a session; the last try said {}", self.last_error))
+        let error = &self.last_error;
+        Failure::new(format!("cannot open a session on any server; the last error was: {error}"))
+            .hint("Check with `oxkeeper status` that the servers are running and have a quorum.")
     }
 
     /// Moves to the next server after `error`. The session is resumed unless it has expired.
@@ -219,7 +266,7 @@ impl Journal {
     /// Writes one number, repeating until the outcome is known, and records its `ack` line.
     ///
     /// The number is its own identity: if a retry finds the znode, an earlier try has made it.
-    async fn write(&mut self, number: u64, out: &mut impl Write) -> Result<(), Failure> {
+    async fn write(&mut self, number: u64, out: &mut Recorder<impl Write>) -> Result<(), Failure> {
         let (path, data) = (format!("{}/{number}", self.path), number.to_string());
         if self.events.try_recv().is_ok() {
             let error = Error::ConnectionLoss("the connection was lost between writes".to_owned());
@@ -235,19 +282,22 @@ impl Journal {
             }
             is_retry = true;
         }
-        record(out, &format!("ack {number} {}\n", unix_ms()))
+        out.ack(number)
     }
 
     /// Connects again after `error`, and records the `gap` line.
-    async fn reconnect(&mut self, error: &Error, out: &mut impl Write) -> Result<(), Failure> {
+    async fn reconnect(
+        &mut self,
+        error: &Error,
+        out: &mut Recorder<impl Write>,
+    ) -> Result<(), Failure> {
         let (since, before) = (Instant::now(), self.client.session());
         // After a lost connection the client is reconnecting to the same server by itself.
         if !matches!(error, Error::ConnectionLoss(_)) || self.settings.connect.servers.len() > 1 {
             self.reopen(error);
         }
         self.connect().await;
-        let session = if self.client.session() == before { "same-session" } else { "new-session" };
-        record(out, &format!("gap {} {session} {}\n", since.elapsed().as_millis(), describe(error)))
+        out.gap(since.elapsed(), self.client.session() == before, &describe(error))
     }
 
     /// Reads the numbers that the leader has now. An error comes with the name of its request.
@@ -287,31 +337,36 @@ fn describe(error: &Error) -> String {
 }
 
 fn refused(request: &str, path: &str, error: &Error) -> Failure {
-    Failure::new(format!("{request} {path}: {}", describe(error)))
+    Failure::new(format!("{request} {path} failed: {}", describe(error)))
 }
 
-fn unix_ms() -> u128 {
+fn unix_ms() -> u64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    since.map_or(0, |since| since.as_millis())
+    since.map_or(0, |since| since.as_millis() as u64)
 }
 
-/// The numbers of the `ack` lines.
+/// Returns the numbers of the `ack` lines, which may be text or JSON. Other lines are ignored.
 fn acknowledged(lines: impl BufRead) -> Result<Vec<u64>, Failure> {
     let mut numbers = Vec::new();
     for line in lines.lines() {
-        let line = line.map_err(|error| Failure::new(format!("standard input: {error}")))?;
+        let line =
+            line.map_err(|error| Failure::new(format!("cannot read standard input: {error}")))?;
         let mut words = line.split_whitespace();
-        if words.next() != Some("ack") {
-            continue;
-        }
-        let number = words.next().and_then(|word| word.parse().ok());
+        let number = if words.next() == Some("ack") {
+            words.next().and_then(|word| word.parse().ok())
+        } else {
+            match serde_json::from_str::<Value>(&line) {
+                Ok(object) if object["event"] == "ack" => object["number"].as_u64(),
+                _ => continue,
+            }
+        };
         numbers.push(number.ok_or_else(|| {
-            Failure::usage(format!("standard input has no number in the line '{line}'"))
+            Failure::usage(format!("the line '{line}' of standard input has no valid number"))
         })?);
     }
     if numbers.is_empty() {
-        return Err(Failure::usage("standard input names no acknowledged write")
-            .hint("give it the output of `oxkeeper journal write`"));
+        return Err(Failure::usage("standard input contains no acknowledged writes")
+            .hint("Pass the output of `oxkeeper journal write` to this command."));
     }
     Ok(numbers)
 }
@@ -334,20 +389,21 @@ async fn found(target: &JournalTarget) -> Result<HashSet<u64>, Failure> {
     }
 }
 
-fn verdict(acknowledged: &[u64], found: &HashSet<u64>) -> Result<(), Failure> {
+fn verdict(acknowledged: &[u64], found: &HashSet<u64>, format: OutputArgs) -> Result<(), Failure> {
     let missing: Vec<u64> =
         acknowledged.iter().copied().filter(|number| !found.contains(number)).collect();
-    println!("{} acknowledged, {} lost", acknowledged.len(), missing.len());
+    let (count, lost) = (acknowledged.len(), missing.len());
+    output::print(&match format.is_json() {
+        true => output::json(&json!({ "acknowledged": count, "lost": lost, "missing": missing })),
+        false => format!("{count} acknowledged, {lost} lost\n"),
+    });
     if missing.is_empty() {
         return Ok(());
     }
     let listed: Vec<String> = missing.iter().take(LISTED).map(u64::to_string).collect();
     let more = if missing.len() > LISTED { ", …" } else { "" };
-    Err(Failure::new(format!(
-        "{} acknowledged writes are lost: {}{more}",
-        missing.len(),
-        listed.join(", ")
-    )))
+    let subject = if lost == 1 { "write is" } else { "writes are" };
+    Err(Failure::new(format!("{lost} acknowledged {subject} lost: {}{more}", listed.join(", "))))
 }
 
 #[cfg(test)]
@@ -422,6 +478,7 @@ mod tests {
             path: "/j".to_owned(),
             session_timeout: Duration::from_secs(600),
             limit: Duration::from_secs(60),
+            output: OutputArgs::default(),
             servers: ServersArgs::default().meaning(&format!("127.0.0.1:{port}/a")),
         };
         WriteArgs { target, rate: 1000, count: Some(count) }
@@ -517,7 +574,7 @@ mod tests {
             let mut stream = begin(&listener);
             serve(&mut stream, OpCode::Create, "/a/j/5", Some(ErrorCode::NodeExists.code()));
         });
-        assert_eq!(failure.unwrap_err().to_string(), "error: create /a/j/5: node exists");
+        assert_eq!(failure.unwrap_err().to_string(), "error: create /a/j/5 failed: node exists");
     }
 
     #[test]
@@ -525,9 +582,12 @@ mod tests {
         let text = "ack 1 10\ngap 3 same-session end of file\nack 2 20\nack 3 30\n";
         let acknowledged = acknowledged(text.as_bytes()).unwrap();
         assert_eq!(acknowledged, [1, 2, 3]);
-        assert!(verdict(&acknowledged, &HashSet::from([0, 1, 2, 3, 4])).is_ok());
-        let failure = verdict(&acknowledged, &HashSet::from([1, 3])).unwrap_err();
-        assert_eq!(failure.to_string(), "error: 1 acknowledged writes are lost: 2");
+        assert!(
+            verdict(&acknowledged, &HashSet::from([0, 1, 2, 3, 4]), OutputArgs::default()).is_ok()
+        );
+        let failure =
+            verdict(&acknowledged, &HashSet::from([1, 3]), OutputArgs::default()).unwrap_err();
+        assert_eq!(failure.to_string(), "error: 1 acknowledged write is lost: 2");
         assert_eq!(failure.code, 1);
     }
 

@@ -8,5 +8,8 @@
 //! Release builds optimize this crate fully, because a slow generator would distort what it
 //! measures.
 
+// `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
+#![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
+
 pub mod journal;
 pub mod load;

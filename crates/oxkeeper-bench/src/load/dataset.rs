@@ -1,13 +1,14 @@
-//! The znodes of a run: made before it, removed after it.
+//! Creates the znodes of a run before it, and removes them after it.
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use oxkeeper_cli::Failure;
+use oxkeeper_cli::{Activity, Failure};
 use oxkeeper_client::{OpenError, Wire, bad_reply, reply};
 use oxkeeper_proto::{Decode, ErrorCode};
 
+use super::progress::Progress;
 use super::replay::placed;
 use super::requests::{Template, next_xid};
 use super::thread::Connector;
@@ -21,26 +22,36 @@ pub struct Dataset {
     plan: Arc<Plan>,
     wire: Wire,
     xid: i32,
-    progress: bool,
+    progress: Progress,
+    /// The report of the step in progress, if there is one.
+    activity: Option<Activity>,
     created_root: bool,
 }
 
 impl Dataset {
     /// Opens the session at the first server that grants one.
-    pub async fn open(plan: Arc<Plan>, progress: bool) -> Result<Dataset, Failure> {
-        let wire = open_any(&plan).await?;
-        Ok(Dataset { plan, wire, xid: 0, progress, created_root: false })
+    pub async fn open(plan: Arc<Plan>, progress: Progress) -> Result<Dataset, Failure> {
+        let wire = open_any(&plan, progress).await?;
+        Ok(Dataset { plan, wire, xid: 0, progress, activity: None, created_root: false })
     }
 
     /// After the run: a new session, since the first one's server may be gone.
     pub async fn reopen(&mut self) -> Result<(), Failure> {
-        self.wire = open_any(&self.plan).await?;
+        self.wire = open_any(&self.plan, self.progress).await?;
         Ok(())
     }
 
     /// Makes the root, and the znodes that the workload reads and writes.
     pub async fn create(&mut self) -> Result<(), Failure> {
-        self.create_inner().await.map_err(|error| self.explain("make", &error))
+        self.activity = self.progress.activity("Creating znodes");
+        let created = self.create_inner().await;
+        self.end_activity();
+        created.map_err(|error| self.explain("create", &error))
+    }
+
+    /// Stops reporting progress. Call it before printing if `create` or `remove` was cancelled.
+    pub fn end_activity(&mut self) {
+        self.activity = None;
     }
 
     async fn create_inner(&mut self) -> io::Result<()> {
@@ -73,7 +84,7 @@ impl Dataset {
                     true => Ok(()),
                     false => check(err, "create"),
                 };
-                self.pipeline("znodes made", needed.len() as u64, put, made).await?;
+                self.pipeline("Creating znodes", needed.len() as u64, put, made).await?;
             }
             Workload::Session => {}
             Workload::Watch => {
@@ -101,7 +112,7 @@ impl Dataset {
         let create = Template::create(&plan.node_prefix(), true, &plan.data());
         let mut existing = Vec::new();
         let put = |out: &mut Vec<u8>, xid, n| create.put(out, xid, n);
-        self.pipeline("znodes made", plan.znodes, put, |n, err, _| {
+        self.pipeline("Creating znodes", plan.znodes, put, |n, err, _| {
             if err == ErrorCode::NodeExists.code() {
                 existing.push(n);
                 return Ok(());
@@ -112,12 +123,15 @@ impl Dataset {
         let set = Template::set(&plan.node_prefix(), true, &plan.data());
         let put = |out: &mut Vec<u8>, xid, n: u64| set.put(out, xid, existing[n as usize]);
         let count = existing.len() as u64;
-        self.pipeline("znodes set", count, put, |_, err, _| check(err, "setData")).await
+        self.pipeline("Resetting znodes", count, put, |_, err, _| check(err, "setData")).await
     }
 
     /// Removes everything the run has made.
     pub async fn remove(&mut self) -> Result<(), Failure> {
-        self.remove_inner().await.map_err(|error| self.explain("remove", &error))
+        self.activity = self.progress.activity("Removing znodes");
+        let removed = self.remove_inner().await;
+        self.end_activity();
+        removed.map_err(|error| self.explain("remove", &error))
     }
 
     async fn remove_inner(&mut self) -> io::Result<()> {
@@ -148,7 +162,7 @@ impl Dataset {
             let mut not_empty = Vec::new();
             let put =
                 |out: &mut Vec<u8>, xid, n| Template::delete(&child(n), false).put(out, xid, 0);
-            self.pipeline("znodes removed", children.len() as u64, put, |n, err, _| {
+            self.pipeline("Removing znodes", children.len() as u64, put, |n, err, _| {
                 if err == ErrorCode::NotEmpty.code() {
                     not_empty.push(child(n));
                     return Ok(());
@@ -221,9 +235,12 @@ impl Dataset {
                 }
                 frame = self.wire.frame()?;
             }
-            if self.progress && told.elapsed() >= Duration::from_secs(1) {
+            if let Some(activity) = &self.activity
+                && count > 1
+                && told.elapsed() >= Duration::from_millis(200)
+            {
                 told = std::time::Instant::now();
-                eprintln!("{what}: {answered} of {count}");
+                activity.set_message(format!("{what}: {answered} of {count}"));
             }
         }
         Ok(())
@@ -231,13 +248,21 @@ impl Dataset {
 
     fn explain(&self, verb: &str, error: &io::Error) -> Failure {
         let root = &self.plan.root;
-        Failure::new(format!("cannot {verb} the znodes below {root}: {error}")).hint(format!(
-            "what is left below {root} can be removed with: oxkeeper shell deleteall {root}"
-        ))
+        Failure::new(format!("cannot {verb} the znodes below {root}: {error}"))
+            .hint(removal_hint(root))
     }
 }
 
-async fn open_any(plan: &Plan) -> Result<Wire, Failure> {
+/// Tells the user how to remove the znodes that a run has left behind.
+pub fn removal_hint(root: &str) -> String {
+    format!(
+        "Znodes may be left below {root}. To delete that whole subtree, run this with the same \
+         connection flags: oxkeeper shell deleteall {root}"
+    )
+}
+
+async fn open_any(plan: &Plan, progress: Progress) -> Result<Wire, Failure> {
+    let _activity = progress.activity("Connecting");
     let mut connector = Connector::new(0);
     let give_up = tokio::time::Instant::now() + plan.timeout;
     let mut last = String::new();
@@ -249,15 +274,15 @@ async fn open_any(plan: &Plan) -> Result<Wire, Failure> {
         let opening = Wire::open(&plan.access, server, plan.hello());
         last = match tokio::time::timeout(plan.timeout.min(Duration::from_secs(3)), opening).await {
             Ok(Ok((wire, _))) => return Ok(wire),
-            Ok(Err(OpenError::Expired)) => format!("{server}: refuses a new session"),
+            Ok(Err(OpenError::Expired)) => format!("{server}: the server refused a new session"),
             Ok(Err(error)) => format!("{server}: {error}"),
-            Err(_) => format!("{server}: accepts connections but grants no session"),
+            Err(_) => format!("{server}: no answer to the session request"),
         };
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    Err(Failure::new(format!("no server gives a session; the last try said {last}")).hint(
-        "is it running, and has it a quorum? `oxkeeper ready <port>` tells; \
-         `oxkeeper ensemble` starts one here",
+    Err(Failure::new(format!("cannot open a session on any server; the last error was {last}")).hint(
+        "Check with `oxkeeper status` that the servers are running and have a quorum. To start an \
+         ensemble on this machine, run `oxkeeper ensemble`.",
     ))
 }
 

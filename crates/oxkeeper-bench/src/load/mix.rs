@@ -27,21 +27,21 @@ const REMEMBERED: usize = 1000;
 pub enum Mix {
     /// getData 90, getChildren 10
     Read,
-    /// getData of one znode
+    /// getData of a single znode
     Hot,
     /// getChildren 75, getData 25
     List,
-    /// create 60 (half of them deletes), setData 40
+    /// create or delete 60, setData 40
     Write,
-    /// create 80 (most of them deletes), setData 20
+    /// create or delete 80, setData 20, with each znode deleted soon
     Churn,
-    /// getData 38, create 34 (half of them deletes), multi of 3 to 7 operations 11, setData 9, getChildren 4
+    /// getData 38, create or delete 34, small multi 11, setData 9, getChildren 4
     Production,
-    /// multi of 5 to 15 operations 50, create 25, setData 25
+    /// multi 50 (with 5 to 15 operations), create or delete 25, setData 25
     Multi,
-    /// multi of 10 to 30 operations
+    /// multi with 10 to 30 operations
     LargeMulti,
-    /// as production, with 1 to 4 KiB of data
+    /// like production, with 1 to 4 KiB of data
     LargeData,
 }
 

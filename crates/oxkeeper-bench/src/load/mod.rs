@@ -1,6 +1,6 @@
-//! `oxkeeper bench`: load for any ZooKeeper ensemble, and what it does with it.
+//! `oxkeeper bench`: measures the throughput and latency of any ZooKeeper ensemble.
 //!
-//! The load shares the machine with the servers more often than not, so it is built to use little:
+//! The generator often shares a machine with the servers, so it is built to use little CPU time:
 //! requests are templates, a batch is one write and one read, and one thread is the default.
 
 mod bare;
@@ -10,6 +10,7 @@ mod dataset;
 mod fan_out;
 mod measure;
 mod mix;
+mod progress;
 mod reconnect;
 mod recording;
 mod replay;
@@ -17,8 +18,7 @@ mod report;
 mod requests;
 mod thread;
 
-use std::io::IsTerminal;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -26,54 +26,60 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use oxkeeper_admin::admin_server::{AdminAddress, DEFAULT_PORT};
-use oxkeeper_cli::{Failure, ServersArgs, servers, time};
+use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, out, outln, output, servers, time};
 use oxkeeper_client::{Access, Hello, Target};
+use serde_json::json;
 
 use self::dataset::Dataset;
 use self::measure::{Kind, Results};
 use self::mix::Mix;
+use self::progress::Progress;
 use self::recording::Recording;
 use self::replay::Replay;
 use self::report::{Report, Window};
 use self::thread::{Control, Thread};
 
 const AFTER_HELP: &str = "\
-Examples:
-  oxkeeper bench                                        reads from a server on this machine
-  oxkeeper bench --workload write --connections 64 --outstanding 8
-  oxkeeper bench --connect a:2181,b:2181,c:2181 --workload mixed --read-ratio 0.9
-  oxkeeper bench --mix production --connections 640
-  oxkeeper bench --workload write --rate 2000           how long 2,000 writes a second take
-  oxkeeper bench --workload write --duration 1m --json  while a server is killed: see longest_gap_ms
-  oxkeeper bench --workload create --keep --root /big --duration 30s
-  oxkeeper bench --record clients.rec --connect zk1:2181 --auth digest:admin:secret --duration 60s
-  oxkeeper bench --replay clients.rec --speed 2         what its clients asked for, twice as fast
+The benchmark creates its own znodes below --root, and removes them at the end. It works with \
+Oxkeeper and with Apache ZooKeeper.
 
-The load works on znodes of its own below --root and removes them at the end.
-Ctrl-C ends a run early and still shows its result; a second one ends it at once.";
+Ctrl-C ends the run early and prints the result so far. A second Ctrl-C skips the cleanup.
+
+The result includes the longest gap between acknowledged writes. To measure a failover, stop the \
+leader during a run with --workload write.
+
+Examples:
+  oxkeeper bench                                # read from a server on this machine
+  oxkeeper bench --workload write --connections 32 --outstanding 8
+  oxkeeper bench --connect a:2181,b:2181,c:2181 --workload mixed --read-ratio 0.9
+  oxkeeper bench --mix production --duration 1m -o json
+  oxkeeper bench --workload write --rate 2000   # latency at 2,000 writes per second
+  oxkeeper bench --workload create --keep --root /big --duration 30s
+  oxkeeper bench --record clients.rec --connect zk1:2181 --auth digest:super:secret --duration 60s
+  oxkeeper bench --replay clients.rec --speed 2";
 
 /// What the load consists of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Workload {
-    /// getData of random znodes
+    /// Read random znodes with getData
     Read,
-    /// getChildren of the parent of all --znodes
+    /// List the parent of all --znodes with getChildren
     List,
-    /// setData of random znodes
+    /// Write random znodes with setData
     Write,
-    /// create of new znodes
+    /// Create new znodes
     Create,
-    /// create of a znode and delete of it, again and again
+    /// Create a znode and delete it
     CreateDelete,
-    /// a lock of its own, taken and given back: an ephemeral sequential znode, the list of all, delete
+    /// Take and release an uncontended lock: create, getChildren, delete
     Lock,
-    /// reads and writes, see --read-ratio
+    /// Read and write, in the proportion of --read-ratio
     Mixed,
-    /// one writer, and every connection watches the znode it writes
+    /// Write one znode that every connection watches
     Watch,
-    /// connect, open a session, close it, again and again
+    /// Connect, open a session and close it
     Session,
-    /// all connections are cut at once and come back, again and again; one more reads meanwhile
+    /// Drop and resume all connections at once, while another one keeps reading
     Reconnect,
     /// What was recorded.
     #[value(skip)]
@@ -108,69 +114,70 @@ impl Workload {
     }
 }
 
-/// Put load on any ZooKeeper ensemble and measure it
+/// Measure the throughput and latency of any ZooKeeper ensemble
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct BenchArgs {
-    /// Kind of load
+    /// The operation that each connection repeats
     #[arg(long, short, value_enum, default_value = "read")]
     workload: Workload,
-    /// Requests of many kinds instead of a workload, in the shares of ClickHouse's stress test of its Keeper
+    /// Send a mix of requests from ClickHouse Keeper's stress test instead of a workload. The
+    /// numbers are relative weights
     #[arg(long, value_enum, value_name = "NAME", conflicts_with_all = ["workload", "read_ratio", "size", "znodes"])]
     mix: Option<Mix>,
-    /// Share of reads in the mixed load, 0 to 1
-    #[arg(long, default_value_t = 0.9, value_name = "SHARE", value_parser = share)]
+    /// Fraction of reads in the mixed workload, from 0 to 1
+    #[arg(long, default_value_t = 0.9, value_name = "FRACTION", value_parser = share)]
     read_ratio: f64,
-    /// Connections, each with a session of its own
+    /// Number of connections, each with its own session
     #[arg(long, short = 'n', default_value_t = 16, value_name = "N", value_parser = positive)]
     connections: usize,
-    /// Requests that each connection keeps on their way
+    /// Number of requests that each connection keeps in flight
     #[arg(long, short = 'k', default_value_t = 1, value_name = "K", value_parser = positive)]
     outstanding: usize,
-    /// Requests a second of all connections together, instead of as many as are answered: what a request waits for the
-    /// answers to those before it counts as its time
+    /// Send this many requests per second in total, instead of as many as possible. Latency then
+    /// includes the time that a request spends queued in the client
     #[arg(long, value_name = "N", value_parser = positive, conflicts_with_all = ["record", "replay"])]
     rate: Option<usize>,
-    /// Bytes of data in each znode
+    /// Size of the data in each znode
     #[arg(long, short, default_value_t = 100, value_name = "BYTES")]
     size: usize,
-    /// Znodes that reads and writes choose from
+    /// Number of znodes that reads and writes choose from
     #[arg(long, default_value_t = 1000, value_name = "N", value_parser = znodes)]
     znodes: u64,
-    /// In the watch load: persistent watches, instead of a read after each notification
+    /// In the watch workload, use persistent watches instead of setting a new one after each event
     #[arg(long)]
     persistent: bool,
-    /// In the watch load: each connection also watches so many paths at which nothing happens
+    /// In the watch workload, the number of additional watches per connection that never fire
     #[arg(long, default_value_t = 0, value_name = "N")]
     idle_watches: u16,
-    /// How long to measure: 10s, 500ms, 2m; 0s only makes the znodes (with --keep)
+    /// How long to measure, such as 500ms, 10s or 2m. With --keep, 0s only creates the znodes
     #[arg(long, short, default_value = "10s", value_name = "TIME", value_parser = time::parse)]
     duration: Duration,
     /// How long to run before measuring
     #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
     warmup: Duration,
-    /// A request or handshake without answer for this long costs the connection
+    /// Reconnect if a request or handshake gets no reply within this time
     #[arg(long, default_value = "10s", value_name = "TIME", value_parser = time::parse)]
     timeout: Duration,
-    /// Session timeout to ask for
+    /// Session timeout to request
     #[arg(long, default_value = "30s", value_name = "TIME", value_parser = time::parse)]
     session_timeout: Duration,
-    /// Threads that carry the connections
+    /// Number of client threads
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = positive)]
     threads: usize,
-    /// Znode below which everything happens [default: a new one for each run]
+    /// Parent of the benchmark's znodes [default: a new znode for each run]
     #[arg(long, value_name = "PATH")]
     root: Option<String>,
-    /// Leave the znodes where they are
+    /// Keep the znodes after the run
     #[arg(long)]
     keep: bool,
-    /// Print the result as one line of JSON
-    #[arg(long)]
-    json: bool,
-    /// Show a line each second on stderr, even if stderr is not a terminal
+    #[command(flatten)]
+    output: OutputArgs,
+    /// Print the throughput every second on standard error, even if that is not a terminal
     #[arg(long)]
     progress: bool,
-    /// No servers: a thread that answers at once and does nothing, to see what this machine leaves to any server
+    /// Run against a built-in dummy server that replies at once. The result is the upper limit
+    /// that this machine and this client allow
     #[arg(long, conflicts_with_all = ["record", "replay"])]
     bare: bool,
     #[command(flatten)]
@@ -179,24 +186,25 @@ pub struct BenchArgs {
     target: ServersArgs,
 }
 
-/// Real clients' requests.
+/// The flags for recording and replaying the requests of real clients.
 #[derive(Args, Debug)]
 struct RecordedArgs {
-    /// No load: keep what the clients of the first server ask for in a new file, as long as --duration says. Without
-    /// znodes' data, logins and ACLs
+    /// Instead of generating load, record the requests that the first server receives during
+    /// --duration in a new file. Znode data, credentials and ACLs are left out. The server must be
+    /// Oxkeeper
     #[arg(long, value_name = "FILE", conflicts_with_all = ["workload", "mix", "replay"])]
     record: Option<PathBuf>,
-    /// With --record: znodes' data as well
+    /// With --record, also record znode data
     #[arg(long, requires = "record")]
     with_data: bool,
-    /// With --record: where its AdminServer is, as port, host:port or URL
-    #[arg(long, value_name = "PLACE", default_value_t = AdminAddress::Port(DEFAULT_PORT), requires = "record")]
+    /// With --record, the server's AdminServer as a port, host:port or URL
+    #[arg(long, value_name = "ADDRESS", default_value_t = AdminAddress::Port(DEFAULT_PORT), requires = "record")]
     admin: AdminAddress,
-    /// Send the requests of such a file, at the same times, below --root
+    /// Replay a recording below --root, with its original timing
     #[arg(long, value_name = "FILE", conflicts_with_all = ["workload", "mix", "connections", "outstanding", "duration", "warmup"])]
     replay: Option<PathBuf>,
-    /// With --replay: so many times as fast
-    #[arg(long, default_value_t = 1.0, value_name = "TIMES", value_parser = speed, requires = "replay")]
+    /// With --replay, the speed relative to the recording
+    #[arg(long, default_value_t = 1.0, value_name = "FACTOR", value_parser = speed, requires = "replay")]
     speed: f64,
 }
 
@@ -289,50 +297,73 @@ pub fn run(args: BenchArgs) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::new(format!("cannot start: {error}")))?;
-    let report = runtime.block_on(bench(&args))?;
-    if let Some(report) = report {
-        match args.json {
-            true => println!("{}", report.json()),
-            false => print!("{}", report.table()),
-        }
+        .map_err(|error| Failure::new(format!("cannot start the I/O runtime: {error}")))?;
+    let progress = Progress::new(args.progress, args.output);
+    match &args.recorded.record {
+        Some(file) => runtime.block_on(record(&args, file, progress)),
+        None => runtime.block_on(bench(&args, progress)),
     }
+}
+
+async fn record(args: &BenchArgs, file: &Path, progress: Progress) -> Result<(), Failure> {
+    let (connect, access) = (args.target.connect()?, args.target.access()?);
+    let extent = (args.duration, args.recorded.with_data);
+    let activity = progress.activity("Recording the requests of clients");
+    recording::record(file, (&connect, &access), &args.recorded.admin, extent).await?;
+    drop(activity);
+    let recording = Recording::read(file)?;
+    let requests: usize = recording.connections.iter().map(Vec::len).sum();
+    let (connections, seconds) = (recording.connections.len(), recording.span.as_secs_f64());
+    let file = file.to_string_lossy();
+    output::print(&match args.output.is_json() {
+        true => output::json_line(&json!({
+            "file": file, "requests": requests, "connections": connections, "duration_s": seconds,
+        })),
+        false => format!(
+            "Recorded {requests} requests of {connections} connections in {seconds:.1} s.\n\
+             To replay them, run: oxkeeper bench --replay {file}\n"
+        ),
+    });
     Ok(())
 }
 
-async fn bench(args: &BenchArgs) -> Result<Option<Report>, Failure> {
-    if let Some(file) = &args.recorded.record {
-        let (connect, access) = (args.target.connect()?, args.target.access()?);
-        let much = (args.duration, args.recorded.with_data);
-        recording::record(file, (&connect, &access), &args.recorded.admin, much).await?;
-        return Ok(None);
-    }
+async fn bench(args: &BenchArgs, progress: Progress) -> Result<(), Failure> {
     let plan = Arc::new(plan(args).await?);
-    let progress = args.progress || std::io::stderr().is_terminal();
     let mut dataset = Dataset::open(plan.clone(), progress).await?;
     tokio::select! {
         made = dataset.create() => made?,
         () = interrupt() => {
-            return Err(Failure::new("interrupted while the znodes were made")
-                .hint(format!("remove them with: oxkeeper shell deleteall {}", plan.root)));
+            return Err(Failure::new("interrupted while creating the znodes")
+                .hint(dataset::removal_hint(&plan.root)));
         }
     }
     let report = match plan.duration.is_zero() {
-        true => None,
-        false => Some(load(args, &plan, progress).await?),
+        true => Ok(None),
+        false => load(args, &plan, progress).await.map(Some),
     };
+    // A failed run must not leave its znodes behind either.
     if !args.keep {
-        tokio::select! {
-            removed = clean_up(&mut dataset) => {
-                if let Err(failure) = removed {
-                    eprintln!("{failure}");
-                }
-            }
-            () = interrupt() => eprintln!("interrupted: znodes are left below {}", plan.root),
+        let removed = tokio::select! {
+            removed = clean_up(&mut dataset) => removed,
+            () = interrupt() => Err(Failure::new("interrupted while removing the znodes")
+                .hint(dataset::removal_hint(&plan.root))),
+        };
+        if let Err(failure) = removed {
+            dataset.end_activity();
+            errln!("{failure}");
         }
     }
     dataset.close().await;
-    Ok(report)
+    match (report?, args.output.is_json()) {
+        (Some(report), true) => outln!("{}", report.json()),
+        (Some(report), false) => out!("{}", report.table()),
+        (None, true) => {
+            out!("{}", output::json_line(&json!({ "root": plan.root, "kept": args.keep })))
+        }
+        (None, false) if args.keep => outln!("Created the znodes below {}.", plan.root),
+        (None, false) => outln!("Created the znodes below {} and removed them.", plan.root),
+    }
+    Ok(())
 }
 
 async fn clean_up(dataset: &mut Dataset) -> Result<(), Failure> {
@@ -347,26 +378,27 @@ async fn plan(args: &BenchArgs) -> Result<Plan, Failure> {
         None => format!("/oxkeeper-bench-{:x}-{:x}", std::process::id(), unix_ms()),
     };
     if !root.starts_with('/') || root.ends_with('/') || root.contains("//") {
-        return Err(Failure::usage(format!("--root '{root}' is not the path of a znode"))
-            .hint("write it as /name or /parent/name"));
+        return Err(Failure::usage(format!("--root '{root}' is not a valid znode path"))
+            .hint("Write it as /name or /parent/name."));
     }
     if args.workload == Workload::Lock && args.outstanding > 1 {
-        return Err(Failure::usage("whoever takes a lock waits for each answer")
-            .hint("leave --outstanding at 1, and use more --connections"));
+        return Err(Failure::usage("the lock workload supports only --outstanding 1")
+            .hint("Each step of a lock waits for its reply. For more load, raise --connections."));
     }
     if args.workload != Workload::Watch && (args.persistent || args.idle_watches > 0) {
-        return Err(Failure::usage("--persistent and --idle-watches are about watches")
-            .hint("add --workload watch"));
+        return Err(Failure::usage("--persistent and --idle-watches need the watch workload")
+            .hint("Add --workload watch."));
     }
     let without_rate = [Workload::Watch, Workload::Session, Workload::Reconnect];
     if args.rate.is_some() && without_rate.contains(&args.workload) {
         return Err(Failure::usage(format!(
-            "--rate is for requests, and '{}' is not about them",
+            "the {} workload does not support --rate",
             args.workload.name()
-        )));
+        ))
+        .hint("Remove --rate, or choose another workload."));
     }
     let session_timeout_ms = i32::try_from(args.session_timeout.as_millis())
-        .map_err(|_| Failure::usage("--session-timeout is longer than 24 days"))?;
+        .map_err(|_| Failure::usage("--session-timeout must not be longer than 24 days"))?;
     let replay = match &args.recorded.replay {
         Some(file) => {
             Some(Replay { recording: Recording::read(file)?.into(), speed: args.recorded.speed })
@@ -381,7 +413,7 @@ async fn plan(args: &BenchArgs) -> Result<Plan, Failure> {
     let (servers, access) = match args.bare {
         true => {
             let address = bare::start(args.size)
-                .map_err(|error| Failure::new(format!("cannot listen: {error}")))?;
+                .map_err(|error| Failure::new(format!("cannot start the dummy server: {error}")))?;
             (vec![Target { host: "bare".to_owned(), address }], Access::default())
         }
         false => (servers::resolve(&connect.servers).await?, args.target.access()?),
@@ -413,10 +445,12 @@ async fn plan(args: &BenchArgs) -> Result<Plan, Failure> {
 }
 
 /// The run itself: connections, warm-up, measured time, and the sum of all threads.
-async fn load(args: &BenchArgs, plan: &Arc<Plan>, progress: bool) -> Result<Report, Failure> {
+async fn load(args: &BenchArgs, plan: &Arc<Plan>, progress: Progress) -> Result<Report, Failure> {
     let control = Arc::new(Control::new());
     let threads = start_threads(args, plan, &control);
+    let activity = progress.activity("Opening the connections");
     let connected = all_connected(plan, &control).await;
+    drop(activity);
     if let Err(failure) = connected {
         control.end_ns.store(0, Relaxed);
         join(threads).await?;
@@ -436,7 +470,7 @@ async fn load(args: &BenchArgs, plan: &Arc<Plan>, progress: bool) -> Result<Repo
     };
     let interrupted = tokio::select! {
         () = run => false,
-        () = show_progress(&control), if progress => false,
+        () = progress.report_run(&control) => false,
         () = interrupt() => true,
     };
     let cpu_ns = cpu_ns() - cpu_before;
@@ -444,7 +478,7 @@ async fn load(args: &BenchArgs, plan: &Arc<Plan>, progress: bool) -> Result<Repo
     control.end_ns.store(end_ns, Relaxed);
     let results = join(threads).await?;
     if end_ns <= from_ns {
-        return Err(Failure::new("interrupted before the warm-up was over: nothing was measured"));
+        return Err(Failure::new("interrupted during the warm-up, so nothing was measured"));
     }
     Ok(Report::new(plan, &results, Window { from_ns, began_ms, end_ns, cpu_ns, interrupted }))
 }
@@ -516,11 +550,11 @@ async fn all_connected(plan: &Plan, control: &Control) -> Result<(), Failure> {
                 "only {connected} of {} connections got a session within {:?}: {}",
                 plan.connections,
                 plan.timeout,
-                last.unwrap_or_else(|| "the servers do not answer in time".to_owned())
+                last.unwrap_or_else(|| "the servers did not answer in time".to_owned())
             ))
             .hint(
-                "a server accepts at most maxClientCnxns connections from one address (60 unless \
-                 its zoo.cfg says otherwise); use fewer --connections or more servers",
+                "A server accepts at most maxClientCnxns connections from one address (60 by \
+                 default). Raise that setting, or use fewer --connections or more servers.",
             ));
         }
         tokio::select! {
@@ -543,27 +577,6 @@ async fn join(threads: Vec<LoadThread>) -> Result<Results, Failure> {
         }
     }
     Ok(all)
-}
-
-/// One line a second, until dropped.
-async fn show_progress(control: &Control) {
-    let (mut before, mut at) = (control.done.load(Relaxed), control.clock.now());
-    loop {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        let (done, now) = (control.done.load(Relaxed), control.clock.now());
-        let from = control.from_ns.load(Relaxed);
-        let phase = match now.checked_sub(from) {
-            Some(measured) => format!("{:>4.0} s", measured as f64 / 1e9),
-            None => "warm-up".to_owned(),
-        };
-        let rate = (done - before) as f64 / ((now - at) as f64 / 1e9);
-        eprintln!(
-            "{phase:>7} {rate:>9.0}/s  errors {}  connections {}",
-            control.failed.load(Relaxed),
-            control.connected.load(Relaxed)
-        );
-        (before, at) = (done, now);
-    }
 }
 
 /// Completes at Ctrl-C; never, if the signal cannot be had.

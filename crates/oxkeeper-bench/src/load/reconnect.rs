@@ -104,7 +104,7 @@ async fn read(
     let (header, _) = reply(answer.map_err(|_| io::ErrorKind::TimedOut)??)?;
     match header.err {
         0 if header.xid == xid => Ok(()),
-        0 => Err(bad_reply(format!("xid {} is not the next one", header.xid))),
-        code => Err(bad_reply(format!("a read failed with {code}"))),
+        0 => Err(bad_reply(format!("the reply with xid {} is out of order", header.xid))),
+        code => Err(bad_reply(format!("a read failed with error {code}"))),
     }
 }

@@ -1,4 +1,4 @@
-//! `oxkeeper bench --record`: what a server's clients ask for, in a file. And such a file, read.
+//! Writes a recording of a server's client requests (`oxkeeper bench --record`), and reads one.
 
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use oxkeeper_admin::admin_server::{Admin, AdminAddress};
-use oxkeeper_cli::Failure;
+use oxkeeper_cli::{Failure, errln};
 use oxkeeper_client::{Access, ConnectString};
 use oxkeeper_proto::recording::{Changes, HEAD, Recorded, rewrite};
 use oxkeeper_proto::{Decode, OpCode, Reader};
@@ -44,7 +44,7 @@ pub struct Request {
     pub body: Vec<u8>,
 }
 
-/// Asks the AdminServer for what clients send, until the time is over.
+/// Downloads the requests that clients send during `time` from the AdminServer into a new file.
 pub async fn record(
     file: &Path,
     (connect, access): (&ConnectString, &Access),
@@ -57,7 +57,7 @@ pub async fn record(
     };
     let shown = file.display();
     let mut out = File::create_new(file)
-        .map_err(|error| Failure::new(format!("cannot make {shown}: {error}")))?;
+        .map_err(|error| Failure::new(format!("cannot create {shown}: {error}")))?;
     let command = format!("record?seconds={}&data={data}", time.as_secs().max(1));
     let recorded = admin.download(access, &command, |piece| out.write_all(piece)).await;
     if let Err(error) = recorded {
@@ -65,18 +65,12 @@ pub async fn record(
         if out.metadata().is_ok_and(|meta| meta.len() == 0) {
             let _ = fs::remove_file(file);
         }
-        return Err(Failure::new(format!("{admin}: {error}")).hint(
-            "it takes an Oxkeeper with admin.enableServer=true, and --auth for a user with all rights on /, \
-             or admin.record.enabled=true",
+        return Err(Failure::new(format!("cannot record at {admin}: {error}")).hint(
+            "Recording needs an Oxkeeper server with admin.enableServer=true; give its port with \
+             --admin. It also needs --auth for the super user or for a user whom the ACL of / \
+             grants all permissions, unless the server has admin.record.enabled=true.",
         ));
     }
-    let recording = Recording::read(file)?;
-    let requests: usize = recording.connections.iter().map(Vec::len).sum();
-    println!(
-        "{requests} requests of {} connections in {:.1} s; send them again with: oxkeeper bench --replay {shown}",
-        recording.connections.len(),
-        recording.span.as_secs_f64()
-    );
     Ok(())
 }
 
@@ -85,28 +79,29 @@ impl Recording {
     pub fn read(file: &Path) -> Result<Recording, Failure> {
         let shown = file.display();
         let wrong = |what: String| Failure::new(format!("{shown}: {what}"));
-        let bytes = fs::read(file).map_err(|error| wrong(error.to_string()))?;
-        let requests = bytes
-            .strip_prefix(HEAD)
-            .ok_or_else(|| wrong("this is no recording of `oxkeeper bench --record`".to_owned()))?;
+        let bytes = fs::read(file)
+            .map_err(|error| Failure::new(format!("cannot read {shown}: {error}")))?;
+        let requests = bytes.strip_prefix(HEAD).ok_or_else(|| {
+            wrong("the file is not a recording from `oxkeeper bench --record`".to_owned())
+        })?;
         let mut requests = Reader::new(requests);
         let (mut recording, mut needs) = (Recording::default(), Needs::default());
         let mut places = HashMap::new();
         while requests.remaining() > 0 {
             let at = HEAD.len() + requests.position();
             let Ok(frame) = requests.buffer() else {
-                eprintln!("{shown} breaks off at byte {at}: what comes before is used");
+                errln!("warning: {shown} is truncated at byte {at}; using the requests before it");
                 break;
             };
             let entry = Recorded::from_bytes(frame.unwrap_or_default())
-                .map_err(|error| wrong(format!("byte {at}: {error}")))?;
+                .map_err(|error| wrong(format!("damaged record at byte {at}: {error}")))?;
             let connections = &mut recording.connections;
             let place = *places.entry(entry.connection).or_insert_with(|| {
                 connections.push(Vec::new());
                 connections.len() - 1
             });
             let request = needs.read(entry).ok_or_else(|| {
-                wrong(format!("byte {at}: this is no request that can be sent again"))
+                wrong(format!("the record at byte {at} is not a request that can be replayed"))
             })?;
             let largest = request.lengths.iter().max().map_or(0, |most| *most as usize);
             recording.filler.resize(recording.filler.len().max(largest), b'x');
@@ -227,7 +222,7 @@ mod tests {
         assert_eq!(recording.connections.iter().map(Vec::len).sum::<usize>(), 5);
         let other = tempfile::NamedTempFile::new().unwrap();
         fs::write(other.path(), b"ZKLG....").unwrap();
-        assert!(Recording::read(other.path()).unwrap_err().what.contains("no recording"));
+        assert!(Recording::read(other.path()).unwrap_err().what.contains("not a recording"));
         fs::write(other.path(), [&HEAD[..], &[0, 0, 0, 4, 1, 2, 3, 4]].concat()).unwrap();
         assert!(Recording::read(other.path()).unwrap_err().what.contains("byte 8"));
     }

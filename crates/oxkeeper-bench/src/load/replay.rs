@@ -198,7 +198,10 @@ impl Player {
                 continue;
             }
             let Some(request) = self.outstanding.pop_front().filter(|r| r.xid == header.xid) else {
-                return Err(bad_reply(format!("xid {} is not the next one", header.xid)));
+                return Err(bad_reply(format!(
+                    "the reply with xid {} is out of order",
+                    header.xid
+                )));
             };
             self.last_zxid = self.last_zxid.max(header.zxid);
             if header.err != 0 {

@@ -1,4 +1,4 @@
-//! The result of a run, for eyes and for programs.
+//! The result of a run, as a table and as JSON.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -160,7 +160,8 @@ impl Report {
         ) {
             format!("{} connections", self.connections)
         } else {
-            let rate = self.rate.map_or(String::new(), |rate| format!(", {rate} a second"));
+            let rate =
+                self.rate.map_or(String::new(), |rate| format!(", {rate} requests per second"));
             format!("{} connections x {} outstanding{rate}", self.connections, self.outstanding)
         };
         let size = match self.is_mix || self.kind == Workload::Replay {
@@ -219,13 +220,7 @@ impl Report {
                 self.longest_gap_at_ms as f64 / 1000.0
             ),
         );
-        line(
-            text,
-            &format!(
-                "this program    {:.2} us of CPU time per operation",
-                self.client_cpu_us_per_op
-            ),
-        );
+        line(text, &format!("client CPU      {:.2} us per operation", self.client_cpu_us_per_op));
     }
 
     fn errors_text(&self) -> String {
@@ -298,7 +293,7 @@ throughput      500 operations per second
 errors          ConnectionLoss 8
 reconnects      1
 longest gap     1500 ms without an acknowledgement, 0.500 s after the start
-this program    2.00 us of CPU time per operation
+client CPU      2.00 us per operation
 ";
         assert_eq!(example().table(), expected);
     }

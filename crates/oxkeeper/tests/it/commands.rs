@@ -115,3 +115,13 @@ fn bench_lists_and_watches_on_what_answers_at_once() {
         assert_eq!(report["errors"], serde_json::json!({}));
     }
 }
+
+#[test]
+fn a_benchmark_that_fails_removes_its_znodes() {
+    let server = TestServer::start_with(&[("maxClientCnxns", "4")]).unwrap();
+    let at = server.connect_string();
+    let (code, text) =
+        command(&["bench", "-c", &at, "-n", "8", "--znodes", "3", "--timeout", "2s"], &[]);
+    assert!(code == 1 && text.contains("maxClientCnxns"), "{text}");
+    assert_eq!(succeeds(&["shell", "-c", &at, "ls", "/"], &[]).trim(), "zookeeper");
+}
