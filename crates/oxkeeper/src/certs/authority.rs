@@ -1,4 +1,4 @@
-//! An authority in a folder, and the certificates that it issues.
+//! A certificate authority (CA) in a directory, and the certificates that it issues.
 //!
 //! Files are PEM with keys in PKCS#8, which is what Java's servers and clients read too.
 
@@ -17,11 +17,11 @@ use rcgen::{
     Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, date_time_ymd,
 };
 
-/// The certificate that everybody trusts.
+/// The file of the CA's certificate.
 pub const ANCHOR: &str = "ca.pem";
-/// What issues certificates.
+/// The file of the CA's private key.
 const KEY: &str = "ca.key";
-/// Of every authority made here: their keys tell them apart.
+/// The common name of every CA that this program creates. Only their keys differ.
 const NAME: &str = "Oxkeeper test authority";
 const DAY_S: u64 = 24 * 60 * 60;
 /// Certificates begin so much earlier, for machines whose clocks are behind.
@@ -76,10 +76,10 @@ impl Authority {
         let read = |name: &str| {
             let path = folder.join(name);
             fs::read_to_string(&path).map_err(|error| {
-                let failure = Failure::new(format!("{}: {error}", path.display()));
+                let failure = Failure::new(format!("cannot read {}: {error}", path.display()));
                 match error.kind() {
                     ErrorKind::NotFound => failure.hint(format!(
-                        "make an authority first: oxkeeper certs ca --dir {}",
+                        "Create a CA first: oxkeeper certs ca --dir {}",
                         folder.display()
                     )),
                     _ => failure,
@@ -90,7 +90,7 @@ impl Authority {
         let unusable = |why: &dyn std::fmt::Display| {
             let (anchor, key) = (folder.join(ANCHOR), folder.join(KEY));
             Failure::new(format!(
-                "{} and {} are no authority: {why}",
+                "{} and {} are not a usable CA: {why}",
                 anchor.display(),
                 key.display()
             ))
@@ -100,13 +100,13 @@ impl Authority {
             .map_err(|error| unusable(&error))?;
         let own = Certificate::read(&identity.chain[0]).map_err(|error| unusable(&error))?;
         if own.subject() != format!("CN={NAME}") {
-            return Err(unusable(&"`oxkeeper certs ca` did not make them")
-                .hint("issue certificates with the tool that did"));
+            return Err(unusable(&"they were not created by `oxkeeper certs ca`")
+                .hint("Issue certificates with the tool that created this CA."));
         }
         let ends_s = u64::try_from(own.validity_s().1).unwrap_or(0);
         if ends_s < now_s() {
-            return Err(unusable(&"its time is over")
-                .hint("make a new one in another folder: oxkeeper certs ca --dir NEW"));
+            return Err(unusable(&"the CA certificate has expired")
+                .hint("Create a new CA in another directory: oxkeeper certs ca --dir NEW"));
         }
         let key = KeyPair::from_pem(&key).map_err(|error| unusable(&error))?;
         let issuer = Issuer::new(of_authority(), key);
@@ -150,7 +150,7 @@ fn of_authority() -> CertificateParams {
 }
 
 fn cannot_make(error: rcgen::Error) -> Failure {
-    Failure::new(format!("cannot make a certificate: {error}"))
+    Failure::new(format!("cannot create the certificate: {error}"))
 }
 
 fn named(name: &str) -> DistinguishedName {
@@ -176,8 +176,9 @@ pub fn file_name(holder: &str) -> Result<String, Failure> {
     let plain = |c: char| if c.is_alphanumeric() || "-._@".contains(c) { c } else { '_' };
     let name: String = holder.chars().map(plain).collect();
     match name.trim_start_matches('.') {
-        "" => Err(Failure::usage("a certificate needs a name")),
-        "ca" => Err(Failure::usage("'ca' is the authority's own name: choose another")),
+        "" => Err(Failure::usage("the name of a certificate must not be empty or consist of dots")),
+        "ca" => Err(Failure::usage("the name 'ca' is reserved for the CA's own files")
+            .hint("Choose another name.")),
         name => Ok(format!("{name}.pem")),
     }
 }
@@ -191,10 +192,8 @@ enum Reader {
 fn refuse_existing(path: &Path) -> Result<(), Failure> {
     match fs::symlink_metadata(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        _ => {
-            Err(Failure::new(format!("{} is there already, and is left as it is", path.display()))
-                .hint("choose another folder with --dir, or replace it with --force"))
-        }
+        _ => Err(Failure::new(format!("{} already exists, and was not changed", path.display()))
+            .hint("Choose another directory with --dir, or overwrite the file with --force.")),
     }
 }
 

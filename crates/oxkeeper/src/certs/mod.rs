@@ -1,70 +1,78 @@
-//! `oxkeeper certs`: an authority of one's own and certificates with the right names, ready for zoo.cfg.
+//! `oxkeeper certs`: creates a private CA, and certificates that are ready for zoo.cfg.
 
 pub mod authority;
 #[cfg(test)]
 mod tests;
 
-use std::fmt::Write as _;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::Failure;
+use oxkeeper_cli::{Failure, OutputArgs, output};
+use serde_json::json;
 
 use self::authority::{ANCHOR, Authority, Holder, Made};
 
 const AFTER_HELP: &str = "\
-Each certificate is one PEM file with its key, as ssl.keyStore.location wants it; only its owner can
-read it. ca.pem says who is trusted. Whoever has ca.key can issue certificates.
+First create a certificate authority (CA), then a certificate for each server and client. All \
+servers and clients need the CA's certificate, ca.pem, as their trust store. Keep ca.key secret, \
+because anyone who has it can issue certificates.
+
+Each server or client gets one PEM file with its certificate and private key, which \
+ssl.keyStore.location and --cert accept as it is. Only the file's owner can read it.
 
 Examples:
-  oxkeeper certs ca                             ca.pem, ca.key
-  oxkeeper certs server zk-1.example.com 10.0.0.7   zk-1.example.com.pem
-  oxkeeper certs client ann                     ann.pem: the server knows her as x509:CN=ann";
+  oxkeeper certs ca                                 # writes ca.pem and ca.key
+  oxkeeper certs server zk-1.example.com 10.0.0.7   # writes zk-1.example.com.pem
+  oxkeeper certs client ann                         # writes ann.pem, for the ACL id x509:CN=ann";
 
-/// Make certificates for TLS, with an authority of your own
+/// Create a private CA, and TLS certificates for servers and clients
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
+#[command(mut_arg("output", |arg| arg.global(true)), mut_arg("json", |arg| arg.global(true)))]
 pub struct CertsArgs {
     #[command(subcommand)]
     what: What,
-    /// Folder of the authority and all files
+    /// Directory of the CA and of the new files
     #[arg(long, global = true, default_value = ".")]
     dir: PathBuf,
-    /// How long they are good [default: 3650 for an authority, else 365]
+    /// Validity in days. A certificate never outlives its CA [default: 365, or 3650 for a CA]
     #[arg(long, global = true, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=36500))]
     days: Option<u32>,
-    /// Replace files that are there
+    /// Overwrite existing files
     #[arg(long, global = true)]
     force: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Subcommand, Debug)]
 enum What {
-    /// An authority: whoever trusts it trusts all whom it issues certificates
+    /// Create a certificate authority, as ca.pem and ca.key
     Ca,
-    /// A certificate of a server, for clients and for other servers
+    /// Issue a server certificate, for the client port and for TLS between servers
     Server {
-        /// Names and addresses by which it is reached, such as zk-1.example.com, *.zk-hs, 10.0.0.7
+        /// All host names and IP addresses of the server, such as zk-1.example.com, *.zk-hs or
+        /// 10.0.0.7. The file is named after the first
         #[arg(required = true, value_name = "NAME", value_parser = host)]
         names: Vec<String>,
     },
-    /// A certificate of a client
+    /// Issue a client certificate
     Client {
-        /// Who it is
+        /// Common name (CN) of the client, by which ACLs identify it
         #[arg(value_name = "NAME", value_parser = common_name)]
         name: String,
     },
 }
 
-/// A name of a host, perhaps with `*` as its first label, or an address.
+/// Accepts an IP address, or a host name whose first label may be `*`.
 fn host(text: &str) -> Result<String, String> {
     let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
     if bare.parse::<IpAddr>().is_ok() {
         return Ok(bare.to_owned());
     }
     if text.contains(':') {
-        return Err("write it without a port: a certificate is for a host".to_owned());
+        return Err("a certificate names a host, so write it without a port".to_owned());
     }
     let name = text.strip_prefix("*.").unwrap_or(text);
     let label = |label: &str| {
@@ -73,7 +81,7 @@ fn host(text: &str) -> Result<String, String> {
     };
     match name.len() <= 253 && name.split('.').all(label) {
         true => Ok(text.to_owned()),
-        false => Err("must be the name of a host or an address".to_owned()),
+        false => Err("expected a host name or an IP address".to_owned()),
     }
 }
 
@@ -81,65 +89,86 @@ fn host(text: &str) -> Result<String, String> {
 fn common_name(text: &str) -> Result<String, String> {
     match (1..=64).contains(&text.chars().count()) && !text.chars().any(char::is_control) {
         true => Ok(text.to_owned()),
-        false => Err("must have 1 to 64 characters".to_owned()),
+        false => {
+            Err("a common name must have 1 to 64 characters, and no control characters".to_owned())
+        }
     }
 }
 
 const AUTHORITY_DAYS: u32 = 3650;
 const DAYS: u32 = 365;
 
-/// Makes what is asked for, and says what to do with it.
+/// Creates the CA or certificate, and prints how to use it.
 pub fn run(args: &CertsArgs) -> Result<(), Failure> {
-    let CertsArgs { what, dir, days, force } = args;
+    let CertsArgs { what, dir, days, force, output: format } = args;
     let issue = |holder| Authority::open(dir)?.issue(&holder, days.unwrap_or(DAYS), *force);
-    let text = match what {
-        What::Ca => {
-            of_authority(dir, &authority::make(dir, days.unwrap_or(AUTHORITY_DAYS), *force)?)
-        }
-        What::Server { names } => of_server(names, &issue(Holder::Server(names))?),
-        What::Client { name } => of_client(name, &issue(Holder::Client(name))?),
+    let made = match what {
+        What::Ca => authority::make(dir, days.unwrap_or(AUTHORITY_DAYS), *force)?,
+        What::Server { names } => issue(Holder::Server(names))?,
+        What::Client { name } => issue(Holder::Client(name))?,
     };
-    print!("{text}");
+    let dir_flag = match dir == Path::new(".") {
+        true => String::new(),
+        false => format!(" --dir {}", dir.display()),
+    };
+    output::print(&match what {
+        _ if format.is_json() => to_json(what, &made),
+        What::Ca => of_authority(&dir_flag, &made),
+        What::Server { names } => of_server(&dir_flag, names, &made),
+        What::Client { name } => of_client(name, &made),
+    });
     Ok(())
 }
 
-fn of_authority(dir: &Path, made: &Made) -> String {
-    let option =
-        if dir == Path::new(".") { String::new() } else { format!(" --dir {}", dir.display()) };
+fn to_json(what: &What, made: &Made) -> String {
+    let (kind, names, key) = match what {
+        What::Ca => ("ca", &[][..], made.path.with_extension("key")),
+        What::Server { names } => ("server", &names[..], made.path.clone()),
+        What::Client { name } => ("client", std::slice::from_ref(name), made.path.clone()),
+    };
+    output::json(&json!({
+        "kind": kind,
+        "names": names,
+        "certificate": absolute(&made.path),
+        "key": absolute(&key),
+        "ca": absolute(&made.path.with_file_name(ANCHOR)),
+        "expires": made.ends,
+    }))
+}
+
+fn of_authority(dir_flag: &str, made: &Made) -> String {
     format!(
-        "Made an authority, good until {}:\n  \
-         {}  for every server and client: whom they trust\n  \
-         {}  for you alone: whoever has it can issue certificates\n\n\
-         Next, with all names and addresses by which a server is reached:\n  \
-         oxkeeper certs server{option} NAME ADDRESS\n",
+        "Created a certificate authority (CA) that expires on {}:\n  \
+         {}  The CA certificate. Copy it to every server and client.\n  \
+         {}  The CA's private key. Keep it secret: it can issue certificates.\n\n\
+         Next, issue a certificate for each server, with all of its host names and addresses:\n  \
+         oxkeeper certs server{dir_flag} NAME ADDRESS\n",
         made.ends,
         made.path.display(),
         made.path.with_extension("key").display(),
     )
 }
 
-fn of_server(names: &[String], made: &Made) -> String {
+fn of_server(dir_flag: &str, names: &[String], made: &Made) -> String {
     let (own, anchor) = (absolute(&made.path), absolute(&made.path.with_file_name(ANCHOR)));
     let stores = |prefix: &str| {
         format!("  {prefix}.keyStore.location={own}\n  {prefix}.trustStore.location={anchor}\n")
     };
-    let mut text = format!(
-        "Made {}: key and certificate of {}, good until {}.\n\n\
-         In zoo.cfg, for clients; without clientPort nobody comes in unprotected:\n  \
-         secureClientPort=2281\n",
+    format!(
+        "Created {} with the private key and certificate for {}. It expires on {}.\n\n\
+         For TLS with clients, add these lines to zoo.cfg. To refuse plaintext, also remove \
+         clientPort.\n  \
+         secureClientPort=2281\n{}\n\
+         For TLS between servers, add these lines. If the ensemble is already running, follow\n\
+         \"Enabling TLS on a running ensemble\" in the manual instead.\n  \
+         sslQuorum=true\n  ssl.quorum.hostnameVerification=true\n{}\n\
+         Next, issue a certificate for each client:\n  oxkeeper certs client{dir_flag} NAME\n",
         made.path.display(),
         names.join(", "),
-        made.ends
-    );
-    text.push_str(&stores("ssl"));
-    text.push_str(
-        "And for the servers among themselves (one that runs: step by step, as docs/security.md says):\n  \
-         sslQuorum=true\n  ssl.quorum.hostnameVerification=true\n",
-    );
-    text.push_str(&stores("ssl.quorum"));
-    // Writing to a String does not fail.
-    let _ = writeln!(text, "\nNext, for each client: oxkeeper certs client NAME");
-    text
+        made.ends,
+        stores("ssl"),
+        stores("ssl.quorum"),
+    )
 }
 
 fn of_client(name: &str, made: &Made) -> String {
@@ -148,11 +177,11 @@ fn of_client(name: &str, made: &Made) -> String {
         own: made.path.display().to_string(),
     };
     format!(
-        "Made {}: key and certificate of a client, good until {}.\n\
-         ACLs name it x509:CN={name}\n\n\
-         Connect, with the server's name for HOST:\n  \
+        "Created {} with the client's private key and certificate. It expires on {}.\n\
+         In ACLs, this client is x509:CN={name}\n\n\
+         To connect, replace HOST by a name in the server's certificate:\n  \
          oxkeeper shell --connect HOST:2281 {}\n  \
-         python3: KazooClient('HOST:2281', {})\n",
+         In Python: KazooClient('HOST:2281', {})\n",
         files.own,
         made.ends,
         files.flags(),
@@ -160,22 +189,22 @@ fn of_client(name: &str, made: &Made) -> String {
     )
 }
 
-/// What a client needs, as words for others.
+/// The paths of the files that a client needs, for the commands that are suggested to the user.
 #[derive(Clone)]
 pub struct ClientFiles {
-    /// Whom it trusts.
+    /// The CA certificate.
     pub anchor: String,
-    /// Its own key and certificate.
+    /// The client's private key and certificate.
     pub own: String,
 }
 
 impl ClientFiles {
-    /// For commands of this program.
+    /// Returns the flags for an `oxkeeper` command.
     pub fn flags(&self) -> String {
         format!("--ca {} --cert {}", self.anchor, self.own)
     }
 
-    /// For a Python client.
+    /// Returns the arguments for a `KazooClient` in Python.
     pub fn of_kazoo(&self) -> String {
         format!(
             "use_ssl=True, check_hostname=True, ca='{}', certfile='{1}', keyfile='{1}'",
@@ -184,7 +213,7 @@ impl ClientFiles {
     }
 }
 
-/// zoo.cfg is read from any folder.
+/// Paths in zoo.cfg must be absolute, because the server can start in any directory.
 fn absolute(path: &Path) -> String {
     std::path::absolute(path).as_deref().unwrap_or(path).display().to_string()
 }

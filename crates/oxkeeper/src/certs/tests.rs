@@ -9,7 +9,7 @@ use rustls::pki_types::ServerName;
 use super::*;
 
 fn args(dir: &Path, what: What) -> CertsArgs {
-    CertsArgs { what, dir: dir.to_owned(), days: None, force: false }
+    CertsArgs { what, dir: dir.to_owned(), days: None, force: false, output: OutputArgs::default() }
 }
 
 fn server(names: &[&str]) -> What {
@@ -89,7 +89,7 @@ fn nothing_is_replaced_without_being_told() {
     let before = (read(ANCHOR), read("ca.key"), read("ann.pem"));
     for what in [What::Ca, client("ann")] {
         let text = run(&args(dir.path(), what)).unwrap_err().to_string();
-        assert!(text.contains("is there already") && text.contains("--force"), "{text}");
+        assert!(text.contains("already exists") && text.contains("--force"), "{text}");
     }
     assert_eq!((read(ANCHOR), read("ca.key"), read("ann.pem")), before);
     run(&CertsArgs { force: true, ..args(dir.path(), client("ann")) }).unwrap();
@@ -102,11 +102,11 @@ fn what_is_missing_or_wrong_is_told_with_the_next_step() {
     let dir = tempfile::tempdir().unwrap();
     let error = |what| run(&args(dir.path(), what)).unwrap_err().to_string();
     let text = error(client("ann"));
-    assert!(text.contains("make an authority first: oxkeeper certs ca --dir "), "{text}");
+    assert!(text.contains("Create a CA first: oxkeeper certs ca --dir "), "{text}");
     run(&args(dir.path(), What::Ca)).unwrap();
-    assert!(error(client("ca")).contains("authority's own name"));
+    assert!(error(client("ca")).contains("reserved for the CA"));
     fs::write(dir.path().join(ANCHOR), "nonsense").unwrap();
-    assert!(error(client("ann")).contains("are no authority"));
+    assert!(error(client("ann")).contains("are not a usable CA"));
     assert!(host("zk-1:2181").unwrap_err().contains("without a port"));
     assert!(host("zk 1").is_err() && host("").is_err() && host("a..b").is_err());
     assert_eq!(host("[::1]").unwrap(), "::1");
