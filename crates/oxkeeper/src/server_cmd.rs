@@ -10,39 +10,51 @@ use oxkeeper_server::LogFormat;
 use rustix::process::{Signal, getpid, kill_process};
 
 const AFTER_HELP: &str = "\
-The configuration file is an Apache ZooKeeper zoo.cfg; a data directory of Apache ZooKeeper can be
-used as it is. -Dname=value sets a property before the file is read; other JVM flags are ignored.
-As for java, properties also come from JAVA_TOOL_OPTIONS, JDK_JAVA_OPTIONS, _JAVA_OPTIONS, @argfiles
-and -XX:VMOptionsFile. The variables of start scripts, such as SERVER_JVMFLAGS, are applied by
-`oxkeeper control` only: here they give a warning, or stop the start if they ask for protection.
+The server runs in the foreground and logs to standard output. It reads the zoo.cfg and the data \
+directory of Apache ZooKeeper as they are.
 
-Examples:
-  oxkeeper server conf/zoo.cfg
-  oxkeeper server -Djute.maxbuffer=4194304 -Dzookeeper.snapCount=50000 conf/zoo.cfg
+-Dname=value sets a system property. Other JVM flags are ignored. Like java, the server also reads \
+properties from JAVA_TOOL_OPTIONS, JDK_JAVA_OPTIONS, _JAVA_OPTIONS, @argfiles and \
+-XX:VMOptionsFile.
 
-A file to begin with:
+Only `oxkeeper control` applies the variables of start scripts, such as SERVER_JVMFLAGS. This \
+command warns about settings in them, and refuses to start if it would lose a security setting.
+
+The log level comes from the first of these that is set: RUST_LOG, the property \
+zookeeper.console.threshold, and log4j.properties or logback.xml in the directory of zoo.cfg. The \
+default is INFO.
+
+A minimal zoo.cfg:
   tickTime=2000
   dataDir=/var/lib/oxkeeper
   clientPort=2181
 
-How much is logged: RUST_LOG, else -Dzookeeper.console.threshold=WARN or the like, else the level
-in log4j.properties or logback.xml beside zoo.cfg, else INFO.
+Exit codes, which `oxkeeper errors exit CODE` explains:
+  2    The configuration or the command line is invalid.
+  3    The data directory cannot be used.
+  4    The AdminServer's port cannot be opened.
+  10   A snapshot could not be written.
+  13   The log could not be truncated as the leader requested.
+  14   The election port cannot be opened.
+  143  The server was stopped by SIGTERM (130 for SIGINT, 129 for SIGHUP).
+  1    Any other failure.
 
-Exit codes: 2 configuration or arguments, 3 data directory, 4 port of the AdminServer, 10 snapshot
-not written, 13 the leader wants the log shorter than it can be, 14 election port, 143 after TERM,
-130 after Ctrl-C, 129 after HUP, 1 anything else. `oxkeeper errors exit 13` says what to do.";
+Examples:
+  oxkeeper server conf/zoo.cfg
+  oxkeeper server -Djute.maxbuffer=4194304 -Dzookeeper.snapCount=50000 conf/zoo.cfg";
 
 /// Run one server, standalone or as a member of an ensemble
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct ServerArgs {
-    /// End when stdin is closed, which is when the process that holds its other end is gone
+    /// Exit when standard input is closed, which happens when the parent process ends
     #[arg(long, hide = true)]
     exit_with_parent: bool,
-    /// Shape of the log's lines on stdout
+    /// Log format: pattern for lines like Apache ZooKeeper's, or json for one object per line
     #[arg(long, env = "OXKEEPER_LOG_FORMAT", value_enum, default_value = "pattern")]
+    #[arg(value_name = "FORMAT", hide_env_values = true)]
     log_format: Format,
-    /// Properties, then the configuration file
+    /// System properties, followed by the configuration file
     #[arg(
         value_name = "-Dkey=value … zoo.cfg",
         allow_hyphen_values = true,

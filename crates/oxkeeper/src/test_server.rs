@@ -1,12 +1,12 @@
 //! `oxkeeper test-server`: a temporary server for the tests of an application in any language.
 
-use std::io::{self, Write};
+use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use oxkeeper_cli::Failure;
+use oxkeeper_cli::{Failure, OutputArgs, output};
 use oxkeeper_testkit::{Error, TestServer};
 use rustix::fs::{FileType, fstat};
 use rustix::process::getppid;
@@ -15,14 +15,14 @@ use signal_hook::iterator::Signals;
 use tracing_subscriber::EnvFilter;
 
 const AFTER_HELP: &str = "\
-The server listens on a free port of 127.0.0.1 and keeps its data in a temporary directory. When it
-serves clients, it prints the connect string as the first and only line of standard output.
+The server listens on a free port of 127.0.0.1 and keeps its data in a temporary directory. When it \
+serves clients, it prints the connect string as the first and only line of standard output. \
 Warnings and errors go to standard error. RUST_LOG=info shows more.
 
 The server stops and removes its data when one of these happens:
   - Its standard input is a pipe or a socket, and the other end is closed.
   - Its parent process ends.
-  - It receives TERM, INT or HUP.
+  - It receives SIGTERM, SIGINT or SIGHUP.
 
 Examples:
   oxkeeper test-server
@@ -41,10 +41,13 @@ pub struct TestServerArgs {
     /// A setting of zoo.cfg. Repeat the flag for several settings
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = parse_setting)]
     settings: Vec<(String, String)>,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 fn parse_setting(text: &str) -> Result<(String, String), &'static str> {
-    let (key, value) = text.split_once('=').ok_or("write KEY=VALUE, for example tickTime=100")?;
+    let (key, value) =
+        text.split_once('=').ok_or("expected KEY=VALUE, for example tickTime=100")?;
     Ok((key.to_owned(), value.to_owned()))
 }
 
@@ -54,7 +57,7 @@ pub fn run(args: &TestServerArgs) -> Result<(), Failure> {
     // Signals are caught before the data exists, so that they never leave it behind.
     let (end, ended) = mpsc::channel();
     watch_signals_and_input(&end)
-        .map_err(|error| Failure::new(format!("cannot watch for signals: {error}")))?;
+        .map_err(|error| Failure::new(format!("cannot install signal handlers: {error}")))?;
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("warn"));
     tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -66,9 +69,14 @@ pub fn run(args: &TestServerArgs) -> Result<(), Failure> {
 
     let settings: Vec<_> = args.settings.iter().map(|(key, value)| (&**key, &**value)).collect();
     let mut server = TestServer::start_with(&settings).map_err(failure)?;
-    writeln!(io::stdout(), "{}", server.connect_string())
-        .map_err(|error| Failure::new(format!("cannot print the connect string: {error}")))?;
-    while ended.recv_timeout(CHECK_EVERY) == Err(RecvTimeoutError::Timeout)
+    let line = match args.output.is_json() {
+        true => serde_json::json!({ "connect": server.connect_string() }).to_string(),
+        false => server.connect_string(),
+    };
+    // If the line cannot be written, nobody can find the server, and it stops at once.
+    let is_announced = output::print(&(line + "\n"));
+    while is_announced
+        && ended.recv_timeout(CHECK_EVERY) == Err(RecvTimeoutError::Timeout)
         && getppid() == parent
         && server.is_running()
     {}

@@ -38,9 +38,10 @@ impl Server {
         let log = File::options().create(true).append(true).open(&log_path);
         let log = log.map_err(|error| cannot(&log_path.display().to_string(), error))?;
         let log_start = log.metadata().map_or(0, |metadata| metadata.len());
-        let errors = log.try_clone().map_err(|error| cannot("its log", error))?;
-        let program =
-            std::env::current_exe().map_err(|error| cannot("the path of this program", error))?;
+        let errors =
+            log.try_clone().map_err(|error| cannot(&log_path.display().to_string(), error))?;
+        let program = std::env::current_exe()
+            .map_err(|error| cannot("cannot find the path of this program", error))?;
         let child = Command::new(&program)
             .arg("server")
             .arg("--exit-with-parent")
@@ -102,7 +103,7 @@ impl Server {
             log.read_to_end(&mut text)
         });
         if let Err(error) = read {
-            return format!("  (its log cannot be read: {error})\n");
+            return format!("  (cannot read the log: {error})\n");
         }
         last_lines(&String::from_utf8_lossy(&text))
     }
@@ -111,35 +112,36 @@ impl Server {
 fn last_lines(text: &str) -> String {
     let lines: Vec<_> = text.lines().collect();
     if lines.is_empty() {
-        return "  (it wrote nothing)\n".to_owned();
+        return "  (no output)\n".to_owned();
     }
     let from = lines.len().saturating_sub(LAST_LINES);
     lines[from..].iter().map(|line| format!("  | {line}\n")).collect()
 }
 
-/// Why a process has ended, in words. Codes are those of `docs/spec/operations.md` 9.1.
+/// Describes how a process ended, to follow "server 1".
+/// Codes are those of `docs/spec/operations.md` 9.1.
 pub fn why(status: ExitStatus) -> String {
     if let Some(signal) = status.signal() {
         let name = match signal {
-            6 => " (ABRT)",
-            9 => " (KILL)",
-            11 => " (SEGV)",
-            15 => " (TERM)",
+            6 => " (SIGABRT)",
+            9 => " (SIGKILL)",
+            11 => " (SIGSEGV)",
+            15 => " (SIGTERM)",
             _ => "",
         };
-        return format!("ended by signal {signal}{name}");
+        return format!("was killed by signal {signal}{name}");
     }
     let meaning = match status.code() {
-        Some(2) => ": wrong configuration or arguments",
-        Some(3) => ": data directory cannot be used",
-        Some(4) => ": admin port cannot be used",
-        Some(10) => ": snapshot cannot be written",
-        Some(14) => ": election port cannot be used",
-        Some(101) => ": a bug in the server, please report it",
-        Some(143) => ": it was told to (TERM)",
+        Some(2) => " (invalid configuration)",
+        Some(3) => " (the data directory cannot be used)",
+        Some(4) => " (the AdminServer's port cannot be opened)",
+        Some(10) => " (a snapshot could not be written)",
+        Some(14) => " (the election port cannot be opened)",
+        Some(101) => " (a panic, which is a bug in Oxkeeper)",
+        Some(143) => " (stopped by SIGTERM)",
         _ => "",
     };
-    format!("ended with exit code {}{meaning}", status.code().unwrap_or(-1))
+    format!("exited with code {}{meaning}", status.code().unwrap_or(-1))
 }
 
 #[cfg(test)]
@@ -148,12 +150,12 @@ mod tests {
 
     #[test]
     fn the_end_of_a_process_is_put_in_words() {
-        assert_eq!(why(ExitStatus::from_raw(9)), "ended by signal 9 (KILL)");
+        assert_eq!(why(ExitStatus::from_raw(9)), "was killed by signal 9 (SIGKILL)");
         assert_eq!(
             why(ExitStatus::from_raw(3 << 8)),
-            "ended with exit code 3: data directory cannot be used"
+            "exited with code 3 (the data directory cannot be used)"
         );
-        assert_eq!(why(ExitStatus::from_raw(1 << 8)), "ended with exit code 1");
+        assert_eq!(why(ExitStatus::from_raw(1 << 8)), "exited with code 1");
     }
 
     #[test]
@@ -161,6 +163,6 @@ mod tests {
         let text: String = (1..=20).map(|n| format!("line {n}\n")).collect();
         let shown = last_lines(&text);
         assert!(shown.starts_with("  | line 9\n") && shown.ends_with("  | line 20\n"), "{shown}");
-        assert_eq!(last_lines(""), "  (it wrote nothing)\n");
+        assert_eq!(last_lines(""), "  (no output)\n");
     }
 }

@@ -1,4 +1,4 @@
-//! What lies on disk: one directory per server, with its zoo.cfg, myid, data and log.
+//! The files of a local ensemble: one directory per server, with its zoo.cfg, myid, data and log.
 //!
 //! ```text
 //! oxkeeper-data/
@@ -125,9 +125,10 @@ pub fn members(
         if top > 65536 {
             let most = 65536 - u32::from(ELECTION_OFFSET) - servers as u32;
             return Err(Failure::usage(format!(
-                "--base-port {base_port} is too high: election ports begin {ELECTION_OFFSET} above it"
+                "--base-port {base_port} is too high, because the election ports begin \
+                 {ELECTION_OFFSET} above it"
             ))
-            .hint(format!("use at most {most} for {servers} servers")));
+            .hint(format!("Use at most {most} for {servers} servers.")));
         }
         let planned = |id| Member::planned(dir, id, servers, base_port, tls);
         return Ok((1..=servers).map(planned).collect());
@@ -135,8 +136,8 @@ pub fn members(
     if tls && !existing[0].tls {
         let what = format!("{} holds an ensemble without TLS", dir.display());
         return Err(Failure::usage(what).hint(
-            "make another one: choose a new --dir\n\
-             or turn this one to TLS as docs/security.md says, in its zoo.cfg files",
+            "Choose a new --dir for the ensemble with TLS. To convert this one instead, edit its \
+             zoo.cfg files as in \"Enabling TLS on a running ensemble\" in the manual.",
         ));
     }
     let first = existing[0].client_port;
@@ -144,15 +145,15 @@ pub fn members(
         || base_port.is_some_and(|base_port| base_port != first);
     if different {
         return Err(Failure::usage(format!(
-            "{} holds an ensemble of {} servers with client ports from {first}, not what \
-             --servers or --base-port say",
+            "{} holds an ensemble of {} servers with client ports from {first}, which \
+             does not match --servers or --base-port",
             dir.display(),
             existing.len()
         ))
         .hint(format!(
-            "start it as it is: oxkeeper ensemble --dir {0}\n\
-             make another one:  choose a new --dir\n\
-             give up its data:  remove {0}, then start again",
+            "To start it as it is:  oxkeeper ensemble --dir {0}\n\
+             To create another one: choose a new --dir\n\
+             To discard its data:   remove {0}, then start again",
             dir.display()
         )));
     }
@@ -169,10 +170,11 @@ pub fn open_ports(members: &mut [Member], admin: bool, metrics: bool) -> Result<
             if wanted && port.is_none() {
                 *port = Some(member.client_port.checked_add(offset).ok_or_else(|| {
                     Failure::usage(format!(
-                        "client port {} leaves no room for --admin and --metrics: their ports are \
+                        "client port {} is too high for --admin and --metrics, whose ports are \
                          {ADMIN_OFFSET} and {METRICS_OFFSET} above it",
                         member.client_port
                     ))
+                    .hint("Choose a lower --base-port and a new --dir.")
                 })?);
             }
         }
@@ -194,11 +196,14 @@ pub fn existing(dir: &Path) -> Result<Vec<Member>, Failure> {
     if members.len() < wanted {
         // An earlier start was interrupted while it wrote the files, or somebody removed some.
         return Err(Failure::new(format!(
-            "{} is incomplete: its configuration names {wanted} servers, {} are there",
+            "{} is incomplete: its configuration names {wanted} servers, but only {} exist",
             dir.display(),
             members.len()
         ))
-        .hint(format!("bring back the missing server directory, or remove {}", dir.display())));
+        .hint(format!(
+            "Restore the missing server directory, or remove {} to start over.",
+            dir.display()
+        )));
     }
     Ok(members.into_iter().map(|(member, _)| member).collect())
 }
@@ -208,12 +213,12 @@ fn read_member(id: usize, dir: PathBuf) -> Result<(Member, usize), Failure> {
     let path = dir.join("zoo.cfg");
     let bad = |what: String| {
         Failure::new(format!("{}: {what}", path.display()))
-            .hint("correct the file, or remove the whole directory to begin anew")
+            .hint("Correct the file, or remove the ensemble's directory to start over.")
     };
     let mut text = String::new();
     File::open(&path)
         .and_then(|mut file| file.read_to_string(&mut text))
-        .map_err(|error| bad(format!("cannot be read: {error}")))?;
+        .map_err(|error| bad(format!("cannot read the file: {error}")))?;
     let mut config = EnsembleConfig::default();
     let (mut client_port, mut secure_port) = (None, None);
     let (mut admin_port, mut metrics_port, mut admin) = (None, None, false);
@@ -237,12 +242,13 @@ fn read_member(id: usize, dir: PathBuf) -> Result<(Member, usize), Failure> {
             }
             _ => continue,
         };
-        *known = Some(value.parse().map_err(|_| at(format!("{key} '{value}' is no port")))?);
+        *known = Some(value.parse().map_err(|_| at(format!("{key} '{value}' is not a port")))?);
     }
     let admin_port = admin_port.filter(|_| admin);
     let tls = client_port.is_none();
-    let client_port =
-        client_port.or(secure_port).ok_or_else(|| bad("has no clientPort".to_owned()))?;
+    let client_port = client_port
+        .or(secure_port)
+        .ok_or_else(|| bad("neither clientPort nor secureClientPort is set".to_owned()))?;
     let spec = config.servers.get(&(id as i64)).and_then(|spec| spec.addresses.first());
     let peer_ports = spec.map(|address| (address.quorum_port, address.election_port));
     let member = Member { id, dir, client_port, tls, peer_ports, admin_port, metrics_port };
@@ -311,7 +317,7 @@ fn with_ports(text: &str, member: &Member) -> String {
 fn config_text(member: &Member, data_dir: &Path, members: &[Member]) -> String {
     let client_port = if member.tls { "secureClientPort" } else { "clientPort" };
     let mut text = format!(
-        "# Written by `oxkeeper ensemble`. Change it as you like: later starts keep it.\n\
+        "# Written by `oxkeeper ensemble`. You can edit this file: later starts keep your changes.\n\
          tickTime=2000\n\
          initLimit=10\n\
          syncLimit=5\n\
@@ -359,7 +365,9 @@ pub fn lock(dir: &Path) -> Result<DirLock, Failure> {
     let names: Vec<_> = entries.flatten().map(|entry| entry.file_name()).collect();
     if !names.is_empty() && !names.iter().any(|name| name == "lock" || name == "server1") {
         let what = format!("{} is not empty, and holds no ensemble", dir.display());
-        return Err(Failure::usage(what).hint("choose a --dir that is empty or does not exist yet"));
+        return Err(
+            Failure::usage(what).hint("Choose a --dir that is empty or does not exist yet.")
+        );
     }
     let path = dir.join("lock");
     let open = File::options().create(true).truncate(false).read(true).write(true).open(&path);
@@ -373,11 +381,12 @@ pub fn lock(dir: &Path) -> Result<DirLock, Failure> {
             let _ = file.read_to_string(&mut pid);
             let pid = pid.trim();
             return Err(Failure::new(format!(
-                "{} is in use: another `oxkeeper ensemble` (pid {pid}) runs there",
+                "{} is in use by another `oxkeeper ensemble` (pid {pid})",
                 dir.display()
             ))
             .hint(format!(
-                "stop it (kill {pid}), or start this one elsewhere: --dir other --base-port 12181"
+                "To stop it: kill {pid}\n\
+                 To run a second ensemble, add: --dir other --base-port 12181"
             )));
         }
         Err(TryLockError::Error(error)) => return Err(cannot(error)),
@@ -416,7 +425,7 @@ mod tests {
             text,
             format!(
                 "\
-# Written by `oxkeeper ensemble`. Change it as you like: later starts keep it.
+# Written by `oxkeeper ensemble`. You can edit this file: later starts keep your changes.
 tickTime=2000
 initLimit=10
 syncLimit=5
@@ -467,11 +476,11 @@ server.2=127.0.0.1:7708:8708;127.0.0.1:7001
         assert_eq!(
             failure.to_string(),
             format!(
-                "error: {shown} holds an ensemble of 3 servers with client ports from 7000, not \
-                 what --servers or --base-port say\n  \
-                 start it as it is: oxkeeper ensemble --dir {shown}\n  \
-                 make another one:  choose a new --dir\n  \
-                 give up its data:  remove {shown}, then start again"
+                "error: {shown} holds an ensemble of 3 servers with client ports from 7000, which \
+                 does not match --servers or --base-port\n  \
+                 To start it as it is:  oxkeeper ensemble --dir {shown}\n  \
+                 To create another one: choose a new --dir\n  \
+                 To discard its data:   remove {shown}, then start again"
             )
         );
         assert!(members(dir.path(), None, Some(7001), false).is_err());
@@ -514,7 +523,8 @@ server.2=127.0.0.1:7708:8708;127.0.0.1:7001
         let path = dir.path().join("server1/zoo.cfg");
         fs::write(&path, "dataDir=x\nclientPort=abc\n").unwrap();
         let text = members(dir.path(), None, None, false).unwrap_err().to_string();
-        let expected = format!("error: {}: line 2: clientPort 'abc' is no port\n", path.display());
+        let expected =
+            format!("error: {}: line 2: clientPort 'abc' is not a port\n", path.display());
         assert!(text.starts_with(&expected), "{text}");
     }
 
@@ -524,7 +534,10 @@ server.2=127.0.0.1:7708:8708;127.0.0.1:7001
         write(&members(dir.path(), Some(3), None, false).unwrap(), None).unwrap();
         fs::remove_dir_all(dir.path().join("server3")).unwrap();
         let text = members(dir.path(), None, None, false).unwrap_err().to_string();
-        assert!(text.contains("is incomplete: its configuration names 3 servers, 2 are"), "{text}");
+        assert!(
+            text.contains("is incomplete: its configuration names 3 servers, but only 2"),
+            "{text}"
+        );
     }
 
     #[test]
@@ -533,7 +546,7 @@ server.2=127.0.0.1:7708:8708;127.0.0.1:7001
         let held = lock(dir.path()).unwrap();
         let text = lock(dir.path()).err().unwrap().to_string();
         let pid = std::process::id();
-        assert!(text.contains(&format!("another `oxkeeper ensemble` (pid {pid}) runs")), "{text}");
+        assert!(text.contains(&format!("another `oxkeeper ensemble` (pid {pid})")), "{text}");
         drop(held);
         assert!(lock(dir.path()).is_ok());
     }
@@ -542,7 +555,7 @@ server.2=127.0.0.1:7708:8708;127.0.0.1:7001
     fn a_port_that_leaves_no_room_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let text = members(dir.path(), Some(3), Some(64000), false).unwrap_err().to_string();
-        assert!(text.ends_with("use at most 63826 for 3 servers"), "{text}");
+        assert!(text.ends_with("Use at most 63826 for 3 servers."), "{text}");
         assert!(members(dir.path(), Some(3), Some(63826), false).is_ok());
     }
 }

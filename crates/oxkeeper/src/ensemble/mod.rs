@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use oxkeeper_admin::four_letter;
-use oxkeeper_cli::Failure;
+use oxkeeper_cli::{Activity, Failure, OutputArgs, errln, out, outln, output};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_host::port_owner::{self, PortOwner};
+use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::certificates::Certificates;
@@ -21,19 +22,22 @@ use self::child::{Server, why};
 use self::layout::Member;
 
 const AFTER_HELP: &str = "\
-Data, configuration and log of server N are in <dir>/serverN. A second start finds them again.
-Client ports count up from the base port, quorum ports from 707 above it, election ports from 1707
-above it: 2181, 2888, 3888. All servers listen on 127.0.0.1 only.
-stop, start and restart are for another terminal, to see what the loss of a server does.
+The servers run until you press Ctrl-C, and listen only on 127.0.0.1. Server N keeps its \
+configuration, data and log in DIR/serverN, and the next start reuses them.
+
+By default, the client ports count up from 2181, the quorum ports from 2888, and the election ports \
+from 3888. --base-port shifts all ports by the same amount, including those of --admin and \
+--metrics.
+
+To see how the ensemble handles a failure, run `stop`, `start` or `restart` in another terminal.
 
 Examples:
   oxkeeper ensemble
   oxkeeper ensemble --servers 5 --base-port 12181 --dir /tmp/five
-  oxkeeper ensemble --servers 1        one server, standalone
-  oxkeeper ensemble --tls              TLS for clients and between servers
-  oxkeeper ensemble --admin --metrics  http://127.0.0.1:8080/commands, :7000/metrics, and so on
-  oxkeeper ensemble stop 2             while it runs: server 2 goes down, and stays down
-  oxkeeper ensemble start 2            and comes back";
+  oxkeeper ensemble --servers 1   # one standalone server
+  oxkeeper ensemble --tls         # TLS for clients and between servers
+  oxkeeper ensemble stop 2        # in another terminal: stop server 2
+  oxkeeper ensemble start 2       # start it again";
 
 /// How long the servers may take until they serve.
 const START_LIMIT: Duration = Duration::from_secs(60);
@@ -44,32 +48,33 @@ const TICK: Duration = Duration::from_millis(20);
 /// How long a server may take to say who it is.
 const ANSWER_LIMIT: Duration = Duration::from_secs(1);
 
-/// Start an ensemble on this machine, for trying things out
+/// Run an ensemble on this machine, to try Oxkeeper
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct EnsembleArgs {
     #[command(subcommand)]
     one: Option<one::Command>,
-    /// How many servers [default: 3, or as many as are there]
+    /// Number of servers [default: 3, or that of the existing ensemble]
     #[arg(long, value_name = "N", value_parser = servers)]
     servers: Option<usize>,
-    /// Client port of the first server [default: 2181, or as it was]
+    /// Client port of the first server [default: 2181, or that of the existing ensemble]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     base_port: Option<u16>,
-    /// Where everything is kept
+    /// Directory for the servers' configuration, data and logs
     #[arg(long, default_value = "./oxkeeper-data")]
     dir: PathBuf,
-    /// TLS everywhere: clients need a certificate. One is made, and kept in <dir>/certificates
-    #[allow(rustdoc::invalid_html_tags, reason = "the comment is help text")]
+    /// Require TLS for clients and between servers. Certificates are created in DIR/certificates
     #[arg(long)]
     tls: bool,
-    /// With AdminServers, at ports from 8080; kept for later starts
+    /// Enable the AdminServers on ports from 8080, for this and later starts
     #[arg(long)]
     admin: bool,
-    /// With metrics for Prometheus, at ports from 7000; kept for later starts
+    /// Enable Prometheus metrics on ports from 7000, for this and later starts
     #[arg(long)]
     metrics: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 fn servers(text: &str) -> Result<usize, String> {
@@ -79,7 +84,7 @@ fn servers(text: &str) -> Result<usize, String> {
     }
 }
 
-/// Runs until it is told to end, or until no server is left.
+/// Runs the ensemble until a signal arrives, or until all servers have exited.
 pub fn run(args: &EnsembleArgs) -> Result<(), Failure> {
     if let Some(one) = &args.one {
         return one.run();
@@ -94,8 +99,8 @@ pub fn run(args: &EnsembleArgs) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|error| Failure::new(format!("cannot start: {error}")))?;
-    let result = runtime.block_on(supervise(members, &args.dir, tls));
+        .map_err(|error| Failure::new(format!("cannot start the I/O runtime: {error}")))?;
+    let result = runtime.block_on(supervise(members, &args.dir, tls, args.output));
     drop(lock);
     result
 }
@@ -114,7 +119,7 @@ fn check_ports(members: &[Member]) -> Result<(), Failure> {
                 busy.push(format!("{what} is in use by {owner}"));
                 owners.push(owner);
             } else {
-                busy.push(format!("{what} is in use, by a process that cannot be seen from here"));
+                busy.push(format!("{what} is in use by another user or container"));
             }
         }
     }
@@ -131,11 +136,10 @@ fn check_ports(members: &[Member]) -> Result<(), Failure> {
             words.split(|byte| *byte == 0).any(|word| word == b"--exit-with-parent")
         };
         let leftover = owners.iter().any(of_ensemble);
-        let whose =
-            if leftover { "another `oxkeeper ensemble`, running or left over; " } else { "" };
-        hint = format!("{whose}to stop it: kill {}\n", pids.join(" "));
+        let whose = if leftover { "Another `oxkeeper ensemble` is running. " } else { "" };
+        hint = format!("{whose}To stop it: kill {}\n", pids.join(" "));
     }
-    hint.push_str("or use other ports, with data of their own: --base-port 12181 --dir other");
+    hint.push_str("To use other ports and a new directory, add: --base-port 12181 --dir other");
     Err(Failure::new(busy.join("\n")).hint(hint))
 }
 
@@ -168,10 +172,11 @@ async fn supervise(
     members: Vec<Member>,
     dir: &Path,
     tls: Option<Certificates>,
+    format: OutputArgs,
 ) -> Result<(), Failure> {
     // Before the first child, so that no signal can leave one behind.
-    let mut stop =
-        Stop::new().map_err(|error| Failure::new(format!("cannot watch for signals: {error}")))?;
+    let mut stop = Stop::new()
+        .map_err(|error| Failure::new(format!("cannot install signal handlers: {error}")))?;
     let started = Instant::now();
     let mut running = Vec::new();
     for member in members {
@@ -197,24 +202,39 @@ async fn supervise(
             return Err(failure);
         }
     };
-    let connect = connect_text(&running, tls.as_ref(), &program());
-    print!("{}{connect}", welcome(&running, &modes, dir, started.elapsed()));
+    if format.is_json() {
+        output::print(&welcome_json(&running, &modes, dir, tls.as_ref()));
+    } else {
+        let connect = how_to_connect(&connect_string(&running), tls.as_ref(), &program());
+        out!("{}{connect}", welcome(&running, &modes, dir, started.elapsed()));
+    }
     let result = tokio::select! {
-        () = until_all_dead(&mut running) => Err(Failure::new("no server is left")),
+        () = until_all_dead(&mut running, format) => {
+            Err(Failure::new("all servers have exited").hint("Their logs above give the reason."))
+        }
         () = stop.asked() => Ok(()),
     };
     end_all(&mut running, &mut stop).await;
     if result.is_ok() {
-        println!("All servers have ended. The data stays in {}.", dir.display());
+        announce(format, &format!("All servers have stopped. Their data is in {}.", dir.display()));
     }
     result
 }
 
-/// Waits until every server says that it serves; gives their modes.
+/// Prints a message about a running ensemble. With `-o json`, it goes to standard error.
+fn announce(format: OutputArgs, message: &str) {
+    match format.is_json() {
+        true => errln!("{message}"),
+        false => outln!("{message}"),
+    }
+}
+
+/// Waits until every server is serving, and returns their modes.
 async fn until_serving(
     running: &mut [Server],
     tls: Option<&Certificates>,
 ) -> Result<Vec<String>, Failure> {
+    let _activity = Activity::start("Waiting for the servers to start serving");
     let give_up = Instant::now() + START_LIMIT;
     loop {
         if let Some(dead) = first_dead(running) {
@@ -237,7 +257,7 @@ async fn until_serving(
                 .map(|server| format!("server {}:\n{}", server.member.id, server.last_lines()))
                 .collect();
             return Err(Failure::new(format!(
-                "not serving after {} s: {}\n{logs}",
+                "the ensemble is not serving after {} s: {}\n{logs}",
                 START_LIMIT.as_secs(),
                 silent.join("; ")
             )));
@@ -250,7 +270,7 @@ fn first_dead(running: &mut [Server]) -> Option<String> {
     let (server, status) =
         running.iter_mut().find_map(|server| server.just_ended().map(|status| (server, status)))?;
     Some(format!(
-        "server {} {} before it served. The end of {}:\n{}",
+        "server {} {} before it was serving. The last lines of {} are:\n{}",
         server.member.id,
         why(status),
         server.member.log().display(),
@@ -263,7 +283,7 @@ async fn mode(member: &Member, tls: Option<&Certificates>) -> Result<String, Str
     let (member, tls) = (member.clone(), tls.cloned());
     match tokio::task::spawn_blocking(move || ask_mode(&member, tls.as_ref())).await {
         Ok(mode) => mode,
-        Err(error) => Err(format!("cannot be asked ({error})")),
+        Err(error) => Err(format!("does not answer ({error})")),
     }
 }
 
@@ -275,35 +295,36 @@ fn ask_mode(member: &Member, tls: Option<&Certificates>) -> Result<String, Strin
             Some(mode) => Ok(mode.to_owned()),
             None => Err("has no quorum".to_owned()),
         },
-        Err(error) => Err(format!("cannot be asked ({error})")),
+        Err(error) => Err(format!("does not answer ({error})")),
     }
 }
 
-/// Reports each server that dies, and does what is asked for of single ones; completes when none is
-/// left but those that were asked to go.
-async fn until_all_dead(running: &mut [Server]) {
+/// Reports each server that exits, and handles `ensemble stop` and `ensemble start`. Completes when
+/// all servers have exited, unless one of them was stopped on request and may be started again.
+async fn until_all_dead(running: &mut [Server], format: OutputArgs) {
     while running.iter().any(|server| server.is_running() || server.asked_to_stop) {
         tokio::time::sleep(TICK).await;
         for at in 0..running.len() {
             let status = running[at].just_ended();
             if let Some(status) = status.filter(|_| !running[at].asked_to_stop) {
                 let left = running.iter().filter(|server| server.is_running()).count();
-                eprint!("{}", obituary(&running[at], &why(status), left, running.len()));
+                errln!("{}", exit_report(&running[at], &why(status), left, running.len()));
             }
-            if let Err(failure) = one::serve(&mut running[at]) {
-                eprintln!("{failure}");
+            if let Err(failure) = one::serve(&mut running[at], format) {
+                errln!("{failure}");
             }
         }
     }
 }
 
-fn obituary(server: &Server, why: &str, left: usize, all: usize) -> String {
-    let quorum = if left > all / 2 { "still a quorum" } else { "no quorum any more" };
+fn exit_report(server: &Server, why: &str, left: usize, all: usize) -> String {
+    let quorum = if left > all / 2 { "still a quorum" } else { "not a quorum" };
     let member = &server.member;
     format!(
-        "\nServer {} (pid {}) {why}. The end of {}:\n{}\
-         {left} of {all} servers are left: {quorum}. To start it again, in another terminal:\n  \
-         {} ensemble start {} --dir {}\n",
+        "\nServer {} (pid {}) {why}. The last lines of {} are:\n{}\
+         Servers running: {left} of {all}, which is {quorum}.\n\
+         To start the server again, run this in another terminal:\n  \
+         {} ensemble start {} --dir {}",
         member.id,
         server.pid(),
         member.log().display(),
@@ -314,7 +335,7 @@ fn obituary(server: &Server, why: &str, left: usize, all: usize) -> String {
     )
 }
 
-/// Ends all servers: politely, and after a while or a second signal with force.
+/// Stops all servers with SIGTERM, and with SIGKILL after [`STOP_LIMIT`] or a second signal.
 async fn end_all(running: &mut [Server], stop: &mut Stop) {
     for server in running.iter() {
         server.terminate();
@@ -325,7 +346,11 @@ async fn end_all(running: &mut [Server], stop: &mut Stop) {
         () = stop.asked() => {}
     }
     for server in running.iter().filter(|server| server.is_running()) {
-        eprintln!("server {} (pid {}) does not end: killed", server.member.id, server.pid());
+        errln!(
+            "Killing server {} (pid {}), which has not stopped.",
+            server.member.id,
+            server.pid()
+        );
         server.kill();
     }
     until_gone(running).await;
@@ -359,7 +384,7 @@ fn welcome(running: &[Server], modes: &[String], dir: &Path, took: Duration) -> 
 
 fn welcome_text(rows: &[(&Member, &str, u32)], dir: &Path, took: Duration) -> String {
     let mut text = format!(
-        "{} serving after {} ms, data in {}\n\n",
+        "{} serving after {} ms. The data is in {}.\n\n",
         match rows.len() {
             1 => "One server is".to_owned(),
             n => format!("{n} servers are"),
@@ -382,9 +407,35 @@ fn welcome_text(rows: &[(&Member, &str, u32)], dir: &Path, took: Duration) -> St
     text
 }
 
-fn connect_text(running: &[Server], tls: Option<&Certificates>, program: &str) -> String {
-    let addresses: Vec<_> = running.iter().map(|server| server.member.address()).collect();
-    how_to_connect(&addresses.join(","), tls, program)
+/// Describes the ensemble as JSON. It is one line, so that a script can read it while this runs.
+fn welcome_json(
+    running: &[Server],
+    modes: &[String],
+    dir: &Path,
+    tls: Option<&Certificates>,
+) -> String {
+    let servers = running.iter().zip(modes).map(|(server, mode)| {
+        json!({
+            "id": server.member.id,
+            "address": server.member.address(),
+            "mode": mode,
+            "pid": server.pid(),
+            "log": server.member.log().to_string_lossy(),
+            "admin_port": server.member.admin_port,
+            "metrics_port": server.member.metrics_port,
+        })
+    });
+    let ensemble = json!({
+        "connect": connect_string(running),
+        "dir": dir.to_string_lossy(),
+        "tls": tls.map(|tls| json!({ "ca": tls.client.anchor, "cert": tls.client.own })),
+        "servers": servers.collect::<Vec<_>>(),
+    });
+    output::json_line(&ensemble)
+}
+
+fn connect_string(running: &[Server]) -> String {
+    running.iter().map(|server| server.member.address()).collect::<Vec<_>>().join(",")
 }
 
 fn how_to_connect(connect: &str, tls: Option<&Certificates>, program: &str) -> String {
@@ -403,11 +454,11 @@ fn how_to_connect(connect: &str, tls: Option<&Certificates>, program: &str) -> S
     };
     format!(
         "\nConnect string: {connect}{}\n\n\
-         Now, in another terminal:\n{commands}  \
+         Try these commands in another terminal:\n{commands}  \
          python3 -c \"from kazoo.client import KazooClient as K; z = K('{connect}'{kazoo}); z.start(); \
          z.ensure_path('/hello'); print(z.get_children('/'))\"\n\n\
-         Ctrl-C ends all servers; the next start finds the data again.\n",
-        if tls.is_some() { " (TLS only, with a certificate)" } else { "" }
+         Ctrl-C ends all servers. Their data is kept for the next start.\n",
+        if tls.is_some() { " (requires TLS and a client certificate)" } else { "" }
     )
 }
 
@@ -421,19 +472,19 @@ mod tests {
         let members = layout::members(Path::new("/nonexistent/x"), Some(2), None, false).unwrap();
         let rows = [(&members[0], "follower", 11), (&members[1], "leader", 12)];
         let expected = "\
-2 servers are serving after 250 ms, data in ./oxkeeper-data
+2 servers are serving after 250 ms. The data is in ./oxkeeper-data.
 
   server 1  127.0.0.1:2181  follower    pid 11  log /nonexistent/x/server1/oxkeeper.log
   server 2  127.0.0.1:2182  leader      pid 12  log /nonexistent/x/server2/oxkeeper.log
 
 Connect string: 127.0.0.1:2181,127.0.0.1:2182
 
-Now, in another terminal:
+Try these commands in another terminal:
   oxkeeper shell --connect 127.0.0.1:2181,127.0.0.1:2182
   oxkeeper bench --connect 127.0.0.1:2181,127.0.0.1:2182 --workload mixed
   python3 -c \"from kazoo.client import KazooClient as K; z = K('127.0.0.1:2181,127.0.0.1:2182'); z.start(); z.ensure_path('/hello'); print(z.get_children('/'))\"
 
-Ctrl-C ends all servers; the next start finds the data again.
+Ctrl-C ends all servers. Their data is kept for the next start.
 ";
         let welcome = welcome_text(&rows, dir, Duration::from_millis(250));
         let connect = how_to_connect("127.0.0.1:2181,127.0.0.1:2182", None, "oxkeeper");
@@ -460,6 +511,6 @@ Ctrl-C ends all servers; the next start finds the data again.
         let expected =
             format!("error: port {port} (client port of server 2) is in use by process {pid} (");
         assert!(text.starts_with(&expected), "{text}");
-        assert!(text.contains(&format!("to stop it: kill {pid}\n")), "{text}");
+        assert!(text.contains(&format!("To stop it: kill {pid}\n")), "{text}");
     }
 }

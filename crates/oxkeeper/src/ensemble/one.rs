@@ -1,14 +1,15 @@
-//! One server of a running ensemble: down, up again, from another terminal.
+//! `oxkeeper ensemble stop|start|restart`: controls one server of a running ensemble.
 //!
-//! The other terminal puts an empty file into the server's directory; whoever runs the ensemble does
-//! what it stands for and removes it.
+//! The command creates an empty request file in the server's directory. The process that runs the
+//! ensemble carries out the request, and then removes the file.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::Failure;
+use oxkeeper_cli::{Activity, Failure, OutputArgs, output};
+use serde_json::json;
 
 use super::certificates::Certificates;
 use super::child::Server;
@@ -22,79 +23,93 @@ const TICK: Duration = Duration::from_millis(20);
 /// What can be done with one server of an ensemble that runs.
 #[derive(Subcommand, Debug)]
 pub enum Command {
-    /// Take one server down, until `start`
+    /// Stop one server of a running ensemble
     Stop(Which),
-    /// Bring a server back
+    /// Start a stopped server again
     Start(Which),
-    /// Take one server down and bring it back
+    /// Stop one server and start it again
     Restart(Which),
 }
 
 #[derive(Args, Debug)]
 pub struct Which {
-    /// Its number, from 1
+    /// Id of the server, from 1
     #[arg(value_name = "N")]
     id: usize,
-    /// Where the ensemble runs
+    /// Directory of the running ensemble
     #[arg(long, default_value = "./oxkeeper-data")]
     dir: PathBuf,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 impl Command {
-    /// Asks whoever runs the ensemble, and waits until it is done.
+    /// Sends the request to the process that runs the ensemble, and waits for the result.
     pub fn run(&self) -> Result<(), Failure> {
-        match self {
-            Command::Stop(which) => which.ask(Request::Stop),
-            Command::Start(which) => which.ask(Request::Start),
-            Command::Restart(which) => {
-                which.ask(Request::Stop)?;
-                which.ask(Request::Start)
-            }
+        let (Command::Stop(which) | Command::Start(which) | Command::Restart(which)) = self;
+        if !matches!(self, Command::Start(_)) {
+            which.ask(Request::Stop)?;
         }
-    }
-}
-
-impl Which {
-    fn ask(&self, request: Request) -> Result<(), Failure> {
-        let dir = self.dir.display();
-        if !self.dir.join("server1").exists() || layout::lock(&self.dir).is_ok() {
-            return Err(Failure::new(format!("no ensemble runs in {dir}"))
-                .hint(format!("start it: oxkeeper ensemble --dir {dir}")));
-        }
-        let members = layout::existing(&self.dir)?;
-        let Some(member) = members.iter().find(|member| member.id == self.id) else {
-            let what = format!("there is no server {}: {dir} has 1 to {}", self.id, members.len());
-            return Err(Failure::usage(what));
+        let (state, mode, text) = match self {
+            Command::Stop(_) => ("stopped", None, "is down".to_owned()),
+            _ => match until_serving(&which.dir, &which.ask(Request::Start)?)? {
+                Ok(mode) => ("serving", Some(mode.clone()), format!("is back as {mode}")),
+                Err(why) => ("started", None, format!("was started, but {why}")),
+            },
         };
-        let file = member.request(request);
-        fs::write(&file, "")
-            .map_err(|error| Failure::new(format!("cannot write {}: {error}", file.display())))?;
-        let late = Instant::now() + LIMIT;
-        while file.exists() {
-            if Instant::now() > late {
-                // Or it would be done at some later time, when nobody expects it.
-                let _ = fs::remove_file(&file);
-                let what = format!("server {} has not obeyed after {LIMIT:?}", self.id);
-                return Err(Failure::new(what).hint(format!("see {}", member.log().display())));
-            }
-            std::thread::sleep(TICK);
-        }
-        match request {
-            Request::Stop => println!("Server {} is down.", self.id),
-            Request::Start => println!("Server {} {}.", self.id, until_serving(&self.dir, member)?),
-        }
+        output::print(&match which.output.is_json() {
+            true => output::json(&json!({ "id": which.id, "state": state, "mode": mode })),
+            false => format!("Server {} {text}.\n", which.id),
+        });
         Ok(())
     }
 }
 
-/// Waits until a server that was started says what it is.
-fn until_serving(dir: &Path, member: &Member) -> Result<String, Failure> {
+impl Which {
+    /// Waits until the request has been carried out, and returns the member that it was for.
+    fn ask(&self, request: Request) -> Result<Member, Failure> {
+        let dir = self.dir.display();
+        if !self.dir.join("server1").exists() || layout::lock(&self.dir).is_ok() {
+            return Err(Failure::new(format!("no ensemble is running in {dir}")).hint(format!(
+                "Name its directory with --dir, or start it with: oxkeeper ensemble --dir {dir}"
+            )));
+        }
+        let members = layout::existing(&self.dir)?;
+        let Some(member) = members.iter().find(|member| member.id == self.id) else {
+            return Err(Failure::usage(format!("there is no server {} in {dir}", self.id))
+                .hint(format!("Choose an id from 1 to {}.", members.len())));
+        };
+        let file = member.request(request);
+        fs::write(&file, "")
+            .map_err(|error| Failure::new(format!("cannot write {}: {error}", file.display())))?;
+        let verb = if request == Request::Stop { "stop" } else { "start" };
+        let _activity = Activity::start(format!("Waiting for server {} to {verb}", self.id));
+        let late = Instant::now() + LIMIT;
+        while file.exists() {
+            if Instant::now() > late {
+                // Withdraw the request, so that it is not carried out unexpectedly later.
+                let _ = fs::remove_file(&file);
+                let what = format!("server {} did not {verb} within {LIMIT:?}", self.id);
+                return Err(
+                    Failure::new(what).hint(format!("See its log, {}.", member.log().display()))
+                );
+            }
+            std::thread::sleep(TICK);
+        }
+        Ok(member.clone())
+    }
+}
+
+/// Waits until a started server is serving. The inner result is its mode, or the reason why it is
+/// still not serving after [`LIMIT`]. That is no failure, because the other servers may be stopped.
+fn until_serving(dir: &Path, member: &Member) -> Result<Result<String, String>, Failure> {
     let tls = member.tls.then(|| Certificates::keep(dir)).transpose()?;
+    let _activity = Activity::start(format!("Waiting for server {} to start serving", member.id));
     let late = Instant::now() + LIMIT;
     loop {
         match super::ask_mode(member, tls.as_ref()) {
-            Ok(mode) => return Ok(format!("is back as {mode}")),
-            Err(why) if Instant::now() > late => return Ok(format!("was started, but {why}")),
+            Ok(mode) => return Ok(Ok(mode)),
+            Err(why) if Instant::now() > late => return Ok(Err(why)),
             Err(_) => std::thread::sleep(TICK),
         }
     }
@@ -110,8 +125,8 @@ pub fn forget_requests(members: &[Member]) {
     }
 }
 
-/// Does what another terminal asks for, if it does; the file goes when it is done.
-pub fn serve(server: &mut Server) -> Result<(), Failure> {
+/// Carries out a pending request for `server`, and removes the request file when it is done.
+pub fn serve(server: &mut Server, format: OutputArgs) -> Result<(), Failure> {
     let (stop, start) =
         (server.member.request(Request::Stop), server.member.request(Request::Start));
     if stop.exists() {
@@ -123,13 +138,14 @@ pub fn serve(server: &mut Server) -> Result<(), Failure> {
             return Ok(());
         }
         server.asked_to_stop = true;
-        println!("Server {} is down, as asked.", server.member.id);
+        super::announce(format, &format!("Server {} is down, as requested.", server.member.id));
         // If it cannot be removed, whoever asked says so.
         let _ = fs::remove_file(stop);
     } else if start.exists() {
         if !server.is_running() {
             *server = Server::start(server.member.clone())?;
-            println!("Server {} starts again, pid {}.", server.member.id, server.pid());
+            let (id, pid) = (server.member.id, server.pid());
+            super::announce(format, &format!("Started server {id} again, with pid {pid}."));
         }
         let _ = fs::remove_file(start);
     }
