@@ -2,18 +2,22 @@
 
 use clap::{Args, Subcommand};
 use oxkeeper_cli::context::ContextFile;
-use oxkeeper_cli::{Failure, ServersArgs, servers};
+use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, out, outln, output, servers};
+use serde_json::json;
 
 const AFTER_HELP: &str = "\
-A context is used by --context NAME, by the variable OXKEEPER_CONTEXT, or, after `use`, by every command that names no
-servers. They are kept in ~/.config/oxkeeper/contexts.toml, which only you can read.
+A context is a connect string with its TLS settings and credentials. Select one with --context \
+NAME or with the variable OXKEEPER_CONTEXT. `oxkeeper context use` makes one the current context, \
+which applies to every command that names no servers.
+
+Contexts are stored in ~/.config/oxkeeper/contexts.toml, which only you can read.
 
 Examples:
   oxkeeper context add prod --connect zk-0:2281,zk-1:2281 --ca ca.crt --auth-file ~/.zk-auth
   oxkeeper context use prod
   oxkeeper shell --context staging ls /";
 
-/// Keep ensembles by name: servers, TLS, identity
+/// Save connect strings and credentials under a name
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct ContextArgs {
@@ -23,29 +27,34 @@ pub struct ContextArgs {
 
 #[derive(Subcommand, Debug)]
 enum Command {
-    /// Show all contexts; the one in use has a star
-    List,
-    /// Keep under this name what flags and variables say now
+    /// List the contexts, and mark the current one with a star
+    List {
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Save the given connection flags as a context, replacing any with the same name
     Add {
-        /// A word without : , /
+        /// Name of the context. It must not contain a colon, a comma or a slash
         name: String,
         #[command(flatten)]
         servers: Box<ServersArgs>,
     },
-    /// Ask these servers when a command names none; without a name, none
+    /// Set the current context, which commands use if they name no servers
     Use {
-        /// Its name
+        /// Name of the context. Without it, no context is current any more
         name: Option<String>,
     },
-    /// Forget a context
+    /// Delete a context
     Remove {
-        /// Its name
+        /// Name of the context
         name: String,
     },
     /// Show a context, without its password
     Show {
-        /// Its name [default: the one in use]
+        /// Name of the context [default: the current context]
         name: Option<String>,
+        #[command(flatten)]
+        output: OutputArgs,
     },
 }
 
@@ -53,30 +62,17 @@ enum Command {
 pub fn run(args: ContextArgs) -> Result<(), Failure> {
     let mut saved = ContextFile::read()?;
     match args.command {
-        Command::List => {
-            let width = saved.context.keys().map(|name| name.chars().count()).max().unwrap_or(0);
-            for (name, context) in &saved.context {
-                let star = if saved.current.as_ref() == Some(name) { '*' } else { ' ' };
-                println!("{star} {name:width$}  {}", context.connect);
-            }
+        Command::List { output } => {
+            list(&saved, output);
             return Ok(());
         }
-        Command::Show { name } => {
-            let name = name.or(saved.current.clone());
-            let name = name.ok_or_else(|| Failure::usage("no context is in use: name one"))?;
-            let mut context = saved.named(&name)?.clone();
-            if let Some(auth) = &mut context.auth {
-                auth.truncate(auth.find(':').unwrap_or(0));
-                auth.push_str(":…");
-            }
-            print!("{}", toml::to_string(&context).unwrap_or_default());
-            return Ok(());
-        }
+        Command::Show { name, output } => return show(&saved, name, output),
         Command::Add { name, servers } => {
             if name.is_empty() || name.contains([':', ',', '/']) {
-                return Err(Failure::usage(format!(
-                    "'{name}' could be a server: use a plain word"
-                )));
+                return Err(Failure::usage(format!("'{name}' is not a valid context name")).hint(
+                    "Choose a name without a colon, a comma or a slash, so that it cannot be \
+                     mistaken for a connect string.",
+                ));
             }
             let (_, context) = servers.chosen()?;
             servers::parse(&context.connect)?;
@@ -94,4 +90,39 @@ pub fn run(args: ContextArgs) -> Result<(), Failure> {
         }
     }
     saved.write()
+}
+
+fn list(saved: &ContextFile, format: OutputArgs) {
+    let is_current = |name: &String| saved.current.as_ref() == Some(name);
+    if format.is_json() {
+        let contexts = saved.context.iter().map(|(name, context)| {
+            json!({ "name": name, "connect": context.connect, "current": is_current(name) })
+        });
+        return out!("{}", output::json(&contexts.collect::<Vec<_>>()));
+    }
+    if saved.context.is_empty() {
+        errln!("There are no contexts. Save one with: oxkeeper context add NAME --connect SERVERS");
+    }
+    let width = saved.context.keys().map(|name| name.chars().count()).max().unwrap_or(0);
+    for (name, context) in &saved.context {
+        let star = if is_current(name) { '*' } else { ' ' };
+        outln!("{star} {name:width$}  {}", context.connect);
+    }
+}
+
+fn show(saved: &ContextFile, name: Option<String>, format: OutputArgs) -> Result<(), Failure> {
+    let name = name.or(saved.current.clone()).ok_or_else(|| {
+        Failure::usage("there is no current context")
+            .hint("Name the context to show. `oxkeeper context list` lists them.")
+    })?;
+    let mut context = saved.named(&name)?.clone();
+    if let Some(auth) = &mut context.auth {
+        auth.truncate(auth.find(':').unwrap_or(0));
+        auth.push_str(":…");
+    }
+    output::print(&match format.is_json() {
+        true => output::json(&context),
+        false => toml::to_string(&context).unwrap_or_default(),
+    });
+    Ok(())
 }

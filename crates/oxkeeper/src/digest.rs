@@ -1,29 +1,37 @@
-//! `oxkeeper digest`: the name that an ACL or `superDigest` has for a user and a password.
+//! `oxkeeper digest`: hashes a user and password for ACLs and for `superDigest`.
 
 use clap::Args;
-use oxkeeper_cli::Out;
+use oxkeeper_cli::{OutputArgs, outln, output};
+use serde_json::json;
 
 const AFTER_HELP: &str = "\
-The right side is the id of an ACL entry of scheme digest, and what
--Dzookeeper.DigestAuthenticationProvider.superDigest takes.
+Prints USER:PASSWORD->USER:HASH for each user, as Apache ZooKeeper's DigestAuthenticationProvider \
+does. Use the part after the arrow as the id in a digest ACL, or as the value of \
+DigestAuthenticationProvider.superDigest. The JSON output calls that part id, and leaves out the \
+password.
 
 Example:
   $ oxkeeper digest super:secret
   super:secret->super:lK75jTNcA+U9vtVEw5vB51mj/w4=";
 
-/// Show the digest of a user and a password, for ACLs and superDigest
+/// Hash a password for digest ACLs and the super user
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct DigestArgs {
-    /// Users, each with a password
+    /// One or more user names, each with its password
     #[arg(value_name = "USER:PASSWORD", required = true)]
     users: Vec<String>,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
-/// A line for each user, as the main method of the reference's DigestAuthenticationProvider prints it.
+/// Runs `oxkeeper digest`.
 pub fn run(args: &DigestArgs) {
-    let mut out = Out::new();
-    for user in &args.users {
-        out.line(format_args!("{user}->{}", oxkeeper_server::digest(user)));
+    let ids = args.users.iter().map(|user| oxkeeper_server::digest(user));
+    if args.output.is_json() {
+        let users = ids.map(|id| json!({ "user": id.split(':').next(), "id": id }));
+        output::print(&output::json(&users.collect::<Vec<_>>()));
+    } else {
+        args.users.iter().zip(ids).for_each(|(user, id)| outln!("{user}->{id}"));
     }
 }
