@@ -14,10 +14,15 @@
 //! | [`Out`], [`Format`], [`Verdict`] | buffered output and exit codes of commands that read files |
 //! | [`ProgressBar`] | the progress of reading a long file |
 //! | [`time`] | durations in arguments, and dates in output |
+//! | [`error_codes`] | the explanations of client errors and of exit codes |
+
+// `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
+#![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
 
 mod access;
 mod activity;
 pub mod context;
+pub mod error_codes;
 mod failure;
 mod inspect;
 mod outcome;
