@@ -15,6 +15,7 @@
 //! | [`ProgressBar`] | the progress of reading a long file |
 //! | [`time`] | durations in arguments, and dates in output |
 //! | [`error_codes`] | the explanations of client errors and of exit codes |
+//! | [`help`] | the structure of help texts, for man pages and the command reference |
 
 // `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
@@ -24,6 +25,7 @@ mod activity;
 pub mod context;
 pub mod error_codes;
 mod failure;
+pub mod help;
 mod inspect;
 mod outcome;
 pub mod output;

@@ -1,78 +1,62 @@
-//! The command line as a whole.
+//! Parses the command line, runs the command, and turns its result into the exit code.
 
-use std::io::Write;
+mod generate;
+mod man;
+mod overview;
+mod reference;
+#[cfg(test)]
+mod tests;
+
+use std::ffi::OsString;
+use std::io::{self, ErrorKind, Write};
 use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use oxkeeper_bench::{journal, load};
-use oxkeeper_cli::{Failure, Verdict};
+use oxkeeper_cli::{Failure, Verdict, errln, output};
 use oxkeeper_scripts::{control, gen_config, links, metrics, purge, ready, start, zkcli};
 
 use crate::{
     bundle, certs, check, context, digest, ensemble, errors, log, members, migrate, recover,
-    server_cmd, sessions, settings, shell, snapshot, status, test_server, top,
+    server_cmd, sessions, settings, shell, snapshot, status, test_server, top, version,
 };
 
-const AFTER_HELP: &str = "\
-Five minutes:
-  oxkeeper ensemble                    three servers on this machine, data in ./oxkeeper-data
-  oxkeeper shell create /hello world   in another terminal
-  oxkeeper shell get /hello
-  oxkeeper status                      how do its servers do?
-  oxkeeper members                     who belongs to it, and who leads
-  oxkeeper bench --workload mixed      how fast is it?
-  oxkeeper ensemble --tls              the same with TLS everywhere
-  oxkeeper certs ca                    an authority and certificates for servers of your own
+/// Help is wrapped to the terminal, but at no more than this many columns.
+const HELP_WIDTH: usize = 100;
 
-In the tests of an application:
-  oxkeeper test-server                 a temporary server on a free port
+/// The commands that imitate a script, and so parse their flags and print their help without clap.
+const OWN_PARSERS: [&str; 2] = ["start", "cli"];
 
-Before a start, and when something is wrong:
-  oxkeeper check zoo.cfg               configuration, disks, names, ports
-  oxkeeper debug bundle                all that helps to understand a fault, without secrets
-  oxkeeper recover zoo.cfg             a majority has lost its data: continue from this member's
-
-In a pod:
-  oxkeeper start --servers=3           writes zoo.cfg by the host name, runs the server
-  oxkeeper ready 2181                  does it serve?
-
-From Apache ZooKeeper, one server at a time:
-  oxkeeper migrate check zoo.cfg       what to change first
-  oxkeeper migrate plan                the steps, and the way back from each
-
-With data directories:
-  oxkeeper log verify /var/lib/zookeeper         is every transaction there?
-  oxkeeper snapshot big /var/lib/zookeeper       what fills it?
-  oxkeeper errors ConnectionLoss                 what does it mean?
-
-Under the names start-zookeeper, zookeeper-ready, zookeeper-metrics, zkServer.sh, zkCli.sh,
-zkCleanup.sh, zkServer-initialize.sh, zkTxnLogToolkit.sh, zkSnapShotToolkit.sh,
-zkSnapshotComparer.sh, zkSnapshotRecursiveSummaryToolkit.sh, zkGenConfig.sh, zkOk.sh and
-zkMetrics.sh this program does what those do.
-
-`oxkeeper <command> --help` shows more, and examples.";
-
-const COMPLETIONS: &str = "\
+const COMPLETIONS_HELP: &str = "\
 Examples:
-  source <(oxkeeper completions bash)                                 in ~/.bashrc
+  source <(oxkeeper completions bash)   # add this line to ~/.bashrc
   oxkeeper completions zsh > \"${fpath[1]}/_oxkeeper\"
   oxkeeper completions fish > ~/.config/fish/completions/oxkeeper.fish";
 
-/// Coordination server that takes the place of Apache ZooKeeper: same clients, same files,
-/// same ensemble
+const START_HELP: &str = "\
+This command is the entry point of a container, and takes the flags of `start-zookeeper`. Write each \
+flag as --name=value. To run a server outside a container, use `oxkeeper server`.
+
+Examples:
+  oxkeeper start --servers=3
+  oxkeeper start --servers=1 --print-config";
+
+const CLI_HELP: &str = "\
+Use this command for scripts that were written for zkCli.sh. For interactive work and new scripts, \
+use `oxkeeper shell`.
+
+Examples:
+  oxkeeper cli -server zk1:2181 ls /";
+
+/// A coordination server that is compatible with Apache ZooKeeper
 #[derive(Parser, Debug)]
-#[command(
-    name = "oxkeeper",
-    version,
-    after_help = AFTER_HELP,
-    max_term_width = 100,
-    arg_required_else_help = true
-)]
+#[command(name = "oxkeeper", version, max_term_width = HELP_WIDTH, arg_required_else_help = true)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
 }
 
+// A new command also needs a place in `overview::GROUPS`.
 #[derive(Subcommand, Debug)]
 enum Command {
     Server(server_cmd::ServerArgs),
@@ -105,46 +89,90 @@ enum Command {
     Digest(digest::DigestArgs),
     Errors(errors::ErrorsArgs),
     Context(context::ContextArgs),
-    /// Print what makes Tab complete this command line in bash, zsh or fish
-    #[command(after_help = COMPLETIONS)]
+    /// Print a script for tab completion in bash, zsh or fish
+    #[command(after_help = COMPLETIONS_HELP)]
     Completions {
-        /// For which shell
+        /// The shell to print the script for
         shell: clap_complete::Shell,
     },
-    /// Show version and protocols
-    Version,
+    Version(version::VersionArgs),
+    #[command(hide = true)]
+    Generate(generate::GenerateArgs),
 }
 
-/// Make the configuration of a pod and run its server (`start -h` shows the flags)
+/// Generate the configuration of a container or pod, and run its server
 #[derive(Args, Debug)]
-#[command(disable_help_flag = true)]
+#[command(disable_help_flag = true, after_help = START_HELP)]
 struct StartArgs {
-    /// Flags of start-zookeeper
-    #[arg(value_name = "--name=value …", allow_hyphen_values = true, trailing_var_arg = true)]
+    /// The flags of start-zookeeper, each as --name=value
+    #[arg(value_name = "FLAG", allow_hyphen_values = true, trailing_var_arg = true)]
     args: Vec<String>,
 }
 
-/// Work with znodes, with the options and the output of zkCli.sh
+/// Run a client with the options and output of zkCli.sh
 #[derive(Args, Debug)]
-#[command(disable_help_flag = true)]
+#[command(disable_help_flag = true, after_help = CLI_HELP)]
 struct CliArgs {
-    /// Options and command of zkCli.sh
-    #[arg(value_name = "-option … command …", allow_hyphen_values = true, trailing_var_arg = true)]
+    /// The options of zkCli.sh, followed by a command and its arguments
+    #[arg(value_name = "ARG", allow_hyphen_values = true, trailing_var_arg = true)]
     args: Vec<String>,
+}
+
+/// Returns the whole command line, with the grouped help of the top level.
+fn command() -> clap::Command {
+    overview::add_to(Cli::command())
 }
 
 /// Parses the command line and runs it.
 pub fn main() -> ExitCode {
-    let mut words = std::env::args_os();
-    let Some(called) = words.next() else { return ExitCode::FAILURE };
-    let mut words: Vec<_> = words.collect();
-    if let Some(code) = links::run(&called, &words) {
-        return code;
+    let mut args = std::env::args_os();
+    let Some(program) = args.next() else { return ExitCode::FAILURE };
+    let args: Vec<_> = args.collect();
+    let code = links::run(&program, &args).unwrap_or_else(|| match parse(program, args) {
+        Ok(cli) => run(cli.command),
+        Err(message) => print_clap_message(&message),
+    });
+    match output::write_error() {
+        Some(error) => output_failed(error, code),
+        None => code,
     }
-    if words.first().is_some_and(|word| word == "shell") {
-        words.splice(1.., shell::modernize(words[1..].to_vec()));
+}
+
+/// Parses the arguments after the program's name. As usual with clap, help is an `Err` too.
+fn parse(program: OsString, mut args: Vec<OsString>) -> Result<Cli, clap::Error> {
+    match &args[..] {
+        [shell, rest @ ..] if shell == "shell" => {
+            let rest = shell::modernize(rest.to_vec());
+            args.splice(1.., rest);
+        }
+        [help, name] if help == "help" && OWN_PARSERS.iter().any(|own| name == own) => {
+            args = vec![name.clone(), "--help".into()];
+        }
+        _ => {}
     }
-    let result = match Cli::parse_from(std::iter::once(called).chain(words)).command {
+    args.insert(0, program);
+    // The grouped help is rendered only if there is a message to print, to keep starts fast.
+    Cli::try_parse_from(&args)
+        .map_err(|message| command().try_get_matches_from(&args).err().unwrap_or(message))
+}
+
+/// Prints the help, the version or a usage error. `clap::Error::exit` would ignore a full disk.
+fn print_clap_message(message: &clap::Error) -> ExitCode {
+    let code = ExitCode::from(u8::try_from(message.exit_code()).unwrap_or(2));
+    match message.print().and_then(|()| io::stdout().flush()) {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => output_failed(&error, code),
+        _ => code,
+    }
+}
+
+/// Reports lost output. A command that has failed anyway keeps its exit code.
+fn output_failed(error: &io::Error, code: ExitCode) -> ExitCode {
+    errln!("error: cannot write the output: {error}");
+    if code == ExitCode::SUCCESS { ExitCode::FAILURE } else { code }
+}
+
+fn run(command: Command) -> ExitCode {
+    let result = match command {
         Command::Server(args) => return server_cmd::run(args),
         Command::Shell(args) => return shell::run(args),
         Command::Ensemble(args) => ensemble::run(&args),
@@ -179,13 +207,17 @@ pub fn main() -> ExitCode {
         Command::Errors(args) => errors::run(&args),
         Command::Context(args) => context::run(args),
         Command::Completions { shell } => {
-            clap_complete::generate(shell, &mut Cli::command(), "oxkeeper", &mut std::io::stdout());
+            // The generator panics if a write fails, so it writes to memory.
+            let mut script = Vec::new();
+            clap_complete::generate(shell, &mut Cli::command(), "oxkeeper", &mut script);
+            output::print_verbatim(&String::from_utf8_lossy(&script));
             Ok(())
         }
-        Command::Version => {
-            print!("{}", version());
+        Command::Version(args) => {
+            version::run(&args);
             Ok(())
         }
+        Command::Generate(args) => generate::run(&args),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
@@ -193,18 +225,17 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// `oxkeeper start`, where `--help` helps as it does everywhere here; for `start-zookeeper` it is an
-/// unknown option.
+/// Runs `oxkeeper start`. Unlike `start-zookeeper`, it accepts `--help`.
 fn start_pod(words: &[String]) -> ExitCode {
     match words {
         [word] if word == "--help" => start::main(&["-h".to_owned()]),
         [] if !start::is_asked_for() => {
-            report(&Failure::usage("`oxkeeper start` alone is for a container").hint(
-                "outside it would serve every network this machine is in, with files in /opt/zookeeper \
-                 and /var/lib/zookeeper\n\
-                 to try Oxkeeper out:   oxkeeper ensemble\n\
-                 to run a server:       oxkeeper server zoo.cfg\n\
-                 to do it all the same: oxkeeper start --servers=1",
+            report(&Failure::usage("`oxkeeper start` without flags runs only in a container").hint(
+                "It would listen on all network interfaces, and write to /opt/zookeeper and \
+                 /var/lib/zookeeper.\n\
+                 To try Oxkeeper:  oxkeeper ensemble\n\
+                 To run a server:  oxkeeper server zoo.cfg\n\
+                 To start anyway:  oxkeeper start --servers=1",
             ))
         }
         [] => start::container::main(),
@@ -216,78 +247,12 @@ fn verdict(result: Result<Verdict, Failure>) -> ExitCode {
     exit(result.map(ExitCode::from))
 }
 
-/// Ends a command whose exit code says more than how it failed.
+/// Returns the exit code that a command has chosen, or reports its failure.
 fn exit(result: Result<ExitCode, Failure>) -> ExitCode {
     result.unwrap_or_else(|failure| report(&failure))
 }
 
 fn report(failure: &Failure) -> ExitCode {
-    // `eprintln` panics where the terminal is gone.
-    let _ = writeln!(std::io::stderr(), "{failure}");
+    errln!("{failure}");
     failure.code.into()
-}
-
-fn version() -> String {
-    format!(
-        "oxkeeper {}\n\
-         clients          ZooKeeper 3.4 to 3.9 (client protocol 0)\n\
-         ensemble         Apache ZooKeeper 3.8 and 3.9 (quorum protocol 0x10000, election 2)\n\
-         data directory   Apache ZooKeeper 3.4 to 3.9 (log and snapshot version 2)\n",
-        env!("CARGO_PKG_VERSION")
-    )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_command_line_is_consistent() {
-        Cli::command().debug_assert();
-    }
-
-    #[test]
-    fn version_names_every_border() {
-        let expected = format!(
-            "\
-oxkeeper {}
-clients          ZooKeeper 3.4 to 3.9 (client protocol 0)
-ensemble         Apache ZooKeeper 3.8 and 3.9 (quorum protocol 0x10000, election 2)
-data directory   Apache ZooKeeper 3.4 to 3.9 (log and snapshot version 2)
-",
-            env!("CARGO_PKG_VERSION")
-        );
-        assert_eq!(version(), expected);
-    }
-
-    fn error(args: &[&str]) -> String {
-        let args = std::iter::once("oxkeeper").chain(args.iter().copied());
-        Cli::try_parse_from(args).unwrap_err().to_string()
-    }
-
-    #[test]
-    fn a_wrong_argument_is_named_with_what_would_be_right() {
-        assert_eq!(
-            error(&["bench", "--connections", "0"]),
-            "error: invalid value '0' for '--connections <N>': must be a whole number of at least \
-             1\n\nFor more information, try '--help'.\n"
-        );
-        let text = error(&["bensh"]);
-        assert!(text.contains("a similar subcommand exists: 'bench'"), "{text}");
-        assert!(error(&["server"]).contains("zoo.cfg"), "{}", error(&["server"]));
-    }
-
-    #[test]
-    fn server_words_reach_the_server_as_they_are() {
-        let args = ["oxkeeper", "server", "-Da=b", "-Xmx1g", "zoo.cfg"];
-        let Command::Server(args) = Cli::try_parse_from(args).unwrap().command else {
-            panic!("not a server command")
-        };
-        let text = format!("{args:?}");
-        assert!(text.contains(r#"["-Da=b", "-Xmx1g", "zoo.cfg"]"#), "{text}");
-        assert!(text.contains("exit_with_parent: false"), "{text}");
-        let args = ["oxkeeper", "server", "--exit-with-parent", "zoo.cfg"];
-        let text = format!("{:?}", Cli::try_parse_from(args).unwrap().command);
-        assert!(text.contains("exit_with_parent: true"), "{text}");
-    }
 }

@@ -14,6 +14,9 @@
 //!
 //! The last two bring their own flags. `oxkeeper-cli` has the flags and the output that all share.
 
+// `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
+#![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
+
 mod bundle;
 mod certs;
 mod check;
@@ -34,6 +37,7 @@ mod snapshot;
 mod status;
 mod test_server;
 mod top;
+mod version;
 
 fn main() -> std::process::ExitCode {
     cli::main()

@@ -4,6 +4,7 @@
 
 mod client_port;
 mod commands;
+mod documents;
 mod http;
 mod pod;
 mod process;

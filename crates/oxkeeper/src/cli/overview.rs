@@ -1,0 +1,80 @@
+//! The text of `oxkeeper --help`: the commands in groups, first steps, and the script names.
+
+use clap::Command;
+
+/// The headings of the help, each with its commands in the order in which they are listed.
+pub const GROUPS: &[(&str, &[&str])] = &[
+    ("Run servers", &["server", "ensemble", "test-server"]),
+    ("Work with znodes", &["shell", "context"]),
+    ("Monitor and troubleshoot", &["status", "top", "sessions", "watches", "debug", "errors"]),
+    ("Configure", &["check", "check-config", "config", "certs", "digest"]),
+    ("Manage an ensemble", &["members", "migrate", "recover"]),
+    ("Work with data files", &["log", "snapshot", "purge"]),
+    ("Test under load", &["bench", "journal"]),
+    ("Replace ZooKeeper's scripts", &["control", "cli", "start", "gen-config", "ready", "metrics"]),
+    ("Other commands", &["completions", "version"]),
+];
+
+/// The names under which the program replaces a script, each with a description in Markdown.
+pub const SCRIPTS: &[(&[&str], &str)] = &[
+    (&["zkServer.sh"], "Controls a server, like [`control`](#oxkeeper-control)."),
+    (&["zkCli.sh"], "Runs the client, like [`cli`](#oxkeeper-cli)."),
+    (&["zkCleanup.sh"], "Removes old snapshots and logs, like [`purge`](#oxkeeper-purge)."),
+    (&["zkServer-initialize.sh"], "Creates the data directories and `myid`."),
+    (&["zkTxnLogToolkit.sh"], "Prints or repairs a transaction log."),
+    (&["zkSnapShotToolkit.sh"], "Prints a snapshot."),
+    (&["zkSnapshotComparer.sh"], "Compares two snapshots."),
+    (&["zkSnapshotRecursiveSummaryToolkit.sh"], "Prints the sizes of a snapshot's subtrees."),
+    (&["zookeeper-server-start", "zookeeper-server-start.sh"], "Starts a server, as in Kafka."),
+    (&["start-zookeeper"], "Starts the server of a pod, like [`start`](#oxkeeper-start)."),
+    (&["zkGenConfig.sh"], "Writes a pod's files, like [`gen-config`](#oxkeeper-gen-config)."),
+    (&["zookeeper-ready", "zkOk.sh"], "Probes a server, like [`ready`](#oxkeeper-ready)."),
+    (&["zookeeper-metrics", "zkMetrics.sh"], "Prints [`metrics`](#oxkeeper-metrics)."),
+    (&["confluent/docker/run", "confluent/docker/launch"], "Starts a server in Confluent's image."),
+];
+
+const AFTER_HELP: &str = "\
+Run `oxkeeper COMMAND --help` for the flags and examples of a command.
+
+Examples:
+  oxkeeper ensemble                    # start three servers on this machine
+  oxkeeper shell create /hello world   # in another terminal: create a znode
+  oxkeeper status                      # check the health of the ensemble";
+
+/// Returns the headings of [`GROUPS`], each with its subcommands of `root`.
+pub fn groups(root: &Command) -> impl Iterator<Item = (&'static str, Vec<&Command>)> {
+    GROUPS.iter().map(|(heading, names)| {
+        (*heading, names.iter().filter_map(|name| root.find_subcommand(name)).collect())
+    })
+}
+
+/// Replaces clap's flat list of subcommands by the groups, and adds the closing text.
+pub fn add_to(root: Command) -> Command {
+    // clap has no groups of subcommands. It renders one list here, so that all groups have the
+    // same columns and fit the terminal, and the headings are inserted afterwards.
+    let entries = GROUPS.iter().flat_map(|(_, names)| *names).filter_map(|name| {
+        Some(Command::new(name).about(root.find_subcommand(name)?.get_about()?.clone()))
+    });
+    let list = Command::new("list")
+        .subcommands(entries)
+        .disable_help_subcommand(true)
+        .max_term_width(super::HELP_WIDTH)
+        .help_template("{subcommands}")
+        .render_help();
+    let style = *root.get_styles().get_header();
+    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
+    for (plain, styled) in list.to_string().lines().zip(list.ansi().to_string().lines()) {
+        let name = plain.strip_prefix("  ").and_then(|line| line.split(' ').next());
+        if let Some((heading, _)) = GROUPS.iter().find(|(_, names)| Some(names[0]) == name) {
+            template += &format!("\n{style}{heading}:{style:#}\n");
+        }
+        template += &format!("{styled}\n");
+    }
+    template += &format!("\n{style}Options:{style:#}\n{{options}}{{after-help}}");
+    let scripts: Vec<_> = SCRIPTS.iter().flat_map(|(names, _)| *names).copied().collect();
+    root.help_template(template).after_help(format!(
+        "{AFTER_HELP}\n\n\
+         Called through a link with one of these names, the program replaces that script: {}.",
+        scripts.join(", ")
+    ))
+}
