@@ -6,6 +6,7 @@ mod client_port;
 mod commands;
 mod documents;
 mod http;
+mod output;
 mod pod;
 mod process;
 mod server_process;
