@@ -114,7 +114,7 @@ impl<R: Read> SnappyReader<R> {
             let mut header = [0; 16];
             self.source.read_exact(&mut header)?;
             if header[..8] != SNAPPY_MAGIC {
-                return Err(damaged("not a snappy-java stream"));
+                return Err(damaged("the file does not start with a snappy-java header"));
             }
             self.started = true;
         }
@@ -125,13 +125,15 @@ impl<R: Read> SnappyReader<R> {
         self.source.read_exact(&mut len[1..])?;
         let len = i32::from_be_bytes(len);
         if len <= 0 || len as usize > SNAPPY_BLOCK_LIMIT {
-            return Err(damaged(format!("a snappy block claims {len} bytes")));
+            return Err(damaged(format!("a Snappy block has the invalid length {len}")));
         }
         self.packed.resize(len as usize, 0);
         self.source.read_exact(&mut self.packed)?;
         let size = snap::raw::decompress_len(&self.packed).map_err(|e| damaged(e.to_string()))?;
         if size > SNAPPY_BLOCK_LIMIT {
-            return Err(damaged(format!("a snappy block unpacks to {size} bytes")));
+            return Err(damaged(format!(
+                "a Snappy block would decompress to {size} bytes, which exceeds the limit"
+            )));
         }
         self.block.resize(size, 0);
         self.used = 0;

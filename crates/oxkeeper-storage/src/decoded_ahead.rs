@@ -97,7 +97,9 @@ impl Packer {
     /// An error says that nobody waits for it.
     fn send(&mut self) -> Result<(), String> {
         let batch = std::mem::take(&mut self.batch);
-        self.sender.send(batch).map_err(|_| "nobody takes the snapshot".to_owned())
+        self.sender
+            .send(batch)
+            .map_err(|_| "the thread that loads the snapshot has stopped".to_owned())
     }
 }
 

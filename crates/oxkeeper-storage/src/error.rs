@@ -7,23 +7,31 @@ use crate::disk::DiskError;
 use crate::lost_tail::LostTail;
 use crate::names::shell_word;
 
+/// The remedy for any damage on a member whose ensemble still has a quorum.
+const REPLACE_MEMBER_DATA: &str = "If this server is a member of an ensemble whose other members \
+                                   are serving, move this member's version-2 directories away and \
+                                   start it again: it then copies all data from the leader.";
+
 /// Why a record of a log cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LogProblem {
     /// Shorter than the 16-byte header.
-    #[error("the file has only {len} bytes, a log header has 16")]
+    #[error("the file has only {len} bytes, but the header of a log takes 16")]
     ShortHeader {
         /// Length of the file.
         len: u64,
     },
     /// The first four bytes are not "ZKLG".
-    #[error("the magic number is {found:#010x}, a log has 0x5a4b4c47 (\"ZKLG\")")]
+    #[error("the magic number is {found:#010x}, but a log has 0x5a4b4c47 (\"ZKLG\")")]
     Magic {
         /// What stands there.
         found: u32,
     },
     /// A record length that no writer made: no whole record of that length stands there.
-    #[error("a record claims a length of {found} bytes (limit {limit}), and none so long is there")]
+    #[error(
+        "a record claims a length of {found} bytes (limit {limit}), but no intact record of that \
+         length follows"
+    )]
     Length {
         /// The length field.
         found: i32,
@@ -32,8 +40,8 @@ pub enum LogProblem {
     },
     /// A whole record, longer than this server accepts.
     #[error(
-        "a whole record of {len} bytes stands there, and jute.maxbuffer with its slack allows \
-         {limit} on this server"
+        "an intact record of {len} bytes exceeds the limit of {limit} bytes that follows from \
+         jute.maxbuffer on this server"
     )]
     TooLong {
         /// The length of the payload.
@@ -42,7 +50,7 @@ pub enum LogProblem {
         limit: usize,
     },
     /// The record is complete but its bytes are not those that were written.
-    #[error("the record's checksum is {stored:#x}, its bytes have {computed:#010x}")]
+    #[error("the record's checksum is {stored:#x}, but its contents give {computed:#010x}")]
     Checksum {
         /// The checksum field.
         stored: u64,
@@ -50,10 +58,10 @@ pub enum LogProblem {
         computed: u32,
     },
     /// A check outside of a multi: no server can replay it (see `check` in the message).
-    #[error("a transaction of type 13 (check) stands outside of a multi")]
+    #[error("a transaction of type 13 (check) is outside of a multi")]
     LoneCheck,
     /// The payload is not a transaction.
-    #[error("the record does not decode: {0}")]
+    #[error("the record cannot be decoded: {0}")]
     Record(DecodeError),
     /// The state refused the transaction.
     #[error("the transaction cannot be applied: {0}")]
@@ -65,22 +73,22 @@ impl LogProblem {
         let advice = match self {
             LogProblem::TooLong { len, .. } => return raise_the_limit(*len),
             LogProblem::ShortHeader { .. } => {
-                "The file holds no transaction: if it is the newest log, move it away and start \
-                 again. If it once had transactions, a single server needs \
-                 -Doxkeeper.acceptLostTail=true for one start, and goes on without them."
+                "The file holds no transaction. If it is the newest log, move it away and start \
+                 again. If it once had transactions, a member of an ensemble then gets them from \
+                 the leader. A standalone server has lost them, and needs \
+                 -Doxkeeper.acceptLostTail=true for one start."
             }
             LogProblem::LoneCheck => {
-                "Apache ZooKeeper 3.8 wrote it for a check that a client sent alone. It changes \
-                 nothing; start with the rescue setting -Doxkeeper.skipLoneChecks=true, which skips \
-                 such records, until the server has written its next snapshot. Or restore the directory from another member."
+                "Apache ZooKeeper 3.8 writes such a record when a client sends a check on its \
+                 own. The record changes no data, so skipping it loses nothing. Start with \
+                 -Doxkeeper.skipLoneChecks=true until the server has written its next snapshot."
             }
             _ => {
                 let file = shell_word(file);
                 return format!(
-                    "In an ensemble whose other members are serving: move this member's version-2 \
-                     directories away and let it copy the data from the others. A single server: \
-                     restore a backup, or run `oxkeeper log repair {file}`, which prints the steps \
-                     to go on without the damaged record and what follows it."
+                    "{REPLACE_MEMBER_DATA} For a standalone server, restore a backup, or run \
+                     `oxkeeper log repair {file}`. It saves the transactions before the damage, \
+                     and prints the steps to start without the later ones."
                 );
             }
         };
@@ -88,10 +96,11 @@ impl LogProblem {
     }
 }
 
-/// What helps when something whole is too long. The slack is as large as `jute.maxbuffer` by default.
+/// The advice for an intact record that is too long. By default, the limit for a record is twice
+/// `jute.maxbuffer`.
 fn raise_the_limit(len: usize) -> String {
     format!(
-        "Nothing is damaged: start with -Djute.maxbuffer={} or more, on all members",
+        "Nothing is damaged. Start all members with -Djute.maxbuffer={} or more",
         len.div_ceil(2)
     )
 }
@@ -100,7 +109,9 @@ fn raise_the_limit(len: usize) -> String {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SnapshotProblem {
     /// The first bytes are not a snapshot header.
-    #[error("the header is not a snapshot's (magic {magic:#010x}, version {version})")]
+    #[error(
+        "the file does not start with a snapshot header (magic {magic:#010x}, version {version})"
+    )]
     Header {
         /// First int; "ZKSN" expected.
         magic: u32,
@@ -108,10 +119,10 @@ pub enum SnapshotProblem {
         version: i32,
     },
     /// The file ends inside the body or a section.
-    #[error("the file is cut short")]
+    #[error("the file is truncated")]
     Cut,
     /// A seal's checksum or end mark is wrong.
-    #[error("the checksum is {stored:#x}, the bytes before it have {computed:#010x}")]
+    #[error("the checksum is {stored:#x}, but the contents give {computed:#010x}")]
     Checksum {
         /// The checksum field.
         stored: u64,
@@ -119,18 +130,18 @@ pub enum SnapshotProblem {
         computed: u32,
     },
     /// A seal's end mark is wrong, or the sections have no known length.
-    #[error("{len} bytes after the nodes are no known set of sections")]
+    #[error("the {len} bytes after the znodes have an unknown format")]
     Sections {
         /// Bytes after the first seal.
         len: usize,
     },
     /// The body does not decode.
-    #[error("the body does not decode: {0}")]
+    #[error("the contents cannot be decoded: {0}")]
     Body(DecodeError),
     /// The file is whole, but something in it is longer than this server accepts.
     #[error(
-        "a string or buffer of {len} bytes stands there, and jute.maxbuffer with its slack allows \
-         {limit} on this server. {}", raise_the_limit(*.len)
+        "a path or value of {len} bytes exceeds the limit of {limit} bytes that follows from \
+         jute.maxbuffer on this server. {}", raise_the_limit(*.len)
     )]
     TooLong {
         /// Its length.
@@ -142,7 +153,7 @@ pub enum SnapshotProblem {
     #[error("{0}")]
     State(String),
     /// The state refused a node.
-    #[error("a node is wrong: {0}")]
+    #[error("a znode is invalid: {0}")]
     Node(String),
     /// The compressed stream is damaged.
     #[error("the compressed stream is damaged: {0}")]
@@ -153,14 +164,15 @@ pub enum SnapshotProblem {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EpochProblem {
     /// Not a decimal number.
-    #[error("it holds {found:?}, a decimal number was expected")]
+    #[error("it contains {found:?}, but a decimal number was expected")]
     NotANumber {
         /// First line, shortened.
         found: String,
     },
     /// The history reaches into an epoch that this server has not entered.
     #[error(
-        "it says {current}, but the history ends with {last} of epoch {}", .last.epoch()
+        "it says epoch {current}, but the last transaction on disk, {last}, is of the later epoch \
+         {}", .last.epoch()
     )]
     BehindHistory {
         /// currentEpoch.
@@ -169,7 +181,7 @@ pub enum EpochProblem {
         last: Zxid,
     },
     /// acceptedEpoch below currentEpoch.
-    #[error("it says {accepted}, but currentEpoch says {current}, which cannot be greater")]
+    #[error("it says {accepted}, but it must not be lower than currentEpoch, which says {current}")]
     AcceptedBehindCurrent {
         /// acceptedEpoch.
         accepted: Epoch,
@@ -207,10 +219,9 @@ pub enum StorageError {
     },
     /// A transaction is missing between two records.
     #[error(
-        "{file}, byte {offset}: the log goes from {previous} to {found}; {} (a log file was removed \
-         or damaged). In an ensemble whose other members are serving: move this member's \
-         version-2 directories away and let it copy the data from the others. A single server: \
-         put the missing file back, or restore a backup",
+        "{file}, byte {offset}: the log jumps from {previous} to {found}, and {}. A log file was \
+         removed or damaged. {REPLACE_MEMBER_DATA} For a standalone server, put the missing file \
+         back, or restore a backup",
         missing(*.known)
     )]
     Hole {
@@ -227,11 +238,12 @@ pub enum StorageError {
     },
     /// The newest snapshots cannot be used, and the log does not reach from an older one to them.
     #[error(
-        "{snapshot} cannot be used: {why}. The log does not make up for it: from {base}, where the \
-         newest usable state ends, it reaches {reached}; {}. To go back to {reached} would forget \
-         what this server has acknowledged. Restore that file from a backup. In an ensemble whose \
-         other members are up, this member can copy the data from them instead: give it empty \
-         version-2 directories and keep the present ones until it has", gap(*.reached, *.next, *.zxid)
+        "{snapshot} cannot be used: {why}. The logs cannot replace it: replayed from {base}, they \
+         reach only {reached}, and {}. The server does not start from {reached}, because that \
+         would lose acknowledged writes. Restore that file from a backup. If this server is a \
+         member of an ensemble whose other members are serving, you can instead start it with \
+         empty version-2 directories, but keep the present ones until it has copied all data from \
+         the leader", gap(*.reached, *.next, *.zxid)
     )]
     Unbridged {
         /// Path of the newest snapshot that cannot be used.
@@ -249,13 +261,14 @@ pub enum StorageError {
     },
     /// Acknowledged transactions are gone from the end of the history.
     #[error(
-        "{0}. A log file was removed, cut or damaged: put it back, or restore a backup. If there is \
-         none, start once with -Doxkeeper.acceptLostTail=true: the server goes on without these \
-         transactions, and what is left of them is kept beside the log"
+        "{0}. A log file was removed, truncated or damaged: put it back, or restore a backup. If \
+         you have neither, start once with -Doxkeeper.acceptLostTail=true. The server then keeps \
+         all earlier transactions and loses the missing ones. Any remains of them are saved in a \
+         file named damaged.* in the log directory"
     )]
     LostTail(LostTail),
     /// One snapshot is not usable.
-    #[error("{file}, byte {offset} of the stream: {problem}")]
+    #[error("{file}, byte {offset} (uncompressed): {problem}")]
     Snapshot {
         /// Path of the file.
         file: String,
@@ -266,8 +279,8 @@ pub enum StorageError {
     },
     /// There were snapshots, none is usable.
     #[error(
-        "none of the {} snapshots in {directory} is valid; the newest: {}. Restore one from \
-         another member or a backup; without a snapshot the log alone is not trusted",
+        "none of the {} snapshots in {directory} is valid, and the server does not start from the \
+         logs alone. The newest one: {}. Restore one from a backup. {REPLACE_MEMBER_DATA}",
         .problems.len(), .problems.first().map(String::as_str).unwrap_or("failed its check")
     )]
     AllSnapshotsBad {
@@ -278,9 +291,9 @@ pub enum StorageError {
     },
     /// Transactions but no snapshot.
     #[error(
-        "no valid snapshot found in {directory}, but {log} has transactions: a snapshot is missing. \
-         Put it back. If this directory comes from a version that wrote no first snapshot, start \
-         once with snapshot.trust.empty=true in zoo.cfg"
+        "no valid snapshot found in {directory}, but {log} has transactions, so a snapshot is \
+         missing. Put it back, or restore a backup. Only if the directory comes from ZooKeeper \
+         3.4 and never had a snapshot, start once with snapshot.trust.empty=true in zoo.cfg"
     )]
     NoSnapshot {
         /// The snapshot directory.
@@ -290,8 +303,8 @@ pub enum StorageError {
     },
     /// An epoch file contradicts the history.
     #[error(
-        "{file}: {problem}. The epoch files of another directory, or an older copy? Do not edit \
-         them by guess: if the other members are serving, move this member's version-2 directories away and let it copy the data"
+        "{file}: {problem}. The file may be damaged, or come from another server or an older \
+         backup. Do not guess a value for it. {REPLACE_MEMBER_DATA}"
     )]
     Epoch {
         /// Path of the file.
@@ -300,7 +313,10 @@ pub enum StorageError {
         problem: EpochProblem,
     },
     /// A record was offered to the log out of order.
-    #[error("refused to log {offered} after {previous}: the log would have a hole or go backwards")]
+    #[error(
+        "cannot append transaction {offered} to the log after {previous}: the zxids would have a \
+         gap or go backwards"
+    )]
     OutOfOrder {
         /// The zxid offered.
         offered: Zxid,
@@ -308,7 +324,7 @@ pub enum StorageError {
         previous: Zxid,
     },
     /// A record was offered that no reader could read.
-    #[error("refused to log {zxid}: {reason}")]
+    #[error("cannot append transaction {zxid} to the log: {reason}")]
     BadRecord {
         /// The zxid offered.
         zxid: Zxid,
@@ -317,8 +333,8 @@ pub enum StorageError {
     },
     /// The history cannot be cut where the leader says.
     #[error(
-        "cannot cut the history at {zxid}: {reason}. Move this member's version-2 directories away \
-         and let it copy the data from the leader"
+        "cannot truncate the log to {zxid} as the leader requires: {reason}. Move this member's \
+         version-2 directories away and start it again: it then copies all data from the leader"
     )]
     CannotTruncate {
         /// Where to cut.
@@ -330,8 +346,8 @@ pub enum StorageError {
 
 fn missing(known: Option<Zxid>) -> String {
     match known {
-        None => "the transactions between are missing".to_owned(),
-        Some(known) => format!("{known} is missing, which was there before it"),
+        None => "the transactions in between are missing".to_owned(),
+        Some(known) => format!("transaction {known}, which this server once had, is missing"),
     }
 }
 
@@ -340,10 +356,8 @@ fn gap(reached: Zxid, next: Option<Zxid>, zxid: Zxid) -> String {
         None if reached.epoch() == zxid.epoch() => {
             format!("{:#x} to {zxid} are missing", reached.0 + 1)
         }
-        None => format!("what follows, up to {zxid}, is missing"),
-        Some(next) => format!(
-            "the next record there is {next}, and nothing shows that the two belong together"
-        ),
+        None => format!("the later transactions up to {zxid} are missing"),
+        Some(next) => format!("transactions may be missing before the next record, {next}"),
     }
 }
 

@@ -167,7 +167,8 @@ impl Known {
         };
         if found == Found::Damaged {
             warnings.push(format!(
-                "{} is damaged: it is not known whether the end of the log is missing.",
+                "{} is damaged, so this start cannot detect transactions that are missing from \
+                 the end of the log.",
                 disk.path(Place::Logs, acknowledged::ACKNOWLEDGED)
             ));
         }
@@ -176,7 +177,8 @@ impl Known {
             Some(_) => None,
             None => {
                 warnings.push(format!(
-                    "{} is damaged: learners that are far behind get a snapshot.",
+                    "{} is damaged. No data is lost, but while this server leads, members that \
+                     are far behind may be synchronized with a snapshot instead of the log.",
                     disk.path(Place::Logs, crate::seams::SEAMS)
                 ));
                 None
@@ -204,8 +206,9 @@ fn check_directories<D: Disk>(disk: &D) -> Result<(), StorageError> {
             Some(name) => Err(StorageError::Directory {
                 path: disk.path(place, &name),
                 reason: format!(
-                    "is in the wrong directory, it belongs into the {other}. Was dataDir or \
-                     dataLogDir changed? Move all such files, or change the setting back"
+                    "the file is in the wrong directory: it belongs in {other}. This happens when \
+                     dataDir or dataLogDir is changed. Move all such files to the version-2 \
+                     directory in {other}, or change the setting back"
                 ),
             }),
         }
@@ -333,7 +336,10 @@ fn finish_adoption<D: Disk, T: Database>(
             MarkWriter::open(disk, adoption.zxid, epoch)?.set(adoption.zxid, epoch)?;
             adoption.finish(disk)?;
             let path = disk.path(Place::Snapshots, &adoption.snapshot);
-            warnings.push(format!("{path} has replaced an older history, as was begun before."));
+            warnings.push(format!(
+                "Finished installing the snapshot {path}, which the last shutdown had \
+                 interrupted. It replaces the earlier logs and snapshots."
+            ));
             Ok(Some(loaded))
         }
         Err(error) if is_damage(&error) => {

@@ -40,7 +40,7 @@ pub(crate) fn truncate<D: Disk>(
         }
     }
     let Some(base) = base else {
-        let reason = "no snapshot that old is left to start from".to_owned();
+        let reason = "no snapshot at or before that zxid is left".to_owned();
         return Err(StorageError::CannotTruncate { zxid, reason });
     };
     let logs = log_files(disk)?;

@@ -169,13 +169,16 @@ impl<D: Disk> TxnLog<D> {
         self.check_poison()?;
         if payload.len() > self.options.record_limit {
             let limit = self.options.record_limit;
-            let reason = format!("{} bytes are more than the {limit} of the limit", payload.len());
+            let reason = format!(
+                "its {} bytes exceed the limit of {limit} bytes that follows from jute.maxbuffer",
+                payload.len()
+            );
             return Err(StorageError::BadRecord { zxid, reason });
         }
         match payload_zxid(payload) {
             Ok(inside) if inside == zxid => {}
             Ok(inside) => {
-                let reason = format!("the transaction's own header says {inside}");
+                let reason = format!("its header has the zxid {inside}");
                 return Err(StorageError::BadRecord { zxid, reason });
             }
             Err(error) => {

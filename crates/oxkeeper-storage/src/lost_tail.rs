@@ -32,16 +32,18 @@ pub struct LostTail {
 impl fmt::Display for LostTail {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let LostTail { file, offset, found, last, to } = self;
-        write!(f, "{file}, byte {offset}: the history ends here with {last}; {found}. ")?;
+        write!(f, "{file}, byte {offset}: the last readable transaction is {last}; {found}. ")?;
         if last.epoch() == to.epoch() {
-            let missing = to.0 - last.0.max(-1);
-            write!(
-                f,
-                "{missing} transactions that were written, {:#x} to {to}, are missing",
-                last.0 + 1
-            )
+            match to.0 - last.0.max(-1) {
+                1 => write!(f, "Transaction {to} was written, but is missing"),
+                missing => write!(
+                    f,
+                    "{missing} transactions that were written, {:#x} to {to}, are missing",
+                    last.0 + 1
+                ),
+            }
         } else {
-            write!(f, "What was written after {last}, up to {to}, is missing")
+            write!(f, "The transactions that were written after {last}, up to {to}, are missing")
         }
     }
 }
@@ -116,19 +118,21 @@ impl<D: Disk> EndOfHistory<'_, D> {
         };
         let kept = aside.map_or_else(String::new, |name| {
             let path = self.disk.path(Place::Logs, &name);
-            format!(" What stood there is kept in {path}.")
+            format!(" The rest of the log file was saved in {path}.")
         });
         if self.options.on_lost_tail == OnLostTail::Accept {
             self.set_mark(self.last)?;
             warnings.push(format!(
-                "{lost}. Going on without them, as oxkeeper.acceptLostTail=true says: clients were \
-                 told of them and will not find them.{kept}"
+                "{lost}. Starting anyway, because oxkeeper.acceptLostTail=true is set. Clients \
+                 may have been told that the missing writes succeeded. Remove the setting before \
+                 the next start.{kept}"
             ));
         } else {
             warnings.push(format!(
-                "{lost}. This member copies them from the others and does not vote until it has \
-                 them. (Where all members were given an older backup on purpose, nobody has them: \
-                 start each once with oxkeeper.acceptLostTail=true.){kept}"
+                "{lost}. This member gets the missing transactions from the leader, and does not \
+                 vote until then. If no member has them, for example because you restored an \
+                 older backup on all members, start each once with oxkeeper.acceptLostTail=true \
+                 to accept the loss.{kept}"
             ));
         }
         Ok(())
@@ -165,7 +169,7 @@ impl<D: Disk> EndOfHistory<'_, D> {
         let unfinished = self.reader.unfinished().iter().find(|unfinished| unfinished.newest);
         match (behind, unfinished) {
             (Some(Behind { first, offset, .. }), _) => {
-                format!("behind a hole, at byte {offset}, there are records again, from {first} on")
+                format!("after a damaged part, intact records resume at byte {offset} with {first}")
             }
             (None, Some(unfinished)) => format!("the next record {}", why(unfinished.end)),
             (None, None) if let Some(name) = self.reader.empty_newest() => {
@@ -174,20 +178,23 @@ impl<D: Disk> EndOfHistory<'_, D> {
             (None, None) if aside.as_ref().is_some_and(|aside| list.contains(aside)) => {
                 let aside = aside.unwrap_or_default();
                 format!(
-                    "an earlier start has put the rest into {}",
+                    "an earlier start moved the rest of the file to {}",
                     self.disk.path(Place::Logs, &aside)
                 )
             }
             (None, None) if self.reader.newest_end().is_none() => "there is no log".to_owned(),
-            (None, None) => "nothing follows, so a newer log file is gone, or its end".to_owned(),
+            (None, None) => {
+                "no record follows, so the log was truncated or a newer log file is missing"
+                    .to_owned()
+            }
         }
     }
 
     fn tell_unfinished(&self, warnings: &mut Vec<String>) {
         for unfinished in self.reader.unfinished() {
             warnings.push(format!(
-                "{} ends at byte {} with a record that {}; it and what follows in that file is \
-                 ignored.",
+                "{} ends at byte {} with a record that {}, as is usual after a crash. The record \
+                 and the rest of that file are ignored.",
                 self.disk.path(Place::Logs, &unfinished.name),
                 unfinished.offset,
                 why(unfinished.end)
@@ -219,7 +226,7 @@ impl<D: Disk> EndOfHistory<'_, D> {
 fn why(end: EndOfLog) -> &'static str {
     match end {
         EndOfLog::Torn => "was never written completely",
-        EndOfLog::NoEndByte => "has no end byte",
-        _ => "is cut short",
+        EndOfLog::NoEndByte => "has no end marker",
+        _ => "is truncated",
     }
 }

@@ -119,8 +119,8 @@ fn unusable(path: &Path, reason: impl Into<String>) -> StorageError {
 fn check_directory(directory: &Path) -> Result<(), StorageError> {
     match fs::metadata(directory) {
         Ok(found) if found.is_dir() => Ok(()),
-        Ok(_) => Err(unusable(directory, "is not a directory; dataDir and dataLogDir must be")),
-        Err(error) => Err(unusable(directory, format!("cannot be opened: {error}"))),
+        Ok(_) => Err(unusable(directory, "this is not a directory. Check dataDir and dataLogDir")),
+        Err(error) => Err(unusable(directory, format!("cannot open the directory: {error}"))),
     }
 }
 
@@ -132,7 +132,8 @@ fn prepare(directory: &Path, autocreate: bool) -> Result<(), StorageError> {
         if !autocreate {
             return Err(unusable(
                 directory,
-                "does not exist and zookeeper.datadir.autocreate=false; create it",
+                "the directory does not exist, and zookeeper.datadir.autocreate=false forbids \
+                 creating it. Create it for the user that runs the server",
             ));
         }
         create_durably(directory)?;
@@ -147,7 +148,14 @@ fn create_durably(directory: &Path) -> Result<(), StorageError> {
     }
     let parent = directory.parent().unwrap_or(Path::new("/"));
     create_durably(parent)?;
-    let failed = |error| unusable(directory, format!("cannot be created: {error}"));
+    let failed = |error| {
+        unusable(
+            directory,
+            format!(
+                "cannot create the directory: {error}. Create it for the user that runs the server"
+            ),
+        )
+    };
     match fs::create_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(()),
         result => result.map_err(failed)?,
@@ -158,19 +166,28 @@ fn create_durably(directory: &Path) -> Result<(), StorageError> {
 
 fn take_lock(directory: &Path) -> Result<File, StorageError> {
     let path = directory.join(LOCK);
-    let file = OpenOptions::new()
-        .create(true)
-        .truncate(false)
-        .write(true)
-        .open(&path)
-        .map_err(|error| unusable(directory, format!("is not writable: {error}")))?;
+    let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path).map_err(
+        |error| {
+            unusable(
+                directory,
+                format!(
+                    "the directory is not writable: {error}. Check its owner, its permissions and \
+                     the free space"
+                ),
+            )
+        },
+    )?;
     match rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(file),
         Err(rustix::io::Errno::WOULDBLOCK) => Err(unusable(
             directory,
-            "is in use by another Oxkeeper process; stop it first, or give this server a dataDir of its own",
+            "the directory is in use by another Oxkeeper process. Stop that process, or give this \
+             server its own dataDir and dataLogDir",
         )),
-        Err(error) => Err(unusable(&path, format!("cannot be locked: {error}"))),
+        Err(error) => Err(unusable(
+            &path,
+            format!("cannot lock the file: {error}. The file system must support flock"),
+        )),
     }
 }
 

@@ -151,7 +151,8 @@ impl<'a> Replay<'a> {
                 .map_err(|reason| problem(LogProblem::Apply(reason))),
             Err(error) if is_lone_check(error) && self.options.skip_lone_checks => {
                 self.warnings.push(format!(
-                    "Skipped transaction {} ({}, byte {}): a check outside of a multi.",
+                    "Skipped transaction {} ({}, byte {}) because oxkeeper.skipLoneChecks=true is \
+                     set. It is a check outside of a multi, which changes no data.",
                     record.zxid, record.file, record.offset
                 ));
                 Ok(DigestCheck::NotCompared)

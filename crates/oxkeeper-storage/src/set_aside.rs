@@ -223,8 +223,8 @@ fn files_to_keep<D: Disk>(disk: &D, all: bool) -> Result<Vec<(String, u64)>, Sto
 fn log_new<D: Disk>(disk: &D, entry: &Entry) {
     let Entry { number, path, last, replaced_by, .. } = entry;
     let kept = format!(
-        "The history up to {last} is being replaced by one that ends at {replaced_by}, and is set \
-         aside as entry {number} ({path}): {}",
+        "This server's history (its logs and snapshots) up to {last} is being replaced by one \
+         that ends at {replaced_by}. The old history is set aside as entry {number} ({path}): {}",
         entry.reason()
     );
     if entry.needs_attention() {
@@ -258,8 +258,9 @@ fn prune<D: Disk>(disk: &D, entries: &[Entry]) -> Result<(), StorageError> {
     let newest = attention.len().saturating_sub(MAX_ATTENTION_AT_EACH_END);
     for entry in attention[..newest].iter().skip(MAX_ATTENTION_AT_EACH_END) {
         tracing::warn!(
-            "Removing set-aside entry {} (history up to {}) to bound the space: only the oldest and \
-             the newest {MAX_ATTENTION_AT_EACH_END} entries that need attention are kept",
+            "Removing set-aside entry {} (history up to {}) to limit the disk space used. Of the \
+             entries that need attention, only the oldest {MAX_ATTENTION_AT_EACH_END} and the \
+             newest {MAX_ATTENTION_AT_EACH_END} are kept",
             entry.number,
             entry.last
         );

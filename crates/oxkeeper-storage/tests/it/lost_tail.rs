@@ -80,7 +80,7 @@ fn four_zero_bytes_do_not_hide_what_was_acknowledged() {
     let text = load_state(&disk).err().unwrap().to_string();
     for word in [
         "log.1, byte 1476",
-        "at byte 1549, there are records again, from 0x16",
+        "intact records resume at byte 1549 with 0x16",
         "180 transactions",
         "0x15 to 0xc8",
         "oxkeeper.acceptLostTail=true",
@@ -143,12 +143,17 @@ fn an_operator_can_go_on_without_the_tail() {
 fn every_way_to_lose_the_tail_is_noticed() {
     type Loss = fn(&MemDisk);
     let losses: [(&str, Loss, i64, &str); 8] = [
-        ("a zeroed block", |disk| zero(disk, 4096, 4096), 55, "records again"),
-        ("a zeroed end", |disk| zero(disk, 4096, 200 * RECORD), 55, "no end byte"),
-        ("an end byte", |disk| zero(disk, HEADER + 100 * RECORD - 1, 1), 99, "records again"),
-        ("the last end byte", |disk| zero(disk, HEADER + 200 * RECORD - 1, 1), 199, "no end byte"),
-        ("the last length", |disk| zero(disk, length_after(199), 4), 199, "is gone, or its end"),
-        ("a shorter file", |disk| cut(disk, HEADER + 150 * RECORD), 150, "is gone, or its end"),
+        ("a zeroed block", |disk| zero(disk, 4096, 4096), 55, "records resume"),
+        ("a zeroed end", |disk| zero(disk, 4096, 200 * RECORD), 55, "no end marker"),
+        ("an end byte", |disk| zero(disk, HEADER + 100 * RECORD - 1, 1), 99, "records resume"),
+        (
+            "the last end byte",
+            |disk| zero(disk, HEADER + 200 * RECORD - 1, 1),
+            199,
+            "no end marker",
+        ),
+        ("the last length", |disk| zero(disk, length_after(199), 4), 199, "log was truncated"),
+        ("a shorter file", |disk| cut(disk, HEADER + 150 * RECORD), 150, "log was truncated"),
         ("an emptied file", |disk| cut(disk, 0), 0, "log.1 is empty"),
         ("no file", |disk| disk.remove(Place::Logs, "log.1").unwrap(), 0, "there is no log"),
     ];

@@ -49,7 +49,7 @@ fn a_record_above_the_limit_is_read_when_the_limit_is_raised() {
             Ok(Step::Record { payload, .. }) => lengths.push(payload.len()),
             Ok(Step::End(_)) => break,
             Err(error) => {
-                assert!(error.to_string().contains("a whole record of"), "{error}");
+                assert!(error.to_string().contains("an intact record of"), "{error}");
                 log.raise_limit(10_000);
             }
         }
