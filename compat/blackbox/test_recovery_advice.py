@@ -299,6 +299,8 @@ def test_a_replaced_history_opens_as_documented(tmp_path, clients):
     opening, removing = documented("History that was set aside")
     follow(member, opening)
     assert run(member, opening[1]).returncode == 2, "the extracted directory was overwritten"
+    extracted = json.loads(run(member, "oxkeeper log set-aside extract data 1 --to again -o json").stdout)
+    assert extracted["complete"] and extracted["directory"] == "again"
     assert "- /0-3" in run(member, f"oxkeeper migrate compare set-aside-1 {member.address}").stdout
     follow(member, removing)
     assert not list(member.data.glob("version-2/set-aside.*"))

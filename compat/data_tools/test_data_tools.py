@@ -1,8 +1,10 @@
 """The log and snapshot tools say what the reference's say, and find every kind of damage."""
 
 import json
+import os
 import shutil
 import struct
+import subprocess
 
 import pytest
 
@@ -148,9 +150,9 @@ def flip(path, offset):
 
 LOG_DAMAGE = {
     "a wrong byte": (lambda path, at: flip(path, at[3] + 30), "the record's checksum is"),
-    "a length of zero": (lambda path, at: write(path, at[3] + 8, bytes(4)), "takes this for the end of the log, but"),
+    "a length of zero": (lambda path, at: write(path, at[3] + 8, bytes(4)), "looks like the end of the log, but"),
     "a length beyond all": (lambda path, at: write(path, at[3] + 8, b"\x7f\xff\xff\xff"), "claims a length of 2147483647"),
-    "no end byte": (lambda path, at: write(path, at[4] - 1, b"\0"), "takes this for the end of the log, but"),
+    "no end byte": (lambda path, at: write(path, at[4] - 1, b"\0"), "looks like the end of the log, but"),
     "no magic": (lambda path, at: write(path, 0, b"what"), "a log has 0x5a4b4c47"),
     "no byte": (lambda path, at: path.write_bytes(b""), "the file is empty"),
     "7 bytes": (lambda path, at: path.write_bytes(b"ZKLG\0\0\0"), "only 7 bytes"),
@@ -167,7 +169,7 @@ def test_a_damaged_log_is_told(copy, damage):
     code, text, error = oxkeeper("log", "verify", path)
     assert (code, error) == (1, "") and words in text and "DAMAGED" in text
     code, text, error = oxkeeper("log", "dump", path)
-    assert code == 1 and "What is shown is not all of it" in error
+    assert code == 1 and "lacks the rest of this log" in error
     code, text, error = oxkeeper("log", "repair", path)
     saved = path.with_name(f"repaired.{path.name}")
     assert saved.exists() == (code == 0), text + error
@@ -189,7 +191,7 @@ def test_a_record_that_was_never_finished_is_no_damage(copy):
 
 SNAPSHOT_DAMAGE = {
     "a wrong byte": (lambda path: flip(path, path.stat().st_size - 100), "DAMAGED"),
-    "cut in the middle": (lambda path: path.write_bytes(path.read_bytes()[: path.stat().st_size // 2]), "cut short"),
+    "cut in the middle": (lambda path: path.write_bytes(path.read_bytes()[: path.stat().st_size // 2]), "truncated"),
     "cut by a byte": (lambda path: path.write_bytes(path.read_bytes()[:-1]), "DAMAGED"),
     "no byte": (lambda path: path.write_bytes(b""), "empty"),
     "a log's header": (lambda path: write(path, 0, b"ZKLG"), "a transaction log"),
@@ -206,7 +208,7 @@ def test_a_damaged_snapshot_is_told(copy, damage):
     assert (code, error) == (1, "") and words in text
     for command in ("summary", "big", "export"):
         code, text, error = oxkeeper("snapshot", command, path)
-        assert code == 1 and "What is shown is what stands before that" in error, command
+        assert code == 1 and "may be incomplete or wrong" in error, command
     assert ours("zkSnapShotToolkit.sh", path)[0] == 1
 
 
@@ -222,3 +224,47 @@ def test_a_reader_that_stops_ends_us_quietly(data):
     words = f"{harness.binary()} log dump {data} | head -1"
     code, text = run("bash", "-o", "pipefail", "-c", words)
     assert (code, len(text.splitlines())) == (0, 1)
+
+
+def test_a_path_without_a_leading_slash_is_refused(data):
+    code, text, error = oxkeeper("log", "dump", "--path", "round-0", data)
+    assert (code, text) == (2, "") and "must start with /" in error
+    code, text, error = oxkeeper("log", "dump", "--path", "/nowhere", data)
+    assert (code, text) == (0, "") and "No transaction" in error
+
+
+def test_intact_logs_are_intact_in_any_order_and_selection(data, tmp_path):
+    logs = by_zxid(data, "log")
+    # Without snapshots, as in a dataLogDir, nothing excuses a gap.
+    only_logs = shutil.copytree(data, tmp_path / "logs", ignore=shutil.ignore_patterns("snapshot.*"))
+    copies = by_zxid(only_logs, "log")
+    for files in ([data, only_logs], logs[::-1], [copies[0], copies[2]]):
+        code, text, _ = oxkeeper("log", "verify", *files)
+        assert code == 0, text
+    copies[1].unlink()
+    code, text, _ = oxkeeper("log", "verify", copies[2], copies[0])
+    assert code == 1 and "in between are missing" in text
+
+
+def test_a_closed_pipe_does_not_hide_damage(copy):
+    log, snapshot = by_zxid(copy, "log")[1], by_zxid(copy, "snapshot")[-1]
+    flip(log, offsets(log)[3] + 30)
+    snapshot.write_bytes(b"")
+    reader, writer = os.pipe()
+    os.close(reader)
+    for words in (["log", "verify"], ["snapshot", "verify"], ["snapshot", "summary"], ["log", "dump"]):
+        done = subprocess.run([harness.binary(), *words, copy], stdout=writer, stderr=writer)
+        assert done.returncode == (0 if "dump" in words else 1), words
+    os.close(writer)
+
+
+def test_a_repair_that_cannot_be_written_leaves_no_partial_log(copy):
+    path = by_zxid(copy, "log")[0]
+    at = offsets(path)
+    flip(path, at[-2] + 30)
+    limited = f"trap '' XFSZ; ulimit -f 1; exec {harness.binary()} log repair {path}"
+    assert run("bash", "-c", limited)[0] == 2
+    assert not list(copy.glob("repaired.*"))
+    code, text, _ = oxkeeper("log", "repair", "-o", "json", path)
+    result = json.loads(text)
+    assert (code, result["outcome"], result["saved"]["records"]) == (0, "saved", len(at) - 2)

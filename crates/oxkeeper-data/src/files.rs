@@ -79,6 +79,12 @@ pub fn snapshot_of(log: &Path, zxid: Zxid) -> Option<PathBuf> {
     Kind::Snapshot.zxid(&path).filter(|newest| zxid <= *newest).map(|_| path)
 }
 
+/// Returns a data directory as zoo.cfg names it, without a trailing `version-2`.
+pub fn configured_dir(directory: &Path) -> &Path {
+    let is_inner = directory.ends_with("version-2") && !directory.join("version-2").is_dir();
+    if is_inner { directory_of(directory) } else { directory }
+}
+
 /// The directory of a file.
 fn directory_of(path: &Path) -> &Path {
     match path.parent() {

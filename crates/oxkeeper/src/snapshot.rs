@@ -3,29 +3,33 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::{Failure, Format, Out, ProgressBar, Verdict};
+use oxkeeper_cli::{Failure, Format, Out, OutputArgs, ProgressBar, Verdict, errln, out, outln};
 use oxkeeper_data::compare::Change;
 use oxkeeper_data::files::{self, Kind};
 use oxkeeper_data::snapshot::{self, Damage, Difference};
 use oxkeeper_data::text::{count, grouped};
 
+use crate::log::print_json_line;
+
 const AFTER_HELP: &str = "\
-FILE is a snapshot (snapshot.*, also .gz and .snappy), or a directory (dataDir, or the version-2 in
-it) for the newest snapshot in it; for `verify` all of them. A server may run on the same files.
-Nothing that is read is ever changed.
+These commands read the snapshots (snapshot.*, also .gz and .snappy) of Oxkeeper and of Apache \
+ZooKeeper, and change nothing. The server may be running. A directory (dataDir, or the version-2 \
+directory in it) stands for its newest snapshot, and in `verify` for all of them. Transaction \
+logs are not read, so writes after the snapshot are not included.
 
-A file is read front to back, whatever its size. `verify` needs 64 MiB, `big` some bytes for each
-parent, `compare` about 40 for each znode of LEFT, `export --ncdu` everything but the data.
+Files are streamed, whatever their size. `verify` needs up to 64 MiB of memory, `compare` about \
+40 bytes for each znode of LEFT, and `export --ncdu` about 150 bytes for each znode.
 
-Exit code: 0 all is well, 1 damaged or different, 2 wrong arguments or a file that cannot be read.
+Exit codes: 0 success; 1 a snapshot is damaged, or the snapshots differ; 2 wrong arguments, or a \
+file cannot be read.
 
 Examples:
-  oxkeeper snapshot verify /var/lib/zookeeper
-  oxkeeper snapshot big snapshot.100000001               what fills this ensemble?
+  oxkeeper snapshot verify /var/lib/oxkeeper
+  oxkeeper snapshot big /var/lib/oxkeeper
   oxkeeper snapshot compare zk-0/snapshot.5 zk-1/snapshot.5
   oxkeeper snapshot export snapshot.5 | jq -r 'select(.path == \"/app\") | .data | @base64d'";
 
-/// Look into snapshots, check and compare them
+/// Inspect, verify, compare and export snapshots
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct SnapshotArgs {
@@ -35,70 +39,71 @@ pub struct SnapshotArgs {
 
 #[derive(Subcommand, Debug)]
 enum Task {
-    /// Count what is in it
+    /// Count the znodes, data, sessions and ACLs in a snapshot
     Summary(ReadArgs),
-    /// Check that it is whole
+    /// Check that snapshots are intact
     Verify(ReadArgs),
-    /// Show what differs between two
+    /// List the znodes that differ between two snapshots
     Compare(CompareArgs),
-    /// Write every znode as a line of JSON, data in base64
+    /// Print every znode as one line of JSON, with its data in base64
+    #[command(after_help = "The output is JSON with either value of -o.")]
     Export(ExportArgs),
-    /// Show the largest znodes, the parents with most children, and which paths hold the data
+    /// List the largest znodes, those with the most children, and the largest subtrees
     Big(BigArgs),
 }
 
 #[derive(Args, Debug)]
 struct ReadArgs {
-    /// Snapshots, or directories
+    /// Snapshots, or directories that contain them
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
-    /// Text or JSON
-    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
-    output: Format,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Args, Debug)]
 struct CompareArgs {
-    /// One snapshot
+    /// The first snapshot, or a directory. Znodes that only it has are marked with -
     left: PathBuf,
-    /// The other
+    /// The second snapshot, or a directory. Znodes that only it has are marked with +
     right: PathBuf,
-    /// Data and ACLs only, not zxids, times and versions: for snapshots of two ensembles
+    /// Compare only data and ACLs. Use this for snapshots of different ensembles, whose zxids,
+    /// versions and timestamps differ
     #[arg(long)]
     ignore_stat: bool,
-    /// Text or JSON
-    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
-    output: Format,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Args, Debug)]
 struct ExportArgs {
-    /// A snapshot
+    /// A snapshot, or a directory for its newest snapshot
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Names and sizes as one document that `ncdu -f` shows
+    /// Print only names and sizes, as one JSON document that `ncdu -f` can browse
     #[arg(long)]
     ncdu: bool,
+    #[command(flatten)]
+    _output: OutputArgs,
 }
 
 #[derive(Args, Debug)]
 struct BigArgs {
-    /// A snapshot
+    /// A snapshot, or a directory for its newest snapshot
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Lines in each list
+    /// The number of entries in each list
     #[arg(short = 'n', long, default_value_t = 10, value_name = "N")]
     lines: usize,
-    /// Names of a path by which data is summed
+    /// The depth of the subtrees whose data is added up: 2 means paths such as /app/config
     #[arg(long, default_value_t = 2, value_name = "N",
         value_parser = clap::value_parser!(u16).range(1..=100))]
     depth: u16,
-    /// Text or JSON
-    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
-    output: Format,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
-/// `oxkeeper snapshot …`
+/// Runs one of the subcommands.
 pub fn run(args: &SnapshotArgs) -> Result<Verdict, Failure> {
     match &args.task {
         Task::Summary(args) => summary(args),
@@ -110,32 +115,28 @@ pub fn run(args: &SnapshotArgs) -> Result<Verdict, Failure> {
 }
 
 fn summary(args: &ReadArgs) -> Result<Verdict, Failure> {
-    let mut out = Out::new();
     let mut verdict = Verdict::Fine;
     for argument in &args.files {
         let path = files::newest(Kind::Snapshot, argument)?;
         let (summary, damage) = snapshot::summarize(&path, &ProgressBar)?;
-        match args.output {
-            Format::Json => out.json(&summary),
-            Format::Text => out.text(summary.text()),
+        match args.output.format() {
+            Format::Json => print_json_line(&summary),
+            Format::Text => out!("{}", summary.text()),
         }
-        out.flush();
         verdict = verdict.and(report_damage(&path, damage));
     }
     Ok(verdict)
 }
 
 fn verify(args: &ReadArgs) -> Result<Verdict, Failure> {
-    let mut out = Out::new();
     let mut verdict = Verdict::Fine;
     for path in files::all(Kind::Snapshot, &args.files)? {
         let report = snapshot::verify(&path, &ProgressBar)?;
         verdict = verdict.and(Verdict::of(report.whole));
-        match args.output {
-            Format::Json => out.json(&report),
-            Format::Text => out.line(report.text()),
+        match args.output.format() {
+            Format::Json => print_json_line(&report),
+            Format::Text => outln!("{}", report.text()),
         }
-        out.flush();
     }
     Ok(verdict)
 }
@@ -146,7 +147,7 @@ fn compare(args: &CompareArgs) -> Result<Verdict, Failure> {
     let mut out = Out::new();
     let mut print = |difference: &Difference<'_>| {
         let Difference { path, change, parts } = difference;
-        match (args.output, change) {
+        match (args.output.format(), change) {
             (Format::Json, _) => out.json(difference),
             (Format::Text, Change::OnlyLeft) => out.line(format_args!("- {path}")),
             (Format::Text, Change::OnlyRight) => out.line(format_args!("+ {path}")),
@@ -156,9 +157,9 @@ fn compare(args: &CompareArgs) -> Result<Verdict, Failure> {
         }
     };
     let compared = snapshot::compare([&left, &right], !args.ignore_stat, &ProgressBar, &mut print)?;
-    if args.output == Format::Text {
+    if !args.output.is_json() {
         out.line(format_args!(
-            "{} alike, {} differ, {} only in the left one (-), {} only in the right one (+)",
+            "{} equal, {} differ, {} only in LEFT (-), {} only in RIGHT (+)",
             count(compared.equal, "znode"),
             grouped(compared.differing),
             grouped(compared.only_left),
@@ -185,9 +186,9 @@ fn export(args: &ExportArgs) -> Result<Verdict, Failure> {
 fn big(args: &BigArgs) -> Result<Verdict, Failure> {
     let path = files::newest(Kind::Snapshot, &args.file)?;
     let (usage, damage) = snapshot::usage(&path, args.lines, args.depth, &ProgressBar)?;
-    match args.output {
-        Format::Json => Out::new().json(&usage),
-        Format::Text => Out::new().text(usage.text(args.depth)),
+    match args.output.format() {
+        Format::Json => print_json_line(&usage),
+        Format::Text => out!("{}", usage.text(args.depth)),
     }
     Ok(report_damage(&path, damage))
 }
@@ -195,6 +196,10 @@ fn big(args: &BigArgs) -> Result<Verdict, Failure> {
 /// Warns that the output is incomplete if the snapshot is damaged.
 fn report_damage(path: &Path, damage: Option<Damage>) -> Verdict {
     let Some(damage) = damage else { return Verdict::Fine };
-    eprintln!("error: {}: {damage}. What is shown is what stands before that.", path.display());
+    errln!(
+        "error: {}: {damage}\n  The output may be incomplete or wrong. Use an older snapshot, or \
+         one of another member.",
+        path.display()
+    );
     Verdict::Wrong
 }

@@ -37,7 +37,8 @@ pub fn describe(log: &Path, last: Option<Zxid>, acknowledged: Option<Zxid>) -> O
     files::snapshot_of(log, acknowledged).is_none().then(|| {
         format!(
             "The server has acknowledged transactions up to {acknowledged}, but this log ends \
-             before that. Unless a snapshot in another directory has them, they are lost here."
+             before that. Unless a snapshot in a separate dataDir has the missing transactions, \
+             this server has lost them."
         )
     })
 }

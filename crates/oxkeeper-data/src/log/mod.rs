@@ -13,4 +13,4 @@ mod verify;
 pub use dump::{DumpOptions, dump};
 pub use repair::{RepairOptions, Repaired, repair};
 pub use scan::{EndReason, Ending, scan};
-pub use verify::{Report, verify};
+pub use verify::{Report, verify, verify_all};

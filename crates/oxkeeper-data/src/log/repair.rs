@@ -1,6 +1,6 @@
 //! Saves the intact records of a damaged log into a new file.
 
-use std::fs::OpenOptions;
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
@@ -20,8 +20,13 @@ use crate::text::count;
 
 /// The steps for a log that has lost its end and has no other damage.
 const WITHOUT_END: &str = "\
-The records that are left need no repair. A member of an ensemble gets the others from its leader.
-For a single server, restore the log from a backup, or accept the loss for one start:
+The remaining records are intact and need no repair.
+
+A member of an ensemble gets the missing transactions from the leader when it starts.
+
+For a standalone server, restore the log from a backup. If you have none, accept the loss: start \
+the server once with this setting, as its usual user, or put the setting into zoo.cfg for one \
+start.
   oxkeeper server -Doxkeeper.acceptLostTail=true zoo.cfg";
 
 /// Options of a [`repair()`].
@@ -63,7 +68,7 @@ pub fn repair(
     let Some(problem) = ending.problem() else {
         explain(&match missing_end::describe(path, ending.last, acknowledged) {
             Some(loss) => format!("{}: {loss}\n{WITHOUT_END}", path.display()),
-            None => format!("{} is whole{}", path.display(), unfinished(&ending)),
+            None => format!("{} is intact{}", path.display(), unfinished(&ending)),
         });
         return Ok(Repaired::NotNeeded);
     };
@@ -73,7 +78,7 @@ pub fn repair(
     }
     let highest = ending.behind.as_ref().map(|behind| behind.last).max(ending.last);
     if ending.last.is_none() && !options.accept_damaged {
-        explain("No whole record stands before that, so there is nothing to save.");
+        explain("No intact record precedes the damage, so there is nothing to save.");
         if Kind::Log.zxid(path).is_some() {
             explain(&steps(path, None, highest));
         }
@@ -89,7 +94,7 @@ pub fn repair(
 fn unfinished(ending: &Ending) -> &'static str {
     match ending.reason {
         EndReason::Unfinished => {
-            "; a start drops the unfinished record at its end. Nothing to repair."
+            ", apart from an incomplete last record, which the server ignores. Nothing to repair."
         }
         _ => ". Nothing to repair.",
     }
@@ -119,14 +124,11 @@ impl Saved {
         }
         if self.accepted > 0 {
             text += &format!(
-                "; {} had a wrong checksum and may hold wrong data",
+                ", including {} with a wrong checksum, whose data may be wrong",
                 count(self.accepted, "record")
             );
         }
-        text += &format!(
-            ".\n{} is unchanged, and only it has the records after the damage.",
-            path.display()
-        );
+        text += &format!(".\nLater records were not copied. {} is unchanged.", path.display());
         text
     }
 }
@@ -138,10 +140,26 @@ fn save(
     progress: &dyn Progress,
 ) -> Result<Saved, Error> {
     let failed = |error: io::Error| Error::Write(target.to_owned(), error);
-    let mut log = LogFile::new(TrackedFile::open(path, progress)?, false, DEFAULT_RECORD_LIMIT)?;
+    let log = LogFile::new(TrackedFile::open(path, progress)?, false, DEFAULT_RECORD_LIMIT)?;
     let file = OpenOptions::new().write(true).create_new(true).open(target).map_err(failed)?;
     // The server must be able to write the new file, even if root has run this command.
-    path.metadata().and_then(|old| oxkeeper_files::copy_access(&old, &file)).map_err(failed)?;
+    let access = path.metadata().and_then(|old| oxkeeper_files::copy_access(&old, &file));
+    let saved = access.map_err(failed).and_then(|()| copy(log, file, target, accept_damaged));
+    if saved.is_err() {
+        // A partial copy would pass for a repaired log, and lose more than the damage does.
+        let _ = fs::remove_file(target);
+    }
+    saved
+}
+
+/// Copies the records before the damage into `file`, which has the path `target`.
+fn copy(
+    mut log: LogFile<TrackedFile>,
+    file: File,
+    target: &Path,
+    accept_damaged: bool,
+) -> Result<Saved, Error> {
+    let failed = |error: io::Error| Error::Write(target.to_owned(), error);
     let mut out = BufWriter::with_capacity(1 << 20, file);
     out.write_all(&HEADER).map_err(failed)?;
     let (mut saved, mut record) = (Saved::default(), Vec::new());

@@ -12,11 +12,16 @@ use crate::text::shell_word;
 /// The steps for the damaged log `path`. `repaired` is the file that takes its place, if any record
 /// could be saved. `highest` is the highest zxid found in the damaged log.
 pub fn steps(path: &Path, repaired: Option<&Path>, highest: Option<Zxid>) -> String {
-    let mut text = "A member of an ensemble needs no repair while the other members are serving: \
-                    with its version-2 directories moved away it copies all data from them.\n\
-                    A single server goes on without the damaged record and what follows it, unless \
-                    a snapshot has those writes. While the server is stopped, run:\n"
-        .to_owned();
+    let mut text =
+        "\nA member of an ensemble needs no repair while the other members are serving. Stop it, \
+         move its version-2 directories away and start it again. It copies all data from the \
+         leader, and nothing is lost.\n\nA standalone server, or the only member that has data, \
+         can continue from the last usable record. It loses all later writes, including those in \
+         later logs, unless a snapshot contains them. To do that, stop the server and run:\n"
+            .to_owned();
+    if files::next_log(path).is_some_and(|next| files::snapshot_of(path, next).is_some()) {
+        text.insert_str(0, "\nStart the server as it is. The rest applies only if that fails.\n");
+    }
     text += &move_away(path);
     if let Some(repaired) = repaired {
         let _ = writeln!(text, "  mv {} {}", shell_word(repaired), shell_word(path));
@@ -27,12 +32,13 @@ pub fn steps(path: &Path, repaired: Option<&Path>, highest: Option<Zxid>) -> Str
     if gap == Gap::Certain {
         text += &move_later;
     }
-    text += "Then start it once with this rescue setting, which accepts the loss of writes that \
-             clients were told of:\n  oxkeeper server -Doxkeeper.acceptLostTail=true zoo.cfg";
+    text += "Then accept the loss: start the server once with this setting, as its usual user, or \
+             put the setting into zoo.cfg for one start.\n  oxkeeper server \
+             -Doxkeeper.acceptLostTail=true zoo.cfg";
     if gap == Gap::Possible {
         text += "\nIf the server reports missing transactions, no snapshot covers the damage, and \
-                 the later logs cannot be applied. Only then, move them away too and start it in \
-                 the same way:\n";
+                 the later logs cannot be applied. Only in that case, move them away too, which \
+                 loses their writes, and start the server in the same way:\n";
         text += move_later.trim_end();
     }
     text

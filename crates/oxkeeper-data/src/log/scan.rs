@@ -41,7 +41,7 @@ impl Ending {
     pub fn problem(&self) -> Option<String> {
         let behind = self.behind.as_ref().map(|behind| {
             let Behind { first, last, offset, .. } = behind;
-            format!("whole records, {first} to {last}, stand behind it from byte {offset} on")
+            format!("intact records ({first} to {last}) follow from byte {offset}")
         });
         let at = self.offset;
         match (&self.reason, behind) {
@@ -50,29 +50,31 @@ impl Ending {
                 Some(format!("damaged at byte {at}: {what}; {behind}"))
             }
             (_, Some(behind)) => Some(format!(
-                "damaged at byte {at}: a server takes this for the end of the log, but {behind}"
+                "damaged at byte {at}: this looks like the end of the log, but {behind}"
             )),
             _ => None,
         }
     }
 }
 
-/// What the damage of a log means for a start, if another log follows it.
+/// Explains whether a server can start despite damage in this log. `None` for the newest log.
 pub fn consequence(path: &Path) -> Option<String> {
     let next = files::next_log(path)?;
     let before = Zxid(next.0 - 1);
     Some(match files::snapshot_of(path, before) {
         // A start reads the log that ends exactly at its snapshot, to find the first record after it.
         Some(snapshot) if Kind::Snapshot.zxid(&snapshot) == Some(before) => format!(
-            "{} holds all of this log, so `oxkeeper log repair` loses nothing.",
+            "{} contains every transaction of this log, so `oxkeeper log repair` loses nothing.",
             snapshot.display()
         ),
         Some(snapshot) => format!(
-            "No start needs this log as long as {} is whole: that holds all of it.",
+            "The server does not need this log as long as {} is intact, because that snapshot \
+             contains all of its transactions.",
             snapshot.display()
         ),
         None => format!(
-            "The next log goes on at {next}: a start needs a snapshot of {before} or later."
+            "The next log starts at {next}. The server can apply it only if its dataDir has a \
+             snapshot of {before} or later."
         ),
     })
 }
@@ -143,18 +145,19 @@ fn damaged(error: StorageError, offset: u64, last: Option<Zxid>) -> Result<Endin
 /// Describes a problem for an operator who examines the file, not for a starting server.
 fn describe(problem: &LogProblem) -> String {
     match problem {
-        LogProblem::ShortHeader { len: 0 } => {
-            "the file is empty: no transaction was ever written to it".to_owned()
-        }
+        LogProblem::ShortHeader { len: 0 } => "the file is empty".to_owned(),
         LogProblem::Magic { found: 0x5a4b_534e } => {
-            "this is a snapshot; `oxkeeper snapshot` reads it".to_owned()
+            "this is a snapshot, not a transaction log. Read it with `oxkeeper snapshot`".to_owned()
         }
         LogProblem::Length { found, .. } => {
-            format!("a record claims a length of {found} bytes, and none so long is there")
+            format!(
+                "a record claims a length of {found} bytes, but no intact record of that length \
+                 follows"
+            )
         }
         LogProblem::LoneCheck => format!(
-            "{problem}; Apache ZooKeeper 3.8 wrote it and starts no more, Oxkeeper does with \
-             -Doxkeeper.skipLoneChecks=true"
+            "{problem}. Apache ZooKeeper 3.8 writes such a record and then cannot start. Oxkeeper \
+             skips it, and loses nothing, with -Doxkeeper.skipLoneChecks=true"
         ),
         problem => problem.to_string(),
     }

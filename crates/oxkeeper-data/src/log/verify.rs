@@ -1,6 +1,6 @@
 //! Checks that every record of a log is intact and that no transaction is missing.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use oxkeeper_proto::{DecodeError, OpCode, Zxid};
 use oxkeeper_storage::error::LogProblem;
@@ -64,14 +64,18 @@ impl Order<'_> {
     fn gap(&mut self, offset: u64, previous: Zxid, zxid: Zxid) {
         let before = Zxid(zxid.0 - 1);
         let problem = if zxid <= previous {
-            format!("at byte {offset}: {zxid} stands behind {previous}")
+            format!(
+                "at byte {offset}: transaction {zxid} is out of order, because it follows \
+                 {previous}"
+            )
         } else if before.counter() == 0 || files::snapshot_of(self.path, before).is_some() {
             // A new epoch, or what is missing came from the leader as a snapshot.
             return;
         } else {
             format!(
-                "at byte {offset}: {zxid} follows {previous}, what is between is missing; without \
-                 a snapshot of {before} or later no server can start from here"
+                "at byte {offset}: {zxid} follows {previous}, so the transactions in between are \
+                 missing. The server can start only if its dataDir has a snapshot of {before} or \
+                 later."
             )
         };
         if self.problems.len() < LISTED {
@@ -80,6 +84,31 @@ impl Order<'_> {
             self.more += 1;
         }
     }
+}
+
+/// Verifies the logs that `arguments` name, which may be directories, and passes each report to
+/// `each`. The logs of one directory are read in zxid order. Gaps are looked for only between logs
+/// that follow each other in their directory.
+pub fn verify_all(
+    arguments: &[PathBuf],
+    progress: &dyn Progress,
+    each: &mut dyn FnMut(&Report),
+) -> Result<(), Error> {
+    let mut paths = files::all(Kind::Log, arguments)?;
+    for logs in paths.chunk_by_mut(|one, other| one.parent() == other.parent()) {
+        // A shell sorts `log.*` alphabetically, which puts log.100 before log.32.
+        logs.sort_by_key(|log| Kind::Log.zxid(log));
+        let (mut expected, mut previous) = (None, None);
+        for log in logs {
+            if expected.is_none() || expected != Kind::Log.zxid(log) {
+                previous = None;
+            }
+            let report = verify(log, previous, progress)?;
+            (expected, previous) = (files::next_log(log), report.last.or(previous));
+            each(&report);
+        }
+    }
+    Ok(())
 }
 
 /// Verifies one log. `previous` is the last zxid of the logs before it, for finding gaps.
@@ -103,10 +132,10 @@ pub fn verify(
     if let (Some(named), Some(first)) = (Kind::Log.zxid(path), first)
         && named != first
     {
-        problems.push(format!("it begins with {first}, not with {named} as its name says"));
+        problems.push(format!("the log starts with {first}, but its name says {named}"));
     }
     if order.more > 0 {
-        problems.push(format!("{} like these", count(order.more, "more problem")));
+        problems.push(format!("{} of this kind", count(order.more, "more problem")));
     }
     if let Some(problem) = ending.problem() {
         problems.push(problem);
@@ -143,7 +172,7 @@ fn known(kind: i32) -> Result<(), LogProblem> {
 impl Report {
     /// Formats the report for people, without a final line end.
     pub fn text(&self) -> String {
-        let mut text = format!("{}: {}", self.file, if self.whole { "whole" } else { "DAMAGED" });
+        let mut text = format!("{}: {}", self.file, if self.whole { "intact" } else { "DAMAGED" });
         text += &format!(", {}", count(self.records, "record"));
         if let (Some(first), Some(last)) = (self.first, self.last) {
             text += &format!(", {first} to {last}");
@@ -151,8 +180,8 @@ impl Report {
         text += &format!(", {}", size(self.bytes));
         if self.unfinished && self.whole {
             text += &format!(
-                "\n  The record at byte {} was never written completely, as when a server dies; a \
-                 start drops it.",
+                "\n  The last record, at byte {}, was never written completely. That is usual \
+                 after a crash, and the server ignores it.",
                 self.bytes
             );
         }

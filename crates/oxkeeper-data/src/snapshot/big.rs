@@ -174,13 +174,13 @@ impl Usage {
         for Entry { path, weight } in &self.largest_znodes {
             text += &format!("  {:>9}  {path}\n", size(weight.bytes));
         }
-        text += "\nParents with most children, and the size of a reply that lists them (jute.maxbuffer \
-                 limits it)\n";
+        text += "\nZnodes with the most children, and the size of their getChildren reply \
+                 (jute.maxbuffer limits it)\n";
         for Entry { path, weight } in &self.most_children {
             let children = grouped(weight.znodes);
             text += &format!("  {children:>11}  {:>9}  {path}\n", size(weight.bytes));
         }
-        text += &format!("\nData by the first {depth} names of the path\n");
+        text += &format!("\nSubtrees with the most data, at depth {depth}\n");
         for Entry { path, weight } in &self.most_data {
             let znodes = count(weight.znodes, "znode");
             text += &format!("  {:>9}  {path} ({znodes})\n", size(weight.bytes));

@@ -64,13 +64,16 @@ impl std::fmt::Display for Damage {
         let Damage { offset, problem } = self;
         match problem {
             SnapshotProblem::Cut if *offset == 0 => {
-                write!(f, "empty, or cut within the first 16 bytes: nothing was saved in it")
+                write!(f, "the file is empty, or ends within its 16-byte header")
             }
             SnapshotProblem::Header { magic: 0x5a4b_4c47, .. } => {
-                write!(f, "not a snapshot but a transaction log; `oxkeeper log` reads it")
+                write!(f, "this is a transaction log, not a snapshot. Read it with `oxkeeper log`")
             }
             SnapshotProblem::Header { magic, .. } if magic >> 16 == 0x1f8b => {
-                write!(f, "compressed with gzip, and its name does not end in .gz")
+                write!(
+                    f,
+                    "the file is compressed with gzip. Rename it so that its name ends in .gz"
+                )
             }
             problem => write!(f, "damaged at byte {offset}: {problem}"),
         }

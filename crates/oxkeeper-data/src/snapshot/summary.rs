@@ -11,7 +11,7 @@ use super::{Damage, read};
 use crate::Error;
 use crate::files::Kind;
 use crate::progress::Progress;
-use crate::text::{count, grouped, opt_zxid_text, size};
+use crate::text::{grouped, opt_zxid_text, size};
 
 /// The totals of a snapshot.
 #[derive(Debug, Default, Serialize)]
@@ -100,9 +100,9 @@ impl Summary {
         if let Some(zxid) = self.zxid {
             let last = self.last_zxid.filter(|last| zxid < *last);
             line(
-                "state after",
+                "zxid",
                 match last {
-                    Some(last) => format!("{zxid}, with parts of what followed up to {last}"),
+                    Some(last) => format!("{zxid} (fuzzy: it may include changes up to {last})"),
                     None => zxid.to_string(),
                 },
             );
@@ -110,7 +110,7 @@ impl Summary {
         let kinds = [
             (self.ephemerals, "ephemeral"),
             (self.containers, "container"),
-            (self.ttl_znodes, "with a time to live"),
+            (self.ttl_znodes, "with a TTL"),
         ];
         let kinds: String = kinds
             .iter()
@@ -119,10 +119,10 @@ impl Summary {
             .collect();
         line("znodes", format!("{}{kinds}", grouped(self.znodes)));
         let largest = size(self.largest_data as u64);
-        line("data", format!("{}, the largest znode {largest}", size(self.data_bytes)));
-        line("paths", format!("{}, at most {} deep", size(self.path_bytes), self.depth));
+        line("data", format!("{} in total, {largest} in the largest znode", size(self.data_bytes)));
+        line("paths", format!("{} in total, maximum depth {}", size(self.path_bytes), self.depth));
         line("sessions", grouped(self.sessions));
-        line("ACLs", count(self.acls, "different list"));
+        line("ACLs", format!("{} distinct", grouped(self.acls)));
         text
     }
 }

@@ -190,7 +190,9 @@ impl Tree {
         let id = u32::try_from(self.nodes.len()).ok().filter(|id| *id != NONE);
         let id = id.ok_or("more than 4 billion znodes")?;
         if (id == 0) != (parent == NONE) {
-            return Err(format!("{path:?} stands in the place of the root"));
+            return Err(format!(
+                "the znode {path:?} is out of place: a snapshot starts with its only root"
+            ));
         }
         let name = path.rfind('/').map_or("", |slash| &path[slash + 1..]);
         let hash = self.hasher.hash_one(path);

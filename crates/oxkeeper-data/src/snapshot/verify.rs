@@ -51,9 +51,9 @@ impl Report {
     pub fn text(&self) -> String {
         let found = format!("{}, {}", count(self.znodes, "znode"), size(self.bytes));
         match &self.problem {
-            None => format!("{}: whole, {found}", self.file),
+            None => format!("{}: intact, {found}", self.file),
             Some(problem) => {
-                format!("{}: DAMAGED, {found} before that\n  {problem}", self.file)
+                format!("{}: DAMAGED, {found} before the damage\n  {problem}", self.file)
             }
         }
     }
@@ -83,7 +83,7 @@ impl SnapshotSink for Check {
             && (self.znodes == 0 || parent != self.parent)
         {
             if !self.seen.may_contain(parent) {
-                return Err(format!("{:?} stands before its parent, or without one", node.path));
+                return Err(format!("the parent of {:?} is missing, or comes after it", node.path));
             }
             parent.clone_into(&mut self.parent);
         }
@@ -165,7 +165,7 @@ mod tests {
             give(path).unwrap();
         }
         let error = give("/x/y").unwrap_err();
-        assert_eq!(error, "\"/x/y\" stands before its parent, or without one");
+        assert_eq!(error, "the parent of \"/x/y\" is missing, or comes after it");
         assert!(
             Check::new(0)
                 .node(NodeRecord {

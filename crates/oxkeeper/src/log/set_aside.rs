@@ -3,21 +3,26 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::{Failure, Format, Out, Verdict, time};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, outln, time};
 use oxkeeper_data::directory;
+use oxkeeper_data::files::configured_dir;
 use oxkeeper_data::text::{count, shell_word, size};
 use oxkeeper_storage::set_aside::{self, Cause, Entry, Evidence};
 use oxkeeper_storage::{RealDisk, StorageError};
 use serde_json::json;
 
+use super::print_json_line;
+
 const AFTER_HELP: &str = "\
-When a leader or a restore replaces a server's history, the server keeps the old one as a numbered
-entry in its data directory. These commands may be used while the server runs.
+A server's history is its transaction logs and snapshots. When a leader, a recovery or a restore \
+replaces it, the server keeps the old files as a numbered entry in its data directories. An entry \
+that needs attention may be the last copy of committed writes. The server may be running while \
+you use these commands.
 
 Examples:
-  oxkeeper log set-aside list /var/lib/zookeeper
-  oxkeeper log set-aside extract /var/lib/zookeeper 1 --to set-aside-1
-  oxkeeper log set-aside remove /var/lib/zookeeper 1";
+  oxkeeper log set-aside list /var/lib/oxkeeper
+  oxkeeper log set-aside extract /var/lib/oxkeeper 1 --to set-aside-1
+  oxkeeper log set-aside remove /var/lib/oxkeeper 1";
 
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
@@ -28,13 +33,12 @@ pub struct SetAsideArgs {
 
 #[derive(Subcommand, Debug)]
 enum Task {
-    /// Show the entries, oldest first
+    /// List the entries, oldest first
     List {
         #[command(flatten)]
         directories: Directories,
-        /// Text or JSON
-        #[arg(short, long, value_name = "FORMAT", default_value = "text")]
-        output: Format,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Copy an entry into a new data directory, and check that it loads
     Extract {
@@ -42,22 +46,26 @@ enum Task {
         directories: Directories,
         /// The number of the entry
         number: u64,
-        /// The new data directory. It must not exist, or be empty
+        /// The new data directory. If it exists, it must be empty
         #[arg(long, value_name = "DIR")]
         to: PathBuf,
+        #[command(flatten)]
+        output: OutputArgs,
     },
-    /// Delete an entry for good
+    /// Delete an entry permanently. The server's current data is not affected
     Remove {
         #[command(flatten)]
         directories: Directories,
         /// The number of the entry
         number: u64,
+        #[command(flatten)]
+        output: OutputArgs,
     },
 }
 
 #[derive(Args, Debug)]
 struct Directories {
-    /// The server's dataDir, or the version-2 in it
+    /// The server's dataDir, or the version-2 directory in it
     #[arg(value_name = "DIR")]
     data_dir: PathBuf,
     /// The server's dataLogDir, if it has one
@@ -68,7 +76,8 @@ struct Directories {
 impl Directories {
     fn open(&self) -> Result<RealDisk, Failure> {
         let log_dir = self.log_dir.as_ref().unwrap_or(&self.data_dir);
-        RealDisk::open_unlocked(configured(&self.data_dir), configured(log_dir)).map_err(failed)
+        RealDisk::open_unlocked(configured_dir(&self.data_dir), configured_dir(log_dir))
+            .map_err(failed)
     }
 
     /// The arguments that name the same directories.
@@ -82,22 +91,18 @@ impl Directories {
         let disk = self.open()?;
         let entries = set_aside::list(&disk).map_err(failed)?;
         let entry = entries.into_iter().find(|entry| entry.number == number).ok_or_else(|| {
-            Failure::usage(format!("there is no entry {number}"))
-                .hint(format!("`oxkeeper log set-aside list {}` shows them.", self.arguments()))
+            Failure::usage(format!("there is no set-aside entry {number}")).hint(format!(
+                "Run `oxkeeper log set-aside list {}` to see the entries.",
+                self.arguments()
+            ))
         })?;
         let missing = set_aside::missing_files(&disk, number).map_err(failed)?;
         if let (Some(name), None) = (missing.first(), &self.log_dir) {
-            return Err(Failure::usage(format!("{name} is missing"))
-                .hint("Name the server's dataLogDir with --log-dir."));
+            return Err(Failure::usage(format!("the file {name} of entry {number} is missing"))
+                .hint("If the server has a dataLogDir, name it with --log-dir."));
         }
         Ok((disk, entry))
     }
-}
-
-/// Strips a trailing `version-2`, which zoo.cfg leaves out.
-fn configured(directory: &Path) -> &Path {
-    let inner = directory.ends_with("version-2") && !directory.join("version-2").is_dir();
-    directory.parent().filter(|_| inner).unwrap_or(directory)
 }
 
 fn failed(error: StorageError) -> Failure {
@@ -108,27 +113,30 @@ fn failed(error: StorageError) -> Failure {
 pub fn run(args: &SetAsideArgs) -> Result<Verdict, Failure> {
     match &args.task {
         Task::List { directories, output } => list(directories, *output),
-        Task::Extract { directories, number, to } => extract(directories, *number, to),
-        Task::Remove { directories, number } => {
-            let (disk, entry) = directories.entry(*number)?;
+        Task::Extract { directories, number, to, output } => {
+            extract(directories, *number, to, *output)
+        }
+        Task::Remove { directories, number, output } => {
+            let (disk, Entry { last, .. }) = directories.entry(*number)?;
             set_aside::remove(&disk, *number).map_err(failed)?;
-            Out::new()
-                .line(format_args!("Removed entry {number}, the history up to {}.", entry.last));
+            match output.is_json() {
+                true => print_json_line(&json!({"removed": number, "last": last.to_string()})),
+                false => outln!("Removed entry {number}, the history up to {last}."),
+            }
             Ok(Verdict::Fine)
         }
     }
 }
 
-fn list(directories: &Directories, format: Format) -> Result<Verdict, Failure> {
+fn list(directories: &Directories, output: OutputArgs) -> Result<Verdict, Failure> {
     let entries = set_aside::list(&directories.open()?).map_err(failed)?;
-    let mut out = Out::new();
-    if entries.is_empty() && format == Format::Text {
-        out.line("No history is set aside.");
+    if entries.is_empty() && !output.is_json() {
+        outln!("No history is set aside.");
     }
     for entry in entries {
         let Entry { number, last, replaced_by, .. } = entry;
-        if format == Format::Json {
-            out.json(&json!({
+        if output.is_json() {
+            print_json_line(&json!({
                 "number": number,
                 "note": entry.path,
                 "first": entry.first.to_string(),
@@ -146,40 +154,70 @@ fn list(directories: &Directories, format: Format) -> Result<Verdict, Failure> {
         let kind = if entry.needs_attention() { "NEEDS ATTENTION" } else { "routine" };
         let when = entry.time_ms.map(|ms| format!(", set aside {}", time::iso(ms)));
         let (when, bytes) = (when.unwrap_or_default(), size(entry.bytes));
-        out.line(format_args!("Entry {number}: history up to {last}, {bytes}{when}"));
-        out.line(format_args!("  {kind}: {}. To open it:", entry.reason()));
+        outln!("Entry {number}: history up to {last}, {bytes}{when}");
+        outln!("  {kind}: {}. To open it:", entry.reason());
         let arguments = directories.arguments();
-        out.line(format_args!(
-            "    oxkeeper log set-aside extract {arguments} {number} --to set-aside-{number}"
-        ));
+        outln!("    oxkeeper log set-aside extract {arguments} {number} --to set-aside-{number}");
     }
     Ok(Verdict::Fine)
 }
 
-fn extract(directories: &Directories, number: u64, to: &Path) -> Result<Verdict, Failure> {
+fn extract(
+    directories: &Directories,
+    number: u64,
+    to: &Path,
+    output: OutputArgs,
+) -> Result<Verdict, Failure> {
     let (disk, entry) = directories.entry(number)?;
     if to.read_dir().is_ok_and(|mut files| files.next().is_some()) {
         return Err(Failure::usage(format!("{} is not empty", to.display()))
-            .hint("Nothing is overwritten: choose a new directory with --to."));
+            .hint("Nothing was changed. Choose a new directory with --to."));
     }
+    let activity = Activity::start(format!("Copying entry {number} to {}", to.display()));
     let target = RealDisk::open(to, to, true).map_err(failed)?;
-    set_aside::extract(&disk, number, &target).map_err(failed)?;
-    let loaded = directory::load_copy(&target).map_err(|error| {
-        Failure::new(format!("the files are in {}, but they do not load: {error}", to.display()))
+    set_aside::extract(&disk, number, &target).map_err(|error| {
+        failed(error).hint(format!(
+            "The entry is unchanged, and the copy in {} is incomplete. Remove the copy before you \
+             try again.",
+            to.display()
+        ))
     })?;
+    activity.set_message("Checking that the copy loads");
+    let loaded = directory::load_copy(&target).map_err(|error| {
+        Failure::new(format!("the files were copied to {}, but do not load: {error}", to.display()))
+            .hint(
+                "The entry is unchanged. Check the copy with `oxkeeper log verify` and `oxkeeper \
+                 snapshot verify`.",
+            )
+    })?;
+    drop(activity);
     for warning in &loaded.warnings {
-        eprintln!("warning: {warning}");
+        errln!("warning: {warning}");
     }
     let (last, znodes) = (loaded.last_zxid, loaded.state.tree.len());
-    let mut out = Out::new();
-    out.line(format_args!(
-        "{} is a data directory with {}, up to {last}. Use it as the dataDir of a standalone \
-         server, or compare it with the ensemble by `oxkeeper migrate compare`.",
+    let is_complete = entry.last <= last;
+    if output.is_json() {
+        print_json_line(&json!({
+            "number": number,
+            "directory": to.to_string_lossy(),
+            "znodes": znodes,
+            "last": last.to_string(),
+            "complete": is_complete,
+        }));
+        return Ok(Verdict::of(is_complete));
+    }
+    outln!(
+        "{} is now a data directory with {}, up to zxid {last}. Use it as the dataDir of a \
+         standalone server, or compare it with the ensemble by running `oxkeeper migrate compare`.",
         to.display(),
         count(znodes as u64, "znode")
-    ));
-    if last < entry.last {
-        out.line(format_args!("The entry is DAMAGED: it reached {} when it was made.", entry.last));
+    );
+    if !is_complete {
+        outln!(
+            "The entry is DAMAGED: it reached {} when it was set aside, and the transactions \
+             after {last} are missing from the copy.",
+            entry.last
+        );
     }
-    Ok(Verdict::of(entry.last <= last))
+    Ok(Verdict::of(is_complete))
 }
