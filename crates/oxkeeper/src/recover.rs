@@ -11,7 +11,7 @@ use clap::Args;
 use oxkeeper_admin::recover::{
     self, Asker, DataCopy, History, Members, Outcome, Verdict, read_history, voting_member,
 };
-use oxkeeper_cli::{Failure, Format, ServersArgs, block_on, output, time};
+use oxkeeper_cli::{Activity, Failure, Format, OutputArgs, ServersArgs, block_on, output, time};
 use oxkeeper_config::{Invocation, ServerConfig};
 use oxkeeper_scripts::environment;
 
@@ -20,55 +20,56 @@ use self::report::Recovery;
 mod report;
 
 const AFTER_HELP: &str = "\
-Use this when a majority of the members has lost its data for good. Run it on a member that still
-has its data, as the user that runs the server. That server may be running or stopped, and the other
-members may be started, with empty data directories, before or afterwards.
+Use this when a majority of the members has permanently lost its data. Run it on a member that \
+still has its data, as the user that runs the server. That server may be running or stopped. The \
+other members may be started, with only myid in their data directories, before or afterwards.
 
-It shows what this member and the others have, asks for confirmation, copies this member's data to
-<dataDir>/recover-copy-<zxid>, and requests the recovery. All members then continue from this
-member's data. Writes that only the lost members had are gone. If the empty members have already
-formed an ensemble of their own, they set its data aside.
+The command shows the data of each member, asks for confirmation, makes a safety copy in \
+DATADIR/recover-copy-ZXID, and requests the recovery. All members then continue from this \
+member's data, or from newer data of the same ensemble on another running member. Writes that \
+were stored only on the lost members are lost. If the empty members have formed an ensemble of \
+their own, its data is replaced, and set aside on those members.
 
-Nothing is changed if this member's ensemble has a quorum, so it is safe to run it twice. Without
-zoo.cfg, the configuration is the one that zkServer.sh would find. --connect is needed only if the
-configuration does not say where the other members take clients.
+Nothing is changed if this member's ensemble has a quorum, so it is safe to run the command \
+twice. --connect is needed only if the configuration does not give the client addresses of the \
+other members. See \"A majority has lost its data\" in the manual.
 
-Exit codes: 0 recovered, requested, or not needed; 1 refused or not confirmed; 2 wrong arguments or
-configuration; 3 requested, but the running server has not taken the request up.
+Exit codes: 0 recovered, requested, or not needed; 1 refused or not confirmed; 2 wrong arguments \
+or configuration; 3 requested, but the running server has not picked up the request.
 
 Examples:
-  oxkeeper recover /etc/zookeeper/zoo.cfg
+  sudo -u oxkeeper oxkeeper recover /etc/oxkeeper/zoo.cfg
   kubectl exec -it zk-0 -- oxkeeper recover
   oxkeeper recover --yes -o json zoo.cfg | jq -r .outcome";
 
-/// Bring an ensemble back from this member's data after a majority has lost its data
+/// Recover an ensemble from this member after a majority has lost its data
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct RecoverArgs {
-    /// The configuration of the member that still has its data
+    /// The configuration file of the member that still has its data [default: the one that
+    /// zkServer.sh would use]
     #[arg(value_name = "zoo.cfg")]
     path: Option<PathBuf>,
-    /// A process property of the server, as on its command line
+    /// A system property that the server has on its command line
     #[arg(short = 'D', value_name = "name=value")]
     properties: Vec<String>,
     /// Do not ask for confirmation
     #[arg(long, short)]
     yes: bool,
-    /// Make the copy below this existing directory instead of dataDir
+    /// Make the safety copy in this existing directory instead of dataDir
     #[arg(long, value_name = "DIR")]
     copy_to: Option<PathBuf>,
-    /// Keep no copy, for example because you have taken a snapshot of the volume
+    /// Make no safety copy, for example because you have a snapshot of the volume
     #[arg(long, conflicts_with = "copy_to")]
     no_copy: bool,
     /// How long to wait for a running server to serve again
     #[arg(long, default_value = "30s", value_name = "TIME", value_parser = time::parse)]
     wait: Duration,
-    /// How long a server may take to answer a question
+    /// How long to wait for the answer of each server
     #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
     timeout: Duration,
-    /// Text or JSON
-    #[arg(long, short, value_name = "FORMAT", default_value = "text")]
-    output: Format,
+    #[command(flatten)]
+    output: OutputArgs,
     #[command(flatten)]
     servers: ServersArgs,
 }
@@ -87,7 +88,7 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
         None => Vec::new(),
     };
     let asker = Asker::new(&config, quorum, named, access, args.timeout);
-    let members = block_on(asker.settled())?;
+    let members = with_progress("Querying the members", || block_on(asker.settled()))?;
     let mut recovery = Recovery::new(&members);
     let outcome = if members.own_is_in_quorum() {
         // The directory of a member that serves changes all the time, so it is not read.
@@ -95,7 +96,9 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
         say(args, &recovery.findings());
         Outcome::NotNeeded
     } else {
-        let history = read_history(&config, members.is_running)?;
+        let history = with_progress("Reading this member's data", || {
+            read_history(&config, members.is_running)
+        })?;
         recovery.describe(&history);
         let is_requested = recover::is_requested(&config);
         match recover::decide(&members, &history, is_requested) {
@@ -111,7 +114,7 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
                 recovery.warnings = warnings;
                 say(args, &recovery.findings());
                 if is_requested {
-                    say(args, "A recovery has been requested already.\n");
+                    say(args, "A recovery was already requested, and has not finished yet.\n");
                 } else {
                     recovery.copy = request(args, &config, &history)?;
                 }
@@ -119,7 +122,7 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
             }
         }
     };
-    match args.output {
+    match args.output.format() {
         Format::Text => output::print(&recovery.conclusion(outcome)),
         Format::Json => output::print(&recovery.json(outcome)),
     };
@@ -148,20 +151,25 @@ fn request(
     history: &History,
 ) -> Result<Option<String>, Failure> {
     let parent: &Path = args.copy_to.as_deref().unwrap_or(&config.data.data_dir);
-    let copy = (!args.no_copy).then(|| DataCopy::plan(config, history, parent)).transpose()?;
+    let copy = with_progress("Checking for an earlier safety copy", || {
+        (!args.no_copy).then(|| DataCopy::plan(config, history, parent)).transpose()
+    })?;
     let zxid = history.last_zxid;
     say(
         args,
         &format!(
-            "The ensemble will continue from this member's data (zxid {zxid}). Writes that only \
-             the lost members had are gone.\n"
+            "The ensemble will continue from this member's data (zxid {zxid}), or from newer data \
+             of the same ensemble on a running member.\nWrites that were stored only on the lost \
+             members will be lost.\n"
         ),
     );
     if !args.yes && !is_confirmed() {
         return Err(Failure::new("the recovery was not confirmed, and nothing was changed")
             .hint("Answer yes, or use --yes in a script."));
     }
-    let copy = copy.map(|copy| copy.make(config, history)).transpose()?;
+    let copy = with_progress("Making the safety copy", || {
+        copy.map(|copy| copy.make(config, history)).transpose()
+    })?;
     let copy = copy.map(|path| path.display().to_string());
     if let Some(path) = &copy {
         say(args, &format!("A copy of this member's data is in {path}.\n"));
@@ -195,15 +203,21 @@ fn await_outcome(
         return Ok(Outcome::Requested);
     }
     say(args, &format!("Waiting up to {:?} for the running server.\n", args.wait));
-    let (outcome, after) = block_on(asker.wait(args.wait))?;
+    let (outcome, after) =
+        with_progress("Waiting for the ensemble to serve", || block_on(asker.wait(args.wait)))?;
     recovery.note_missing(&after);
     Ok(outcome)
 }
 
-/// Prints progress. With `-o json` it goes to standard error, which keeps the output parseable.
+fn with_progress<T>(message: &str, work: impl FnOnce() -> T) -> T {
+    let _activity = Activity::start(message);
+    work()
+}
+
+/// Prints a finding or a step. With `-o json` it goes to standard error, to keep the output JSON.
 fn say(args: &RecoverArgs, text: &str) {
-    match args.output {
+    match args.output.format() {
         Format::Text => _ = output::print(text),
-        Format::Json => _ = write!(std::io::stderr(), "{text}"),
+        Format::Json => output::print_to_stderr(text),
     }
 }

@@ -102,7 +102,7 @@ fn verify(config: &ServerConfig, history: &History, copy: &Path) -> Result<(), S
     let key = |history: &History| (history.last_zxid, history.ensemble_id.clone());
     match key(&found) == key(history) {
         true => Ok(()),
-        false => Err("the data have changed while they were copied".to_owned()),
+        false => Err("the data changed while it was being copied".to_owned()),
     }
 }
 
@@ -125,7 +125,8 @@ fn check_space(
         return Ok(());
     }
     let what = format!(
-        "{} has {} free, but the copy takes {} and the server needs {} more",
+        "{} has {} free, but the safety copy takes {}, and the server needs another {} for its \
+         next snapshot and log",
         parent.display(),
         text::bytes(free),
         text::bytes(copy),

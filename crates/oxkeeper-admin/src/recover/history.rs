@@ -36,8 +36,8 @@ pub fn read_history(config: &ServerConfig, is_running: bool) -> Result<History, 
     }
     if history.current_epoch == 0 {
         return Err(Error::failed(format!("{shown} has the data of a standalone server")).hint(
-            "It needs no recovery. To make an ensemble of it, start this server first, and \
-             then the empty members one at a time.",
+            "A standalone server needs no recovery. To turn it into an ensemble, start this \
+             server first, and then the empty members one at a time.",
         ));
     }
     Ok(history)
@@ -84,15 +84,17 @@ fn has_history(directory: &Path) -> bool {
 }
 
 fn damaged(directory: &impl Display, error: &StorageError) -> Error {
-    let keep = "Keep these files whatever the line above advises: they may be the last copy.";
+    let keep = "Nothing was changed. Do not delete or move these files, even if the message above \
+                suggests it: they may be the last copy of the data.";
     let hint = match error {
         StorageError::LostTail(_) => {
-            "If no other member has more, start this server once with \
-             oxkeeper.acceptLostTail=true and run this command again."
+            "If no other member has more data, start this server once with \
+             oxkeeper.acceptLostTail=true and run this command again. The missing transactions \
+             are then lost."
         }
         _ => {
-            "Run this command on another member that has its data, or see \
-             docs/data-tools.md for repairs."
+            "Run this command on another member that still has its data. If there is none, see \
+             \"A damaged log\" in the manual, or restore a backup."
         }
     };
     Error::failed(format!("the data in {directory} cannot be used for a recovery: {error}"))

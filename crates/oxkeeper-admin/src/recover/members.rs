@@ -108,7 +108,7 @@ impl Asker {
         limit: Duration,
     ) -> Asker {
         let secure = config.secure_client.as_ref().filter(|_| access.is_tls());
-        let own = secure.or(config.client.as_ref()).map(local);
+        let own = secure.or(config.client.as_ref()).map(local_address);
         let connect = ConnectString { servers: named, chroot: String::new() };
         let ticks = quorum.sync_limit.saturating_add(2);
         Asker {
@@ -211,13 +211,15 @@ pub fn own_keys(config: &ServerConfig) -> Result<Access, Error> {
     // The member's own certificate is not for the loopback address at which it is asked.
     tls.check_server_name = false;
     tls.check_revocation = false;
-    Access::default()
-        .with_tls(&tls)
-        .map_err(|error| Error::invalid(format!("cannot use the server's keys: {error}")))
+    Access::default().with_tls(&tls).map_err(|error| {
+        Error::invalid(format!(
+            "cannot use the server's TLS key store and trust store to query the members: {error}"
+        ))
+    })
 }
 
 /// The address at which this machine reaches a listener of its own.
-fn local(listener: &HostPort) -> HostPort {
+pub(crate) fn local_address(listener: &HostPort) -> HostPort {
     let host = match listener.host.parse::<IpAddr>() {
         Ok(IpAddr::V4(ip)) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.to_string(),
         Ok(IpAddr::V6(ip)) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.to_string(),

@@ -25,6 +25,7 @@ use serde::Serialize;
 
 pub use self::copy::DataCopy;
 pub use self::history::read_history;
+pub(crate) use self::members::local_address;
 pub use self::members::{Asker, Members, answers, is_in_quorum, own_keys};
 pub use self::verdict::{Verdict, decide, warnings_of_serving_member, zxid_of};
 use crate::Error;
@@ -46,16 +47,19 @@ pub enum Outcome {
 /// The member's ensemble settings. Only a participant can lead a recovery.
 pub fn voting_member(config: &ServerConfig) -> Result<&QuorumConfig, Error> {
     let Some(quorum) = &config.quorum else {
-        return Err(Error::failed("this is the configuration of a standalone server")
-            .hint("A standalone server has no majority to lose. Start it, or restore a backup."));
+        return Err(Error::failed("this is the configuration of a standalone server").hint(
+            "Only an ensemble can be recovered. Start the server, or restore a backup if it has \
+             lost its data.",
+        ));
     };
     let is_observer = quorum.role == Role::Observer;
     if is_observer || quorum.members.committed().weight(quorum.me) == 0 {
         let kind = if is_observer { "an observer" } else { "a participant of weight 0" };
         let what = format!("server {} is {kind}, which cannot lead a recovery", quorum.me);
         return Err(Error::failed(what).hint(
-            "If no participant has data left: stop this server and an empty participant, copy the \
-             version-2\ndirectories to the participant, and run `oxkeeper recover` there.",
+            "Run this command on a participant that still has its data. If there is none, stop \
+             this server and an empty participant, copy this server's version-2 directories to \
+             the participant, and run `oxkeeper recover` there.",
         ));
     }
     Ok(quorum)

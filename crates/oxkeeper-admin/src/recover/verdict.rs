@@ -34,10 +34,10 @@ pub fn decide(members: &Members, history: &History, is_requested: bool) -> Verdi
     };
 
     if !members.is_running && answers(&members.own) && members.own.report.is_none() {
-        let what = "a server that is not Oxkeeper runs at this member's client port";
+        let what = "a server that is not Oxkeeper is running at this member's client port";
         return Verdict::Refused(Error::failed(what).hint(
-            "Apache ZooKeeper does not carry out a recovery. Stop it, run this command again, and \
-             start Oxkeeper on the same data.",
+            "Apache ZooKeeper cannot perform a recovery. Stop it, run this command again, and \
+             then start Oxkeeper on the same data.",
         ));
     }
     if !ids(&|other| is_own(other) && is_in_quorum(other)).is_empty() {
@@ -82,23 +82,25 @@ pub fn decide(members: &Members, history: &History, is_requested: bool) -> Verdi
     let newer = ids(&|other| has_vote(other) && zxid_of(other) > Some(history.last_zxid));
     if !newer.is_empty() {
         warnings.push(format!(
-            "This ensemble has newer data at {}. The newest data among the running members is used.",
+            "This ensemble has newer data at {}. The recovery uses the newest data among the \
+             running members, so keep them running.",
             server_list(&newer)
         ));
     }
     let silent = ids(&|other| !answers(other) && members.ensemble_of(other).is_none());
     if !silent.is_empty() {
         warnings.push(format!(
-            "Nothing is known of the data of {}. A member that still has its data may have newer \
-             writes: start it first.",
+            "Nothing is known about the data of {}, which did not answer. A member that still has \
+             its data may have newer writes, which a recovery without it would lose. Start any \
+             such member first.",
             server_list(&silent)
         ));
     }
     let unknown = ids(&|other| other.address.is_none());
     if !unknown.is_empty() {
         warnings.push(format!(
-            "The configuration has no client address for {}. With --connect, this command can \
-             show their data.",
+            "The configuration has no client address for {}. Name the client addresses of all \
+             members with --connect to see their data.",
             server_list(&unknown)
         ));
     }
@@ -110,8 +112,8 @@ pub fn warnings_of_serving_member(members: &Members) -> Vec<String> {
     let set_aside = members.own_report().into_iter().flat_map(|report| &report.set_aside);
     let replaced = set_aside.filter(|history| history.needs_attention).map(|history| {
         format!(
-            "This member has set aside a history up to zxid {}. If that is the data you need, see \
-             docs/operations.md, \"History was set aside\".",
+            "This member has set aside an earlier history, up to zxid {}. If that is the data you \
+             need, see \"History was set aside\" in the manual.",
             history.zxid.0
         )
     });
@@ -150,22 +152,23 @@ fn other_ensemble(ids: &[ServerId], servers: &[&Server]) -> String {
         None => " and may have taken writes".to_owned(),
     };
     format!(
-        "Another ensemble has formed at {}{writes}. Its data will be set aside there and replaced \
-         by this member's.",
+        "Another ensemble has formed at {}{writes}. The recovery replaces its data with this \
+         member's. The replaced data is set aside on those servers, not deleted.",
         server_list(ids)
     )
 }
 
 fn cannot_overrule(ids: &[ServerId]) -> Error {
     let what = format!(
-        "an ensemble without an id serves at {} (Apache ZooKeeper, or an earlier release), and a \
-         recovery cannot overrule it",
+        "an ensemble without an id serves at {} (Apache ZooKeeper, or an earlier Oxkeeper \
+         release), and a recovery cannot overrule it",
         server_list(ids)
     );
     Error::failed(what).hint(
-        "If those servers have their data, no recovery is needed: start this server.\n\
-         If they started empty, keep this server stopped, because it would follow them. Stop them, \
-         move their\nversion-2 directories away, and run this command again. Then start this server first.",
+        "If those servers have their data, no recovery is needed: start this server.\nIf they \
+         started empty, keep this server stopped, because it would follow them. Stop them, move \
+         their version-2 directories away, and run this command again. Then start this server \
+         first.",
     )
 }
 
@@ -175,8 +178,8 @@ fn majority_has_data(ids: &[ServerId]) -> Error {
         server_list(ids)
     );
     Error::failed(what).hint(
-        "If they do not elect a leader, they cannot reach each other: see docs/operations.md, \
-         \"No quorum\".",
+        "Nothing was changed. If they do not elect a leader, they probably cannot reach each \
+         other. See \"No quorum\" in the manual.",
     )
 }
 
@@ -240,7 +243,7 @@ mod tests {
     fn two_survivors_of_five_need_a_recovery_and_the_newer_one_is_named() {
         let said = verdict(down(1), vec![up(2, "aa", 9, false), down(3), down(4), down(5)]);
         assert!(said.starts_with("recover: This ensemble has newer data at server 2."), "{said}");
-        assert!(said.contains("Nothing is known of the data of servers 3, 4 and 5"), "{said}");
+        assert!(said.contains("Nothing is known about the data of servers 3, 4 and 5"), "{said}");
     }
 
     #[test]

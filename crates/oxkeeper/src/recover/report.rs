@@ -144,11 +144,12 @@ impl Recovery {
                  Nothing was changed.\n"
             }
             Outcome::Requested => {
-                "The recovery is requested. It ends by itself as soon as this member and enough \
-                 others for a majority run.\nThe request expires after 24 hours.\n"
+                "The recovery is requested. It completes automatically once this member and \
+                 enough others for a majority are running.\nThe request expires after 24 hours.\n"
             }
             Outcome::NotTakenUp => {
-                "The recovery is requested, but the running server has not taken it up.\n"
+                "The recovery is requested, but the running server has not picked up the \
+                 request.\n"
             }
             Outcome::Recovered => "Recovered: the ensemble serves this member's data.\n",
         }
@@ -172,22 +173,25 @@ impl Recovery {
             return steps;
         }
         if outcome == Outcome::NotTakenUp {
-            steps.push("Restart this server with the release of this command.".to_owned());
+            steps.push(
+                "Restart this server, with the same Oxkeeper release as this command.".to_owned(),
+            );
         }
         if !self.missing.is_empty() {
             steps.push(format!(
-                "Start {} if not running, in any order. A member that has lost its data needs only \
-                 `myid` in its dataDir.",
+                "Start {}, in any order, unless already running. A member that has lost its data \
+                 needs its zoo.cfg, and only `myid` in its dataDir.",
                 server_list(&self.missing)
             ));
         }
-        steps.push("Check with `oxkeeper status` that all members serve.".to_owned());
+        steps.push("Check with `oxkeeper status` that all members are serving.".to_owned());
         steps.push(
-            "Restart the clients that were connected to another ensemble, if one had formed."
+            "If the empty members had formed their own ensemble, restart the clients that were \
+             connected to it."
                 .to_owned(),
         );
         if let Some(copy) = &self.copy {
-            steps.push(format!("When you have checked the data, delete {copy}."));
+            steps.push(format!("When you have checked the data, delete the safety copy {copy}."));
         }
         steps
     }
