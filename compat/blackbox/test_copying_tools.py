@@ -1,5 +1,6 @@
 """`shell export` and `migrate import` neither destroy files nor report a copy that is not equal."""
 
+import json
 import os
 import subprocess
 
@@ -70,3 +71,15 @@ def test_an_import_fails_if_the_digests_of_an_acl_are_hidden(servers, clients):
     clients.open(servers[0]).create("/guarded", acl=acl)
     code, text = finish(oxkeeper("migrate", "import", *(server.address for server in servers), "--quiet", "100ms"))
     assert code == 1 and "not copied: /guarded" in text, text
+
+
+def test_an_import_finishes_although_its_output_is_closed(servers, clients):
+    source, target = (clients.open(server) for server in servers)
+    source.delete(source.create("/id-", sequence=True))
+    words = ["migrate", "import", *(server.address for server in servers), "--quiet", "100ms"]
+    process = oxkeeper(*words)
+    process.stdout.close()
+    assert process.wait(60) == 0
+    assert target.create("/id-", sequence=True) == source.create("/id-", sequence=True)
+    code, text = finish(oxkeeper(*words, "--over", "-o", "json"))
+    assert code == 0 and json.loads(text[text.index("{") :])["outcome"] == "equal", text

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`readiness`] | finds what must change before the first member is replaced |
 //! | [`steps`], [`plan`] | the order of the members, and the commands that replace each of them |
+//! | [`systemd`] | the drop-in file that makes an existing unit run Oxkeeper |
 //! | [`verify`] | checks after each step that all members serve the same data |
 //! | [`trees`] | compares trees that may be changing |
 //! | [`import`] | copies and follows the tree of servers that Oxkeeper cannot join |
@@ -14,6 +15,7 @@ pub mod import;
 pub mod plan;
 pub mod readiness;
 pub mod steps;
+pub mod systemd;
 pub mod trees;
 pub mod verify;
 mod versions;

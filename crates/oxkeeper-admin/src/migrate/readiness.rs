@@ -10,21 +10,85 @@ use oxkeeper_config::properties::{self, Property};
 
 use super::versions;
 use crate::diagnosis::diagnose;
-use crate::ensemble::{CONNECTIONS, Ensemble, Inspector, configured_addresses};
-use crate::{Finding, text};
+use crate::ensemble::{CONNECTIONS, Ensemble, Inspector, Server, configured_addresses};
+use crate::recover::local_address;
+use crate::{Finding, Level, text};
 
-/// Returns a connect string for the members that a configuration names.
+/// Returns a connect string for the plaintext ports of the members that a configuration names.
 pub fn client_addresses(config: &ServerConfig) -> Option<String> {
-    let own = config.client.as_ref()?;
-    let Some(quorum) = &config.quorum else {
-        return Some(format!("127.0.0.1:{}", own.port));
-    };
-    let configured = configured_addresses(quorum.members.committed(), false, own.port);
+    connect_string(config, false)
+}
+
+/// Returns a connect string for the members that a configuration names, for TLS or for plaintext.
+/// `None` if the server has no such port.
+pub fn connect_string(config: &ServerConfig, is_tls: bool) -> Option<String> {
+    // With client.portUnification, the plaintext port also accepts TLS.
+    let secure = config.secure_client.as_ref().filter(|_| is_tls);
+    let listener = secure.or(config.client.as_ref())?;
+    let own = local_address(listener);
+    let Some(quorum) = &config.quorum else { return Some(own.to_string()) };
+    let members = quorum.members.committed();
+    let configured = configured_addresses(members, secure.is_some(), listener.port);
     let mut all: Vec<_> = configured.values().map(|found| found.address.to_string()).collect();
-    if !configured.contains_key(&quorum.me) {
-        all.push(format!("127.0.0.1:{}", own.port));
+    // A server that listens on one address only may not be reachable at its `server.N` host.
+    let is_needed = own == *listener || !configured.contains_key(&quorum.me);
+    if is_needed && !all.contains(&own.to_string()) {
+        all.push(own.to_string());
     }
     Some(all.join(","))
+}
+
+/// Explains why no server of `ensemble` serves, with the answer of each.
+pub fn why_none_serves(ensemble: &Ensemble) -> String {
+    let reasons = diagnose(ensemble).into_iter().map(|(whose, what)| format!("{whose}: {what}"));
+    reasons.collect::<Vec<_>>().join("; ")
+}
+
+/// Returns a problem if some members cannot be queried, because their client address is unknown.
+/// That is no fault of those members, but their roles, versions and data cannot be checked.
+pub fn unknown_members(ensemble: &Ensemble) -> Option<Finding> {
+    let unknown = ensemble.servers.iter().filter(|server| !server.is_known());
+    let ids: Vec<_> = unknown.filter_map(|server| server.id).collect();
+    (!ids.is_empty()).then(|| {
+        Finding::problem(
+            "members",
+            format!(
+                "{} could not be checked, because the configuration does not give the client \
+                 addresses of all members",
+                text::server_list(&ids)
+            ),
+            "list the client addresses of all members in --connect",
+        )
+    })
+}
+
+/// Returns a warning if the named servers belong to an ensemble whose member list is unreadable.
+pub fn unread_membership(ensemble: &Ensemble) -> Option<Finding> {
+    let is_member = |server: &Server| server.mode().is_some_and(|mode| mode != "standalone");
+    (ensemble.config.is_none() && ensemble.servers.iter().any(is_member)).then(|| {
+        Finding::warning(
+            "members",
+            "the list of members could not be read, so only the servers that you named were \
+             checked",
+            "pass credentials with --auth or --jaas, or add conf to 4lw.commands.whitelist",
+        )
+    })
+}
+
+/// Returns the reasons why a plan for `ensemble` may be wrong or unsafe, as sentences.
+pub fn plan_caveats(ensemble: &Ensemble) -> Vec<String> {
+    let idle = ensemble.servers.iter().filter(|server| !server.serves()).map(|server| {
+        format!(
+            "**Do not start yet: {} is not serving.** Stopping another member could cost the \
+             quorum. Fix that first, and generate this plan again.",
+            server.name()
+        )
+    });
+    let unread = unread_membership(ensemble).map(|_| {
+        "The member list is unreadable, so this plan covers only the servers in --connect."
+            .to_owned()
+    });
+    idle.chain(unread).collect()
 }
 
 /// Lists the optional features that the zoo.cfg at `path` uses.
@@ -40,13 +104,13 @@ pub fn features(path: &Path) -> Option<Finding> {
     };
     let table: [(&str, bool); 12] = [
         ("observers", has(&server(":observer"))),
-        ("several addresses a server", has(&server("|"))),
+        ("multiple addresses per server", has(&server("|"))),
         ("groups and weights", has(&begins("group."))),
         ("dynamic reconfiguration", has(&is("reconfigEnabled", "true"))),
         ("TLS for clients", has(&begins("secureClientPort"))),
         ("TLS between servers", has(&is("sslQuorum", "true"))),
         ("SASL between servers", has(&is("quorum.auth.enableSasl", "true"))),
-        ("logins of clients (authProvider)", has(&begins("authProvider"))),
+        ("client authentication (authProvider)", has(&begins("authProvider"))),
         ("local sessions", has(&is("localSessionsEnabled", "true"))),
         ("read-only mode", has(&is("readonlymode.enabled", "true"))),
         ("the audit log", has(&is("audit.enable", "true"))),
@@ -54,20 +118,22 @@ pub fn features(path: &Path) -> Option<Finding> {
     ];
     let used: Vec<_> =
         table.into_iter().filter(|(_, is_used)| *is_used).map(|(name, _)| name).collect();
-    (!used.is_empty()).then(|| Finding::ok("uses", format!("{}: all of it works", used.join(", "))))
+    (!used.is_empty())
+        .then(|| Finding::ok("uses", format!("{}: supported by Oxkeeper", used.join(", "))))
 }
 
 /// Judges the releases, the health and the clients of the running members.
 pub async fn examine_live(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Vec<Finding> {
     if !ensemble.serves() {
-        let what = "nobody serves at these addresses";
         return vec![Finding::problem(
             "members",
-            what,
-            "migrate an ensemble that is well: begin with its logs",
+            format!("no server at these addresses is serving ({})", why_none_serves(ensemble)),
+            "check the addresses and the TLS flags. Migrate only an ensemble that is healthy",
         )];
     }
-    let mut found = Vec::new();
+    // The other hosts are checked by their own runs, so an unknown address stops nothing here.
+    let unknown = unknown_members(ensemble).map(|found| Finding { level: Level::Warning, ..found });
+    let mut found: Vec<_> = unknown.into_iter().chain(unread_membership(ensemble)).collect();
     let mut by_version: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for server in &ensemble.servers {
         if let Some(version) = &server.summary.version {
@@ -78,7 +144,8 @@ pub async fn examine_live(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Ve
         by_version.iter().map(|(version, names)| versions::judge(version, &names.join(", "))),
     );
     for (whose, what) in diagnose(ensemble) {
-        let remedy = "mend this first: while one member is replaced, all others have to be well";
+        let remedy =
+            "fix this first: while one member is being replaced, all others must be healthy";
         found.push(Finding::problem("members", format!("{whose}: {what}"), remedy));
     }
     let znodes = ensemble.servers.iter().filter_map(|server| server.summary.znodes).max();
@@ -89,17 +156,17 @@ pub async fn examine_live(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Ve
         found.push(Finding::ok("data", format!("{znodes} znodes{}", bytes.unwrap_or_default())));
     }
     found.push(clients(inspector, ensemble).await);
-    if ensemble.config.is_none() && ensemble.servers.len() == 1 {
+    if ensemble.servers.iter().any(|server| server.mode() == Some("standalone")) {
         found.push(Finding::warning(
             "members",
-            "a single server: its clients wait while it is replaced",
-            "they keep their sessions if it takes less than their timeout, which it does as a rule",
+            "a standalone server is unavailable while it is being replaced",
+            "plan for a short outage, as for any restart of this server",
         ));
     }
     found
 }
 
-/// Who uses it, as far as servers tell.
+/// Counts the client connections, and their hosts if the servers list them.
 async fn clients(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Finding {
     let told = inspector.ask_all(&ensemble.servers, &CONNECTIONS).await;
     let connections: Vec<_> = told.into_iter().flatten().flatten().collect();
@@ -114,7 +181,7 @@ async fn clients(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Finding {
         _ => format!(" from {}", text::counted(hosts.len(), "host")),
     };
     let what = format!(
-        "{}{from}; clients do not tell their version: all from 3.4 on work unchanged",
+        "{}{from}. Clients of ZooKeeper 3.4 and later work unchanged",
         text::counted(count as usize, "connection")
     );
     Finding::ok("clients", what)

@@ -1,12 +1,13 @@
-//! In which order members are replaced, and by which commands, where they are run by systemd, Docker or Kubernetes.
+//! The order in which members are replaced, and the commands for systemd, Docker and Kubernetes.
 
 use std::path::Path;
 
+use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
 use serde_json::json;
 
+use super::systemd::Service;
 use crate::ensemble::{Ensemble, Server};
-use crate::text::quote;
 
 /// What runs the servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,8 +33,15 @@ pub struct Member {
     pub address: Option<HostPort>,
 }
 
-/// Apache's members: observers, then followers, the leader last. So there is one election, among those that elect
-/// fastest.
+impl Member {
+    /// Its server id; `None` for a standalone server.
+    pub fn id(&self) -> Option<ServerId> {
+        self.name.strip_prefix("server ")?.parse().ok()
+    }
+}
+
+/// Returns the members that do not run Oxkeeper: observers, then followers, and the leader last.
+/// In this order, a migration causes only one election.
 pub fn order(ensemble: &Ensemble) -> Vec<Member> {
     let rank = |server: &Server| match server.mode() {
         Some("observer") => 0,
@@ -111,23 +119,22 @@ fn strategy(set: &str, rule: &str) -> String {
     format!("kubectl patch statefulset {set} -p '{{\"spec\":{{\"updateStrategy\":{{{rule}}}}}}}'")
 }
 
-/// Returns the line of a systemd unit that runs the server with the file `config`, or with Debian's.
-fn exec_start(config: Option<&Path>) -> String {
-    let dir = config.and_then(Path::parent).unwrap_or(Path::new("/etc/zookeeper/conf"));
-    let name = config.and_then(Path::file_name).filter(|name| *name != "zoo.cfg");
-    let name = name.map(|name| format!(" {}", quote(&name.to_string_lossy()))).unwrap_or_default();
-    let dir = quote(&dir.to_string_lossy());
-    format!("ExecStart=/usr/local/bin/oxkeeper control --config {dir} start-foreground{name}")
-}
-
 impl Platform {
     /// What is done once, before the first member.
     pub fn prepare(self, members: &[Member], image: &str) -> Vec<String> {
         match self {
             Platform::Systemd => vec![
-                "# on each host: the program, and what makes the unit run it".to_owned(),
-                "sudo install -m 755 oxkeeper /usr/local/bin/oxkeeper".to_owned(),
-                "sudo mkdir -p /etc/systemd/system/zookeeper.service.d".to_owned(),
+                "# On each host. If Oxkeeper is not installed yet, run this in the directory of \
+                 its executable:"
+                    .to_owned(),
+                "command -v oxkeeper || sudo install -m 755 oxkeeper /usr/local/bin/oxkeeper"
+                    .to_owned(),
+            ],
+            // The default name has no registry, so a pull would look for it on Docker Hub.
+            Platform::Docker if image == IMAGE => vec![
+                "# Load or build the image first, or name the one in your registry with --image."
+                    .to_owned(),
+                format!("docker image inspect {image} > /dev/null"),
             ],
             Platform::Docker => vec![format!("docker pull {image}")],
             Platform::Kubernetes => {
@@ -136,9 +143,10 @@ impl Platform {
                 let address = first.and_then(|member| member.address.as_ref());
                 let port = address.map_or(2181, |address| address.port);
                 vec![
-                    "# pods are replaced when you delete them, not before".to_owned(),
+                    "# From now on, a pod is replaced only when you delete it.".to_owned(),
                     strategy(set, "\"type\":\"OnDelete\",\"rollingUpdate\":null"),
-                    "# the pods as they are, and as they will be; the first container is the server".to_owned(),
+                    "# Save the current pod template, and write the new one. The first container \
+                     must be the server.".to_owned(),
                     "[ -e apache.json ] || printf '[{\"op\":\"replace\",\"path\":\"/spec/template\",\"value\":%s}]' \\".to_owned(),
                     format!(
                         "  \"$(kubectl get statefulset {set} -o jsonpath='{{.spec.template}}')\" > apache.json"
@@ -153,34 +161,28 @@ impl Platform {
     pub fn replace(self, member: &Member, image: &str, config: Option<&Path>) -> Vec<String> {
         let host = short(&member.host);
         match self {
-            Platform::Systemd => vec![
-                format!("# on {}", member.host),
-                "printf '%s\\n' '[Service]' Type=simple PIDFile= ExecStart= ExecStop= \\"
-                    .to_owned(),
-                format!("  {} \\", quote(&exec_start(config))),
-                "  | sudo tee /etc/systemd/system/zookeeper.service.d/oxkeeper.conf".to_owned(),
-                "sudo systemctl daemon-reload".to_owned(),
-                "sudo systemctl restart zookeeper".to_owned(),
-            ],
+            Platform::Systemd => {
+                let usual = Service::default();
+                let config = config.map_or(usual.config, Path::to_owned);
+                Service { config, unit: usual.unit }.replace(member)
+            }
             Platform::Docker => vec![
-                format!("# in compose.yaml, service {host}:  image: {image}"),
+                format!("# In compose.yaml, set the image of the service {host} to {image}. Then:"),
                 format!("docker compose up -d --no-deps {host}"),
             ],
             Platform::Kubernetes => pod_from("oxkeeper.json", host),
         }
     }
 
-    /// Gives the member back to Apache's server.
+    /// Rolls one member back to Apache ZooKeeper.
     pub fn back(self, member: &Member) -> Vec<String> {
         let host = short(&member.host);
         match self {
-            Platform::Systemd => vec![
-                "sudo rm /etc/systemd/system/zookeeper.service.d/oxkeeper.conf".to_owned(),
-                "sudo systemctl daemon-reload".to_owned(),
-                "sudo systemctl restart zookeeper".to_owned(),
-            ],
+            Platform::Systemd => Service::default().roll_back(member),
             Platform::Docker => vec![
-                format!("# in compose.yaml, service {host}:  the image of before"),
+                format!(
+                    "# In compose.yaml, restore the previous image of the service {host}. Then:"
+                ),
                 format!("docker compose up -d --no-deps {host}"),
             ],
             Platform::Kubernetes => pod_from("apache.json", host),
@@ -191,14 +193,16 @@ impl Platform {
     pub fn finish(self, members: &[Member]) -> Vec<String> {
         match (self, members.first()) {
             (Platform::Kubernetes, Some(member)) => vec![
-                "# write what stands in oxkeeper.json into your own manifest as well".to_owned(),
+                "# Also copy the changes in oxkeeper.json into your own manifest, or its next \
+                 apply undoes them."
+                    .to_owned(),
                 strategy(set_of(short(&member.host)), "\"type\":\"RollingUpdate\""),
             ],
             _ => Vec::new(),
         }
     }
 
-    /// Looks at all members, from where their names are known.
+    /// The command that verifies all members, run where their names resolve.
     pub fn verify(self, addresses: &str, image: &str) -> String {
         let verify = format!("oxkeeper migrate verify --connect {addresses}");
         match self {
@@ -214,14 +218,6 @@ impl Platform {
 mod tests {
     use super::*;
     use crate::answers::Summary;
-
-    #[test]
-    fn the_unit_runs_the_configuration_that_was_checked() {
-        let line = |config: &str| exec_start(Some(Path::new(config)));
-        assert_eq!(line("/etc/zookeeper/conf/zoo.cfg"), exec_start(None));
-        let kafka = line("/etc/kafka/zookeeper.properties");
-        assert!(kafka.ends_with("--config /etc/kafka start-foreground zookeeper.properties"));
-    }
 
     #[test]
     fn the_leader_is_last_and_observers_are_first() {

@@ -11,6 +11,7 @@ use oxkeeper_client::{Client, ConnectString, Settings};
 use oxkeeper_proto::Zxid;
 use serde::{Deserialize, Serialize};
 
+use super::readiness::{unknown_members, unread_membership};
 use super::trees::{self, Compared, Depth, Printer, Side};
 use crate::answers::SessionId;
 use crate::diagnosis::{diagnose, lag};
@@ -35,34 +36,57 @@ pub struct Options {
 ///
 /// Fails only if the file of sessions cannot be read or written.
 pub async fn verify(inspector: &Arc<Inspector>, options: &Options) -> Result<Vec<Finding>, Error> {
-    let ensemble = settled(inspector, options.wait).await;
-    let mut found = vec![members(&ensemble)];
+    verify_with_progress(inspector, options, &|_| ()).await
+}
+
+/// Like [`verify`], and passes a description of the current work to `progress` as it changes.
+pub async fn verify_with_progress(
+    inspector: &Arc<Inspector>,
+    options: &Options,
+    progress: &(dyn Fn(&str) + Sync),
+) -> Result<Vec<Finding>, Error> {
+    let ensemble = settled(inspector, options.wait, progress).await;
+    let unknown = unknown_members(&ensemble);
+    let is_complete = unknown.is_none();
+    let mut found = vec![unknown.unwrap_or_else(|| members(&ensemble))];
+    found.extend(unread_membership(&ensemble));
     for (whose, what) in diagnose(&ensemble) {
-        let remedy = "do not go on with the next member before this is mended";
+        let remedy = "fix this before you replace another member";
         found.push(Finding::problem("members", format!("{whose}: {what}"), remedy));
     }
-    if !ensemble.serves() {
+    if !ensemble.serves() || !is_complete {
         return Ok(found);
     }
-    found.push(behind(&ensemble));
-    // Before there are any of ours.
+    found.extend(behind(&ensemble));
+    // The sessions are listed before the comparison opens its own.
     if let Some(file) = &options.sessions {
+        progress("Listing the sessions");
         found.push(sessions(inspector, &ensemble, file).await?);
     }
-    found.push(match same_digest(inspector, &ensemble).await.filter(|_| !options.walk) {
+    progress("Comparing the data of the members");
+    let by_digest = if options.walk { None } else { same_digest(inspector, &ensemble).await };
+    found.push(match by_digest {
         Some(finding) => finding,
         None => walk(inspector, &ensemble).await,
     });
     Ok(found)
 }
 
-/// Looks until nothing is wrong, or the time is over.
-async fn settled(inspector: &Arc<Inspector>, wait: Duration) -> Ensemble {
+/// Queries the members until nothing is wrong with them, for at most `wait`.
+async fn settled(
+    inspector: &Arc<Inspector>,
+    wait: Duration,
+    progress: &(dyn Fn(&str) + Sync),
+) -> Ensemble {
     let start = Instant::now();
     loop {
         let ensemble = inspector.look(&inspector.find().await).await;
-        if (ensemble.serves() && diagnose(&ensemble).is_empty()) || wait <= start.elapsed() {
+        let faults = diagnose(&ensemble);
+        if (ensemble.serves() && faults.is_empty()) || wait <= start.elapsed() {
             return ensemble;
+        }
+        if let Some((whose, what)) = faults.first() {
+            progress(&format!("Waiting up to {wait:?} for {whose}: {what}"));
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
@@ -73,28 +97,36 @@ fn members(ensemble: &Ensemble) -> Finding {
     let (count, ours) =
         (serving.len(), serving.iter().copied().filter(|server| server.is_ours()).count());
     let all = ensemble.servers.len();
-    let leader = ensemble.leader().map_or("nobody".to_owned(), Server::name);
-    let what = format!("{count} of {all} serve, {ours} of them Oxkeeper; {leader} leads");
+    let leader = ensemble.leader().filter(|leader| leader.mode() == Some("leader"));
+    let leader = leader.map(|leader| format!("; {} is the leader", leader.name()));
+    let what =
+        format!("{count} of {all} serve, {ours} of them Oxkeeper{}", leader.unwrap_or_default());
+    let remedy = "read the logs of the members that do not serve. If one is still loading or \
+                  synchronizing, run this again with a longer --wait";
     match count == all {
         true => Finding::ok("members", what),
-        false => Finding::problem("members", what, "wait for the others, or look into their logs"),
+        false => Finding::problem("members", what, remedy),
     }
 }
 
-fn behind(ensemble: &Ensemble) -> Finding {
+/// Reports the largest lag. `None` if no leader has answered.
+fn behind(ensemble: &Ensemble) -> Option<Finding> {
     let leader = ensemble.leader();
-    let zxid = leader.and_then(|leader| leader.summary.zxid).unwrap_or(Zxid::ZERO);
+    let zxid = leader?.summary.zxid?;
     let most = ensemble.servers.iter().filter_map(|server| lag(server, leader)).max().unwrap_or(0);
     let what = match most {
-        0 => format!("all members are at {zxid} or later"),
-        most => format!("the leader was at {zxid}, the last member {most} transactions behind it"),
+        0 => format!("all serving members have reached {zxid}"),
+        most => format!(
+            "the leader was at {zxid}, and the slowest member {} behind",
+            text::counted(most as usize, "transaction")
+        ),
     };
-    Finding::ok("zxid", what)
+    Some(Finding::ok("zxid", what))
 }
 
-/// Are the digests of all members equal at the newest point that all tell of? None: they tell of none in common.
+/// Compares the digests at the newest zxid that all members report. `None` if there is none.
 async fn same_digest(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Option<Finding> {
-    // Digests are of some moment; of what came later each server has to say that nothing differed.
+    // A digest covers one zxid. For later transactions, each member must report no mismatch.
     let agrees = |server: &Server| server.metrics.count("digest_mismatches_count") == Some(0);
     if !ensemble.servers.iter().all(agrees) {
         return None;
@@ -109,18 +141,18 @@ async fn same_digest(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Option<
     Some(match other {
         None => {
             let what = format!(
-                "the digests of all members are equal at {last}, and no transaction differed since"
+                "the digests of all members are equal at {last}, and none has reported a mismatch"
             );
             Finding::ok("data", what)
         }
         Some((_, server)) => Finding::problem(
             "data",
             format!(
-                "{} and {} have other digests at {last}",
+                "{} and {} have different digests at {last}",
                 ensemble.servers[0].name(),
                 server.name()
             ),
-            "run this with --walk to see which znodes differ, and do not go on",
+            "do not continue. Run this again with --walk to see which znodes differ",
         ),
     })
 }
@@ -158,8 +190,9 @@ async fn walk(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Finding {
         Ok(compared) => judge(&compared, &names),
         Err(error) => Finding::problem(
             "data",
-            format!("could not be compared: {error}"),
-            "run this again; a session must be possible with each member (--auth, --tls, …)",
+            format!("the data could not be compared: {error}"),
+            "run this again. It needs a session with each member, so pass --auth, --jaas or the \
+             TLS flags if the servers require them",
         ),
     }
 }
@@ -167,10 +200,13 @@ async fn walk(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Finding {
 fn judge(compared: &Compared, names: &[String]) -> Finding {
     /// Paths that are named.
     const SHOWN: usize = 10;
-    let mut what = format!("{} read from each member", text::counted(compared.znodes, "znode"));
+    let mut what =
+        format!("{} read from each serving member", text::counted(compared.znodes, "znode"));
     if compared.hidden > 0 {
-        what +=
-            &format!(", {} of them without their data, which --auth would show", compared.hidden);
+        what += &format!(
+            " (the ACLs of {} hide their data and children; use --auth to compare those too)",
+            compared.hidden
+        );
     }
     if !compared.busy.is_empty() {
         what += &format!("; {} changed too fast to be compared", compared.busy.len());
@@ -187,22 +223,22 @@ fn judge(compared: &Compared, names: &[String]) -> Finding {
             .map(|(name, _)| name.as_str())
             .collect();
         let how = match missing.is_empty() {
-            true => "has other data or another stat".to_owned(),
-            false => format!("is missing at {}", missing.join(", ")),
+            true => "differs in its data or stat".to_owned(),
+            false => format!("is missing on {}", missing.join(", ")),
         };
         what += &format!("\n{:19}{} {how}", "", difference.path.escape_debug());
     }
     Finding::problem(
         "data",
         what,
-        "do not go on; put the last server back, and keep its data directory",
+        "do not continue. Keep a copy of the data directories of all members, and roll back the \
+         member that you replaced last",
     )
 }
 
 /// What is kept between two runs.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct SavedSessions {
-    /// Ids, and whether a client was connected then.
     sessions: BTreeSet<SessionId>,
 }
 
@@ -212,8 +248,11 @@ async fn sessions(
     file: &Path,
 ) -> Result<Finding, Error> {
     const OF: &str = "sessions";
-    let failed =
-        |error: &dyn std::fmt::Display| Error::invalid(format!("{}: {error}", file.display()));
+    let failed = |error: &dyn std::fmt::Display| {
+        Error::invalid(format!("cannot use {} for --sessions: {error}", file.display())).hint(
+            "Name a writable file that does not exist yet, or one that an earlier run has written.",
+        )
+    };
     let before: Option<SavedSessions> = match fs::read(file) {
         Ok(bytes) => Some(serde_json::from_slice(&bytes).map_err(|error| failed(&error))?),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
@@ -226,21 +265,28 @@ async fn sessions(
     if !is_told {
         return Ok(Finding::warning(
             OF,
-            "no member tells of its sessions",
-            "allow dump in 4lw.commands.whitelist, or name an AdminServer with --admin",
+            "sessions were not checked, because no member lists them",
+            "add dump to 4lw.commands.whitelist, name an AdminServer with --admin, or leave out \
+             --sessions",
         ));
     }
     let text =
         serde_json::to_vec(&SavedSessions { sessions: now.clone() }).expect("these are numbers");
     fs::write(file, text).map_err(|error| failed(&error))?;
     let Some(before) = before else {
-        let what = format!("{} noted in {}", text::counted(now.len(), "session"), file.display());
+        let what = format!(
+            "{} recorded in {} for the next run",
+            text::counted(now.len(), "session"),
+            file.display()
+        );
         return Ok(Finding::ok(OF, what));
     };
     let gone: Vec<_> = before.sessions.difference(&now).collect();
     let kept = before.sessions.len() - gone.len();
-    let what =
-        format!("{kept} of {} of before go on", text::counted(before.sessions.len(), "session"));
+    let what = format!(
+        "{kept} of {} from the last run still open",
+        text::counted(before.sessions.len(), "session")
+    );
     if gone.is_empty() {
         return Ok(Finding::ok(OF, what));
     }
@@ -248,6 +294,7 @@ async fn sessions(
     Ok(Finding::warning(
         OF,
         format!("{what}; ended: {}{}", shown.join(", "), if gone.len() > 5 { ", …" } else { "" }),
-        "clients that were closed meanwhile are among them; if not, see whether these had a very short timeout",
+        "this is harmless if those clients have exited. Otherwise their sessions expired: check \
+         their logs and session timeouts",
     ))
 }

@@ -1,4 +1,4 @@
-//! What is known of releases of Apache ZooKeeper as members beside ours.
+//! Judges whether a release of Apache ZooKeeper can share an ensemble with Oxkeeper.
 //!
 //! Source: `docs/spec/quorum-protocol.md` 17.
 
@@ -20,31 +20,34 @@ pub fn judge(version: &str, members: &str) -> Finding {
         return Finding::ok(OF, format!("{members}: Oxkeeper ({version})"));
     }
     let what = format!("{members}: Apache ZooKeeper {version}");
-    let update =
-        "first bring Apache's servers to 3.8.8 or 3.9.7, one at a time, as its release notes say";
+    let update = "first upgrade Apache ZooKeeper to 3.8.8 or 3.9.7 with a rolling restart, as its \
+                  release notes describe";
     match numbers(version) {
-        None => {
-            Finding::warning(OF, format!("{members}: {version}, which is no known release"), update)
-        }
+        None => Finding::warning(
+            OF,
+            format!("{members}: {version} is not a known release of Apache ZooKeeper"),
+            update,
+        ),
         Some([3, 8, 0..=4] | [3, 9, 0..=1]) => Finding::warning(
             OF,
             format!(
-                "{what} can lose transactions when a follower fails while it is brought up to date (ZOOKEEPER-4643, \
-                 ZOOKEEPER-4646); each restart of a member, so each step of a migration, brings one up to date"
+                "{what} can lose transactions if a follower fails during synchronization \
+                 (ZOOKEEPER-4643, ZOOKEEPER-4646), and every step of a migration causes a \
+                 synchronization"
             ),
             update,
         ),
         Some([3, 8, _] | [3, 9, 2..=7]) => {
-            Finding::ok(OF, format!("{what} works beside Oxkeeper in one ensemble"))
+            Finding::ok(OF, format!("{what} works with Oxkeeper in one ensemble"))
         }
         Some(numbers) if [3, 9, 7] < numbers => Finding::warning(
             OF,
-            format!("{what} is newer than what this release was tested with"),
-            "look for a newer Oxkeeper, or try it with a copy of the data first",
+            format!("{what} is newer than the releases that this Oxkeeper was tested with"),
+            "use a newer Oxkeeper if there is one, or rehearse the migration on a copy of the data",
         ),
         Some(_) => Finding::problem(
             OF,
-            format!("{what} does not form one ensemble with Oxkeeper, which speaks to 3.8 and 3.9"),
+            format!("{what} cannot share an ensemble with Oxkeeper, which supports 3.8 and 3.9"),
             update,
         ),
     }

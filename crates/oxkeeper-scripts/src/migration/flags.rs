@@ -1,4 +1,4 @@
-//! What was said to the Java machine, and what becomes of it.
+//! Explains which JVM flags Oxkeeper applies, which it ignores, and what replaces those.
 
 use std::collections::BTreeMap;
 
@@ -8,25 +8,26 @@ use crate::flags::{Flag, listed, property, settings};
 
 pub const OF: &str = "JVM flags";
 
-/// Beginnings of flags, what becomes of them, and what there is instead.
+/// The kinds of ignored flags: their prefixes, why they are ignored, and what to use instead.
 const KINDS: [(&[&str], &str, Option<&str>); 5] = [
     (
         &["-Xm", "-Xs", "-XX:", "-Xlog", "-Xloggc", "-verbose:gc", "-server", "-d64"],
-        "size and tune a heap, which there is not",
+        "ignored, because there is no JVM and no heap to size",
         None,
     ),
     (
         &["-javaagent:"],
-        "loads code into a Java machine, which there is not",
+        "ignored, because there is no JVM to load an agent into",
         Some(
-            "of a metrics exporter: all its series are built in. Write metricsProvider.className=\
-             org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider and metricsProvider.httpPort",
+            "if the agent exports metrics, use the built-in Prometheus endpoint: set \
+             metricsProvider.httpPort and \
+             metricsProvider.className=org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider",
         ),
     ),
     (
         &["-Dcom.sun.management", "-Dzookeeper.jmx", "-Djava.rmi"],
-        "open JMX, which there is not",
-        Some("ask mntr, the AdminServer or the metrics port: they tell the same"),
+        "ignored, because there is no JMX",
+        Some("move monitoring that uses JMX to the Prometheus endpoint, mntr or the AdminServer"),
     ),
     (
         &[
@@ -36,13 +37,18 @@ const KINDS: [(&[&str], &str, Option<&str>); 5] = [
             "-Dzookeeper.root.logger",
             "-Dzookeeper.console",
         ],
-        "configure a logger of Java: the log goes to stdout",
+        "Oxkeeper logs to standard output, and takes only the log level from a Java logging \
+         configuration",
         None,
     ),
-    (&["-agentlib", "-Xrun", "-Xdebug", "-ea", "-esa"], "are for debugging Java", None),
+    (
+        &["-agentlib", "-Xrun", "-Xdebug", "-ea", "-esa"],
+        "ignored, because there is no JVM to debug",
+        None,
+    ),
 ];
 
-/// What to know about these words; those that the server understands are its own business.
+/// Returns one finding for each kind of ignored flag among `words`.
 pub fn judge<'a>(words: impl IntoIterator<Item = &'a str>) -> Vec<Finding> {
     let mut found: Vec<(usize, Vec<&str>)> = Vec::new();
     for word in words {
@@ -82,7 +88,10 @@ pub fn sources(flags: &[Flag]) -> Vec<Finding> {
         by_origin.entry(&flag.origin).or_default().push(name);
     }
     let applied = by_origin.into_iter().map(|(origin, names)| {
-        Finding::ok(OF, format!("`oxkeeper control` applies from {origin}: {}", listed(names)))
+        Finding::ok(
+            OF,
+            format!("`oxkeeper control` applies these flags from {origin}: {}", listed(names)),
+        )
     });
     applied.chain(of_java_security(flags)).collect()
 }
@@ -91,7 +100,8 @@ pub fn sources(flags: &[Flag]) -> Vec<Finding> {
 pub fn of_java_security(flags: &[Flag]) -> Option<Finding> {
     let names = flags.iter().filter_map(|flag| Some(property::split(&flag.text)?.0));
     let names = listed(names.filter(|name| property::is_of_java_security(name)));
-    let what = format!("{names}: configure Java's own security providers, and are not applied");
+    let what =
+        format!("{names}: ignored, because these flags configure Java's own security providers");
     (!names.is_empty()).then(|| Finding::warning(OF, what, "use the ssl.* settings instead"))
 }
 
@@ -107,8 +117,8 @@ mod tests {
         assert_eq!(
             said,
             [
-                "-Xmx1g -XX:+UseG1GC: size and tune a heap, which there is not",
-                "-Dcom.sun.management.jmxremote: open JMX, which there is not"
+                "-Xmx1g -XX:+UseG1GC: ignored, because there is no JVM and no heap to size",
+                "-Dcom.sun.management.jmxremote: ignored, because there is no JMX"
             ]
         );
     }

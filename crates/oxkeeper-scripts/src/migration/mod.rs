@@ -14,6 +14,12 @@ use crate::control;
 use crate::flags::{Flags, Launcher};
 use crate::script_env::{self, ScriptEnv};
 
+/// Returns the systemd unit, without `.service`, of the Apache ZooKeeper server that is running
+/// with the zoo.cfg at the absolute path `path`.
+pub fn running_unit(path: &Path) -> Option<String> {
+    running::unit(Path::new("/proc"), path)
+}
+
 /// Examines the flags of the server whose zoo.cfg has the absolute path `path`. Also returns its
 /// properties as arguments `-Dname=value`.
 pub fn examine_flags(path: &Path) -> (Vec<Finding>, Vec<String>) {
@@ -26,8 +32,16 @@ pub fn examine_flags(path: &Path) -> (Vec<Finding>, Vec<String>) {
     for said in of_files.iter().chain(&scripted.findings) {
         let text = said.text.clone();
         findings.push(match said.grave {
-            true => Finding::problem("scripts", text, "the server does not start with this"),
-            false => Finding::warning("scripts", text, "see whether the server needs it"),
+            true => Finding::problem(
+                "scripts",
+                text,
+                "correct this first, because Oxkeeper would refuse to start",
+            ),
+            false => Finding::warning(
+                "scripts",
+                text,
+                "if the server needs a setting from there, write it into the configuration file",
+            ),
         });
     }
     findings.extend(flags::judge(scripted.applied.iter().map(|flag| flag.text.as_str())));

@@ -45,20 +45,39 @@ struct Jvm {
 /// Finds the JVMs under `proc` that run with the file `config`, and compares their flags with
 /// `scripted`. A flag whose key is among the `entries` of the file has no effect and is left out.
 pub fn compare(proc: &Path, config: &Path, entries: &[Property], scripted: &[Flag]) -> Comparison {
-    let processes = fs::read_dir(proc).into_iter().flatten().flatten();
-    let jvms = processes.filter_map(|process| Jvm::read(process.path()));
     let mut comparison = Comparison::default();
-    for jvm in jvms.filter(|jvm| jvm.uses(config)) {
+    for jvm in jvms(proc, config) {
         jvm.compare(entries, scripted, &mut comparison);
     }
     if comparison.findings.is_empty() {
         comparison.findings.push(Finding::ok(
             OF,
-            "no running JVM with this file is visible, so flags in a systemd unit or in an edited \
-             start script were not compared",
+            "no running JVM was found that uses this file, so flags in a systemd unit or in an \
+             edited start script were not checked",
         ));
     }
     comparison
+}
+
+/// Returns the JVMs under `proc` that run with the file `config`.
+fn jvms(proc: &Path, config: &Path) -> impl Iterator<Item = Jvm> {
+    let processes = fs::read_dir(proc).into_iter().flatten().flatten();
+    processes.filter_map(|process| Jvm::read(process.path())).filter(|jvm| jvm.uses(config))
+}
+
+/// Returns the systemd unit of the JVM under `proc` that runs with the file `config`.
+pub fn unit(proc: &Path, config: &Path) -> Option<String> {
+    jvms(proc, config).find_map(|jvm| unit_of(&fs::read_to_string(jvm.dir.join("cgroup")).ok()?))
+}
+
+/// Finds ZooKeeper's system unit in the text of `/proc/PID/cgroup`.
+fn unit_of(cgroups: &str) -> Option<String> {
+    let paths = cgroups.lines().filter_map(|line| Some(line.split_once(":/system.slice/")?.1));
+    let mut units = paths.filter_map(|path| path.rsplit('/').next()?.strip_suffix(".service"));
+    // A JVM that cron or a supervisor has started is in their unit, which must not be changed.
+    let is_zookeeper =
+        |unit: &&str| ["zookeeper", "zk"].iter().any(|name| unit.to_lowercase().contains(name));
+    units.find(is_zookeeper).map(str::to_owned)
 }
 
 /// Reads a file of `/proc` that holds texts, each ended by NUL.
@@ -115,7 +134,10 @@ impl Jvm {
         };
         let before = findings.len();
         if self.environment.is_none() {
-            let what = format!("the variables of {jvm} cannot be read, such as JAVA_TOOL_OPTIONS");
+            let what = format!(
+                "the environment of {jvm} cannot be read, so flags in variables such as \
+                 JAVA_TOOL_OPTIONS were not checked"
+            );
             findings.push(Finding::warning(OF, what, as_its_user));
         }
         let env = ScriptEnv::inheriting(self.environment.iter().flatten().cloned());
@@ -139,26 +161,27 @@ impl Jvm {
         }
         if !lost.is_empty() {
             let what = format!(
-                "{jvm} has {}, which the files beside the configuration lack or give another value",
+                "{jvm} has {}, which the files in the configuration directory lack or set to \
+                 another value",
                 listed(lost)
             );
-            let remedy = "a unit or a script passes these flags, and Oxkeeper would start without \
-                          them: write them into the configuration file first";
+            let remedy = "a systemd unit or a start script passes these flags, and Oxkeeper would \
+                          start without them. Write them into the configuration file first";
             findings.push(Finding::problem(OF, what, remedy));
         }
         for (variable, names) in of_variables {
             let what = format!("{jvm} has {} from {variable} in its environment", listed(names));
-            let remedy = "Oxkeeper gets the variable if the systemd unit sets it, but not if a start \
-                          script does: look at `systemctl cat`, or write the settings into the \
-                          configuration file";
+            let remedy = "Oxkeeper gets the variable if the systemd unit sets it, but not if a \
+                          start script does. Check with `systemctl cat`, or write the settings \
+                          into the configuration file";
             findings.push(Finding::warning(OF, what, remedy));
         }
         let added: Vec<_> = ours.iter().filter(|(name, _)| !running.contains_key(*name)).collect();
         if !added.is_empty() {
             let names = listed(added.iter().map(|(name, _)| **name));
             let what = format!("Oxkeeper would apply {names}, which {jvm} does not have");
-            let remedy =
-                "remove the flags from the files beside the configuration, unless they are meant";
+            let remedy = "if you do not want these settings, remove the flags from the files in \
+                          the configuration directory";
             findings.push(
                 match added.iter().any(|(name, (_, value))| property::weakens(name, value)) {
                     true => Finding::problem(OF, what, remedy),
@@ -170,7 +193,8 @@ impl Jvm {
             findings.extend(of_java_security(options));
         }
         if findings.len() == before {
-            findings.push(Finding::ok(OF, format!("{jvm} has the settings that Oxkeeper finds")));
+            findings
+                .push(Finding::ok(OF, format!("{jvm} has the settings that Oxkeeper would use")));
         }
     }
 }
@@ -235,6 +259,18 @@ mod tests {
         for (words, variable) in [(&*words, "KAFKA_OPTS"), ("MAIN zoo.cfg", "JAVA_TOOL_OPTIONS")] {
             let (level, what) = compared(words, &format!("A=1\0{variable}={ENFORCE}\0"), "");
             assert!(level == Level::Warning && what.contains(variable), "{what}");
+        }
+    }
+
+    #[test]
+    fn only_a_unit_of_zookeeper_is_taken_from_the_cgroup() {
+        for (cgroup, unit) in [
+            ("0::/system.slice/confluent-zookeeper.service", Some("confluent-zookeeper")),
+            ("2:cpu:/\n1:name=systemd:/system.slice/system-zk.slice/zk@2.service", Some("zk@2")),
+            ("0::/system.slice/supervisor.service", None),
+            ("0::/user.slice/user-1000.slice/user@1000.service/app.slice/zk.service", None),
+        ] {
+            assert_eq!(unit_of(cgroup).as_deref(), unit, "{cgroup}");
         }
     }
 

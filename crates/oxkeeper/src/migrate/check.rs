@@ -1,97 +1,147 @@
-//! `oxkeeper migrate check`: what is there now, what will work, what to change first.
+//! `oxkeeper migrate check`: finds what must change before Oxkeeper replaces Apache ZooKeeper.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use clap::Args;
-use oxkeeper_admin::Finding;
 use oxkeeper_admin::check::{disk, settings};
-use oxkeeper_admin::ensemble::Ensemble;
-use oxkeeper_admin::migrate::readiness::{client_addresses, examine_live, features};
+use oxkeeper_admin::ensemble::{Ensemble, Inspector};
+use oxkeeper_admin::migrate::plan::Plan;
+use oxkeeper_admin::migrate::readiness::{self, connect_string, examine_live, features};
 use oxkeeper_admin::migrate::steps;
-use oxkeeper_cli::{AskArgs, Failure, block_on, output};
+use oxkeeper_admin::{Finding, recover};
+use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on, outln};
 use oxkeeper_config::ServerConfig;
 use oxkeeper_scripts::migration;
+use serde_json::json;
 
-use super::{Platform, tell};
+use super::deployment::{DeploymentArgs, connect_flag};
+use super::findings::Findings;
 use crate::check::keys;
 
 const AFTER_HELP: &str = "\
-With a zoo.cfg it reads what the start scripts would read: the file, its dynamic part, java.env,
-zookeeper-env.sh and Debian's environment beside it, the JAAS file and the data directory. If a JVM
-is running with that file, it compares the JVM's -D flags with those that it found. Then it asks the
-members that the file names. With servers only these are asked. Nothing is changed anywhere.
+Run this on each host, as the user that runs ZooKeeper, while ZooKeeper is running. It changes \
+nothing.
 
-Run it on each host, as the user that runs ZooKeeper.
+Given a zoo.cfg, it reads what the start scripts read: that file, the dynamic configuration, \
+java.env, zookeeper-env.sh, Debian's environment file and the JAAS file. It checks key stores and \
+data directories, compares the -D flags of the running JVM with those that Oxkeeper would use, \
+and queries the members that the file names. It then prints the commands that replace this \
+member, for this file and for the systemd unit of the running JVM. Given a connect string, it \
+only queries the servers.
 
-Exit codes: 0 all is well; 1 warnings; 2 something must be changed first.
+Exit codes: 0 no problems; 1 warnings; 2 problems that you must fix first, or wrong arguments.
 
 Examples:
   oxkeeper migrate check /etc/zookeeper/conf/zoo.cfg
+  oxkeeper migrate check /etc/kafka/zookeeper.properties --unit confluent-zookeeper
   oxkeeper migrate check zk1:2181,zk2:2181,zk3:2181 --on kubernetes";
 
-/// Tell what an ensemble of Apache's uses, what will work, and what to change first
+/// Find what must change before Oxkeeper replaces an Apache ZooKeeper server
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct CheckArgs {
-    /// zoo.cfg of a member, or servers: host:port,host:port
+    /// The configuration file of a member, or a connect string such as zk1:2181,zk2:2181
     #[arg(value_name = "zoo.cfg|SERVERS")]
     what: Option<String>,
     #[command(flatten)]
+    deployment: DeploymentArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
     ask: AskArgs,
-    /// What runs the servers, for the commands
-    #[arg(long, value_enum, default_value = "systemd")]
-    on: Platform,
 }
 
-/// Runs it.
+/// Runs the command.
 pub fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
-    let file = args.what.as_deref().map(Path::new).filter(|path| path.is_file());
-    let mut ask = args.ask.clone();
-    let mut findings = Vec::new();
-    let mut members = None;
-    match (file, &args.what) {
-        (Some(file), _) => {
-            let (config, found) = examine_file(file);
-            findings.extend(found);
-            members = config.as_ref().and_then(client_addresses);
-            if !args.ask.names_servers()? {
-                match &members {
-                    Some(members) => ask = ask.at(members),
-                    None => {
-                        let worst = tell(&findings);
-                        return Ok((worst as u8).into());
-                    }
-                }
+    let file = configuration_file(args.what.as_deref())?;
+    let mut findings = Findings::new(args.output);
+    let mut config = None;
+    if let Some(file) = &file {
+        let activity = Activity::start(format!("Checking {}", file.display()));
+        let (loaded, found) = examine_file(file);
+        drop(activity);
+        findings.add(found);
+        config = loaded;
+    }
+    let inspector = match (&file, &args.what) {
+        (Some(_), _) if !args.ask.names_servers()? => {
+            config.as_ref().map(|config| inspector_for(config, &args.ask)).transpose()?.flatten()
+        }
+        (None, Some(servers)) => Some(args.ask.at(servers).inspector()?),
+        _ => Some(args.ask.inspector()?),
+    };
+    let mut document = json!({"steps": [], "notes": []});
+    if let Some(inspector) = inspector {
+        let activity = Activity::start("Querying the members");
+        let ensemble = block_on(async { inspector.look(&inspector.find().await).await })?;
+        let found = match config.is_some() && !ensemble.serves() {
+            true => vec![unreached(&ensemble)],
+            false => block_on(examine_live(&inspector, &ensemble))?,
+        };
+        drop(activity);
+        findings.add(found);
+        if ensemble.serves() {
+            let unit = file.as_deref().and_then(migration::running_unit);
+            let deployment = args.deployment.resolve(file, unit, connect_flag(&ensemble));
+            let mut members = steps::order(&ensemble);
+            // The role and the version of a member that cannot be queried are unknown.
+            members.retain(|member| member.address.is_some());
+            let is_complete = readiness::unknown_members(&ensemble).is_none();
+            let plan = Plan::new(&members, &deployment);
+            if !args.output.is_json() {
+                print_next_steps(&plan, config.as_ref().and_then(own_name), is_complete);
             }
+            document = json!({"steps": plan.steps, "notes": plan.notes});
         }
-        (None, Some(what)) if what.contains(".cfg") || what.starts_with(['/', '.']) => {
-            return Err(Failure::usage(format!("{what}: there is no such file")));
-        }
-        (None, Some(servers)) => ask = ask.at(servers),
-        (None, None) => {}
     }
-    let mut worst = tell(&findings);
-    let inspector = ask.inspector()?;
-    let ensemble = block_on(async { inspector.look(&inspector.find().await).await })?;
-    if members.is_some() && !ensemble.serves() {
-        let finding = Finding::warning(
-            "members",
-            "none of the members that the file names answers from here",
-            "run this where they run, or name one with --connect",
-        );
-        worst = worst.max(tell(&[finding]));
-        return Ok((worst as u8).into());
-    }
-    worst = worst.max(tell(&block_on(examine_live(&inspector, &ensemble))?));
-    let config = file.and_then(|file| std::path::absolute(file).ok());
-    output::print(&order_text(&ensemble, args.on.into(), config.as_deref()));
-    Ok((worst as u8).into())
+    Ok(findings.conclude("No problems found.", "migrate", document))
 }
 
-/// The file and what stands beside it.
+/// Returns the absolute path if the argument is a file, and `None` if it is a connect string.
+fn configuration_file(argument: Option<&str>) -> Result<Option<PathBuf>, Failure> {
+    let Some(text) = argument else { return Ok(None) };
+    if Path::new(text).is_file() {
+        return Ok(Some(std::path::absolute(text).unwrap_or_else(|_| text.into())));
+    }
+    if text.contains(".cfg") || text.ends_with(".properties") || text.starts_with(['/', '.']) {
+        return Err(Failure::usage(format!("{text}: there is no such file"))
+            .hint("Name the zoo.cfg of a member, or a connect string such as zk1:2181."));
+    }
+    Ok(None)
+}
+
+/// Prepares the queries to the members that `config` names. `None` if it has no client port.
+fn inspector_for(config: &ServerConfig, ask: &AskArgs) -> Result<Option<Arc<Inspector>>, Failure> {
+    let has_tls_flags = ask.inspector()?.access.is_tls();
+    let needs_own_keys = config.client.is_none() && !has_tls_flags;
+    let Some(members) = connect_string(config, has_tls_flags || needs_own_keys) else {
+        return Ok(None);
+    };
+    let mut inspector = ask.at(&members).inspector()?;
+    if needs_own_keys {
+        // A key store that cannot be used is among the findings already.
+        let Ok(access) = recover::own_keys(config) else { return Ok(None) };
+        Arc::get_mut(&mut inspector).expect("it is not shared yet").access = access;
+    }
+    Ok(Some(inspector))
+}
+
+fn unreached(ensemble: &Ensemble) -> Finding {
+    Finding::warning(
+        "members",
+        format!(
+            "only the files were checked, because no member is serving or can be reached from \
+             here ({})",
+            readiness::why_none_serves(ensemble)
+        ),
+        "run this on a member while ZooKeeper is running, or name the members with --connect",
+    )
+}
+
+/// Checks the configuration file, the files next to it, and the data directories.
 fn examine_file(path: &Path) -> (Option<ServerConfig>, Vec<Finding>) {
-    let path = &std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let (mut findings, properties) = migration::examine_flags(path);
     let (config, found) = settings::check(path, &properties, true);
     findings.extend(found);
@@ -105,30 +155,43 @@ fn examine_file(path: &Path) -> (Option<ServerConfig>, Vec<Finding>) {
         }
         false => findings.push(Finding::ok(
             "dataDir",
-            format!("{} is not on this machine: only the file was looked at", data.display()),
+            format!(
+                "{} does not exist on this machine, so disks and key stores were not checked",
+                data.display()
+            ),
         )),
     }
     (Some(config), findings)
 }
 
-fn order_text(ensemble: &Ensemble, on: steps::Platform, config: Option<&Path>) -> String {
-    let members = steps::order(ensemble);
-    if members.is_empty() {
-        return "\nAll members are Oxkeeper already.\n".to_owned();
-    }
-    let mut text = "\nReplace them in this order, one at a time:\n".to_owned();
-    for (at, member) in members.iter().enumerate() {
-        text += &format!("  {}. {} ({}, {})\n", at + 1, member.name, member.host, member.role);
-    }
-    if let Some(first) = members.first() {
-        text += "\nThe first one:\n";
-        for line in on.prepare(&members, steps::IMAGE).into_iter().chain(on.replace(
-            first,
-            steps::IMAGE,
-            config,
-        )) {
-            text += &format!("  {line}\n");
+/// The name of the member that `config` belongs to. Without `myid`, its id is only assumed.
+fn own_name(config: &ServerConfig) -> Option<String> {
+    let quorum = config.quorum.as_ref().filter(|_| config.data.data_dir.join("myid").is_file())?;
+    Some(format!("server {}", quorum.me))
+}
+
+/// Prints the order of the members, and the commands for the member `own` or else for the first.
+fn print_next_steps(plan: &Plan, own: Option<String>, is_complete: bool) {
+    if is_complete && plan.steps.is_empty() {
+        outln!("\nAll members are Oxkeeper already.");
+    } else if is_complete {
+        outln!("\nReplace the members in this order, one at a time:");
+        for (number, step) in (1..).zip(&plan.steps) {
+            outln!("  {number}. {} ({}, {})", step.name, step.host, step.role);
         }
     }
-    text + "\n`oxkeeper migrate plan` writes down all steps, and the way back from each.\n"
+    let step = match own {
+        Some(own) => plan.steps.iter().find(|step| step.name == own),
+        None => plan.steps.first(),
+    };
+    if let Some(step) = step {
+        outln!("\nTo replace {} when its turn comes:", step.name);
+        for line in plan.before.iter().chain(&step.replace) {
+            outln!("  {line}");
+        }
+        outln!();
+        plan.notes.iter().for_each(|note| outln!("{note}"));
+        outln!("`oxkeeper migrate plan` prints the steps for all members, each with its rollback.");
+    }
+    outln!();
 }

@@ -1,84 +1,116 @@
-//! `oxkeeper migrate compare`: in what two ensembles, or two data directories, differ.
+//! `oxkeeper migrate compare`: lists the znodes in which two ensembles or data directories differ.
 
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Args;
-use oxkeeper_admin::migrate::trees::{self, Depth, Printer, Side};
-use oxkeeper_cli::{Failure, ServersArgs, block_on, output};
+use oxkeeper_admin::migrate::trees::{self, Compared, Depth, Difference, Printer, Side};
+use oxkeeper_cli::output::{self, counted};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, block_on, errln, outln};
 use oxkeeper_client::{Client, Settings};
 use oxkeeper_data::directory;
+use oxkeeper_data::files::{self, Kind};
+use serde_json::json;
 
 const AFTER_HELP: &str = "\
-Each side is a connect string, the name of a context, or a data directory with its log (dataDir, or
-dataDir:dataLogDir). Compared are data, ACLs, and which znodes are ephemeral; with --exact also
-versions, zxids and times, which only servers and directories of one ensemble have in common.
-Live sides may change meanwhile. Nothing is changed.
+A and B are each a connect string, the name of a context, or a data directory. For a server with \
+a separate log directory, write DATADIR:DATALOGDIR. The command compares data, ACLs, and whether \
+a znode is ephemeral. It changes nothing, and clients may keep writing.
 
-Exit codes: 0 equal; 1 they differ; 2 wrong arguments.
+A line that starts with - is a znode that only A has, + one that only B has, and ~ one that \
+differs. The credentials and TLS flags apply to both sides.
+
+Exit codes: 0 no differences; 1 differences, or a side could not be read; 2 wrong arguments.
 
 Examples:
   oxkeeper migrate compare old:2181 new:2181
   oxkeeper migrate compare --exact /var/lib/zookeeper /backup/zookeeper";
 
-/// Compare two ensembles, or two data directories
+/// Compare the znodes of two ensembles or data directories
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct CompareArgs {
-    /// One side
+    /// The first ensemble or data directory
     a: String,
-    /// The other
+    /// The second ensemble or data directory
     b: String,
-    /// Versions, zxids and times, too
+    /// Also compare versions, zxids and timestamps, which match only within one ensemble. ACLs are
+    /// then compared only by their version
     #[arg(long)]
     exact: bool,
-    /// How both are entered
+    #[command(flatten)]
+    output: OutputArgs,
     #[command(flatten)]
     servers: ServersArgs,
 }
 
-/// Runs it.
+/// Runs the command.
 pub fn run(args: &CompareArgs) -> Result<ExitCode, Failure> {
     let depth = if args.exact { Depth::Exact } else { Depth::Content };
     let compared = block_on(async {
         let (a, b) = (open(&args.a, &args.servers).await?, open(&args.b, &args.servers).await?);
+        let _activity = Activity::start("Comparing the znodes");
         let compared = trees::compare(&[a.clone(), b.clone()], &Printer::new(depth)).await;
         close(a).await;
         close(b).await;
-        compared.map_err(|error| Failure::new(format!("cannot read all: {error}")))
+        compared.map_err(|error| {
+            Failure::new(format!("the comparison was interrupted: {error}"))
+                .hint("Check that both sides are serving, and run it again.")
+        })
     })??;
-    for difference in &compared.differences {
-        let sign = match difference.there[..] {
-            [true, true] => '~',
-            [true, false] => '-',
-            _ => '+',
-        };
-        if !output::print(&format!("{sign} {}\n", difference.path.escape_debug())) {
-            break;
-        }
+    match args.output.is_json() {
+        true => print_json(&compared),
+        false => print_text(&compared, &args.a),
     }
-    let mut text = format!(
-        "{} in {}, {} differ",
-        output::counted(compared.znodes, "znode"),
-        args.a,
-        compared.differences.len()
-    );
-    if !compared.busy.is_empty() {
-        text += &format!("; {} change too fast to be compared", compared.busy.len());
-    }
-    if compared.hidden > 0 {
-        text += &format!("; of {} the data may not be read (--auth)", compared.hidden);
-    }
-    output::print(&format!("{text}\n"));
     Ok(u8::from(!compared.differences.is_empty()).into())
 }
 
-/// A directory, a context or a connect string.
-pub async fn open(word: &str, servers: &ServersArgs) -> Result<Side, Failure> {
+/// The kind of a difference: its sign in text, and its name in JSON as `snapshot compare` has it.
+fn change(difference: &Difference) -> (char, &'static str) {
+    match difference.there[..] {
+        [true, true] => ('~', "differs"),
+        [true, false] => ('-', "only_left"),
+        _ => ('+', "only_right"),
+    }
+}
+
+fn print_json(compared: &Compared) {
+    let object = |found: &Difference| json!({"path": found.path, "change": change(found).1});
+    output::print(&output::json(&json!({
+        "znodes": compared.znodes,
+        "differences": compared.differences.iter().map(object).collect::<Vec<_>>(),
+        "changing": compared.busy,
+        "unreadable": compared.hidden,
+    })));
+}
+
+fn print_text(compared: &Compared, a: &str) {
+    for found in &compared.differences {
+        if !output::print(&format!("{} {}\n", change(found).0, found.path.escape_debug())) {
+            return;
+        }
+    }
+    outln!("{} in {a}, {} differ", counted(compared.znodes, "znode"), compared.differences.len());
+    if !compared.busy.is_empty() {
+        outln!("{} changed too fast to be compared.", counted(compared.busy.len(), "znode"));
+    }
+    if compared.hidden > 0 {
+        outln!(
+            "The data and children of {} were not compared, because ACLs forbid reading them. Use \
+             --auth.",
+            counted(compared.hidden, "znode")
+        );
+    }
+}
+
+/// Opens a directory, a context or a connect string.
+async fn open(word: &str, servers: &ServersArgs) -> Result<Side, Failure> {
     let (data, log) = word.split_once(':').unwrap_or((word, word));
-    if Path::new(data).is_dir() {
-        return load(Path::new(data), Path::new(log));
+    // `zk1:2181` names a server, even if there is a directory `zk1`.
+    let has_port = log.starts_with(|c: char| c.is_ascii_digit()) && !Path::new(log).is_dir();
+    if Path::new(data).is_dir() && !has_port {
+        return load(files::configured_dir(Path::new(data)), files::configured_dir(Path::new(log)));
     }
     if word.starts_with(['/', '.']) {
         return Err(Failure::usage(format!("{word}: there is no such directory")));
@@ -86,8 +118,9 @@ pub async fn open(word: &str, servers: &ServersArgs) -> Result<Side, Failure> {
     connect(word, servers).await.map(Side::Live)
 }
 
-/// A session with the servers of a context or a connect string.
+/// Opens a session with the servers of a context or a connect string.
 pub async fn connect(word: &str, servers: &ServersArgs) -> Result<Client, Failure> {
+    let _activity = Activity::start(format!("Connecting to {word}"));
     let args = servers.meaning(word);
     let settings = Settings {
         connect: args.connect()?,
@@ -107,11 +140,20 @@ async fn close(side: Side) {
 }
 
 fn load(data: &Path, log: &Path) -> Result<Side, Failure> {
-    let failed =
-        |error: &dyn std::fmt::Display| Failure::new(format!("{}: {error}", data.display()));
-    let loaded = directory::load(data, log).map_err(|error| failed(&error))?;
+    let activity = Activity::start(format!("Loading {}", data.display()));
+    let loaded = directory::load(data, log).map_err(|error| {
+        Failure::new(format!("cannot load the data directory {}: {error}", data.display()))
+    })?;
+    drop(activity);
     for warning in &loaded.warnings {
-        eprintln!("{}: {warning}", data.display());
+        errln!("warning: {}: {warning}", data.display());
+    }
+    if files::all(Kind::Log, &[log.to_owned()]).is_err() {
+        errln!(
+            "warning: {} has no transaction logs, so only the snapshot is compared. If the server \
+             has a dataLogDir, write DATADIR:DATALOGDIR.",
+            log.display()
+        );
     }
     Ok(Side::Still(Arc::new(loaded.state)))
 }

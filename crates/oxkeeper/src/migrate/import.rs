@@ -6,45 +6,51 @@ use std::time::Duration;
 use clap::Args;
 use oxkeeper_admin::migrate::import::{self, Options, Outcome, Progress};
 use oxkeeper_cli::output::{self, counted};
-use oxkeeper_cli::{Failure, ServersArgs, block_on, time};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, block_on, errln, outln, time};
 use oxkeeper_client::{Client, Error};
+use serde_json::json;
 
 use super::compare::connect;
 
 const AFTER_HELP: &str = "\
-For ClickHouse Keeper, RaftKeeper and whoever else speaks ZooKeeper's client protocol but cannot be
-joined server by server. Apache's servers are better replaced in place: `oxkeeper migrate plan`.
+Use this for servers that speak ZooKeeper's client protocol but cannot share an ensemble with \
+Oxkeeper, such as ClickHouse Keeper and RaftKeeper. For Apache ZooKeeper, use `oxkeeper migrate \
+plan`, which keeps everything.
 
-It copies, then follows. Stop the clients of the source when it says that it has caught up: once
-nothing changes any more for the time of --quiet, it compares the data, ACL and next sequence number
-of every znode, says that the trees are equal, and ends. Then start the clients with the new servers.
+The command copies all znodes, prints `caught up`, and then copies each change. Stop the clients \
+of the source at that point. When nothing has changed for the --quiet time, it compares the data, \
+the ACL and the next sequence number of every znode, and exits. Then start the clients with the \
+new connect string. The source is only read. The credentials and TLS flags apply to both sides.
 
-Not carried over: sessions and their ephemeral znodes, zxids, versions and times; whether a znode is
-a container or has a time to live; what is below /zookeeper. Sequence numbers go on where they were.
+Not copied: sessions and their ephemeral znodes; zxids, versions and timestamps; the container or \
+TTL type of a znode; and everything below /zookeeper, such as quotas.
 
-Exit codes: 0 equal; 1 not; 2 wrong arguments.
+Exit codes: 0 the trees are equal; 1 the copy is incomplete; 2 wrong arguments, or the target is \
+not empty.
 
 Example:
   oxkeeper migrate import keeper1:9181,keeper2:9181 zk1:2181,zk2:2181";
 
-/// Copy a live tree from servers that cannot be joined, and follow it until you switch
+/// Copy all znodes from another kind of server, and follow its changes until you switch clients
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct ImportArgs {
-    /// Where it comes from: a connect string or the name of a context
+    /// The source: a connect string or the name of a context
     from: String,
-    /// Where it goes
+    /// The target: a connect string or the name of a context
     to: String,
-    /// How long nothing may change until it is done
+    /// Finish when the source has not changed for this long
     #[arg(long, default_value = "10s", value_name = "TIME", value_parser = time::parse)]
     quiet: Duration,
-    /// Go on with a copy that was begun. What the source does not have is deleted there
+    /// Allow a target that is not empty, to resume an import. This overwrites the target's znodes,
+    /// and deletes those that the source does not have
     #[arg(long)]
     over: bool,
-    /// Watch each znode, as is done where the source has no recursive watches
+    /// Set a watch on each znode. This is automatic if the source has no recursive watches
     #[arg(long)]
     watch_each: bool,
-    /// How both are entered
+    #[command(flatten)]
+    output: OutputArgs,
     #[command(flatten)]
     servers: ServersArgs,
 }
@@ -52,7 +58,7 @@ pub struct ImportArgs {
 /// Maximum number of failed znodes that are named one by one.
 const MAX_LISTED: usize = 20;
 
-/// Runs it.
+/// Runs the command.
 pub fn run(args: &ImportArgs) -> Result<ExitCode, Failure> {
     block_on(async {
         let source = connect(&args.from, &args.servers).await?;
@@ -65,45 +71,93 @@ pub fn run(args: &ImportArgs) -> Result<ExitCode, Failure> {
 }
 
 async fn import(args: &ImportArgs, source: &Client, target: &Client) -> Result<ExitCode, Failure> {
-    let failed = |error: Error| {
-        Failure::new(format!("the copy is not complete: {error}"))
-            .hint("--over goes on with what is there")
-    };
-    let there = target.get_children("/", false).await.map_err(failed)?;
+    let there = target.get_children("/", false).await.map_err(|error| {
+        Failure::new(format!("cannot list the root of the target {}: {error}", args.to))
+            .hint("Nothing was copied. If an ACL forbids it, use --auth.")
+    })?;
     if !args.over && there.iter().any(|name| name != "zookeeper") {
-        return Err(Failure::usage(format!("{} has znodes already", args.to))
-            .hint("--over replaces them: what the source does not have is deleted"));
+        return Err(Failure::usage(format!("the target {} has znodes already", args.to)).hint(
+            "Nothing was copied. With --over, they are overwritten, and those that the source \
+             does not have are deleted.",
+        ));
     }
     let options = Options { quiet: args.quiet, watch_each: args.watch_each };
-    match import::import(source, target, options, &mut print_progress).await.map_err(failed)? {
+    let mut activity = Some(Activity::start("Copying znodes"));
+    let mut progress = |progress| show_progress(progress, &mut activity, args.quiet);
+    let outcome = import::import(source, target, options, &mut progress).await;
+    drop(activity);
+    let outcome = outcome.map_err(|error: Error| {
+        Failure::new(format!("the import was interrupted, and the copy is incomplete: {error}"))
+            .hint("Do not switch the clients. Run the command again with --over to resume.")
+    })?;
+    match args.output.is_json() {
+        true => print_json(&outcome),
+        false => print_text(&outcome, &args.to),
+    }
+    Ok(u8::from(!matches!(outcome, Outcome::Equal { .. })).into())
+}
+
+fn show_progress(progress: Progress, activity: &mut Option<Activity>, quiet: Duration) {
+    match (progress, &activity) {
+        (Progress::Copying { copied, pending }, Some(activity)) => {
+            let copied = counted(copied, "znode");
+            activity.set_message(format!("Copying: {copied} written, at least {pending} to check"));
+        }
+        (Progress::Copying { .. }, None) => {}
+        (Progress::CaughtUp { copied }, _) => {
+            // The spinner must be gone before a line is printed.
+            *activity = None;
+            errln!(
+                "caught up: {} copied. Stop the clients of the source now.",
+                counted(copied, "znode")
+            );
+            *activity = Some(Activity::start(format!(
+                "Copying changes until there is none for {quiet:?}, then comparing"
+            )));
+        }
+    }
+}
+
+fn print_json(outcome: &Outcome) {
+    let document = match outcome {
+        Outcome::Equal { znodes } => json!({"outcome": "equal", "znodes": znodes}),
+        Outcome::Refused(refused) => {
+            let errors = refused
+                .iter()
+                .map(|(path, error)| json!({"path": path, "error": error.to_string()}));
+            json!({"outcome": "refused", "not_copied": errors.collect::<Vec<_>>()})
+        }
+        Outcome::Unequal(paths) => json!({"outcome": "unequal", "not_equal": paths}),
+    };
+    output::print(&output::json(&document));
+}
+
+fn print_text(outcome: &Outcome, target: &str) {
+    match outcome {
         Outcome::Equal { znodes } => {
-            let znodes = counted(znodes, "znode");
-            output::print(&format!("equal: {znodes}. Start the clients with {} now.\n", args.to));
-            return Ok(ExitCode::SUCCESS);
+            outln!("equal: {}. Start the clients with {target} now.", counted(*znodes, "znode"));
+            outln!("Ephemeral znodes, versions, zxids and timestamps were not copied.");
         }
         Outcome::Refused(refused) => {
             for (path, error) in refused.iter().take(MAX_LISTED) {
-                eprintln!("not copied: {}: {error}", path.escape_debug());
+                errln!("not copied: {}: {error}", path.escape_debug());
             }
-            eprintln!("{} not copied; --auth shows who may", counted(refused.len(), "znode"));
+            errln!(
+                "error: {} could not be copied\n  Do not switch the clients. If ACLs are the \
+                 cause, run the command again with --over and the --auth of a super user.",
+                counted(refused.len(), "znode")
+            );
         }
         Outcome::Unequal(paths) => {
             for path in paths.iter().take(MAX_LISTED) {
-                eprintln!("not equal: {}", path.escape_debug());
+                errln!("not equal: {}", path.escape_debug());
             }
-            eprintln!("copying again does not help with {}", counted(paths.len(), "znode"));
-        }
-    }
-    Ok(ExitCode::FAILURE)
-}
-
-fn print_progress(progress: Progress) {
-    match progress {
-        Progress::Copying { copied, pending } => {
-            eprintln!("{} copied, {pending} to look at", counted(copied, "znode"));
-        }
-        Progress::CaughtUp { copied } => {
-            eprintln!("caught up: {} copied; now it follows", counted(copied, "znode"));
+            errln!(
+                "error: the target still differs in {} after several attempts\n  Do not switch \
+                 the clients. Check that nothing else writes to the target, and run the command \
+                 again with --over.",
+                counted(paths.len(), "znode")
+            );
         }
     }
 }

@@ -5,50 +5,55 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use oxkeeper_admin::Level;
-use oxkeeper_admin::migrate::verify::{Options, verify};
-use oxkeeper_cli::{AskArgs, Failure, block_on, output, time};
+use oxkeeper_admin::migrate::verify::{Options, verify_with_progress};
+use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on, time};
 
-use super::tell;
+use super::findings::Findings;
 
 const AFTER_HELP: &str = "\
-Waits until every member serves, then compares what they hold: by the digests that servers keep of
-their whole tree, if all tell them (hash in 4lw.commands.whitelist, or an AdminServer), else by
-reading all znodes of each. Nothing is changed.
+Run this before the first step of a migration or an upgrade, and after each step. It waits until \
+every member is serving, and then compares their data. It compares digests if all members report \
+them (through mntr and hash in 4lw.commands.whitelist, or an AdminServer), and otherwise reads \
+every znode from each member. It changes no znodes.
 
-With --sessions FILE it also tells which sessions have ended since the last run with this file.
+The last line is the verdict. It is `all is well` only if the exit code is 0.
 
-Exit codes: 0 all is well; 1 warnings; 2 do not go on.
+Exit codes: 0 continue with the next member; 1 warnings to read first; 2 do not continue, or \
+wrong arguments.
 
 Examples:
   oxkeeper migrate verify --connect zk1:2181
-  oxkeeper migrate verify --connect zk1:2181 --sessions /tmp/sessions.json";
+  oxkeeper migrate verify --connect zk1:2181 --sessions sessions.json";
 
-/// Tell whether all members serve, are up to date and hold the same
+/// Check that all members are serving, are up to date and hold the same data
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct VerifyArgs {
-    #[command(flatten)]
-    ask: AskArgs,
-    /// How long a member may take until it serves
+    /// How long to wait for all members to serve
     #[arg(long, default_value = "60s", value_name = "TIME", value_parser = time::parse)]
     wait: Duration,
-    /// Read all znodes, also if digests would do
+    /// Read and compare all znodes, even if the members report digests
     #[arg(long)]
     walk: bool,
-    /// Where the sessions of one run are kept for the next
+    /// Record the sessions in this file, and warn about those that have ended since the last run.
+    /// This needs dump in 4lw.commands.whitelist, or an AdminServer
     #[arg(long, value_name = "FILE")]
     sessions: Option<PathBuf>,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    ask: AskArgs,
 }
 
-/// Runs it.
+/// Runs the command.
 pub fn run(args: &VerifyArgs) -> Result<ExitCode, Failure> {
     let inspector = args.ask.inspector()?;
     let options = Options { wait: args.wait, walk: args.walk, sessions: args.sessions.clone() };
-    let findings = block_on(verify(&inspector, &options))??;
-    let worst = tell(&findings);
-    if worst < Level::Problem {
-        output::print("all is well\n");
-    }
-    Ok((worst as u8).into())
+    let activity = Activity::start("Querying the members");
+    let progress = |message: &str| activity.set_message(message);
+    let found = block_on(verify_with_progress(&inspector, &options, &progress))??;
+    drop(activity);
+    let mut findings = Findings::new(args.output);
+    findings.add(found);
+    Ok(findings.conclude("all is well", "continue", serde_json::json!({})))
 }

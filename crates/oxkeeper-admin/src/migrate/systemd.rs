@@ -1,0 +1,122 @@
+//! The commands that make an existing systemd unit run Oxkeeper, and Apache ZooKeeper again.
+
+use std::path::{Path, PathBuf};
+
+use super::steps::Member;
+use crate::text::quote;
+
+/// In a unit name or a path, this stands for the id of each member.
+const ID: &str = "{id}";
+
+/// The systemd service that runs Apache ZooKeeper on each host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Service {
+    /// The name of the unit, with or without `.service`. `{id}` stands for a member's id.
+    pub unit: String,
+    /// The absolute path of the configuration file. `{id}` stands for a member's id.
+    pub config: PathBuf,
+}
+
+impl Default for Service {
+    /// The service of Debian's and Ubuntu's package.
+    fn default() -> Service {
+        Service { unit: "zookeeper".to_owned(), config: "/etc/zookeeper/conf/zoo.cfg".into() }
+    }
+}
+
+impl Service {
+    /// Whether each member gets a unit of its own, as members that share a host need.
+    pub fn is_per_member(&self) -> bool {
+        self.unit.contains(ID)
+    }
+
+    /// The commands that write the drop-in file and restart the unit.
+    ///
+    /// The shell looks the program up, because the package and the tarball install it in different
+    /// directories.
+    pub fn replace(&self, member: &Member) -> Vec<String> {
+        let config = for_member(&self.config.to_string_lossy(), member);
+        let arguments = arguments(Path::new(&config));
+        let exec_start = match arguments.contains(['"', '$', '`', '\\', '!']) {
+            true => format!("\"ExecStart=$(command -v oxkeeper) \"{}", quote(&arguments)),
+            false => format!("\"ExecStart=$(command -v oxkeeper) {arguments}\""),
+        };
+        let (unit, directory) = self.names(member);
+        vec![
+            format!("# On {}:", member.host),
+            format!("sudo mkdir -p {}", quote(&directory)),
+            "printf '%s\\n' '[Service]' Type=simple PIDFile= SuccessExitStatus=143 ExecStart= \
+             ExecStop= \\"
+                .to_owned(),
+            format!("  {exec_start} \\"),
+            format!("  | sudo tee {}", quote(&format!("{directory}/oxkeeper.conf"))),
+            "sudo systemctl daemon-reload".to_owned(),
+            format!("sudo systemctl restart {}", quote(&unit)),
+        ]
+    }
+
+    /// The commands that remove the drop-in file and restart the unit.
+    pub fn roll_back(&self, member: &Member) -> Vec<String> {
+        let (unit, directory) = self.names(member);
+        vec![
+            format!("# On {}:", member.host),
+            format!("sudo rm {}", quote(&format!("{directory}/oxkeeper.conf"))),
+            "sudo systemctl daemon-reload".to_owned(),
+            format!("sudo systemctl restart {}", quote(&unit)),
+        ]
+    }
+
+    /// The member's unit, and the directory for its drop-in files.
+    fn names(&self, member: &Member) -> (String, String) {
+        let unit = for_member(self.unit.strip_suffix(".service").unwrap_or(&self.unit), member);
+        let directory = format!("/etc/systemd/system/{unit}.service.d");
+        (unit, directory)
+    }
+}
+
+fn for_member(template: &str, member: &Member) -> String {
+    member.id().map_or_else(|| template.to_owned(), |id| template.replace(ID, &id.to_string()))
+}
+
+/// The arguments in `ExecStart=` that run a server with the file `config`.
+fn arguments(config: &Path) -> String {
+    // systemd expands `%` and `$` also between quotes.
+    let word = |text: &str| quote(text).replace('%', "%%").replace('$', "$$");
+    let directory = word(&config.parent().unwrap_or(Path::new("/")).to_string_lossy());
+    let name = config.file_name().filter(|name| *name != "zoo.cfg");
+    let name = name.map(|name| format!(" {}", word(&name.to_string_lossy()))).unwrap_or_default();
+    format!("control --config {directory} start-foreground{name}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn commands(unit: &str, config: &str) -> String {
+        let (name, role, host) = ("server 2".to_owned(), "follower".to_owned(), "zk".to_owned());
+        let member = Member { name, role, host, address: None };
+        let service = Service { unit: unit.to_owned(), config: config.into() };
+        [service.replace(&member), service.roll_back(&member)].concat().join("\n")
+    }
+
+    #[test]
+    fn the_given_unit_runs_the_given_configuration() {
+        let text = commands("confluent-zk.service", "/etc/kafka/zk.properties");
+        assert!(text.contains("--config /etc/kafka start-foreground zk.properties\""), "{text}");
+        assert_eq!(text.matches("/confluent-zk.service.d/oxkeeper.conf").count(), 2, "{text}");
+        assert!(!text.contains("zookeeper"), "{text}");
+    }
+
+    #[test]
+    fn members_on_one_host_get_their_own_unit_and_configuration() {
+        let text = commands("zk@{id}", "/srv/zk{id}/zoo.cfg");
+        assert!(text.contains("--config /srv/zk2 start-foreground\""), "{text}");
+        assert!(text.ends_with("systemctl restart zk@2"), "{text}");
+    }
+
+    #[test]
+    fn neither_the_shell_nor_systemd_expands_a_path() {
+        let text = commands("zk", "/srv/$a%b/zoo.cfg");
+        assert!(text.contains(r#""'control --config '\''/srv/$$a%%b'\'' start-"#), "{text}");
+    }
+}
