@@ -226,6 +226,21 @@ def test_a_disk_is_full(site):
     site.wait_for_data(["/precious", "/filler-0-0"])
 
 
+def test_a_copy_of_the_data_files_is_taken_and_restored(site, tmp_path):
+    (take,), (restore,) = (blocks("backup.md", f"{verb} the data files") for verb in ("Copying", "Restoring"))
+    backup = str(tmp_path / "backup")
+    separate_logs(site[0])
+    shell(site, site[0], take, BACKUP=backup)
+    site.start()
+    write(site[0], "/later")
+    site.kill_all()
+    for server in site:
+        shell(site, server, MOVE_AWAY)
+        shell(site, server, restore, BACKUP=backup)
+    start_the_rest(site)
+    site.wait_for_data(["/precious"], absent=["/later"])
+
+
 def test_the_advice_for_a_damaged_voters_file_and_a_missing_myid(site):
     server = site[0]
     site.form(site[1:])
