@@ -13,6 +13,7 @@ import pytest
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 import harness  # noqa: E402
+import shell_runner  # noqa: E402
 
 
 @pytest.fixture(scope="module")
@@ -21,4 +22,13 @@ def server(tmp_path_factory):
     running = harness.standalone("oxkeeper", tmp_path_factory.mktemp("server"), extendedTypesEnabled="true")
     running.start().wait_serving()
     yield running
+    running.kill()
+
+
+@pytest.fixture
+def own(tmp_path):
+    """The shell with a server of its own, for tests that export or delete the root."""
+    running = harness.standalone("oxkeeper", tmp_path / "server")
+    running.start().wait_serving()
+    yield shell_runner.Shell(running.address, tmp_path)
     running.kill()

@@ -13,6 +13,7 @@ mod command;
 mod fail;
 mod format;
 mod line;
+mod path;
 mod run;
 mod session;
 mod shell;

@@ -17,7 +17,6 @@ use oxkeeper_client::{
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 pub use self::quota::Track;
-pub use self::subtree::is_system;
 use crate::Dialect;
 use crate::answer::{Answer, Presenter};
 use crate::command::{Misuse, Parsed};
@@ -32,6 +31,8 @@ const MAX_DATA: u64 = 256 << 20;
 pub struct Run<'a> {
     /// Whom to ask.
     pub client: Client,
+    /// The chroot of the client's connect string, or an empty string.
+    pub chroot: &'a str,
     /// Whose rules hold.
     pub dialect: Dialect,
     /// How long a reply may take.
@@ -51,8 +52,8 @@ impl Run<'_> {
     }
 
     /// The same command with other servers.
-    pub fn on(&self, client: Client) -> Run<'_> {
-        Run { client, show: self.show.clone(), ..*self }
+    pub fn on<'b>(&'b self, client: Client, chroot: &'b str) -> Run<'b> {
+        Run { client, chroot, show: self.show.clone(), ..*self }
     }
 
     /// Waits for an answer that is about this path.
@@ -235,7 +236,7 @@ impl Run<'_> {
             let children = unless(ErrorCode::NoNode, self.children_of(&path, false).await)?;
             let (names, _) = children.unwrap_or_default();
             let mut below: Vec<_> = names.iter().map(|name| join(&path, name)).collect();
-            below.retain(|path| self.dialect == Dialect::ZkCli || !is_system(path));
+            below.retain(|path| self.dialect == Dialect::ZkCli || !self.is_system(path));
             for path in &below {
                 set(path).await?;
             }

@@ -10,7 +10,7 @@ use crate::fail::{Done, Fail};
 use crate::format::parent;
 use crate::run::Run;
 use crate::session::Session;
-use crate::{Dialect, Settings, bulk, line};
+use crate::{Dialect, Settings, bulk, line, path};
 
 /// Lines that `history` shows.
 const HISTORY: usize = 11;
@@ -70,11 +70,7 @@ impl Shell {
 
     /// The znode that the connect string ends with; of most, none.
     fn chroot(&self) -> Option<&str> {
-        let server = &self.session.settings.server;
-        server
-            .find('/')
-            .map(|at| server[at..].trim_end_matches('/'))
-            .filter(|path| !path.is_empty())
+        Some(path::chroot(&self.session.settings.server)).filter(|path| !path.is_empty())
     }
 
     /// If `/` is missing, it is the chroot: nobody sees that in the path.
@@ -202,12 +198,13 @@ impl Shell {
         }
     }
 
-    fn with<'a>(&self, client: Client, p: &'a Parsed) -> Run<'a> {
+    fn with<'a>(&'a self, client: Client, p: &'a Parsed) -> Run<'a> {
         let settings = &self.session.settings;
         // The reference waits for as long as a connection lives.
         let patience = (self.dialect == Dialect::Plain).then_some(settings.timeout);
         Run {
             client,
+            chroot: path::chroot(&settings.server),
             dialect: self.dialect,
             limit: settings.request_timeout.or(patience),
             patience,

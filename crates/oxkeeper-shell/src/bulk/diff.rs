@@ -11,6 +11,7 @@ use super::short;
 use crate::Settings;
 use crate::fail::{Done, Fail};
 use crate::format::{acl_entry, data_value};
+use crate::path::{chroot, graft, strip};
 use crate::run::Run;
 use crate::session::{client_settings, connected};
 
@@ -40,19 +41,20 @@ impl Content {
 /// Compares two subtrees; the exit code is 1 if they differ.
 pub async fn run(run: &Run<'_>, settings: &Settings) -> Done {
     let (left, right) = (run.p.path(), run.p.args[1].as_str());
-    let (other, path) = match right.starts_with('/') {
-        true => (None, right),
-        false => {
-            let (servers, _) = right.split_once('/').unwrap_or((right, ""));
-            (Some(connect(servers, settings).await?), &right[servers.len()..])
-        }
+    let (servers, top) = right.split_at(right.find('/').unwrap_or(right.len()));
+    let other = match servers {
+        "" => None,
+        servers => Some(connect(servers, settings).await?),
     };
-    let path = if path.is_empty() { "/" } else { path };
-    let there = run.on(other.clone().unwrap_or_else(|| run.client.clone()));
+    let (there, path) = match &other {
+        // As in a connect string, the path may be missing or end with a slash.
+        Some((client, chroot)) => (run.on(client.clone(), chroot), graft(top, "/")),
+        None => (run.on(run.client.clone(), run.chroot), top.to_owned()),
+    };
     let mut refused = Vec::new();
     let left = read(run, left, &mut refused).await;
-    let right = read(&there, path, &mut refused).await;
-    if let Some(other) = other {
+    let right = read(&there, &path, &mut refused).await;
+    if let Some((other, _)) = &other {
         other.close().await;
     }
     let differs = compare(run, &left?, &right?)?;
@@ -60,13 +62,13 @@ pub async fn run(run: &Run<'_>, settings: &Settings) -> Done {
     if differs { Err(Fail::Code(1)) } else { Ok(()) }
 }
 
-/// A session with other servers.
-async fn connect(servers: &str, settings: &Settings) -> Result<Client, Fail> {
+/// Opens a session with other servers. Also returns its chroot, which a context may have.
+async fn connect(servers: &str, settings: &Settings) -> Result<(Client, String), Fail> {
     let mut settings = settings.clone();
     settings.turn_to(servers)?;
     let client = Client::open(client_settings(&settings)?, |_| ());
     connected(&client, &settings).await?;
-    Ok(client)
+    Ok((client, chroot(&settings.server).to_owned()))
 }
 
 /// The znodes by their path below the top, which itself is `/`.
@@ -93,8 +95,7 @@ async fn read(
     };
     let take = |path: String, answer| {
         if let Some(content) = known(&path, answer, &mut unknown)? {
-            let below = &path[top.trim_end_matches('/').len()..];
-            found.insert(if below.is_empty() { "/" } else { below }.to_owned(), content);
+            found.insert(strip(top, &path).to_owned(), content);
         }
         Ok(())
     };

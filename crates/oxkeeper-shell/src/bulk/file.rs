@@ -8,9 +8,10 @@
 //!              then znodes, last an empty record and the number of znodes (8 bytes)
 //! ```
 //!
-//! `path` is below the subtree, whose own is empty. `data` is text and `base64` all else; without either the znode has no
-//! data, which is not the same as empty data. `container` and `ttl` (ms) say how long a znode stays. Without the end a
-//! file is not whole, and is refused.
+//! `path` is relative to the subtree. The subtree's top znode has an empty path, or `/` in an export
+//! of `/`. `data` holds UTF-8 text and `base64` any other data. Without either, the data is null,
+//! which differs from empty data. `container` and `ttl` (ms) give the type of the znode. A file
+//! without the end marker is incomplete and is refused.
 //!
 //! [`read`] also accepts the lines of `oxkeeper snapshot export` ([`ExportedZnode`]), as the subtree
 //! `/`. That format has no first and no last line of its own.
@@ -31,7 +32,7 @@ use oxkeeper_proto::{DecodeError, Reader};
 use serde::{Deserialize, Serialize};
 
 use crate::format::{acl_entry, parse_acl_entry};
-use crate::run::is_system;
+use crate::path::is_system;
 
 const VERSION: u32 = 1;
 const MAGIC: &[u8; 8] = b"OXKTREE1";

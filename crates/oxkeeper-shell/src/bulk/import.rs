@@ -13,6 +13,7 @@ use super::Progress;
 use super::file::{Contents, Znode, read};
 use crate::fail::{Done, Fail, is_lost};
 use crate::format::check_path;
+use crate::path::graft;
 use crate::run::Run;
 
 /// What to do with a znode that exists and is another one.
@@ -49,10 +50,17 @@ pub async fn run(run: &Run<'_>) -> Done {
     };
     let Contents { subtree: top, znodes, ephemerals } =
         file.map_err(|error| format!("{name}: {error}"))?;
-    let top = run.p.args.get(1).unwrap_or(&top).trim_end_matches('/');
+    let target = run.p.args.get(1).unwrap_or(&top);
+    let target = graft(target, "/");
+    check_path(&target)?;
     let placed =
-        znodes.into_iter().map(|znode| place(top, znode)).collect::<Result<Vec<_>, _>>()?;
-    let found = look(run, placed).await?;
+        znodes.into_iter().map(|znode| place(&target, znode)).collect::<Result<Vec<_>, _>>()?;
+    let (reserved, placed): (Vec<_>, Vec<_>) =
+        placed.into_iter().partition(|(path, _)| run.is_hidden(&target, path));
+    if !reserved.is_empty() && meeting != Meeting::Skip {
+        return Err("nothing was imported, because the file would write to /zookeeper".into());
+    }
+    let found = look(run, placed, top == "/" || target == "/").await?;
     if meeting == Meeting::Fail && !found.other.is_empty() {
         let other = found.other.into_iter();
         let other = other.map(|(path, _)| (path, Error::Refused(ErrorCode::NodeExists)));
@@ -66,7 +74,7 @@ pub async fn run(run: &Run<'_>) -> Done {
     let (all, others) = (found.missing.len(), found.other.len());
     let mut failed = create(run, found.missing).await?;
     let created = all - failed.len();
-    let (mut overwritten, mut skipped) = (0, others);
+    let (mut overwritten, mut skipped) = (0, others + reserved.len());
     if meeting == Meeting::Overwrite {
         let refused = overwrite(run, found.other).await?;
         (overwritten, skipped) = (others - refused.len(), 0);
@@ -89,15 +97,19 @@ pub async fn run(run: &Run<'_>) -> Done {
     }
 }
 
-fn place(top: &str, znode: Znode) -> Result<Placed, Fail> {
-    let path = format!("{top}{}", znode.path);
-    let path = if path.is_empty() { "/".to_owned() } else { path };
-    check_path(&path)?;
+/// Computes the path that a znode of the file gets below `target`.
+fn place(target: &str, znode: Znode) -> Result<Placed, Fail> {
+    if !znode.path.is_empty() {
+        // Without its leading slash, the path would end up next to the target instead of below it.
+        check_path(&znode.path)?;
+    }
+    let path = graft(target, &znode.path);
     Ok((path, znode))
 }
 
-/// Compares the servers with the file.
-async fn look(run: &Run<'_>, placed: Vec<Placed>) -> Result<Found, Fail> {
+/// Compares the znodes on the servers with those of the file. `has_root` says that the subtree
+/// comes from `/` or goes to `/`.
+async fn look(run: &Run<'_>, placed: Vec<Placed>, has_root: bool) -> Result<Found, Fail> {
     let mut found = Found::default();
     let ask = |(path, _): &Placed| {
         let (data, acl) = (run.client.get_data(path, false), run.client.get_acl(path));
@@ -105,7 +117,7 @@ async fn look(run: &Run<'_>, placed: Vec<Placed>) -> Result<Found, Fail> {
     };
     let take = |(path, znode): Placed, answer: Result<(_, Vec<Acl>), _>| {
         match answer {
-            Ok((data, acl)) if is_same(&znode, &data, &acl) => found.same += 1,
+            Ok((data, acl)) if is_same(&znode, &data, &acl, has_root) => found.same += 1,
             Err(Error::Refused(ErrorCode::NoNode)) => found.missing.push((path, znode)),
             Err(error) if is_lost(&error) => return Err(Fail::Refused(error, path)),
             // One that cannot be read is not known to be the same.
@@ -117,13 +129,18 @@ async fn look(run: &Run<'_>, placed: Vec<Placed>) -> Result<Found, Fail> {
     Ok(found)
 }
 
-fn is_same(znode: &Znode, data: &Option<Vec<u8>>, acl: &[Acl]) -> bool {
+fn is_same(znode: &Znode, data: &Option<Vec<u8>>, acl: &[Acl], has_root: bool) -> bool {
     let sorted = |acl: &[Acl]| {
         let mut acl = acl.to_vec();
         acl.sort_unstable();
         acl
     };
-    *data == znode.data && sorted(acl) == sorted(&znode.acl)
+    // The root has empty data, and a znode that was created without data has null. Nobody chose
+    // that difference, so it is no conflict between the root and the top of a subtree.
+    let is_blank = |data: &Option<Vec<u8>>| data.as_ref().is_none_or(Vec::is_empty);
+    let is_top = matches!(znode.path.as_str(), "" | "/");
+    let both_blank = has_root && is_top && is_blank(data) && is_blank(&znode.data);
+    (*data == znode.data || both_blank) && sorted(acl) == sorted(&znode.acl)
 }
 
 /// Creates what is missing, parents first; gives those that could not be made.
@@ -145,7 +162,7 @@ async fn create(run: &Run<'_>, missing: Vec<Placed>) -> Result<Vec<(String, Erro
         Ok(())
     };
     run.each(missing, ask, take).await?;
-    let others = look(run, met).await?.other.into_iter();
+    let others = look(run, met, false).await?.other.into_iter();
     failed.extend(others.map(|(path, _)| (path, Error::Refused(ErrorCode::NodeExists))));
     Ok(failed)
 }

@@ -8,7 +8,8 @@ use serde_json::json;
 use crate::answer::Answer;
 use crate::fail::{Done, Fail, is_lost};
 use crate::format::{check_path, join};
-use crate::run::{Run, is_system};
+use crate::path::strip;
+use crate::run::Run;
 
 fn levels(run: &Run<'_>) -> Result<Option<usize>, Fail> {
     let Some(text) = run.p.value("L") else { return Ok(None) };
@@ -27,7 +28,7 @@ pub async fn tree(run: &Run<'_>) -> Done {
         let name = path.rsplit('/').next().filter(|_| path != top).unwrap_or(top);
         run.row(json!({"path": path}), format!("{before}{name}"))?;
         let mut children = tree.below(&path);
-        children.retain(|child| !is_system(child) || is_system(top));
+        children.retain(|child| !run.is_hidden(top, child));
         let last = children.len().saturating_sub(1);
         let branches = children.into_iter().enumerate().map(|(at, child)| match at == last {
             true => (child, format!("{below}└── "), format!("{below}    ")),
@@ -131,7 +132,7 @@ pub async fn du(run: &Run<'_>) -> Done {
 
 /// The subtrees that a path counts for: the whole, and one of each level.
 fn owners(top: &str, path: &str, levels: usize) -> Vec<String> {
-    let below = path[top.trim_end_matches('/').len()..].split('/').filter(|name| !name.is_empty());
+    let below = strip(top, path).split('/').filter(|name| !name.is_empty());
     let mut owners = vec![top.to_owned()];
     for name in below.take(levels) {
         let owner = join(owners.last().map_or("/", String::as_str), name);

@@ -11,15 +11,26 @@ use crate::Dialect;
 use crate::answer::{Answer, Subtree};
 use crate::fail::{Done, Fail, is_lost};
 use crate::format::{check_path, join};
+use crate::path;
 
 /// Requests on their way at once.
 const WINDOW: usize = 256;
 /// A request that costs the connection so often is the reason for it.
 const TRIES: usize = 3;
-/// The servers' own znodes: they can be neither deleted nor made.
-const SYSTEM: &str = "/zookeeper";
 
 impl Run<'_> {
+    /// Returns whether `path` is one of the servers' own znodes. Below a chroot, `/zookeeper` is an
+    /// ordinary znode.
+    pub fn is_system(&self, path: &str) -> bool {
+        path::is_system(&path::graft(self.chroot, path))
+    }
+
+    /// Returns whether a command on the subtree `top` leaves `path` out. The servers' own znodes
+    /// are included only if the user names them.
+    pub fn is_hidden(&self, top: &str, path: &str) -> bool {
+        self.is_system(path) && !self.is_system(top)
+    }
+
     /// All paths of a subtree, down to so many levels below its top. Those that are gone by the time they are asked about
     /// are left out.
     pub async fn subtree(&self, top: &str, watch: bool, levels: usize) -> Result<Subtree, Fail> {
@@ -117,7 +128,7 @@ impl Run<'_> {
         let mut paths = tree.paths();
         if self.dialect == Dialect::Plain && top == "/" {
             // The root itself stays, too.
-            paths.retain(|path| path != "/" && !is_system(path));
+            paths.retain(|path| path != "/" && !self.is_hidden(top, path));
         }
         let mut failed = Vec::new();
         let delete = |path: &String| self.client.delete(path, ANY_VERSION);
@@ -142,7 +153,7 @@ impl Run<'_> {
         check_path(top)?;
         let tree = self.subtree(top, false, usize::MAX).await?;
         let mut paths = tree.paths();
-        paths.retain(|path| !is_system(path) || is_system(top));
+        paths.retain(|path| !self.is_hidden(top, path));
         Ok((paths, tree.refused()))
     }
 
@@ -157,21 +168,5 @@ impl Run<'_> {
     /// One more line of a result that only the plain shell has.
     pub fn row(&self, value: serde_json::Value, text: String) -> Done {
         self.show(Answer::Row(value, text))
-    }
-}
-
-/// Does the path belong to the servers?
-pub fn is_system(path: &str) -> bool {
-    path.strip_prefix(SYSTEM).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_what_is_below_zookeeper_belongs_to_the_servers() {
-        assert!(is_system("/zookeeper") && is_system("/zookeeper/quota"));
-        assert!(!is_system("/zookeepers") && !is_system("/"));
     }
 }

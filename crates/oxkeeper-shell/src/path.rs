@@ -1,0 +1,55 @@
+//! Path arithmetic: moving a subtree to another root, chroots, and relative paths.
+
+/// The znode below which the servers keep their quotas and their configuration.
+const SYSTEM: &str = "/zookeeper";
+
+/// Returns whether `path`, as the servers know it, is `/zookeeper` or lies below it.
+pub fn is_system(path: &str) -> bool {
+    path.strip_prefix(SYSTEM).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Returns the chroot of a connect string, or an empty string if it has none.
+pub fn chroot(connect: &str) -> &str {
+    connect.find('/').map_or("", |at| connect[at..].trim_end_matches('/'))
+}
+
+/// Returns the path that `path` has if the subtree `top`, which must contain it, is seen as the
+/// root.
+pub fn strip<'a>(top: &str, path: &'a str) -> &'a str {
+    match &path[top.trim_end_matches('/').len()..] {
+        "" => "/",
+        rest => rest,
+    }
+}
+
+/// The reverse of [`strip`]: places `path` below `top`. Both `/` and an empty `path` mean `top`
+/// itself.
+pub fn graft(top: &str, path: &str) -> String {
+    match (top.trim_end_matches('/'), path) {
+        ("", "" | "/") => "/".to_owned(),
+        (top, "" | "/") => top.to_owned(),
+        (top, path) => format!("{top}{path}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_is_below_zookeeper_belongs_to_the_servers() {
+        assert!(is_system("/zookeeper") && is_system("/zookeeper/quota"));
+        assert!(!is_system("/zookeepers") && !is_system("/"));
+    }
+
+    #[test]
+    fn a_subtree_moves_from_any_root_to_any_other() {
+        for (from, child) in [("/", "/x"), ("/a", "/a/x")] {
+            for (to, moved) in [("/", "/x"), ("/b/c", "/b/c/x")] {
+                assert_eq!(graft(to, strip(from, from)), to);
+                assert_eq!(graft(to, strip(from, child)), moved);
+            }
+        }
+        assert_eq!(graft("/copy/", ""), "/copy");
+    }
+}
