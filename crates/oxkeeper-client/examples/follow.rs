@@ -1,11 +1,11 @@
-//! A setting that is always up to date: prints what a znode holds, and again whenever that changes.
+//! Prints the data of a znode, and prints it again whenever it changes.
 //!
-//!     cargo run -p oxkeeper-client --example follow -- 127.0.0.1:2181 /setting
+//!     cargo run --example follow -- 127.0.0.1:2181 /setting
 
 use oxkeeper_client::{Client, Error, ErrorCode, Event, Settings};
 
-/// Prints what the znode holds until the session ends. A loss of the connection is no end: the watch is set again on the
-/// next one, which tells what has changed meanwhile.
+/// Follows the znode until the session ends. After a lost connection, the client restores the
+/// watch, which then fires if the znode has changed in the meantime.
 async fn follow(client: &Client, path: &str) -> Result<(), Error> {
     let mut events = client.events();
     loop {
@@ -15,7 +15,7 @@ async fn follow(client: &Client, path: &str) -> Result<(), Error> {
                 println!("version {}: {text}", stat.version);
             }
             Err(Error::Refused(ErrorCode::NoNode)) => {
-                println!("there is none");
+                println!("{path} does not exist");
                 if client.exists(path, true).await?.is_some() {
                     continue;
                 }

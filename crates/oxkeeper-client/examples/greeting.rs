@@ -1,8 +1,8 @@
-//! Makes a znode, watches it, and hears of its change, on a server on this machine.
+//! Creates a znode on a local server, watches it, changes it, and prints the event.
 
 use oxkeeper_client::{ANY_VERSION, Acl, Client, CreateMode, Error, Event, Settings};
 
-/// Makes a znode, watches it, and hears of its change.
+/// Runs the example against the servers of a connect string.
 pub async fn greet(servers: &str) -> Result<(), Error> {
     let settings = Settings::new(servers).expect("host:port,host:port");
     let client = Client::connect(settings).await?;

@@ -1,6 +1,9 @@
-//! A lock: the lowest number holds it, and everybody else waits for the one before. Several of these take turns.
+//! A distributed lock. Run it in several terminals to see the processes take turns:
 //!
-//!     cargo run -p oxkeeper-client --example lock
+//!     cargo run --example lock
+//!
+//! Each client creates an ephemeral sequential znode. The one with the lowest number holds the
+//! lock, and each of the others watches its predecessor.
 
 use std::time::Duration;
 
@@ -10,7 +13,8 @@ use oxkeeper_client::{
 
 const LOCKS: &str = "/locks";
 
-/// Waits for the lock. Who deletes the znode of this path gives it back; the end of the session does so too.
+/// Waits for the lock, and returns the path of this client's znode. Deleting that znode, or ending
+/// the session, releases the lock.
 async fn lock(client: &Client) -> Result<String, Error> {
     let mut events = client.events();
     let name = format!("{LOCKS}/lock-");
@@ -21,7 +25,7 @@ async fn lock(client: &Client) -> Result<String, Error> {
         names.sort_unstable();
         let paths = names.iter().map(|name| format!("{LOCKS}/{name}"));
         let Some(before) = paths.take_while(|path| *path != own).last() else { return Ok(own) };
-        // One that is gone by now needs no wait.
+        // The predecessor may have been deleted since the children were listed.
         while client.exists(&before, true).await?.is_some() {
             match events.recv().await {
                 Some(Event::Changed { kind: EventKind::NodeDeleted, path, .. })

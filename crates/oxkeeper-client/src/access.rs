@@ -1,4 +1,4 @@
-//! How a server is entered: TLS, SASL, identities.
+//! TLS, the SASL login and the credentials with which a client connects.
 
 use std::fmt;
 use std::io;
@@ -14,9 +14,11 @@ use tokio_rustls::TlsConnector;
 use crate::login::LoginError;
 use crate::{Login, Stream, Target};
 
-/// How servers are entered. The default is in the open, as nobody.
+/// The TLS settings and the credentials of a client.
 ///
-/// Its debug form shows no secret.
+/// The default is a plaintext connection without authentication. Clones share the loaded
+/// certificates. The `Debug` output contains no secrets. The [crate's
+/// documentation](crate#tls-and-authentication) has an example.
 #[derive(Clone, Default)]
 pub struct Access {
     tls: Option<Arc<ClientTls>>,
@@ -24,13 +26,15 @@ pub struct Access {
     pub(crate) auths: Vec<Auth>,
 }
 
-/// An identity that is claimed by an auth packet, again on every connection: for scheme `digest`, the proof is
-/// `user:password`. It goes as it stands, so it belongs behind TLS.
+/// Credentials that the client sends in an auth packet on every connection, like `addauth` in
+/// `zkCli.sh`.
+///
+/// They are sent unencrypted unless the connection uses TLS.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Auth {
-    /// How it is proven.
+    /// The authentication scheme, such as `digest`.
     pub scheme: String,
-    /// The proof.
+    /// The credentials. For the scheme `digest`, they are `user:password`.
     pub proof: Vec<u8>,
 }
 
@@ -41,7 +45,7 @@ impl fmt::Debug for Auth {
 }
 
 impl Access {
-    /// Identities that are claimed.
+    /// Returns the credentials that [`Access::with_auth`] has added.
     pub fn auths(&self) -> &[Auth] {
         &self.auths
     }
@@ -55,39 +59,63 @@ impl fmt::Debug for Access {
     }
 }
 
-/// Settings by which no server can be entered.
+/// Why [`Access::read`] failed.
 #[derive(Debug, Error)]
 pub enum AccessError {
-    /// Those of TLS, or the files that they name.
+    /// A TLS property is invalid, or a key store or trust store cannot be loaded.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// Those of the SASL login, or its JAAS file.
+    /// The JAAS file for the SASL login cannot be read or used.
     #[error(transparent)]
     Login(#[from] LoginError),
 }
 
 impl Access {
-    /// Adds TLS, and reads the files that it needs. The servers' certificates must be for the names that they are
-    /// called by, unless `settings.check_server_name` is off.
+    /// Enables TLS, and loads the key store and the trust store, which blocks on file I/O.
+    ///
+    /// Each server's certificate must be valid for the host name in the connect string, unless
+    /// [`TlsSettings::check_server_name`] is off.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a store cannot be read or decrypted, or if the settings cannot be used.
     pub fn with_tls(mut self, settings: &TlsSettings) -> Result<Access, TlsError> {
         self.tls = Some(Arc::new(ClientTls::load(settings)?));
         Ok(self)
     }
 
-    /// Adds a SASL login, made on every connection before anything is asked.
+    /// Enables a SASL login, which runs on every connection before any request is sent.
     pub fn with_login(mut self, login: Login) -> Access {
         self.login = Some(Arc::new(login));
         self
     }
 
-    /// Adds an identity.
+    /// Adds credentials to send on every connection. For the scheme `digest`, `proof` is
+    /// `user:password`. To add credentials to an open session, use
+    /// [`Client::add_auth`](crate::Client::add_auth).
     pub fn with_auth(mut self, scheme: impl Into<String>, proof: impl Into<Vec<u8>>) -> Access {
         self.auths.push(Auth { scheme: scheme.into(), proof: proof.into() });
         self
     }
 
-    /// As the system properties of a Java client say: `zookeeper.client.secure`, `zookeeper.ssl.*`,
-    /// `java.security.auth.login.config`, `zookeeper.sasl.*`, `zookeeper.server.principal`, `zookeeper.fips-mode`.
+    /// Builds the settings from the system properties of ZooKeeper's Java client. `property`
+    /// returns the value of a property, or `None` if it is not set.
+    ///
+    /// | Property | Effect |
+    /// |---|---|
+    /// | `zookeeper.client.secure` | `true` enables TLS. |
+    /// | `zookeeper.ssl.*` | The key store, the trust store and the other TLS settings. |
+    /// | `java.security.auth.login.config` | The JAAS file. It enables the SASL login. |
+    /// | `zookeeper.sasl.client` | `false` disables the SASL login. |
+    /// | `zookeeper.sasl.clientconfig` | The section of the JAAS file. The default is `Client`. |
+    /// | `zookeeper.server.principal` | The Kerberos principal of all servers. |
+    /// | `zookeeper.sasl.client.username` | Otherwise, the service name in `service/host`. The default is `zookeeper`. |
+    /// | `zookeeper.server.realm` | The Kerberos realm of the servers. |
+    /// | `zookeeper.fips-mode` | Must be `false` for a login with a password (DIGEST-MD5). |
+    ///
+    /// # Errors
+    ///
+    /// Fails if a property is invalid, or if a file that it names cannot be loaded.
     pub fn read(property: impl Fn(&str) -> Option<String>) -> Result<Access, AccessError> {
         let mut access = Access::default();
         let is_secure = property("zookeeper.client.secure");
@@ -101,19 +129,25 @@ impl Access {
         }
     }
 
-    /// Is everything encrypted?
+    /// Returns whether connections use TLS.
     pub fn is_tls(&self) -> bool {
         self.tls.is_some()
     }
 
-    /// Takes over certificates that have been replaced since. Those that cannot be read leave the old ones in use.
+    /// Reloads the key store and the trust store, to pick up renewed certificates. If that fails,
+    /// the old ones stay in use. A [`Client`](crate::Client) does this whenever it reconnects.
     pub fn refresh(&self) {
         if let Some(tls) = &self.tls {
             let _ = tls.reload();
         }
     }
 
-    /// Connects to a server, over TLS if that is wanted. The caller bounds the time.
+    /// Opens a TCP connection, and performs the TLS handshake if TLS is enabled. It opens no
+    /// session and has no timeout, so wrap it in [`tokio::time::timeout`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the server cannot be reached, or if the TLS handshake fails.
     pub async fn connect(&self, target: &Target) -> io::Result<Stream> {
         let socket = names::connect_socket(target.address).await?;
         // Small frames are not held back.
@@ -124,7 +158,7 @@ impl Access {
         let name = ServerName::try_from(host).map_err(|_| {
             io::Error::new(
                 io::ErrorKind::InvalidInput,
-                format!("'{}' is no name of a host", target.host),
+                format!("'{}' is not a valid host name for TLS", target.host),
             )
         })?;
         let connected = TlsConnector::from(tls.config()).connect(name, socket).await;
@@ -132,19 +166,28 @@ impl Access {
     }
 }
 
-/// The same error, with what TLS has to say in words that help.
+/// Replaces the message of a TLS error by one that says what to check. Other errors are unchanged.
 pub(crate) fn explain(error: io::Error) -> io::Error {
     use rustls::Error as E;
     let Some(cause) = error.get_ref().and_then(|cause| cause.downcast_ref::<E>()) else {
         return error;
     };
     let text = match cause {
-        E::InvalidMessage(_) => "the server does not speak TLS here".to_owned(),
-        E::AlertReceived(AlertDescription::CertificateRequired) => {
-            "the server wants a certificate from its clients".to_owned()
+        E::InvalidMessage(_) => {
+            "the server does not speak TLS on this port; use its secureClientPort, or turn TLS off"
+                .to_owned()
         }
-        E::AlertReceived(alert) => format!("the server refuses this client ({alert:?})"),
-        E::InvalidCertificate(why) => format!("the server's certificate is refused: {why}"),
+        E::AlertReceived(AlertDescription::CertificateRequired) => {
+            "the server requires a client certificate, and none was given".to_owned()
+        }
+        E::AlertReceived(alert) => format!(
+            "the server rejected the handshake with the alert {alert:?}; check that it trusts the \
+             client certificate"
+        ),
+        E::InvalidCertificate(why) => format!(
+            "the server's certificate is not accepted: {why}; check the trusted CA and the \
+             host name"
+        ),
         other => other.to_string(),
     };
     io::Error::new(error.kind(), format!("TLS: {text}"))

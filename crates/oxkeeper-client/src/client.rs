@@ -1,4 +1,4 @@
-//! A session and everything that can be asked of it.
+//! The handle of a session, and the requests that it can send.
 
 mod multi;
 mod reply;
@@ -26,30 +26,41 @@ use self::watches::{Watches, number};
 use crate::wire::Session;
 use crate::{Access, Auth, ConnectString, ConnectStringError, Error, Event, Id, State};
 
-/// As the version in a request: whatever the znode's is.
+/// The expected version that matches every version, and so makes a write unconditional.
 pub const ANY_VERSION: i32 = -1;
 
 /// The znode that names the members. It stands above every chroot.
 const CONFIG: &str = "/zookeeper/config";
 
-/// How a session is opened and kept.
+/// The settings of a session. Start with [`Settings::new`], and change the fields that you need.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Servers, which are tried in random order, and the znode below which the client works.
+    /// The servers, which are tried in random order, and the chroot.
     pub connect: ConnectString,
-    /// The session timeout to ask for: the servers end a session that is silent for longer. It also bounds one round
-    /// through all servers.
+    /// The session timeout to request. The servers expire a session if they hear nothing from its
+    /// client for this long.
+    ///
+    /// The server clamps the value, by default to between 2 and 20 times its `tickTime`. The client
+    /// gives up a connection that is silent for two thirds of the negotiated timeout. When it
+    /// connects, it divides the requested timeout among the servers that it tries.
     pub session_timeout: Duration,
-    /// Accept a server without a quorum: it lets read what it has.
+    /// Whether to accept a server that has no quorum and runs in read-only mode. See
+    /// [`State::ConnectedReadOnly`].
     pub read_only: bool,
-    /// TLS, login, identities.
+    /// The TLS settings and the credentials.
     pub access: Access,
-    /// Go on with a session of before, perhaps of another process: [`Client::session`].
+    /// An existing session to resume, from [`Client::session`], possibly in another process. Its
+    /// ephemeral znodes remain, but its watches and credentials are not carried over.
     pub resume: Option<Session>,
 }
 
 impl Settings {
-    /// For the servers of a connect string: `host:port,host:port/chroot`. In the open, with a session timeout of 30 s.
+    /// Creates the settings for a connect string of the form `host:port,host:port/chroot`. They
+    /// request a new session with a timeout of 30 seconds, without TLS or credentials.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `connect` is not a valid [`ConnectString`].
     pub fn new(connect: &str) -> Result<Settings, ConnectStringError> {
         Ok(Settings {
             connect: connect.parse()?,
@@ -61,22 +72,27 @@ impl Settings {
     }
 }
 
-/// How long a znode stays, and who completes its name.
+/// The type of a new znode: how long it lives, and whether its name gets a sequence number.
+///
+/// A sequence number has ten digits, as in `lock-0000000042`. It increases with the creations below
+/// one parent, and may have gaps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CreateMode {
-    /// Until it is deleted.
+    /// The znode stays until it is deleted.
     Persistent,
-    /// The same; the server appends a number that grows.
+    /// Like `Persistent`, with a sequence number appended to the name.
     PersistentSequential,
-    /// Until the session ends.
+    /// The znode is deleted when the session ends. It cannot have children.
     Ephemeral,
-    /// The same; the server appends a number that grows.
+    /// Like `Ephemeral`, with a sequence number appended to the name.
     EphemeralSequential,
-    /// Until its last child is deleted, and a little longer.
+    /// The servers delete the znode some time after its last child is deleted. Be ready to create
+    /// it again. This needs ZooKeeper 3.5 or later.
     Container,
-    /// Until it was without children and without a change for so many ms.
+    /// The servers delete the znode once it has no children and has not been modified for this many
+    /// milliseconds. They need the setting `extendedTypesEnabled=true`.
     Ttl(i64),
-    /// The same; the server appends a number that grows.
+    /// Like `Ttl`, with a sequence number appended to the name.
     TtlSequential(i64),
 }
 
@@ -184,11 +200,20 @@ impl Shared {
     }
 }
 
-/// A handle to a session. Clones are handles to the same one.
+/// A handle to a ZooKeeper session. Clones are cheap and share the session, also across threads.
 ///
-/// Without a connection a request waits for the round through all servers that is going on, and fails with
-/// [`Error::ConnectionLoss`] if that finds none. Once the last handle is gone, so is the connection; the session lives
-/// on at the servers until its timeout, unless it was [closed](Client::close).
+/// The [crate's documentation](crate) has an example, and describes the guarantees for
+/// [sessions](crate#sessions), [ordering](crate#ordering) and [watches](crate#watches).
+///
+/// A request that is made while the client is disconnected waits for the current attempt to
+/// reconnect, which tries each server once. If that attempt fails, or has just failed, the request
+/// fails with [`Error::ConnectionLoss`]. Requests have no timeout of their own; use
+/// [`Reply::within`] for one. The queue of requests is unbounded, so limit how many you leave
+/// pending.
+///
+/// Dropping the last handle and the last [`Reply`] closes the connection, but not the session: its
+/// ephemeral znodes stay until the session times out. Call [`Client::close`] to delete them at
+/// once.
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,
@@ -205,19 +230,32 @@ impl fmt::Debug for Client {
     }
 }
 
-/// The session.
+/// # Session
 impl Client {
-    /// Connects to one of the servers. Fails once all have been tried in vain.
+    /// Opens a session, and waits until the client is connected. It tries each server once. To keep
+    /// trying, use [`Client::open`] and [`Client::connected`].
+    ///
+    /// # Errors
+    ///
+    /// - [`Error::ConnectionLoss`] if no server grants a session. The message has the reason for
+    ///   each server.
+    /// - [`Error::AuthFailed`] if authentication fails.
+    /// - [`ErrorCode::SessionExpired`] if the session in [`Settings::resume`] has expired.
     pub async fn connect(settings: Settings) -> Result<Client, Error> {
         let client = Client::open(settings, |_| ());
         client.ready().await?;
         Ok(client)
     }
 
-    /// Begins to connect, within a runtime of tokio.
+    /// Starts to connect in the background, and returns at once.
     ///
-    /// `listener` is told each event before a reply that came behind it is handed out: who knows the reply has been
-    /// told the event. It must not wait, for nothing else goes on meanwhile.
+    /// `listener` is called with every [`Event`], in order, and before any later reply is
+    /// delivered. It runs on the session's task, so it must not block or panic. Pass `|_| ()` if
+    /// you do not need it.
+    ///
+    /// # Panics
+    ///
+    /// Panics if it is called outside a Tokio runtime.
     pub fn open(settings: Settings, listener: impl FnMut(&Event) + Send + 'static) -> Client {
         let shared = Arc::new(Shared {
             chroot: settings.connect.chroot.clone(),
@@ -233,14 +271,24 @@ impl Client {
         Client { shared, calls, state }
     }
 
-    /// Waits for a connection. Fails once all servers have been tried in vain.
+    /// Waits until the client is connected, or until its current attempt to connect has failed.
+    ///
+    /// # Errors
+    ///
+    /// Fails as [`Client::connect`] does. After [`Error::ConnectionLoss`], the client keeps trying
+    /// in the background.
     pub fn ready(&self) -> Reply<()> {
         let (answer, reply) = oneshot::channel();
         self.call(Call::Ready(answer));
         Reply::new(&self.calls, reply, |answer| answer.map(drop))
     }
 
-    /// Waits for a connection for as long as the session lasts.
+    /// Waits until the client is connected, however long that takes. A read-only connection counts.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the session has ended: with [`ErrorCode::SessionExpired`] if it has expired or was
+    /// closed, or with [`Error::AuthFailed`].
     pub async fn connected(&self) -> Result<(), Error> {
         let mut state = self.state.clone();
         let state = state.wait_for(|state| state.is_connected() || state.is_final()).await;
@@ -250,39 +298,59 @@ impl Client {
         }
     }
 
-    /// The state now.
+    /// Returns the current state of the session.
     pub fn state(&self) -> State {
         *self.state.borrow()
     }
 
-    /// The state now, and each change from now on.
+    /// Returns a receiver that always holds the latest state. A slow reader can miss a state in
+    /// between; [`Client::events`] delivers every one.
     pub fn states(&self) -> watch::Receiver<State> {
         self.state.clone()
     }
 
-    /// Every event from now on. An event that came before a reply is there once the reply is. What is not taken out
-    /// is kept, so take it out or drop the receiver.
+    /// Subscribes to all future events: fired watches and changes of the state. Call it before you
+    /// set a watch. Each receiver gets every event.
+    ///
+    /// When a reply arrives, the events that preceded it are already in the channel. The channel is
+    /// unbounded, so keep reading it or drop it. It stays open after the session has ended, so stop
+    /// reading at a [final](State::is_final) state.
     pub fn events(&self) -> mpsc::UnboundedReceiver<Event> {
         let (sender, receiver) = mpsc::unbounded_channel();
         lock(&self.shared.events).push(sender);
         receiver
     }
 
-    /// By what the session can be resumed: [`Settings::resume`]. `None` before the first connection.
+    /// Returns the id and the password of the session, for [`Settings::resume`]. Returns `None`
+    /// until a new session has connected for the first time.
     pub fn session(&self) -> Option<Session> {
         *lock(&self.shared.session)
     }
 
-    /// Claims one more identity, now and on every connection to come. If the servers refuse it, the session ends here
-    /// with [`State::AuthFailed`].
+    /// Adds credentials to the session, now and on every later connection. For the scheme `digest`,
+    /// `proof` is `user:password`.
+    ///
+    /// The scheme `digest` accepts any password. A wrong one shows only later, as
+    /// [`ErrorCode::NoAuth`].
+    ///
+    /// # Errors
+    ///
+    /// - [`Error::AuthFailed`] if the server rejects the credentials or does not know the scheme.
+    ///   The client then stops in [`State::AuthFailed`].
+    /// - [`Error::ConnectionLoss`] if the connection is lost first. The credentials are then not
+    ///   kept, so add them again.
     pub fn add_auth(&self, scheme: impl Into<String>, proof: impl Into<Vec<u8>>) -> Reply<()> {
         let (answer, reply) = oneshot::channel();
         self.call(Call::Auth(Auth { scheme: scheme.into(), proof: proof.into() }, answer));
         Reply::new(&self.calls, reply, |answer| answer.map(drop))
     }
 
-    /// Ends the session at the servers, and with it its ephemeral znodes. A server that does not answer is waited for
-    /// no longer than 2 s.
+    /// Closes the session for all clones of this handle, which deletes its ephemeral znodes. Later
+    /// requests fail with [`ErrorCode::SessionExpired`].
+    ///
+    /// If the client is disconnected, this returns at once. If the server does not confirm, it
+    /// gives up after 2 seconds, plus up to a twelfth of the session timeout. In both cases, the
+    /// ephemeral znodes may stay until the session times out.
     pub async fn close(&self) {
         let (answer, reply) = oneshot::channel();
         self.call(Call::Close(answer));
@@ -296,12 +364,18 @@ impl Client {
     }
 
     fn ended(&self) -> Error {
-        let gone = || Error::ConnectionLoss("the runtime of the client has ended".to_owned());
-        self.shared.end.get().cloned().unwrap_or_else(gone)
+        self.shared.end.get().cloned().unwrap_or_else(reply::runtime_gone)
     }
 
-    /// Sends a request of any kind, with paths as the servers know them; its reply is given as it came. For operations
-    /// that have no method here.
+    /// Sends a request that has no method here, and returns the undecoded body of the reply. The
+    /// types of the request bodies are in the crate `oxkeeper-proto`.
+    ///
+    /// The chroot is not applied to paths, and a watch that the request sets is not restored after
+    /// a reconnection.
+    ///
+    /// # Errors
+    ///
+    /// An error code in the reply's header becomes [`Error::Refused`] or [`Error::Unknown`].
     pub fn request(&self, op: OpCode, body: &impl Encode) -> Reply<Vec<u8>> {
         self.ask(op, body, Effect::None, Ok)
     }
@@ -355,9 +429,28 @@ fn node(body: Vec<u8>) -> Result<(Option<Vec<u8>>, Stat), Error> {
     Ok((data, Stat::decode(&mut reader)?))
 }
 
-/// Operations. Paths begin with a slash and are below the chroot.
+/// # Reads and writes
+///
+/// Paths are absolute, and start at the chroot if there is one. Besides the codes that each method
+/// lists, it can fail with the [errors that any request can have](crate#errors).
 impl Client {
-    /// Makes a znode and tells its path, which is longer than what was asked for if the server has completed it.
+    /// Creates a znode, and returns its path, which includes the sequence number of a sequential
+    /// znode.
+    ///
+    /// `None` as `data` stores null, which differs from empty data. By default, servers limit a
+    /// request to about 1 MB (`jute.maxbuffer`). [`Acl::open_unsafe`] lets every client do
+    /// everything with the znode.
+    ///
+    /// # Errors
+    ///
+    /// - [`ErrorCode::NodeExists`] if the znode already exists.
+    /// - [`ErrorCode::NoNode`] if its parent does not exist.
+    /// - [`ErrorCode::NoChildrenForEphemerals`] if its parent is ephemeral.
+    /// - [`ErrorCode::NoAuth`] without the CREATE permission on the parent.
+    /// - [`ErrorCode::InvalidAcl`] if `acl` is empty or has an invalid entry.
+    /// - [`ErrorCode::BadArguments`] if the path or the TTL is invalid.
+    /// - [`ErrorCode::Unimplemented`] for a TTL, if the servers have not enabled TTLs.
+    /// - [`ErrorCode::QuotaExceeded`] if the znode would exceed an enforced hard quota.
     pub fn create(
         &self,
         path: &str,
@@ -372,7 +465,12 @@ impl Client {
         })
     }
 
-    /// As [`Client::create`], with the stat of the new znode. Servers know it since version 3.5.
+    /// Like [`Client::create`], but also returns the stat of the new znode. This needs ZooKeeper
+    /// 3.5 or later.
+    ///
+    /// # Errors
+    ///
+    /// Fails as [`Client::create`] does.
     pub fn create2(
         &self,
         path: &str,
@@ -389,13 +487,29 @@ impl Client {
         })
     }
 
-    /// Deletes a znode without children.
+    /// Deletes a znode that has no children. `version` is the expected [`Stat::version`], or
+    /// [`ANY_VERSION`].
+    ///
+    /// # Errors
+    ///
+    /// - [`ErrorCode::NoNode`] if the znode does not exist.
+    /// - [`ErrorCode::NotEmpty`] if it has children.
+    /// - [`ErrorCode::BadVersion`] if the znode has a different version.
+    /// - [`ErrorCode::NoAuth`] without the DELETE permission on the parent.
     pub fn delete(&self, path: &str, version: i32) -> Reply<()> {
         let body = DeleteRequest { path: self.path(path), version };
         self.ask(OpCode::Delete, &body, Effect::None, |_| Ok(()))
     }
 
-    /// The stat of a znode; `None` if there is no such znode. A watch tells once that it is made, changed or deleted.
+    /// Returns the stat of a znode, or `None` if the znode does not exist.
+    ///
+    /// With `watch`, sets a one-time watch that fires when the znode is created or deleted, or when
+    /// its data is set. The watch is set even if the znode does not exist.
+    ///
+    /// # Errors
+    ///
+    /// - [`ErrorCode::NoAuth`] without the READ permission on the znode. Older servers do not check
+    ///   this.
     pub fn exists(&self, path: &str, watch: bool) -> Reply<Option<Stat>> {
         let body = ReadRequest { path: self.path(path), watch };
         let effect = self.watching(path, watch, WatchKind::Exists);
@@ -405,20 +519,42 @@ impl Client {
         })
     }
 
-    /// Data and stat. No data (`None`) is not the same as empty data. A watch tells once that the data is changed or
-    /// the znode deleted.
+    /// Returns the data and the stat of a znode. The data is `None` if it is null, which differs
+    /// from empty data.
+    ///
+    /// With `watch`, sets a one-time watch that fires when the data is set or the znode is deleted.
+    /// A read that fails sets no watch; use [`Client::exists`] to wait for a missing znode.
+    ///
+    /// # Errors
+    ///
+    /// - [`ErrorCode::NoNode`] if the znode does not exist.
+    /// - [`ErrorCode::NoAuth`] without the READ permission on the znode.
     pub fn get_data(&self, path: &str, watch: bool) -> Reply<(Option<Vec<u8>>, Stat)> {
         let body = ReadRequest { path: self.path(path), watch };
         self.ask(OpCode::GetData, &body, self.watching(path, watch, WatchKind::Data), node)
     }
 
-    /// Replaces the data.
+    /// Replaces the data of a znode, and returns its new stat. `version` is the expected
+    /// [`Stat::version`], or [`ANY_VERSION`].
+    ///
+    /// # Errors
+    ///
+    /// - [`ErrorCode::NoNode`] if the znode does not exist.
+    /// - [`ErrorCode::BadVersion`] if the znode has a different version.
+    /// - [`ErrorCode::NoAuth`] without the WRITE permission on the znode.
+    /// - [`ErrorCode::QuotaExceeded`] if the data would exceed an enforced hard quota.
     pub fn set_data(&self, path: &str, data: Option<&[u8]>, version: i32) -> Reply<Stat> {
         let body = SetDataRequest { path: self.path(path), data, version };
         self.ask(OpCode::SetData, &body, Effect::None, decode)
     }
 
-    /// Who may do what.
+    /// Returns the ACL and the stat of a znode. Without the ADMIN permission, the server replaces
+    /// the password hash of each `digest` entry with `x`.
+    ///
+    /// # Errors
+    ///
+    /// - [`ErrorCode::NoNode`] if the znode does not exist.
+    /// - [`ErrorCode::NoAuth`] without the READ or ADMIN permission on the znode.
     pub fn get_acl(&self, path: &str) -> Reply<(Vec<Acl>, Stat)> {
         let body = PathRequest { path: self.path(path) };
         self.ask(OpCode::GetAcl, &body, Effect::None, |body| {
@@ -427,14 +563,30 @@ impl Client {
         })
     }
 
-    /// Replaces the ACL. `version` is that of the ACL: [`Stat::aversion`].
+    /// Replaces the ACL of a znode, and returns its new stat. The ACLs of its children do not
+    /// change. `version` is the expected ACL version, [`Stat::aversion`], or [`ANY_VERSION`].
+    ///
+    /// # Errors
+    ///
+    /// - [`ErrorCode::NoNode`] if the znode does not exist.
+    /// - [`ErrorCode::BadVersion`] if its ACL has a different version.
+    /// - [`ErrorCode::InvalidAcl`] if `acl` is empty or has an invalid entry.
+    /// - [`ErrorCode::NoAuth`] without the ADMIN permission on the znode.
     pub fn set_acl(&self, path: &str, acl: &[Acl], version: i32) -> Reply<Stat> {
         let body = SetAclRequest { path: self.path(path), acl: Some(entries(acl)), version };
         self.ask(OpCode::SetAcl, &body, Effect::None, decode)
     }
 
-    /// Names of the children, in any order. A watch tells once that there is one more or less, or that the znode is
-    /// deleted.
+    /// Returns the names of a znode's children, without the parent's path and in no particular
+    /// order.
+    ///
+    /// With `watch`, sets a one-time watch that fires when a child is created or deleted, or when
+    /// the znode itself is deleted. It does not fire for a change of data.
+    ///
+    /// # Errors
+    ///
+    /// - [`ErrorCode::NoNode`] if the znode does not exist.
+    /// - [`ErrorCode::NoAuth`] without the READ permission on the znode.
     pub fn get_children(&self, path: &str, watch: bool) -> Reply<Vec<String>> {
         let body = ReadRequest { path: self.path(path), watch };
         self.ask(
@@ -445,7 +597,11 @@ impl Client {
         )
     }
 
-    /// As [`Client::get_children`], with the stat of the parent.
+    /// Like [`Client::get_children`], but also returns the stat of the znode at `path`.
+    ///
+    /// # Errors
+    ///
+    /// Fails as [`Client::get_children`] does.
     pub fn get_children2(&self, path: &str, watch: bool) -> Reply<(Vec<String>, Stat)> {
         let body = ReadRequest { path: self.path(path), watch };
         let effect = self.watching(path, watch, WatchKind::Children);
@@ -455,25 +611,65 @@ impl Client {
         })
     }
 
-    /// Waits until the server has everything that was written before, anywhere: what is read next is at least so new.
+    /// Makes the connected server catch up with the leader, so that this session's next read sees
+    /// the writes that were committed before. The read can be sent at once, without awaiting this
+    /// reply.
+    ///
+    /// # Errors
+    ///
+    /// Only the [errors that any request can have](crate#errors).
     pub fn sync(&self, path: &str) -> Reply<()> {
         self.ask(OpCode::Sync, &PathRequest { path: self.path(path) }, Effect::None, |_| Ok(()))
     }
 
-    /// Carries out all operations or none.
+    /// Applies several operations atomically: either all of them succeed, or none has any effect.
+    /// Returns one [`Outcome`] for each operation, in the same order.
+    ///
+    /// ```no_run
+    /// use oxkeeper_client::{ANY_VERSION, Client, Error, Operation};
+    ///
+    /// /// Publishes the draft, unless it has changed since it was read.
+    /// async fn publish(client: &Client) -> Result<(), Error> {
+    ///     let (draft, stat) = client.get_data("/draft", false).await?;
+    ///     let operations = [
+    ///         Operation::SetData { path: "/live", data: draft.as_deref(), version: ANY_VERSION },
+    ///         Operation::Delete { path: "/draft", version: stat.version },
+    ///     ];
+    ///     client.multi(&operations).await?;
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Multi`] with the index and the code of the first operation that failed.
     pub fn multi(&self, operations: &[Operation<'_>]) -> Reply<Vec<Outcome>> {
         let shared = self.shared.clone();
         let read = move |body: Vec<u8>| multi::outcomes(&body, &shared);
         self.ask(OpCode::Multi, &multi::Operations(operations, &self.shared), Effect::None, read)
     }
 
-    /// Reads all at one time; each may fail for itself. Servers know it since version 3.6.
+    /// Performs several reads in one request. Returns one result for each read, in the same order.
+    /// This needs ZooKeeper 3.6 or later.
+    ///
+    /// # Errors
+    ///
+    /// Each read can fail by itself, as [`Client::get_data`] or [`Client::get_children`] does,
+    /// without affecting the others. The outer error means that the whole request failed.
     pub fn multi_read(&self, reads: &[Read<'_>]) -> Reply<Vec<Result<Found, Error>>> {
         let body = multi::Reads(reads, &self.shared);
         self.ask(OpCode::MultiRead, &body, Effect::None, |body| multi::found(&body))
     }
 
-    /// The members of the ensemble, as text, and its stat. A watch tells once that they are others.
+    /// Returns the ensemble's configuration and its stat, from `/zookeeper/config` regardless of
+    /// the chroot. The data has a `server.N=` line for each member and a `version=` line. It is
+    /// empty on a standalone server.
+    ///
+    /// With `watch`, sets a one-time watch that fires when the configuration changes.
+    ///
+    /// # Errors
+    ///
+    /// - [`ErrorCode::NoNode`] if the server is older than ZooKeeper 3.5.
     pub fn get_config(&self, watch: bool) -> Reply<(Option<Vec<u8>>, Stat)> {
         let body = ReadRequest { path: CONFIG.into(), watch };
         let effect = match watch {
@@ -483,12 +679,29 @@ impl Client {
         self.ask(OpCode::GetData, &body, effect, node)
     }
 
-    /// Changes the members. The answer is as that of [`Client::get_config`].
+    /// Changes the members of the ensemble. Returns the new configuration, as
+    /// [`Client::get_config`] does.
+    ///
+    /// # Errors
+    ///
+    /// - [`ErrorCode::ReconfigDisabled`] unless the servers have `reconfigEnabled=true`.
+    /// - [`ErrorCode::NoAuth`] without the WRITE permission on `/zookeeper/config`, which by
+    ///   default only the super user has.
+    /// - [`ErrorCode::BadVersion`] if the configuration does not have the expected version.
+    /// - [`ErrorCode::BadArguments`] if the new configuration is invalid.
+    /// - [`ErrorCode::NewConfigNoQuorum`] if too few of the new members are connected and up to
+    ///   date.
+    /// - [`ErrorCode::ReconfigInProgress`] if another change has not finished.
     pub fn reconfig(&self, change: &ReconfigRequest<'_>) -> Reply<(Option<Vec<u8>>, Stat)> {
         self.ask(OpCode::Reconfig, change, Effect::None, node)
     }
 
-    /// Who the server takes this client for.
+    /// Returns the identities that the server has authenticated for this connection, including its
+    /// IP address. This needs ZooKeeper 3.7 or later.
+    ///
+    /// # Errors
+    ///
+    /// Only the [errors that any request can have](crate#errors).
     pub fn who_am_i(&self) -> Reply<Vec<Id>> {
         self.ask(OpCode::WhoAmI, &Nothing, Effect::None, |body| {
             let mut reader = Reader::new(&body);
@@ -502,7 +715,12 @@ impl Client {
         })
     }
 
-    /// Paths of this session's ephemeral znodes that begin with `prefix`.
+    /// Returns the paths of this session's ephemeral znodes that start with `prefix`. The prefix is
+    /// compared as a string, so `/a` also matches `/ab`. This needs ZooKeeper 3.6 or later.
+    ///
+    /// # Errors
+    ///
+    /// Only the [errors that any request can have](crate#errors).
     pub fn get_ephemerals(&self, prefix: &str) -> Reply<Vec<String>> {
         let shared = self.shared.clone();
         let body = PathRequest { path: self.path(prefix) };
@@ -512,7 +730,13 @@ impl Client {
         })
     }
 
-    /// How many znodes are below this one, at any depth.
+    /// Returns the number of a znode's descendants at all depths. This needs ZooKeeper 3.6 or
+    /// later.
+    ///
+    /// # Errors
+    ///
+    /// - [`ErrorCode::NoNode`] if the znode does not exist.
+    /// - [`ErrorCode::NoAuth`] without the READ permission on the znode.
     pub fn get_all_children_number(&self, path: &str) -> Reply<i32> {
         let body = PathRequest { path: self.path(path) };
         self.ask(OpCode::GetAllChildrenNumber, &body, Effect::None, |body| {
@@ -521,28 +745,50 @@ impl Client {
     }
 }
 
-/// Watches. They are set again on every new connection. What happened meanwhile is told then by those that tell once.
+/// # Managing watches
+///
+/// See [Watches](crate#watches) for the guarantees.
 impl Client {
-    /// Watches until the watch is removed: one znode and its children, or with `recursive` all of a subtree.
+    /// Sets a persistent watch, which stays until it is removed or the session ends. The znode need
+    /// not exist. This needs ZooKeeper 3.6 or later.
+    ///
+    /// Without `recursive`, the watch reports the znode's creation, deletion and data changes, and
+    /// changes to its list of children. With `recursive`, it reports the creation, deletion and
+    /// data changes of the znode and of each descendant. Changes that happen while the client is
+    /// disconnected are not reported.
+    ///
+    /// # Errors
+    ///
+    /// Only the [errors that any request can have](crate#errors).
     pub fn add_watch(&self, path: &str, recursive: bool) -> Reply<()> {
         let kind = if recursive { WatchKind::Recursive } else { WatchKind::Persistent };
         let body = PathAndNumber(self.path(path), i32::from(recursive));
         self.ask(OpCode::AddWatch, &body, self.watching(path, true, kind), |_| Ok(()))
     }
 
-    /// What this client watches there, of a kind or at all.
+    /// Returns the kinds of the watches that this client has on `path`, without asking the server.
+    /// `kind` restricts the result; [`WatchKind::Data`] and [`WatchKind::Exists`] count as one
+    /// kind.
     pub fn watches(&self, path: &str, kind: Option<WatchKind>) -> Vec<WatchKind> {
         lock(&self.shared.watches).of(&self.path(path), kind)
     }
 
-    /// Removes watches of a kind from a path, or all of them. `Data` and `Exists` go together.
+    /// Removes this session's watches of one kind from `path`, or all of them if `kind` is `None`.
+    /// [`WatchKind::Data`] and [`WatchKind::Exists`] count as one kind. This needs ZooKeeper 3.5 or
+    /// later.
+    ///
+    /// # Errors
+    ///
+    /// - [`ErrorCode::NoWatcher`] if the session has no such watch.
     pub fn remove_watches(&self, path: &str, kind: Option<WatchKind>) -> Reply<()> {
         let body = PathAndNumber(self.path(path), number(kind));
         let effect = Effect::Forget(self.path(path).into_owned(), kind);
         self.ask(OpCode::RemoveWatches, &body, effect, |_| Ok(()))
     }
 
-    /// Does not set these watches again after the next loss of the connection. The server is not asked.
+    /// Removes watches from the client's own list, so that they are not restored on the next
+    /// connection. The server is not told, so they can still fire on the current one. Use this if
+    /// [`Client::remove_watches`] fails because the client is disconnected.
     pub fn forget_watches(&self, path: &str, kind: Option<WatchKind>) {
         lock(&self.shared.watches).remove(&self.path(path), kind);
     }

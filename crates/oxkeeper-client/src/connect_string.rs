@@ -5,28 +5,32 @@ use std::str::FromStr;
 use oxkeeper_proto::ensemble::HostPort;
 use thiserror::Error;
 
-/// Port of a server that is named without one.
+/// The port of a server that a connect string lists without one.
 pub const DEFAULT_PORT: u16 = 2181;
 
-/// Which servers there are, and below which znode a client works.
+/// A parsed connect string of the form `host:port,host:port/chroot`. Create it with [`str::parse`].
+///
+/// The ports and the chroot are optional. An IPv6 address needs brackets, as in `[::1]:2181`. Host
+/// names are resolved on each attempt to connect, not when the string is parsed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectString {
-    /// Never none.
+    /// The servers of one ensemble. The list must not be empty.
     pub servers: Vec<HostPort>,
-    /// Stands before every path. Empty, or begins with a slash.
+    /// The znode that the client sees as `/`, such as `/app`. It is empty if there is no chroot,
+    /// and never ends with a slash. The client does not create this znode by itself.
     pub chroot: String,
 }
 
-/// A text that is no connect string.
+/// Why a connect string cannot be parsed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ConnectStringError {
-    /// There is nobody to connect to.
+    /// The connect string, which this variant holds, lists no server.
     #[error("the connect string '{0}' names no server")]
     NoServer(String),
-    /// An entry that is neither a host nor host and port. An IPv6 address needs brackets: `[::1]:2181`.
+    /// An entry is neither `host` nor `host:port`. An IPv6 address needs brackets: `[::1]:2181`.
     #[error("'{server}' in '{all}' is not host:port")]
     BadServer {
-        /// The entry.
+        /// The invalid entry.
         server: String,
         /// The whole connect string.
         all: String,

@@ -3,39 +3,46 @@
 use oxkeeper_proto::{DecodeError, ErrorCode};
 use thiserror::Error;
 
-/// Why a request failed.
+/// Why a request failed. The [crate's documentation](crate#errors) says when it is safe to retry.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Error {
-    /// The server refused it. `SessionExpired`, also of a session that was closed here, is final.
+    /// The server refused the request with this code.
+    ///
+    /// [`ErrorCode::SessionExpired`] means that the session has ended, by expiry or by
+    /// [`Client::close`](crate::Client::close). All later requests fail in the same way.
     #[error("{0}")]
     Refused(ErrorCode),
-    /// The server refused the SASL login, or an identity; it says no more. The session has ended for this client.
+    /// The SASL login failed, or the server rejected the credentials. The client stops, and all
+    /// later requests fail in the same way. The server's log has the reason.
     #[error("{0}")]
     AuthFailed(String),
-    /// The server refused it with a code that no release up to 3.9 knows.
-    #[error("error {0}")]
+    /// The server answered with an error code that [`ErrorCode`] does not have.
+    #[error("the server returned the unknown error code {0}")]
     Unknown(i32),
-    /// An operation of a multi failed, so that none was carried out.
-    #[error("operation {at} of the multi: {code}")]
+    /// One operation of a [`Client::multi`](crate::Client::multi) failed, so none was applied.
+    #[error("the multi was not applied, because its operation at index {at} failed: {code}")]
     Multi {
-        /// Its place, from 0.
+        /// The index of the first operation that failed, from 0.
         at: usize,
-        /// Why it failed.
+        /// Why that operation failed.
         code: ErrorCode,
     },
-    /// There is no connection, or it was lost: whether a request that was on its way has been carried out, nobody knows.
+    /// The connection was lost, or no server could be reached. A request that was already sent may
+    /// or may not have been executed. The client keeps trying to reconnect.
     #[error("connection lost: {0}")]
     ConnectionLoss(String),
-    /// The answer did not come [within](crate::Reply::within) its time. The request may still be carried out.
-    #[error("no answer in time")]
+    /// No reply arrived before the limit of [`Reply::within`](crate::Reply::within). The request
+    /// may still be executed.
+    #[error("the request timed out without a reply from the server")]
     Timeout,
-    /// What came is no answer to what was asked.
+    /// The server's reply cannot be decoded.
     #[error("not a valid reply: {0}")]
     BadReply(String),
 }
 
 impl Error {
-    /// The number by which ZooKeeper's clients know the error (`docs/spec/client-protocol.md` 6).
+    /// Returns the error's number in other ZooKeeper clients, such as -101 for `NoNode`, -4 for a
+    /// lost connection and -122 for a timeout.
     pub fn code(&self) -> i32 {
         const CONNECTION_LOSS: i32 = -4;
         const REQUEST_TIMEOUT: i32 = -122;

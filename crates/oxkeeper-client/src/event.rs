@@ -1,49 +1,54 @@
-//! What a client tells without being asked.
+//! Watch events, and the states of a session.
 
 pub use oxkeeper_proto::client::EventKind;
 
-/// What has happened to a session, or to a znode that it watches.
+/// A notification about the session or about a watched znode. See
+/// [`Client::events`](crate::Client::events).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// The session is in another state.
+    /// The session has entered this state.
     State(State),
-    /// The server has accepted the SASL login of this connection.
+    /// The SASL login has succeeded. This follows the state event of each new connection.
     LoggedIn,
-    /// A watch has seen a change.
+    /// A watch has fired.
     Changed {
-        /// What was done.
+        /// The kind of change.
         kind: EventKind,
-        /// To which znode: below the chroot, if there is one.
+        /// The path of the znode, relative to the chroot.
         path: String,
-        /// The change itself. -1: it happened while there was no connection, or the server is older than 3.9.
+        /// The zxid of the change. It is -1 if the change happened while the client was
+        /// disconnected, or if the server is older than 3.9.
         zxid: i64,
     },
 }
 
-/// State of a session.
+/// The state of a session. See [Sessions](crate#sessions).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// There is no connection now; servers are tried.
+    /// The client has no connection and is trying the servers. This is also the initial state. An
+    /// existing session may have expired without the client knowing.
     Connecting,
-    /// Connected to a server that has a quorum.
+    /// The client is connected to a standalone server, or to a server that has a quorum.
     Connected,
-    /// Connected to a server without a quorum, which lets read; one that has a quorum is looked for.
+    /// The client is connected to a server without a quorum. Writes fail, and reads may be stale.
+    /// The client moves to a server with a quorum when it finds one. This state needs
+    /// [`Settings::read_only`](crate::Settings::read_only).
     ConnectedReadOnly,
-    /// The end: a server refused an identity.
+    /// Authentication has failed. This state is final.
     AuthFailed,
-    /// The end: the servers have given the session up, and removed its ephemeral znodes.
+    /// The servers have expired the session and deleted its ephemeral znodes. This state is final.
     Expired,
-    /// The end: the session was closed here.
+    /// [`Client::close`](crate::Client::close) was called. This state is final.
     Closed,
 }
 
 impl State {
-    /// Is there a connection?
+    /// Returns whether the client has a connection, even a read-only one.
     pub fn is_connected(self) -> bool {
         matches!(self, State::Connected | State::ConnectedReadOnly)
     }
 
-    /// Has the session ended?
+    /// Returns whether the client has stopped for good, so that every request fails.
     pub fn is_final(self) -> bool {
         matches!(self, State::AuthFailed | State::Expired | State::Closed)
     }

@@ -1,7 +1,5 @@
-//! The SASL login of a connection: a password (DIGEST-MD5) or Kerberos, as a JAAS file says.
-//!
-//! Source: `docs/spec/client-protocol.md` 12, `docs/spec/operations.md` 8.2; Apache ZooKeeper's `ZooKeeperSaslClient`
-//! and `SaslServerPrincipal`.
+//! The SASL login of a connection, with a password (DIGEST-MD5) or Kerberos, configured by a JAAS
+//! file.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,7 +17,10 @@ use crate::{OpenError, Target, Wire};
 /// Section of a JAAS file that is meant for clients.
 const SECTION: &str = "Client";
 
-/// How a connection logs in.
+/// The settings of a SASL login, with a password (DIGEST-MD5) or Kerberos.
+///
+/// Pass it to [`Access::with_login`](crate::Access::with_login). Kerberos needs the feature
+/// `gssapi` of the crate `oxkeeper-security`.
 #[derive(Clone, Debug)]
 pub struct Login {
     settings: SaslClientSettings,
@@ -30,40 +31,53 @@ pub struct Login {
     realm: Option<String>,
 }
 
-/// Why nobody can log in.
+/// Why the settings of a SASL login cannot be loaded. A login that a server rejects is an
+/// [`Error::AuthFailed`](crate::Error::AuthFailed) instead.
 #[derive(Debug, Error)]
 pub enum LoginError {
     /// The JAAS file cannot be read.
     #[error("{}: {error}", path.display())]
     File {
-        /// Where it is.
+        /// The path of the JAAS file.
         path: PathBuf,
-        /// What the system says.
+        /// The error of the operating system.
         error: io::Error,
     },
-    /// It is no JAAS file.
+    /// The JAAS file has a syntax error.
     #[error("{}: {error}", path.display())]
     Jaas {
-        /// Where it is.
+        /// The path of the JAAS file.
         path: PathBuf,
-        /// What is wrong, and where.
+        /// The error and its position in the file.
         error: JaasError,
     },
-    /// It says nothing for clients.
+    /// The JAAS file lacks the client's section.
     #[error("{}: there is no section '{section}'", path.display())]
     NoSection {
-        /// Where it is.
+        /// The path of the JAAS file.
         path: PathBuf,
-        /// What was looked for.
+        /// The name of the missing section, by default `Client`.
         section: String,
     },
-    /// What it says is not enough.
+    /// The section is incomplete, or asks for a mechanism that is not available.
     #[error(transparent)]
     Settings(#[from] SettingsError),
 }
 
 impl Login {
-    /// As section `Client` of a JAAS file says; it may use passwords.
+    /// Reads the section `Client` of a JAAS file. Unlike [`Access::read`](crate::Access::read),
+    /// this always allows a login with a password.
+    ///
+    /// ```text
+    /// Client {
+    ///     org.apache.zookeeper.server.auth.DigestLoginModule required
+    ///     username="ann" password="secret";
+    /// };
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails if the file cannot be read or parsed, or has no usable section `Client`.
     pub fn of_file(path: &Path) -> Result<Login, LoginError> {
         Login::of_section(path, SECTION, Md5::Allowed, |_| None)
     }
@@ -140,13 +154,17 @@ impl Login {
         while let Step { reply: Some(token), done } = step {
             let (err, answer) = ask(wire, &token).await?;
             if err != 0 {
-                return Err(OpenError::Refused("the server refuses the SASL login".to_owned()));
+                let why =
+                    "the server rejected the SASL login; check the credentials in the JAAS file";
+                return Err(OpenError::Refused(why.to_owned()));
             }
             if done.is_some() {
                 break;
             }
             let Some(answer) = answer else {
-                return Err(OpenError::Refused("the server takes no SASL login".to_owned()));
+                let why = "the server did not continue the SASL login; check that SASL is \
+                           configured on the server";
+                return Err(OpenError::Refused(why.to_owned()));
             };
             let go_on = move || {
                 let step = client.step(&answer)?;

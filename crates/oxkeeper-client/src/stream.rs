@@ -1,4 +1,4 @@
-//! A connection, in the open or over TLS: who reads and writes sees no difference.
+//! One type for plaintext and TLS connections.
 
 use std::io;
 use std::pin::Pin;
@@ -8,12 +8,12 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
-/// A connection to a server.
+/// A byte stream to a server, from [`Access::connect`](crate::Access::connect).
 #[derive(Debug)]
 pub enum Stream {
-    /// In the open.
+    /// A plaintext connection.
     Plain(TcpStream),
-    /// Encrypted. What is written leaves for certain only with a flush.
+    /// A TLS connection. It may buffer written bytes until you flush it.
     Tls(Box<TlsStream<TcpStream>>),
 }
 

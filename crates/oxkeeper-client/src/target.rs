@@ -1,4 +1,4 @@
-//! Where a server is.
+//! Resolves the host names of servers.
 
 use std::fmt;
 use std::io;
@@ -7,17 +7,23 @@ use std::net::SocketAddr;
 use oxkeeper_names as names;
 use oxkeeper_proto::ensemble::HostPort;
 
-/// A server by the name that it is called by, for which its certificate must be, and one of the name's addresses.
+/// One IP address of a server, with the host name that was resolved to it. It is displayed as
+/// `host:port`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
-    /// Without a port; an IPv6 address without brackets.
+    /// The host name or IP address, without a port or brackets. TLS checks the server's certificate
+    /// against it, and Kerberos derives the server's principal from it.
     pub host: String,
-    /// Where to connect.
+    /// The address to connect to.
     pub address: SocketAddr,
 }
 
 impl Target {
-    /// All addresses that a name has now, never none. It takes 5 s at most.
+    /// Resolves a server's host name. Returns at least one address, with IPv4 before IPv6.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the name has no address, or if the lookup takes more than 5 seconds.
     pub async fn resolve(server: &HostPort) -> io::Result<Vec<Target>> {
         let mut addresses = names::resolve(server).await?;
         // Servers listen on IPv4 more often than not, and localhost names both.

@@ -1,6 +1,5 @@
-//! One connection as raw frames: a whole batch out in one write, a whole batch in with one read, nothing copied.
-//!
-//! Source: `docs/spec/client-protocol.md` 1.1 (frames), 2.4 and 2.5 (handshake).
+//! One connection as raw frames. A batch of requests is sent with one write, and replies are
+//! borrowed from the input buffer without a copy.
 
 use std::io;
 use std::pin::Pin;
@@ -22,7 +21,12 @@ const MAX_FRAME: usize = 256 << 20;
 /// How a server that wants TLS answers plain text: type, version, and the high byte of a length.
 const TLS_ALERT: &[u8; 4] = &[21, 3, 3, 0];
 
-/// A connection that queues requests, sends them together, and hands out whole reply frames.
+/// A single connection that exchanges raw protocol frames, for benchmarks and protocol tests.
+///
+/// Applications should use [`Client`](crate::Client). A `Wire` sends no pings, does not reconnect,
+/// ignores the chroot and has no timeouts. Queue requests with [`Wire::put`], and then send them
+/// and receive the replies with [`Wire::wait_frame`]. The types of the request bodies are in the
+/// crate `oxkeeper-proto`.
 #[derive(Debug)]
 pub struct Wire {
     stream: Stream,
@@ -33,12 +37,14 @@ pub struct Wire {
     end: usize,
 }
 
-/// What a session is resumed with.
+/// The id and the password of a session, with which a client can resume it. The `Debug` output
+/// omits the password.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Session {
-    /// Its id.
+    /// The session id, which is also the [`Stat::ephemeral_owner`](crate::Stat::ephemeral_owner) of
+    /// its ephemeral znodes.
     pub id: i64,
-    /// Its password: who has both has the session.
+    /// The session password. Keep it secret: with the id, it lets anyone take over the session.
     pub password: [u8; 16],
 }
 
@@ -48,46 +54,52 @@ impl std::fmt::Debug for Session {
     }
 }
 
-/// What a client asks for when it begins.
+/// The parameters of the session handshake in [`Wire::open`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Hello {
-    /// Wanted session timeout in ms.
+    /// The requested session timeout, in milliseconds.
     pub timeout_ms: i32,
-    /// The session to resume; none: a new one.
+    /// The session to resume, or `None` for a new session.
     pub session: Option<Session>,
-    /// Largest zxid seen; a server behind it refuses.
+    /// The highest zxid that the client has seen, or 0. A server that has not reached it closes the
+    /// connection.
     pub last_zxid: i64,
-    /// Is a server without a quorum good enough?
+    /// Whether the client accepts a read-only server, which has no quorum.
     pub read_only: bool,
 }
 
-/// What the server grants.
+/// The server's answer to the session handshake.
 #[derive(Clone, Copy, Debug)]
 pub struct Opened {
-    /// The new session, or the old one.
+    /// The new or resumed session.
     pub session: Session,
-    /// Negotiated session timeout in ms, more than 0.
+    /// The negotiated session timeout, in milliseconds. It is greater than 0.
     pub timeout_ms: i32,
-    /// Has the server no quorum?
+    /// Whether the server is read-only, because it has no quorum.
     pub read_only: bool,
 }
 
-/// Why no session came to be.
+/// Why [`Wire::open`] failed.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// The connection failed or was closed.
+    /// The connection failed or was closed, or the server violated the protocol. Another server or
+    /// a later attempt may succeed.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// The server no longer knows the session that was to be resumed.
+    /// The session to resume has expired, or its password is wrong.
     #[error("the session has expired")]
     Expired,
-    /// The login or an identity was refused. Another try would not help.
+    /// The SASL login failed, or the server rejected the credentials. A retry would fail too.
     #[error("{0}")]
     Refused(String),
 }
 
 impl Wire {
-    /// Connects, without a session.
+    /// Connects to a server without the session handshake.
+    ///
+    /// # Errors
+    ///
+    /// Fails as [`Access::connect`] does.
     pub async fn connect(access: &Access, target: &Target) -> io::Result<Wire> {
         Ok(Wire {
             stream: access.connect(target).await?,
@@ -99,7 +111,12 @@ impl Wire {
         })
     }
 
-    /// Connects, opens or resumes a session, and proves who the client is. The caller bounds the time.
+    /// Connects to a server, opens or resumes a session, and authenticates as `access` says. There
+    /// is no timeout, so wrap the call in [`tokio::time::timeout`].
+    ///
+    /// # Errors
+    ///
+    /// [`OpenError`] lists the causes, and says which are worth a retry.
     pub async fn open(
         access: &Access,
         target: &Target,
@@ -113,8 +130,7 @@ impl Wire {
         for auth in &access.auths {
             let (header, _) = wire.ask(XID_AUTH, OpCode::Auth, &auth.request()).await?;
             if header.err != 0 {
-                let text = format!("the server refuses the identity of scheme {}", auth.scheme);
-                return Err(OpenError::Refused(text));
+                return Err(OpenError::Refused(auth.rejection()));
             }
         }
         Ok((wire, opened))
@@ -142,7 +158,8 @@ impl Wire {
         })
     }
 
-    /// Queues a request.
+    /// Queues a request without sending it. The reply will carry the same `xid`. Negative xids are
+    /// reserved by the protocol.
     pub fn put(&mut self, xid: i32, op: OpCode, body: &impl Encode) {
         put_frame(&mut self.out, |out| {
             RequestHeader { xid, op: op.code() }.encode(out);
@@ -150,7 +167,12 @@ impl Wire {
         });
     }
 
-    /// Sends a request and waits for its reply, where nothing else is on its way.
+    /// Sends one request, and returns the header and the body of its reply. No other reply or watch
+    /// event may be pending. A refusal by the server is `Ok`, with the code in the header's `err`.
+    ///
+    /// # Errors
+    ///
+    /// Fails as [`Wire::wait_frame`] does, or if the next frame is not the reply to `xid`.
     pub async fn ask(
         &mut self,
         xid: i32,
@@ -161,19 +183,29 @@ impl Wire {
         let (header, body) = reply(self.wait_frame().await?)?;
         match header.xid == xid {
             true => Ok((header, body)),
-            false => Err(bad_reply(format!("xid {} instead of {xid}", header.xid))),
+            false => Err(bad_reply(format!(
+                "expected the reply to xid {xid}, but got xid {}",
+                header.xid
+            ))),
         }
     }
 
-    /// Where requests are queued; they leave with the next exchange.
+    /// Returns the output buffer, to which you can append encoded frames with their length
+    /// prefixes. Do not change the bytes that it already holds.
     pub fn out(&mut self) -> &mut Vec<u8> {
         &mut self.out
     }
 
-    /// Sends what is queued, as far as the socket takes it, and completes when bytes have come in.
+    /// Sends as much queued output as the socket accepts, and becomes ready when new bytes have
+    /// arrived. Take the complete frames with [`Wire::frame`] afterwards.
     ///
-    /// Both directions go on at once, so a peer that stops reading until its own output is taken
-    /// cannot block us.
+    /// It reads even while output is pending, so it cannot deadlock with a server that stops
+    /// reading until its replies are taken.
+    ///
+    /// # Errors
+    ///
+    /// Fails on an I/O error, or with [`io::ErrorKind::UnexpectedEof`] if the server has closed the
+    /// connection.
     pub fn poll_exchange(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.sent < self.out.len() {
             match Pin::new(&mut self.stream).poll_write(cx, &self.out[self.sent..]) {
@@ -196,7 +228,10 @@ impl Wire {
         ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buf)).map_err(explain)?;
         let n = buf.filled().len();
         if n == 0 {
-            return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
+            return Poll::Ready(Err(io::Error::new(
+                io::ErrorKind::UnexpectedEof,
+                "the server closed the connection",
+            )));
         }
         self.end += n;
         Poll::Ready(Ok(()))
@@ -225,14 +260,25 @@ impl Wire {
         let len = i32::from_be_bytes(*prefix);
         let len = usize::try_from(len).ok().filter(|len| *len <= MAX_FRAME).ok_or_else(|| {
             bad_reply(match prefix {
-                TLS_ALERT => "the server speaks TLS here".to_owned(),
-                _ => format!("a frame claims a length of {len} bytes"),
+                TLS_ALERT => {
+                    "the server speaks TLS on this port; enable TLS in the client".to_owned()
+                }
+                _ => format!(
+                    "a frame claims a length of {len} bytes; check that this is a ZooKeeper \
+                     client port"
+                ),
             })
         })?;
         Ok((len <= rest.len()).then_some(len))
     }
 
-    /// The next whole frame that has arrived, without its length prefix.
+    /// Takes the next complete frame from the input buffer, without its length prefix. Returns
+    /// `None` if there is none yet. It does no I/O.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`io::ErrorKind::InvalidData`] if the frame's length is negative or exceeds 256
+    /// MiB.
     pub fn frame(&mut self) -> io::Result<Option<&[u8]>> {
         let Some(len) = self.whole_frame()? else { return Ok(None) };
         let at = self.start + 4;
@@ -240,7 +286,12 @@ impl Wire {
         Ok(Some(&self.input[at..at + len]))
     }
 
-    /// Sends what is queued and waits for the next frame.
+    /// Returns the next frame, without its length prefix. If none has arrived yet, it sends the
+    /// queued requests and waits.
+    ///
+    /// # Errors
+    ///
+    /// Fails as [`Wire::poll_exchange`] and [`Wire::frame`] do.
     pub async fn wait_frame(&mut self) -> io::Result<&[u8]> {
         while self.whole_frame()?.is_none() {
             std::future::poll_fn(|cx| self.poll_exchange(cx)).await?;
@@ -249,14 +300,19 @@ impl Wire {
     }
 }
 
-/// Splits a reply into header and body.
+/// Splits a frame from a [`Wire`] into the reply header and the body.
+///
+/// # Errors
+///
+/// Fails with [`io::ErrorKind::InvalidData`] if the frame is shorter than a header.
 pub fn reply(frame: &[u8]) -> io::Result<(ReplyHeader, &[u8])> {
     let mut reader = Reader::new(frame);
     let header = ReplyHeader::decode(&mut reader).map_err(broken)?;
     Ok((header, reader.rest()))
 }
 
-/// The server broke the protocol.
+/// Creates the [`io::ErrorKind::InvalidData`] error for a reply that violates the protocol. `what`
+/// describes the violation.
 pub fn bad_reply(what: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("not a valid reply: {what}"))
 }
@@ -266,6 +322,15 @@ pub(crate) fn broken(error: DecodeError) -> io::Error {
 }
 
 impl Auth {
+    /// Returns the message for a server's rejection of these credentials.
+    pub(crate) fn rejection(&self) -> String {
+        format!(
+            "the server rejected the credentials for the scheme '{}'; check them, and that the \
+             server supports this scheme",
+            self.scheme
+        )
+    }
+
     /// Body of the request that claims it.
     pub(crate) fn request(&self) -> AuthRequest<'_> {
         AuthRequest { kind: 0, scheme: Some(self.scheme.as_str().into()), auth: Some(&self.proof) }

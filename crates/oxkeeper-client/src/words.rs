@@ -1,6 +1,7 @@
-//! Four-letter words: one question, one answer, end of connection.
+//! Four-letter commands (also called four-letter words), such as `srvr`, `mntr` and `ruok`.
 //!
-//! Source: `docs/spec/operations.md` 2.1, `docs/spec/client-protocol.md` 2.2.
+//! Each command uses a connection of its own and needs no session. A server answers only the
+//! commands that its setting `4lw.commands.whitelist` allows.
 
 use std::io;
 
@@ -9,12 +10,18 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::access::explain;
 use crate::{Access, HostPort, Target};
 
-/// No answer is larger: `wchp` of a million watches fits.
+/// The largest accepted answer, in bytes. It is enough for `wchp` with a million watches.
 const MAX_ANSWER: usize = 64 << 20;
 
-/// Asks a word, such as `srvr`, and returns the whole answer. The caller bounds the time.
+/// Sends a command, such as `srvr`, and returns the whole answer. Invalid UTF-8 is replaced.
 ///
-/// Only TLS counts of `access`: there is no session that could log in.
+/// Only the TLS settings of `access` are used. There is no timeout, so wrap the call in
+/// [`tokio::time::timeout`]. If the server declines the command, the result is still `Ok`; check it
+/// with [`Refusal::of`].
+///
+/// # Errors
+///
+/// Fails if the connection or the TLS handshake fails, or if the answer exceeds 64 MiB.
 pub async fn ask(access: &Access, target: &Target, word: &str) -> io::Result<String> {
     let mut stream = access.connect(target).await?;
     stream.write_all(word.as_bytes()).await?;
@@ -24,7 +31,10 @@ pub async fn ask(access: &Access, target: &Target, word: &str) -> io::Result<Str
         match stream.read_buf(&mut answer).await {
             Ok(0) => break,
             Ok(_) if answer.len() <= MAX_ANSWER => {}
-            Ok(_) => return Err(io::Error::other(format!("the answer to {word} has no end"))),
+            Ok(_) => {
+                let limit = MAX_ANSWER >> 20;
+                return Err(io::Error::other(format!("the answer to {word} exceeds {limit} MiB")));
+            }
             // A server that closes hard after its answer has still answered.
             Err(_) if !answer.is_empty() => break,
             Err(error) => return Err(explain(error)),
@@ -33,7 +43,12 @@ pub async fn ask(access: &Access, target: &Target, word: &str) -> io::Result<Str
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
-/// As [`ask`], by the name of a server: of its addresses the first counts that takes connections.
+/// Like [`ask`], but resolves the server's host name first. If an address refuses the connection,
+/// the next one is tried.
+///
+/// # Errors
+///
+/// Fails as [`ask`] and [`Target::resolve`] do.
 pub async fn ask_any(access: &Access, server: &HostPort, word: &str) -> io::Result<String> {
     let mut answer = Err(io::ErrorKind::NotFound.into());
     for target in Target::resolve(server).await? {
@@ -45,8 +60,9 @@ pub async fn ask_any(access: &Access, server: &HostPort, word: &str) -> io::Resu
     answer
 }
 
-/// The mode in an answer to `srvr`: `leader`, `follower`, `observer`, `standalone`, `read-only`. Without it the server
-/// does not serve.
+/// Extracts the server's mode from an answer to `srvr`: `leader`, `follower`, `observer`,
+/// `standalone` or `read-only`. Returns `None` if the answer has none, for example because the
+/// server is not serving.
 pub fn mode(srvr: &str) -> Option<&str> {
     srvr.lines().find_map(|line| line.strip_prefix("Mode: ")).map(str::trim)
 }

@@ -1,4 +1,4 @@
-//! Several operations in one request. Source: `docs/spec/client-protocol.md` 9.
+//! Encodes and decodes the requests that hold several operations: multi and multiRead.
 
 use oxkeeper_proto::client::{
     CheckRequest, DeleteRequest, MultiHeader, ReadRequest, SetDataRequest,
@@ -8,48 +8,74 @@ use oxkeeper_proto::{Acl, Decode, Encode, ErrorCode, OpCode, Reader, Stat};
 use super::{CreateMode, Creation, Shared};
 use crate::Error;
 
-/// One operation of [`Client::multi`](super::Client::multi). All of them see what those before them did.
+/// One operation of a [`Client::multi`](super::Client::multi). It sees the effects of the
+/// operations before it. Paths are relative to the chroot.
 #[derive(Clone, Copy, Debug)]
-#[allow(missing_docs, reason = "the arguments are those of the client's methods")]
 pub enum Operation<'a> {
-    /// Makes a znode.
-    Create { path: &'a str, data: Option<&'a [u8]>, acl: &'a [Acl], mode: CreateMode },
-    /// Deletes one.
-    Delete { path: &'a str, version: i32 },
-    /// Replaces its data.
-    SetData { path: &'a str, data: Option<&'a [u8]>, version: i32 },
-    /// Changes nothing, and fails if the version is another.
-    Check { path: &'a str, version: i32 },
+    /// Creates a znode, like [`Client::create`](super::Client::create).
+    Create {
+        /// The path of the new znode, or the prefix of a sequential one.
+        path: &'a str,
+        /// Its data. `None` stores null.
+        data: Option<&'a [u8]>,
+        /// Its ACL, which must not be empty.
+        acl: &'a [Acl],
+        /// Its type.
+        mode: CreateMode,
+    },
+    /// Deletes a znode that has no children.
+    Delete {
+        /// The path of the znode.
+        path: &'a str,
+        /// The expected data version, or [`ANY_VERSION`](super::ANY_VERSION).
+        version: i32,
+    },
+    /// Replaces the data of a znode.
+    SetData {
+        /// The path of the znode.
+        path: &'a str,
+        /// The new data. `None` stores null.
+        data: Option<&'a [u8]>,
+        /// The expected data version, or [`ANY_VERSION`](super::ANY_VERSION).
+        version: i32,
+    },
+    /// Changes nothing, but fails the multi unless the znode exists and has the expected version.
+    Check {
+        /// The path of the znode.
+        path: &'a str,
+        /// The expected data version, or [`ANY_VERSION`](super::ANY_VERSION).
+        version: i32,
+    },
 }
 
-/// What an operation of a multi has done.
+/// The result of one [`Operation`] of a successful multi.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The path of the new znode.
+    /// A znode was created at this path, which includes any sequence number.
     Created(String),
-    /// It is gone.
+    /// The znode was deleted.
     Deleted,
-    /// It has this stat now.
+    /// The data was replaced, and this is the znode's new stat.
     Set(Stat),
-    /// The version is as it should be.
+    /// The znode had the expected version.
     Checked,
 }
 
-/// What [`Client::multi_read`](super::Client::multi_read) reads.
+/// One read of a [`Client::multi_read`](super::Client::multi_read). It sets no watch.
 #[derive(Clone, Copy, Debug)]
 pub enum Read<'a> {
-    /// Data and stat of this znode.
+    /// Reads the data and the stat of the znode at this path.
     Data(&'a str),
-    /// Names of its children.
+    /// Lists the children of the znode at this path.
     Children(&'a str),
 }
 
-/// What it has read.
+/// The result of one successful [`Read`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// Data, or none, and stat.
+    /// The data, which is `None` for null, and the stat.
     Data(Option<Vec<u8>>, Stat),
-    /// Names, in any order.
+    /// The names of the children, in no particular order.
     Children(Vec<String>),
 }
 
@@ -128,7 +154,7 @@ fn results<T>(
 }
 
 fn unexpected(kind: i32) -> Error {
-    Error::BadReply(format!("a result of type {kind} in a multi"))
+    Error::BadReply(format!("unexpected result type {kind} in the reply to a multi"))
 }
 
 pub(super) fn outcomes(body: &[u8], shared: &Shared) -> Result<Vec<Outcome>, Error> {

@@ -1,6 +1,5 @@
-//! The task that keeps a session: from connection to connection, until it ends.
-//!
-//! Source: `docs/spec/client-protocol.md` 2, 3, 10.5, 17.1, 18.
+//! The background task of a session. It connects, sends requests and pings, dispatches replies and
+//! events, and reconnects until the session ends.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -302,7 +301,8 @@ impl Keeper {
                 }
                 _ = clock.tick() => {
                     if heard.elapsed() >= third * 2 {
-                        return Err(Left::Lost(format!("the server was silent for {:?}", third * 2)));
+                        let ms = (third * 2).as_millis();
+                        return Err(Left::Lost(format!("the server sent nothing for {ms} ms")));
                     }
                     if self.closing.as_ref().is_some_and(|(_, since)| since.elapsed() > CLOSE_LIMIT) {
                         return Err(closed());
@@ -314,7 +314,8 @@ impl Keeper {
                 }
                 at = &mut better => {
                     self.servers.rotate_left(at);
-                    return Err(Left::Lost("another server has a quorum".to_owned()));
+                    let why = "the client is moving from a read-only server to one with a quorum";
+                    return Err(Left::Lost(why.to_owned()));
                 }
             }
         }
@@ -370,7 +371,7 @@ impl Keeper {
             2 => EventKind::NodeDeleted,
             3 => EventKind::NodeDataChanged,
             4 => EventKind::NodeChildrenChanged,
-            other => return Err(bad_reply(format!("a notification of type {other}")).into()),
+            other => return Err(bad_reply(format!("unknown watch event type {other}")).into()),
         };
         lock(&self.shared.watches).fired(&event.path, kind);
         let path = self.shared.client_path(&event.path);
@@ -380,10 +381,10 @@ impl Keeper {
 
     fn claimed(&mut self, err: i32) -> Result<(), Left> {
         let Some((auth, answer)) = self.claims.pop_front() else {
-            return Err(bad_reply("an identity that nobody claimed".to_owned()).into());
+            return Err(bad_reply("an auth reply without an auth request".to_owned()).into());
         };
         if err != 0 {
-            let why = format!("the server refuses the identity of scheme {}", auth.scheme);
+            let why = auth.rejection();
             self.claims.push_front((auth, answer));
             return Err(refused(why));
         }
@@ -435,7 +436,7 @@ impl Keeper {
 }
 
 fn unexpected(xid: i32) -> Left {
-    bad_reply(format!("xid {xid} is not the next one")).into()
+    bad_reply(format!("the reply to xid {xid} is out of order")).into()
 }
 
 /// A call while there is no connection; the end, if it is that.
@@ -481,7 +482,7 @@ async fn round(
                     return Err(refused(format!("{target}: {why}")));
                 }
                 Ok(Err(OpenError::Io(error))) => error.to_string(),
-                Err(_) => format!("no session within {share:?}"),
+                Err(_) => format!("no session was granted within {} ms", share.as_millis()),
             };
             reasons.push(format!("{target}: {why}"));
         }

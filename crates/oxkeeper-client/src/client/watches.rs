@@ -1,6 +1,4 @@
-//! What a client watches, so that it can be set again on the next connection.
-//!
-//! Source: `docs/spec/client-protocol.md` 10.5, 10.6.
+//! Records the watches of a session, so that they can be restored on the next connection.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -14,18 +12,18 @@ use crate::Wire;
 /// Bytes of paths in one request that sets watches again; servers take about eight times as much.
 const PIECE: usize = 128 << 10;
 
-/// What a watch looks at.
+/// The kind of a watch, for listing and removing watches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WatchKind {
-    /// Data of a znode, once.
+    /// A one-time watch on the data of an existing znode, set by `get_data` or `exists`.
     Data,
-    /// Whether a znode is made that was not there, once.
+    /// A one-time watch for the creation of a znode, set by `exists` on a missing znode.
     Exists,
-    /// Children, once.
+    /// A one-time watch on the list of a znode's children, set by `get_children`.
     Children,
-    /// A znode and its children, until removed.
+    /// A persistent watch on a znode's data and on its list of children, set by `add_watch`.
     Persistent,
-    /// All of a subtree, until removed.
+    /// A persistent watch on a znode and all its descendants, set by `add_watch`.
     Recursive,
 }
 

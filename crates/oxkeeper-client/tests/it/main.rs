@@ -338,7 +338,7 @@ async fn tls_refuses_a_server_of_another_name_and_a_client_without_a_certificate
         Client::connect(settings).await.unwrap_err().to_string()
     };
     let text = refusal(authority.access(Some("ann.pem"))).await;
-    assert!(text.contains("the server's certificate is refused"), "{text}");
+    assert!(text.contains("the server's certificate is not accepted"), "{text}");
     let text = refusal(Access::default()).await;
     assert!(text.contains("connection lost: localhost"), "{text}");
 
@@ -347,7 +347,7 @@ async fn tls_refuses_a_server_of_another_name_and_a_client_without_a_certificate
     let settings =
         Settings { access: authority.access(None), ..settings(&format!("localhost:{port}")) };
     let text = Client::connect(settings).await.unwrap_err().to_string();
-    assert!(text.contains("the server wants a certificate from its clients"), "{text}");
+    assert!(text.contains("the server requires a client certificate"), "{text}");
 }
 
 fn jaas(dir: &Path, name: &str, text: &str) -> PathBuf {
