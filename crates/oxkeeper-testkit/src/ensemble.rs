@@ -32,16 +32,22 @@ pub struct TestEnsemble {
 }
 
 impl TestEnsemble {
-    /// Starts an ensemble of `size` voting servers, and returns when all of them serve clients.
+    /// Starts an ensemble of `size` voting servers with the [default settings](crate#settings).
+    /// Returns when a leader is elected and all servers serve clients.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::EnsembleSize`] if `size` is not between 1 and 255, and otherwise fails as
+    /// [`TestServer::start`] does.
     pub fn start(size: usize) -> Result<TestEnsemble, Error> {
         TestEnsemble::start_with(size, &[])
     }
 
-    /// Starts an ensemble whose servers all have further [settings](crate#settings) of `zoo.cfg`.
+    /// Starts an ensemble whose servers all have additional `zoo.cfg` [settings](crate#settings).
     ///
     /// # Errors
     ///
-    /// Fails as [`TestServer::start_with`] does, or if `size` is not between 1 and 255.
+    /// Fails as [`TestEnsemble::start`] and [`TestServer::start_with`] do.
     pub fn start_with(size: usize, settings: &[(&str, &str)]) -> Result<TestEnsemble, Error> {
         if !(1..=MAX_SERVERS).contains(&size) {
             return Err(Error::EnsembleSize(size));
@@ -64,21 +70,24 @@ impl TestEnsemble {
         Ok(ensemble)
     }
 
-    /// Returns the string that clients connect with. It names all servers, including stopped ones.
+    /// Returns the connect string for clients. It lists all servers, including stopped ones.
     pub fn connect_string(&self) -> String {
         self.servers.iter().map(TestServer::connect_string).collect::<Vec<_>>().join(",")
     }
 
-    /// Returns the servers, for example to connect a client to one of them.
+    /// Returns the servers in the order of their indexes, for example to connect a client to one of
+    /// them.
     pub fn servers(&self) -> &[TestServer] {
         &self.servers
     }
 
-    /// Waits until there is a leader and all running servers serve, and returns the leader's index.
+    /// Waits until there is a leader and all running servers serve clients. Returns the leader's
+    /// index, which is its server id minus 1.
     ///
     /// # Errors
     ///
-    /// Returns [`Error::NotRunning`] at once if no majority of the servers is running.
+    /// - [`Error::NotRunning`], at once, unless a majority of the servers is running.
+    /// - [`Error::Timeout`] if the election has not ended within 60 seconds.
     pub fn leader(&self) -> Result<usize, Error> {
         wait_for("the election of a leader", || {
             if !self.has_majority() {
@@ -91,7 +100,13 @@ impl TestEnsemble {
         })
     }
 
-    /// Stops one server as [`TestServer::stop`] does. A leader transfers its leadership first.
+    /// Stops one server as [`TestServer::stop`] does. A leader transfers its leadership first, so
+    /// this is a graceful shutdown and not a crash. Call [`TestEnsemble::leader`] to wait for the
+    /// new leader.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Failed`] if the server had failed. It is stopped in that case too.
     ///
     /// # Panics
     ///
@@ -100,8 +115,13 @@ impl TestEnsemble {
         self.servers[index].stop()
     }
 
-    /// Stops one server if it runs, and starts it again on the same ports with the same data. If a
-    /// majority is running then, the call waits until all running servers serve.
+    /// Stops one server if it is running, and starts it again on the same ports with the same data.
+    /// If a majority is then running, waits until all running servers serve clients. Otherwise
+    /// returns without waiting.
+    ///
+    /// # Errors
+    ///
+    /// Fails as [`TestServer::restart`] does.
     ///
     /// # Panics
     ///
@@ -114,8 +134,14 @@ impl TestEnsemble {
         Ok(())
     }
 
-    /// Ends a session as [`TestServer::expire_session`] does. A client that wants to see the effect
-    /// at once must call `sync` first, because its server may lag behind.
+    /// Expires a session as [`TestServer::expire_session`] does, whichever server it is connected
+    /// to. Another client must call `sync` to be sure to see the effect, because its server may lag
+    /// behind.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::NoSuchSession`] if the session does not exist, and otherwise fails as
+    /// [`TestEnsemble::leader`] does.
     pub fn expire_session(&self, session: i64) -> Result<(), Error> {
         self.leader()?;
         // A local session is known only to the server that made it.

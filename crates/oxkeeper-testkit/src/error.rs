@@ -8,37 +8,43 @@ use oxkeeper_server::{Failure, StartError};
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// No port or no temporary directory is available.
-    #[error("cannot prepare a port or a temporary directory: {0}")]
+    /// A port could not be reserved, or the temporary directory could not be created or written.
+    #[error("cannot reserve a port or write a temporary directory for the test server: {0}")]
     Io(#[from] io::Error),
-    /// The server has no setting of this name.
+    /// A key passed to `start_with` is not a known setting. Keys are case-sensitive.
     #[error("there is no setting {key}{}", .closest.map(|key| format!(". Did you mean {key}?")).unwrap_or_default())]
     UnknownSetting {
-        /// The name that was given.
+        /// The unknown key.
         key: String,
         /// The most similar setting, if there is one.
         closest: Option<&'static str>,
     },
-    /// The test server chooses this setting itself.
-    #[error("{0} cannot be set, because a test server chooses its own ports and directories")]
+    /// This key was passed to `start_with`, but the test server chooses its value itself.
+    #[error(
+        "{0} cannot be set, because a test server chooses its own ports and directories. \
+         Remove it from the settings"
+    )]
     ReservedSetting(String),
-    /// An ensemble cannot have this many servers.
-    #[error("an ensemble has 1 to 255 servers, not {0}")]
+    /// The requested number of servers is not between 1 and 255.
+    #[error("cannot start an ensemble of {0} servers: the size must be between 1 and 255")]
     EnsembleSize(usize),
-    /// The server did not start, for example because of a wrong setting.
+    /// The server did not start, for example because a setting has an invalid value.
     #[error(transparent)]
     Start(Box<StartError>),
-    /// The server has failed, for example because its disk is full.
+    /// The server failed while it was running, for example because its disk is full.
     #[error(transparent)]
     Failed(#[from] Failure),
     /// The operation needs a running server, or a running majority of an ensemble.
-    #[error("the server is stopped, or too few servers of the ensemble are running")]
+    #[error(
+        "the server is stopped, or too few servers of the ensemble are running. \
+         Call `restart` first"
+    )]
     NotRunning,
     /// No session has this id. It may have ended already.
-    #[error("there is no session {0:#x}")]
+    #[error("cannot expire the session {0:#x}: it does not exist, or has already ended")]
     NoSuchSession(i64),
-    /// The event that the text names did not happen within a minute.
-    #[error("timed out waiting for {0}")]
+    /// A wait did not end within 60 seconds. The text names what was awaited.
+    #[error("timed out waiting for {0}. Install a `tracing` subscriber to see the server's log")]
     Timeout(&'static str),
 }
 

@@ -1,4 +1,4 @@
-//! Temporary servers for the tests of applications that use ZooKeeper.
+//! Temporary servers, compatible with Apache ZooKeeper, for the tests of your application.
 //!
 //! [`TestServer`] is a standalone server and [`TestEnsemble`] is a replicated one. Both run inside
 //! the test's own process, listen on free loopback ports and keep their data in a temporary
@@ -24,28 +24,39 @@
 //! # }
 //! ```
 //!
-//! All methods block, usually for some milliseconds. The servers have threads of their own, so the
-//! methods work in synchronous tests and under any async runtime, even one with a single thread.
-//! Tests can run in parallel, in one process or in several.
+//! | To test this | use |
+//! |---|---|
+//! | Reads, writes and watches | [`TestServer::start`] |
+//! | A lost connection that the session survives | [`TestServer::restart`] |
+//! | An outage | [`TestServer::stop`], and later [`TestServer::restart`] |
+//! | An expired session | [`TestServer::expire_session`] |
+//! | A failover, or the loss of the quorum | [`TestEnsemble::leader`] and [`TestEnsemble::stop`] |
+//!
+//! All methods are blocking. Each wait for a server or an election ends with [`Error::Timeout`]
+//! after 60 seconds. The servers have their own threads, so the methods work in synchronous tests
+//! and under any async runtime, even one with a single thread. Tests can run in parallel, in one
+//! process or in several.
 //!
 //! The servers log through `tracing`. Install a subscriber to see their logs.
 //!
 //! # Settings
 //!
-//! `start_with` takes settings of `zoo.cfg`. The defaults differ from those of a production server:
+//! [`TestServer::start_with`] and [`TestEnsemble::start_with`] take `zoo.cfg` settings as pairs of
+//! a key and a value. They override these defaults, which differ from those of a production server:
 //!
 //! | setting | value | reason |
 //! |---|---|---|
-//! | `tickTime` | 200 | Sessions can be as short as 400 ms. |
-//! | `maxSessionTimeout` | 60000 | Usual session timeouts are granted despite the short tick. |
-//! | `initLimit`, `syncLimit` | 100, 50 | A busy test machine does not cause elections. |
-//! | `maxClientCnxns` | 0 | All clients come from one address. |
+//! | `tickTime` | 200 (ms) | Sessions can be as short as 400 ms. |
+//! | `maxSessionTimeout` | 60000 (ms) | Usual session timeouts are granted despite the short tick. |
+//! | `initLimit`, `syncLimit` | 100, 50 (ticks) | A busy test machine does not cause elections. |
+//! | `maxClientCnxns` | 0 (no limit) | All clients come from one address. |
 //! | `4lw.commands.whitelist` | `*` | Tests can use every four-letter command. |
 //! | `forceSync` | `no` | The data need not survive a loss of power. |
-//! | `preAllocSize` | 1024 | The log takes 1 MiB instead of 64 MiB. |
+//! | `preAllocSize` | 1024 (KiB) | The log takes 1 MiB instead of 64 MiB. |
 //!
-//! Further ports, such as `secureClientPort`, listen on the loopback address too. [`ReservedPort`]
-//! provides a number for them.
+//! You cannot set `clientPort`, `clientPortAddress`, `dataDir`, `dataLogDir`, `dynamicConfigFile`
+//! or `server.N`. Other ports, such as `secureClientPort`, also listen on the loopback address. Use
+//! [`ReservedPort`] to find a free port for them.
 
 mod ensemble;
 mod error;

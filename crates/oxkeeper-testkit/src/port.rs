@@ -21,7 +21,11 @@ pub struct ReservedPort {
 }
 
 impl ReservedPort {
-    /// Reserves a port of 127.0.0.1.
+    /// Reserves a free TCP port on 127.0.0.1. Keep the value for as long as you need the port.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no socket can be opened or bound, for example at the limit of open files.
     pub fn new() -> io::Result<ReservedPort> {
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
         socket.set_reuse_address(true)?;
@@ -30,12 +34,12 @@ impl ReservedPort {
         Ok(ReservedPort { address, _socket: cfg!(target_os = "linux").then_some(socket) })
     }
 
-    /// Returns the number of the port.
+    /// Returns the port number.
     pub fn port(&self) -> u16 {
         self.address.port()
     }
 
-    /// Returns 127.0.0.1 with the port.
+    /// Returns the socket address: 127.0.0.1 and the port.
     pub fn address(&self) -> SocketAddr {
         self.address
     }

@@ -25,12 +25,18 @@ pub struct TestServer {
 }
 
 impl TestServer {
-    /// Starts a standalone server, and returns when it serves clients.
+    /// Starts a standalone server with empty data and the [default settings](crate#settings).
+    /// Returns when clients can connect.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Error::Io`] if no port or temporary directory is available, and otherwise fails as
+    /// [`TestServer::restart`] does.
     pub fn start() -> Result<TestServer, Error> {
         TestServer::start_with(&[])
     }
 
-    /// Starts a standalone server with further [settings](crate#settings) of `zoo.cfg`.
+    /// Starts a standalone server with additional `zoo.cfg` [settings](crate#settings).
     ///
     /// ```
     /// # use oxkeeper_testkit::{Error, TestServer};
@@ -40,7 +46,9 @@ impl TestServer {
     ///
     /// # Errors
     ///
-    /// Fails if a setting is unknown, or if it chooses the client port or a data directory.
+    /// Returns [`Error::UnknownSetting`] or [`Error::ReservedSetting`] for a key that cannot be
+    /// used, and [`Error::Start`] for an invalid value. Otherwise fails as [`TestServer::start`]
+    /// does.
     pub fn start_with(settings: &[(&str, &str)]) -> Result<TestServer, Error> {
         let mut server = TestServer::create(ZooCfg::new(settings)?, None)?;
         server.restart()?;
@@ -53,7 +61,7 @@ impl TestServer {
         let directory = tempfile::Builder::new().prefix("oxkeeper-test-").tempdir()?;
         let Some(data_dir) = directory.path().to_str() else {
             let text =
-                "the path of the temporary directory is not UTF-8. Set TMPDIR to another one";
+                "the path of the temporary directory is not UTF-8. Set TMPDIR to another path";
             return Err(io::Error::new(io::ErrorKind::InvalidInput, text).into());
         };
         zoo_cfg.set("clientPort", port.port());
@@ -66,17 +74,18 @@ impl TestServer {
         Ok(TestServer { handle: None, port, directory })
     }
 
-    /// Returns the string that clients connect with, such as `127.0.0.1:40123`.
+    /// Returns the connect string for clients, such as `127.0.0.1:40123`.
     pub fn connect_string(&self) -> String {
         self.address().to_string()
     }
 
-    /// Returns the address of the client port. It stays the same over a restart.
+    /// Returns the address of the client port. A restart does not change it.
     pub fn address(&self) -> SocketAddr {
         self.port.address()
     }
 
-    /// Returns the temporary `dataDir`, which also holds the server's `zoo.cfg`.
+    /// Returns the temporary `dataDir`, which also holds the server's `zoo.cfg`. It is deleted when
+    /// the server is dropped.
     pub fn directory(&self) -> &Path {
         self.directory.path()
     }
@@ -101,21 +110,29 @@ impl TestServer {
         Ok(self.handle.take().map_or(Ok(()), |handle| handle.stop())?)
     }
 
-    /// Stops the server if it runs, and starts it again on the same port with the same data.
-    /// Returns when it serves clients, which can then resume their sessions.
+    /// Stops the server if it is running, and starts it again on the same port with the same data.
+    /// Returns when clients can connect. They can then resume their sessions, with their ephemeral
+    /// znodes.
+    ///
+    /// # Errors
+    ///
+    /// - [`Error::Failed`] if the server had failed before the call, or fails while it starts.
+    /// - [`Error::Start`] if it cannot start, for example because its data is damaged.
+    /// - [`Error::Timeout`] if it does not serve clients within 60 seconds.
     pub fn restart(&mut self) -> Result<(), Error> {
         self.relaunch()?;
         self.wait_until_serving().map(drop)
     }
 
-    /// Ends the session with this id, as its timeout would. When the call returns, the session's
-    /// ephemeral znodes are gone. Its client is disconnected, and learns of the expiry when it has
-    /// connected again.
+    /// Expires the session with this id at once, as its timeout would. When the call returns, the
+    /// session's ephemeral znodes are deleted. Its client is disconnected, and learns of the expiry
+    /// when it reconnects.
     ///
     /// # Errors
     ///
-    /// Returns [`Error::NoSuchSession`] if the session does not exist, and [`Error::NotRunning`]
-    /// if the server is stopped.
+    /// - [`Error::NoSuchSession`] if the session does not exist.
+    /// - [`Error::NotRunning`] if the server is stopped, or [`Error::Failed`] if it has failed.
+    /// - [`Error::Timeout`] if the session has not ended within 60 seconds.
     pub fn expire_session(&self, session: i64) -> Result<(), Error> {
         self.wait_until_serving()?;
         session::expire(self.address(), session)
