@@ -111,6 +111,15 @@ pub trait Presenter: Send + Sync {
     /// Tells what the session tells, at once and before any reply that came behind it.
     fn event(&self, event: &Event);
 
+    /// Selects JSON or text for the next command. `None` selects the shell's default.
+    fn select_json(&self, _json: Option<bool>) {}
+
+    /// Says what the command is doing. The message appears only if the work takes long.
+    fn progress(&self, _message: &str) {}
+
+    /// Removes the progress message, if there is one.
+    fn end_progress(&self) {}
+
     /// Shows events, or not.
     fn switch(&self, on: bool);
 

@@ -7,37 +7,47 @@ pub mod import;
 pub mod look;
 pub mod watch;
 
-use indicatif::{ProgressBar, ProgressStyle};
+use std::cell::Cell;
 
+use crate::answer::Presenter;
 use crate::format::data_value;
 
-/// A bar on stderr, if that is a terminal. It tells if the work ends before its time.
-struct Progress {
-    bar: ProgressBar,
-    /// What a stop means.
-    stopped: &'static str,
+/// Counts finished znodes. If it is dropped before all are done, by an error or by Ctrl-C, it tells
+/// the user how far the command got.
+struct Tally<'a> {
+    show: &'a dyn Presenter,
+    done: Cell<usize>,
+    all: usize,
+    /// A sentence on what an early stop means for the user.
+    consequence: &'static str,
 }
 
-impl Progress {
-    fn new(all: usize, stopped: &'static str) -> Progress {
-        let bar = ProgressBar::new(all as u64);
-        let style = ProgressStyle::with_template("{bar:40} {pos}/{len} znodes, {eta} left");
-        bar.set_style(style.expect("the template is valid"));
-        Progress { bar, stopped }
+impl<'a> Tally<'a> {
+    fn new(show: &'a dyn Presenter, all: usize, consequence: &'static str) -> Tally<'a> {
+        Tally { show, done: Cell::new(0), all, consequence }
     }
 
     fn step(&self) {
-        self.bar.inc(1);
+        self.done.set(self.done.get() + 1);
     }
 }
 
-impl Drop for Progress {
+impl Drop for Tally<'_> {
     fn drop(&mut self) {
-        let (done, all) = (self.bar.position(), self.bar.length().unwrap_or_default());
-        self.bar.finish_and_clear();
+        let (done, all) = (self.done.get(), self.all);
         if done < all {
-            eprintln!("stopped after {done} of {all} znodes; {}", self.stopped);
+            self.show.note(&format!("Stopped after {done} of {all} znodes. {}", self.consequence));
         }
+    }
+}
+
+/// Tells the user how many ephemeral znodes `export` or `import` has skipped, if any.
+fn note_ephemerals(show: &dyn Presenter, count: usize) {
+    if count > 0 {
+        let (znodes, verb) = if count == 1 { ("znode", "was") } else { ("znodes", "were") };
+        show.note(&format!(
+            "{count} ephemeral {znodes} {verb} left out, because such znodes belong to a session"
+        ));
     }
 }
 

@@ -3,7 +3,7 @@
 //! One table and one parser serve both shells. Options may stand anywhere and be written together; `--` ends them.
 //! Source: `docs/spec/operations.md` 5.4, and the recorded lines of `compat/zkcli`.
 
-use crate::Dialect;
+use crate::{Dialect, path};
 
 /// An option of a command.
 #[derive(Debug, PartialEq, Eq)]
@@ -49,15 +49,19 @@ const fn ours(option: Opt) -> Opt {
     Opt { is_known: false, ..option }
 }
 
-const STAT: Opt = flag("s", "show the stat too");
-const WATCH: Opt = flag("w", "tell once when it changes");
-const VERSION: Opt = value("v", "version", "only if this is the version now");
-const RECURSIVE: Opt = flag("R", "all znodes below too");
-const FORM: Opt = ours(value("o", "json|text", "how to show it"));
-const DEPTH: Opt = ours(value("L", "levels", "go down so many levels"));
-const BASE64: Opt = flag("b", "in base64");
-const MODE: Opt =
-    value("m", "mode", "PERSISTENT (without the znodes below) or PERSISTENT_RECURSIVE");
+const STAT: Opt = flag("s", "Also show the znode's stat");
+const WATCH: Opt = flag("w", "Set a watch, which reports the next change");
+const VERSION: Opt = value("v", "version", "Fail unless the znode has this data version");
+const RECURSIVE: Opt = flag("R", "Include all descendants");
+/// The plain shell accepts this option for every command. The help lists it for those that read.
+const FORM: Opt = ours(value("o", "json|text", "Output format (--json is the same as -o json)"));
+const DEPTH: Opt = ours(value("L", "levels", "Show this many levels below the path"));
+const FROM_BASE64: Opt = flag("b", "Decode the data argument from base64");
+const MODE: Opt = value(
+    "m",
+    "mode",
+    "PERSISTENT for one znode, or PERSISTENT_RECURSIVE for its subtree (the default)",
+);
 
 macro_rules! commands {
     ($($name:literal $args:literal $fewest:literal..$most:literal $about:literal
@@ -82,97 +86,122 @@ const RECONFIG: &str = "[-s] [-v version] [[-file path] | \
     [-add serverId=host:port1:port2;port3[,...]]* [-remove serverId[,...]*]";
 
 commands! {
-    "ls" "path" 1..1 "List the children of a znode" [STAT, WATCH, RECURSIVE, FORM]
+    "ls" "[path]" 1..1 "List the children of a znode" [STAT, WATCH, RECURSIVE, FORM]
         ["ls /app", "ls -R /app", "ls -s -o json /app"] Some("[-s] [-w] [-R] path");
+    "cd" "[path]" 0..1 "Change the working directory, from which relative paths start" []
+        ["cd /app", "cd ..", "cd"] None;
+    "pwd" "" 0..0 "Show the working directory" [FORM] ["pwd"] None;
     "get" "path" 1..1 "Show the data of a znode"
-        [STAT, WATCH, BASE64, flag("x", "as a hex dump"), FORM]
+        [STAT, WATCH, flag("b", "Show the data in base64"), flag("x", "Show a hex dump"),
+         FORM]
         ["get -s /hello", "get -o json /hello"] Some(GET);
-    "stat" "path" 1..1 "Show the stat of a znode" [WATCH, FORM] ["stat /hello"]
+    "stat" "path" 1..1 "Show the metadata of a znode" [WATCH, FORM] ["stat /hello"]
         Some("[-w] path");
-    "tree" "[path]" 0..1 "Draw a znode and all below it" [DEPTH, FORM] ["tree -L 2 /app"] None;
-    "find" "path [pattern]" 1..2 "List znodes whose name fits a pattern of * and ?"
-        [ours(value("d", "text", "only those whose data has this text")),
-         ours(flag("e", "only ephemeral ones")), FORM]
+    "tree" "[path]" 0..1 "Show a znode and its descendants as a tree" [DEPTH, FORM]
+        ["tree -L 2 /app"] None;
+    "find" "path [pattern]" 1..2 "List the znodes whose name matches a pattern with * and ?"
+        [ours(value("d", "text", "List only znodes whose data contains this text")),
+         ours(flag("e", "List only ephemeral znodes")), FORM]
         ["find /app 'job-*'", "find -d 10.0.0.7 /"] None;
-    "du" "[path]" 0..1 "Count znodes and bytes, the largest first" [DEPTH, FORM]
+    "du" "[path]" 0..1 "Count the znodes and data bytes of subtrees, largest first" [DEPTH, FORM]
         ["du /", "du -L 2 /app"] None;
-    "diff" "path other" 2..2 "Show in what two subtrees differ, here or in other servers"
-        [ours(flag("a", "compare ACLs too")), FORM]
+    "diff" "path other" 2..2 "Compare a subtree with another: /path, ./path or servers/path"
+        [ours(flag("a", "Also compare the ACLs")), FORM]
         ["diff /app /app2", "diff /app zk-new:2181/app"] None;
-    "create" "path [data] [acl]" 1..3 "Create a znode; the data is text, @file, or @- for the input"
-        [flag("s", "append a sequence number"), flag("e", "ephemeral: goes with this session"),
-         flag("c", "container: goes when its last child has gone"),
-         value("t", "ttl", "goes when unchanged and childless for so many ms"),
-         ours(flag("p", "create missing parents too"))]
-        ["create -p /app/greeting 'hello world'", "create -e -s /locks/l- '' world:anyone:cdrwa",
-         r#"create /quoted "{\"a\": 1}""#, "create /cert @server.crt"]
+    "create" "path [data] [acl]" 1..3 "Create a znode with text, @file, or @- for standard input"
+        [flag("s", "Append a sequence number to the name"),
+         flag("e", "Create an ephemeral znode, which is deleted when this session ends"),
+         flag("c", "Create a container, which is deleted after its last child"),
+         value("t", "ttl", "Delete the znode if it has no children and is unchanged for this many \
+            milliseconds (the servers need extendedTypesEnabled=true)"),
+         ours(flag("p", "Also create missing parents")), ours(FROM_BASE64)]
+        ["create -p /app/greeting 'hello world'", "create -p -e -s /locks/l- '' world:anyone:cdrwa",
+         r#"create /quoted "{\"a\": 1}""#, "create /cert @server.crt", "create -b /binary AAEC"]
         Some("[-s] [-e] [-c] [-t ttl] path [data] [acl]");
-    "set" "path data" 2..2 "Replace the data of a znode: text, @file, or @- for the input"
-        [STAT, VERSION, flag("b", "data is base64")]
+    "set" "path data" 2..2 "Replace a znode's data with text, @file, or @- for standard input"
+        [STAT, VERSION, FROM_BASE64]
         ["set -v 0 /hello 'new data'", "set /hello @greeting.txt", "set /hello @@home"] Some(SET);
-    "delete" "path" 1..1 "Delete a znode without children" [VERSION] ["delete /hello"]
+    "delete" "path" 1..1 "Delete a znode that has no children" [VERSION] ["delete /hello"]
         Some("[-v version] path");
-    "deleteall" "path" 1..1 "Delete a znode and everything below it"
-        [value("b", "batch", "so many deletes at once")] ["deleteall /app"]
-        Some("path [-b batch size]");
-    "export" "path [file]" 1..2 "Write a subtree into a file: data, ACLs"
-        [ours(flag("b", "compact and binary, instead of JSON lines"))]
+    "deleteall" "path" 1..1 "Delete a znode and all its descendants"
+        [value("b", "batch", "Accepted for compatibility with zkCli.sh, and ignored"),
+         ours(flag("y", "Do not ask for confirmation when the path is / (also --yes)"))]
+        ["deleteall /app"] Some("path [-b batch size]");
+    "export" "path [file]" 1..2 "Write the data and ACLs of a subtree to a file or standard output"
+        [ours(flag("b", "Write a compressed binary format instead of JSON lines"))]
         ["export /app app.jsonl", "export -b /app app.gz"] None;
-    "import" "file [path]" 1..2 "Create what a file of export holds, there or elsewhere"
-        [ours(value("x", "fail|skip|overwrite", "what to do if a znode exists and is another one"))]
+    "import" "file [path]" 1..2 "Create the znodes of an export, at their original path or another"
+        [ours(value("x", "fail|skip|overwrite",
+            "What to do if a znode exists with different data or a different ACL (default: fail)"))]
         ["import app.jsonl", "import -x skip app.jsonl /copy"] None;
-    "getAcl" "path" 1..1 "Show who may do what with a znode" [STAT, FORM] ["getAcl /hello"]
+    "getAcl" "path" 1..1 "Show the ACL of a znode" [STAT, FORM] ["getAcl /hello"]
         Some("[-s] path");
-    "setAcl" "path acl" 2..2 "Say who may do what: scheme:id:perms,…" [STAT, VERSION, RECURSIVE]
-        ["setAcl /hello auth::cdrwa,world:anyone:r"] Some("[-s] [-v version] [-R] path acl");
-    "addauth" "scheme auth" 1..2 "Prove an identity to the server" []
+    "setAcl" "path acl" 2..2 "Replace the ACL of a znode with a list of scheme:id:permissions"
+        [STAT, value("v", "version", "Fail unless the znode has this ACL version"), RECURSIVE]
+        ["setAcl /hello ip:127.0.0.1:cdrwa,world:anyone:r"]
+        Some("[-s] [-v version] [-R] path acl");
+    "addauth" "scheme auth" 1..2 "Authenticate with further credentials" []
         ["addauth digest user:password"] Some("scheme auth");
-    "whoami" "" 0..0 "Show the identities of this connection" [FORM] ["whoami"] Some("");
-    "watch" "path" 1..1 "Show every change, with the data before and after, until Ctrl-C"
+    "whoami" "" 0..0 "Show the authenticated identities of this connection" [FORM] ["whoami"]
+        Some("");
+    "watch" "path" 1..1 "Show each change with the old and new data, until you press Ctrl-C"
         [MODE, FORM] ["watch /app", "watch -o json /app"] None;
-    "addWatch" "path" 1..1 "Tell of every change while other commands run" [MODE]
+    "addWatch" "path" 1..1 "Set a persistent watch, which reports changes in the background" [MODE]
         ["addWatch /app"] Some(ADD_WATCH);
-    "removewatches" "path" 1..1 "Forget watches that this shell has set"
-        [flag("c", "on children"), flag("d", "on data"), flag("a", "any (default)"),
-         flag("p", "persistent"), flag("r", "persistent recursive"),
-         flag("l", "even without a server")]
+    "removewatches" "path" 1..1 "Remove the watches that this session has on a znode"
+        [flag("c", "Remove only child watches"), flag("d", "Remove only data watches"),
+         flag("a", "Remove all watches (the default)"), flag("p", "Remove only persistent watches"),
+         flag("r", "Remove only persistent recursive watches"),
+         flag("l", "Remove the watches locally if there is no connection")]
         ["removewatches /app"] Some("path [-c|-d|-a] [-l]");
-    "printwatches" "[on|off]" 0..1 "Tell of changes, or not" [] ["printwatches off"]
-        Some("on|off");
-    "listquota" "path" 1..1 "Show the limits of a subtree, and what it uses" [FORM]
+    "printwatches" "[on|off]" 0..1 "Turn the printing of watch events on or off" []
+        ["printwatches off"] Some("on|off");
+    "listquota" "path" 1..1 "Show the quota of a subtree and its usage" [FORM]
         ["listquota /app"] Some("path");
-    "setquota" "path" 1..1 "Limit a subtree"
-        [value("n", "znodes", "warn above so many znodes"),
-         value("b", "bytes", "warn above so many bytes"),
-         value("N", "znodes", "refuse more znodes"), value("B", "bytes", "refuse more bytes")]
+    "setquota" "path" 1..1 "Set a quota on a subtree"
+        [value("n", "znodes", "Soft limit: the servers log a warning above this many znodes"),
+         value("b", "bytes", "Soft limit: the servers log a warning above this many bytes"),
+         value("N", "znodes", "Hard limit: servers with enforceQuota=true refuse more znodes"),
+         value("B", "bytes", "Hard limit: servers with enforceQuota=true refuse more bytes")]
         ["setquota -n 1000 /app", "setquota -N 2000 -B 1000000 /app"] Some("-n|-b|-N|-B val path");
-    "delquota" "path" 1..1 "Take limits away: all, or those that are named"
-        [flag("n", "znodes, warning"), flag("b", "bytes, warning"), flag("N", "znodes, refusal"),
-         flag("B", "bytes, refusal")]
+    "delquota" "path" 1..1 "Remove the quota of a subtree, or only the limits that you name"
+        [flag("n", "Remove the soft limit on znodes"), flag("b", "Remove the soft limit on bytes"),
+         flag("N", "Remove the hard limit on znodes"), flag("B", "Remove the hard limit on bytes")]
         ["delquota /app"] Some("[-n|-b|-N|-B] path");
     "config" "" 0..0 "Show the members of the ensemble"
-        [flag("c", "only version and connect string"), WATCH, STAT, FORM] ["config"]
-        Some("[-c] [-w] [-s]");
-    "reconfig" "" 0..0 "Change the members (`oxkeeper members` is safer)"
-        [STAT, value("v", "version", "only if this is the version now, in hexadecimal"),
-         value("file", "path", "all members, as in zoo.cfg"), value("members", "servers", "all members"),
-         value("add", "servers", "add these"), value("remove", "ids", "remove these")]
+        [flag("c", "Show only the configuration version and the connect string"), WATCH, STAT, FORM]
+        ["config"] Some("[-c] [-w] [-s]");
+    "reconfig" "" 0..0 "Change the members of the ensemble (`oxkeeper members` adds safety checks)"
+        [STAT, value("v", "version", "Fail unless the configuration has this version, in hex"),
+         value("file", "path", "Replace all members with the server.N lines of this file"),
+         value("members", "servers", "Replace all members with comma-separated server.N lines"),
+         value("add", "servers", "Add the servers of these comma-separated server.N lines"),
+         value("remove", "ids", "Remove the servers with these comma-separated ids")]
         ["reconfig -add 'server.4=zk-3:2888:3888;2181'", "reconfig -remove 4"] Some(RECONFIG);
-    "sync" "path" 1..1 "Wait until this server knows every earlier write" [] ["sync /"]
+    "sync" "path" 1..1 "Wait until the connected server has caught up with the leader" [] ["sync /"]
         Some("path");
     "getEphemerals" "[path]" 0..1 "List the ephemeral znodes of this session" [FORM]
         ["getEphemerals /locks"] Some("path");
-    "getAllChildrenNumber" "path" 1..1 "Count the znodes below a znode" [FORM]
+    "getAllChildrenNumber" "path" 1..1 "Count the descendants of a znode" [FORM]
         ["getAllChildrenNumber /"] Some("path");
-    "history" "" 0..0 "Show the last commands" [] ["history"] Some("");
-    "redo" "number" 0..1 "Run a command of the history again" [] ["redo 3"] Some("cmdno");
-    "connect" "[servers]" 0..1 "Open a new session: here, host:port,…, or a context by its name" []
-        ["connect 127.0.0.1:2182", "connect staging"] Some("host:port");
+    "history" "" 0..0 "Show the most recent commands with their numbers" [] ["history"] Some("");
+    "redo" "number" 0..1 "Run a command from the history again" [] ["redo 3"] Some("cmdno");
+    "connect" "[servers]" 0..1 "Open a new session with the same servers, others, or a context"
+        [] ["connect 127.0.0.1:2182", "connect staging"] Some("host:port");
     "close" "" 0..0 "Close the session" [] ["close"] Some("");
     "version" "" 0..0 "Show the version of this shell" [] ["version"] Some("");
-    "help" "[command]" 0..1 "Show all commands, or options and examples of one" [] ["help create"]
-        None;
-    "quit" "" 0..0 "Close the session and leave" [] ["quit"] Some("");
+    "help" "[command]" 0..1 "List the commands, or show the options and examples of one" []
+        ["help create"] None;
+    "quit" "" 0..0 "Close the session and exit" [] ["quit"] Some("");
+    "exit" "" 0..0 "Close the session and exit, like quit" [] ["exit"] None;
+}
+
+/// Returns whether the arguments of a command ask for JSON. Unlike [`Spec::parse`], this works for
+/// a wrong command too, whose error must have the requested format.
+pub fn asks_for_json(words: &[String]) -> bool {
+    let words: Vec<_> = words.iter().map(String::as_str).take_while(|word| *word != "--").collect();
+    words.iter().any(|word| matches!(*word, "--json" | "-ojson" | "-o=json"))
+        || words.windows(2).any(|pair| pair == ["-o", "json"])
 }
 
 /// The command of this name; in the plain shell capital letters do not matter.
@@ -214,7 +243,7 @@ pub fn nearest(name: &str) -> Option<&'static str> {
         "rmr" => Some("deleteall"),
         "cat" | "read" => Some("get"),
         "touch" | "mkdir" | "mk" => Some("create"),
-        "exit" | "bye" => Some("quit"),
+        "bye" => Some("quit"),
         "?" => Some("help"),
         _ => None,
     };
@@ -250,8 +279,8 @@ pub enum Misuse {
     Second { second: String, first: String },
     /// `setquota` without a limit.
     NoLimit,
-    /// Too few arguments.
-    TooFew,
+    /// There are too few arguments: only this many.
+    TooFew(usize),
     /// This one is too much.
     TooMany(String),
 }
@@ -285,6 +314,31 @@ impl Parsed {
         mine.map(|(_, value)| value.as_str()).collect()
     }
 
+    /// Makes the arguments that are relative znode paths absolute. `ls`, `tree` and `du` without
+    /// a path get `directory` itself.
+    pub fn resolve_paths(&mut self, directory: &str) {
+        if self.args.is_empty() && matches!(self.spec.name, "ls" | "tree" | "du") {
+            self.args.push(directory.to_owned());
+        }
+        let is_sequential = self.spec.name == "create" && self.has("s");
+        for (index, word) in self.args.iter_mut().enumerate() {
+            let is_path = match self.spec.argument(index) {
+                // Any other relative word names the servers that `diff` compares with.
+                Some("other") => matches!(word.split('/').next(), Some("." | "..")),
+                name => name == Some("path"),
+            };
+            if !is_path || word.starts_with('/') {
+                continue;
+            }
+            // `create -s queue/` makes a child of `queue` whose name is only the number.
+            let keeps_slash = is_sequential && word.ends_with('/');
+            *word = path::resolve(directory, word);
+            if keeps_slash && word != "/" {
+                word.push('/');
+            }
+        }
+    }
+
     /// The first argument: of most commands, the path. Without one, the root.
     pub fn path(&self) -> &str {
         self.args.first().map_or("/", String::as_str)
@@ -300,6 +354,11 @@ impl Spec {
             text.push_str(&format!(" [-{name}{value}]"));
         }
         format!("{text} {}", self.args).trim_end().to_owned()
+    }
+
+    /// Returns the name of the argument at `index`, such as `path` or `data`.
+    pub fn argument(&self, index: usize) -> Option<&'static str> {
+        self.args.split_whitespace().nth(index).map(|name| name.trim_matches(['[', ']']))
     }
 
     /// What the reference says of a command that was written wrongly.
@@ -318,7 +377,7 @@ impl Spec {
                 parser.parsed.args.extend(words.by_ref().cloned());
             } else if word.len() < 2 || !word.starts_with('-') || parser.is_number(word) {
                 parser.parsed.args.push(word.clone());
-            } else if let Some(wanting) = parser.take(word)? {
+            } else if let Some(wanting) = parser.take(parser.short_form(word))? {
                 parser.check_group(Some(&wanting))?;
                 let value = words.next().filter(|value| !parser.is_option(value) && *value != "--");
                 let value = value.ok_or(Misuse::NoValue(wanting.clone()))?;
@@ -330,7 +389,9 @@ impl Spec {
         let Parsed { args, options, .. } = &parser.parsed;
         match args.len() {
             _ if self.name == "setquota" && options.is_empty() => Err(Misuse::NoLimit),
-            given if given < self.fewest => Err(Misuse::TooFew),
+            // The plain shell lists the working directory.
+            0 if self.name == "ls" && dialect == Dialect::Plain => Ok(parser.parsed),
+            given if given < self.fewest => Err(Misuse::TooFew(given)),
             given if given > self.most && dialect == Dialect::Plain => {
                 Err(Misuse::TooMany(args[self.most].clone()))
             }
@@ -372,8 +433,17 @@ impl Parser {
     /// Does the option take a value? `None` if there is no such option.
     fn takes_value(&self, name: &str) -> Option<bool> {
         let is_there = |option: &&Opt| option.is_known || self.dialect == Dialect::Plain;
-        let mut options = self.parsed.spec.options.iter().filter(is_there);
+        let mut options = self.parsed.spec.options.iter().chain([&FORM]).filter(is_there);
         options.find(|option| option.name == name).map(|option| option.value.is_some())
+    }
+
+    /// Translates the long options that all commands of `oxkeeper` have.
+    fn short_form<'a>(&self, word: &'a str) -> &'a str {
+        match (self.dialect, word) {
+            (Dialect::Plain, "--json") => "-o=json",
+            (Dialect::Plain, "--yes") if self.takes_value("y").is_some() => "-y",
+            _ => word,
+        }
     }
 
     /// Could this word only be an option?
@@ -480,7 +550,7 @@ mod tests {
         check("get -q", Misuse::Unknown("-q".to_owned()));
         check("get --s /a", Misuse::Unknown("--s".to_owned()));
         check("set /a x -v", Misuse::NoValue("v".to_owned()));
-        check("delete", Misuse::TooFew);
+        check("delete", Misuse::TooFew(0));
         check("setquota /a", Misuse::NoLimit);
     }
 
@@ -500,6 +570,29 @@ mod tests {
         assert!(parse("create -p /a/b", Dialect::ZkCli).is_err());
         assert!(find("tree", Dialect::ZkCli).is_none() && find("LS", Dialect::ZkCli).is_none());
         assert!(find("LS", Dialect::Plain).is_some());
+        for line in ["ls", "create -b /a eA", "deleteall -y /", "sync -o json /", "ls --json /"] {
+            assert!(parse(line, Dialect::Plain).is_ok(), "{line}");
+            assert!(parse(line, Dialect::ZkCli).is_err(), "{line}");
+        }
+        assert!(["cd", "pwd", "exit"].iter().all(|name| find(name, Dialect::ZkCli).is_none()));
+    }
+
+    #[test]
+    fn only_znode_paths_are_resolved() {
+        for (line, expected) in [
+            ("ls", "/d"),
+            ("set a b", "/d/a b"),
+            ("create -s q/", "/d/q/"),
+            ("export . file", "/d file"),
+            ("import file ../copy", "file /copy"),
+            ("diff a ./b", "/d/a /d/b"),
+            ("diff a prod/b", "/d/a prod/b"),
+            ("addauth digest a:b", "digest a:b"),
+        ] {
+            let mut parsed = parse(line, Dialect::Plain).unwrap();
+            parsed.resolve_paths("/d");
+            assert_eq!(parsed.args.join(" "), expected);
+        }
     }
 
     #[test]
@@ -522,7 +615,7 @@ mod tests {
         check("getAll", Some("getAllChildrenNumber"));
         check("creat", Some("create"));
         check("rmr", Some("deleteall"));
-        check("exit", Some("quit"));
+        check("bye", Some("quit"));
         check("xyzzy", None);
     }
 

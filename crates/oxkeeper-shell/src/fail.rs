@@ -1,4 +1,5 @@
-//! Why a command failed, and the words of the reference for it. Source: `docs/spec/operations.md` 5.5.
+//! Why a command failed, and Apache ZooKeeper's messages for the errors of servers
+//! (`docs/spec/operations.md` 5.5).
 
 use oxkeeper_client::{Error, ErrorCode};
 
@@ -15,16 +16,20 @@ pub enum Fail {
     Text(String),
     /// The same; but for the reference this is a success.
     Soft(String),
+    /// A failure with its message and a hint on what to do.
+    Advice(String, String),
+    /// A failure that `zkCli.sh` reports as `original`, and the plain shell in its own words.
+    Reworded { original: Box<Fail>, what: String, hint: String },
+    /// A path is invalid. `reason` is the message of Apache ZooKeeper's client.
+    BadPath { path: String, reason: String },
     /// The server, or the connection, said no; about this path.
     Refused(Error, String),
     /// A znode cannot be made there, because its parent does not exist.
     NoParent(String),
-    /// There is nobody to ask: why, server by server.
-    NoSession(String),
     /// The session was closed by a command.
     NotConnected,
-    /// What could be done is done. The rest, with the reasons.
-    Partly(&'static str, Vec<(String, Error)>),
+    /// The command failed for the znodes in `paths`.
+    Partly { what: &'static str, hint: &'static str, paths: Vec<(String, Error)> },
     /// There is nothing to say but the exit code.
     Code(u8),
     /// Nobody reads the output any more.
@@ -47,6 +52,16 @@ impl From<&str> for Fail {
 }
 
 impl Fail {
+    /// Creates a failure with a hint on what to do.
+    pub fn advice(what: impl Into<String>, hint: impl Into<String>) -> Fail {
+        Fail::Advice(what.into(), hint.into())
+    }
+
+    /// Gives the failure another message in the plain shell. `zkCli.sh` keeps the original one.
+    pub fn reworded(self, what: impl Into<String>, hint: impl Into<String>) -> Fail {
+        Fail::Reworded { original: Box::new(self), what: what.into(), hint: hint.into() }
+    }
+
     /// Is it this answer of a server?
     pub fn is(&self, code: ErrorCode) -> bool {
         matches!(self, Fail::Refused(Error::Refused(refused), _) if *refused == code)
@@ -66,7 +81,7 @@ pub fn unless<T>(code: ErrorCode, result: Result<T, Fail>) -> Result<Option<T>, 
     }
 }
 
-/// What an error means to the user.
+/// Returns the message that `zkCli.sh` prints for an error.
 pub fn message(error: &Error, path: &str) -> String {
     let named = |name: &str| match path {
         "" => format!("KeeperErrorCode = {name}"),

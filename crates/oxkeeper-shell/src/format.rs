@@ -6,6 +6,8 @@ use chrono::DateTime;
 use oxkeeper_client::{Acl, EventKind, Stat, State, perms};
 use serde_json::Value;
 
+use crate::fail::{Done, Fail};
+
 /// A date as `Mon Nov 23 16:37:05 UTC 2026`, always in UTC. `ms` counts from 1970.
 pub fn date(ms: i64) -> String {
     DateTime::from_timestamp_millis(ms).unwrap_or_default().format("%a %b %d %T UTC %Y").to_string()
@@ -120,7 +122,7 @@ pub fn event_kind(kind: EventKind) -> &'static str {
     }
 }
 
-/// What became of a znode.
+/// Names an event in the JSON output. Scripts match these values.
 pub fn verb(kind: EventKind) -> &'static str {
     match kind {
         EventKind::NodeCreated => "created",
@@ -128,6 +130,11 @@ pub fn verb(kind: EventKind) -> &'static str {
         EventKind::NodeDataChanged => "changed",
         EventKind::NodeChildrenChanged => "other children below",
     }
+}
+
+/// Returns how the text output shows a [`verb`].
+pub fn verb_text(verb: &str) -> &str {
+    if verb == self::verb(EventKind::NodeChildrenChanged) { "children changed" } else { verb }
 }
 
 /// Data as JSON has it: text if it is text, else base64.
@@ -152,8 +159,13 @@ pub fn parent(path: &str) -> &str {
     }
 }
 
-/// What is wrong with a path, if anything.
-pub fn check_path(path: &str) -> Result<(), String> {
+/// Checks that `path` is a valid absolute path.
+pub fn check_path(path: &str) -> Done {
+    validate(path).map_err(|reason| Fail::BadPath { path: path.to_owned(), reason })
+}
+
+/// Returns the message of Apache ZooKeeper's client for an invalid path.
+fn validate(path: &str) -> Result<(), String> {
     if path.is_empty() {
         return Err("Path length must be > 0".to_owned());
     }
@@ -250,7 +262,7 @@ numChildren = 0
 
     #[test]
     fn bad_paths_are_refused_in_the_words_of_the_reference() {
-        let check = |path, expected: &str| assert_eq!(check_path(path).unwrap_err(), expected);
+        let check = |path, expected: &str| assert_eq!(validate(path).unwrap_err(), expected);
         check("a", "Path must start with / character");
         check("/a/", "Path must not end with / character");
         check(
@@ -258,8 +270,8 @@ numChildren = 0
             "Invalid path string \"/bad//path\" caused by empty node name specified @5",
         );
         check("/a/../b", "Invalid path string \"/a/../b\" caused by relative paths not allowed @4");
-        assert_eq!(check_path("/"), Ok(()));
-        assert_eq!(check_path("/a/b.c/..d"), Ok(()));
+        assert_eq!(validate("/"), Ok(()));
+        assert_eq!(validate("/a/b.c/..d"), Ok(()));
     }
 
     #[test]

@@ -1,15 +1,18 @@
-//! One shell, shown in two ways.
+//! The shell of Oxkeeper, in two dialects.
 //!
-//! Lines are split (`line`), commands and their options are known (`command`), and they are carried out (`run`, `bulk`) in
-//! one place. Each result is an `answer::Answer`, each failure a `fail::Fail`; a `Presenter` puts them into words: that of
-//! [`plain`] for people and programs of today, that of [`zkcli`] byte for byte as Apache ZooKeeper's `zkCli.sh`, for scripts
-//! that read it.
+//! Both dialects share the line splitter (`line`), the table of commands and their parser
+//! (`command`), and the code that runs the commands (`run`, `bulk`). A command produces an
+//! `answer::Answer` or a `fail::Fail`, which a `Presenter` prints:
 //!
-//! Source: `docs/spec/operations.md` 5; what the reference answers is recorded in `compat/zkcli`.
+//! - [`plain`] is `oxkeeper shell`. It prints text for people, or JSON.
+//! - [`zkcli`] prints the same bytes as Apache ZooKeeper's `zkCli.sh`, for scripts that parse them.
+//!
+//! `docs/spec/operations.md` 5 specifies `zkCli.sh`, and `compat/zkcli` has its recorded output.
 
 mod answer;
 mod bulk;
 mod command;
+mod confirm;
 mod fail;
 mod format;
 mod line;
@@ -30,9 +33,9 @@ pub use self::format::date;
 /// Which of the two shells it is, where more than the words differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
-    /// The pleasant one.
+    /// `oxkeeper shell`.
     Plain,
-    /// The one of scripts.
+    /// The imitation of `zkCli.sh`.
     ZkCli,
 }
 

@@ -30,7 +30,7 @@ pub fn words(line: &str, dialect: Dialect) -> Result<Vec<String>, &'static str> 
 }
 
 /// What is wrong with a line that ends within quotes.
-const OPEN: &str = "a quote is still open at the end of the input";
+const OPEN: &str = "a quote is still open at the end of the input. Add the closing quote";
 
 /// The word up to its closing quote, and what stands behind that.
 fn quoted(text: &str, quote: char) -> Result<(String, &str), &'static str> {
@@ -41,7 +41,8 @@ fn quoted(text: &str, quote: char) -> Result<(String, &str), &'static str> {
             let behind = &text[at + 1..];
             return match behind.chars().next().is_none_or(char::is_whitespace) {
                 true => Ok((word, behind)),
-                false => Err("a blank is missing behind a closing quote; inside \"…\" write \\\""),
+                false => Err("a closing quote must be followed by a space. Inside double quotes, \
+                 write a double quote as \\\""),
             };
         }
         let escaped = letters
@@ -99,7 +100,7 @@ mod tests {
 
     #[test]
     fn what_follows_a_closing_quote_is_not_guessed() {
-        assert!(words(r#"set /a "{"a":1}""#, Dialect::Plain).unwrap_err().contains("blank"));
+        assert!(words(r#"set /a "{"a":1}""#, Dialect::Plain).unwrap_err().contains("space"));
     }
 
     #[test]

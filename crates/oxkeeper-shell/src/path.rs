@@ -32,9 +32,44 @@ pub fn graft(top: &str, path: &str) -> String {
     }
 }
 
+/// Makes a relative path absolute. As in a Unix shell, `.` is `directory` and `..` is its parent.
+///
+/// An absolute or empty path is returned as it is, and so is checked as ZooKeeper checks it. If it
+/// were normalized, a script's `deleteall /$a/$b` with two empty variables would mean the root.
+pub fn resolve(directory: &str, path: &str) -> String {
+    if path.is_empty() || path.starts_with('/') {
+        return path.to_owned();
+    }
+    let mut names = Vec::new();
+    for name in directory.split('/').chain(path.split('/')) {
+        match name {
+            "" | "." => {}
+            ".." => drop(names.pop()),
+            name => names.push(name),
+        }
+    }
+    format!("/{}", names.join("/"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_relative_paths_are_normalized() {
+        for (path, expected) in [
+            ("c", "/a/b/c"),
+            ("./c/", "/a/b/c"),
+            (".", "/a/b"),
+            ("../x", "/a/x"),
+            ("../../..", "/"),
+        ] {
+            assert_eq!(resolve("/a/b", path), expected);
+        }
+        for path in ["", "//", "/.", "/a/.."] {
+            assert_eq!(resolve("/a/b", path), path);
+        }
+    }
 
     #[test]
     fn only_what_is_below_zookeeper_belongs_to_the_servers() {

@@ -1,46 +1,78 @@
-//! The shell for people, and for programs that like JSON.
+//! `oxkeeper shell`: runs one command, a script from standard input, or an interactive session.
 //!
-//! | exit code | |
+//! | exit code | meaning |
 //! |---|---|
-//! | 0 | done |
-//! | 1 | failed, or only partly done; `diff`: there are differences |
-//! | 127 | there is no such command |
-//! | 130 | interrupted |
-//! | 141 | nobody reads the output any more |
+//! | 0 | The command succeeded. |
+//! | 1 | It failed or succeeded only in part, or `diff` found differences. |
+//! | 127 | The command is unknown. |
+//! | 130 | It was interrupted. |
+//! | 141 | The output pipe was closed. |
 
+mod errors;
+mod json;
 mod present;
 mod terminal;
 
-use std::io::{self, BufRead, IsTerminal};
+use std::io::{self, IsTerminal};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use oxkeeper_cli::{Failure, errln, outln};
 use reedline::ExternalPrinter;
 use tokio::runtime::{Builder, Runtime};
 
 use self::present::Plain;
-use self::terminal::{Input, ShellPrompt};
+use self::terminal::{Input, Position, ShellPrompt};
 use crate::answer::Presenter;
+use crate::fail::Fail;
 use crate::shell::Shell;
-use crate::{Dialect, Settings, line};
+use crate::{Dialect, Settings, command, line};
 
-/// Runs one command; without one, those of a terminal or of the input. Gives the exit code. With `json` every result
-/// is JSON unless the command says otherwise.
+/// The options of `oxkeeper shell` that do not concern the session.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Options {
+    /// Print results and errors as JSON, unless a command has `-o text`.
+    pub json: bool,
+    /// End a script from standard input at the first command that fails.
+    pub stop_on_error: bool,
+    /// Do not ask for confirmation.
+    pub yes: bool,
+}
+
+/// Like [`run_with`], with the default options except for [`Options::json`].
 pub fn run(settings: Settings, json: bool, command: &[String]) -> u8 {
+    run_with(settings, Options { json, ..Options::default() }, command)
+}
+
+/// Prints a failure that kept the shell from starting, in the format that `options` or `command`
+/// asks for. Returns its exit code.
+pub fn report(failure: &Failure, options: Options, command: &[String]) -> u8 {
+    match options.json || command::asks_for_json(command) {
+        true => errln!("{}", json::line(&json::failure(failure, None))),
+        false => errln!("{failure}"),
+    }
+    failure.code
+}
+
+/// Runs `command`. If that is empty, runs the commands from standard input, interactively in a
+/// terminal. Returns the exit code of the last command.
+pub fn run_with(settings: Settings, options: Options, command: &[String]) -> u8 {
     let typed = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
     let runtime = match runtime(command) {
         Ok(runtime) => runtime,
         Err(error) => {
-            eprintln!("error: cannot start: {error}");
-            return 1;
+            let failure = Failure::new(format!("cannot start the shell: {error}"))
+                .hint("Check the limits on open files and threads with `ulimit -a`.");
+            return report(&failure, options, command);
         }
     };
     let code = if !command.is_empty() {
-        runtime.block_on(single(settings, json, command))
+        runtime.block_on(single(settings, options, command))
     } else if typed {
-        converse(&runtime, settings, json)
+        converse(&runtime, settings, options)
     } else {
-        pipe(&runtime, settings, json)
+        pipe(&runtime, settings, options)
     };
     // A name that is still being resolved must not hold the end up.
     runtime.shutdown_timeout(Duration::from_millis(100));
@@ -55,14 +87,23 @@ pub(crate) fn runtime(command: &[String]) -> io::Result<Runtime> {
     }
 }
 
-async fn single(settings: Settings, json: bool, command: &[String]) -> u8 {
-    let show = Arc::new(Plain::new(json, None));
-    let timeout = settings.timeout;
+fn new_shell(settings: Settings, options: Options, show: &Arc<Plain>) -> Shell {
     let mut shell = Shell::new(settings, Dialect::Plain, show.clone());
+    shell.assumes_yes = options.yes;
+    shell
+}
+
+async fn single(settings: Settings, options: Options, command: &[String]) -> u8 {
+    let show = Arc::new(Plain::new(options.json, None));
+    let timeout = settings.timeout;
+    let mut shell = new_shell(settings, options, &show);
     let code = interruptible(shell.words(command), show.as_ref()).await;
     if code == 0 && shell.has_ephemerals {
         // Closing the session would undo what was asked for.
-        show.note(&format!("It is ephemeral, and this session ends in {} s", timeout.as_secs()));
+        show.note(&format!(
+            "The znode is ephemeral. It is deleted when this session times out, in about {} s.",
+            timeout.as_secs()
+        ));
     } else {
         shell.session.close().await;
     }
@@ -75,24 +116,35 @@ async fn interruptible(command: impl Future<Output = u8>, show: &Plain) -> u8 {
         biased;
         code = command => code,
         _ = tokio::signal::ctrl_c() => {
-            show.note("interrupted");
+            show.note("Interrupted.");
             130
         }
     }
 }
 
-fn pipe(runtime: &Runtime, settings: Settings, json: bool) -> u8 {
-    let show = Arc::new(Plain::new(json, None));
-    let mut shell = Shell::new(settings, Dialect::Plain, show.clone());
+fn pipe(runtime: &Runtime, settings: Settings, options: Options) -> u8 {
+    let show = Arc::new(Plain::new(options.json, None));
+    let mut shell = new_shell(settings, options, &show);
     let (mut code, mut text) = (0, String::new());
-    for next in std::io::stdin().lock().lines() {
-        let Ok(next) = next else {
-            show.note("the input is not UTF-8 text");
-            code = 1;
-            break;
-        };
+    // `Stdin::lines` would hold the lock, which `@-`, `import -` and a confirmation need too.
+    for number in 1u64.. {
+        let mut next = String::new();
+        match io::stdin().read_line(&mut next) {
+            Ok(0) => break,
+            Ok(_) => {}
+            Err(error) => {
+                show.select_json(None);
+                let what = format!("cannot read line {number} of the commands: {error}");
+                code = show.failed("", &Fail::advice(what, "The commands must be UTF-8 text."));
+                text.clear();
+                break;
+            }
+        }
+        let next = next
+            .strip_suffix('\n')
+            .map_or(next.as_str(), |line| line.strip_suffix('\r').unwrap_or(line));
         // A script that was saved on Windows may begin with a byte-order mark.
-        text.push_str(if text.is_empty() { next.trim_start_matches('\u{feff}') } else { &next });
+        text.push_str(if text.is_empty() { next.trim_start_matches('\u{feff}') } else { next });
         if text.trim_start().starts_with('#') {
             text.clear();
         } else if line::is_open(&text) {
@@ -100,6 +152,13 @@ fn pipe(runtime: &Runtime, settings: Settings, json: bool) -> u8 {
         } else {
             let command = std::mem::take(&mut text);
             code = runtime.block_on(shell.line(&command)).unwrap_or(code);
+        }
+        if options.stop_on_error && code != 0 {
+            // A closed output pipe ends the shell quietly.
+            if code != 141 {
+                show.note(&format!("Stopped at line {number}, because of --stop-on-error."));
+            }
+            break;
         }
         if shell.quit {
             break;
@@ -113,25 +172,26 @@ fn pipe(runtime: &Runtime, settings: Settings, json: bool) -> u8 {
     code
 }
 
-fn converse(runtime: &Runtime, settings: Settings, json: bool) -> u8 {
+fn converse(runtime: &Runtime, settings: Settings, options: Options) -> u8 {
     let notes = ExternalPrinter::new(1000);
-    let show = Arc::new(Plain::new(json, Some(notes.sender())));
-    let client = Arc::new(Mutex::new(None));
-    let mut editor = terminal::Editor::new(notes, client.clone(), runtime.handle().clone());
-    println!("{}: `help` lists the commands, Tab completes", settings.version);
-    let mut shell = Shell::new(settings, Dialect::Plain, show.clone());
+    let show = Arc::new(Plain::new(options.json, Some(notes.sender())));
+    let position = Arc::new(Mutex::new(Position::default()));
+    let mut editor = terminal::Editor::new(notes, position.clone(), runtime.handle().clone());
+    outln!("{}. Type `help` for the commands, Tab to complete, `exit` to leave.", settings.version);
+    let mut shell = new_shell(settings, options, &show);
+    shell.is_interactive = true;
     if let Err(fail) = runtime.block_on(shell.session.open()) {
         show.failed("", &fail);
-        show.note("  the next command tries again; `connect host:port` goes elsewhere");
+        show.note("The next command tries again. Use `connect host:port` for other servers.");
     }
     let mut code = 0;
     while !shell.quit {
-        client
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone_from(&shell.session.current().cloned());
+        *position.lock().unwrap_or_else(PoisonError::into_inner) = Position {
+            client: shell.session.current().cloned(),
+            directory: shell.directory().to_owned(),
+        };
         let state = shell.session.current().map(oxkeeper_client::Client::state);
-        match editor.read(&ShellPrompt::new(&shell.session.settings, state)) {
+        match editor.read(&ShellPrompt::new(&shell.session.settings, state, shell.directory())) {
             Ok(Input::Line(line)) => {
                 let done = async { shell.line(&line).await.unwrap_or(code) };
                 code = runtime.block_on(interruptible(done, &show));
@@ -139,8 +199,9 @@ fn converse(runtime: &Runtime, settings: Settings, json: bool) -> u8 {
             Ok(Input::Nothing) => {}
             Ok(Input::End) => break,
             Err(error) => {
-                eprintln!("cannot read from the terminal: {error}");
-                code = 1;
+                let what = format!("cannot read from the terminal: {error}");
+                let hint = "Pass the command as arguments, or pipe commands into the shell.";
+                code = show.failed("", &Fail::advice(what, hint));
                 break;
             }
         }
@@ -156,7 +217,7 @@ mod tests {
     use super::*;
     use crate::answer::Answer;
     use crate::command::Parsed;
-    use crate::fail::{Done, Fail};
+    use crate::fail::Done;
 
     /// Keeps what it is told.
     #[derive(Default)]
@@ -179,10 +240,10 @@ mod tests {
         }
 
         fn failed(&self, _: &str, fail: &Fail) -> u8 {
-            let (text, hint, code) = present::explain(fail);
-            self.add(&text);
-            self.add(&hint);
-            code
+            let failure = errors::explain(fail);
+            self.add(&failure.what);
+            self.add(&failure.hint.unwrap_or_default());
+            failure.code
         }
 
         fn event(&self, _: &Event) {}
@@ -215,22 +276,21 @@ mod tests {
     fn wrong_commands_need_no_server_to_be_refused() {
         check(
             &["gte /a"],
-            "Command not found: gte\ndid you mean 'get'? `help` lists all commands\n",
+            "Command not found: gte\nDid you mean 'get'? Run `help` to list the commands.\n",
             127,
         );
         check(
             &["set /a"],
-            "something is missing, or not known:\nset [-s] [-v version] [-b] path data\n",
+            "missing argument: data\nUsage: set [-s] [-v version] [-b] path data\n",
             1,
         );
-        check(&["set /a two words"], "'words' is one word too many", 1);
+        check(&["set /a two words"], "unexpected argument 'words'", 1);
         check(&["set /a 'two"], "a quote is still open", 1);
     }
 
     #[test]
     fn an_absent_server_is_named() {
-        let why =
-            "no session with any server\n  127.0.0.1:1 refuses connections: no server runs there\n";
+        let why = "cannot open a session with any server\n  127.0.0.1:1 refuses connections";
         check(&["ls /"], why, 1);
     }
 
@@ -238,7 +298,7 @@ mod tests {
     fn the_history_can_be_shown_and_run_again() {
         check(&["version", "history"], r#"History([(0, "version"), (1, "history")])"#, 0);
         check(&["version", "redo 0"], "Remark(\"oxkeeper ", 0);
-        check(&["redo 7"], "Command index out of range\n", 1);
-        check(&["version", "redo 0", "redo 1", "redo 3"], "No redoing redos\n", 1);
+        check(&["redo 7"], "the history has no command number 7\n", 1);
+        check(&["version", "redo 0", "redo 1", "redo 3"], "command number 3 is itself a redo\n", 1);
     }
 }

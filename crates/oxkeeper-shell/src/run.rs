@@ -73,7 +73,12 @@ impl Run<'_> {
 
     fn version(&self) -> Result<i32, Fail> {
         let Some(value) = self.p.value("v") else { return Ok(ANY_VERSION) };
-        value.parse().map_err(|_| Fail::Text(format!("-v argument must be an int value: {value}")))
+        value.parse().map_err(|_| {
+            Fail::Text(format!("-v argument must be an int value: {value}")).reworded(
+                format!("invalid version '{value}'"),
+                "-v takes a whole number. `stat` shows the versions of a znode.",
+            )
+        })
     }
 
     async fn data_of(&self, path: &str, watch: bool) -> Result<(Option<Vec<u8>>, Stat), Fail> {
@@ -108,16 +113,18 @@ impl Run<'_> {
 
     pub async fn set(&self) -> Done {
         let (path, version) = (self.p.path(), self.version()?);
-        let data = match self.p.has("b") {
-            true => decode(&self.p.args[1])?.into(),
-            false => self.data(&self.p.args[1])?,
-        };
+        let data = self.data(&self.p.args[1])?;
         let stat = self.write_data(path, &data, version).await?;
         self.show(Answer::Changed { path, stat })
     }
 
-    /// What an argument stands for: itself; in the plain shell also a file or the input.
+    /// Returns the bytes that a data argument stands for: its text, decoded base64 with `-b`, or in
+    /// the plain shell the contents of a file or of standard input.
     fn data<'b>(&self, word: &'b str) -> Result<Cow<'b, [u8]>, Fail> {
+        if self.p.has("b") {
+            let hint = "Without -b, the argument is stored as text.";
+            return Ok(decode(word).map_err(|what| Fail::advice(what, hint))?.into());
+        }
         let Some(name) = word.strip_prefix('@').filter(|_| self.dialect == Dialect::Plain) else {
             return Ok(word.as_bytes().into());
         };
@@ -131,12 +138,16 @@ impl Run<'_> {
         let mut data = Vec::new();
         let read = source.and_then(|source| source.take(MAX_DATA + 1).read_to_end(&mut data));
         read.map_err(|error| {
-            format!(
-                "{name}: {error}\n  {word} names a file; for data that begins with @ write @{word}"
+            Fail::advice(
+                format!("cannot read {name}: {error}"),
+                format!("{word} names a file. To store text that begins with @, write @{word}."),
             )
         })?;
         if data.len() as u64 > MAX_DATA {
-            return Err(format!("{name} is longer than {} MiB", MAX_DATA >> 20).into());
+            return Err(Fail::advice(
+                format!("{name} is larger than {} MiB", MAX_DATA >> 20),
+                "Split the data. By default, a znode holds at most 1 MB (jute.maxbuffer).",
+            ));
         }
         Ok(data.into())
     }
@@ -153,11 +164,15 @@ impl Run<'_> {
         self.show(Answer::Children { path, names, stat })
     }
 
+    /// Returns the stat of a znode, or fails if the znode does not exist.
+    pub async fn existing(&self, path: &str, watch: bool) -> Result<Stat, Fail> {
+        let no_node = || Fail::Refused(Error::Refused(ErrorCode::NoNode), path.to_owned());
+        self.stat_of(path, watch).await?.ok_or_else(no_node)
+    }
+
     pub async fn stat(&self) -> Done {
         let path = self.p.path();
-        let stat = self.stat_of(path, self.p.has("w")).await?;
-        let no_node = || Fail::Refused(Error::Refused(ErrorCode::NoNode), path.to_owned());
-        self.show(Answer::Stat { path, stat: stat.ok_or_else(no_node)? })
+        self.show(Answer::Stat { path, stat: self.existing(path, self.p.has("w")).await? })
     }
 
     pub async fn create(&self) -> Done {
@@ -169,11 +184,14 @@ impl Run<'_> {
         };
         // The number of a sequential znode is part of its name.
         match p.has("s") {
-            true => check_path(&format!("{path}1"))?,
+            true => check_path(&format!("{path}1")).map_err(|fail| match fail {
+                Fail::BadPath { reason, .. } => Fail::BadPath { path: path.to_owned(), reason },
+                fail => fail,
+            })?,
             false => check_path(path)?,
         }
         if acl.is_empty() {
-            return Err(Fail::Refused(Error::Refused(ErrorCode::InvalidAcl), "null".to_owned()));
+            return Err(empty_acl());
         }
         let data = p.args.get(1).map(|data| self.data(data)).transpose()?;
         let create = || self.client.create2(path, data.as_deref(), &acl, mode);
@@ -223,11 +241,16 @@ impl Run<'_> {
         let version = self.version()?;
         check_path(path)?;
         if acl.is_empty() {
-            return Err(Fail::Refused(Error::Refused(ErrorCode::InvalidAcl), "null".to_owned()));
+            return Err(empty_acl());
         }
-        let set = async |path: &str| {
+        // A closed output pipe must not leave the subtree with two different ACLs.
+        let mut shown = Ok(());
+        let mut set = async |path: &str| {
             let stat = self.wait(path, self.client.set_acl(path, &acl, version)).await?;
-            self.show(Answer::Changed { path, stat })
+            if shown.is_ok() {
+                shown = self.show(Answer::Changed { path, stat });
+            }
+            Ok::<_, Fail>(())
         };
         set(path).await?;
         let mut stack = vec![path.to_owned()];
@@ -238,17 +261,23 @@ impl Run<'_> {
             let mut below: Vec<_> = names.iter().map(|name| join(&path, name)).collect();
             below.retain(|path| self.dialect == Dialect::ZkCli || !self.is_system(path));
             for path in &below {
+                self.show.progress(&format!("Setting the ACL of {path}"));
                 set(path).await?;
             }
             stack.extend(below.into_iter().rev());
         }
-        Ok(())
+        shown
     }
 
     /// Reads `scheme:id:perms,…`; what cannot be read is told and left out.
     fn acl(&self, text: &str) -> Vec<Acl> {
         let (acl, complaints) = parse_acl(text);
-        complaints.iter().for_each(|line| self.show.note(line));
+        for complaint in complaints {
+            self.show.note(&match self.dialect {
+                Dialect::Plain => format!("warning: part of the ACL is ignored: {complaint}"),
+                Dialect::ZkCli => complaint,
+            });
+        }
         acl
     }
 
@@ -296,7 +325,10 @@ impl Run<'_> {
         match self.p.value("m").unwrap_or("PERSISTENT_RECURSIVE").to_ascii_uppercase().as_str() {
             "PERSISTENT" => Ok(false),
             "PERSISTENT_RECURSIVE" => Ok(true),
-            _ => Err(Fail::Misuse(self.p.spec, Misuse::TooFew)),
+            other => Err(Fail::Misuse(self.p.spec, Misuse::TooFew(0)).reworded(
+                format!("unknown watch mode '{other}'"),
+                "Use -m PERSISTENT or -m PERSISTENT_RECURSIVE.",
+            )),
         }
     }
 
@@ -337,6 +369,15 @@ impl Run<'_> {
     }
 }
 
+/// The failure for an ACL argument without a valid entry.
+fn empty_acl() -> Fail {
+    Fail::Refused(Error::Refused(ErrorCode::InvalidAcl), "null".to_owned()).reworded(
+        "the ACL has no valid entry",
+        "Write each entry as scheme:id:permissions, such as world:anyone:cdrwa. If this argument \
+         is part of the data, put the data in quotes.",
+    )
+}
+
 /// Reads base64; the padding may be left out.
 fn decode(text: &str) -> Result<Vec<u8>, String> {
     BASE64_STANDARD_NO_PAD.decode(text.trim_end_matches('=')).map_err(|error| match error {
@@ -350,20 +391,28 @@ fn decode(text: &str) -> Result<Vec<u8>, String> {
 fn create_mode(p: &Parsed) -> Result<CreateMode, Fail> {
     let (sequential, ephemeral, container) = (p.has("s"), p.has("e"), p.has("c"));
     if container && (sequential || ephemeral) {
-        return Err("-c cannot be combined with -s or -e. Containers cannot be ephemeral or \
-                    sequential."
-            .into());
+        let original = "-c cannot be combined with -s or -e. Containers cannot be ephemeral or \
+                        sequential.";
+        return Err(Fail::from(original).reworded(
+            "a container cannot be ephemeral or sequential",
+            "-c cannot be combined with -s or -e.",
+        ));
     }
     let ttl: Option<i64> = match p.value("t").map(str::parse) {
         None => None,
         Some(Ok(ttl)) => Some(ttl),
-        Some(Err(_)) => return Err("-t argument must be a long value".into()),
+        Some(Err(_)) => {
+            return Err(Fail::from("-t argument must be a long value").reworded(
+                format!("invalid TTL '{}'", p.value("t").unwrap_or_default()),
+                "-t takes a whole number of milliseconds, such as -t 60000.",
+            ));
+        }
     };
     if ttl.is_some() && ephemeral {
-        return Err("TTLs cannot be used with Ephemeral znodes".into());
+        return Err(Fail::advice("TTLs cannot be used with Ephemeral znodes", "Remove -t or -e."));
     }
     if ttl.is_some() && container {
-        return Err("TTLs cannot be used with Container znodes".into());
+        return Err(Fail::advice("TTLs cannot be used with Container znodes", "Remove -t or -c."));
     }
     Ok(match (ttl, container, ephemeral, sequential) {
         (Some(ttl), _, _, false) => CreateMode::Ttl(ttl),

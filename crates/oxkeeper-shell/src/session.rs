@@ -7,7 +7,7 @@ use oxkeeper_client::{Access, Client, ConnectString, Error, HostPort, words};
 use tokio::time::timeout;
 
 use crate::answer::Presenter;
-use crate::fail::{Done, Fail, message};
+use crate::fail::{Done, Fail};
 use crate::{Dialect, Settings};
 
 /// A session, or none.
@@ -58,7 +58,7 @@ impl Session {
             // The first round through all servers, whatever comes of it.
             let _ = client.ready().await;
         } else {
-            connected(&client, settings).await?;
+            connected(&client, settings, self.show.as_ref()).await?;
         }
         self.client = Some(client.clone());
         Ok(client)
@@ -86,48 +86,56 @@ pub fn client_settings(settings: &Settings) -> Result<oxkeeper_client::Settings,
     })
 }
 
-/// Waits for a connection, no longer than the timeout; or tells of each server why there is none.
-pub async fn connected(client: &Client, settings: &Settings) -> Done {
+/// Waits for a connection until the timeout. The error says for each server why it failed.
+pub async fn connected(client: &Client, settings: &Settings, show: &dyn Presenter) -> Done {
+    show.progress(&format!("Connecting to {}", settings.server));
     let connected = async {
         match settings.wait {
             true => client.connected().await,
             false => client.ready().await,
         }
     };
-    match timeout(settings.timeout + Duration::from_secs(1), connected).await {
+    let done = match timeout(settings.timeout + Duration::from_secs(1), connected).await {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(error @ Error::AuthFailed(_))) => {
-            Err(Fail::NoSession(format!("{}: {error}", message(&error, "/"))))
-        }
+        Ok(Err(error @ Error::AuthFailed(_))) => Err(Fail::Refused(error, String::new())),
         _ => {
             let servers = client_settings(settings)?.connect.servers;
-            Err(Fail::NoSession(why_no_session(&settings.access, &servers).await))
+            Err(Fail::advice(
+                why_no_session(&settings.access, &servers).await,
+                "Check the connect string (--connect) and the TLS options (--tls, --ca). \
+                 `oxkeeper status` shows the state of the servers.",
+            ))
         }
-    }
+    };
+    show.end_progress();
+    done
 }
 
 async fn why_no_session(access: &Access, servers: &[HostPort]) -> String {
-    let mut text = "no session with any server".to_owned();
+    let mut text = "cannot open a session with any server".to_owned();
     for server in servers {
-        text.push_str(&format!("\n  {server} {}", reason(access, server).await));
+        text.push_str(&format!("\n  {server} {}.", reason(access, server).await));
     }
     text
 }
 
+/// Finds out with the four-letter command `srvr` why a server grants no session.
 async fn reason(access: &Access, server: &HostPort) -> String {
     const LIMIT: Duration = Duration::from_secs(2);
     match timeout(LIMIT, words::ask_any(access, server, "srvr")).await {
         Ok(Ok(answer)) => match words::mode(&answer) {
-            Some(mode) => format!("serves ({mode}), but gave no session"),
+            Some(mode) => format!("is serving ({mode}) but did not grant a session; see its log"),
             None if words::Refusal::of(&answer) == Some(words::Refusal::NotServing) => {
-                "runs but does not serve: it has no quorum, or is still starting".to_owned()
+                "is running but not serving: it has no quorum, or is still starting".to_owned()
             }
-            None => "is no ZooKeeper server, or does not answer srvr".to_owned(),
+            None => "did not answer the command srvr: it may require TLS, or may not be a \
+                     ZooKeeper server"
+                .to_owned(),
         },
         Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused => {
-            "refuses connections: no server runs there".to_owned()
+            "refuses connections: no server is listening on that port".to_owned()
         }
-        Ok(Err(error)) => format!("cannot be asked: {error}"),
-        Err(_) => format!("gave no answer within {LIMIT:?}"),
+        Ok(Err(error)) => format!("cannot be reached: {error}"),
+        Err(_) => format!("did not answer within {} s", LIMIT.as_secs()),
     }
 }

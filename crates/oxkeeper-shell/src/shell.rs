@@ -1,8 +1,10 @@
-//! The shell between commands: whose turn it is, and what was typed before.
+//! The state of the shell between commands (session, working directory, history), and the
+//! dispatch of each command.
 
 use std::sync::Arc;
 
 use oxkeeper_client::{Client, ErrorCode};
+use serde_json::json;
 
 use crate::answer::{Answer, Presenter};
 use crate::command::{self, Misuse, Parsed};
@@ -10,7 +12,7 @@ use crate::fail::{Done, Fail};
 use crate::format::parent;
 use crate::run::Run;
 use crate::session::Session;
-use crate::{Dialect, Settings, bulk, line, path};
+use crate::{Dialect, Settings, bulk, confirm, line, path};
 
 /// Lines that `history` shows.
 const HISTORY: usize = 11;
@@ -26,6 +28,12 @@ pub struct Shell {
     pub quit: bool,
     /// Has a command made something that ends with the session?
     pub has_ephemerals: bool,
+    /// Whether a person types the commands.
+    pub is_interactive: bool,
+    /// Whether `--yes` has answered every request for confirmation.
+    pub assumes_yes: bool,
+    /// The znode that `cd` has selected, if any.
+    directory: Option<String>,
 }
 
 impl Shell {
@@ -38,7 +46,15 @@ impl Shell {
             history: Vec::new(),
             quit: false,
             has_ephemerals: false,
+            is_interactive: false,
+            assumes_yes: false,
+            directory: None,
         }
+    }
+
+    /// Returns the working directory.
+    pub fn directory(&self) -> &str {
+        self.directory.as_deref().unwrap_or("/")
     }
 
     /// Number of the next command.
@@ -49,6 +65,7 @@ impl Shell {
     /// Runs a typed line and gives its exit code, or none if it changes nothing: it is blank, or `quit`.
     pub async fn line(&mut self, line: &str) -> Option<u8> {
         let line = line.trim();
+        self.show.select_json(None);
         let words = match line::words(line, self.dialect) {
             Ok(words) if words.is_empty() => return None,
             Ok(words) => words,
@@ -62,7 +79,10 @@ impl Shell {
     /// Runs a command that is split into words already and gives its exit code.
     pub async fn words(&mut self, words: &[String]) -> u8 {
         let Some((name, rest)) = words.split_first() else { return 0 };
-        match self.run(name, rest).await {
+        self.show.select_json(command::asks_for_json(rest).then_some(true));
+        let done = self.run(name, rest).await;
+        self.show.end_progress();
+        match done {
             Ok(()) => 0,
             Err(fail) => self.show.failed(name, &self.without_chroot(fail)),
         }
@@ -81,10 +101,10 @@ impl Shell {
             _ => return fail,
         };
         match self.chroot() {
-            Some(chroot) if path == "/" && self.dialect == Dialect::Plain => Fail::Text(format!(
-                "{chroot}, with which the connect string ends, does not exist\n  create it first, \
-                 connected without it"
-            )),
+            Some(chroot) if path == "/" && self.dialect == Dialect::Plain => Fail::advice(
+                format!("the chroot {chroot} in the connect string does not exist"),
+                format!("Connect without the chroot, and run `create -p {chroot}`."),
+            ),
             _ => fail,
         }
     }
@@ -96,9 +116,22 @@ impl Shell {
         if self.dialect == Dialect::Plain && rest.first().is_some_and(|word| word == "--help") {
             return Box::pin(self.run("help", &[name.to_owned()])).await;
         }
-        let parsed = spec.parse(rest, self.dialect).map_err(|misuse| Fail::Misuse(spec, misuse))?;
+        let mut parsed =
+            spec.parse(rest, self.dialect).map_err(|misuse| Fail::Misuse(spec, misuse))?;
+        match parsed.value("o") {
+            None => {}
+            Some(format @ ("json" | "text")) => self.show.select_json(Some(format == "json")),
+            Some(other) => {
+                let what = format!("unknown output format '{other}'");
+                return Err(Fail::advice(what, "Use -o json or -o text."));
+            }
+        }
         if let Some(note) = &parsed.note {
             self.show.note(note);
+        }
+        // In a script without `cd`, a path that lacks its slash is more likely a mistake.
+        if self.is_interactive || self.directory.is_some() || spec.name == "cd" {
+            parsed.resolve_paths(self.directory());
         }
         self.dispatch(&parsed).await
     }
@@ -106,7 +139,7 @@ impl Shell {
     /// Commands on the shell itself need no server.
     async fn dispatch(&mut self, p: &Parsed) -> Done {
         match p.spec.name {
-            "quit" => {
+            "quit" | "exit" => {
                 self.quit = true;
                 self.session.close().await;
                 Ok(())
@@ -116,6 +149,11 @@ impl Shell {
                 Ok(())
             }
             "connect" => self.connect(p).await,
+            "cd" => self.change_directory(p).await,
+            "pwd" => {
+                let directory = self.directory();
+                self.show.show(p, Answer::Row(json!({"path": directory}), directory.to_owned()))
+            }
             "redo" => self.redo(p).await,
             "history" => {
                 let from = self.history.len().saturating_sub(HISTORY);
@@ -142,9 +180,10 @@ impl Shell {
     async fn znodes(&mut self, p: &Parsed) -> Done {
         let is_quota = p.spec.name.ends_with("quota") && self.dialect == Dialect::Plain;
         if let Some(chroot) = self.chroot().filter(|_| is_quota) {
-            return Err(Fail::Text(format!(
-                "quotas stand above every chroot: connect without {chroot}"
-            )));
+            return Err(Fail::advice(
+                format!("{} does not work below a chroot", p.spec.name),
+                format!("Connect without {chroot}, and give the full path of the znode."),
+            ));
         }
         let client = self.session.client().await?;
         let run = self.with(client, p);
@@ -171,7 +210,10 @@ impl Shell {
                 Ok(())
             }
             "delete" => run.delete().await,
-            "deleteall" => run.delete_all().await,
+            "deleteall" => {
+                self.confirm_deletion(p).await?;
+                run.delete_all().await
+            }
             "delquota" => run.delete_quota().await,
             "diff" => bulk::diff::run(&run, &self.session.settings).await,
             "du" => bulk::look::du(&run).await,
@@ -194,8 +236,38 @@ impl Shell {
             "tree" => bulk::look::tree(&run).await,
             "watch" => bulk::watch::run(&run).await,
             "whoami" => run.who_am_i().await,
-            other => Err(Fail::Text(format!("{other} cannot be used here"))),
+            other => Err(Fail::Text(format!("the command {other} is not available in this shell"))),
         }
+    }
+
+    /// Asks before `deleteall` empties the whole tree, if a person can answer. Relative paths are
+    /// resolved by now, and every other spelling of the root is an invalid path.
+    async fn confirm_deletion(&self, p: &Parsed) -> Done {
+        let is_confirmed = self.assumes_yes || p.has("y") || self.dialect == Dialect::ZkCli;
+        if is_confirmed || p.path() != "/" || !confirm::is_possible() {
+            return Ok(());
+        }
+        let server = &self.session.settings.server;
+        let question = format!("Delete ALL znodes below / on {server}? This cannot be undone.");
+        match confirm::ask(&question).await {
+            true => Ok(()),
+            false => Err(Fail::advice(
+                "nothing was deleted, because you did not confirm",
+                "Answer y, or skip the question with `deleteall -y /`.",
+            )),
+        }
+    }
+
+    async fn change_directory(&mut self, p: &Parsed) -> Done {
+        // Tab completion and habit both add a slash.
+        let directory = match p.path().strip_suffix('/') {
+            Some(path) if !path.is_empty() => path,
+            _ => p.path(),
+        };
+        let client = self.session.client().await?;
+        self.with(client, p).existing(directory, false).await?;
+        self.directory = Some(directory.to_owned());
+        Ok(())
     }
 
     fn with<'a>(&'a self, client: Client, p: &'a Parsed) -> Run<'a> {
@@ -219,6 +291,7 @@ impl Shell {
                 Dialect::Plain => self.session.settings.turn_to(server)?,
                 Dialect::ZkCli => self.session.settings.server.clone_from(server),
             }
+            self.directory = None;
         }
         self.session.close().await;
         self.session.open().await.map(drop)
@@ -228,14 +301,22 @@ impl Shell {
         let Some(number) = p.args.first() else {
             return match self.dialect {
                 Dialect::ZkCli => Ok(()),
-                Dialect::Plain => Err(Fail::Misuse(p.spec, Misuse::TooFew)),
+                Dialect::Plain => Err(Fail::Misuse(p.spec, Misuse::TooFew(0))),
             };
         };
         let wanted = number.parse().ok().and_then(|at: usize| self.history.get(at));
-        let Some(line) = wanted.cloned() else { return Err("Command index out of range".into()) };
+        let Some(line) = wanted.cloned() else {
+            return Err(Fail::from("Command index out of range").reworded(
+                format!("the history has no command number {number}"),
+                "Run `history` to see the numbers.",
+            ));
+        };
         let words = line::words(&line, self.dialect)?;
         if words.first().is_some_and(|word| word.eq_ignore_ascii_case("redo")) {
-            return Err("No redoing redos".into());
+            return Err(Fail::from("No redoing redos").reworded(
+                format!("command number {number} is itself a redo"),
+                "Run `history`, and choose another command.",
+            ));
         }
         if let Some(last) = self.history.last_mut() {
             *last = line;

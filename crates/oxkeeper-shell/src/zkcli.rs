@@ -272,7 +272,7 @@ impl Presenter for ZkCli {
                 self.note(text);
                 return 0;
             }
-            Fail::Partly(what, _) => {
+            Fail::Partly { what, .. } => {
                 self.note(what);
                 return 0;
             }
@@ -281,6 +281,7 @@ impl Presenter for ZkCli {
                 return 0;
             }
             Fail::Code(code) => return *code,
+            Fail::Reworded { original, .. } => return self.failed(command, original),
             Fail::Refused(error, path) => {
                 if command == "create" && fail.is(ErrorCode::InvalidAcl) {
                     let about = if path == "null" { "" } else { &format!(" for {path}") };
@@ -290,7 +291,9 @@ impl Presenter for ZkCli {
             }
             Fail::NoParent(path) => self.note(&format!("Node does not exist: {path}")),
             Fail::Misuse(spec, misuse) => self.note(&misused(spec, misuse)),
-            Fail::Text(text) | Fail::NoSession(text) => self.note(text),
+            Fail::Text(text) | Fail::Advice(text, _) | Fail::BadPath { reason: text, .. } => {
+                self.note(text)
+            }
             Fail::Unread => {}
         }
         1
@@ -326,7 +329,7 @@ fn no_quota(path: &str) -> String {
 /// The reference shows the exceptions of its parser.
 fn misused(spec: &Spec, misuse: &Misuse) -> String {
     let (name, text) = match misuse {
-        Misuse::TooFew | Misuse::TooMany(_) => return spec.reference_text(),
+        Misuse::TooFew(_) | Misuse::TooMany(_) => return spec.reference_text(),
         Misuse::Unknown(word) => {
             ("UnrecognizedOptionException", format!("Unrecognized option: {word}"))
         }

@@ -4,59 +4,66 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{ArgAction, Args, Command, ValueEnum};
-use oxkeeper_cli::{ServersArgs, context, time};
+use clap::{ArgAction, Args, Command};
+use oxkeeper_cli::{OutputArgs, ServersArgs, context, time};
 use oxkeeper_shell::{Settings, plain};
 
 const AFTER_HELP: &str = "\
-With a command it runs that and ends. Without one it reads commands: with history and completion in a terminal, one
-after another from a pipe, where the exit code is that of the last one. `oxkeeper shell help` lists the commands.
-The options of zkCli.sh (-server, -timeout ms, -r, -waitforconnection, -auth) are understood, too.
+With a COMMAND, the shell runs it and exits. Without one, it is interactive in a terminal, and otherwise runs the \
+commands from standard input, one per line. Run `oxkeeper shell help` to list the commands.
 
-Exit codes: 0 done; 1 failed, or only partly done; 2 wrong options; 127 no such command; 130 interrupted; 141 nobody
-reads the output any more.
+The options of zkCli.sh also work: -server, -timeout (in milliseconds), -r, -waitforconnection and -auth.
+
+Exit codes (of the last command, if there are several):
+  0    The command succeeded
+  1    It failed or succeeded only in part, or diff found differences
+  2    The options of the shell are wrong
+  127  The command is unknown
+  130  It was interrupted
+  141  The output pipe was closed
 
 Examples:
   oxkeeper shell ls -R /
-  oxkeeper shell -c a:2181,b:2181 create -s /jobs/job- 'some data'
+  oxkeeper shell -c zk-1:2181,zk-2:2181 create -p -s /jobs/job- 'some data'
   oxkeeper shell get -o json /jobs | jq .data
-  oxkeeper shell watch /jobs                 shows changes until Ctrl-C
-  oxkeeper shell --ca ca.crt -c zk-0:2281 get /jobs
-  printf 'create /a 1\\nget /a\\n' | oxkeeper shell";
+  oxkeeper shell watch /jobs
+  oxkeeper shell --ca ca.crt -c zk-1:2281 get /jobs
+  printf 'create /a 1\\nget /a\\n' | oxkeeper shell --stop-on-error";
 
-/// Work with znodes, by the commands of zkCli.sh and more
+/// Read and change znodes, interactively or from a script
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct ShellArgs {
-    /// Session timeout, and how long to look for a server
+    /// Session timeout; also the longest wait for a connection or a reply
     #[arg(long, default_value = "30s", value_name = "TIME", value_parser = time::parse)]
     timeout: Duration,
-    /// Accept a server without a quorum, for reads
+    /// Also connect to a read-only server, which has no quorum
     #[arg(long, short)]
     read_only: bool,
-    /// Keep trying until the timeout, also if every server refuses
+    /// Keep trying to connect until the timeout, even if every server refuses
     #[arg(long)]
     wait: bool,
-    /// How results are shown
-    #[arg(long, short, value_enum, default_value = "text", value_name = "FORM")]
-    output: Output,
-    /// A command with its words
+    /// Stop a script from standard input at the first command that fails, and exit with its code
+    #[arg(long, short = 'e')]
+    stop_on_error: bool,
+    /// Do not ask for confirmation before `deleteall /`
+    #[arg(long, short)]
+    yes: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+    /// A shell command and its arguments, such as `get /app`
     #[arg(value_name = "COMMAND", trailing_var_arg = true)]
     command: Vec<String>,
     #[command(flatten)]
     servers: ServersArgs,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Output {
-    /// For people
-    Text,
-    /// One object a line
-    Json,
-}
-
 /// Runs the shell; the exit code is that of the last command.
 pub fn run(args: ShellArgs) -> ExitCode {
+    let mut options = plain::Options::default();
+    options.json = args.output.is_json();
+    options.stop_on_error = args.stop_on_error;
+    options.yes = args.yes;
     let settings = args.servers.chosen().and_then(|(name, servers)| {
         oxkeeper_cli::servers::parse(&servers.connect)?;
         let access = servers.access()?;
@@ -70,16 +77,13 @@ pub fn run(args: ShellArgs) -> ExitCode {
             book: context::lookup_for_shell,
             ..settings
         },
-        Err(failure) => {
-            eprintln!("{failure}");
-            return failure.code.into();
-        }
+        Err(failure) => return plain::report(&failure, options, &args.command).into(),
     };
-    plain::run(settings, args.output == Output::Json, &args.command).into()
+    plain::run_with(settings, options, &args.command).into()
 }
 
-/// Words behind `oxkeeper shell` as it has them now: the options of zkCli.sh by their new names, and options that
-/// stand behind the command, where they can mean nothing else, before it.
+/// Prepares the arguments after `oxkeeper shell` for clap. Translates the options of `zkCli.sh`,
+/// and moves the shell's long options from after the command to before it.
 pub fn modernize(words: Vec<OsString>) -> Vec<OsString> {
     let known = ShellArgs::augment_args(Command::new("shell"));
     let takes_value = |word: &str| {
@@ -141,6 +145,7 @@ mod tests {
         check("get /a --connect a:1 -s", "--connect a:1 get /a -s");
         check("get /a -server a:1 --tls", "--connect a:1 --tls get /a");
         check("config -c -o json", "config -c -o json");
+        check("deleteall / --yes --json", "--yes --json deleteall /");
         check("set /a -- --tls", "set /a -- --tls");
         check("--ca=x get --nonsense /a", "--ca=x get --nonsense /a");
     }

@@ -43,13 +43,13 @@ pub async fn run(run: &Run<'_>, settings: &Settings) -> Done {
     let (left, right) = (run.p.path(), run.p.args[1].as_str());
     let (servers, top) = right.split_at(right.find('/').unwrap_or(right.len()));
     let other = match servers {
-        "" => None,
-        servers => Some(connect(servers, settings).await?),
+        "" | "." | ".." => None,
+        servers => Some(connect(run, servers, settings).await?),
     };
     let (there, path) = match &other {
         // As in a connect string, the path may be missing or end with a slash.
         Some((client, chroot)) => (run.on(client.clone(), chroot), graft(top, "/")),
-        None => (run.on(run.client.clone(), run.chroot), top.to_owned()),
+        None => (run.on(run.client.clone(), run.chroot), right.to_owned()),
     };
     let mut refused = Vec::new();
     let left = read(run, left, &mut refused).await;
@@ -63,11 +63,24 @@ pub async fn run(run: &Run<'_>, settings: &Settings) -> Done {
 }
 
 /// Opens a session with other servers. Also returns its chroot, which a context may have.
-async fn connect(servers: &str, settings: &Settings) -> Result<(Client, String), Fail> {
+async fn connect(
+    run: &Run<'_>,
+    servers: &str,
+    settings: &Settings,
+) -> Result<(Client, String), Fail> {
     let mut settings = settings.clone();
     settings.turn_to(servers)?;
     let client = Client::open(client_settings(&settings)?, |_| ());
-    connected(&client, &settings).await?;
+    connected(&client, &settings, run.show.as_ref()).await.map_err(|fail| match fail {
+        Fail::Advice(what, _) => Fail::advice(
+            what,
+            format!(
+                "diff takes '{servers}' for servers or a context. A path on the same servers must \
+                 start with / or ./"
+            ),
+        ),
+        fail => fail,
+    })?;
     Ok((client, chroot(&settings.server).to_owned()))
 }
 
@@ -99,7 +112,7 @@ async fn read(
         }
         Ok(())
     };
-    run.each(paths, ask, take).await?;
+    run.each(Some("Reading"), paths, ask, take).await?;
     refused.extend(unknown);
     Ok(found)
 }
@@ -117,6 +130,7 @@ fn compare(
         prints.collect::<Vec<_>>()
     });
     let found = differences(&left_prints, &right_prints);
+    run.show.end_progress();
     for &(path, _) in &found {
         let (left, right) = (left.get(path), right.get(path));
         let text = match (left, right) {

@@ -1,20 +1,20 @@
 //! `export`: a subtree into a file.
 
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::Path;
 
 use oxkeeper_client::{Acl, Stat};
 use oxkeeper_files::{Access, Output};
 
-use super::Progress;
 use super::file::{Writer, Znode};
 use super::look::known;
+use super::{Tally, note_ephemerals};
 use crate::fail::{Done, Fail};
 use crate::run::Run;
 
 /// Opens the named file, which must be committed when it is complete, or else stdout.
 fn open(name: Option<&String>) -> io::Result<(Option<Output>, Box<dyn Write>)> {
-    let Some(name) = name.filter(|name| *name != "-") else {
+    let Some(name) = name else {
         return Ok((None, Box::new(BufWriter::new(io::stdout()))));
     };
     // The file holds data that ACLs keep from other users.
@@ -26,15 +26,22 @@ fn open(name: Option<&String>) -> io::Result<(Option<Output>, Box<dyn Write>)> {
 /// Writes the znodes of a subtree as they are, one after the other, into a file or to stdout.
 pub async fn run(run: &Run<'_>) -> Done {
     let (top, name) = (run.p.path(), run.p.args.get(1));
-    let about = name.map_or("stdout", String::as_str);
+    let file = name.filter(|name| *name != "-");
+    let about = file.map_or("standard output", String::as_str);
     let failed = |error: io::Error| match error.kind() {
         io::ErrorKind::BrokenPipe => Fail::Unread,
-        _ => Fail::Text(format!("{about}: {error}")),
+        _ => Fail::Text(format!("cannot write the export to {about}: {error}")),
     };
     let (paths, mut refused) = run.own_paths(top).await?;
-    let (target, out) = open(name).map_err(failed)?;
+    let (target, out) = open(file).map_err(failed)?;
     let mut writer = Writer::new(out, run.p.has("b"), top).map_err(failed)?;
-    let progress = Progress::new(paths.len(), "what was written is not whole, and cannot be used");
+    let tally =
+        Tally::new(run.show.as_ref(), paths.len(), "The export is incomplete; run it again.");
+    // A spinner would garble an export that is written to the same terminal.
+    let verb = (file.is_some() || !io::stdout().is_terminal()).then_some("Exporting");
+    if verb.is_none() {
+        run.show.end_progress();
+    }
     let (mut ephemerals, mut hidden) = (0, 0);
     let ask = |path: &String| {
         let (data, acl) = (run.client.get_data(path, false), run.client.get_acl(path));
@@ -44,7 +51,7 @@ pub async fn run(run: &Run<'_>) -> Done {
         }
     };
     let take = |path: String, answer: Result<(_, Stat, Vec<Acl>), _>| {
-        progress.step();
+        tally.step();
         let Some((data, stat, acl)) = known(&path, answer, &mut refused)? else { return Ok(()) };
         if stat.ephemeral_owner != 0 {
             ephemerals += 1;
@@ -54,18 +61,17 @@ pub async fn run(run: &Run<'_>) -> Done {
         let path = path[top.trim_end_matches('/').len()..].to_owned();
         writer.add(Znode { path, data, acl, container: false, ttl: 0 }).map_err(failed)
     };
-    run.each(paths, ask, take).await?;
-    drop(progress);
+    run.each(verb, paths, ask, take).await?;
+    drop(tally);
     let count = writer.end().map_err(failed)?;
     target.map_or(Ok(()), Output::commit).map_err(failed)?;
     run.show.note(&format!("{count} znodes exported"));
-    if ephemerals > 0 {
-        run.show.note(&format!("{ephemerals} ephemeral znodes left out: they belong to a session"));
-    }
+    note_ephemerals(run.show.as_ref(), ephemerals);
     if hidden > 0 {
         run.show.note(&format!(
-            "{hidden} ACLs hide their digests from this client, and would lock their users out of \
-             a copy; export as super user, or as one who may change them"
+            "warning: the server hid the password digests in the ACLs of {hidden} znodes, so an \
+             import of this file would lock their users out. Export again as the super user, or \
+             with the ADMIN permission on those znodes."
         ));
     }
     run.unless_refused(refused)

@@ -218,8 +218,9 @@ pub fn read(source: impl Read) -> Result<Contents, String> {
     }
 }
 
-const CUT: &str = "the file has no end: it was cut, or its export was interrupted";
-const FOREIGN: &str = "this is no file of `export`";
+const CUT: &str = "the file has no end marker, so it was truncated or its export was \
+                   interrupted. Export it again";
+const FOREIGN: &str = "the file was not written by `export`";
 
 fn read_lines(mut source: impl Read) -> Result<Contents, String> {
     let mut bytes = Vec::new();
@@ -235,7 +236,11 @@ fn read_lines(mut source: impl Read) -> Result<Contents, String> {
         format!(r#"{FOREIGN}: line {at} is not of the form {{"subtree":"/path","version":1}}"#)
     })?;
     if begin.version != VERSION {
-        return Err(format!("version {} of the file is not known here", begin.version));
+        return Err(format!(
+            "the file has format version {}, which this release cannot read. Use the release that \
+             exported it",
+            begin.version
+        ));
     }
     let mut znodes = Vec::new();
     while let Some((line, at)) = lines.next() {
@@ -243,7 +248,9 @@ fn read_lines(mut source: impl Read) -> Result<Contents, String> {
             str::from_utf8(line).map_err(|_| text::Error::NotUtf8 { line: at }.to_string())?;
         if let Ok(End { end }) = serde_json::from_str(line) {
             return match lines.find(|(line, _)| serde_json::from_slice::<Begin>(line).is_ok()) {
-                Some((_, at)) => Err(format!("line {at}: a second export begins; split the file")),
+                Some((_, at)) => {
+                    Err(format!("line {at}: a second export begins. Split the file there"))
+                }
                 None => whole(begin.subtree, znodes, end),
             };
         }
@@ -289,7 +296,11 @@ fn read_snapshot_export<'a>(
 fn whole(subtree: String, znodes: Vec<Znode>, end: u64) -> Result<Contents, String> {
     match znodes.len() as u64 == end {
         true => Ok(Contents { subtree, znodes, ephemerals: 0 }),
-        false => Err(format!("the file has {} znodes, and should have {end}", znodes.len())),
+        false => Err(format!(
+            "the file has {} znodes, but its end marker says {end}. If you have edited the file, \
+             correct the number in its last line",
+            znodes.len()
+        )),
     }
 }
 
@@ -308,7 +319,7 @@ fn read_binary(mut source: impl Read) -> Result<Contents, String> {
         source.read_exact(&mut len).map_err(cut)?;
         let len = u32::from_be_bytes(len) as usize;
         if len > MAX_RECORD {
-            return Err(format!("a record of {len} bytes"));
+            return Err(format!("the file is damaged: a record claims to have {len} bytes"));
         }
         // What is claimed is allocated only as it comes.
         let mut record = Vec::new();
@@ -322,7 +333,9 @@ fn read_binary(mut source: impl Read) -> Result<Contents, String> {
         if record.is_empty() {
             break;
         }
-        znodes.push(znode(&record).map_err(|error| format!("znode {}: {error}", znodes.len()))?);
+        znodes.push(znode(&record).map_err(|error| {
+            format!("the file is damaged at znode {}: {error}", znodes.len() + 1)
+        })?);
     }
     let mut end = [0; 8];
     source.read_exact(&mut end).map_err(cut)?;

@@ -1,7 +1,7 @@
-//! `import`: a file of `export` becomes a subtree.
+//! `import`: creates the znodes of an export file.
 //!
-//! A znode that is as the file has it counts as imported. So an import that was interrupted goes on when it is started
-//! again, and one that would change something says so before it begins.
+//! A znode that already matches the file counts as imported, so an interrupted import can be
+//! repeated. Conflicts are found before anything is changed.
 
 use std::fs::File;
 use std::io;
@@ -9,14 +9,17 @@ use std::io;
 use oxkeeper_client::{ANY_VERSION, Acl, Error, ErrorCode};
 use serde_json::json;
 
-use super::Progress;
 use super::file::{Contents, Znode, read};
+use super::{Tally, note_ephemerals};
 use crate::fail::{Done, Fail, is_lost};
 use crate::format::check_path;
 use crate::path::graft;
 use crate::run::Run;
 
-/// What to do with a znode that exists and is another one.
+/// What the user can do after an import has stopped early.
+const RESUME: &str = "Run the same import again to continue.";
+
+/// What to do with a znode that exists with different content.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Meeting {
     Fail,
@@ -41,15 +44,23 @@ pub async fn run(run: &Run<'_>) -> Done {
         None | Some("fail") => Meeting::Fail,
         Some("skip") => Meeting::Skip,
         Some("overwrite") => Meeting::Overwrite,
-        Some(other) => return Err(Fail::Text(format!("-x {other}: use fail, skip or overwrite"))),
+        Some(other) => {
+            return Err(Fail::advice(
+                format!("unknown value '{other}' for -x"),
+                "Use fail, skip or overwrite.",
+            ));
+        }
     };
     let name = &run.p.args[0];
     let file = match name.as_str() {
         "-" => read(io::stdin().lock()),
-        name => File::open(name).map_err(|error| error.to_string()).and_then(read),
+        name => {
+            run.show.progress(&format!("Reading {name}"));
+            File::open(name).map_err(|error| error.to_string()).and_then(read)
+        }
     };
     let Contents { subtree: top, znodes, ephemerals } =
-        file.map_err(|error| format!("{name}: {error}"))?;
+        file.map_err(|error| format!("cannot import {name}: {error}"))?;
     let target = run.p.args.get(1).unwrap_or(&top);
     let target = graft(target, "/");
     check_path(&target)?;
@@ -58,15 +69,21 @@ pub async fn run(run: &Run<'_>) -> Done {
     let (reserved, placed): (Vec<_>, Vec<_>) =
         placed.into_iter().partition(|(path, _)| run.is_hidden(&target, path));
     if !reserved.is_empty() && meeting != Meeting::Skip {
-        return Err("nothing was imported, because the file would write to /zookeeper".into());
+        return Err(Fail::advice(
+            "nothing was imported: the file would write to /zookeeper, which is reserved",
+            "Import it below another path, or pass -x skip to leave those znodes out.",
+        ));
     }
     let found = look(run, placed, top == "/" || target == "/").await?;
     if meeting == Meeting::Fail && !found.other.is_empty() {
         let other = found.other.into_iter();
         let other = other.map(|(path, _)| (path, Error::Refused(ErrorCode::NodeExists)));
-        let what = "nothing was imported, for these exist and are others (-x skip leaves them, -x \
-                    overwrite replaces them):";
-        return Err(Fail::Partly(what, other.collect()));
+        return Err(Fail::Partly {
+            what: "nothing was imported, because these znodes exist with different data or ACLs, \
+                   or cannot be read:",
+            hint: "Pass -x skip to keep them, or -x overwrite to replace them.",
+            paths: other.collect(),
+        });
     }
     if let Some((first, _)) = found.missing.first().filter(|(path, _)| path != "/") {
         run.make_parents(first).await?;
@@ -87,13 +104,17 @@ pub async fn run(run: &Run<'_>) -> Done {
     );
     let value = json!({"created": created, "overwritten": overwritten, "skipped": skipped,
         "same": same, "failed": failed.len()});
-    run.row(value, text)?;
-    if ephemerals > 0 {
-        run.show.note(&format!("{ephemerals} ephemeral znodes left out: they belong to a session"));
-    }
+    run.show.end_progress();
+    let shown = run.row(value, text);
+    note_ephemerals(run.show.as_ref(), ephemerals);
     match failed.is_empty() {
-        true => Ok(()),
-        false => Err(Fail::Partly("not imported:", failed)),
+        true => shown,
+        false => Err(Fail::Partly {
+            what: "these znodes were not imported:",
+            hint: "Remove the cause and run the same import again. If an ACL in the file does not \
+                   let you create children, import as the super user.",
+            paths: failed,
+        }),
     }
 }
 
@@ -101,7 +122,13 @@ pub async fn run(run: &Run<'_>) -> Done {
 fn place(target: &str, znode: Znode) -> Result<Placed, Fail> {
     if !znode.path.is_empty() {
         // Without its leading slash, the path would end up next to the target instead of below it.
-        check_path(&znode.path)?;
+        check_path(&znode.path).map_err(|_| {
+            Fail::advice(
+                format!("nothing was imported: the file has the invalid path '{}'", znode.path),
+                "A path in the file must be empty or start with /, and must not contain . or .. \
+                 as a name.",
+            )
+        })?;
     }
     let path = graft(target, &znode.path);
     Ok((path, znode))
@@ -125,7 +152,7 @@ async fn look(run: &Run<'_>, placed: Vec<Placed>, has_root: bool) -> Result<Foun
         }
         Ok(())
     };
-    run.each(placed, ask, take).await?;
+    run.each(Some("Checking"), placed, ask, take).await?;
     Ok(found)
 }
 
@@ -145,13 +172,13 @@ fn is_same(znode: &Znode, data: &Option<Vec<u8>>, acl: &[Acl], has_root: bool) -
 
 /// Creates what is missing, parents first; gives those that could not be made.
 async fn create(run: &Run<'_>, missing: Vec<Placed>) -> Result<Vec<(String, Error)>, Fail> {
-    let progress = Progress::new(missing.len(), "the same import goes on from there");
+    let tally = Tally::new(run.show.as_ref(), missing.len(), RESUME);
     let (mut failed, mut met) = (Vec::new(), Vec::new());
     let ask = |(path, znode): &Placed| {
         run.client.create(path, znode.data.as_deref(), &znode.acl, znode.mode())
     };
     let take = |(path, znode): Placed, answer| {
-        progress.step();
+        tally.step();
         match answer {
             Ok(_) => {}
             // By somebody else, or by us, if the answer was lost with a connection.
@@ -161,7 +188,7 @@ async fn create(run: &Run<'_>, missing: Vec<Placed>) -> Result<Vec<(String, Erro
         }
         Ok(())
     };
-    run.each(missing, ask, take).await?;
+    run.each(Some("Creating"), missing, ask, take).await?;
     let others = look(run, met, false).await?.other.into_iter();
     failed.extend(others.map(|(path, _)| (path, Error::Refused(ErrorCode::NodeExists))));
     Ok(failed)
@@ -169,7 +196,7 @@ async fn create(run: &Run<'_>, missing: Vec<Placed>) -> Result<Vec<(String, Erro
 
 /// Replaces data and ACLs; gives those that refuse. Whether a znode is a container cannot be changed.
 async fn overwrite(run: &Run<'_>, others: Vec<Placed>) -> Result<Vec<(String, Error)>, Fail> {
-    let progress = Progress::new(others.len(), "the same import goes on from there");
+    let tally = Tally::new(run.show.as_ref(), others.len(), RESUME);
     let mut failed = Vec::new();
     let ask = |(path, znode): &Placed| {
         let data = run.client.set_data(path, znode.data.as_deref(), ANY_VERSION);
@@ -180,7 +207,7 @@ async fn overwrite(run: &Run<'_>, others: Vec<Placed>) -> Result<Vec<(String, Er
         }
     };
     let take = |(path, _): Placed, answer| {
-        progress.step();
+        tally.step();
         match answer {
             Ok(_) => {}
             Err(error) if is_lost(&error) => return Err(Fail::Refused(error, path)),
@@ -188,6 +215,6 @@ async fn overwrite(run: &Run<'_>, others: Vec<Placed>) -> Result<Vec<(String, Er
         }
         Ok(())
     };
-    run.each(others, ask, take).await?;
+    run.each(Some("Overwriting"), others, ask, take).await?;
     Ok(failed)
 }

@@ -14,7 +14,12 @@ use crate::run::Run;
 fn levels(run: &Run<'_>) -> Result<Option<usize>, Fail> {
     let Some(text) = run.p.value("L") else { return Ok(None) };
     let levels = text.parse().ok().filter(|levels| *levels > 0);
-    levels.map(Some).ok_or_else(|| Fail::Text(format!("-L {text}: use a number from 1 on")))
+    levels.map(Some).ok_or_else(|| {
+        Fail::advice(
+            format!("invalid depth '{text}'"),
+            "-L takes a whole number greater than zero.",
+        )
+    })
 }
 
 /// Draws the branches.
@@ -22,6 +27,7 @@ pub async fn tree(run: &Run<'_>) -> Done {
     let top = run.p.path();
     check_path(top)?;
     let tree = run.subtree(top, false, levels(run)?.unwrap_or(usize::MAX)).await?;
+    run.show.end_progress();
     // Path, what stands before its name, and what before those of its children.
     let mut stack = vec![(top.to_owned(), String::new(), String::new())];
     while let Some((path, before, below)) = stack.pop() {
@@ -48,6 +54,7 @@ pub async fn find(run: &Run<'_>) -> Done {
     let row = |path: &String| run.row(json!({"path": path}), path.clone());
     let (text, is_ephemeral) = (run.p.value("d"), run.p.has("e"));
     if text.is_none() && !is_ephemeral {
+        run.show.end_progress();
         paths.iter().try_for_each(row)?;
         return run.unless_refused(refused);
     }
@@ -58,7 +65,7 @@ pub async fn find(run: &Run<'_>) -> Done {
         let is_meant = has_text && (!is_ephemeral || stat.ephemeral_owner != 0);
         if is_meant { row(&path) } else { Ok(()) }
     };
-    run.each(paths, ask, take).await?;
+    run.each(Some("Searching"), paths, ask, take).await?;
     run.unless_refused(refused)
 }
 
@@ -121,7 +128,7 @@ pub async fn du(run: &Run<'_>) -> Done {
         }
         Ok(())
     };
-    run.each(paths, ask, take).await?;
+    run.each(Some("Measuring"), paths, ask, take).await?;
     let mut sums: Vec<_> = sums.into_iter().collect();
     sums.sort_by_key(|(_, (_, bytes))| std::cmp::Reverse(*bytes));
     let row = |(path, (znodes, bytes))| vec![json!(znodes), json!(bytes), json!(path)];

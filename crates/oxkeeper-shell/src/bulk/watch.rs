@@ -8,8 +8,8 @@ use serde_json::json;
 
 use super::look::known;
 use super::short;
-use crate::fail::{Done, Fail, message, unless};
-use crate::format::verb;
+use crate::fail::{Done, Fail, unless};
+use crate::format::{verb, verb_text};
 use crate::run::Run;
 
 /// Data in few words, by path.
@@ -40,7 +40,10 @@ async fn follow(
 ) -> Done {
     let mut seen = look(run, top).await?;
     let mut was_lost = false;
-    while let Some(event) = events.recv().await {
+    loop {
+        // Waiting for a change is no work in progress.
+        run.show.end_progress();
+        let Some(event) = events.recv().await else { break };
         match event {
             Event::Changed { kind, path, zxid } => {
                 let before = seen.remove(&path);
@@ -64,7 +67,7 @@ async fn follow(
                     State::AuthFailed => ErrorCode::AuthFailed,
                     _ => ErrorCode::SessionExpired,
                 };
-                return Err(Fail::Text(message(&Error::Refused(error), top)));
+                return Err(Fail::Refused(Error::Refused(error), top.to_owned()));
             }
             _ => {}
         }
@@ -112,7 +115,7 @@ impl Change<'_> {
             (None, None) => String::new(),
         };
         let (verb, path) = (self.verb, self.path);
-        let text = format!("{} {verb} {path}{values}", now.format("%H:%M:%S%.3f"));
+        let text = format!("{} {} {path}{values}", now.format("%H:%M:%S%.3f"), verb_text(verb));
         let value = json!({
             "time": now.to_rfc3339_opts(SecondsFormat::Millis, true), "event": verb, "path": path,
             "before": self.before, "after": self.after,
@@ -146,6 +149,6 @@ async fn look(run: &Run<'_>, top: &str) -> Result<Seen, Fail> {
         }
         Ok(())
     };
-    run.each(paths, ask, take).await?;
+    run.each(Some("Reading"), paths, ask, take).await?;
     Ok(seen)
 }

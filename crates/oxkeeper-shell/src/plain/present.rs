@@ -1,21 +1,24 @@
-//! Answers in words for people, or as JSON: one object a line.
+//! Prints the results and notices of the plain shell, as text or as JSON.
 
 use std::io::{ErrorKind, IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::SyncSender;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use chrono::Utc;
 use comfy_table::{Attribute, Cell, ContentArrangement, Table, presets};
 use nu_ansi_term::Color;
-use oxkeeper_client::{ErrorCode, Event, Stat, State};
+use oxkeeper_cli::{Activity, errln};
+use oxkeeper_client::{Event, Stat, State};
 use oxkeeper_files::escape;
 use serde_json::{Value, json};
 
+use super::{errors, json};
 use crate::answer::{Answer, Presenter};
-use crate::command::{self, Misuse, Opt, Parsed, Spec};
-use crate::fail::{Done, Fail, is_lost, message};
+use crate::command::{self, Opt, Parsed};
+use crate::fail::{Done, Fail};
 use crate::format;
 use crate::run::Track;
 
@@ -27,7 +30,12 @@ pub fn is_coloured(output: &impl IsTerminal) -> bool {
 
 /// Shows answers to people.
 pub struct Plain {
-    json: bool,
+    /// Whether the shell was started with `-o json`.
+    json_by_default: bool,
+    /// Whether the current command prints JSON.
+    json: AtomicBool,
+    /// The progress message, while a command is working.
+    activity: Mutex<Option<Activity>>,
     /// Is it a terminal that reads?
     is_terminal: bool,
     /// The line editor keeps its prompt whole; without one, notes go to stderr.
@@ -40,7 +48,9 @@ impl Plain {
     /// Results are JSON if nothing else is said.
     pub fn new(json: bool, editor: Option<SyncSender<String>>) -> Plain {
         Plain {
-            json,
+            json_by_default: json,
+            json: AtomicBool::new(json),
+            activity: Mutex::default(),
             is_terminal: std::io::stdout().is_terminal(),
             editor,
             watches: AtomicBool::new(true),
@@ -48,12 +58,23 @@ impl Plain {
         }
     }
 
+    fn is_json(&self) -> bool {
+        self.json.load(Ordering::Relaxed)
+    }
+
+    fn activity(&self) -> MutexGuard<'_, Option<Activity>> {
+        self.activity.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn out(&self, bytes: &[u8]) -> Done {
+        if self.is_terminal {
+            self.end_progress();
+        }
         let mut out = std::io::stdout().lock();
         match out.write_all(bytes).and_then(|()| out.flush()) {
             Ok(()) => Ok(()),
             Err(error) if error.kind() == ErrorKind::BrokenPipe => Err(Fail::Unread),
-            Err(error) => Err(Fail::Text(format!("the output cannot be written: {error}"))),
+            Err(error) => Err(Fail::Text(format!("cannot write to standard output: {error}"))),
         }
     }
 
@@ -76,7 +97,7 @@ impl Plain {
         // Control characters would command the terminal.
         let is_hidden = self.is_terminal && !is_text;
         if is_hidden && !command.has("x") {
-            self.note("The data is no text; a file or a pipe gets it as it is");
+            self.note("Binary data is shown as a hex dump. A file or a pipe gets the raw bytes.");
         }
         match is_hidden || command.has("x") {
             true => format::hex_dump(data).into_bytes(),
@@ -113,7 +134,7 @@ impl Plain {
             }
             Answer::Synced => self.out(b"Sync is OK\n"),
             Answer::Members { short: None, .. } => {
-                self.out(b"a single server, no member of an ensemble\n")
+                self.out(b"The server is standalone: it is not a member of an ensemble.\n")
             }
             Answer::Members { short: Some((version, servers)), .. } if command.has("c") => {
                 self.lines(&[format!("{version:#x} {servers}")])
@@ -135,14 +156,15 @@ impl Plain {
                     row("znodes", [used.0[0], limits.0[0], limits.0[3]]),
                     row("bytes", [used.0[1], limits.0[1], limits.0[2]]),
                 ];
-                self.table(&["", "used", "warned above", "refused above"], rows)
+                self.table(&["", "used", "soft limit", "hard limit"], rows)
             }
             Answer::History(lines) => {
-                let lines = lines.iter().map(|(number, line)| format!("{number}  {}", open(line)));
+                let lines =
+                    lines.iter().map(|(number, line)| format!("{number}  {}", redacted(line)));
                 self.lines(&lines.collect::<Vec<_>>())
             }
             Answer::Watches(on) => {
-                self.out(if on { b"changes are told\n" } else { b"changes are not told\n" })
+                self.paragraph(if on { "printwatches is on" } else { "printwatches is off" })
             }
             Answer::Remark(text) => self.paragraph(&text),
             Answer::Help => self.help(command),
@@ -189,7 +211,7 @@ impl Plain {
                 .iter()
                 .map(|spec| vec![format!("{} {}", spec.name, spec.args), spec.about.to_owned()]);
             self.table(&["", ""], rows.collect())?;
-            return self.out(b"\n`help command` shows its options and examples.\n");
+            return self.out(b"\nRun `help COMMAND` for the options and examples of a command.\n");
         };
         let spec = command::find(name, crate::Dialect::Plain)
             .ok_or_else(|| Fail::NoCommand(name.clone()))?;
@@ -214,12 +236,11 @@ impl Plain {
 
 impl Presenter for Plain {
     fn show(&self, command: &Parsed, answer: Answer<'_>) -> Done {
-        let is_json = match command.value("o") {
-            None => self.json,
-            Some("json") => true,
-            Some("text") => false,
-            Some(other) => return Err(Fail::Text(format!("-o {other}: use json or text"))),
-        };
+        let is_json = self.is_json();
+        // Only rows are printed while the work goes on.
+        if !matches!(answer, Answer::Row(..) | Answer::Changed { .. }) {
+            self.end_progress();
+        }
         match &answer {
             Answer::Created { path } if !is_json => self.note(&format!("Created {path}")),
             Answer::NoQuota(path) if !is_json => self.note(&format!("{path} has no quota")),
@@ -228,59 +249,88 @@ impl Presenter for Plain {
         if !is_json || matches!(answer, Answer::Help) {
             return self.text(command, answer);
         }
-        let values = values(command, answer);
+        let values = json::values(command, answer);
         let text: String = values.iter().map(|value| format!("{value}\n")).collect();
         self.out(escape::json(&text).as_bytes())
     }
 
     fn note(&self, text: &str) {
-        let _ = writeln!(std::io::stderr().lock(), "{}", escape::lines(text));
+        self.end_progress();
+        match self.is_json() {
+            true => errln!("{}", json::line(&json!({"note": text}))),
+            false => errln!("{text}"),
+        }
     }
 
     fn failed(&self, _: &str, fail: &Fail) -> u8 {
-        let (text, hint, code) = explain(fail);
-        match is_coloured(&std::io::stderr()) {
-            _ if text.is_empty() => {}
-            true => {
-                let text = Color::Red.paint(escape::lines(&text));
-                let _ = writeln!(std::io::stderr().lock(), "{text}");
+        self.end_progress();
+        let failure = errors::explain(fail);
+        if failure.what.is_empty() {
+            return failure.code;
+        }
+        if self.is_json() {
+            errln!("{}", json::line(&json::failure(&failure, Some(fail))));
+            return failure.code;
+        }
+        let text = failure.to_string();
+        match text.split_once(':').filter(|_| is_coloured(&std::io::stderr())) {
+            // `Failure` has escaped the text, and `errln!` would escape the colour too.
+            Some((label, rest)) => {
+                let _ = writeln!(std::io::stderr(), "{}:{rest}", Color::Red.bold().paint(label));
             }
-            false => self.note(&text),
+            None => errln!("{text}"),
         }
-        if !hint.is_empty() {
-            self.note(&format!("  {hint}"));
+        failure.code
+    }
+
+    fn select_json(&self, json: Option<bool>) {
+        self.json.store(json.unwrap_or(self.json_by_default), Ordering::Relaxed);
+    }
+
+    fn progress(&self, message: &str) {
+        // A program that asked for JSON can parse every line of standard error.
+        if self.is_json() && !std::io::stderr().is_terminal() {
+            return;
         }
-        code
+        self.activity().get_or_insert_with(|| Activity::start(message)).set_message(message);
+    }
+
+    fn end_progress(&self) {
+        self.activity().take();
     }
 
     fn event(&self, event: &Event) {
         let text = match event {
             Event::Changed { .. } if !self.is_on() => return,
             Event::Changed { kind, path, zxid } => {
-                // Old servers do not tell it, nor does one of what happened while there was no connection.
-                let zxid = if *zxid < 0 { String::new() } else { format!(" ({zxid:#x})") };
-                let path = escape::field(path);
-                let text =
-                    format!("{} {} {path}{zxid}", Utc::now().format("%T"), format::verb(*kind));
+                let text = match self.is_json() {
+                    true => json::line(&json::event(*kind, path, *zxid)),
+                    false => {
+                        // Servers before 3.9 send no zxid, and no server does for a missed event.
+                        let zxid = if *zxid < 0 { String::new() } else { format!(" ({zxid:#x})") };
+                        let verb = format::verb_text(format::verb(*kind));
+                        format!("{} {verb} {}{zxid}", Utc::now().format("%T"), escape::field(path))
+                    }
+                };
                 if !self.aside(&text) {
-                    // Who has asked for it reads it; nobody else can be told that it is unread.
+                    // An event belongs to no command that could fail.
                     let _ = self.out(format!("{text}\n").as_bytes());
                 }
                 return;
             }
             Event::State(State::Connecting) => {
                 self.is_lost.store(true, Ordering::Relaxed);
-                "the connection is lost; looking for a server"
+                "warning: the connection is lost. Trying to reconnect."
             }
             Event::State(State::Connected) if self.is_lost.swap(false, Ordering::Relaxed) => {
-                "connected again, in the same session"
+                "The shell is connected again, in the same session."
             }
             Event::State(State::ConnectedReadOnly) => {
-                "connected to a server without a quorum, which lets read what it has"
+                "warning: this server has no quorum. It is read-only, and its data may be stale."
             }
             Event::State(State::Expired) => {
-                "the session has expired, and with it its ephemeral znodes and watches; the next \
-                 command opens a new one"
+                "warning: the session has expired, and its ephemeral znodes and watches are gone. \
+                 The next command opens a new session."
             }
             _ => return,
         };
@@ -298,159 +348,10 @@ impl Presenter for Plain {
     }
 }
 
-/// Paths that a failure names; of the others it tells the number.
-const NAMED: usize = 10;
-
-/// What went wrong, what to do about it, and the exit code.
-pub fn explain(fail: &Fail) -> (String, String, u8) {
-    let nothing = String::new;
-    match fail {
-        Fail::NoCommand(name) => {
-            let nearest = command::nearest(name);
-            let hint = nearest.map(|name| format!("did you mean '{name}'? ")).unwrap_or_default();
-            (format!("Command not found: {name}"), hint + "`help` lists all commands", 127)
-        }
-        Fail::Misuse(spec, misuse) => (misused(spec, misuse), spec.usage(), 1),
-        Fail::Refused(error, path) if is_lost(error) => {
-            let hint = "whether a change was made, nobody knows: look before you try again";
-            (format!("{error} ({path})"), hint.to_owned(), 1)
-        }
-        Fail::Refused(error, path) => {
-            let hint = match error.code() {
-                code if code == ErrorCode::NoAuth.code() => {
-                    "getAcl shows who may; addauth proves who you are"
-                }
-                code if code == ErrorCode::NotEmpty.code() => "deleteall deletes what is below too",
-                _ => "",
-            };
-            (message(error, path), hint.to_owned(), 1)
-        }
-        Fail::NoParent(path) => {
-            let parent = format::parent(path);
-            let text = format!("{path} cannot be created: {parent} does not exist");
-            (text, "create -p creates missing parents".to_owned(), 1)
-        }
-        Fail::Partly(what, paths) => {
-            let mut text = (*what).to_owned();
-            for (path, error) in paths.iter().take(NAMED) {
-                text.push_str(&format!("\n  {path}: {error}"));
-            }
-            if paths.len() > NAMED {
-                text.push_str(&format!("\n  and {} more", paths.len() - NAMED));
-            }
-            (text, nothing(), 1)
-        }
-        Fail::Text(text) | Fail::Soft(text) | Fail::NoSession(text) => (text.clone(), nothing(), 1),
-        Fail::NotConnected => ("there is no session".to_owned(), nothing(), 1),
-        Fail::Code(code) => (nothing(), nothing(), *code),
-        Fail::Unread => (nothing(), nothing(), 141),
-    }
-}
-
-fn misused(spec: &Spec, misuse: &Misuse) -> String {
-    match misuse {
-        Misuse::Unknown(word) => {
-            format!("{} has no option {word} (write -- before data that begins with -)", spec.name)
-        }
-        Misuse::NoValue(name) => format!("-{name} needs a value"),
-        Misuse::Second { second, first } => format!("-{second} cannot stand beside -{first}"),
-        Misuse::NoLimit => "which limit? -n, -b, -N or -B".to_owned(),
-        Misuse::TooFew => "something is missing, or not known:".to_owned(),
-        Misuse::TooMany(word) => {
-            format!("'{word}' is one word too many; quotes hold words together: 'two words'")
-        }
-    }
-}
-
-/// A line without the password that it may hold.
-fn open(line: &str) -> String {
+/// Returns a line of the history without the password that it may hold.
+pub fn redacted(line: &str) -> String {
     match crate::line::is_secret(line) {
         true => format!("{} …", line.split_whitespace().next().unwrap_or_default()),
         false => line.to_owned(),
-    }
-}
-
-fn stat_value(stat: &Stat) -> Value {
-    json!({
-        "czxid": hex(stat.czxid), "ctime": time(stat.ctime),
-        "mzxid": hex(stat.mzxid), "mtime": time(stat.mtime),
-        "pzxid": hex(stat.pzxid), "cversion": stat.cversion, "version": stat.version,
-        "aversion": stat.aversion, "ephemeral_owner": hex(stat.ephemeral_owner),
-        "data_length": stat.data_length, "children": stat.num_children,
-    })
-}
-
-fn hex(number: i64) -> String {
-    format!("{number:#x}")
-}
-
-fn time(ms: i64) -> String {
-    let time = chrono::DateTime::from_timestamp_millis(ms).unwrap_or_default();
-    time.to_rfc3339_opts(chrono::SecondsFormat::Millis, true)
-}
-
-/// One object a line.
-fn values(command: &Parsed, answer: Answer<'_>) -> Vec<Value> {
-    let with_stat = |mut value: Value, stat: &Stat| {
-        if command.has("s") {
-            value["stat"] = stat_value(stat);
-        }
-        vec![value]
-    };
-    let paths = |paths: Vec<String>| paths.into_iter().map(|path| json!({"path": path})).collect();
-    match answer {
-        Answer::Data { path, data, stat } => {
-            let (name, data) = format::data_value(data.as_deref());
-            with_stat(json!({"path": path, name: data}), &stat)
-        }
-        Answer::Children { path, names, stat } => {
-            with_stat(json!({"path": path, "children": names}), &stat)
-        }
-        Answer::Subtree(tree) => paths(tree.paths()),
-        Answer::Ephemerals(found) => paths(found),
-        Answer::Stat { path, stat } => vec![json!({"path": path, "stat": stat_value(&stat)})],
-        Answer::Changed { path, stat } => with_stat(json!({"path": path}), &stat),
-        Answer::Created { path } => vec![json!({"path": path})],
-        Answer::Acl { path, acl, stat } => {
-            let acl: Vec<_> = acl.iter().map(format::acl_entry).collect();
-            with_stat(json!({"path": path, "acl": acl}), &stat)
-        }
-        Answer::Identities(ids) => ids
-            .iter()
-            .map(|id| json!({"scheme": id.scheme.as_str(), "id": id.id.as_str()}))
-            .collect(),
-        Answer::Members { text, short, stat } | Answer::Reconfigured { text, short, stat } => {
-            let (version, connect) = short.unwrap_or_default();
-            let servers = text.lines().filter(|line| !line.starts_with("version="));
-            let servers: Vec<_> = servers.collect();
-            let value = json!({"version": hex(version), "connect": connect, "servers": servers});
-            with_stat(value, &stat)
-        }
-        Answer::Count(count) => vec![json!({"path": command.path(), "below": count})],
-        Answer::Quota { path, limits, used } => {
-            let [count, bytes, byte_hard, count_hard] = Track::parse(&limits).0;
-            let [used_count, used_bytes, ..] = Track::parse(&used.unwrap_or_default()).0;
-            let limit = |limit: i64| (limit >= 0).then_some(limit);
-            vec![json!({
-                "path": path,
-                "znodes": {"used": used_count, "warned": limit(count), "refused": limit(count_hard)},
-                "bytes": {"used": used_bytes, "warned": limit(bytes), "refused": limit(byte_hard)},
-            })]
-        }
-        Answer::NoQuota(path) => vec![json!({"path": path, "znodes": null, "bytes": null})],
-        Answer::History(lines) => lines
-            .iter()
-            .map(|(number, line)| json!({"number": number, "line": open(line)}))
-            .collect(),
-        Answer::Watches(on) => vec![json!({"printwatches": on})],
-        Answer::Remark(text) => vec![json!({"text": text})],
-        Answer::Row(value, _) => vec![value],
-        Answer::Table { names, rows } => rows
-            .into_iter()
-            .map(|row| names.iter().map(|name| (*name).to_owned()).zip(row).collect())
-            .collect(),
-        Answer::Synced | Answer::QuotaNode(_) | Answer::WatchRemoved { .. } | Answer::Help => {
-            Vec::new()
-        }
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use nu_ansi_term::{Color, Style};
 use oxkeeper_client::{Client, ConnectString, State};
+use oxkeeper_files::escape;
 use reedline::{
     ColumnarMenu, Completer, CompletionResult, Emacs, ExternalPrinter, FileBackedHistory,
     Highlighter, History, HistoryItem, KeyCode, KeyModifiers, MenuBuilder, Prompt, PromptEditMode,
@@ -19,7 +20,7 @@ use reedline::{
 use tokio::runtime::Handle;
 
 use super::present::is_coloured;
-use crate::{Dialect, Settings, command, format, line};
+use crate::{Dialect, Settings, command, format, line, path};
 
 /// Lines that the history keeps.
 const HISTORY: usize = 1000;
@@ -29,12 +30,13 @@ const LINE_FEED: &str = "<\\n>";
 const LIMIT: Duration = Duration::from_millis(700);
 const MENU: &str = "completion";
 
-/// The servers by a short name, and the state if that is not as it should be.
+/// The prompt: the servers or their context, the working directory unless it is `/`, and the state
+/// of the session unless it is connected.
 pub struct ShellPrompt(String);
 
 impl ShellPrompt {
     /// For the servers of these settings.
-    pub fn new(settings: &Settings, state: Option<State>) -> ShellPrompt {
+    pub fn new(settings: &Settings, state: Option<State>, directory: &str) -> ShellPrompt {
         let connect = settings.server.parse::<ConnectString>();
         let short = connect.map(|connect| {
             let others = match connect.servers.len() {
@@ -50,7 +52,9 @@ impl ShellPrompt {
             Some(State::Connecting) => " (connecting)",
             _ => " (no session)",
         };
-        ShellPrompt(format!("{name}{state}"))
+        // The space tells the working directory from a chroot.
+        let directory = if directory == "/" { String::new() } else { format!(" {directory}") };
+        ShellPrompt(escape::field(&format!("{name}{directory}{state}")).into_owned())
     }
 }
 
@@ -89,8 +93,14 @@ impl Prompt for ShellPrompt {
     }
 }
 
-/// What the completer knows: the session of the moment.
-pub type SharedClient = Arc<Mutex<Option<Client>>>;
+/// The state of the shell that the completer needs.
+#[derive(Clone, Default)]
+pub struct Position {
+    /// The current session, if there is one.
+    pub client: Option<Client>,
+    /// The working directory.
+    pub directory: String,
+}
 
 /// What a line of input comes to.
 pub enum Input {
@@ -111,7 +121,11 @@ pub struct Editor {
 
 impl Editor {
     /// An editor that knows what was typed in earlier shells.
-    pub fn new(printer: ExternalPrinter<String>, client: SharedClient, handle: Handle) -> Editor {
+    pub fn new(
+        printer: ExternalPrinter<String>,
+        position: Arc<Mutex<Position>>,
+        handle: Handle,
+    ) -> Editor {
         let mut keys = default_emacs_keybindings();
         keys.add_binding(
             KeyModifiers::NONE,
@@ -129,7 +143,7 @@ impl Editor {
             .with_external_printer(printer)
             .with_ansi_colors(is_coloured(&io::stdout()))
             .use_bracketed_paste(true)
-            .with_completer(Box::new(ShellCompleter { client, handle }))
+            .with_completer(Box::new(ShellCompleter { position, handle }))
             .with_highlighter(Box::new(OwnColour))
             .with_validator(Box::new(Quotes))
             .with_menu(ReedlineMenu::EngineCompleter(Box::new(menu)))
@@ -231,7 +245,7 @@ impl Validator for Quotes {
 }
 
 struct ShellCompleter {
-    client: SharedClient,
+    position: Arc<Mutex<Position>>,
     handle: Handle,
 }
 
@@ -242,7 +256,7 @@ impl Completer for ShellCompleter {
         let word = &line[start..];
         let found = if line[..start].trim().is_empty() || line[..start].trim() == "help" {
             commands(word)
-        } else if word.starts_with('/') {
+        } else if word.starts_with('/') || expects_path(&line[..start], word) {
             self.paths(word)
         } else {
             Vec::new()
@@ -264,17 +278,38 @@ fn commands(word: &str) -> Vec<(String, bool)> {
     command::ALL.iter().filter(fits).map(|spec| (spec.name.to_owned(), true)).collect()
 }
 
+/// Returns whether `word`, after the beginning `before` of a command, is a znode path.
+fn expects_path(before: &str, word: &str) -> bool {
+    let Ok(mut words) = line::words(before, Dialect::Plain) else { return false };
+    let Some(spec) = words.first().and_then(|name| command::find(name, Dialect::Plain)) else {
+        return false;
+    };
+    // The parser decides which argument the word is. A marker stands for it, and a second word for
+    // a required argument that is still to come.
+    const MARKER: &str = "\0";
+    words.push(MARKER.to_owned());
+    let parsed = spec.parse(&words[1..], Dialect::Plain).or_else(|_| {
+        words.push(String::new());
+        spec.parse(&words[1..], Dialect::Plain)
+    });
+    let index = parsed.ok().and_then(|parsed| parsed.args.iter().position(|arg| arg == MARKER));
+    !word.starts_with('-') && index.and_then(|index| spec.argument(index)) == Some("path")
+}
+
 impl ShellCompleter {
     fn paths(&self, word: &str) -> Vec<(String, bool)> {
-        let client = self.client.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let Some(client) = client else { return Vec::new() };
-        let parent = format::parent(word);
-        let begin = word.rsplit('/').next().unwrap_or_default();
-        let list = async { client.get_children(parent, false).within(LIMIT).await };
+        let position = self.position.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let Some(client) = position.client else { return Vec::new() };
+        let (typed, begin) = word.split_at(word.rfind('/').map_or(0, |at| at + 1));
+        let parent = match typed.starts_with('/') {
+            true => format::parent(word).to_owned(),
+            false => path::resolve(&position.directory, &format!("./{typed}")),
+        };
+        let list = async { client.get_children(&parent, false).within(LIMIT).await };
         let Ok(mut children) = self.handle.block_on(list) else { return Vec::new() };
         children.retain(|child| child.starts_with(begin));
         children.sort_unstable();
-        children.into_iter().map(|child| (format::join(parent, &child), false)).collect()
+        children.into_iter().map(|child| (format!("{typed}{child}"), false)).collect()
     }
 }
 
@@ -287,12 +322,23 @@ mod tests {
         let prompt = |server: &str, name: Option<&str>, state| {
             let mut settings = Settings::new(server);
             settings.name = name.map(str::to_owned);
-            ShellPrompt::new(&settings, state).0
+            ShellPrompt::new(&settings, state, "/").0
         };
         let connected = Some(State::Connected);
         assert_eq!(prompt("a:1,b:2,c:3/app", None, connected), "a:1+2/app");
         assert_eq!(prompt("a:1,b:2,c:3/app", Some("prod"), connected), "prod");
         assert_eq!(prompt("a:1", None, Some(State::Connecting)), "a:1 (connecting)");
+        assert_eq!(ShellPrompt::new(&Settings::new("a:1/app"), connected, "/x").0, "a:1/app /x");
+    }
+
+    #[test]
+    fn relative_paths_complete_only_where_a_path_belongs() {
+        for before in ["cd ", "get -s ", "set -v 3 ", "import file "] {
+            assert!(expects_path(before, "a"), "{before}");
+        }
+        for before in ["set /a ", "set -v ", "import ", "addauth ", "nonsense "] {
+            assert!(!expects_path(before, "a"), "{before}");
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, ErrorCode};
 
 use super::Run;
+use crate::Dialect;
 use crate::answer::Answer;
 use crate::fail::{Done, Fail, unless};
 use crate::format::{check_path, join, parent};
@@ -30,7 +31,11 @@ impl Run<'_> {
     pub async fn set_quota(&self) -> Done {
         let path = self.p.path();
         if path.starts_with(QUOTA) {
-            return Err(Fail::Soft("cannot set a quota under the path: /zookeeper/quota".into()));
+            return Err(Fail::Soft("cannot set a quota under the path: /zookeeper/quota".into())
+                .reworded(
+                    "cannot set a quota below /zookeeper/quota, where the servers store the quotas",
+                    "Give the path of the subtree to limit, such as /app.",
+                ));
         }
         let mut wanted = Track::NONE;
         for (option, name, field) in [
@@ -40,14 +45,20 @@ impl Run<'_> {
             ("B", "byte hard limit", 2),
         ] {
             let Some(value) = self.p.value(option) else { continue };
+            let invalid = |original: String| {
+                Fail::Soft(original).reworded(
+                    format!("invalid limit '{value}'"),
+                    format!("-{option} takes a whole number greater than zero."),
+                )
+            };
             wanted.0[field] = match value.parse::<i64>() {
                 Ok(number @ 1..) => number,
                 Ok(_) => {
-                    return Err(Fail::Soft(format!("the {name} must be greater than zero")));
+                    return Err(invalid(format!("the {name} must be greater than zero")));
                 }
                 Err(_) => {
                     let text = "NumberFormatException happens when parsing the option value";
-                    return Err(Fail::Soft(text.to_owned()));
+                    return Err(invalid(text.to_owned()));
                 }
             };
         }
@@ -56,7 +67,10 @@ impl Run<'_> {
 
     async fn create_quota(&self, path: &str, wanted: Track) -> Done {
         if self.stat_of(path, false).await?.is_none() {
-            return Err(Fail::Text(format!("{path} does not exist.")));
+            return Err(Fail::advice(
+                format!("{path} does not exist."),
+                "Create it before you set a quota.",
+            ));
         }
         self.check_child_quota(path).await?;
         self.check_parent_quota(path).await?;
@@ -82,9 +96,18 @@ impl Run<'_> {
         let used = Track::parse(&self.text_of(&stats).await?);
         for (field, name, used) in [(0, "count", used.0[0]), (1, "bytes", used.0[1])] {
             if [now.0[field], now.0[3 - field]].iter().any(|limit| (0..used).contains(limit)) {
-                self.show(Answer::Remark(format!(
-                    "[Warning]: the {name} quota you create is less than the existing {name}:{used}"
-                )))?;
+                let unit = if field == 0 { "znodes" } else { name };
+                self.show(Answer::Remark(match self.dialect {
+                    Dialect::Plain => {
+                        format!(
+                            "The quota is set, but {path} already exceeds it with {used} {unit}"
+                        )
+                    }
+                    Dialect::ZkCli => format!(
+                        "[Warning]: the {name} quota you create is less than the existing \
+                         {name}:{used}"
+                    ),
+                }))?;
             }
         }
         Ok(())
@@ -115,7 +138,10 @@ impl Run<'_> {
                     continue;
                 }
                 let owner = owner.strip_prefix(QUOTA).unwrap_or(owner);
-                return Err(Fail::Text(format!("{path} has a child {owner} which has a quota")));
+                return Err(Fail::advice(
+                    format!("{path} has a child {owner} which has a quota"),
+                    nested(owner),
+                ));
             }
             if let Ok((children, _)) = self.children_of(&at, false).await {
                 stack.extend(children.iter().map(|child| join(&at, child)));
@@ -128,7 +154,10 @@ impl Run<'_> {
         let mut above = parent(path);
         while above != "/" {
             if self.stat_of(&nodes(above).0, false).await?.is_some() {
-                return Err(Fail::Text(format!("{path} has a parent {above} which has a quota")));
+                return Err(Fail::advice(
+                    format!("{path} has a parent {above} which has a quota"),
+                    nested(above),
+                ));
             }
             above = parent(above);
         }
@@ -197,6 +226,11 @@ impl Track {
             "count={count},bytes={bytes}=;byteHardLimit={byte_hard};countHardLimit={count_hard}"
         )
     }
+}
+
+/// The hint for a quota that would overlap with the quota of `other`.
+fn nested(other: &str) -> String {
+    format!("Quotas cannot be nested. `delquota {other}` removes the other one.")
 }
 
 fn node(path: &str) -> String {

@@ -21,20 +21,31 @@ impl Run<'_> {
         let whole = p.has("file") || p.has("members");
         let parts = joining.is_some() || leaving.is_some();
         if p.has("file") && p.has("members") {
-            return Err("Can't use -file and -members together (conflicting)".into());
+            return Err(Fail::from("Can't use -file and -members together (conflicting)")
+                .reworded("-file and -members cannot be combined", "Use only one of them."));
         }
         if whole && parts {
-            return Err("Can't use -file or -members together with -add or -remove (mixing \
-                        incremental and non-incremental modes is not allowed)"
-                .into());
+            let original = "Can't use -file or -members together with -add or -remove (mixing \
+                            incremental and non-incremental modes is not allowed)";
+            return Err(Fail::from(original).reworded(
+                "-file and -members cannot be combined with -add or -remove",
+                "Either list all members, or list the changes.",
+            ));
         }
         let version = match p.value("v") {
             None => -1,
-            Some(hex) => i64::from_str_radix(hex, 16)
-                .map_err(|_| "-v must be followed by a long (configuration version)")?,
+            Some(hex) => i64::from_str_radix(hex, 16).map_err(|_| {
+                Fail::from("-v must be followed by a long (configuration version)").reworded(
+                    format!("invalid configuration version '{hex}'"),
+                    "Give the hexadecimal number from the version= line of `config`, without 0x.",
+                )
+            })?,
         };
         if !whole && !parts {
-            return Err(Fail::Misuse(p.spec, Misuse::TooFew));
+            return Err(Fail::Misuse(p.spec, Misuse::TooFew(0)).reworded(
+                "reconfig needs a change to make",
+                "Pass -add, -remove, -members or -file. `help reconfig` has examples.",
+            ));
         }
         let members = match p.value("file") {
             Some(file) => Some(members_of(file)?),
@@ -52,9 +63,15 @@ impl Run<'_> {
 
 /// The members that a configuration file names.
 fn members_of(file: &str) -> Result<String, Fail> {
-    let text = oxkeeper_files::text::read(file).map_err(|error| match error.kind() {
-        ErrorKind::NotFound => format!("Error processing {file}{file} (No such file or directory)"),
-        _ => format!("Error processing {file}{file} ({error})"),
+    let text = oxkeeper_files::text::read(file).map_err(|error| {
+        let original = match error.kind() {
+            ErrorKind::NotFound => {
+                format!("Error processing {file}{file} (No such file or directory)")
+            }
+            _ => format!("Error processing {file}{file} ({error})"),
+        };
+        let hint = "-file takes a file with one server.N line for each member.";
+        Fail::Text(original).reworded(format!("cannot read {file}: {error}"), hint)
     })?;
     let members = text.lines().map(str::trim).filter(|line| line.starts_with("server."));
     Ok(members.collect::<Vec<_>>().join(",").to_lowercase())

@@ -1,7 +1,7 @@
-//! Commands on whole subtrees: many requests on their way at once, their answers in order.
+//! Requests on whole subtrees. They are pipelined, and repeated after a lost connection.
 
 use std::collections::{HashMap, VecDeque};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use oxkeeper_client::{ANY_VERSION, Error, ErrorCode};
 use tokio::time::timeout;
@@ -17,8 +17,18 @@ use crate::path;
 const WINDOW: usize = 256;
 /// A request that costs the connection so often is the reason for it.
 const TRIES: usize = 3;
+/// The shortest time between two updates of the progress message.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Run<'_> {
+    /// Updates the progress message, unless that was last done, at `last`, a moment ago.
+    fn report(&self, last: &mut Option<Instant>, message: impl FnOnce() -> String) {
+        if last.is_none_or(|last| last.elapsed() >= PROGRESS_INTERVAL) {
+            *last = Some(Instant::now());
+            self.show.progress(&message());
+        }
+    }
+
     /// Returns whether `path` is one of the servers' own znodes. Below a chroot, `/zookeeper` is an
     /// ordinary znode.
     pub fn is_system(&self, path: &str) -> bool {
@@ -34,7 +44,7 @@ impl Run<'_> {
     /// All paths of a subtree, down to so many levels below its top. Those that are gone by the time they are asked about
     /// are left out.
     pub async fn subtree(&self, top: &str, watch: bool, levels: usize) -> Result<Subtree, Fail> {
-        let mut children = HashMap::new();
+        let (mut children, mut reported) = (HashMap::new(), None);
         let (mut todo, mut asked) = (VecDeque::from([(top.to_owned(), 0)]), VecDeque::new());
         loop {
             while asked.len() < WINDOW
@@ -48,6 +58,7 @@ impl Run<'_> {
                 asked.push_back((path, level, reply));
             }
             let Some((path, level, reply)) = asked.pop_front() else { break };
+            self.report(&mut reported, || format!("Listing {top}: {} znodes", children.len()));
             let again = || self.client.get_children(&path, watch);
             let mut names = match self.insist(reply, again).await {
                 Ok(names) => names,
@@ -67,17 +78,21 @@ impl Run<'_> {
         Ok(Subtree { top: top.to_owned(), children })
     }
 
-    /// Asks about one item after another, many at a time; `take` gets the answers in the same order. If the connection
-    /// is lost, it is waited for, and what was not answered is asked again.
+    /// Sends the requests that `ask` makes for each item, many at a time, and passes the answers to
+    /// `take` in the same order. After a lost connection, unanswered requests are sent again.
+    ///
+    /// `verb`, such as "Deleting", begins the progress message. With `None`, there is no message.
     pub async fn each<I, T, F>(
         &self,
-        items: impl IntoIterator<Item = I>,
+        verb: Option<&str>,
+        items: Vec<I>,
         ask: impl Fn(&I) -> F,
         mut take: impl FnMut(I, Result<T, Error>) -> Done,
     ) -> Done
     where
         F: Future<Output = Result<T, Error>>,
     {
+        let (all, mut reported) = (items.len(), None);
         let (mut items, mut asked) = (items.into_iter(), VecDeque::new());
         loop {
             while asked.len() < WINDOW
@@ -87,6 +102,10 @@ impl Run<'_> {
                 asked.push_back((item, reply));
             }
             let Some((item, reply)) = asked.pop_front() else { return Ok(()) };
+            if let Some(verb) = verb {
+                let number = all - items.len() - asked.len();
+                self.report(&mut reported, || format!("{verb} znode {number} of {all}"));
+            }
             let answer = self.insist(reply, || ask(&item)).await;
             take(item, answer)?;
         }
@@ -115,7 +134,10 @@ impl Run<'_> {
 
     pub async fn delete_all(&self) -> Done {
         if self.p.value("b").is_some_and(|size| size.parse::<i32>().is_err()) {
-            return Err("-b argument must be an int value".into());
+            return Err(Fail::from("-b argument must be an int value").reworded(
+                "-b takes a whole number",
+                "You can leave the option out: it has no effect.",
+            ));
         }
         let top = self.p.path();
         check_path(top)?;
@@ -140,11 +162,20 @@ impl Run<'_> {
                 Ok(())
             }
         };
-        // Children stand behind their parents.
-        self.each(paths.into_iter().rev(), delete, take).await?;
+        // Children must be deleted before their parents.
+        paths.reverse();
+        self.each(Some("Deleting"), paths, delete, take).await?;
         match failed.is_empty() {
             true => Ok(()),
-            false => Err(Fail::Partly("Failed to delete some node(s) in the subtree!", failed)),
+            false => Err(Fail::Partly {
+                what: match self.dialect {
+                    Dialect::Plain => "these znodes could not be deleted:",
+                    Dialect::ZkCli => "Failed to delete some node(s) in the subtree!",
+                },
+                hint: "All others were deleted. Deleting a znode needs the DELETE permission on \
+                       its parent, and fails if a client has added a child meanwhile.",
+                paths: failed,
+            }),
         }
     }
 
@@ -158,10 +189,17 @@ impl Run<'_> {
     }
 
     /// Fails if part of a subtree may not be read, with what that is.
-    pub fn unless_refused(&self, refused: Vec<(String, Error)>) -> Done {
+    pub fn unless_refused(&self, mut refused: Vec<(String, Error)>) -> Done {
+        // Both the children and the data of a znode may have been refused.
+        refused.sort_by(|a, b| a.0.cmp(&b.0));
+        refused.dedup();
         match refused.is_empty() {
             true => Ok(()),
-            false => Err(Fail::Partly("left out, as they cannot be read:", refused)),
+            false => Err(Fail::Partly {
+                what: "these znodes were left out, because they cannot be read:",
+                hint: "Authenticate with --auth or `addauth` as a user who may read them.",
+                paths: refused,
+            }),
         }
     }
 
