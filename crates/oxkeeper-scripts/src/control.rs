@@ -3,7 +3,6 @@
 //! Source: `docs/spec/operations.md` 6.1.
 
 use std::fs;
-use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
@@ -11,6 +10,7 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::four_letter;
+use oxkeeper_cli::{errln, out, outln};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_config::properties::{self, Property};
 use rustix::io::Errno;
@@ -79,7 +79,7 @@ pub(crate) fn main(mut words: Vec<String>) -> ExitCode {
     let script = match Script::begin(&mut words) {
         Ok(script) => script,
         Err(text) => {
-            eprintln!("{text}\n{USAGE}");
+            errln!("{text}\n{USAGE}");
             return ExitCode::FAILURE;
         }
     };
@@ -89,14 +89,14 @@ pub(crate) fn main(mut words: Vec<String>) -> ExitCode {
     if is_alone && let Some(code) = start::container::in_place_of(&file) {
         return code;
     }
-    eprintln!("Using config: {}", file.display());
+    errln!("Using config: {}", file.display());
     let control = Control::new(script, file);
     if verb != "version"
         && control.script.env.get("ZOO_DATADIR_AUTOCREATE_DISABLE").is_some()
         && !Path::new(&control.data_dir()).join("version-2").is_dir()
     {
         let dir = control.data_dir();
-        println!("ZooKeeper data directory is missing at {dir} fix the path or run initialize");
+        outln!("ZooKeeper data directory is missing at {dir} fix the path or run initialize");
         return ExitCode::FAILURE;
     }
     // This comes before `restart` stops a server that could not be started again.
@@ -116,13 +116,13 @@ pub(crate) fn main(mut words: Vec<String>) -> ExitCode {
         }
         "status" => control.status(),
         "version" => {
-            println!("{}", version());
+            outln!("{}", version());
             ExitCode::SUCCESS
         }
         "print-cmd" => control.print_command(),
         DETACHED => control.detached(),
         _ => {
-            eprintln!("{USAGE}");
+            errln!("{USAGE}");
             ExitCode::SUCCESS
         }
     }
@@ -183,36 +183,34 @@ impl Control {
     }
 
     fn start(&self) -> ExitCode {
-        print!("Starting zookeeper ... ");
-        // A reader that has gone away is not our concern, here and below.
-        let _ = std::io::stdout().flush();
+        out!("Starting zookeeper ... ");
         let pid_file = self.pid_file();
         if let Some(pid) = read_pid(&pid_file).filter(|pid| is_alive(*pid)) {
-            println!("already running as process {}.", pid.as_raw_nonzero());
+            outln!("already running as process {}.", pid.as_raw_nonzero());
             return ExitCode::FAILURE;
         }
         let mut child = match self.spawn() {
             Ok(child) => child,
             Err(error) => {
-                println!("SERVER DID NOT START");
-                eprintln!("{error}");
+                outln!("SERVER DID NOT START");
+                errln!("{error}");
                 return ExitCode::FAILURE;
             }
         };
         if let Err(error) = write_pid(&pid_file, child.id()) {
-            println!("FAILED TO WRITE PID");
-            eprintln!("{}: {error}", pid_file.display());
+            outln!("FAILED TO WRITE PID");
+            errln!("{}: {error}", pid_file.display());
             return ExitCode::FAILURE;
         }
         std::thread::sleep(SETTLE);
         match child.try_wait() {
             Ok(None) => {
-                println!("STARTED");
+                outln!("STARTED");
                 ExitCode::SUCCESS
             }
             _ => {
-                println!("FAILED TO START");
-                eprintln!("its output is in {}", self.output().display());
+                outln!("FAILED TO START");
+                errln!("its output is in {}", self.output().display());
                 ExitCode::FAILURE
             }
         }
@@ -271,23 +269,22 @@ impl Control {
     }
 
     fn stop(&self) -> ExitCode {
-        print!("Stopping zookeeper ... ");
-        let _ = std::io::stdout().flush();
+        out!("Stopping zookeeper ... ");
         let pid_file = self.pid_file();
         if !pid_file.is_file() {
-            println!("no zookeeper to stop (could not find file {})", pid_file.display());
+            outln!("no zookeeper to stop (could not find file {})", pid_file.display());
             return ExitCode::SUCCESS;
         }
         if let Some(pid) = read_pid(&pid_file)
             && let Err(error) = kill_process(pid, Signal::TERM)
         {
-            eprintln!("process {}: {error}", pid.as_raw_nonzero());
+            errln!("process {}: {error}", pid.as_raw_nonzero());
         }
         if let Err(error) = fs::remove_file(&pid_file) {
-            eprintln!("{}: {error}", pid_file.display());
+            errln!("{}: {error}", pid_file.display());
         }
         std::thread::sleep(SETTLE);
-        println!("STOPPED");
+        outln!("STOPPED");
         ExitCode::SUCCESS
     }
 
@@ -295,7 +292,7 @@ impl Control {
         match self.server() {
             Ok(command) => {
                 let line = server_process::line(&command);
-                println!("{line} > {} 2>&1 < /dev/null", self.output().display());
+                outln!("{line} > {} 2>&1 < /dev/null", self.output().display());
                 ExitCode::SUCCESS
             }
             Err(error) => fatal(&error.to_string(), 1),
@@ -306,13 +303,13 @@ impl Control {
         let plain = self.client_port();
         let is_tls = plain.is_none();
         if is_tls {
-            println!("Client port not found. Looking for secureClientPort in the static config.");
+            outln!("Client port not found. Looking for secureClientPort in the static config.");
         }
         let Some((address, port)) = plain.or_else(|| self.secure_client_port()) else {
-            eprintln!("{}", self.why_no_port());
+            errln!("{}", self.why_no_port());
             return ExitCode::FAILURE;
         };
-        println!("Client port found: {port}. Client address: {address}. Client SSL: {is_tls}.");
+        outln!("Client port found: {port}. Client address: {address}. Client SSL: {is_tls}.");
         let access = match is_tls {
             true => own_access::of_server(&self.entries, &self.flags.properties()),
             false => Ok(Access::default()),
@@ -320,7 +317,7 @@ impl Control {
         let access = match access {
             Ok(access) => access,
             Err(failure) => {
-                eprintln!("{failure}");
+                errln!("{failure}");
                 return ExitCode::FAILURE;
             }
         };
@@ -329,11 +326,11 @@ impl Control {
             .unwrap_or_default();
         match four_letter::mode(&answer) {
             Some(mode) => {
-                println!("Mode: {mode}");
+                outln!("Mode: {mode}");
                 ExitCode::SUCCESS
             }
             None => {
-                println!("Error contacting service. It is probably not running.");
+                outln!("Error contacting service. It is probably not running.");
                 ExitCode::FAILURE
             }
         }

@@ -1,12 +1,14 @@
-//! A fatal end, told to whoever looks at the pod. Source: `docs/spec/kubernetes.md` 11.
+//! Reports a fatal error, also in the termination log that `kubectl describe pod` shows.
+//! Source: `docs/spec/kubernetes.md` 11.
 
 use std::process::ExitCode;
 
+use oxkeeper_cli::errln;
 pub use oxkeeper_host::termination::report;
 
-/// Prints `text` to stderr, leaves it to the termination log, and gives the exit code.
+/// Prints `text` to stderr, writes it to the termination log, and returns the exit code.
 pub fn fatal(text: &str, code: u8) -> ExitCode {
-    eprintln!("{text}");
+    errln!("{text}");
     report(text);
     code.into()
 }

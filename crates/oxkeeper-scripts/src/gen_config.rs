@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use clap::Args;
-use oxkeeper_cli::Failure;
+use oxkeeper_cli::{Failure, out};
 
 use crate::environment;
 use crate::start::files;
@@ -44,7 +44,7 @@ pub fn run() -> Result<(), Failure> {
         Err(text) => return Err(Failure::new(text)),
     };
     let member = files::membership(&options, &Host::this()).map_err(Failure::new)?;
-    print!("{}", values(&options, member.as_ref()));
+    out!("{}", values(&options, member.as_ref()));
     let conf_dir = Path::new(&options.conf_dir);
     let generated = [
         ("zoo.cfg", files::zoo_cfg(&options, member.as_ref(), None)),

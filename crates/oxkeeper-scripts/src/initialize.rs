@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use oxkeeper_cli::{errln, out, outln};
 use oxkeeper_storage::RealDisk;
 
 use crate::purge::configured;
@@ -29,7 +30,7 @@ pub fn main(name: &str, mut words: Vec<String>) -> ExitCode {
     let request = match parse(&words) {
         Ok(request) => request,
         Err(unknown) => {
-            print!("{unknown}{}", usage(name, &script.config(None)));
+            out!("{unknown}{}", usage(name, &script.config(None)));
             return ExitCode::FAILURE;
         }
     };
@@ -41,7 +42,7 @@ pub fn main(name: &str, mut words: Vec<String>) -> ExitCode {
 }
 
 fn fail(text: &str) -> ExitCode {
-    println!("{text}");
+    outln!("{text}");
     ExitCode::FAILURE
 }
 
@@ -88,7 +89,7 @@ fn initialize(config: &Path, request: &Request) -> Result<(), String> {
         .map_err(|_| format!("Unable to determine dataDir from {}", config.display()))?;
     let (data, log) = (data_dir.display(), log_dir.display());
     if request.force {
-        println!("Force enabled, data/txnlog directories will be re-initialized");
+        outln!("Force enabled, data/txnlog directories will be re-initialized");
         clear(&data_dir, &log_dir)?;
     } else {
         let hint = "(or use --force to force re-initialization)";
@@ -112,13 +113,13 @@ fn initialize(config: &Path, request: &Request) -> Result<(), String> {
     };
     make().map_err(|error: io::Error| format!("cannot initialize {data}: {error}"))?;
     match &request.my_id {
-        Some(id) => println!("Using myid of {id}"),
-        None => println!(
-            "No myid provided, be sure to specify it in {data}/myid if using non-standalone"
-        ),
+        Some(id) => outln!("Using myid of {id}"),
+        None => {
+            outln!("No myid provided, be sure to specify it in {data}/myid if using non-standalone")
+        }
     }
     if data_dir.join("voters").exists() {
-        eprintln!(
+        errln!(
             "note: {data}/voters stays, so that this member copies the data from the others. If the \
              whole ensemble begins anew, move that file away on all members."
         );

@@ -6,6 +6,8 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
+use oxkeeper_cli::outln;
+
 use crate::fatal::fatal;
 use crate::flags::{Flags, Launcher};
 use crate::script::Script;
@@ -18,7 +20,7 @@ pub fn main(name: &str, words: &[String]) -> ExitCode {
         [flag, file] if flag == "-daemon" => (true, Path::new(file)),
         [file] if !file.starts_with('-') => (false, Path::new(file)),
         _ => {
-            println!("USAGE: {name} [-daemon] zookeeper.properties");
+            outln!("USAGE: {name} [-daemon] zookeeper.properties");
             return ExitCode::FAILURE;
         }
     };

@@ -4,12 +4,12 @@ use std::ffi::{OsStr, OsString};
 use std::path::Path;
 use std::process::ExitCode;
 
-use oxkeeper_cli::Failure;
+use oxkeeper_cli::{Failure, errln, output};
 
 use crate::{control, gen_config, initialize, kafka, metrics, purge, ready, start, toolkit, zkcli};
 
-/// Runs what `called` (the first word of the command line) stands for; `None`: it is the plain
-/// command line.
+/// Runs the script that the program name `called` stands for, with the arguments `words`. Returns
+/// `None` if the name is not that of a script.
 pub fn run(called: &OsStr, words: &[OsString]) -> Option<ExitCode> {
     let name = Path::new(called).file_name()?.to_str()?;
     let in_confluent =
@@ -35,9 +35,14 @@ pub fn run(called: &OsStr, words: &[OsString]) -> Option<ExitCode> {
     };
     let texts: Option<Vec<String>> =
         words.iter().map(|word| word.to_str().map(str::to_owned)).collect();
-    Some(match texts {
+    let code = match texts {
         Some(words) => command(name, words),
-        None => end(Err(Failure::new(format!("{name}: the command line is not UTF-8 text")))),
+        None => end(Err(Failure::new(format!("{name}: an argument is not valid UTF-8")))),
+    };
+    // Output that was lost, for example on a full disk, is not a success.
+    Some(match output::write_error().filter(|_| code == ExitCode::SUCCESS) {
+        Some(error) => end(Err(Failure::new(format!("cannot write the output: {error}")))),
+        None => code,
     })
 }
 
@@ -45,7 +50,7 @@ fn end(result: Result<(), Failure>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            eprintln!("{failure}");
+            errln!("{failure}");
             failure.code.into()
         }
     }

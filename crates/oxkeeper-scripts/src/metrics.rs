@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::four_letter::{self, Refusal};
-use oxkeeper_cli::{Failure, ServersArgs};
+use oxkeeper_cli::{Failure, ServersArgs, outln};
 use oxkeeper_client::{Access, HostPort};
 
 use crate::environment;
@@ -38,7 +38,7 @@ pub fn run(args: &MetricsArgs) -> Result<(), Failure> {
     let many = servers.len() > 1;
     for server in &servers {
         if many {
-            println!("# {server}");
+            outln!("# {server}");
         }
         let answer = ask(&access, server)?;
         if Refusal::of(&answer) == Some(Refusal::NotWhitelisted) {

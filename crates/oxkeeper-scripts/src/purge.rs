@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use std::time::UNIX_EPOCH;
 
 use clap::Args;
+use oxkeeper_cli::{errln, out, outln};
 use oxkeeper_config::properties;
 use oxkeeper_storage::RealDisk;
 use oxkeeper_storage::purge::MIN_RETAIN;
@@ -67,18 +68,18 @@ fn carry_out(mut words: Vec<String>, verify: bool) -> ExitCode {
     let request = match request {
         Ok(request) => request,
         Err(text) => {
-            println!("{USAGE}");
-            eprintln!("{text}");
+            outln!("{USAGE}");
+            errln!("{text}");
             return ExitCode::FAILURE;
         }
     };
     match purge(&request, verify) {
         Ok(lines) => {
-            print!("{lines}");
+            out!("{lines}");
             ExitCode::SUCCESS
         }
         Err(text) => {
-            eprintln!("{text}");
+            errln!("{text}");
             ExitCode::FAILURE
         }
     }

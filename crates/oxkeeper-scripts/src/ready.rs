@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::four_letter::{self, Refusal};
-use oxkeeper_cli::{Failure, ServersArgs, time};
+use oxkeeper_cli::{Failure, ServersArgs, errln, outln, time};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_http::StatusCode;
 use tokio::net::TcpStream;
@@ -53,7 +53,7 @@ pub fn run(args: &ReadyArgs) -> Result<(), Failure> {
         environment::probe_targets(args.port, args.host.as_deref(), &args.servers)?;
     for server in &servers {
         let mode = ask(&access, server, args.timeout)?;
-        println!("{server} is serving ({mode})");
+        outln!("{server} is serving ({mode})");
     }
     Ok(())
 }
@@ -111,7 +111,7 @@ pub(crate) fn probe(name: &str, words: &[String]) -> ExitCode {
     let probe = match Probe::parse(words, default) {
         Ok(probe) => probe,
         Err(text) => {
-            eprintln!("{name}: {text}");
+            errln!("{name}: {text}");
             return ExitCode::FAILURE;
         }
     };

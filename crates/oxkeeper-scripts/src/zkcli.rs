@@ -7,7 +7,7 @@ use std::io::IsTerminal;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use oxkeeper_cli::context;
+use oxkeeper_cli::{context, errln, out, outln};
 use oxkeeper_client::{Access, AccessError, LoginError};
 use oxkeeper_config::properties;
 use oxkeeper_shell::{Settings, plain};
@@ -39,7 +39,7 @@ fn is_old() -> bool {
 
 /// Errors go where all output goes in the old shape.
 fn tell(text: &str) {
-    if is_old() { println!("{text}") } else { eprintln!("{text}") }
+    if is_old() { outln!("{text}") } else { errln!("{text}") }
 }
 
 /// How the shell was called.
@@ -154,7 +154,7 @@ impl Properties {
 fn prepare(words: Vec<String>) -> Result<(Settings, Vec<String>), ExitCode> {
     let call = Call::parse(words);
     if call.wants_help {
-        print!("{}", oxkeeper_shell::zkcli::help());
+        out!("{}", oxkeeper_shell::zkcli::help());
         return Err(ExitCode::SUCCESS);
     }
     if let Some(complaint) = &call.complaint {

@@ -12,6 +12,8 @@ pub mod property;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use oxkeeper_cli::errln;
+
 use crate::script_env::{self, Finding, ScriptEnv};
 
 /// The origin of a flag that stands directly on a command line.
@@ -226,7 +228,7 @@ impl Flags {
     pub fn report(&self) -> Result<(), String> {
         let (errors, warnings): (Vec<_>, Vec<_>) =
             self.findings.iter().partition(|finding| finding.grave);
-        warnings.iter().for_each(|warning| eprintln!("{warning}"));
+        warnings.iter().for_each(|warning| errln!("{warning}"));
         match errors.is_empty() {
             true => Ok(()),
             false => Err(errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")),

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::{fs, io};
 
+use oxkeeper_cli::{errln, output};
 use oxkeeper_config::properties::{self, Property};
 use oxkeeper_security::secret::is_secret;
 use rustix::fs::{Access, Mode, access};
@@ -148,7 +149,7 @@ fn run(container: &Container, kind: Kind) -> ExitCode {
         let env = ScriptEnv::of_process();
         return supervised(|| command(Kept::at(OWN_CONFIG.into()), env, Launcher::Pod, &[]));
     }
-    container.warnings(kind).iter().flatten().for_each(|warning| eprintln!("warning: {warning}"));
+    container.warnings(kind).iter().flatten().for_each(|warning| errln!("warning: {warning}"));
     let log_dir = container.nested_log_dir().map(|dir| format!("--data_log_dir={}", dir.display()));
     super::main(log_dir.as_slice())
 }
@@ -235,7 +236,7 @@ impl Layout {
 
 /// Makes what the server needs, and the command that runs it; an error with its exit code.
 fn prepare(layout: &Layout, variables: &Variables) -> Result<Command, (String, u8)> {
-    layout.warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+    layout.warnings.iter().for_each(|warning| errln!("warning: {warning}"));
     // The server checks this too, but by then a wrong file would be kept for every later start.
     if !layout.config.exists() {
         data::check_alone(&layout.entries(), variables).map_err(|text| (text, CONFIG))?;
@@ -252,7 +253,7 @@ fn prepare(layout: &Layout, variables: &Variables) -> Result<Command, (String, u
     keep_myid(layout, &Host::this())?;
     let (kept, jaas) = keep(layout)?;
     if let Some(warning) = &kept.warning {
-        eprintln!("warning: {warning}");
+        errln!("warning: {warning}");
     }
     let mut properties = layout.properties.clone();
     properties
@@ -275,7 +276,7 @@ fn keep_myid(layout: &Layout, here: &Host) -> Result<(), (String, u8)> {
             );
             return Err((text, CONFIG));
         }
-        eprintln!("warning: this is server {found}, as {path} says, not {asked}");
+        errln!("warning: this is server {found}, as {path} says, not {asked}");
         return Ok(());
     }
     let found = layout.myid.found(&layout.entries(), here).map_err(|text| (text, CONFIG))?;
@@ -289,9 +290,9 @@ fn keep(layout: &Layout) -> Result<(Kept, Option<PathBuf>), (String, u8)> {
     let mut generated = Vec::new();
     if is_there {
         must_protect(layout, &found)?;
-        eprintln!("Using config: {}; variables do not change it", found.display());
+        errln!("Using config: {}; variables do not change it", found.display());
     } else {
-        eprint!("{}", without_secrets(&layout.zoo_cfg));
+        output::print_to_stderr(&without_secrets(&layout.zoo_cfg));
         let header = format!("{} from the variables of the container.\n", files::GENERATED_ONCE);
         generated.push(("zoo.cfg", header + &layout.zoo_cfg));
     }

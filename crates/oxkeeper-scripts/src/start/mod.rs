@@ -14,10 +14,11 @@ pub(crate) mod options;
 pub(crate) mod variables;
 
 use std::fs;
-use std::io::Write;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
+
+use oxkeeper_cli::{errln, outln, output};
 
 use self::files::{Kept, Member};
 use self::identity::Host;
@@ -39,8 +40,7 @@ const DATA_DIR: u8 = 3;
 pub fn main(words: &[String]) -> ExitCode {
     let options = match options::parse(words, environment::variable) {
         Ok(Request::Help) => {
-            // A reader that has gone away is not our concern.
-            let _ = std::io::stdout().write_all(options::usage().as_bytes());
+            output::print(&options::usage());
             return ExitCode::SUCCESS;
         }
         Ok(Request::PrintConfig(options)) => return print_config(&options),
@@ -79,8 +79,7 @@ fn print_config(options: &Options) -> ExitCode {
         Ok(member) => {
             let kept = kept_members(options, member.as_ref());
             let text = files::zoo_cfg(options, member.as_ref(), kept.as_deref());
-            // A reader that has gone away is not our concern.
-            let _ = std::io::stdout().write_all(text.as_bytes());
+            output::print(&text);
             ExitCode::SUCCESS
         }
         Err(text) => fatal(&text, 1),
@@ -92,8 +91,8 @@ fn prepare(options: &Options) -> Result<Command, (String, u8)> {
     let member = files::membership(options, &Host::this()).map_err(|text| (text, 1))?;
     let kept = kept_members(options, member.as_ref());
     let zoo_cfg = files::zoo_cfg(options, member.as_ref(), kept.as_deref());
-    eprint!("{zoo_cfg}");
-    println!("Creating ZooKeeper log4j configuration");
+    output::print_to_stderr(&zoo_cfg);
+    outln!("Creating ZooKeeper log4j configuration");
     let generated = [
         ("zoo.cfg", zoo_cfg),
         ("java.env", files::java_env(options)),
@@ -111,7 +110,7 @@ fn prepare(options: &Options) -> Result<Command, (String, u8)> {
         return Err((text, DATA_DIR));
     }
     if let Some(warning) = &kept.warning {
-        eprintln!("warning: {warning}");
+        errln!("warning: {warning}");
     }
     make_directories(options, member.as_ref())?;
     server(options, kept)

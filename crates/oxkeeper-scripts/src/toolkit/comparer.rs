@@ -5,7 +5,7 @@ use std::io::{self, BufRead};
 use std::path::Path;
 use std::time::Instant;
 
-use oxkeeper_cli::Out;
+use oxkeeper_cli::{Out, errln};
 use oxkeeper_data::java::compare;
 use oxkeeper_data::snapshot::tree::{Id, Sum, Tree};
 
@@ -45,7 +45,7 @@ pub fn run(words: &[String]) -> Result<(), End> {
     let parsed = match parse(&KNOWN, words) {
         Ok(parsed) => parsed,
         Err(text) => {
-            eprintln!("{text}");
+            errln!("{text}");
             Out::new().text(USAGE);
             return Err(End::new(2, ""));
         }

@@ -10,7 +10,7 @@ mod txn_log;
 use std::path::Path;
 use std::process::ExitCode;
 
-use oxkeeper_cli::{Failure, Out, ProgressBar};
+use oxkeeper_cli::{Failure, Out, ProgressBar, errln};
 use oxkeeper_data::snapshot::Damage;
 use oxkeeper_data::snapshot::tree::Tree;
 
@@ -45,7 +45,7 @@ fn end(result: Result<(), End>) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(End { text, code }) => {
             if !text.is_empty() {
-                eprintln!("{text}");
+                errln!("{text}");
             }
             code.into()
         }

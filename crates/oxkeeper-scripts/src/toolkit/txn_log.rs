@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::fs::File;
-use std::io::{self, BufRead, BufWriter, Write};
+use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
-use oxkeeper_cli::{Out, ProgressBar, time};
+use oxkeeper_cli::{Out, ProgressBar, errln, outln, output, time};
 use oxkeeper_config::decode_long;
 use oxkeeper_data::java::op_name;
 use oxkeeper_data::progress::TrackedFile;
@@ -53,7 +53,7 @@ pub fn run(words: &[String]) -> Result<(), End> {
     let parsed = match parse(&KNOWN, words) {
         Ok(parsed) => parsed,
         Err(text) => {
-            eprintln!("{text}\n");
+            errln!("{text}\n");
             Out::new().text(USAGE);
             return Err(End::new(1, ""));
         }
@@ -90,9 +90,7 @@ fn beside(path: &Path, added: &str) -> PathBuf {
 fn warn_of(target: &Path) {
     if target.parent().is_some_and(|parent| parent.ends_with("version-2")) {
         let target = target.display();
-        eprintln!(
-            "note: a server reads {target} as one more log: move it elsewhere before a start"
-        );
+        errln!("note: a server reads {target} as one more log: move it elsewhere before a start");
     }
 }
 
@@ -123,20 +121,25 @@ struct Dump<'a> {
     verbose: bool,
     yes: bool,
     recovery: Option<Recovery>,
-    out: Out,
+    /// The buffered output of a dump. A recovery has none, because [`Out`] ends the process on a
+    /// closed pipe, which would leave half of the new file.
+    out: Option<Out>,
 }
 
 impl Dump<'_> {
     fn open<'a>(path: &'a Path, parsed: &Parsed) -> Result<Dump<'a>, End> {
         let target = parsed.has('r').then(|| beside(path, ".fixed"));
         let recovery = target.map(Recovery::create).transpose()?;
-        Ok(Dump {
-            path,
-            verbose: parsed.has('v'),
-            yes: parsed.has('y'),
-            recovery,
-            out: Out::verbatim(),
-        })
+        let out = recovery.is_none().then(Out::verbatim);
+        Ok(Dump { path, verbose: parsed.has('v'), yes: parsed.has('y'), recovery, out })
+    }
+
+    fn write(&mut self, text: &str) {
+        match &mut self.out {
+            Some(out) => out.text(text),
+            None if io::stdout().is_terminal() => _ = output::print(text),
+            None => _ = output::print_verbatim(text),
+        }
     }
 
     fn run(mut self) -> Result<(), End> {
@@ -152,7 +155,7 @@ impl Dump<'_> {
             }
             log => log.map_err(|error| End::new(1, format!("error: {error}")))?,
         };
-        self.out.line(title);
+        self.write(&format!("{title}\n"));
         if let Some(recovery) = &mut self.recovery {
             recovery.write(&header)?;
         }
@@ -161,13 +164,13 @@ impl Dump<'_> {
             self.record(&record)?;
             count += 1;
         }
-        self.out.line(format_args!("EOF reached after {count} txns."));
-        if let Some(recovery) = self.recovery {
+        self.write(&format!("EOF reached after {count} txns.\n"));
+        if let Some(recovery) = self.recovery.take() {
             let (target, fixed) = (recovery.path.clone(), recovery.fixed);
             recovery.finish()?;
             let target = target.display();
-            self.out.line(format_args!(
-                "Recovery file {target} has been written with {fixed} fixed CRC error(s)"
+            self.write(&format!(
+                "Recovery file {target} has been written with {fixed} fixed CRC error(s)\n"
             ));
         }
         Ok(())
@@ -208,15 +211,14 @@ impl Dump<'_> {
                 format!("error: {path}: the record at byte {offset} cannot be read: {error}"),
             )
         })?;
-        self.out.text(format_args!("{prefix}{text}"));
+        self.write(&format!("{prefix}{text}"));
         Ok(())
     }
 
     /// Whether to write a right checksum.
     fn ask(&mut self) -> Result<bool, End> {
         loop {
-            self.out.text("Would you like to fix it (Yes/No/Abort) ? ");
-            self.out.flush();
+            self.write("Would you like to fix it (Yes/No/Abort) ? ");
             let mut answer = String::new();
             match io::stdin().lock().read_line(&mut answer) {
                 Ok(0) | Err(_) => return Err(End::new(1, "error: no answer on standard input")),
@@ -380,26 +382,25 @@ fn escaped(string: &str) -> String {
 fn chop(path: &Path, zxid: i64) -> Result<(), End> {
     let target = beside(path, &format!(".chopped{zxid}"));
     warn_of(&target);
-    let mut out = Out::new();
     let file = File::create(&target).map_err(failed(&target))?;
     let mut file = BufWriter::new(file);
-    let result = copy(path, Zxid(zxid), &mut file, &mut out);
+    let result = copy(path, Zxid(zxid), &mut file);
     file.flush().map_err(failed(&target))?;
     if let Err(text) = result {
-        out.line(format_args!("Got exception: {text}"));
+        outln!("Got exception: {text}");
     }
     Ok(())
 }
 
-fn copy(path: &Path, to: Zxid, file: &mut impl Write, out: &mut Out) -> Result<(), String> {
+fn copy(path: &Path, to: Zxid, file: &mut impl Write) -> Result<(), String> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let nothing = Err(format!("Failed to chop {name}"));
     let (title, header) = title(path).map_err(|end| end.text)?;
     if header[..4] != HEADER[..4] {
-        eprintln!("Invalid magic number in txn log file");
+        errln!("Invalid magic number in txn log file");
         return nothing;
     }
-    out.line(title);
+    outln!("{title}");
     let write = |file: &mut dyn Write, bytes: &[u8]| {
         file.write_all(bytes).map_err(|error| error.to_string())
     };
@@ -417,26 +418,26 @@ fn copy(path: &Path, to: Zxid, file: &mut impl Write, out: &mut Out) -> Result<(
         }
         let payload = Payload::decode(record.payload).map_err(|error| error.to_string())?;
         if record.end != Some(RECORD_END) {
-            out.line("Last transaction was partial.");
+            outln!("Last transaction was partial.");
             return Err("Last transaction was partial.".to_owned());
         }
         let zxid = Zxid(payload.header.zxid);
         found |= zxid == to;
         if let Some(gap) = previous.replace(zxid).and_then(|previous| gap(previous, zxid)) {
-            out.line(gap);
+            outln!("{gap}");
         }
         if to < zxid {
             if count == 0 || !found {
-                out.line(format_args!("This log does not contain zxid {:x}", to.0));
+                outln!("This log does not contain zxid {:x}", to.0);
                 return nothing;
             }
-            out.line(format_args!("Chopping at {:x} new log has {count} records", to.0));
+            outln!("Chopping at {:x} new log has {count} records", to.0);
             return Ok(());
         }
         write(file, &whole)?;
         count += 1;
     }
-    out.line(format_args!("EOF reached after {count} txns."));
+    outln!("EOF reached after {count} txns.");
     nothing
 }
 
