@@ -1,4 +1,4 @@
-//! `oxkeeper control`, `zkServer.sh`: starts, stops and asks a server by its configuration file.
+//! `oxkeeper control`, `zkServer.sh`: starts, stops and queries the server of a configuration file.
 //!
 //! Source: `docs/spec/operations.md` 6.1.
 
@@ -22,24 +22,30 @@ use crate::script::Script;
 use crate::{own_access, server_process, start};
 
 const AFTER_HELP: &str = "\
-zkServer.sh of the reference: same words, same texts, same exit codes.
+This command replaces Apache ZooKeeper's zkServer.sh, and has the same actions and output. If \
+systemd runs the server, start and stop it with systemctl instead.
 
-  start             run the server in the background; its log is in $ZOO_LOG_DIR
-  start-foreground  become the server
-  stop              end the server that start has begun
-  restart           stop, then start
-  status            tell whether it serves, and as what
-  version           version
-  print-cmd         the command that start would run
+Actions:
+  start             Start the server in the background, with its log in $ZOO_LOG_DIR
+  start-foreground  Run the server in the foreground
+  stop              Stop a server that was started with `start`
+  restart           Stop the server and start it again
+  status            Show whether the server is serving, and its mode
+  version           Show the compatible ZooKeeper version
+  print-cmd         Print the command that `start` would run
 
-The configuration is <dir>/zoo.cfg, where <dir> is that of --config, of $ZOOCFGDIR, ../conf or
-../etc/zookeeper beside this program; without a zoo.cfg it is Kafka's <dir>/zookeeper.properties.
-The files zookeeper-env.sh, java.env and Debian's environment in that directory are read. Flags
--Dname=value in SERVER_JVMFLAGS, JVMFLAGS, JAVA_OPTS, KAFKA_OPTS, EXTRA_ARGS and the JVM's own
-variables become settings of the server. A setting that cannot be applied stops the start.
+The configuration is zoo.cfg, or else Kafka's zookeeper.properties, in the directory that --config \
+or $ZOOCFGDIR names. The default directory is ../conf or ../etc/zookeeper relative to this program, \
+then the configuration directory of a container image, and then /etc/oxkeeper. A FILE without a \
+slash is relative to that directory.
+
+The files zookeeper-env.sh, java.env and Debian's `environment` in that directory are read. The \
+-Dname=value flags in SERVER_JVMFLAGS, JVMFLAGS, JAVA_OPTS, KAFKA_OPTS, EXTRA_ARGS and the JVM's \
+own variables become settings of the server. If a setting cannot be applied, the server does not \
+start.
 
 Examples:
-  oxkeeper control --config /etc/zookeeper start
+  oxkeeper control --config /etc/zookeeper/conf start
   oxkeeper control status ./zoo.cfg";
 
 const USAGE: &str = "Usage: zkServer.sh [--config <conf-dir>] \
@@ -55,13 +61,13 @@ const ASK: Duration = Duration::from_secs(5);
 /// The verb by which `start` calls this program again to leave its terminal: not for people.
 const DETACHED: &str = "run-detached";
 
-/// Start, stop and ask a server as zkServer.sh does
+/// Start, stop or query a server, like zkServer.sh
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct ControlArgs {
-    /// What to do, and with which configuration
+    /// The configuration directory, the action, and the configuration file
     #[arg(
-        value_name = "[--config <dir>] <verb> [config file]",
+        value_name = "[--config DIR] ACTION [FILE]",
         allow_hyphen_values = true,
         trailing_var_arg = true
     )]
@@ -193,13 +199,13 @@ impl Control {
             Ok(child) => child,
             Err(error) => {
                 outln!("SERVER DID NOT START");
-                errln!("{error}");
+                errln!("error: cannot start the server: {error}");
                 return ExitCode::FAILURE;
             }
         };
         if let Err(error) = write_pid(&pid_file, child.id()) {
             outln!("FAILED TO WRITE PID");
-            errln!("{}: {error}", pid_file.display());
+            errln!("error: cannot write the pid file {}: {error}", pid_file.display());
             return ExitCode::FAILURE;
         }
         std::thread::sleep(SETTLE);
@@ -210,7 +216,7 @@ impl Control {
             }
             _ => {
                 outln!("FAILED TO START");
-                errln!("its output is in {}", self.output().display());
+                errln!("The server exited during startup. Its log is {}", self.output().display());
                 ExitCode::FAILURE
             }
         }
@@ -242,7 +248,7 @@ impl Control {
     fn detached(&self) -> ExitCode {
         match rustix::process::setsid() {
             Ok(_) => self.exec(),
-            Err(error) => fatal(&format!("cannot leave the terminal: {error}"), 1),
+            Err(error) => fatal(&format!("cannot detach the server from the terminal: {error}"), 1),
         }
     }
 
@@ -278,10 +284,10 @@ impl Control {
         if let Some(pid) = read_pid(&pid_file)
             && let Err(error) = kill_process(pid, Signal::TERM)
         {
-            errln!("process {}: {error}", pid.as_raw_nonzero());
+            errln!("warning: cannot send SIGTERM to process {}: {error}", pid.as_raw_nonzero());
         }
         if let Err(error) = fs::remove_file(&pid_file) {
-            errln!("{}: {error}", pid_file.display());
+            errln!("warning: cannot remove the pid file {}: {error}", pid_file.display());
         }
         std::thread::sleep(SETTLE);
         outln!("STOPPED");
@@ -295,7 +301,7 @@ impl Control {
                 outln!("{line} > {} 2>&1 < /dev/null", self.output().display());
                 ExitCode::SUCCESS
             }
-            Err(error) => fatal(&error.to_string(), 1),
+            Err(error) => fatal(&format!("cannot find the path of this program: {error}"), 1),
         }
     }
 
@@ -345,7 +351,12 @@ impl Control {
             .find_map(|file| try_read(file).err());
         unreadable
             .or_else(|| start::data::read_myid(Path::new(&self.data_dir())).err())
-            .unwrap_or_else(|| format!("{} names no client port", self.file.display()))
+            .unwrap_or_else(|| {
+                format!(
+                    "{} names no client port. Set clientPort or secureClientPort",
+                    self.file.display()
+                )
+            })
     }
 
     fn secure_client_port(&self) -> Option<(String, String)> {
@@ -464,7 +475,7 @@ mod tests {
     #[test]
     fn a_file_that_hides_the_client_port_is_named() {
         let (dir, control) = control("server.2=h:1:2;7\n");
-        assert!(control.why_no_port().ends_with("names no client port"));
+        assert!(control.why_no_port().contains("names no client port"));
         fs::write(dir.path().join("myid"), "").unwrap();
         assert!(control.why_no_port().contains("the file is empty"));
         fs::write(&control.file, b"a\0\0\0").unwrap();

@@ -89,7 +89,7 @@ pub(crate) fn local(port: u16) -> HostPort {
 /// A port as a word of the command line.
 pub(crate) fn port(text: &str) -> Result<u16, String> {
     let port = text.parse().ok().filter(|port| *port > 0);
-    port.ok_or_else(|| format!("'{text}' is not a port: a number from 1 to 65535"))
+    port.ok_or_else(|| format!("'{text}' is not a port. Use a number from 1 to 65535"))
 }
 
 #[cfg(test)]

@@ -14,17 +14,23 @@ use crate::start::identity::Host;
 use crate::start::options::{self, Options, Request};
 
 const AFTER_HELP: &str = "\
-ZK_REPLICAS (or ZK_ENSEMBLE=\"zk-0;zk-1;zk-2\") must be set, and the host name must be
-<name>-<ordinal>. Also heard: ZK_DATA_DIR, ZK_DATA_LOG_DIR, ZK_LOG_DIR, ZK_CONF_DIR, ZK_CLIENT_PORT,
-ZK_SERVER_PORT, ZK_ELECTION_PORT, ZK_TICK_TIME, ZK_INIT_LIMIT, ZK_SYNC_LIMIT, ZK_HEAP_SIZE,
-ZK_MAX_CLIENT_CNXNS, ZK_MIN_SESSION_TIMEOUT, ZK_MAX_SESSION_TIMEOUT, ZK_SNAP_RETAIN_COUNT,
-ZK_PURGE_INTERVAL, ZK_LOG_LEVEL. `oxkeeper start` does the same and runs the server too.
+This command replaces zkGenConfig.sh, for Kubernetes manifests that then run `zkServer.sh \
+start-foreground`. `oxkeeper start` writes the same files and also runs the server.
+
+Set ZK_REPLICAS to the number of servers, or list their names as in ZK_ENSEMBLE=\"zk-0;zk-1;zk-2\". \
+With more than one server, the host name must have the form <name>-<ordinal>, as in a StatefulSet.
+
+These variables are optional, and `oxkeeper start --help` describes them: ZK_DATA_DIR, \
+ZK_DATA_LOG_DIR, ZK_LOG_DIR, ZK_CONF_DIR, ZK_CLIENT_PORT, ZK_SERVER_PORT, ZK_ELECTION_PORT, \
+ZK_TICK_TIME, ZK_INIT_LIMIT, ZK_SYNC_LIMIT, ZK_HEAP_SIZE, ZK_MAX_CLIENT_CNXNS, \
+ZK_MIN_SESSION_TIMEOUT, ZK_MAX_SESSION_TIMEOUT, ZK_SNAP_RETAIN_COUNT, ZK_PURGE_INTERVAL and \
+ZK_LOG_LEVEL.
 
 Examples:
   ZK_REPLICAS=3 oxkeeper gen-config
   ZK_REPLICAS=1 ZK_DATA_DIR=/tmp/zk ZK_DATA_LOG_DIR=/tmp/zk ZK_CONF_DIR=/tmp/zk oxkeeper gen-config";
 
-/// Write zoo.cfg, log4j.properties, java.env and myid from ZK_… variables
+/// Generate zoo.cfg and myid from ZK_* environment variables
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct GenConfigArgs {}
@@ -36,11 +42,11 @@ pub fn run() -> Result<(), Failure> {
         .is_none()
     {
         return Err(Failure::new("neither ZK_REPLICAS nor ZK_ENSEMBLE is set")
-            .hint("set ZK_REPLICAS to the number of servers, for example ZK_REPLICAS=3"));
+            .hint("Set ZK_REPLICAS to the number of servers, for example ZK_REPLICAS=3."));
     }
     let options = match options::parse(&[], environment::variable) {
         Ok(Request::Start(options)) => *options,
-        Ok(_) => return Err(Failure::new("the variables ask for nothing to generate")),
+        Ok(_) => return Err(Failure::new("the ZK_* variables do not describe a server")),
         Err(text) => return Err(Failure::new(text)),
     };
     let member = files::membership(&options, &Host::this()).map_err(Failure::new)?;
@@ -62,7 +68,7 @@ pub fn run() -> Result<(), Failure> {
 
 fn cannot(path: &Path, error: &std::io::Error) -> Failure {
     Failure::new(format!("cannot write {}: {error}", path.display()))
-        .hint("ZK_CONF_DIR names another directory; zkServer.sh finds it there")
+        .hint("Set ZK_CONF_DIR to a writable directory. zkServer.sh reads the same variable.")
 }
 
 /// One line `NAME=value` each, as the variables are called.

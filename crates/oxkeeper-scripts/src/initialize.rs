@@ -120,8 +120,9 @@ fn initialize(config: &Path, request: &Request) -> Result<(), String> {
     }
     if data_dir.join("voters").exists() {
         errln!(
-            "note: {data}/voters stays, so that this member copies the data from the others. If the \
-             whole ensemble begins anew, move that file away on all members."
+            "note: {data}/voters was kept, so this member will copy the data from the other \
+             members. If you are reinitializing the whole ensemble, move that file away on every \
+             member."
         );
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! How a server is asked on its own machine over TLS: with the keys that its configuration names.
+//! Connects to the local server over TLS, with the stores that its configuration names.
 
 use oxkeeper_cli::Failure;
 use oxkeeper_client::{Access, Scope, StoreKind, TlsSettings};
@@ -24,7 +24,9 @@ pub fn of_server(entries: &[Property], words: &[String]) -> Result<Access, Failu
     let setting =
         |key: &str| control::value(entries, key).map(str::to_owned).or_else(|| of_word(key));
     let failure = |error: &dyn std::fmt::Display| {
-        Failure::new(format!("the keys of the server on this machine: {error}"))
+        Failure::new(format!(
+            "cannot load the TLS key store or trust store of the local server: {error}"
+        ))
     };
     let mut tls = TlsSettings::read(Scope::Client, setting).map_err(|error| failure(&error))?;
     // Its certificate is for the name that others call it by, not for a loopback address.

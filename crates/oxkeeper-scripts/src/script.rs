@@ -32,7 +32,9 @@ impl Script {
         let mut env = ScriptEnv::of_process();
         let mut asked = None;
         if words.first().is_some_and(|word| word == "--config") {
-            let dir = words.get(1).ok_or("--config needs a directory")?;
+            let dir = words
+                .get(1)
+                .ok_or("--config needs a value: the directory that contains zoo.cfg")?;
             asked = Some(PathBuf::from(dir));
             words.drain(..2);
         }

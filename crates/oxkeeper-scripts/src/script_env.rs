@@ -181,8 +181,9 @@ fn read_files_with(conf_dir: &Path, defaults: &Path, env: &mut ScriptEnv) -> Vec
         run::files([defaults.to_owned()], &mut other);
         if flags::has_more(&other, env) {
             findings.push(Finding::warning(format!(
-                "the -D flags in {} (JAVA_OPTS and the like) are not applied, because {} is not \
-                 the configuration directory of Debian's package",
+                "the -D flags in {} (JAVA_OPTS and similar variables) are not applied, because {} \
+                 is not the configuration directory of Debian's zookeeper package. If this server \
+                 needs them, move them into java.env in that directory",
                 defaults.display(),
                 conf_dir.display()
             )));
@@ -220,7 +221,7 @@ pub fn read_text(path: &Path) -> io::Result<String> {
     }
     let mut bytes = Vec::new();
     if File::open(path)?.take(MAX_FILE + 1).read_to_end(&mut bytes)? as u64 > MAX_FILE {
-        return Err(io::Error::other("it is longer than 1 MiB"));
+        return Err(io::Error::other("it is larger than 1 MiB"));
     }
     let decoded = oxkeeper_files::text::decode(&bytes)?;
     let line = |(line, number): (&str, usize)| match decoded.non_utf8_lines.binary_search(&number) {

@@ -1,5 +1,5 @@
-//! Process 1 of a container: it runs the server as its child, passes signals on, buries orphans and
-//! ends as the server ends. It never starts the server again: Kubernetes is the watchdog.
+//! Process 1 of a container: runs the server as its child, forwards signals, reaps orphans and
+//! exits with the server's exit code. Restarting the server is left to the container runtime.
 //!
 //! Source: `docs/spec/kubernetes.md` 3.2.
 
@@ -58,7 +58,8 @@ impl Supervisor {
         // What comes from here on waits in `signals` until the child is there.
         let child = command.env_remove(FORCE).spawn()?.id();
         let child = i32::try_from(child).ok().and_then(Pid::from_raw);
-        let child = child.ok_or_else(|| io::Error::other("the child has no process id"))?;
+        let child =
+            child.ok_or_else(|| io::Error::other("the server process has no valid process id"))?;
         let mut told = None;
         loop {
             for signal in self.signals.wait() {
@@ -109,9 +110,12 @@ fn ended() -> io::Result<Option<(Pid, WaitStatus)>> {
 fn exit_code(status: WaitStatus) -> u8 {
     if let Some(signal) = status.terminating_signal() {
         if signal == Signal::KILL.as_raw() {
-            fatal::report("the server was killed (signal 9): out of memory, or by hand");
+            fatal::report(
+                "the server was killed by signal 9 (SIGKILL). If nobody sent that signal, the \
+                 server probably exceeded its memory limit",
+            );
         } else if ![SIGTERM, SIGINT, SIGHUP].contains(&signal) {
-            fatal::report(&format!("the server was ended by signal {signal}"));
+            fatal::report(&format!("the server was terminated by signal {signal}"));
         }
         return u8::try_from(128 + signal).unwrap_or(u8::MAX);
     }

@@ -1,4 +1,4 @@
-//! How scripts call `zkCli.sh`: its words, and the properties of a Java client.
+//! `oxkeeper cli` and `zkCli.sh`: parses the arguments and the properties of a Java client.
 //!
 //! Source: `docs/spec/operations.md` 5.1.
 
@@ -85,7 +85,8 @@ impl Call {
                         call.settings.timeout = Duration::from_millis(u64::from(ms.max(1)));
                     }
                     Err(_) => {
-                        call.complaint = Some(format!("Error: -timeout {text} is no number"));
+                        call.complaint =
+                            Some(format!("Error: -timeout {text} is not a number of milliseconds"));
                     }
                 }),
                 "-client-configuration" => value().map(|file| call.configuration = Some(file)),
@@ -139,7 +140,7 @@ impl Properties {
             Err(AccessError::Login(error @ LoginError::NoSection { .. }))
                 if self.get("zookeeper.sasl.clientconfig").is_none() =>
             {
-                tell(&format!("no SASL login: {error}"));
+                tell(&format!("Connecting without a SASL login: {error}"));
                 Access::read(|key| match key {
                     "zookeeper.sasl.client" => Some("false".to_owned()),
                     key => self.get(key),

@@ -69,11 +69,13 @@ pub fn not_applied(
         }
     }
     findings.extend(missing.into_iter().map(|(origin, (names, protects))| {
-        let effect = if protects { ", so the server would have less protection" } else { "" };
+        let effect =
+            if protects { ", so the server would be less secure than intended" } else { "" };
         let text = format!(
-            "{origin} is not applied by `oxkeeper server`{effect}: {}. Start with `oxkeeper control \
-             start-foreground`, which applies it, or put the flags before the configuration file. If \
-             they are not meant for this server, remove them",
+            "{origin} is not applied by `oxkeeper server`{effect}: {}. Start the server with \
+             `oxkeeper control start-foreground`, which applies it, or pass the flags on the \
+             command line before the configuration file. If they are not meant for this server, \
+             remove them",
             listed(names)
         );
         Finding { grave: protects, text }

@@ -111,8 +111,8 @@ fn split_argument_file(text: &str) -> Result<Vec<String>, String> {
             (None, '#') if word.starts_with("-D") => {
                 let name = word.split('=').next().unwrap_or_default();
                 return Err(format!(
-                    "{name:?} has a # outside quotes, where Java 17 drops the whole flag. Quote the \
-                     flag, or put a blank before the comment"
+                    "{name:?} has a # outside quotes, so Java 17 drops the whole flag. Quote the \
+                     flag, or put a space before the comment"
                 ));
             }
             (None, '#') => while chars.next_if(|c| *c != '\n').is_some() {},

@@ -261,8 +261,9 @@ impl Flags {
                 _ => "a flag".to_owned(),
             };
             let text = format!(
-                "{place}: only a shell can compute {what} in {variable}, so the server could start \
-                 with other settings than before. Write the value out, outside any loop or command"
+                "{place}: only a shell can compute {what} in {variable}, and Oxkeeper reads this \
+                 file without a shell. Write the literal value, outside any loop or command, or \
+                 move the setting into zoo.cfg"
             );
             self.findings.push(Finding { grave: treatment != Treatment::Ignored, text });
             false
@@ -299,8 +300,9 @@ impl Flags {
         if treatment == Treatment::Ignored {
             if !found.is_empty() {
                 self.findings.push(Finding::warning(format!(
-                    "{origin} is not applied, as by the start script of Apache ZooKeeper that this \
-                     replaces. To apply {names}, write it into the configuration file"
+                    "{origin} is not applied, because the start script that this command replaces \
+                     ignores it too. To apply {names}, move the setting into the configuration \
+                     file"
                 )));
             }
             return Vec::new();
@@ -312,12 +314,13 @@ impl Flags {
                 found.iter().filter(|(name, (_, value))| property::weakens(name, value));
             self.findings.push(match listed(weakening.map(|(name, _)| *name)).as_str() {
                 "" => Finding::warning(format!(
-                    "{origin} is applied, although not every start script reads it: {names}"
+                    "{origin} is applied, although your previous start script may have ignored \
+                     it. Check that you want these settings: {names}"
                 )),
                 weakening => Finding::error(format!(
-                    "{origin} sets {weakening}, which weakens the server's protection, and not \
-                     every start script reads it. If the flag is meant, move it into the \
-                     configuration file; otherwise remove it"
+                    "{origin} sets {weakening}, which weakens the server's security, and your \
+                     previous start script may have ignored it. If you want the setting, move it \
+                     into the configuration file; otherwise remove it"
                 )),
             });
         }
@@ -336,8 +339,8 @@ impl Flags {
             if let Some((other, _)) = seen.insert(name, (flag, value)).filter(|old| old.1 != value)
             {
                 self.findings.push(Finding::error(format!(
-                    "{} and {} give {} different values, and no start script reads both. Remove \
-                     the one that is not meant",
+                    "{} and {} give {} different values. Different start scripts read them, so \
+                     neither takes precedence. Remove the wrong one",
                     other.origin,
                     flag.origin,
                     listed([name])

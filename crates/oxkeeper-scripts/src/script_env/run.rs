@@ -119,7 +119,8 @@ impl<'a> Run<'a> {
                 let begin: String =
                     statement.source.chars().take_while(|c| !ends_name(*c)).take(40).collect();
                 self.findings.push(Finding::warning(format!(
-                    "{}: not applied: only a shell can run the statement that begins with {begin:?}",
+                    "{}: not applied: only a shell can run the statement that begins with \
+                     {begin:?}, and Oxkeeper reads this file without a shell",
                     self.here()
                 )));
             }

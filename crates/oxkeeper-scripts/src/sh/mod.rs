@@ -98,7 +98,7 @@ fn statement<'a>(
         if blocks.open.is_empty() && !blocks.wants_more {
             match token {
                 Token::Operator(";" | "&") if seen.is_empty() => {
-                    return Err(Trouble("there is no command to end"));
+                    return Err(Trouble("a ; or & has no command before it"));
                 }
                 // The body of a function may begin on the next line.
                 Token::Newline
@@ -273,7 +273,7 @@ impl Blocks {
     fn close(&mut self, end: &str) -> Result<(), Trouble> {
         match self.open.pop() {
             Some(open) if open == end => Ok(()),
-            _ => Err(Trouble("something is closed that was not opened")),
+            _ => Err(Trouble("a block is closed that was not opened")),
         }
     }
 
@@ -285,7 +285,9 @@ impl Blocks {
             // Behind a pattern.
             ")" if in_case => {}
             ")" => self.close(")")?,
-            ";;" | ";&" | ";;&" if !in_case => return Err(Trouble(";; stands outside of a case")),
+            ";;" | ";&" | ";;&" if !in_case => {
+                return Err(Trouble(";; is used outside a case statement"));
+            }
             "<" | ">" | "<<" | "<<-" | "<<<" | ">>" | "<&" | ">&" | "<>" | ">|" | "&>" | "&>>" => {
                 self.redirected = true;
                 self.command = false;

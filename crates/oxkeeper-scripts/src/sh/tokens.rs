@@ -112,7 +112,7 @@ impl<'a> Tokens<'a> {
         self.skip_blanks();
         match self.peek() {
             None if self.documents.is_empty() => return Ok(None),
-            None => return Err(Trouble("a here-document has no end")),
+            None => return Err(Trouble("a here-document is not terminated")),
             Some('\n') => {
                 self.take();
                 self.skip_documents()?;
@@ -155,7 +155,7 @@ impl<'a> Tokens<'a> {
             loop {
                 let rest = &self.text[self.at..];
                 if rest.is_empty() {
-                    return Err(Trouble("a here-document has no end"));
+                    return Err(Trouble("a here-document is not terminated"));
                 }
                 let line = rest.split('\n').next().unwrap_or(rest);
                 self.at += (line.len() + 1).min(rest.len());
@@ -237,7 +237,7 @@ impl<'a> Tokens<'a> {
     fn single(&mut self, pieces: &mut Vec<Piece>) -> Result<(), Trouble> {
         loop {
             match self.take() {
-                None => return Err(Trouble("a ' is not closed")),
+                None => return Err(Trouble("a single quote is not closed")),
                 Some('\'') => return Ok(()),
                 Some(c) => push(pieces, c),
             }
@@ -247,7 +247,7 @@ impl<'a> Tokens<'a> {
     fn double(&mut self, pieces: &mut Vec<Piece>) -> Result<(), Trouble> {
         loop {
             match self.peek() {
-                None => return Err(Trouble("a \" is not closed")),
+                None => return Err(Trouble("a double quote is not closed")),
                 Some('"') => {
                     self.take();
                     return Ok(());
@@ -272,7 +272,7 @@ impl<'a> Tokens<'a> {
             }
             Some('\'') if !quoted => {
                 self.take();
-                self.skip_to('\'', "a ' is not closed")?;
+                self.skip_to('\'', "a single quote is not closed")?;
                 pieces.push(Piece::Unknown);
             }
             Some('"') if !quoted => pieces.push(Piece::Unknown),

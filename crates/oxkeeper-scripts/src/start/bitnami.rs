@@ -149,8 +149,9 @@ pub fn layout(variables: &Variables) -> Result<Layout, String> {
     let is_on = |name: &str| variables.is_on(name);
     if !is_on(AUTH) && !ANYBODY.into_iter().any(is_on) {
         return Err(format!(
-            "the container was made for Bitnami's image, which needs to know who may connect. Set \
-             {}=yes or {}=yes to let everybody in, or {AUTH}=yes for the users in ZOO_SERVER_USERS",
+            "the variables for Bitnami's image do not say whether clients must authenticate. Set \
+             {}=yes or {}=yes to accept all clients, or {AUTH}=yes to accept only the users in \
+             ZOO_SERVER_USERS",
             ANYBODY[0], ANYBODY[1]
         ));
     }
@@ -250,7 +251,12 @@ fn servers(text: &str) -> Result<Vec<Server>, String> {
         };
         let ports = address.split(':').skip(1).filter(|part| part.parse::<u16>().is_ok()).count();
         id.filter(|_| ports == 2).map(|id| Server { id, address: address.to_owned() }).ok_or_else(
-            || format!("ZOO_SERVERS: '{word}' is not like zk-0:2888:3888 or zk-0:2888:3888::1"),
+            || {
+                format!(
+                    "ZOO_SERVERS: '{word}' is not a valid server. Use host:port:port or \
+                     host:port:port::id, as in zk-0:2888:3888::1"
+                )
+            },
         )
     };
     words.map(server).collect()
@@ -274,7 +280,9 @@ fn jaas(variables: &Variables) -> Result<Option<String>, String> {
     if variables.is_on(QUORUM_AUTH) {
         let [user, password] = ["ZOO_QUORUM_LEARNER_USER", "ZOO_QUORUM_LEARNER_PASSWORD"];
         if !variables.has(user) || !variables.has(password) {
-            return Err(format!("{QUORUM_AUTH}=yes needs {user} and {password}"));
+            return Err(format!(
+                "{QUORUM_AUTH}=yes needs a login for this server. Set {user} and {password}"
+            ));
         }
         let users = users(variables, "ZOO_QUORUM_SERVER_USERS", "ZOO_QUORUM_SERVER_PASSWORDS")?;
         text += &login("QuorumLearner", value(user), value(password));
@@ -294,8 +302,9 @@ fn users(
     if users.is_empty() || users.len() != words.len() {
         let (users, words) = (users.len(), words.len());
         return Err(format!(
-            "authentication is asked for, and {names} has {users} users, {passwords} has {words} passwords: it needs \
-             one for each, and at least one"
+            "authentication is enabled, but the number of users in {names} is {users} and the \
+             number of passwords in {passwords} is {words}. List at least one user, and one \
+             password for each user"
         ));
     }
     Ok(users

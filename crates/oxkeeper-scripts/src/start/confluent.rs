@@ -130,7 +130,7 @@ pub fn layout(variables: &Variables, has_config: bool) -> Result<Layout, String>
     let ports = ["ZOOKEEPER_CLIENT_PORT", "ZOOKEEPER_SECURE_CLIENT_PORT"];
     if !has_config && !ports.iter().any(|name| variables.has(name)) {
         return Err(format!(
-            "the variables are those of Confluent's image, but name no port for clients. Set {} or {}",
+            "the variables for Confluent's image do not set a client port. Set {} or {}",
             ports[0], ports[1]
         ));
     }
@@ -178,8 +178,8 @@ fn unknown(variables: &Variables) -> Option<String> {
     let names: Vec<_> = names.filter(|name| !reads(name) && !is_of_service(name)).collect();
     (!names.is_empty()).then(|| {
         format!(
-            "not applied, as by Confluent's image: {}. Other settings go into KAFKA_OPTS, as \
-             -Dzookeeper.key=value",
+            "these variables are ignored, as they are by Confluent's image: {}. Put such settings \
+             into KAFKA_OPTS as -Dzookeeper.key=value",
             names.join(", ")
         )
     })

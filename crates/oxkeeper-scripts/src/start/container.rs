@@ -91,7 +91,12 @@ impl Number {
             return Ok(None);
         };
         let id = asked.parse::<i64>();
-        let id = id.map_err(|_| format!("{}: {asked:?} is not a server id", self.variable))?;
+        let id = id.map_err(|_| {
+            format!(
+                "{}: {asked:?} is not a server id. Set it to the N of a server.N entry",
+                self.variable
+            )
+        })?;
         Ok(Some(id.to_string()))
     }
 
@@ -99,7 +104,8 @@ impl Number {
     fn found(&self, entries: &[Property], here: &Host) -> Result<String, String> {
         self.asked(here)?.or_else(|| here.server_among(entries)).ok_or_else(|| {
             format!(
-                "the configuration does not tell which server this is: not exactly one of them is called '{}'. Set {}",
+                "cannot determine the id of this server: the configuration does not have exactly \
+                 one server.N entry for the host '{}'. Set {}",
                 here.name, self.variable
             )
         })
@@ -191,7 +197,8 @@ fn step_down(layout: &Layout) -> ExitCode {
         let given = fs::create_dir_all(dir).and_then(|()| give(dir, user));
         if let Err(error) = given {
             let text = format!(
-                "cannot give {} to user {user}: {error}. Run the container as that user, to whom it must belong",
+                "cannot change the owner of {} to user {user}: {error}. Change the owner on the \
+                 host, and run the container as that user",
                 dir.display()
             );
             return fatal(&text, DATA_DIR);
@@ -203,7 +210,7 @@ fn step_down(layout: &Layout) -> ExitCode {
     let become_user =
         |mut program: Command| program.arg0(name).args(words).gid(user).uid(user).exec();
     let (Ok(error) | Err(error)) = program.map(become_user);
-    fatal(&format!("cannot go on as user {user}: {error}. Run the container as that user"), 1)
+    fatal(&format!("cannot switch to user {user}: {error}. Run the container as that user"), 1)
 }
 
 /// Gives a directory and all that is in it to a user.
@@ -271,12 +278,12 @@ fn keep_myid(layout: &Layout, here: &Host) -> Result<(), (String, u8)> {
         let (variable, path) = (layout.myid.variable, path.display());
         if layout.myid.must_agree {
             let text = format!(
-                "{path} says that this is the data of server {found}, but {variable} is {asked}. \
+                "{path} says that the data belongs to server {found}, but {variable} is {asked}. \
                  Attach the right volume, or correct the variable or the file"
             );
             return Err((text, CONFIG));
         }
-        errln!("warning: this is server {found}, as {path} says, not {asked}");
+        errln!("warning: {variable}={asked} is ignored, because {path} already has the id {found}");
         return Ok(());
     }
     let found = layout.myid.found(&layout.entries(), here).map_err(|text| (text, CONFIG))?;
@@ -290,10 +297,15 @@ fn keep(layout: &Layout) -> Result<(Kept, Option<PathBuf>), (String, u8)> {
     let mut generated = Vec::new();
     if is_there {
         must_protect(layout, &found)?;
-        errln!("Using config: {}; variables do not change it", found.display());
+        errln!(
+            "Using config: {}. The file exists, so it is not generated from the environment \
+             variables",
+            found.display()
+        );
     } else {
         output::print_to_stderr(&without_secrets(&layout.zoo_cfg));
-        let header = format!("{} from the variables of the container.\n", files::GENERATED_ONCE);
+        let header =
+            format!("{} from the container's environment variables.\n", files::GENERATED_ONCE);
         generated.push(("zoo.cfg", header + &layout.zoo_cfg));
     }
     generated.extend(layout.jaas.iter().map(|jaas| (JAAS, jaas.clone())));
@@ -303,11 +315,18 @@ fn keep(layout: &Layout) -> Result<(Kept, Option<PathBuf>), (String, u8)> {
     let private = format!("oxkeeper-{}", geteuid().as_raw());
     // There are passwords in them.
     let kept = privately(|| files::keep(&layout.conf_dir, &fallbacks(), &private, &generated));
-    let kept =
-        kept.map_err(|error| (format!("cannot keep the configuration anywhere: {error}"), 1))?;
+    let kept = kept.map_err(|error| {
+        (
+            format!(
+                "cannot write the generated configuration: {error}. Mount a writable directory at \
+                 /tmp"
+            ),
+            1,
+        )
+    })?;
     if kept.in_memory && layout.jaas.is_some() {
-        let text =
-            "there is no directory for the users' passwords: mount one that can be written at /tmp";
+        let text = "cannot write the JAAS file with the users' passwords, because no directory is \
+                    writable. Mount a writable directory at /tmp";
         return Err((text.to_owned(), 1));
     }
     let jaas = layout.jaas.as_ref().map(|_| kept.zoo_cfg.with_file_name(JAAS));
@@ -341,8 +360,8 @@ fn must_protect(layout: &Layout, file: &Path) -> Result<(), (String, u8)> {
         Some((variable, key)) => {
             let file = file.display();
             let text = format!(
-                "{variable} is set, but {file} is there, counts alone, and has no {key}. Add it there, or \
-                 take the variable away"
+                "{variable} is set, but the existing file {file} takes precedence over the \
+                 variables and does not set {key}. Add {key} to the file, or unset {variable}"
             );
             Err((text, CONFIG))
         }
@@ -363,15 +382,16 @@ fn unusable(path: &Path, error: &io::Error) -> String {
         path.ancestors().find_map(|path| fs::metadata(path).ok()).map_or(0, |found| found.uid());
     let (path, user) = (path.display(), geteuid().as_raw());
     let text = format!(
-        "cannot write {path}: {error}. It belongs to user {owner}, and this is user {user}. "
+        "cannot write {path}: {error}. It belongs to user {owner}, but the container runs as user \
+         {user}. "
     );
     let own = match owner {
         0 => String::new(),
         _ => format!("as user {owner} (Compose: `user: \"{owner}\"`), or "),
     };
     text + &format!(
-        "Run the container {own}as root (`user: root`): it then gives its directories to the user of that image, and \
-         goes on as that one"
+        "Run the container {own}as root (`user: root`). As root, it changes the owner of its data \
+         directories and then switches to an unprivileged user"
     )
 }
 
@@ -511,6 +531,6 @@ mod tests {
         let mounted = "server.8=zk-0:2888:3888\nserver.9=zk-1:2888:3888\n";
         assert_eq!(number(None, &[], "zk-1", Some(mounted)), Ok("9".to_owned()));
         let (text, _) = number(None, &[], "4f5e6a7b8c9d", None).unwrap_err();
-        assert!(text.ends_with("called '4f5e6a7b8c9d'. Set ZOO_MY_ID"), "{text}");
+        assert!(text.ends_with("host '4f5e6a7b8c9d'. Set ZOO_MY_ID"), "{text}");
     }
 }

@@ -81,12 +81,15 @@ pub fn check_alone(entries: &[Property], variables: &Variables) -> Result<Option
     let Some(evidence) = evidence else { return Ok(None) };
     let past = format!("{} belonged to a member of an ensemble ({evidence})", data_dir.display());
     match variables.is_on(ALLOW_STANDALONE) {
-        true => Ok(Some(format!("{past}, and is served alone because {ALLOW_STANDALONE} is set"))),
+        true => {
+            Ok(Some(format!("{past}, and is served standalone because {ALLOW_STANDALONE} is set")))
+        }
         false => Err(format!(
-            "{past}, but the generated configuration names no other member. As a standalone server \
-             it would take writes that the ensemble never sees. Name the members (--servers, \
-             ZK_REPLICAS, ZOO_SERVERS or ZOOKEEPER_SERVERS). To shrink the ensemble to this server \
-             on purpose, stop all other members for good and set {ALLOW_STANDALONE}=yes"
+            "{past}, but the generated configuration lists no other member. As a standalone \
+             server it would accept writes that the ensemble never sees. List the members with \
+             --servers, ZK_REPLICAS, ZOO_SERVERS or ZOOKEEPER_SERVERS. To shrink the ensemble to \
+             this server on purpose, stop all other members permanently and set \
+             {ALLOW_STANDALONE}=yes"
         )),
     }
 }

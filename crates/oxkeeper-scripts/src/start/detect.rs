@@ -242,8 +242,8 @@ impl Container {
                 with_data.iter().find(|(_, other)| !self.is_same(dir, other))
         {
             return Err(format!(
-                "two places have ZooKeeper data: {}, where {} keeps it, and {}, where {} does. \
-                 Unmount the one that is not meant, or mount a configuration at {OWN_CONFIG} whose \
+                "two directories contain ZooKeeper data: {}, which {} uses, and {}, which {} \
+                 uses. Unmount the wrong one, or mount a configuration at {OWN_CONFIG} whose \
                  dataDir names the right one",
                 dir.display(),
                 first.kind.name(),
@@ -307,8 +307,8 @@ impl Container {
         let mut warnings = Vec::new();
         if !ignored.is_empty() && kind != Kind::Own {
             warnings.push(format!(
-                "not applied: {}. These are variables of another image, and this container runs as \
-                 {} with its data in {data_dir}",
+                "these variables are not applied: {}. They belong to another image, and this \
+                 container follows the conventions of {}, with its data in {data_dir}",
                 ignored.join(", "),
                 kind.name()
             ));
@@ -318,8 +318,8 @@ impl Container {
         }
         // Confluent's image declares both directories as volumes. This image cannot, because they
         // would hide the contents of a volume that is mounted at their parent.
-        let remedy = "An unnamed volume of Confluent's image is not carried over to this image: \
-                      mount it by its name, which `docker inspect` of the old container shows";
+        let remedy = "An anonymous volume of Confluent's image is not carried over to this image. \
+                      Mount it by its name, which `docker inspect` shows for the old container";
         let log_dir = place.log_dir.display();
         let has_snapshot =
             data::has_file(&self.at(&place.data_dir), &["snapshot."]).unwrap_or(false);

@@ -1,4 +1,4 @@
-//! Who this pod is: the ordinal in its host name, and the domain of its siblings.
+//! Derives the identity of a pod from its host name: its ordinal and its DNS domain.
 //!
 //! Source: `docs/spec/kubernetes.md` 1, 4.1.
 
@@ -75,9 +75,9 @@ impl Host {
         });
         pod.ok_or_else(|| {
             format!(
-                "the host name '{}' is not <name>-<ordinal>, so it does not tell which server of the \
-                 ensemble this is. Run it in a StatefulSet, or give the container a host name such as \
-                 zk-0; a single server (--servers=1) can have any name",
+                "cannot derive the server id from the host name '{}', which is not of the form \
+                 <name>-<ordinal>. Run the server in a StatefulSet, or give the container a host \
+                 name such as zk-0. A standalone server (--servers=1) can have any name",
                 self.name
             )
         })

@@ -1,4 +1,4 @@
-//! `oxkeeper start`, `start-zookeeper`: makes the configuration of a pod and runs its server.
+//! `oxkeeper start`, `start-zookeeper`: generates the configuration of a pod and runs its server.
 //!
 //! Source: `docs/spec/kubernetes.md` 3.2, 4.1.
 
@@ -55,7 +55,7 @@ pub(crate) fn supervised(prepare: impl FnOnce() -> Result<Command, (String, u8)>
     // First of all, so that no signal is lost while files are made.
     let supervisor = match Supervisor::if_needed() {
         Ok(supervisor) => supervisor,
-        Err(error) => return fatal(&format!("cannot catch signals: {error}"), 1),
+        Err(error) => return fatal(&format!("cannot install signal handlers: {error}"), 1),
     };
     match prepare() {
         Ok(command) => run(supervisor, command),
@@ -103,10 +103,21 @@ fn prepare(options: &Options) -> Result<Command, (String, u8)> {
     let conf_dir = options.kept_conf_dir();
     // Members that change must be known after a restart: no other place will do.
     let elsewhere = if options.reconfig { Vec::new() } else { fallbacks() };
-    let kept = files::keep(&conf_dir, &elsewhere, &private, &generated)
-        .map_err(|error| (format!("cannot keep the configuration anywhere: {error}"), 1))?;
+    let kept = files::keep(&conf_dir, &elsewhere, &private, &generated).map_err(|error| {
+        (
+            format!(
+                "cannot write the generated configuration: {error}. Mount a writable directory at \
+                 /tmp"
+            ),
+            1,
+        )
+    })?;
     if kept.in_memory && options.reconfig {
-        let text = format!("--reconfig needs {}, to remember the members", conf_dir.display());
+        let text = format!(
+            "--reconfig=true stores the member list in {}, which is not writable. Make the data \
+             directory writable for the user that runs the server",
+            conf_dir.display()
+        );
         return Err((text, DATA_DIR));
     }
     if let Some(warning) = &kept.warning {
@@ -135,8 +146,8 @@ pub(crate) fn make_directories(
 ) -> Result<(), (String, u8)> {
     let cannot = |dir: &str, error: std::io::Error| {
         let text = format!(
-            "cannot make {dir}: {error}. Give its parent to the user that runs this server (in a pod: \
-             fsGroup), or mount a volume there"
+            "cannot create {dir}: {error}. Make its parent directory writable for the user that \
+             runs the server (in a pod, set fsGroup), or mount a volume there"
         );
         (text, DATA_DIR)
     };

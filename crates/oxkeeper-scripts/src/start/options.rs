@@ -1,4 +1,4 @@
-//! The flags of `start-zookeeper` and the variables below them, as typed values.
+//! The flags of `start-zookeeper` and their environment variables, as typed values.
 //!
 //! Source: `docs/spec/kubernetes.md` 4.1, 4.2.
 
@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 /// A flag `--name=value`.
 struct Flag {
     name: &'static str,
-    /// Environment variable that is heard if the flag is not given.
+    /// Environment variable that applies if the flag is not given.
     variable: Option<&'static str>,
     /// For the usage text.
     default: &'static str,
@@ -31,35 +31,130 @@ const fn ours(name: &'static str, default: &'static str, help: &'static str) -> 
 }
 
 const FLAGS: &[Flag] = &[
-    flag("servers", "ZK_REPLICAS", "1", "servers of the ensemble; 1: standalone"),
-    flag("data_dir", "ZK_DATA_DIR", "/var/lib/zookeeper/data", "snapshots and myid"),
-    flag("data_log_dir", "ZK_DATA_LOG_DIR", "/var/lib/zookeeper/log", "transaction log"),
-    flag("log_dir", "ZK_LOG_DIR", "/var/log/zookeeper", "made, not used: the log goes to stdout"),
-    flag("conf_dir", "ZK_CONF_DIR", "/opt/zookeeper/conf", "where the files are generated"),
-    flag("client_port", "ZK_CLIENT_PORT", "2181", "port for clients"),
-    flag("server_port", "ZK_SERVER_PORT", "2888", "port of the leader for the other servers"),
-    flag("election_port", "ZK_ELECTION_PORT", "3888", "port for elections"),
-    flag("tick_time", "ZK_TICK_TIME", "2000", "unit of time, in ms"),
-    flag("init_limit", "ZK_INIT_LIMIT", "10", "ticks to connect and synchronize"),
-    flag("sync_limit", "ZK_SYNC_LIMIT", "5", "ticks of silence until a server is given up"),
-    flag("heap", "ZK_HEAP_SIZE", "2G", "written to java.env, otherwise without effect"),
-    flag("max_client_cnxns", "ZK_MAX_CLIENT_CNXNS", "60", "connections of one address; 0: any"),
-    flag("snap_retain_count", "ZK_SNAP_RETAIN_COUNT", "3", "snapshots that a purge keeps"),
-    flag("purge_interval", "ZK_PURGE_INTERVAL", "0", "hours between purges; 0: never"),
-    flag("min_session_timeout", "ZK_MIN_SESSION_TIMEOUT", "2 ticks", "in ms"),
-    flag("max_session_timeout", "ZK_MAX_SESSION_TIMEOUT", "20 ticks", "in ms"),
-    flag("log_level", "ZK_LOG_LEVEL", "INFO", "FATAL, ERROR, WARN, INFO or DEBUG"),
-    ours("myid_offset", "1", "myid of the pod with ordinal 0"),
-    ours("cluster_domain", "as found", "domain of the cluster in the servers' names"),
-    ours("whitelist", "all but wchp, wchc", "four-letter words that are answered; *: all"),
-    ours("reconfig", "false", "members can change at run time; pods beyond --servers join them"),
-    ours("admin_port", "0", "port of the AdminServer with /livez and /readyz; 0: none"),
-    ours("metrics_port", "0", "port for Prometheus; 0: none"),
-    ours("log_format", "pattern", "pattern or json"),
-    ours("tls", "plain", "plain; accept: TLS is understood; both: spoken as well; only"),
-    ours("tls_dir", "/etc/zookeeper/tls", "tls.key, tls.crt, ca.crt: a Secret of cert-manager"),
-    ours("quorum_sasl", "disabled", "SASL between members: disabled, accept, login or required"),
-    ours("quorum_principal", "none", "Kerberos principal of the members, such as zkquorum/_HOST"),
+    flag(
+        "servers",
+        "ZK_REPLICAS",
+        "1",
+        "Number of servers in the ensemble. 1 runs a standalone server.",
+    ),
+    flag("data_dir", "ZK_DATA_DIR", "/var/lib/zookeeper/data", "Directory for snapshots and myid."),
+    flag(
+        "data_log_dir",
+        "ZK_DATA_LOG_DIR",
+        "/var/lib/zookeeper/log",
+        "Directory for transaction logs.",
+    ),
+    flag(
+        "log_dir",
+        "ZK_LOG_DIR",
+        "/var/log/zookeeper",
+        "This directory is created but not used, because the server logs to standard output.",
+    ),
+    flag(
+        "conf_dir",
+        "ZK_CONF_DIR",
+        "/opt/zookeeper/conf",
+        "Directory for the generated configuration files.",
+    ),
+    flag("client_port", "ZK_CLIENT_PORT", "2181", "Port for clients."),
+    flag(
+        "server_port",
+        "ZK_SERVER_PORT",
+        "2888",
+        "Port on which the leader accepts the other servers.",
+    ),
+    flag("election_port", "ZK_ELECTION_PORT", "3888", "Port for leader election."),
+    flag("tick_time", "ZK_TICK_TIME", "2000", "Length of a tick in milliseconds."),
+    flag(
+        "init_limit",
+        "ZK_INIT_LIMIT",
+        "10",
+        "Ticks that a follower may take to connect to the leader and synchronize.",
+    ),
+    flag(
+        "sync_limit",
+        "ZK_SYNC_LIMIT",
+        "5",
+        "Ticks without a reply after which a leader and a follower disconnect.",
+    ),
+    flag(
+        "heap",
+        "ZK_HEAP_SIZE",
+        "2G",
+        "Written to java.env. It has no effect, because there is no JVM heap.",
+    ),
+    flag(
+        "max_client_cnxns",
+        "ZK_MAX_CLIENT_CNXNS",
+        "60",
+        "Maximum number of connections from one IP address. 0 means no limit.",
+    ),
+    flag(
+        "snap_retain_count",
+        "ZK_SNAP_RETAIN_COUNT",
+        "3",
+        "Number of snapshots that the automatic purge keeps.",
+    ),
+    flag(
+        "purge_interval",
+        "ZK_PURGE_INTERVAL",
+        "0",
+        "Hours between automatic purges of old snapshots and logs. 0 disables them.",
+    ),
+    flag(
+        "min_session_timeout",
+        "ZK_MIN_SESSION_TIMEOUT",
+        "2 ticks",
+        "Minimum session timeout in milliseconds.",
+    ),
+    flag(
+        "max_session_timeout",
+        "ZK_MAX_SESSION_TIMEOUT",
+        "20 ticks",
+        "Maximum session timeout in milliseconds.",
+    ),
+    flag("log_level", "ZK_LOG_LEVEL", "INFO", "Log level: FATAL, ERROR, WARN, INFO or DEBUG."),
+    ours("myid_offset", "1", "Server id (myid) of the pod with ordinal 0."),
+    ours(
+        "cluster_domain",
+        "from the host name",
+        "Cluster domain in the servers' DNS names, such as cluster.local.",
+    ),
+    ours(
+        "whitelist",
+        "all except wchp and wchc",
+        "Allowed four-letter commands, separated by commas, or * for all.",
+    ),
+    ours(
+        "reconfig",
+        "false",
+        "Enable dynamic reconfiguration, so that pods beyond --servers can join the ensemble.",
+    ),
+    ours(
+        "admin_port",
+        "0",
+        "Port of the AdminServer, which also serves /livez and /readyz. 0 disables it.",
+    ),
+    ours("metrics_port", "0", "Port for Prometheus metrics. 0 disables it."),
+    ours("log_format", "pattern", "Log format: pattern (text lines) or json."),
+    ours(
+        "tls",
+        "plain",
+        "TLS mode: plain (no TLS), accept (all ports also accept TLS), both (members also connect \
+         to each other with TLS) or only (all ports require TLS).",
+    ),
+    ours(
+        "tls_dir",
+        "/etc/zookeeper/tls",
+        "Directory with tls.key, tls.crt and ca.crt, as in a Secret of cert-manager.",
+    ),
+    ours(
+        "quorum_sasl",
+        "disabled",
+        "SASL between members: disabled, accept (accept logins), login (also log in to the \
+         others) or required (also refuse members that do not log in).",
+    ),
+    ours("quorum_principal", "none", "Kerberos principal of the members, such as zkquorum/_HOST."),
 ];
 
 /// The variables that stand for a flag.
@@ -193,30 +288,49 @@ impl Options {
     }
 }
 
-/// The usage text.
+/// Maximum width of a flag's description in the usage text, without its indentation.
+const HELP_WIDTH: usize = 88;
+
+/// Returns the usage text.
 pub fn usage() -> String {
     let mut text = "\
-usage: start-zookeeper [--name=value …]
+Generate the configuration of a pod or container, and run its server.
 
-Generates zoo.cfg, log4j.properties, java.env and myid for the pod that it runs in, then runs the
-server. The host name must be <name>-<ordinal>, as that of a pod of a StatefulSet; a single server
-(--servers=1) can have any name. As process 1 it stays, passes signals on and ends as the server
-ends; otherwise it becomes the server.
+Usage: oxkeeper start [--name=value ...]
+       start-zookeeper [--name=value ...]
 
+The command writes zoo.cfg, log4j.properties, java.env and myid. The host name must have the form
+<name>-<ordinal>, as in a StatefulSet; a standalone server (--servers=1) can have any name. As
+process 1, the command runs the server as its child, forwards signals to it, and exits with its
+exit code. Otherwise the server replaces this process.
+
+Without flags, `oxkeeper start` also understands the variables and directories of the official
+ZooKeeper image (such as ZOO_MY_ID and ZOO_SERVERS), and those of Bitnami's and Confluent's images.
+
+Options (a flag takes precedence over its environment variable):
 "
     .to_owned();
     for Flag { name, variable, default, help } in FLAGS {
-        let variable = variable.map_or_else(String::new, |name| format!(", or {name}"));
+        let variable = variable.map_or_else(String::new, |name| format!(" [env: {name}]"));
         // Writing to a String does not fail.
-        let _ = writeln!(text, "  --{name:<22}{help} [{default}{variable}]");
+        let _ = writeln!(text, "  --{name:<22}[default: {default}]{variable}");
+        let mut rest = *help;
+        while let Some(end) = rest.get(..HELP_WIDTH).and_then(|line| line.rfind(' ')) {
+            let _ = writeln!(text, "        {}", &rest[..end]);
+            rest = &rest[end + 1..];
+        }
+        let _ = writeln!(text, "        {rest}");
     }
     text.push_str(
-        "  --print-config          show zoo.cfg on stdout and end; nothing is written
-  -h                      this text
+        "  --print-config
+        Print zoo.cfg and exit, without writing any file.
+  -h
+        Print this help.
 
-Also heard, below the flags: ZK_ENSEMBLE=\"zk-0;zk-1;zk-2\" (names of the servers), SERVER_JVMFLAGS and
-JVMFLAGS (words -Dname=value become properties of the server); ZK_SUPER_PASSWORD (of the user `super`, who may
-do everything, as `oxkeeper members` must to change them).
+Other environment variables:
+  ZK_ENSEMBLE                The names of the servers, such as \"zk-0;zk-1;zk-2\".
+  ZK_SUPER_PASSWORD          The password of the super user, which `oxkeeper members` needs.
+  SERVER_JVMFLAGS, JVMFLAGS  Their -Dname=value flags become settings of the server.
 
 Examples:
   start-zookeeper --servers=3 --heap=512M --purge_interval=12
@@ -249,7 +363,7 @@ pub fn parse(
         let known = FLAGS.iter().find(|flag| flag.name == name && text.contains('='));
         let Some(flag) = known else { return Err(format!("Unknown option {word}")) };
         if rest.contains(char::is_control) {
-            return Err(format!("--{name}: {rest:?} has a control character in it"));
+            return Err(format!("--{name}: {rest:?} contains a control character"));
         }
         // What stands behind the last `=`, as in the reference.
         let value = rest.rsplit('=').next().unwrap_or(rest);
@@ -339,7 +453,7 @@ impl Given {
             whitelist: self.checked(
                 "whitelist",
                 WHITELIST,
-                "words with commas between",
+                "a comma-separated list of four-letter commands",
                 |text| {
                     text.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, ',' | '*' | ' '))
                 },
@@ -370,14 +484,17 @@ impl Given {
                 |text| QuorumSasl::parse(text).is_some(),
             )?)
             .unwrap_or(QuorumSasl::Disabled),
-            quorum_principal: self.checked("quorum_principal", "", "a principal", |text| {
-                !text.contains(char::is_whitespace)
-            })?,
+            quorum_principal: self.checked(
+                "quorum_principal",
+                "",
+                "a Kerberos principal",
+                |text| !text.contains(char::is_whitespace),
+            )?,
             names: self.names,
         };
         if options.reconfig && options.tls == Tls::Only {
-            return Err("--tls=only: the list of members that --reconfig keeps names their port for clients without \
-                        TLS. Use --tls=both"
+            return Err("--tls=only cannot be used with --reconfig=true, because the dynamic \
+                        member list contains the plaintext client ports. Use --tls=both"
                 .to_owned());
         }
         if options.min_session_timeout > options.max_session_timeout {

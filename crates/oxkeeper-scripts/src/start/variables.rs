@@ -63,7 +63,9 @@ impl Variables {
             }) else {
                 continue;
             };
-            let failed = |error: &dyn std::fmt::Display| format!("{name}: {path}: {error}");
+            let failed = |error: &dyn std::fmt::Display| {
+                format!("cannot read {path}, which {name} names: {error}")
+            };
             let bytes = std::fs::read(path).map_err(|error| failed(&error))?;
             let text = text::decode(&bytes).and_then(|text| text.utf8_except(|_| false));
             let text = text.map_err(|error| failed(&error))?;

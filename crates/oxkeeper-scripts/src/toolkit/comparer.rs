@@ -1,5 +1,5 @@
-//! `zkSnapshotComparer.sh`: which znodes two snapshots have not in common, layer by layer, and where
-//! the sizes below them differ.
+//! `zkSnapshotComparer.sh`: compares two snapshots level by level, and prints the znodes that only
+//! one of them has and the subtrees whose sizes differ.
 
 use std::io::{self, BufRead};
 use std::path::Path;
@@ -52,7 +52,7 @@ pub fn run(words: &[String]) -> Result<(), End> {
     };
     let number = |option| {
         let text = parsed.value(option).unwrap_or_default();
-        text.parse::<i32>().map_err(|_| End::new(1, format!("error: {text:?} is no number")))
+        text.parse::<i32>().map_err(|_| End::new(1, format!("error: {text:?} is not an integer")))
     };
     let (bytes, znodes) = (number('b')?.into(), number('n')?.into());
     let mut out = Out::verbatim();
@@ -177,7 +177,10 @@ impl Comparer {
             self.out.line(MENU);
             self.out.flush();
             let Some(Ok(input)) = lines.next() else {
-                return Err(End::new(1, "error: no line on standard input"));
+                return Err(End::new(
+                    1,
+                    "error: standard input ended. Omit -i to compare without prompts",
+                ));
             };
             self.say_thresholds();
             if input.is_empty() {

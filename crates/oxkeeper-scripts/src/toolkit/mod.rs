@@ -1,5 +1,5 @@
-//! The log and snapshot tools under the names of the reference's scripts: their options, their output
-//! and their exit codes. Source: `docs/spec/operations.md` 6.2.
+//! Apache ZooKeeper's transaction log and snapshot tools, with their options, output and exit
+//! codes. Source: `docs/spec/operations.md` 6.2.
 
 mod comparer;
 mod options;

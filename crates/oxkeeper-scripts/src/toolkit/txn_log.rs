@@ -1,4 +1,5 @@
-//! `zkTxnLogToolkit.sh`: dump a log, write it anew with right checksums, or cut it behind a zxid.
+//! `zkTxnLogToolkit.sh`: dumps a transaction log, copies it with corrected checksums, or copies it
+//! up to a zxid.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -73,7 +74,14 @@ pub fn run(words: &[String]) -> Result<(), End> {
     match parsed.value('z').filter(|_| parsed.has('c')) {
         Some(text) => {
             let zxid = decode_long(text).filter(|zxid| 0 <= *zxid);
-            let zxid = zxid.ok_or_else(|| End::new(1, format!("error: {text:?} is no zxid")))?;
+            let zxid = zxid.ok_or_else(|| {
+                End::new(
+                    1,
+                    format!(
+                        "error: {text:?} is not a zxid. Use a decimal number or 0x and hex digits"
+                    ),
+                )
+            })?;
             chop(path, zxid)
         }
         None => Dump::open(path, &parsed)?.run(),
@@ -90,7 +98,10 @@ fn beside(path: &Path, added: &str) -> PathBuf {
 fn warn_of(target: &Path) {
     if target.parent().is_some_and(|parent| parent.ends_with("version-2")) {
         let target = target.display();
-        errln!("note: a server reads {target} as one more log: move it elsewhere before a start");
+        errln!(
+            "note: a server would read {target} as another transaction log. Move it out of \
+             version-2 before you start the server"
+        );
     }
 }
 
@@ -101,7 +112,8 @@ fn title(path: &Path) -> Result<(String, [u8; HEADER_LEN]), End> {
     let read = file.read_at(&mut header, 0);
     let read = read.map_err(|error| End::new(1, format!("error: {error}")))?;
     if read < HEADER_LEN {
-        let text = format!("error: {}: only {read} bytes, no log", path.display());
+        let text =
+            format!("error: {} is not a transaction log: it has only {read} bytes", path.display());
         return Err(End::new(1, text));
     }
     let mut fields = Reader::new(&header[4..]);
@@ -221,7 +233,13 @@ impl Dump<'_> {
             self.write("Would you like to fix it (Yes/No/Abort) ? ");
             let mut answer = String::new();
             match io::stdin().lock().read_line(&mut answer) {
-                Ok(0) | Err(_) => return Err(End::new(1, "error: no answer on standard input")),
+                Ok(0) | Err(_) => {
+                    return Err(End::new(
+                        1,
+                        "error: standard input ended before the question was answered. Use -y to \
+                         repair all checksums without asking",
+                    ));
+                }
                 Ok(_) => {}
             }
             match answer.trim_start().chars().next().map(|letter| letter.to_ascii_uppercase()) {
