@@ -179,7 +179,8 @@ impl Control {
         let env = &self.script.env;
         let dir = env.get("ZOO_LOG_DIR").map(PathBuf::from);
         let dir = dir.unwrap_or_else(|| self.script.prefix.join("logs"));
-        let user = env.get("USER").unwrap_or_default();
+        // Some versions of /etc/profile compute USER with a command.
+        let user = env.get("USER").unwrap_or_else(|| env.inherited("USER").to_owned());
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
         dir.join(format!("zookeeper-{user}-server-{host}.out"))
     }

@@ -6,6 +6,7 @@
 //! mark follows the value through other variables, so that [`super::flags`] can stop the start if,
 //! and only if, a setting of the server depends on it. Source: `docs/spec/operations.md` 6.
 
+mod profile;
 mod run;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,6 +70,7 @@ pub struct ScriptEnv {
     /// File and line of each statement that was run. A mark holds an index into this list.
     places: Vec<String>,
     files_read: u32,
+    bytes_read: usize,
     bytes_expanded: usize,
 }
 

@@ -158,7 +158,12 @@ pub fn listed<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
 
 /// Could this shell text set flags of the server?
 pub fn are_named_in(text: &str) -> bool {
-    text.contains("-D") || VARIABLES.iter().any(|(name, _)| text.contains(name))
+    text.contains("-D") || has_variable(text)
+}
+
+/// Does this shell text name a variable that holds flags of the server?
+pub fn has_variable(text: &str) -> bool {
+    VARIABLES.iter().any(|(name, _)| text.contains(name))
 }
 
 /// Does a variable of `env` hold a setting of the server that the same variable of `other` lacks?

@@ -4,12 +4,20 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::{Finding, MARK, ScriptEnv, read_text};
+use rustix::fs::{Access, access};
+
+use super::{Finding, MARK, ScriptEnv, profile, read_text};
 use crate::flags;
 use crate::sh::{self, Argument, Assignment, Effect, Otherwise, Piece};
 
 /// Maximum number of files that are read, so that files which source each other come to an end.
-const MAX_FILES: u32 = 32;
+const MAX_FILES: u32 = 256;
+/// Maximum depth of files that source other files. It bounds the recursion.
+const MAX_NESTING: u32 = 16;
+/// Maximum size of all files together, in bytes.
+const MAX_BYTES_READ: usize = 32 << 20;
+/// Maximum number of commands after which no loop starts another iteration.
+const MAX_COMMANDS: usize = 1 << 20;
 /// Maximum size of a value, in bytes: the kernel passes no longer one to a process.
 pub const MAX_VALUE: usize = 128 << 10;
 /// Maximum number of bytes that all expansions together may copy. It bounds time and memory.
@@ -74,20 +82,49 @@ struct Run<'a> {
     possible_end: Option<usize>,
     /// A part of the current statement could not be evaluated.
     is_incomplete: bool,
+    /// The current statement names a variable or a property of the server.
+    concerns_server: bool,
+    /// Set while a shell's start-up file is being read.
+    profile: Option<Profile>,
+    /// The number of files that are being read, each sourced by the one before.
+    nesting: u32,
+    commands_run: usize,
+}
+
+/// The progress through a shell's start-up file and the files that it sources.
+#[derive(Default)]
+struct Profile {
+    files_read: BTreeSet<PathBuf>,
+    /// File and line of the statements that could set any variable, and were skipped.
+    skipped: Vec<String>,
 }
 
 impl<'a> Run<'a> {
     fn new(env: &'a mut ScriptEnv) -> Run<'a> {
-        Run { env, findings: Vec::new(), place: 0, possible_end: None, is_incomplete: false }
+        Run {
+            env,
+            findings: Vec::new(),
+            place: 0,
+            possible_end: None,
+            is_incomplete: false,
+            concerns_server: false,
+            profile: None,
+            nesting: 0,
+            commands_run: 0,
+        }
     }
 
     /// Runs a file, if it exists. `is_certain` is false if a shell may not run it at all.
     fn file(&mut self, path: &Path, is_certain: bool) -> Status {
         let file = path.display().to_string();
         self.env.files_read += 1;
-        let text = match self.env.files_read <= MAX_FILES {
+        self.profile.iter_mut().for_each(|profile| _ = profile.files_read.insert(path.to_owned()));
+        let is_within_limits = self.env.files_read <= MAX_FILES
+            && self.nesting < MAX_NESTING
+            && self.env.bytes_read <= MAX_BYTES_READ;
+        let text = match is_within_limits {
             true => read_text(path),
-            false => Err(io::Error::other(format!("more than {MAX_FILES} files are sourced"))),
+            false => Err(io::Error::other("too many files are sourced. Check for a cycle")),
         };
         match text {
             Ok(text) => self.text(&file, &text, is_certain),
@@ -100,12 +137,18 @@ impl<'a> Run<'a> {
     }
 
     fn text(&mut self, file: &str, text: &str, is_certain: bool) {
-        let outer = (self.place, self.possible_end, self.is_incomplete);
+        let outer = (self.place, self.possible_end, self.is_incomplete, self.concerns_server);
+        self.env.bytes_read += text.len();
+        self.nesting += 1;
         for statement in sh::read(text) {
             self.place = self.env.places.len();
             self.env.places.push(format!("{file} line {}", statement.line));
             self.is_incomplete = false;
+            self.concerns_server = profile::concerns_server(statement.source);
             if let Effect::Unreadable(why) = statement.effect {
+                if self.skip_in_profile() {
+                    break;
+                }
                 let text = format!("{}: the rest of the file is not applied: {why}", self.here());
                 self.findings.push(Finding { grave: flags::are_named_in(statement.source), text });
                 break;
@@ -113,7 +156,10 @@ impl<'a> Run<'a> {
             if self.effect(&statement.effect, is_certain) == Status::Ended {
                 break;
             }
-            if self.is_incomplete {
+            let matters = self.profile.is_none()
+                || self.concerns_server
+                || profile::sets_limit(statement.source);
+            if self.is_incomplete && matters {
                 // Values are not shown, because they may be secrets.
                 let ends_name = |c: char| c == '=' || c.is_whitespace();
                 let begin: String =
@@ -125,7 +171,44 @@ impl<'a> Run<'a> {
                 )));
             }
         }
-        (self.place, self.possible_end, self.is_incomplete) = outer;
+        self.nesting -= 1;
+        (self.place, self.possible_end, self.is_incomplete, self.concerns_server) = outer;
+    }
+
+    /// Runs a shell's start-up file, and reports in one warning what had to be skipped in it.
+    fn profile(&mut self, path: &Path, is_certain: bool) -> Status {
+        self.profile = Some(Profile::default());
+        let status = self.file(path, is_certain);
+        // A loop that was not understood may source these. If they set flags, the start must stop.
+        if path.ends_with("etc/profile") {
+            let scripts = profile::expand_pattern(&format!("{}.d/*.sh", path.display()));
+            for script in scripts.iter().flatten().map(Path::new) {
+                let was_missed = self.profile.as_ref().is_some_and(|profile| {
+                    !profile.skipped.is_empty() && !profile.files_read.contains(script)
+                });
+                if was_missed && access(script, Access::READ_OK).is_ok() {
+                    self.file(script, false);
+                }
+            }
+        }
+        let skipped = self.profile.take().unwrap_or_default().skipped;
+        if !skipped.is_empty() {
+            self.findings.push(Finding::warning(profile::warning(path, &skipped)));
+        }
+        status
+    }
+
+    /// Records the current statement as skipped and returns true, if it is in a shell's start-up
+    /// file and does not concern the server.
+    fn skip_in_profile(&mut self) -> bool {
+        let here = self.here().to_owned();
+        let Some(profile) = self.profile.as_mut().filter(|_| !self.concerns_server) else {
+            return false;
+        };
+        if profile.skipped.last() != Some(&here) {
+            profile.skipped.push(here);
+        }
+        true
     }
 
     fn here(&self) -> &str {
@@ -152,6 +235,7 @@ impl<'a> Run<'a> {
     /// Applies an effect. `is_certain` is false if a shell may or may not get to it.
     fn effect(&mut self, effect: &Effect, is_certain: bool) -> Status {
         let is_certain = is_certain && self.possible_end.is_none();
+        self.commands_run += 1;
         match effect {
             Effect::Assign(assignments, exports) => {
                 for Assignment { name, append, value } in assignments {
@@ -181,12 +265,17 @@ impl<'a> Run<'a> {
                     Status::Succeeded => self.effects(then, is_certain),
                     Status::Failed => self.effects(otherwise, is_certain),
                     Status::Ended => Status::Ended,
+                    // Red Hat's /etc/profile sources each script in both branches.
+                    Status::Unknown if then == otherwise => self.effects(then, is_certain),
                     Status::Unknown => {
                         self.effects(then, false);
                         self.effects(otherwise, false);
                         Status::Unknown
                     }
                 };
+            }
+            Effect::For { name, items, body } => {
+                return self.for_loop(name, items, body, is_certain);
             }
             Effect::Skipped(possible) => {
                 self.is_incomplete = true;
@@ -205,22 +294,79 @@ impl<'a> Run<'a> {
         Status::Succeeded
     }
 
+    fn for_loop(
+        &mut self,
+        name: &str,
+        items: &[Argument],
+        body: &[Effect],
+        is_certain: bool,
+    ) -> Status {
+        let values: Option<Vec<_>> = items.iter().map(|item| self.item(item, is_certain)).collect();
+        let Some(values) = values else {
+            let unknown = self.mark();
+            self.set(name, unknown, false);
+            self.effects(body, false);
+            return Status::Unknown;
+        };
+        let mut status = Status::Succeeded;
+        for value in values.into_iter().flatten() {
+            if self.commands_run > MAX_COMMANDS {
+                return self.refuse("its loops are too long");
+            }
+            // The body sees this value whenever it runs, even if the loop may not run at all.
+            self.set(name, value, true);
+            status = self.effects(body, is_certain);
+            if status == Status::Ended {
+                break;
+            }
+        }
+        if !is_certain {
+            let unknown = self.mark();
+            self.set(name, unknown, false);
+        }
+        status
+    }
+
+    /// Returns the values of an item of a `for` loop, or `None` if only a shell knows them.
+    fn item(&mut self, item: &Argument, is_certain: bool) -> Option<Vec<String>> {
+        self.commands_run += 1;
+        let text = self.expand(&item.pieces, is_certain);
+        let is_unknown = text.contains(MARK) || self.is_unknown_path(&text);
+        match item.is_split {
+            _ if is_unknown || self.commands_run > MAX_COMMANDS => None,
+            false => Some(vec![text]),
+            true if text.is_empty() => Some(Vec::new()),
+            true if text.contains(char::is_whitespace) => None,
+            true => {
+                profile::expand_pattern(&text).inspect(|values| self.commands_run += values.len())
+            }
+        }
+    }
+
     /// Reports a statement that may set any variable.
     fn refuse(&mut self, why: &str) -> Status {
-        self.findings.push(Finding::error(format!(
-            "{}: only a shell can run this statement, because {why}, and it may set flags of the \
-             server. Write the assignments as NAME=value, or remove the statement",
-            self.here()
-        )));
+        if !self.skip_in_profile() {
+            self.findings.push(Finding::error(format!(
+                "{}: only a shell can run this statement, because {why}, and it may set JVM flags \
+                 for the server. Write the assignments as NAME=value, or remove the statement",
+                self.here()
+            )));
+        }
         Status::Unknown
     }
 
     fn source(&mut self, path: &[Piece], is_certain: bool) -> Status {
         let path = self.expand(path, is_certain);
-        if path.contains([MARK, '*', '?']) || self.is_unknown_path(&path) {
+        // A pattern without a match, as a loop over an empty directory leaves it, names no file.
+        let is_pattern = path.contains(['*', '?'])
+            && profile::expand_pattern(&path).is_none_or(|matches| matches != [path.as_str()]);
+        if path.contains(MARK) || is_pattern || self.is_unknown_path(&path) {
             return self.refuse("it computes which file to read");
         }
-        let status = self.file(Path::new(&path), is_certain);
+        let status = match self.profile.is_none() && profile::is_profile(Path::new(&path)) {
+            true => self.profile(Path::new(&path), is_certain),
+            false => self.file(Path::new(&path), is_certain),
+        };
         if status == Status::Failed && is_certain {
             let text = format!("{}: not applied: the file {path:?} does not exist", self.here());
             self.findings.push(Finding::warning(text));

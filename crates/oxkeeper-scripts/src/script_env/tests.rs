@@ -143,7 +143,9 @@ fn a_setting_that_a_shell_may_add_or_drop_stops_the_start() {
         "eval \"$X\"",
         "export $(cat /etc/a)",
         ". \"$(dirname $0)/a\"",
-        "for f in a/*; do . $f; done",
+        "for f in $(ls); do . $f; done",
+        "for f in a/*/*; do . $f; done",
+        "for f in a/*; do . $f; break; done",
     ] {
         assert!(start(any).unwrap_err().contains("java.env line 1: only a shell"), "{any}");
     }
@@ -326,6 +328,77 @@ fn a_file_that_moves_the_configuration_directory_stops_the_start() {
     assert!(start_in(&[("zookeeper-env.sh", b"export ZOOCFGDIR=$ZOOCFGDIR/.")]).is_ok());
 }
 
+/// Ways in which the `/etc/profile` of distributions sources the scripts in `DIR`.
+const PROFILES: [&str; 3] = [
+    "if [ -d DIR ]; then\n  for i in DIR/*.sh; do\n    if [ -r $i ]; then . $i; fi\n  done\nfi",
+    r"for i in $(run-parts --list --regex '^[a-z]*\.sh$' DIR); do . $i; done",
+    r#"for i in "DIR"/*.sh DIR/sh.local; do
+         if [ -r "$i" ]; then
+           if [ "${-#*i}" != "$-" ]; then . "$i"; else . "$i" >/dev/null 2>&1; fi
+         fi
+       done"#,
+];
+
+/// Evaluates `. etc/profile` and then `rest`, with these scripts in `etc/profile.d`.
+fn with_profile(profile: &str, scripts: &[&str], rest: &str) -> (ScriptEnv, Vec<Finding>) {
+    let root = tempfile::tempdir().unwrap();
+    let (file, dir) = (root.path().join("etc/profile"), root.path().join("etc/profile.d"));
+    fs::create_dir_all(&dir).unwrap();
+    let profile = profile.replace("DIR", dir.to_str().unwrap());
+    fs::write(&file, format!("[ \"$(id -u)\" -eq 0 ] && PATH=/sbin\n{profile}\n")).unwrap();
+    for (number, text) in scripts.iter().enumerate() {
+        fs::write(dir.join(format!("{number:02}.sh")), text).unwrap();
+    }
+    read_with(&format!(". {}\n{rest}\n", file.display()))
+}
+
+#[test]
+fn the_profile_of_the_system_is_applied_with_its_scripts() {
+    for profile in PROFILES {
+        let (env, findings) = with_profile(profile, &[], "JVMFLAGS=-Da=1");
+        assert!(findings.iter().all(|finding| !finding.grave), "{findings:?}");
+        assert_eq!(env.properties(), ["-Da=1"]);
+
+        let mut scripts = vec!["alias ll='ls -l'"; 40];
+        scripts.extend(["export ZK=/zk", "export JVMFLAGS=-Da=$ZK"]);
+        let (env, findings) = with_profile(profile, &scripts, "JVMFLAGS+=' -Db=2'");
+        assert_eq!(findings, [], "{profile}");
+        assert_eq!(env.properties(), ["-Da=/zk", "-Db=2"], "{profile}");
+    }
+}
+
+#[test]
+fn statements_of_a_profile_that_need_a_shell_give_one_warning() {
+    let scripts = ["eval $(locale-check C.UTF-8)", ". \"$(dirname $0)/x\"", "complete -D 'x"];
+    let (env, findings) = with_profile(PROFILES[0], &scripts, "JVMFLAGS=-Da=1");
+    let [finding] = &findings[..] else { panic!("{findings:?}") };
+    assert!(finding.text.contains("00.sh line 1, ") && finding.text.contains("02.sh line 1."));
+    assert_eq!(start_with(&env, findings).unwrap(), ["-Da=1"]);
+    let (_, findings) = with_profile(PROFILES[0], &["ulimit -n 65536"], "");
+    assert!(findings[0].text.contains("\"ulimit\""), "{findings:?}");
+}
+
+#[test]
+fn a_setting_in_a_profile_that_needs_a_shell_stops_the_start() {
+    let literal = format!("JVMFLAGS={SUPER}");
+    for (profile, script, rest) in [
+        (PROFILES[0], "JVMFLAGS=$(cat /etc/flags)", ""),
+        (PROFILES[0], "eval \"JVMFLAGS=$X\"", ""),
+        (PROFILES[0], "ZK=$(pwd)", "JVMFLAGS=-Dzookeeper.ssl.keyStore.location=$ZK/k"),
+        (PROFILES[0], "", "eval $X"),
+        ("ls DIR | while read i; do . $i; done", &literal, ""),
+    ] {
+        let (env, findings) = with_profile(profile, &[script], rest);
+        assert!(start_with(&env, findings).unwrap_err().contains("only a shell"), "{script}");
+    }
+}
+
+#[test]
+fn nested_loops_come_to_an_end() {
+    let text = "for i in a b c d e f g h; do ".repeat(12) + "false && . x" + &"; done".repeat(12);
+    assert!(start(&text).unwrap_err().contains("loops are too long"));
+}
+
 /// Pieces of which scripts are made, fitting and not.
 fn script() -> impl Strategy<Value = String> {
     const PARTS: &[&str] = &[
@@ -352,6 +425,7 @@ fn script() -> impl Strategy<Value = String> {
         " in ",
         "esac",
         "for ",
+        "for A in x x; do . /dev/null; ",
         "do ",
         "done",
         "{ ",

@@ -1,4 +1,5 @@
-//! Parses `if`, `&&`, `||` and `!`, and evaluates the conditions of `test`, `[` and `[[`.
+//! Parses `if`, `&&`, `||`, `!` and loops that source files, and evaluates the conditions of
+//! `test`, `[` and `[[`.
 //!
 //! Source: POSIX.1-2024, Shell Command Language 2.9.3 and 2.9.4, and the `test` utility.
 
@@ -12,14 +13,13 @@ use super::{Effect, effect};
 /// Maximum depth of nested and chained conditions. It bounds the recursion of parser and evaluator.
 const MAX_DEPTH: u32 = 32;
 
-/// Reserved words that end a list of commands inside an `if`.
-const LIST_ENDS: [&str; 4] = ["then", "elif", "else", "fi"];
+/// Reserved words that end a list of commands inside an `if` or a `for`.
+const LIST_ENDS: [&str; 5] = ["then", "elif", "else", "fi", "done"];
 
 /// Reserved words of the blocks that this parser does not understand.
-const OTHER_BLOCKS: [&str; 10] =
-    ["case", "esac", "for", "select", "while", "until", "do", "done", "{", "function"];
+const OTHER_BLOCKS: [&str; 8] = ["case", "esac", "select", "while", "until", "do", "{", "function"];
 
-/// An argument of `test`, before its variables are expanded.
+/// An argument of `test` or an item of a `for` loop, before its variables are expanded.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Argument {
     /// The parts of the word.
@@ -28,7 +28,7 @@ pub struct Argument {
     pub is_split: bool,
 }
 
-/// Parses one statement. Returns `None` if it has a loop, a pipe, a redirection or another block.
+/// Parses one statement. Returns `None` if it has a pipe or a block that is not understood.
 pub fn parse(tokens: &[Token<'_>]) -> Option<Effect> {
     let mut parser = Parser { rest: tokens };
     parser.chain(0).filter(|_| parser.rest.is_empty())
@@ -73,6 +73,9 @@ impl Parser<'_, '_> {
 
     fn command(&mut self, depth: u32) -> Option<Effect> {
         let first = self.next_word().filter(|_| depth < MAX_DEPTH)?;
+        if first == "for" {
+            return self.for_loop(depth + 1);
+        }
         if LIST_ENDS.contains(&first) || OTHER_BLOCKS.contains(&first) {
             return None;
         }
@@ -85,7 +88,44 @@ impl Parser<'_, '_> {
         }
         let words: Vec<_> = self.rest.iter().map_while(Token::word).collect();
         self.rest = &self.rest[words.len()..];
-        Some(effect(&words))
+        let effect = effect(&words);
+        // Redirecting the output of a sourced file does not change the variables that it sets.
+        while matches!(effect, Effect::Source(_)) && self.take_redirection() {}
+        Some(effect)
+    }
+
+    /// Consumes a redirection of output, such as `>/dev/null` or `2>&1`.
+    fn take_redirection(&mut self) -> bool {
+        let rest = match self.rest {
+            [Token::Word(descriptor), rest @ ..] if matches!(descriptor.raw, "1" | "2") => rest,
+            rest => rest,
+        };
+        let [Token::Operator(">" | ">>" | ">&" | "&>"), Token::Word(_), rest @ ..] = rest else {
+            return false;
+        };
+        self.rest = rest;
+        true
+    }
+
+    /// Parses `for NAME in WORDS; do …; done`, if the loop sources files and runs to its end.
+    fn for_loop(&mut self, depth: u32) -> Option<Effect> {
+        let words: Vec<_> = self.rest.iter().map_while(Token::word).collect();
+        let [_, name, keyword, items @ ..] = &words[..] else { return None };
+        self.rest = &self.rest[words.len()..];
+        while self.take(|token| matches!(token, Token::Newline | Token::Operator(";"))) {}
+        let before = self.rest;
+        let body = (keyword.raw == "in" && self.take_word("do")).then(|| self.list(depth))??;
+        let has = |commands: [&str; 2]| {
+            let mut words = before[..before.len() - self.rest.len()].iter().filter_map(Token::word);
+            words.any(|word| commands.contains(&word.raw))
+        };
+        let is_understood = has([".", "source"]) && !has(["break", "continue"]);
+        let items = items.iter().map(|word| loop_item(word)).collect();
+        (is_understood && self.take_word("done")).then(|| Effect::For {
+            name: name.raw.to_owned(),
+            items,
+            body,
+        })
     }
 
     /// Parses what follows `if` or `elif`, up to and including `fi`.
@@ -101,7 +141,7 @@ impl Parser<'_, '_> {
         Some(Effect::If { condition: Box::new(condition), then, otherwise })
     }
 
-    /// Parses commands up to the next reserved word of an `if`.
+    /// Parses commands up to the next reserved word of an `if` or a `for`.
     fn list(&mut self, depth: u32) -> Option<Vec<Effect>> {
         let mut effects = Vec::new();
         loop {
@@ -112,6 +152,21 @@ impl Parser<'_, '_> {
             effects.push(self.chain(depth)?);
         }
     }
+}
+
+/// Returns an item of a `for` loop. It counts as unquoted if it ends in an unquoted pattern, as
+/// `"$DIR"/*.sh` does.
+fn loop_item(word: &Word<'_>) -> Argument {
+    // The /etc/profile of newer Debian releases lists the same scripts in this way.
+    let listed = word.raw.strip_prefix("$(run-parts --list ").and_then(|rest| {
+        rest.strip_suffix(')')?.split_once(r"\.sh$' ").map(|(_, directory)| directory)
+    });
+    if let Some(directory) = listed.filter(|dir| dir.starts_with('/') && !dir.contains('$')) {
+        return Argument { pieces: vec![Piece::Text(format!("{directory}/*.sh"))], is_split: true };
+    }
+    let after_quotes = word.raw.rsplit_once(['"', '\'']).map(|(_, rest)| rest);
+    let is_split = after_quotes.is_none_or(|rest| rest.contains('*'));
+    Argument { pieces: word.pieces.clone(), is_split }
 }
 
 /// Returns the effect of `test …`, `[ … ]` or `[[ … ]]`, and `None` for any other command.

@@ -1,9 +1,9 @@
 //! Parses a shell file that sets variables, such as `java.env`, without running a shell.
 //!
-//! Assignments, `source`, and `if`, `&&` and `||` with `test` conditions are understood. Of any
-//! other construct the parser reports the assignments that it may perform, so that the caller knows
-//! which values are in doubt. The ready-made shell parsers bring dozens of packages with them, or a
-//! license that does not fit.
+//! Assignments, `source`, `for` loops that source files, and `if`, `&&` and `||` with `test`
+//! conditions are understood. Of any other construct the parser reports the assignments that it may
+//! perform, so that the caller knows which values are in doubt. The ready-made shell parsers bring
+//! dozens of packages with them, or a license that does not fit.
 
 mod conditions;
 mod tokens;
@@ -40,6 +40,8 @@ pub enum Effect {
     Fail,
     /// `if`, `&&`, `||` or `!`.
     If { condition: Box<Effect>, then: Vec<Effect>, otherwise: Vec<Effect> },
+    /// A `for` loop whose body sources files.
+    For { name: String, items: Vec<Argument>, body: Vec<Effect> },
     /// A command or block that only a shell can run. It may or may not have the listed effects.
     Skipped(Vec<Effect>),
     /// `eval`, which may set any variable.
