@@ -394,7 +394,17 @@ impl<'a> Run<'a> {
         if words.windows(2).any(is_unknown) {
             return Status::Unknown;
         }
-        match sh::holds(&words).filter(|_| !words.iter().any(|word| word.contains(MARK))) {
+        let holds = |words: &[&str]| {
+            sh::holds(words).filter(|_| !words.iter().any(|word| word.contains(MARK)))
+        };
+        // Comparisons that are joined by `-a` fail if one of them does, whatever the others are.
+        // Scripts in /etc/profile.d test for an interactive shell in this way.
+        let parts = || words.split(|word| *word == "-a");
+        let is_conjunction = parts().all(|part| matches!(part, [_, "=" | "!=", _]));
+        if is_conjunction && parts().any(|part| holds(part) == Some(false)) {
+            return Status::Failed;
+        }
+        match holds(&words) {
             Some(true) => Status::Succeeded,
             Some(false) => Status::Failed,
             None => Status::Unknown,
