@@ -37,6 +37,7 @@ pub mod metrics;
 pub mod migration;
 mod own_access;
 pub mod purge;
+mod query;
 pub mod ready;
 mod script;
 mod script_env;

@@ -1,53 +1,81 @@
-//! `oxkeeper metrics`, `zookeeper-metrics`, `zkMetrics.sh`: the answer to `mntr`.
+//! `oxkeeper metrics`, `zookeeper-metrics` and `zkMetrics.sh`: print the answer to `mntr`.
 
-use std::io::Write;
 use std::time::Duration;
 
 use clap::Args;
-use oxkeeper_admin::four_letter::{self, Refusal};
-use oxkeeper_cli::{Failure, ServersArgs, outln};
-use oxkeeper_client::{Access, HostPort};
+use oxkeeper_admin::four_letter;
+use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, outln, output, time};
+use oxkeeper_client::Access;
+use serde_json::{Map, Number, Value, json};
 
-use crate::environment;
+use crate::{environment, query};
 
 const AFTER_HELP: &str = "\
-One line per metric, name and value with a tab between them; the server must allow mntr in its
-4lw.commands.whitelist. If nothing names a server it is that of this machine, at the port of ZK_CLIENT_PORT or 2181.
+Each line has the name of a metric, a tab, and its value. The server must have mntr in its \
+4lw.commands.whitelist, which it does not by default. The exit code is 1 if any server gave no \
+metrics.
+
+Without a port, --connect or a context, the command queries the local server on port \
+$ZK_CLIENT_PORT or 2181. For a local server, --tls alone uses the key store and trust store from \
+its zoo.cfg.
 
 Examples:
   oxkeeper metrics 2181
-  oxkeeper metrics --connect zk-0:2181
-  oxkeeper metrics 2281 --tls           with the keys that the server's zoo.cfg names
+  oxkeeper metrics --connect zk-0:2181,zk-1:2181 -o json
+  oxkeeper metrics 2281 --tls
   oxkeeper metrics | grep -w zk_outstanding_requests";
 
-const LIMIT: Duration = Duration::from_secs(3);
+/// Maximum time for which `zookeeper-metrics` waits for the answer.
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Print the metrics of servers (answer to mntr)
+/// Print the metrics of servers (the four-letter command mntr)
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct MetricsArgs {
-    /// Client port of a server on this machine, in place of --connect
+    /// Client port of the local server, instead of --connect
     port: Option<u16>,
+    /// Maximum time to wait for a server's answer
+    #[arg(long, default_value = "3s", value_name = "TIME", value_parser = time::parse)]
+    timeout: Duration,
+    #[command(flatten)]
+    output: OutputArgs,
     #[command(flatten)]
     servers: ServersArgs,
 }
 
-/// `oxkeeper metrics [PORT]`
+/// Prints the metrics of every server that gives them. Fails if one does not.
 pub fn run(args: &MetricsArgs) -> Result<(), Failure> {
     let (servers, access) = environment::probe_targets(args.port, None, &args.servers)?;
-    let many = servers.len() > 1;
-    for server in &servers {
-        if many {
-            outln!("# {server}");
+    let answers = query::each(&servers, |server| {
+        let has_metrics = |answer: &str| answer.lines().any(|line| line.starts_with("zk_"));
+        query::ask(&access, server, "mntr", args.timeout, has_metrics)
+    });
+    if args.output.is_json() {
+        let entries = servers.iter().zip(&answers).map(|(server, answer)| {
+            json!({
+                "address": server.to_string(),
+                "metrics": answer.as_deref().ok().map(parse),
+                "error": answer.as_ref().err().map(|failure| &failure.what),
+            })
+        });
+        output::print_verbatim(&output::json(&json!({"servers": entries.collect::<Vec<_>>()})));
+    } else {
+        for (server, answer) in servers.iter().zip(&answers) {
+            let Ok(answer) = answer else { continue };
+            if servers.len() > 1 {
+                outln!("# {server}");
+            }
+            output::print(answer);
         }
-        let answer = ask(&access, server)?;
-        if Refusal::of(&answer) == Some(Refusal::NotWhitelisted) {
-            return Err(Failure::new(format!("{server} does not answer mntr"))
-                .hint("add it to 4lw.commands.whitelist in its zoo.cfg, and start it anew"));
-        }
-        print(&answer);
     }
-    Ok(())
+    query::verdict(answers)
+}
+
+/// Returns the metrics in an answer to `mntr`. A value that JSON has no number for stays text.
+fn parse(answer: &str) -> Map<String, Value> {
+    let value = |text: &str| text.parse::<Number>().map_or_else(|_| text.into(), Value::Number);
+    let lines = answer.lines().filter_map(|line| line.split_once('\t'));
+    lines.map(|(name, text)| (name.to_owned(), value(text))).collect()
 }
 
 /// `zookeeper-metrics PORT`, `zkMetrics.sh`
@@ -55,24 +83,30 @@ pub(crate) fn script(name: &str, words: &[String]) -> Result<(), Failure> {
     let port = match words {
         [word] => environment::port(word),
         [] if name == "zkMetrics.sh" => environment::client_port(),
-        _ => Err("needs the client port, as in zookeeper-metrics 2181".to_owned()),
+        _ => Err("give the client port as the only argument, such as 2181".to_owned()),
     };
     let port = port.map_err(|error| Failure::new(format!("{name}: {error}")))?;
-    // Whatever it is: so does the script of this name.
-    print(&ask(&Access::default(), &environment::local(port))?);
+    let server = environment::local(port);
+    let answer = four_letter::ask(&Access::default(), &server, "mntr", SCRIPT_TIMEOUT)
+        .map_err(|error| Failure::new(format!("{server} cannot be queried: {error}")))?;
+    if answer.is_empty() {
+        return Err(Failure::new(format!("{server} closed the connection without an answer"))
+            .hint(format!("If the port expects TLS, run `oxkeeper metrics {port} --tls`.")));
+    }
+    // Like the original script, this prints a refusal too, and succeeds.
+    output::print(&answer);
     Ok(())
 }
 
-fn ask(access: &Access, server: &HostPort) -> Result<String, Failure> {
-    let answer = four_letter::ask(access, server, "mntr", LIMIT)
-        .map_err(|error| Failure::new(format!("{server} cannot be asked: {error}")))?;
-    if answer.is_empty() {
-        return Err(Failure::new(format!("{server} closed the connection without an answer")));
-    }
-    Ok(answer)
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-fn print(answer: &str) {
-    // A reader that has gone away is not our concern.
-    let _ = std::io::stdout().lock().write_all(answer.as_bytes());
+    #[test]
+    fn values_become_numbers_where_json_has_one() {
+        let answer = "zk_version\t3.9.5-x\nzk_count\t7\nzk_avg\t0.5\nzk_p99\tNaN\n";
+        let expected =
+            json!({"zk_version": "3.9.5-x", "zk_count": 7, "zk_avg": 0.5, "zk_p99": "NaN"});
+        assert_eq!(Value::Object(parse(answer)), expected);
+    }
 }

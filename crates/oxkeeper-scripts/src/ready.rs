@@ -1,86 +1,94 @@
-//! `oxkeeper ready`: the question of a readiness probe, for people; `zookeeper-ready` and `zkOk.sh`:
-//! the same for Kubernetes, without a word.
+//! `oxkeeper ready` reports whether servers are serving. `zookeeper-ready` and `zkOk.sh` are the
+//! silent probes for Kubernetes.
 //!
 //! None of them opens a session. Source: `docs/spec/kubernetes.md` 4.3.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use oxkeeper_admin::four_letter::{self, Refusal};
-use oxkeeper_cli::{Failure, ServersArgs, errln, outln, time};
+use oxkeeper_admin::four_letter;
+use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, outln, output, time};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_http::StatusCode;
+use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::runtime::Builder;
 use tokio::time::timeout;
 
-use crate::{environment, own_access};
+use crate::{environment, own_access, query};
 
 const AFTER_HELP: &str = "\
-Exit code 0 if the server serves (it is standalone, or a member of a quorum), 1 with a reason if not. Of several servers
-all must.
-Called zookeeper-ready, as an image has it, this program is the silent probe of a pod.
+A server is ready if it is standalone or part of a quorum. The exit code is 0 if all given servers \
+are ready, and 1 otherwise. The command sends srvr, which every server allows, and opens no session.
+
+Without a port, --connect or a context, it checks the local server on port $ZK_CLIENT_PORT or 2181. \
+For a local server, --tls alone uses the key store and trust store from its zoo.cfg.
 
 Examples:
   oxkeeper ready 2181
   oxkeeper ready 2181 --host zk-1 --timeout 500ms
-  oxkeeper ready --connect zk-0:2181,zk-1:2181,zk-2:2181
-  oxkeeper ready 2281 --tls             on the server's machine: with the keys that its zoo.cfg names
+  oxkeeper ready --connect zk-0:2181,zk-1:2181,zk-2:2181 -o json
+  oxkeeper ready 2281 --tls
   until oxkeeper ready 2181; do sleep 1; done";
 
-/// Tell whether a server serves requests, as a readiness probe
+/// Check whether servers are serving requests, for health checks and scripts
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct ReadyArgs {
-    /// Client port of a server, in place of --connect
+    /// Client port of one server, instead of --connect
     port: Option<u16>,
-    /// Where that server is [default: this machine]
+    /// Host of the server with that port [default: 127.0.0.1]
     #[arg(long, requires = "port")]
     host: Option<String>,
-    /// How long to wait for its answer
+    /// Maximum time to wait for a server's answer
     #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
     timeout: Duration,
+    #[command(flatten)]
+    output: OutputArgs,
     #[command(flatten)]
     servers: ServersArgs,
 }
 
-/// Asks every server once.
+/// Queries every server once and prints the result. Fails unless all of them are serving.
 pub fn run(args: &ReadyArgs) -> Result<(), Failure> {
     let (servers, access) =
         environment::probe_targets(args.port, args.host.as_deref(), &args.servers)?;
-    for server in &servers {
-        let mode = ask(&access, server, args.timeout)?;
-        outln!("{server} is serving ({mode})");
+    let modes = query::each(&servers, |server| ask(&access, server, args.timeout));
+    if args.output.is_json() {
+        let entries = servers.iter().zip(&modes).map(|(server, mode)| {
+            json!({
+                "address": server.to_string(),
+                "ready": mode.is_ok(),
+                "mode": mode.as_ref().ok(),
+                "error": mode.as_ref().err().map(|failure| &failure.what),
+            })
+        });
+        let (ready, entries) = (modes.iter().all(Result::is_ok), entries.collect::<Vec<_>>());
+        output::print_verbatim(&output::json(&json!({"ready": ready, "servers": entries})));
+    } else {
+        for (server, mode) in servers.iter().zip(&modes) {
+            if let Ok(mode) = mode {
+                outln!("{server} is serving ({mode})");
+            }
+        }
     }
-    Ok(())
+    query::verdict(modes)
 }
 
+/// Returns the mode of a server that is serving.
 fn ask(access: &Access, server: &HostPort, timeout: Duration) -> Result<String, Failure> {
-    let not = |why: String| Failure::new(format!("not ready: {server} {why}"));
-    let answer = four_letter::ask(access, server, "srvr", timeout);
-    let answer = answer.map_err(|error| match error.kind() {
-        ErrorKind::ConnectionRefused => not("refuses connections: no server runs there".to_owned()),
-        ErrorKind::TimedOut => not(format!("gave no answer within {timeout:?}")),
-        _ => not(format!("cannot be asked: {error}")),
-    })?;
-    match four_letter::mode(&answer) {
-        Some(READ_ONLY) => return Err(not("is read-only: it has no quorum".to_owned())),
-        Some(mode) => return Ok(mode.to_owned()),
-        None => {}
-    }
-    let refusal = Refusal::of(&answer);
-    Err(if refusal == Some(Refusal::NotServing) {
-        not("runs but does not serve: it has no quorum, or is still starting".to_owned())
-    } else if refusal == Some(Refusal::NotWhitelisted) {
-        not("does not answer srvr: its 4lw.commands.whitelist leaves it out".to_owned())
-    } else if answer.is_empty() {
-        not("closed the connection without an answer: not a ZooKeeper client port?".to_owned())
-    } else {
-        not(format!("answered {:?}", answer.chars().take(80).collect::<String>()))
-    })
+    let has_mode = |answer: &str| four_letter::mode(answer).is_some();
+    let mode = query::ask(access, server, "srvr", timeout, has_mode).and_then(|answer| {
+        match four_letter::mode(&answer).unwrap_or_default() {
+            READ_ONLY => Err(Failure::new(format!("{server} is read-only: it has no quorum"))
+                .hint("Run `oxkeeper status` to see the whole ensemble.")),
+            mode => Ok(mode.to_owned()),
+        }
+    });
+    mode.map_err(|failure| Failure { what: format!("not ready: {}", failure.what), ..failure })
 }
 
 /// Limit of a probe: below the 5 s that manifests give it.
@@ -91,10 +99,11 @@ const READ_ONLY: &str = "read-only";
 
 const PROBE_USAGE: &str = "\
 usage: zookeeper-ready [--quorum] [--tls | --admin] PORT
-  exit code 0 if the server on this machine answers ruok on its client port PORT, 1 if not
-  --quorum  only if it serves: standalone, or a member of a quorum
-  --tls     PORT speaks TLS: ask it with the keys that the server's zoo.cfg names
-  --admin   PORT is that of the AdminServer: ask it for /livez, with --quorum for /readyz";
+  Exits with code 0 if the local server answers ruok on the client port PORT, and with 1 otherwise.
+  The server's 4lw.commands.whitelist must include ruok, except with --quorum or --admin.
+  --quorum  Also require that the server is serving: standalone, or part of a quorum.
+  --tls     Connect with TLS, using the key store and trust store from the server's zoo.cfg.
+  --admin   PORT is the AdminServer's port. Request /livez, or /readyz with --quorum.";
 
 /// What a probe asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -129,7 +138,7 @@ impl Probe {
                 word if port.is_none() && !word.starts_with('-') => {
                     port = Some(environment::port(word)?)
                 }
-                word => return Err(format!("unexpected '{word}'\n{PROBE_USAGE}")),
+                word => return Err(format!("unexpected argument '{word}'\n{PROBE_USAGE}")),
             }
         }
         match (port, default) {
@@ -199,7 +208,7 @@ mod tests {
     fn asked(address: SocketAddr) -> Result<String, String> {
         let server = HostPort { host: address.ip().to_string(), port: address.port() };
         let verdict = ask(&Access::default(), &server, Duration::from_secs(2));
-        verdict.map_err(|failure| failure.to_string().replace(&server.to_string(), "zk:1"))
+        verdict.map_err(|failure| failure.what.replace(&server.to_string(), "zk:1"))
     }
 
     #[test]
@@ -207,15 +216,11 @@ mod tests {
         assert_eq!(verdict("Zookeeper version: 1\nMode: follower\n"), Ok("follower".to_owned()));
         assert_eq!(
             verdict("This ZooKeeper instance is not currently serving requests\n"),
-            Err("error: not ready: zk:1 runs but does not serve: it has no quorum, or is still \
-                 starting"
-                .to_owned())
+            Err("not ready: zk:1 is running but not serving: it has no quorum, or is still starting".to_owned())
         );
         assert_eq!(
             verdict(""),
-            Err("error: not ready: zk:1 closed the connection without an answer: not a ZooKeeper \
-                 client port?"
-                .to_owned())
+            Err("not ready: zk:1 closed the connection without an answer".to_owned())
         );
     }
 
@@ -223,7 +228,7 @@ mod tests {
     fn a_read_only_server_is_not_ready() {
         assert_eq!(
             verdict("Zookeeper version: 1\nMode: read-only\n"),
-            Err("error: not ready: zk:1 is read-only: it has no quorum".to_owned())
+            Err("not ready: zk:1 is read-only: it has no quorum".to_owned())
         );
     }
 
@@ -279,8 +284,10 @@ mod tests {
     fn wrong_words_of_a_probe_are_told() {
         assert!(probe(&[]).unwrap_err().starts_with("PORT is missing"));
         assert!(probe(&["x"]).unwrap_err().contains("'x' is not a port"));
-        assert!(probe(&["--quorums", "1"]).unwrap_err().starts_with("unexpected '--quorums'"));
-        assert!(probe(&["1", "2"]).unwrap_err().starts_with("unexpected '2'"));
+        assert!(
+            probe(&["--quorums", "1"]).unwrap_err().starts_with("unexpected argument '--quorums'")
+        );
+        assert!(probe(&["1", "2"]).unwrap_err().starts_with("unexpected argument '2'"));
         assert_eq!(
             Probe::parse(&[], Some(Ok(7))),
             Ok(Probe { port: 7, quorum: false, admin: false, tls: false })
@@ -290,9 +297,6 @@ mod tests {
     #[test]
     fn an_absent_server_is_named() {
         let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        assert_eq!(
-            asked(free),
-            Err("error: not ready: zk:1 refuses connections: no server runs there".to_owned())
-        );
+        assert_eq!(asked(free), Err("not ready: zk:1 refused the connection".to_owned()));
     }
 }
