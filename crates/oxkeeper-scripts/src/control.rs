@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::four_letter;
-use oxkeeper_cli::{errln, out, outln};
+use oxkeeper_cli::{Failure, errln, out, outln};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_config::properties::{self, Property};
 use rustix::io::Errno;
@@ -18,7 +18,7 @@ use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use crate::fatal::fatal;
 use crate::flags::Flags;
-use crate::script::Script;
+use crate::script::{self, Script};
 use crate::{own_access, server_process, start};
 
 const AFTER_HELP: &str = "\
@@ -51,6 +51,9 @@ Examples:
 const USAGE: &str = "Usage: zkServer.sh [--config <conf-dir>] \
                      {start|start-foreground|stop|version|restart|status|print-cmd} [config file]";
 
+const ACTIONS: [&str; 7] =
+    ["start", "start-foreground", "stop", "restart", "status", "version", "print-cmd"];
+
 /// Time in which a server that cannot start has ended.
 const SETTLE: Duration = Duration::from_secs(1);
 /// Time between stop and start.
@@ -63,23 +66,39 @@ const DETACHED: &str = "run-detached";
 
 /// Start, stop or query a server, like zkServer.sh
 #[derive(Args, Debug)]
-#[command(after_help = AFTER_HELP)]
+#[command(
+    after_help = AFTER_HELP,
+    override_usage = "oxkeeper control [--config DIR] <ACTION> [FILE]"
+)]
 pub struct ControlArgs {
-    /// The configuration directory, the action, and the configuration file
-    #[arg(
-        value_name = "[--config DIR] ACTION [FILE]",
-        allow_hyphen_values = true,
-        trailing_var_arg = true
-    )]
+    /// The action, and optionally --config with a directory, and a configuration file
+    #[arg(value_name = "ARGUMENT", allow_hyphen_values = true, trailing_var_arg = true)]
     args: Vec<String>,
 }
 
-/// `oxkeeper control …`
+/// Runs `oxkeeper control`. Unlike `zkServer.sh`, it takes `--config` in any position, and fails
+/// for an unknown action.
 pub fn run(args: ControlArgs) -> ExitCode {
-    main(args.args)
+    let mut words = args.args;
+    if let Some(at) = words.iter().position(|word| word == "--config")
+        && at + 1 < words.len()
+    {
+        words[..at + 2].rotate_right(2);
+    }
+    let has_config = words.first().is_some_and(|word| word == "--config");
+    let what = match words.get(if has_config { 2 } else { 0 }) {
+        Some(action) if ACTIONS.contains(&action.as_str()) || action == DETACHED => {
+            return main(words);
+        }
+        Some(action) => format!("unknown action '{action}'"),
+        None => "no action was given".to_owned(),
+    };
+    let failure = Failure::usage(what).hint(format!("Use one of: {}.", ACTIONS.join(", ")));
+    errln!("{failure}");
+    failure.code.into()
 }
 
-/// Does what `words` say.
+/// Runs `zkServer.sh` with these arguments.
 pub(crate) fn main(mut words: Vec<String>) -> ExitCode {
     let is_alone = words == ["start-foreground"];
     let script = match Script::begin(&mut words) {
@@ -96,6 +115,10 @@ pub(crate) fn main(mut words: Vec<String>) -> ExitCode {
         return code;
     }
     errln!("Using config: {}", file.display());
+    let sample = file.with_file_name("zoo_sample.cfg");
+    if verb != "version" && !file.exists() && sample.exists() {
+        errln!("That file does not exist. Create it from the sample {}", sample.display());
+    }
     let control = Control::new(script, file);
     if verb != "version"
         && control.script.env.get("ZOO_DATADIR_AUTOCREATE_DISABLE").is_some()
@@ -178,7 +201,12 @@ impl Control {
     fn output(&self) -> PathBuf {
         let env = &self.script.env;
         let dir = env.get("ZOO_LOG_DIR").map(PathBuf::from);
-        let dir = dir.unwrap_or_else(|| self.script.prefix.join("logs"));
+        let dir = dir.unwrap_or_else(|| {
+            let logs = self.script.prefix.join("logs");
+            // The package's prefix is under /usr, and its user can write only to the data directory.
+            let is_packaged = script::is_of_package(&self.script.conf_dir) && !logs.exists();
+            self.value("dataDir").filter(|_| is_packaged).map_or(logs, PathBuf::from)
+        });
         // Some versions of /etc/profile compute USER with a command.
         let user = env.get("USER").unwrap_or_else(|| env.inherited("USER").to_owned());
         let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
@@ -226,11 +254,12 @@ impl Control {
     /// Starts the server in the background, by way of this program.
     fn spawn(&self) -> std::io::Result<Child> {
         let output = self.output();
-        if let Some(dir) = output.parent() {
-            fs::create_dir_all(dir)?;
-        }
-        let log = fs::File::create(&output).map_err(|error| {
-            std::io::Error::new(error.kind(), format!("{}: {error}", output.display()))
+        let log = output.parent().map_or(Ok(()), fs::create_dir_all);
+        let log = log.and_then(|()| fs::File::create(&output)).map_err(|error| {
+            std::io::Error::other(format!(
+                "cannot create its log {}: {error}. Set ZOO_LOG_DIR to a writable directory",
+                output.display()
+            ))
         })?;
         let errors = log.try_clone()?;
         Command::new(std::env::current_exe()?)
@@ -280,6 +309,9 @@ impl Control {
         let pid_file = self.pid_file();
         if !pid_file.is_file() {
             outln!("no zookeeper to stop (could not find file {})", pid_file.display());
+            if script::is_of_package(&self.script.conf_dir) {
+                errln!("If systemd runs the server, stop it with `systemctl stop oxkeeper`.");
+            }
             return ExitCode::SUCCESS;
         }
         if let Some(pid) = read_pid(&pid_file)

@@ -6,6 +6,15 @@ use std::path::{Path, PathBuf};
 use crate::flags::{Flags, Launcher};
 use crate::script_env::{self, Finding, ScriptEnv};
 use crate::start::CONFLUENT_CONF_DIR;
+use crate::start::files::is_same_file;
+
+/// The configuration directory of Oxkeeper's Debian package and systemd unit.
+pub const PACKAGE_CONF_DIR: &str = "/etc/oxkeeper";
+
+/// Is `conf_dir` the configuration directory of Oxkeeper's package, or a link to it?
+pub fn is_of_package(conf_dir: &Path) -> bool {
+    is_same_file(conf_dir, Path::new(PACKAGE_CONF_DIR))
+}
 
 /// What every script knows after its beginning.
 #[derive(Debug)]
@@ -40,9 +49,10 @@ impl Script {
         }
         let bin = script_dir();
         let prefix = Script::prefix();
-        let conf_dir = asked
-            .or_else(|| env.get("ZOOCFGDIR").map(PathBuf::from))
-            .unwrap_or_else(|| default_conf_dir(&prefix, env.get("ZK_CONF_DIR")));
+        let conf_dir =
+            asked.or_else(|| env.get("ZOOCFGDIR").map(PathBuf::from)).unwrap_or_else(|| {
+                default_conf_dir(&prefix, env.get("ZK_CONF_DIR"), Path::new(PACKAGE_CONF_DIR))
+            });
         env.set_default("ZOOBINDIR", &bin.display().to_string());
         env.set_default("ZOOKEEPER_PREFIX", &prefix.display().to_string());
         let findings = script_env::read_files(&conf_dir, &mut env);
@@ -75,27 +85,32 @@ fn config_in(dir: &Path) -> Option<PathBuf> {
         .find(|path| path.is_file())
 }
 
-/// Where the configuration is if nobody says: where zkGenConfig.sh wrote it, beside the scripts, or
-/// where an image has it, ours or one whose place it takes. One that has a file comes before one
-/// that has none.
-fn default_conf_dir(prefix: &Path, generated: Option<String>) -> PathBuf {
-    let candidates = [
+/// Returns the default configuration directory: the one that zkGenConfig.sh wrote, the one next to
+/// the scripts, that of a container image, or `package`. A directory that has a configuration file
+/// comes before one that has none, but `package` never replaces a directory next to the scripts:
+/// an unpacked tarball that has no zoo.cfg yet must not act on the installed server.
+fn default_conf_dir(prefix: &Path, generated: Option<String>, package: &Path) -> PathBuf {
+    let own = [
         generated.map(PathBuf::from),
         Some(prefix.join("conf")),
         Some(prefix.join("etc/zookeeper")),
-        Some(PathBuf::from("/opt/zookeeper/conf")),
-        Some(PathBuf::from("/conf")),
-        Some(PathBuf::from("/opt/bitnami/zookeeper/conf")),
-        // `start-zookeeper --reconfig=true` keeps the configuration on the data volume.
-        Some(PathBuf::from("/var/lib/zookeeper/data/conf")),
     ];
-    let candidates = || candidates.iter().flatten();
+    let of_images = [
+        PathBuf::from("/opt/zookeeper/conf"),
+        PathBuf::from("/conf"),
+        PathBuf::from("/opt/bitnami/zookeeper/conf"),
+        // `start-zookeeper --reconfig=true` keeps the configuration on the data volume.
+        PathBuf::from("/var/lib/zookeeper/data/conf"),
+    ];
+    let own = || own.iter().flatten();
+    let candidates = || own().chain(&of_images);
     // A host may have Kafka's sample file in this directory, so it counts in the image only.
     let confluent = PathBuf::from(CONFLUENT_CONF_DIR);
     let in_image = Some(&confluent).filter(|_| Path::new("/conf").is_dir());
     let found = candidates().chain(in_image).find(|dir| config_in(dir).is_some());
+    let package = package.to_owned();
     found
-        .or_else(|| candidates().find(|dir| dir.is_dir()))
+        .or_else(|| own().chain([&package]).chain(&of_images).find(|dir| dir.is_dir()))
         .cloned()
         .unwrap_or_else(|| prefix.join("conf"))
 }
@@ -137,6 +152,8 @@ mod tests {
     #[test]
     fn the_directory_of_an_image_is_found_beside_its_scripts() {
         let dir = tempfile::tempdir().unwrap();
+        let absent = dir.path().join("absent");
+        let default_conf_dir = |prefix, generated| default_conf_dir(prefix, generated, &absent);
         assert_eq!(default_conf_dir(dir.path(), None).file_name().unwrap(), "conf");
         fs::create_dir_all(dir.path().join("etc/zookeeper")).unwrap();
         assert_eq!(default_conf_dir(dir.path(), None), dir.path().join("etc/zookeeper"));
@@ -144,5 +161,15 @@ mod tests {
         assert_eq!(default_conf_dir(dir.path(), None), dir.path().join("conf"));
         let generated = dir.path().display().to_string();
         assert_eq!(default_conf_dir(dir.path(), Some(generated)), dir.path());
+    }
+
+    #[test]
+    fn the_directory_of_the_package_is_used_unless_the_scripts_have_their_own() {
+        let (prefix, package) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let (prefix, package) = (prefix.path(), package.path());
+        fs::write(package.join("zoo.cfg"), "").unwrap();
+        assert_eq!(default_conf_dir(prefix, None, package), package);
+        fs::create_dir(prefix.join("conf")).unwrap();
+        assert_eq!(default_conf_dir(prefix, None, package), prefix.join("conf"));
     }
 }

@@ -15,7 +15,7 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::Path;
 
-use crate::{environment, flags};
+use crate::{environment, flags, script};
 
 /// The files that Apache ZooKeeper's `zkEnv.sh` reads, in its order.
 const APACHE_FILES: [&str; 2] = ["zookeeper-env.sh", "java.env"];
@@ -25,6 +25,8 @@ const DEBIAN_ENVIRONMENT: &str = "environment";
 const DEBIAN_DEFAULTS: &str = "/etc/default/zookeeper";
 /// The value of `ZOOCFG` in the `environment` file that Debian ships.
 const DEBIAN_CONFIG: &str = "/etc/zookeeper/conf/zoo.cfg";
+/// The `EnvironmentFile=` of Oxkeeper's own systemd unit.
+const PACKAGE_DEFAULTS: &str = "/etc/default/oxkeeper";
 
 /// Maximum size of a file, in bytes.
 const MAX_FILE: u64 = 1 << 20;
@@ -158,7 +160,26 @@ pub fn is_debian(conf_dir: &Path) -> bool {
 
 /// Runs the shell files that belong to `conf_dir`, and returns what could not be applied.
 pub fn read_files(conf_dir: &Path, env: &mut ScriptEnv) -> Vec<Finding> {
-    read_files_with(conf_dir, Path::new(DEBIAN_DEFAULTS), env)
+    let mut findings = match script::is_of_package(conf_dir) {
+        true => read_unit_environment(Path::new(PACKAGE_DEFAULTS), env),
+        false => Vec::new(),
+    };
+    findings.extend(read_files_with(conf_dir, Path::new(DEBIAN_DEFAULTS), env));
+    findings
+}
+
+/// Applies the `EnvironmentFile=` of Oxkeeper's unit, so that a server that is started without
+/// systemd gets the same flags.
+fn read_unit_environment(file: &Path, env: &mut ScriptEnv) -> Vec<Finding> {
+    let before = env.values.clone();
+    let findings = run::files([file.to_owned()], env);
+    env.exported.extend(env.values.keys().filter(|name| !before.contains_key(*name)).cloned());
+    if env.inherited("INVOCATION_ID").is_empty() {
+        return findings;
+    }
+    // systemd has read the file already, as root and without expanding `$`, so its values count.
+    env.values.extend(before);
+    Vec::new()
 }
 
 /// Does the work of [`read_files`], with `defaults` in place of `/etc/default/zookeeper`.

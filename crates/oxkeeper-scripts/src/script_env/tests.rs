@@ -85,6 +85,7 @@ fn conditions_are_evaluated_as_by_a_shell() {
         ("[ \"$X\" = dev ] || return\nA=2", "1"),
         ("if [ -n \"$X\" ]; then exit 1; fi\nA=2", "2"),
         ("declare -x A=2", "2"),
+        ("[ x$HOME != x -a \"x${PS1-}\" != x ] && A=2", "1"),
     ] {
         let (env, findings) = read_with(&format!("A=1\n{text}\n"));
         assert_eq!((env.get("A").as_deref(), findings), (Some(expected), Vec::new()), "{text}");
@@ -326,6 +327,20 @@ fn a_file_that_moves_the_configuration_directory_stops_the_start() {
     let error = start_in(&[("zookeeper-env.sh", b"export ZOOCFGDIR=/elsewhere")]).unwrap_err();
     assert!(error.contains("changes ZOOCFGDIR"), "{error}");
     assert!(start_in(&[("zookeeper-env.sh", b"export ZOOCFGDIR=$ZOOCFGDIR/.")]).is_ok());
+}
+
+#[test]
+fn the_environment_file_of_the_unit_counts_with_and_without_systemd() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(file.path(), "SERVER_JVMFLAGS=\"-Da=1 -Db=x$y\"\n").unwrap();
+    let properties = |variables: &[(&str, &str)]| {
+        let mut env = ScriptEnv::of(variables);
+        assert_eq!(read_unit_environment(file.path(), &mut env), []);
+        env.properties()
+    };
+    assert_eq!(properties(&[]), ["-Da=1", "-Db=x"]);
+    let of_systemd = [("INVOCATION_ID", "1"), ("SERVER_JVMFLAGS", "-Da=1 -Db=x$y")];
+    assert_eq!(properties(&of_systemd), ["-Da=1", "-Db=x$y"]);
 }
 
 /// Ways in which the `/etc/profile` of distributions sources the scripts in `DIR`.

@@ -81,9 +81,7 @@ pub fn check_alone(entries: &[Property], variables: &Variables) -> Result<Option
     let Some(evidence) = evidence else { return Ok(None) };
     let past = format!("{} belonged to a member of an ensemble ({evidence})", data_dir.display());
     match variables.is_on(ALLOW_STANDALONE) {
-        true => {
-            Ok(Some(format!("{past}, and is served standalone because {ALLOW_STANDALONE} is set")))
-        }
+        true => Ok(Some(format!("{past}, and is served alone because {ALLOW_STANDALONE} is set"))),
         false => Err(format!(
             "{past}, but the generated configuration lists no other member. As a standalone \
              server it would accept writes that the ensemble never sees. List the members with \
