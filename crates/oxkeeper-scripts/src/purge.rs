@@ -3,30 +3,37 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::UNIX_EPOCH;
 
 use clap::Args;
-use oxkeeper_cli::{errln, out, outln};
+use oxkeeper_cli::output::{self, counted};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, errln, outln};
 use oxkeeper_config::properties;
 use oxkeeper_storage::RealDisk;
 use oxkeeper_storage::purge::MIN_RETAIN;
+use serde_json::json;
 
-use crate::script::Script;
+use crate::script::{PACKAGE_CONF_DIR, Script};
 
 const AFTER_HELP: &str = "\
-Keeps the newest COUNT snapshots, at least 3, and the logs that they need; prints what it removes. A
-server may be running on the same data. Name the data directories before -n, or name zoo.cfg or its
-directory with --config. Otherwise zoo.cfg is looked for as `oxkeeper control` does, then in the
-current directory, ./conf, /etc/zookeeper/conf and /etc/zookeeper. A server purges by itself with the
-keys autopurge.purgeInterval and autopurge.snapRetainCount.
+The command keeps the newest COUNT snapshots and the transaction logs that they need, and prints \
+the files that it removes. It also keeps the newest snapshot whose checksums are correct, and \
+removes nothing if there is none. It is safe to run while the server is running.
+
+Without directories or --config, it looks for zoo.cfg where `oxkeeper control` does, and then in \
+the current directory, ./conf, /etc/zookeeper/conf and /etc/zookeeper. /etc/oxkeeper comes last.
+
+To let the server purge automatically, set autopurge.purgeInterval and autopurge.snapRetainCount.
 
 Examples:
-  oxkeeper purge --config /etc/zookeeper/zoo.cfg -n 3
-  oxkeeper purge /var/lib/zookeeper/log /var/lib/zookeeper/data -n 5";
+  oxkeeper purge -n 3
+  oxkeeper purge -n 3 --config /etc/oxkeeper/zoo.cfg
+  oxkeeper purge -n 5 /var/lib/zookeeper/log /var/lib/zookeeper/data";
 
-/// Where zoo.cfg is looked for if the scripts' own search finds none.
+/// Where zoo.cfg is looked for if the scripts' own search finds none, or only that of the package.
 const USUAL_CONFIGS: [&str; 4] =
     ["zoo.cfg", "conf/zoo.cfg", "/etc/zookeeper/conf/zoo.cfg", "/etc/zookeeper/zoo.cfg"];
 
@@ -36,46 +43,98 @@ Usage: zkCleanup.sh [--config <conf-dir>] [dataLogDir [snapDir]] -n count
   snapDir     directory of the snapshots, as in zoo.cfg
   count       how many snapshots to keep, at least 3";
 
-/// Remove old snapshots and logs as zkCleanup.sh does
+/// Remove old snapshots and transaction logs, like zkCleanup.sh
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct PurgeArgs {
-    /// How many to keep, and where
-    #[arg(
-        value_name = "[--config <dir>] [dataLogDir [snapDir]] -n count",
-        allow_hyphen_values = true,
-        trailing_var_arg = true
-    )]
-    args: Vec<String>,
+    /// Number of snapshots to keep, at least 3
+    #[arg(short = 'n', long, value_parser = parse_count, allow_negative_numbers = true)]
+    count: usize,
+    /// The server's zoo.cfg, or the directory that contains it
+    #[arg(long, value_name = "PATH")]
+    config: Option<String>,
+    /// The server's dataLogDir, or its dataDir if it has no dataLogDir [default: from zoo.cfg]
+    #[arg(value_name = "DATA_LOG_DIR")]
+    log_dir: Option<PathBuf>,
+    /// The server's dataDir, which has the snapshots [default: DATA_LOG_DIR]
+    #[arg(value_name = "DATA_DIR")]
+    data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
-/// `oxkeeper purge …`
+fn parse_count(text: &str) -> Result<usize, String> {
+    let count = text.trim().parse().ok().filter(|count| *count >= MIN_RETAIN);
+    count.ok_or_else(|| format!("must be a whole number of at least {MIN_RETAIN}"))
+}
+
+/// Runs `oxkeeper purge`.
 pub fn run(args: PurgeArgs) -> ExitCode {
-    carry_out(args.args, true)
+    match purge_and_print(args) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(failure) => {
+            errln!("{failure}");
+            failure.code.into()
+        }
+    }
+}
+
+fn purge_and_print(args: PurgeArgs) -> Result<(), Failure> {
+    let (log_dir, data_dir) = match args.log_dir {
+        Some(log_dir) => (log_dir.clone(), args.data_dir.unwrap_or(log_dir)),
+        None => {
+            let mut words = args.config.map_or_else(Vec::new, |path| vec!["--config".into(), path]);
+            let is_named = names_config(&words);
+            let script = Script::begin(&mut words).map_err(Failure::usage)?;
+            let file = find_config(&script, is_named);
+            file.and_then(|file| configured(&file)).map_err(Failure::new)?
+        }
+    };
+    let request = Request { log_dir, data_dir, keep: args.count };
+    let activity = Activity::start("Verifying the newest snapshot and removing old files");
+    let removed = purge(&request, true).map_err(|error| {
+        Failure::new(format!("cannot purge {}: {error}", request.data_dir.display())).hint(
+            "Check that the directories are the server's dataLogDir and dataDir, which contain \
+             version-2, and that this user may write to them.",
+        )
+    })?;
+    drop(activity);
+    if args.output.is_json() {
+        let paths = |files: &[RemovedFile]| -> Vec<String> {
+            files.iter().map(|file| file.path.display().to_string()).collect()
+        };
+        output::print_verbatim(&output::json(&json!({
+            "data_dir": request.data_dir.display().to_string(),
+            "data_log_dir": request.log_dir.display().to_string(),
+            "removed_snapshots": paths(&removed.snapshots),
+            "removed_logs": paths(&removed.logs),
+        })));
+        return Ok(());
+    }
+    removed.print();
+    // Scripts get one line per file, and a cron job that removes nothing stays silent.
+    if std::io::stdout().is_terminal() {
+        let (snapshots, logs) = (removed.snapshots.len(), removed.logs.len());
+        outln!(
+            "Removed {} from {} and {} from {}.",
+            counted(snapshots, "snapshot"),
+            request.data_dir.display(),
+            counted(logs, "transaction log"),
+            request.log_dir.display()
+        );
+    }
+    Ok(())
 }
 
 /// `zkCleanup.sh …`. It makes only the quick check of snapshots, as Apache ZooKeeper's script does.
-pub(crate) fn main(words: Vec<String>) -> ExitCode {
-    carry_out(words, false)
-}
-
-/// Does what `words` say. `verify`: also keep the newest snapshot whose checksums are right.
-fn carry_out(mut words: Vec<String>, verify: bool) -> ExitCode {
-    let named = words.first().is_some_and(|word| word == "--config")
-        || ["ZOOCFGDIR", "ZOOCFG"].iter().any(|name| std::env::var_os(name).is_some());
+pub(crate) fn main(mut words: Vec<String>) -> ExitCode {
+    let is_named = names_config(&words);
     let request = Script::begin(&mut words)
-        .and_then(|script| parse(&words, || configured(&find_config(&script, named)?)));
-    let request = match request {
-        Ok(request) => request,
-        Err(text) => {
-            outln!("{USAGE}");
-            errln!("{text}");
-            return ExitCode::FAILURE;
-        }
-    };
-    match purge(&request, verify) {
-        Ok(lines) => {
-            out!("{lines}");
+        .and_then(|script| parse(&words, || configured(&find_config(&script, is_named)?)));
+    let removed = request.inspect_err(|_| outln!("{USAGE}")).and_then(|it| purge(&it, false));
+    match removed {
+        Ok(removed) => {
+            removed.print();
             ExitCode::SUCCESS
         }
         Err(text) => {
@@ -85,25 +144,43 @@ fn carry_out(mut words: Vec<String>, verify: bool) -> ExitCode {
     }
 }
 
-/// Finds zoo.cfg. If the user has `named` a location, no other one is tried.
-fn find_config(script: &Script, named: bool) -> Result<PathBuf, String> {
+/// Do the arguments or the environment say where the configuration is?
+fn names_config(words: &[String]) -> bool {
+    words.first().is_some_and(|word| word == "--config")
+        || ["ZOOCFGDIR", "ZOOCFG"].iter().any(|name| std::env::var_os(name).is_some())
+}
+
+/// Finds zoo.cfg. If the user has named a location, no other one is tried.
+fn find_config(script: &Script, is_named: bool) -> Result<PathBuf, String> {
     if script.conf_dir.is_file() {
         return Ok(script.conf_dir.clone());
     }
     let file = script.config(None);
-    if named || file.exists() {
+    // Installing the package must not redirect an existing cron job to another server's data.
+    let is_of_package = script.conf_dir == Path::new(PACKAGE_CONF_DIR);
+    if is_named || file.exists() && !is_of_package {
         return Ok(file);
     }
-    USUAL_CONFIGS.iter().map(PathBuf::from).find(|file| file.is_file()).ok_or_else(|| {
-        format!(
-            "{} does not exist, and no zoo.cfg is in the current directory or /etc/zookeeper. Name \
-             the file with --config, or name the data directories",
+    match USUAL_CONFIGS.iter().map(PathBuf::from).find(|file| file.is_file()) {
+        Some(usual) if is_of_package && usual.is_absolute() => {
+            errln!(
+                "note: using {}, not {}. Choose the configuration with --config",
+                usual.display(),
+                file.display()
+            );
+            Ok(usual)
+        }
+        Some(usual) => Ok(usual),
+        None if is_of_package => Ok(file),
+        None => Err(format!(
+            "cannot find zoo.cfg: {} does not exist, and there is none in the current directory \
+             or in /etc/zookeeper. Name the file with --config, or name the data directories",
             file.display()
-        )
-    })
+        )),
+    }
 }
 
-/// What to remove from.
+/// The directories to purge, and the number of snapshots to keep.
 #[derive(Debug, PartialEq)]
 struct Request {
     log_dir: PathBuf,
@@ -111,15 +188,20 @@ struct Request {
     keep: usize,
 }
 
+/// Parses the arguments of `zkCleanup.sh`, with the messages of Apache ZooKeeper.
 fn parse(
     words: &[String],
     configured: impl FnOnce() -> Result<(PathBuf, PathBuf), String>,
 ) -> Result<Request, String> {
     let Some((dirs, [flag, count])) = words.split_last_chunk::<2>() else {
-        return Err("-n count is missing".to_owned());
+        return Err(
+            "the last two arguments must be -n and the number of snapshots to keep".to_owned()
+        );
     };
     if flag != "-n" {
-        return Err("-n count is missing".to_owned());
+        return Err(
+            "the last two arguments must be -n and the number of snapshots to keep".to_owned()
+        );
     }
     let number: i32 =
         count.trim().parse().map_err(|_| format!("'{count}' can not be parsed to integer."))?;
@@ -129,7 +211,7 @@ fn parse(
         [] => configured()?,
         [both] => (both.into(), both.into()),
         [log_dir, data_dir] => (log_dir.into(), data_dir.into()),
-        _ => return Err("too many directories".to_owned()),
+        _ => return Err("too many directories: give at most dataLogDir and snapDir".to_owned()),
     };
     Ok(Request { log_dir, data_dir, keep })
 }
@@ -147,8 +229,30 @@ pub(super) fn configured(file: &Path) -> Result<(PathBuf, PathBuf), String> {
     Ok((value("dataLogDir").unwrap_or_else(|| data_dir.clone()), data_dir))
 }
 
-/// Removes, and gives a line per file.
-fn purge(request: &Request, verify: bool) -> Result<String, String> {
+/// The files that a purge has removed.
+struct Removed {
+    snapshots: Vec<RemovedFile>,
+    logs: Vec<RemovedFile>,
+}
+
+struct RemovedFile {
+    path: PathBuf,
+    /// The time of its last change, formatted by [`medium_date`].
+    date: String,
+}
+
+impl Removed {
+    /// Prints one line per file, as Apache ZooKeeper does.
+    fn print(&self) {
+        for RemovedFile { path, date } in self.snapshots.iter().chain(&self.logs) {
+            outln!("Removing file: {date}\t{}", path.display());
+        }
+    }
+}
+
+/// Removes the old files. With `verify`, it also keeps the newest snapshot whose checksums are
+/// correct.
+fn purge(request: &Request, verify: bool) -> Result<Removed, String> {
     let (data, log) = (request.data_dir.join("version-2"), request.log_dir.join("version-2"));
     let times = [dates(&data), dates(&log)];
     // Without a lock: a server may hold it, and never needs what is removed.
@@ -161,14 +265,14 @@ fn purge(request: &Request, verify: bool) -> Result<String, String> {
         false => oxkeeper_storage::purge(&disk, request.keep),
     };
     let purged = purged.map_err(|error| error.to_string())?;
-    let lines = |dir: &Path, times: &BTreeMap<String, String>, names: &[String]| -> String {
-        let line = |name: &String| {
-            let date = times.get(name).map_or("", String::as_str);
-            format!("Removing file: {date}\t{}\n", dir.join(name).display())
-        };
-        names.iter().map(line).collect()
+    let files = |dir: &Path, times: &BTreeMap<String, String>, names: &[String]| {
+        let date = |name: &String| times.get(name).cloned().unwrap_or_default();
+        names.iter().map(|name| RemovedFile { path: dir.join(name), date: date(name) }).collect()
     };
-    Ok(lines(&data, &times[0], &purged.snapshots) + &lines(&log, &times[1], &purged.logs))
+    Ok(Removed {
+        snapshots: files(&data, &times[0], &purged.snapshots),
+        logs: files(&log, &times[1], &purged.logs),
+    })
 }
 
 /// When the files of a directory were last changed.
