@@ -1,11 +1,14 @@
-//! The releases of Apache ZooKeeper that this server can be like, and what differs between them.
+//! The releases of Apache ZooKeeper that `oxkeeper.compat` can name, and their differences.
 //!
-//! Security fixes are not in this table, because they apply to every release.
-//! Whatever else is not in it is alike in all of them, or wider here than in any. Each column has its test below
-//! or where it is read. Source: `docs/spec/operations.md` 1.10.
+//! Security fixes are not in this table, because they apply to every release. Any other behaviour
+//! is the same in all releases, or this server accepts more than any of them. Each column is tested
+//! where it is read. Source: `docs/spec/operations.md` 1.10.
+
+mod version_line;
 
 use super::LoadError;
 use super::settings::{Setting, Settings};
+use version_line::VersionLine;
 
 /// A release, as far as this server can tell the difference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,9 +36,11 @@ macro_rules! table {
         /// All of them, the oldest first.
         pub const RELEASES: &[Compat] = &[$(Compat {
             name: $name,
-            version: concat!(
-                $release, "-oxkeeper-", env!("CARGO_PKG_VERSION"), ", built on 2026-11-24 00:00 UTC"
-            ),
+            version: {
+                const NUMBER: &str = concat!($release, "-oxkeeper-", env!("CARGO_PKG_VERSION"));
+                const LINE: &VersionLine = &VersionLine::new(NUMBER, version_line::BUILD_TIME_S);
+                LINE.as_str()
+            },
             never_used_ms: $never_used,
             versions_skip_any: $skip,
             fips_mode: $mode,
