@@ -1,4 +1,4 @@
-//! What to say of the settings that are there: which are ignored, and why.
+//! Warns about keys that are unknown, unsupported or without effect.
 //!
 //! Source: `docs/spec/operations.md` 1.4, 1.5.
 
@@ -45,6 +45,9 @@ pub(super) fn check(settings: &Settings) -> Result<(), LoadError> {
     }
     check_flags_of_quorum_sasl(settings)?;
     for (key, setting) in given(settings) {
+        if catalog::is_in_working_family(key) {
+            continue;
+        }
         if let Some(warning) = comment(key, setting) {
             settings.warn(warning);
         }
@@ -53,13 +56,12 @@ pub(super) fn check(settings: &Settings) -> Result<(), LoadError> {
     Ok(())
 }
 
-/// Reports keys of a family such as `ssl.*` that nothing has read. The catalog cannot tell a
-/// misspelled one from a real one, so this must run after all settings have been read.
+/// Reports keys of a family such as `ssl.*` that nothing has read, because they are misspelled or
+/// their feature is off. This must run after all settings have been read.
 pub(super) fn check_families(settings: &Settings) {
     let looked_up = settings.looked_up.borrow();
-    let is_family = |found: &Key| found.state == State::Used && found.name.ends_with(".*");
     for (key, Setting { place, .. }) in given(settings) {
-        if looked_up.contains(key) || !catalog::find(key).is_some_and(is_family) {
+        if looked_up.contains(key) || !catalog::is_in_working_family(key) {
             continue;
         }
         let distance = |other: &String| {
@@ -113,14 +115,14 @@ fn check_flags_of_quorum_sasl(settings: &Settings) -> Result<(), LoadError> {
         {
             return Err(setting.wrong(
                 format!("quorum.auth.enableSasl is disabled, so cannot enable {flag}"),
-                format!("Remove {flag}"),
+                format!("Set quorum.auth.enableSasl=true, or remove {flag}"),
             ));
         }
     }
     Ok(())
 }
 
-/// What to say about a key.
+/// Returns the warning about a key, if it needs one.
 fn comment(key: &str, setting: &Setting) -> Option<Warning> {
     let place = &setting.place;
     if matches!(place, Place::Property(_)) && setting.is_true() && begins(OF_THE_FILE, key) {
@@ -137,6 +139,7 @@ fn comment(key: &str, setting: &Setting) -> Option<Warning> {
             meant(key)
         )));
     };
+    let help = help.replace('`', "");
     match state {
         State::Used => None,
         State::Idle => {

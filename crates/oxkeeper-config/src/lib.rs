@@ -15,8 +15,8 @@
 //!
 //! # Adding a setting
 //!
-//! 1. Add a row to [`catalog::KEYS`]. The default, the warnings about misspelled keys, `oxkeeper
-//!    config` and `docs/settings.md` all come from that row.
+//! 1. Add a row to one of [`catalog::SECTIONS`]. The default, the warnings about misspelled keys,
+//!    `oxkeeper config` and `docs/settings.md` all come from that row.
 //! 2. Add a field to the struct of its topic, such as [`StorageConfig`], and read the setting in
 //!    the same file. A limit that the replica enforces is a field of
 //!    [`oxkeeper_replica::limits::LimitSettings`] instead, which also holds its default.

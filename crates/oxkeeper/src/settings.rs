@@ -1,19 +1,27 @@
-//! `oxkeeper config`: what settings there are, and what one does.
+//! `oxkeeper config`: lists and explains the settings in the catalog, and generates
+//! `docs/settings.md` from it.
 
 use std::fmt::Write;
+use std::io::{self, IsTerminal};
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::Failure;
-use oxkeeper_config::catalog::{self, KEYS, Key, Kind, Place, State};
+use oxkeeper_cli::{Failure, OutputArgs, output};
+use oxkeeper_config::catalog::{self, KEYS, Key, Kind, Place, SECTIONS, State};
+use serde_json::{Value, json};
 
 const AFTER_HELP: &str = "\
 Examples:
   oxkeeper config explain snapCount
-  oxkeeper config explain jute.maxbuffer
+  oxkeeper config explain server.1
+  oxkeeper config explain zookeeper.ssl.keyStore.location -o json
   oxkeeper config keys | grep -i snap
-  oxkeeper check --config-only zoo.cfg     is this file right?";
 
-/// Explain the settings of zoo.cfg
+To check a configuration file, run `oxkeeper check --config-only zoo.cfg`.";
+
+/// The column at which a description is wrapped in a terminal.
+const TERMINAL_WIDTH: usize = 80;
+
+/// List and explain the settings of zoo.cfg
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct ConfigArgs {
@@ -23,80 +31,182 @@ pub struct ConfigArgs {
 
 #[derive(Subcommand, Debug)]
 enum Command {
-    /// What a setting does, where it may stand, and what counts without it
+    /// Show what a setting does, its default, and where to set it
     Explain {
-        /// As in zoo.cfg, or as a process property
+        /// The name of the setting, with or without the prefix "zookeeper."
+        #[arg(allow_hyphen_values = true)]
         key: String,
+        #[command(flatten)]
+        output: OutputArgs,
     },
-    /// All settings, one on a line
+    /// List all settings with their defaults
     Keys {
-        /// As the table of docs/settings.md
+        /// Print the settings reference of the manual, in Markdown
         #[arg(long)]
         markdown: bool,
+        #[command(flatten)]
+        output: OutputArgs,
     },
 }
 
-/// Prints what was asked for.
+/// Runs the subcommand.
 pub fn run(args: &ConfigArgs) -> Result<(), Failure> {
-    match &args.command {
-        Command::Explain { key } => print!("{}", explain(key)?),
-        Command::Keys { markdown: true } => print!("{}", markdown()),
-        Command::Keys { markdown: false } => {
-            for key in KEYS {
-                println!("{:45} {}", key.name, default_of(key));
-            }
+    let text = match &args.command {
+        Command::Explain { key, output } if output.is_json() => output::json(&to_json(find(key)?)),
+        Command::Explain { key, .. } => {
+            explain(key, if io::stdout().is_terminal() { TERMINAL_WIDTH } else { usize::MAX })?
         }
-    }
+        Command::Keys { markdown: true, output } if output.is_json() => {
+            return Err(Failure::usage("--markdown cannot be combined with -o json"));
+        }
+        Command::Keys { markdown: true, .. } => markdown(),
+        Command::Keys { output, .. } if output.is_json() => {
+            output::json(&KEYS.iter().map(to_json).collect::<Vec<_>>())
+        }
+        Command::Keys { .. } => list(),
+    };
+    output::print(&text);
     Ok(())
 }
 
-fn explain(name: &str) -> Result<String, Failure> {
-    let bare = name.strip_prefix("-D").unwrap_or(name);
-    let bare = bare.strip_prefix("zookeeper.").unwrap_or(bare);
-    let Some(key) = catalog::find(bare) else {
-        let failure = Failure::usage(format!("there is no setting {name}"));
-        return Err(match catalog::closest(bare) {
-            Some(close) => failure.hint(format!("did you mean {close}?")),
-            None => failure.hint("`oxkeeper config keys` lists all"),
-        });
+/// Returns the key in a name that was copied from a flag or from a line of zoo.cfg.
+fn bare(name: &str) -> &str {
+    let name = name.split_once('=').map_or(name, |(name, _)| name).trim();
+    let name = name.strip_prefix("-D").unwrap_or(name);
+    name.strip_prefix("zookeeper.").unwrap_or(name)
+}
+
+fn find(name: &str) -> Result<&'static Key, Failure> {
+    let name = bare(name);
+    let name = catalog::key_for_name_in_guides(name).unwrap_or(name);
+    let closest = catalog::closest(name);
+    // A family such as `ssl.*` also matches misspellings of the keys that have their own rows.
+    let is_misspelled = |found: &Key| {
+        found.name != name && found.state == State::Used && found.name.contains("ssl.")
     };
-    let mut text = format!("{}\n  {}.\n", key.name, key.help.replace('`', ""));
-    let mut line = |what: &str, value: &str| {
+    let found = catalog::find(name).or_else(|| catalog::find_numbered(name));
+    found.filter(|found| !is_misspelled(found)).ok_or_else(|| {
+        let prefix = name.trim_end_matches('*');
+        let longer = KEYS.iter().map(|key| key.name).filter(|key| key.starts_with(prefix));
+        let longer: Vec<_> = longer.collect();
+        let hint = match closest {
+            Some(close) => format!("did you mean {close}?"),
+            None if !prefix.is_empty() && !longer.is_empty() => {
+                format!("These settings begin with {prefix}\n  {}", longer.join("\n  "))
+            }
+            None => "Run `oxkeeper config keys` to list all settings.".to_owned(),
+        };
+        Failure::usage(format!("there is no setting {name}")).hint(hint)
+    })
+}
+
+/// Describes one setting, with the description wrapped at the column `width`.
+fn explain(name: &str, width: usize) -> Result<String, Failure> {
+    let key = find(name)?;
+    let mut text = format!("{}\n{}", key.name, wrap(&key.help.replace('`', ""), width));
+    let mut line = |label: &str, value: &str| {
         if !value.is_empty() {
-            let _ = writeln!(text, "  {what:10} {value}");
+            let _ = writeln!(text, "  {label:10} {value}");
         }
     };
     line("value", &kind_of(key));
     line("default", &default_of(key));
-    line("written", &place_of(key));
-    line("here", state_of(key.state));
+    if key.state == State::Used {
+        line("set in", &place_of(key));
+    }
+    line("status", state_of(key.state));
+    if let Some(real) = catalog::key_for_name_in_guides(bare(name)) {
+        line("note", &format!("Guides call it {}, but servers read only {real}.", bare(name)));
+    }
     Ok(text)
+}
+
+/// Breaks `text` into indented lines of at most `width` columns, unless a word is longer.
+fn wrap(text: &str, width: usize) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split(' ') {
+        match lines.last_mut() {
+            Some(line) if line.len() + 1 + word.len() <= width => line.extend([" ", word]),
+            _ => lines.push(format!("  {word}")),
+        }
+    }
+    lines.join("\n") + "\n"
+}
+
+fn list() -> String {
+    let width = KEYS.iter().map(|key| key.name.len()).max().unwrap_or_default();
+    let line = |key: &Key| {
+        let status = match state_of(key.state) {
+            "" => String::new(),
+            status => format!("({status})"),
+        };
+        let details = format!("{} {status}", default_of(key));
+        format!("{:width$} {}", key.name, details.trim()).trim_end().to_owned() + "\n"
+    };
+    KEYS.iter().map(line).collect()
+}
+
+fn to_json(key: &Key) -> Value {
+    let nonempty = |text: &'static str| Some(text).filter(|text| !text.is_empty());
+    let section = SECTIONS.iter().find(|one| one.keys.iter().any(|other| other.name == key.name));
+    json!({
+        "name": key.name,
+        "section": section.map(|section| section.title),
+        "description": key.help.replace('`', ""),
+        "type": match key.kind {
+            Kind::Path => "path",
+            Kind::Host => "host",
+            Kind::Port => "port",
+            Kind::Number => "number",
+            Kind::Switch => "boolean",
+            Kind::Word => "text",
+            Kind::List => "list",
+            Kind::Secret => "secret",
+            Kind::Class => "class",
+        },
+        "unit": nonempty(key.unit),
+        "default": nonempty(key.default),
+        "in_file": !key.is_flag_only(),
+        "property": key.property(),
+        "status": match key.state {
+            State::Used => "supported",
+            State::Idle => "no_effect",
+            State::Missing => "unsupported",
+            State::OfClients => "client_only",
+            State::OfGuides => "never_read",
+        },
+    })
 }
 
 fn kind_of(key: &Key) -> String {
     let kind = match key.kind {
         Kind::Path => "a path",
-        Kind::Host => "a host name or an address",
-        Kind::Port => "a port",
+        Kind::Host => "a host name or an IP address",
+        Kind::Port => "a port number",
         Kind::Number => "a number",
         Kind::Switch => "true or false",
-        Kind::Word => "a word",
-        Kind::List => "words with commas between them",
-        Kind::Secret => "a secret",
-        Kind::Class => "a Java class that has its like here",
+        Kind::Word => "text",
+        Kind::List => "a comma-separated list",
+        Kind::Secret => "a secret, which is never logged",
+        Kind::Class => "the name of a Java class",
     };
     if key.unit.is_empty() { kind.to_owned() } else { format!("{kind} ({})", key.unit) }
 }
 
+/// Returns the default with its unit. The values 0 and -1 have special meanings, and so no unit.
 fn default_of(key: &Key) -> String {
-    let unit = if key.unit.is_empty() { String::new() } else { format!(" {}", key.unit) };
-    if key.default.is_empty() { String::new() } else { format!("{}{unit}", key.default) }
+    match (key.default, key.unit) {
+        (default @ ("" | "0" | "-1"), _) | (default, "") => default.to_owned(),
+        ("1", unit) if unit != "ms" => format!("1 {}", unit.trim_end_matches('s')),
+        (default, unit) => format!("{default} {unit}"),
+    }
 }
 
 fn place_of(key: &Key) -> String {
-    match (key.place, key.property()) {
-        (Place::File, _) | (_, None) => "in zoo.cfg".to_owned(),
-        (_, Some(property)) => format!("in zoo.cfg, or -D{property}=… in SERVER_JVMFLAGS"),
+    match key.property() {
+        None => "zoo.cfg".to_owned(),
+        Some(property) if key.is_flag_only() => format!("the flag -D{property}=VALUE only"),
+        Some(property) => format!("zoo.cfg, or the flag -D{property}=VALUE"),
     }
 }
 
@@ -106,32 +216,59 @@ fn state_of(state: State) -> &'static str {
         State::Idle => "accepted, without effect",
         State::Missing => "not supported",
         State::OfClients => "for clients, not for servers",
-        State::OfGuides => "read by no server, whatever guides say",
+        State::OfGuides => "not read by any server",
     }
 }
 
+const INTRODUCTION: &str = "\
+# Settings
+
+<!-- Generated by `oxkeeper config keys --markdown`. Edit crates/oxkeeper-config/src/catalog/ instead. -->
+
+This page lists every key of `zoo.cfg`. The keys and defaults are those of Apache ZooKeeper unless a description says
+otherwise. `oxkeeper config explain KEY` prints one entry, and `oxkeeper check --config-only zoo.cfg` checks a file.
+A change takes effect when the server restarts. [Configuration files](configuration-files.md) describes the syntax.
+
+Many settings can also be given as a `-D` flag, either to `oxkeeper server` or in [`SERVER_JVMFLAGS`](jvm-flags.md). If a
+setting is given in both places, `zoo.cfg` wins. The column Flag shows what to put in front of the key:
+
+| Flag | Meaning |
+|---|---|
+| none | The setting works only in `zoo.cfg`. |
+| `-Dzookeeper.` | The flag has the prefix, as in `-Dzookeeper.snapCount=50000`. In `zoo.cfg`, leave the prefix out. |
+| `-D` | The flag has no prefix, as in `-Djute.maxbuffer=4194304`. Apache ZooKeeper does not read such a key from `zoo.cfg`. |
+
+A `*` at the end of a key stands for any text. An empty Default means that there is none, or that the description gives it.
+
+";
+
 fn markdown() -> String {
-    let mut text = "# Settings\n\n\
-        Made by `oxkeeper config keys --markdown`. `oxkeeper config explain KEY` tells the same of one.\n\n\
-        Where: **F** in `zoo.cfg` alone; **P** there, or as `-Dzookeeper.<key>`; **D** there, or as `-D<key>`. The file \
-        wins. `*` stands for any rest.\n\n\
-        | Key | Default | Where | What it does |\n|---|---|---|---|\n"
-        .to_owned();
-    for key in KEYS {
-        let place = match key.place {
-            Place::File => "F",
-            Place::Property => "P",
-            Place::Process => "D",
-        };
-        let state = match state_of(key.state) {
-            "" => String::new(),
-            state => format!(" *({state})*"),
-        };
-        let help = key.help.replace('|', "\\|");
-        let _ =
-            writeln!(text, "| `{}` | {} | {place} | {help}{state} |", key.name, default_of(key));
+    let mut text = INTRODUCTION.to_owned();
+    for section in SECTIONS {
+        let anchor = section.title.to_lowercase().replace(',', "").replace(' ', "-");
+        let _ = writeln!(text, "- [{}](#{anchor})", section.title);
+    }
+    for section in SECTIONS {
+        let _ = write!(text, "\n## {}\n\n{}\n\n", section.title, section.introduction);
+        text.push_str("| Setting | Default | Flag | Description |\n|---|---|---|---|\n");
+        section.keys.iter().for_each(|key| text.push_str(&markdown_row(key)));
     }
     text
+}
+
+fn markdown_row(key: &Key) -> String {
+    let flag = match key.place {
+        Place::File => "none",
+        Place::Property if key.is_flag_only() => "`-Dzookeeper.`, and not in `zoo.cfg`",
+        Place::Property => "`-Dzookeeper.`",
+        Place::Process => "`-D`",
+    };
+    let status = match state_of(key.state) {
+        "" => String::new(),
+        status => format!(" *({status})*"),
+    };
+    let default = default_of(key).replace('*', "\\*");
+    format!("| `{}` | {default} | {flag} | {}{status} |\n", key.name, key.help.replace('|', "\\|"))
 }
 
 #[cfg(test)]
@@ -140,18 +277,53 @@ mod tests {
 
     #[test]
     fn a_setting_is_explained_under_each_of_its_names() {
-        let text = explain("snapCount").unwrap();
-        for name in ["zookeeper.snapCount", "-Dzookeeper.snapCount"] {
-            assert_eq!(explain(name).unwrap(), text);
+        let text = explain("snapCount", 80).unwrap();
+        for name in ["zookeeper.snapCount", "-Dzookeeper.snapCount", "snapCount=5"] {
+            assert_eq!(explain(name, 80).unwrap(), text);
         }
-        assert_eq!(
-            text,
-            "snapCount\n  A snapshot after a random number between half of this and all of it.\n  \
-             value      a number (transactions)\n  default    100000 transactions\n  \
-             written    in zoo.cfg, or -Dzookeeper.snapCount=… in SERVER_JVMFLAGS\n"
-        );
-        let failure = explain("snapcuont").unwrap_err().to_string();
-        assert!(failure.contains("did you mean snapCount?"), "{failure}");
+        assert!(text.starts_with("snapCount\n  Sets the number of transactions"), "{text}");
+        assert!(text.contains("\n  default    100000 transactions\n"), "{text}");
+        assert!(text.contains("-Dzookeeper.snapCount="), "{text}");
+        assert!(text.lines().all(|line| line.len() <= 80), "{text}");
+    }
+
+    #[test]
+    fn numbered_keys_tls_keys_and_names_from_guides_have_rows() {
+        for (name, row) in [
+            ("server.1", "server.N"),
+            ("server.N", "server.N"),
+            ("group.2", "group.N"),
+            ("weight.3", "weight.N"),
+            ("server.principal", "server.principal"),
+            ("authProvider.1", "authProvider*"),
+            ("ssl.keyStore.location", "ssl.keyStore.location"),
+            ("zookeeper.ssl.quorum.trustStore.type", "ssl.quorum.trustStore.type"),
+            ("zookeeper.throttledOpWaitTime", "throttled_op_wait_time"),
+        ] {
+            assert_eq!(find(name).unwrap().name, row);
+        }
+        let text = explain("throttledOpWaitTime", 80).unwrap();
+        assert!(text.contains("servers read only throttled_op_wait_time"), "{text}");
+    }
+
+    #[test]
+    fn an_unknown_key_gets_a_suggestion() {
+        for (name, expected) in [
+            ("snapcuont", "did you mean snapCount?"),
+            ("ssl.keystore.location", "did you mean ssl.keyStore.location?"),
+            ("quorum.auth.*", "quorum.auth.enableSasl"),
+            ("", "oxkeeper config keys"),
+        ] {
+            let failure = find(name).unwrap_err().to_string();
+            assert!(failure.contains(expected), "{failure}");
+        }
+    }
+
+    #[test]
+    fn json_has_the_default_and_the_unit_apart() {
+        let found = to_json(find("tickTime").unwrap());
+        assert_eq!((&found["default"], &found["unit"]), (&json!("3000"), &json!("ms")));
+        assert_eq!((&found["property"], &found["status"]), (&Value::Null, &json!("supported")));
     }
 
     #[test]

@@ -3,6 +3,12 @@
 //! A setting takes two steps. The first test shows that its value reaches a field of
 //! [`ServerConfig`], and the second that the server reads every such field.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use oxkeeper_security::certificate::ClientId;
+use oxkeeper_security::tls::{Scope, TlsSettings};
+
 use super::*;
 use crate::catalog::{KEYS, Key, Kind, State};
 
@@ -40,6 +46,9 @@ fn samples(key: &Key) -> (&'static str, &'static [&'static str]) {
             );
         }
         ("superUser*", _) => return ("superUser.1", &["ann"]),
+        ("server.N", _) => return ("server.4", &["zk4:2888:3888"]),
+        ("group.N", _) => return ("group.1", &["1:2:3"]),
+        ("weight.N", _) => return ("weight.1", &["2"]),
         ("security.auth_to_local", _) => &["RULE:[1:$1]"],
         ("oxkeeper.compat", _) => &["3.10"],
         (_, Kind::Switch) => &["true", "false"],
@@ -72,6 +81,8 @@ fn every_working_setting_changes_the_configuration() {
         full.clone(),
         jaas_only,
         format!("{MINIMAL}ssl.x509.clientCertIdSanMatchType=2\n"),
+        format!("{THREE}group.1=1:2:3\n"),
+        format!("{THREE}sslQuorum=true\njavax.net.ssl.trustStore=/t\n"),
         format!("{MINIMAL}initLimit=5\nsyncLimit=2\n"),
         format!("{THREE}secureClientPort=2281\nsslQuorum=true\n"),
         format!("{MINIMAL}secureClientPort=2281\nssl.clientHostnameVerification=true\n"),
@@ -90,6 +101,10 @@ fn every_working_setting_changes_the_configuration() {
         let is_used = match name {
             // A fingerprint hides passwords. The SASL tests log in with this one.
             "SASLAuthenticationProvider.*" => true,
+            // The server's logging reads these, and has its own tests.
+            _ if key.is_flag_only() => true,
+            // The next test covers these.
+            _ if is_tls_key(key) => true,
             _ if ONLY_VALIDATED.contains(&name) => load(&format!("{full}{name}=7\n")).is_err(),
             _ => bases.iter().any(changes),
         };
@@ -98,6 +113,61 @@ fn every_working_setting_changes_the_configuration() {
         }
     }
     assert!(unused.is_empty(), "use these, give `samples` a value, or mark them Idle: {unused:?}");
+}
+
+/// Returns whether `key` is a single setting that the TLS code reads.
+fn is_tls_key(key: &Key) -> bool {
+    key.name.contains("ssl.") && !key.name.ends_with('*')
+}
+
+/// The TLS keys are put together from prefixes and suffixes, so this records which ones are read.
+#[test]
+fn the_catalog_has_the_tls_keys_that_are_read_and_their_defaults() {
+    let read = RefCell::new(BTreeSet::new());
+    let settings = |more: &[(&str, &str)]| {
+        let lookup = |key: &str| {
+            read.borrow_mut().insert(key.to_owned());
+            more.iter().find(|(name, _)| *name == key).map(|(_, value)| (*value).to_owned())
+        };
+        let [clients, servers] =
+            [Scope::Client, Scope::Quorum].map(|scope| TlsSettings::read(scope, lookup));
+        format!("{clients:?} {servers:?} {:?}", ClientId::read(lookup))
+    };
+    let rows = KEYS.iter().filter(|key| is_tls_key(key));
+    let (of_metrics, rows): (Vec<&Key>, Vec<&Key>) =
+        rows.partition(|key| key.name.starts_with("metricsProvider."));
+
+    let mut base =
+        vec![("ssl.x509.clientCertIdType", "SAN"), ("ssl.x509.clientCertIdSanMatchType", "2")];
+    for key in rows.iter().filter(|key| !key.default.is_empty()) {
+        let explicit = [&base[..], &[(key.name, key.default)]].concat();
+        assert_eq!(settings(&explicit), settings(&base), "the default of {}", key.name);
+    }
+    // Some keys are read only together with another.
+    base.extend(rows.iter().filter(|key| key.kind == Kind::Path).map(|key| (key.name, "a.pem")));
+    settings(&base);
+    base.retain(|(key, _)| !key.ends_with("Path") && *key != "ssl.quorum.trustStore.location");
+    settings(&base);
+    settings(&[("ssl.ocsp", "true"), ("ssl.quorum.ocsp", "true")]);
+    let read = read.take();
+    let read: BTreeSet<_> =
+        read.iter().map(String::as_str).filter(|k| k.contains("ssl.")).collect();
+    assert_eq!(read, rows.iter().map(|key| key.name).collect());
+
+    let stores = "metricsProvider.ssl.keyStore.location=/k.pem\n\
+                  metricsProvider.ssl.trustStore.location=/t.pem\n";
+    for key in of_metrics {
+        let value = if key.name.to_lowercase().contains("protocol") {
+            "TLSv1.2"
+        } else if key.name.ends_with(".ciphersuites") {
+            "TLS_AES_256_GCM_SHA384"
+        } else {
+            "PEM"
+        };
+        let text = format!("{MINIMAL}metricsProvider.httpsPort=1\n{stores}{}={value}", key.name);
+        let all = texts(&load(&text).1).concat();
+        assert!(!all.contains("is not used") && !all.contains("unknown key"), "{all}");
+    }
 }
 
 /// Adds the code below `path` to `files`, without tests and comments.
