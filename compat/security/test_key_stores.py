@@ -136,3 +136,21 @@ def test_a_client_with_a_critical_policy_is_served_with_both_protocols(kind, sho
     port = shop.serve(kind, "server.pem")
     assert shop.ask(port, client="policy") == "server"
     assert shop.ask(port, client="policy", tls12_ciphers="ECDHE+AESGCM") == "server"
+
+
+@pytest.mark.parametrize("ca_key", [EC, "rsa:2048"], ids=["ec", "rsa"])
+def test_a_client_certificate_signed_with_sha224_works_only_in_tls_1_2(kind, shop, ca_key):
+    shop.run(f"openssl req -x509 -newkey {ca_key} -nodes -keyout ca.key -subj /CN=ca -days 9 -out ca.pem")
+    shop.issue("server")
+    shop.issue("ann")
+    shop.issue("sha224", key=f"{EC} -sha224")
+    shop.issue("pinned", key=f"{EC} -sha224")
+    shop.join("ca.pem", "ca.pem", "pinned.crt")
+    port = shop.serve(kind, "server.pem")
+    assert shop.ask(port) == "server"
+    assert shop.ask(port, client="sha224", tls12_ciphers="ECDHE+AESGCM") == "server"
+    if kind == "oxkeeper":
+        # Nothing depends on the signature of a certificate that is itself in the trust store.
+        assert shop.ask(port, client="pinned") == "server"
+    with pytest.raises((ssl.SSLError, ConnectionError)):
+        shop.ask(port, client="sha224")

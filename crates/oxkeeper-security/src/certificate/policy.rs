@@ -109,6 +109,12 @@ impl Certificate<'_> {
         matches!(rsa, Some("11" | "12" | "13" | "14")) || is_ecdsa_with_sha2 || id == "1.3.101.112"
     }
 
+    /// Returns whether it is signed with SHA-224 and either ECDSA or RSA with PKCS#1 padding.
+    pub(crate) fn has_sha224_signature(&self) -> bool {
+        let id = self.0.signature_algorithm.algorithm.to_id_string();
+        matches!(id.as_str(), "1.2.840.10045.4.3.1" | "1.2.840.113549.1.1.14")
+    }
+
     /// Returns whether its key is RSA with at least 2048 bits, P-256, P-384, P-521 or Ed25519.
     pub(crate) fn has_strong_key(&self) -> bool {
         let key = &self.0.subject_pki;

@@ -96,6 +96,24 @@ impl Trust {
         }
     }
 
+    /// Refuses a client's certificate with a SHA-224 signature, for which TLS 1.3 has no signature
+    /// scheme. Apache ZooKeeper refuses it in TLS 1.3 and accepts it in TLS 1.2.
+    ///
+    /// Intermediates are not checked, because rustls does not pass the chain together with the
+    /// protocol version.
+    pub(super) fn check_for_tls13(&self, own: &CertificateDer<'_>) -> Result<(), Error> {
+        let certificate = Certificate::read(own).map_err(|_| CertificateError::BadEncoding)?;
+        if !certificate.has_sha224_signature() || self.trusted.contains(own) {
+            return Ok(());
+        }
+        let reason = format!(
+            "the certificate {} is signed with SHA-224, which TLS 1.3 does not allow; reissue it \
+             with SHA-256",
+            certificate.subject()
+        );
+        Err(aws_lc::other(&reason).into())
+    }
+
     /// Finds a path with `webpki`.
     fn web_path<'a>(
         &'a self,
@@ -167,19 +185,19 @@ fn check_policy(path: &[&[u8]]) -> Result<(), CertificateError> {
     for (depth, (certificate, issuer)) in path.iter().zip(&path[1..]).enumerate() {
         let is_intermediate = depth > 0;
         let reason = if !certificate.has_strong_signature() {
-            "is signed with SHA-1 or another unsupported algorithm"
+            "is signed with SHA-1 or another unsupported algorithm; reissue it with SHA-256"
         } else if !issuer.has_strong_key() {
             "is signed with a key that is too short or of an unsupported type"
         } else if certificate.has_critical_policy_qualifier() {
             "has a critical certificate policy with a qualifier"
         } else if is_intermediate && !certificate.is_ca() {
-            "is not a certificate authority"
+            "has issued a certificate, but is not a certificate authority (CA)"
         } else if is_intermediate && !certificate.allows_short_name_of(&path[0]) {
             "has name constraints that exclude the peer's common name"
         } else {
             continue;
         };
-        return Err(aws_lc::other(&format!("{} {reason}", certificate.subject())));
+        return Err(aws_lc::other(&format!("the certificate {} {reason}", certificate.subject())));
     }
     Ok(())
 }

@@ -65,6 +65,7 @@ impl ClientCertVerifier for Clients {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
+        self.trust.check_for_tls13(certificate)?;
         signed_tls13(message, certificate, signature, &self.trust.algorithms)
     }
 
