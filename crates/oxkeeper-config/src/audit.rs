@@ -31,15 +31,18 @@ pub(super) fn read(settings: &Settings) -> Result<Option<AuditConfig>, LoadError
     if let Some(class) = settings.property("audit.impl.class")
         && !CLASSES.contains(&class.text.as_str())
     {
-        let message = format!("{} is a Java class, which cannot run here", class.text);
-        return Err(class.wrong(message, "Remove the line: the server writes the audit log itself"));
+        let message =
+            format!("the audit logger {} is a Java class, which Oxkeeper cannot run", class.text);
+        return Err(
+            class.wrong(message, "Remove audit.impl.class; Oxkeeper writes the audit log itself")
+        );
     }
     let format = settings.process("oxkeeper.audit.format").map(|setting| match &*setting.text {
         "pattern" => Ok(LogFormat::Pattern),
         "json" => Ok(LogFormat::Json),
         other => {
-            let message = format!("oxkeeper.audit.format: there is no format {other}");
-            Err(setting.wrong(message, "Write pattern or json"))
+            let message = format!("oxkeeper.audit.format has the unknown value {other:?}");
+            Err(setting.wrong(message, "Set it to pattern or json"))
         }
     });
     let file = settings.process("oxkeeper.audit.file").map(|setting| PathBuf::from(&setting.text));

@@ -127,7 +127,10 @@ pub(super) fn read_session_limits(
             None => "maxSessionTimeout",
         };
         let message = "minSessionTimeout must not be larger than maxSessionTimeout";
-        let hint = format!("They are {min} and {max} ms; without setting, 2 and 20 ticks");
+        let hint = format!(
+            "They are {min} and {max} ms; the defaults are 2 and 20 times tickTime. Lower the \
+             first or raise the second"
+        );
         return Err(settings.about(key, message, &hint));
     }
     Ok((min, max))

@@ -83,7 +83,7 @@ pub(super) fn read(settings: &Settings) -> Result<&'static Compat, LoadError> {
     let Some(setting) = settings.process("oxkeeper.compat") else { return Ok(Compat::DEFAULT) };
     RELEASES.iter().find(|release| release.name == setting.text).ok_or_else(|| {
         let names: Vec<_> = RELEASES.iter().map(|release| release.name).collect();
-        let message = format!("oxkeeper.compat: there is no '{}'", setting.text);
-        setting.wrong(message, format!("Write one of {}", names.join(", ")))
+        let message = format!("oxkeeper.compat names the unknown release '{}'", setting.text);
+        setting.wrong(message, format!("Use one of {}", names.join(", ")))
     })
 }

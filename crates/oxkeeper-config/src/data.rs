@@ -34,7 +34,7 @@ pub(super) fn read(settings: &Settings) -> Result<DataConfig, LoadError> {
         super::warn_if_relative(settings, text);
         Some(PathBuf::from(text))
     };
-    let hint = "Name the directory for the data, for example dataDir=/var/lib/zookeeper";
+    let hint = "Set it to the directory for the data, for example dataDir=/var/lib/oxkeeper";
     let data_dir =
         dir("dataDir").ok_or_else(|| settings.about("dataDir", "dataDir is not set", hint))?;
     Ok(DataConfig {
@@ -67,7 +67,11 @@ impl DataConfig {
     fn prepare_one(&self, dir: &Path) -> Result<(), LoadError> {
         match fs::metadata(dir) {
             Ok(found) if !found.is_dir() => {
-                return Err(wrong(dir, "it is not a directory", "Move that file away"));
+                return Err(wrong(
+                    dir,
+                    "it is not a directory",
+                    "Move that file away, or correct dataDir and dataLogDir",
+                ));
             }
             Ok(_) => {}
             Err(error) if error.kind() == io::ErrorKind::NotFound && !self.create => {
@@ -77,16 +81,23 @@ impl DataConfig {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 fs::create_dir_all(dir).map_err(|error| {
                     let reason = format!("Unable to create data directory: {error}");
-                    wrong(dir, reason, "Create it for the user that runs this server")
+                    wrong(
+                        dir,
+                        reason,
+                        "Create it, and make the user that runs the server its owner",
+                    )
                 })?;
             }
             Err(error) => {
-                let hint = "Check dataDir and dataLogDir and who owns them";
+                let hint = "Check dataDir and dataLogDir, and the permissions of their parent \
+                     directories";
                 return Err(wrong(dir, error.to_string(), hint));
             }
         }
         access(dir, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK).map_err(|error| {
-            let hint = "Give it to the user that runs this server";
+            let hint =
+                "Make the user that runs the server its owner, and check that the file system is \
+                 mounted writable";
             wrong(dir, format!("Cannot write to data directory: {error}"), hint)
         })
     }

@@ -96,7 +96,8 @@ pub(super) fn read_prometheus(settings: &Settings) -> Result<Option<PrometheusCo
         DEFAULT | NONE => return Ok(None),
         unknown => {
             let message = format!("metrics provider class was not found: {unknown}");
-            return Err(class.wrong(message, format!("Write {PROMETHEUS}, or remove the line")));
+            return Err(class
+                .wrong(message, format!("Use {PROMETHEUS}, or remove metricsProvider.className")));
         }
     }
     let (host, port) =
@@ -119,8 +120,8 @@ pub(super) fn read_prometheus(settings: &Settings) -> Result<Option<PrometheusCo
 
 fn port_number(setting: &Setting, number: i64) -> Result<u16, LoadError> {
     u16::try_from(number).map_err(|_| {
-        let message = format!("\"{}\" is no port", setting.text);
-        setting.wrong(message, "Ports are numbers from 1 to 65535; 0 is off")
+        let message = format!("\"{}\" is not a valid port", setting.text);
+        setting.wrong(message, "Use a number from 1 to 65535, or 0 to close the port")
     })
 }
 

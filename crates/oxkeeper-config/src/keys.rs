@@ -94,7 +94,8 @@ fn check_switch(settings: &Settings, key: &str, setting: &Setting) {
     if key == "admin.enableServer" {
         if !setting.is_true() && setting.text != "false" {
             settings.warn(Warning::warn(format!(
-                "{}: only the exact text false turns {key} off, as in Apache ZooKeeper",
+                "{}: {key} is neither true nor false, and only the exact text false turns the \
+                 AdminServer off, as in Apache ZooKeeper. Set it to true or false",
                 setting.place
             )));
         }
@@ -127,7 +128,8 @@ fn comment(key: &str, setting: &Setting) -> Option<Warning> {
     let place = &setting.place;
     if matches!(place, Place::Property(_)) && setting.is_true() && begins(OF_THE_FILE, key) {
         return Some(Warning::error(format!(
-            "{place} has no effect, as in Apache ZooKeeper: {key}=true must stand in the configuration file"
+            "{place} has no effect, as in Apache ZooKeeper. Put {key}=true in the configuration \
+             file"
         )));
     }
     if is_membership(key) || begins(OF_SCRIPTS, key) {
@@ -143,22 +145,22 @@ fn comment(key: &str, setting: &Setting) -> Option<Warning> {
     match state {
         State::Used => None,
         State::Idle => {
-            Some(Warning::info(format!("{place}: {key} has no effect on this server: {help}")))
+            Some(Warning::info(format!("{place}: {key} has no effect on this server. {help}")))
         }
         // Nothing is asked for.
         State::Missing if *kind == Kind::Switch && !setting.is_true() => None,
         State::Missing => {
-            Some(Warning::warn(format!("{place}: not supported: {key} is ignored ({help})")))
+            Some(Warning::warn(format!("{place}: not supported: {key} is ignored. {help}")))
         }
         State::OfClients => {
-            Some(Warning::info(format!("{place}: {key} is for clients, not for a server")))
+            Some(Warning::info(format!("{place}: {key} is for clients, and the server ignores it")))
         }
         State::OfGuides if *kind == Kind::Number => Some(Warning::warn(format!(
-            "{place}: {key} is ignored, as by Apache ZooKeeper itself: {help}"
+            "{place}: {key} is ignored, as in Apache ZooKeeper. {help}"
         ))),
         State::OfGuides => Some(Warning::error(format!(
-            "{place}: {key} is ignored, as by Apache ZooKeeper itself; clients are let in without \
-             authentication, and ACLs alone protect. It {help}"
+            "{place}: {key} is ignored, as in Apache ZooKeeper, so unauthenticated clients are \
+             limited only by ACLs. {help}"
         ))),
     }
 }
@@ -166,8 +168,8 @@ fn comment(key: &str, setting: &Setting) -> Option<Warning> {
 /// What to do about an unknown key.
 fn meant(key: &str) -> String {
     match (key.strip_prefix("zookeeper."), catalog::closest(key)) {
-        (Some(bare), _) => format!("in a file the key is written {bare}"),
+        (Some(bare), _) => format!("in the file, write it without the prefix: {bare}"),
         (None, Some(close)) => format!("did you mean {close}?"),
-        (None, None) => "check its spelling".to_owned(),
+        (None, None) => "run `oxkeeper config keys` to list the valid keys".to_owned(),
     }
 }

@@ -174,7 +174,8 @@ impl ServerConfig {
         secret_files::check(&settings);
         keys::check_families(&settings);
         if config.client.is_none() && config.secure_client.is_none() {
-            let text = "clientPort is not set: no client can connect to this server";
+            let text = "clientPort is not set, so no client can connect to this server. Set clientPort \
+                 or secureClientPort, or add a client port to its server.N line";
             settings.warn(Warning::warn(text));
         }
         Ok((config, settings.take_warnings()))
@@ -213,7 +214,8 @@ impl ServerConfig {
 fn warn_if_relative(settings: &Settings, path: &str) {
     if !path.starts_with('/') && !path.starts_with("./") {
         settings.warn(Warning::warn(format!(
-            "{path} is relative. Prepend ./ to indicate that you're sure!"
+            "{path} is relative, so it depends on the working directory. Use an absolute path, or \
+             prepend ./ if that is intended"
         )));
     }
 }
@@ -252,7 +254,7 @@ fn read_single(settings: &Settings) -> Result<ServerConfig, LoadError> {
 }
 
 fn read_tick(settings: &Settings) -> Result<u64, LoadError> {
-    let hint = "Write tickTime in milliseconds, for example tickTime=2000";
+    let hint = "Set tickTime to a positive number of milliseconds, for example tickTime=2000";
     match settings.number::<i32>("tickTime")? {
         tick @ 1.. => Ok(u64::from(tick.unsigned_abs())),
         0 => Err(settings.about("tickTime", "tickTime is not set", hint)),

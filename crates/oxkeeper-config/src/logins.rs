@@ -39,7 +39,11 @@ impl Jaas {
         if let Some(named) = settings.process("java.security.auth.login.config") {
             let path = source::path(&named.text, |name| java_property(settings, name));
             jaas.load(settings, path).map_err(|message| {
-                named.wrong(message, "It must be a JAAS file that this process may read")
+                named.wrong(
+                    message,
+                    "java.security.auth.login.config must name a valid JAAS file that the server \
+                     can read",
+                )
             })?;
         } else if let Some(home) = java_property(settings, "user.home")
             && let path = Path::new(&home).join(".java.login.config")
@@ -47,7 +51,10 @@ impl Jaas {
         {
             let shown = path.display().to_string();
             settings.warn(match jaas.load(settings, path) {
-                Ok(()) => Warning::info(format!("the JAAS file {shown} is used, as Java uses it")),
+                Ok(()) => Warning::info(format!(
+                    "using the JAAS file {shown}, because java.security.auth.login.config is not \
+                     set"
+                )),
                 Err(message) => Warning::warn(format!("{message}. This JAAS file is ignored")),
             });
         }
@@ -100,8 +107,8 @@ impl Jaas {
         }
         let names = self.file.sections.keys().filter(|name| self.file.section(name).is_some());
         let text = format!(
-            "{}, so clients cannot log in by SASL. Its sections are {:?}. Add a section Server, or \
-             name another in sasl.serverconfig",
+            "{}, so clients cannot authenticate with SASL. The sections are {:?}. If clients need \
+             SASL, add a section Server, or name another in sasl.serverconfig",
             self.lacks("Server"),
             names.collect::<Vec<_>>()
         );
@@ -132,7 +139,8 @@ pub(super) fn of_clients(
         SaslServerSettings::from_section(section, port, jaas.checking).map_err(refused)?;
     if section.kerberos_module().is_none() && users(section).next().is_none() {
         settings.warn(Warning::warn(format!(
-            "JAAS section '{}' has no user_NAME=\"password\" option, so no client can log in by SASL",
+            "JAAS section '{}' has no user_NAME=\"password\" option, so no client can \
+             authenticate with SASL. Add one for each user",
             section.name
         )));
     }
@@ -156,8 +164,8 @@ fn naming(settings: &Settings, section: &Section) -> Result<Naming, LoadError> {
     if profile.default_realm.is_none() && rules.is_none() && (remove_host || remove_realm) {
         profile.warnings.push(
             "there is no default Kerberos realm, so kerberos.removeHostFromPrincipal and \
-             kerberos.removeRealmFromPrincipal shorten no principal. Set default_realm in the \
-             section [libdefaults] of krb5.conf; it is not looked up in the DNS"
+             kerberos.removeRealmFromPrincipal have no effect. Set default_realm in the section \
+             [libdefaults] of krb5.conf; Oxkeeper does not look it up in DNS"
                 .to_owned(),
         );
     }

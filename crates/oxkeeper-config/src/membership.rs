@@ -50,7 +50,8 @@ pub(super) fn read(
         let message = format!("the dynamic configuration file {} names no server", dynamic.text);
         let hint = "Restore its server.N lines, or remove dynamicConfigFile to run standalone";
         if data.snapshot_dir().join("currentEpoch").exists() {
-            let message = format!("{message}, but the data is that of an ensemble member");
+            let message =
+                format!("{message}, but the data directory belongs to an ensemble member");
             return Err(dynamic.wrong(message, hint));
         }
         settings.warn(Warning::warn(format!("{}: {message}. {hint}", dynamic.place)));
@@ -77,11 +78,11 @@ fn read_dynamic(
         let (message, hint) = match entry.key.as_str() {
             "version" => (
                 "dynamic file shouldn't have version inside".to_owned(),
-                "Remove the line; the version is the end of the file's name",
+                "Remove the line; the version is the suffix of the file name",
             ),
             key if !is_member_key(key) => (
                 format!("Unrecognised parameter: {key}"),
-                "Only server.N, group.N and weight.N may stand here",
+                "Move it to zoo.cfg; this file may contain only server.N, group.N and weight.N",
             ),
             _ => continue,
         };
@@ -98,10 +99,11 @@ fn read_dynamic(
 /// `<zoo.cfg>.dynamic.next`: members that were proposed, and perhaps acknowledged. `None`: there are none.
 pub(super) fn read_next(settings: &Settings) -> Result<Option<EnsembleConfig>, LoadError> {
     let file = format!("{}.dynamic.next", settings.file);
-    let hint = "It holds a change of members that may be acknowledged. Copy it from another member, or \
-                remove it if all others are up and agree on who they are";
+    let hint = "The file records a membership change that this server may have acknowledged. Copy it \
+         from another member, or remove it if all other members are running and agree on the \
+         membership";
     let wrong = |error: &dyn std::fmt::Display| {
-        let message = format!("cannot read the proposed members: {error}");
+        let message = format!("cannot read the proposed membership: {error}");
         LoadError::of_file(&file, message, hint)
     };
     match text::read(&file) {
@@ -124,8 +126,8 @@ fn parse<'a>(
         let id = entry.key.strip_prefix("server.").and_then(|id| id.trim().parse::<i64>().ok());
         let name = id.map_or(entry.key.clone(), |id| format!("server.{id}"));
         if let Some(first) = lines.insert(name.clone(), entry.line) {
-            let message = format!("{name} is there twice, on lines {first} and {}", entry.line);
-            let hint = "Give every server its own number and keep one line for each";
+            let message = format!("{name} is defined twice, on lines {first} and {}", entry.line);
+            let hint = "Give every server its own id, and keep one line for each";
             return Err(LoadError::at(file, entry.line, message, hint));
         }
         let wrong = |error: ConfigError| {
@@ -147,15 +149,15 @@ fn hint_for(error: &ConfigError) -> &'static str {
         ConfigError::Form(_) => {
             "Write server.N=host:quorumPort:electionPort, for example server.1=zk1:2888:3888"
         }
-        ConfigError::PeerType(_) => "Write participant or observer",
-        ConfigError::BadPort(_) => "Ports are numbers from 0 to 65535",
+        ConfigError::PeerType(_) => "The role must be participant or observer",
+        ConfigError::BadPort(_) => "A port must be a number from 0 to 65535",
         ConfigError::EqualPorts(_) => "Choose two different ports",
         ConfigError::MultiAddress(_) => {
             "Keep one address, or set multiAddress.enabled=true on all servers"
         }
-        ConfigError::Parameter(_) => "Check the spelling",
+        ConfigError::Parameter(_) => "The keys for members are server.N, group.N and weight.N",
         ConfigError::Number { .. } => {
-            "Ids, groups and weights are whole numbers, for example server.1"
+            "Server ids, group ids and weights must be whole numbers, as in server.1"
         }
     }
 }
@@ -177,7 +179,7 @@ impl Membership {
                             place: self.place(id),
                             message: format!(
                                 "server.{id} has the address {address}, which server.{other} ({}) \
-                                 has as well",
+                                 also has",
                                 self.place(other)
                             ),
                             hint: "Give every server its own host, or its own ports".to_owned(),
@@ -197,12 +199,10 @@ impl Membership {
             (Some((voter, 0)), _) => format!("Server {voter} is not in a group"),
             (Some((server, _)), _) => format!("Server {server} is in multiple groups"),
             (None, Some(server)) => {
-                format!(
-                    "Server {server} is in a group, but neither a participant nor given a weight"
-                )
+                format!("Server {server} is in a group, but is not a participant and has no weight")
             }
         };
-        let hint = "Name every participant, and nobody else, in exactly one group.N line";
+        let hint = "List every participant, and no other server, in exactly one group.N line";
         Err(LoadError::of_file(file, message, hint))
     }
 
@@ -229,7 +229,9 @@ impl Membership {
             0 => {}
             1 if standalone => {
                 settings.warn(Warning::error(
-                    "Invalid configuration, only one server specified (ignoring)",
+                    "Invalid configuration, only one server specified (ignoring). The server runs \
+                     standalone. Add more server.N lines, or set standaloneEnabled=false for an \
+                     ensemble of one",
                 ));
                 if observers > 0 {
                     return wrong(
@@ -249,7 +251,8 @@ impl Membership {
         for (&id, setting) in &self.places {
             if !(1..=255).contains(&id) {
                 settings.warn(Warning::warn(format!(
-                    "{setting}: server ids should be from 1 to 255; {id} makes session ids collide"
+                    "{setting}: server ids should be from 1 to 255, because session ids can \
+                     collide otherwise. Give server {id} an id in that range"
                 )));
             }
         }
@@ -281,7 +284,8 @@ impl Membership {
                 "client address for this server (id = {me}) in static config file is {fixed} is \
                  different from client address found in dynamic file: {dynamic}"
             ),
-            hint: "Remove clientPort and clientPortAddress, or the part behind the semicolon"
+            hint: "Remove clientPort and clientPortAddress, or the client address after the \
+                 semicolon in the server.N line"
                 .to_owned(),
         })
     }
@@ -301,8 +305,8 @@ impl Membership {
                 Role::Observer => "OBSERVER",
             };
             settings.warn(Warning::warn(format!(
-                "Peer type from servers list ({}) doesn't match peerType ({}). Defaulting to servers \
-                 list.",
+                "Peer type from servers list ({}) doesn't match peerType ({}). Defaulting to \
+                 servers list. Correct or remove peerType.",
                 name(listed),
                 name(hint)
             )));
@@ -342,7 +346,7 @@ pub(super) fn peer_type(settings: &Settings) -> Result<Option<Role>, LoadError> 
 /// Reads the id on the first non-blank line of `<data_dir>/myid`. Returns `None` if there is no
 /// such file.
 pub fn read_my_id(data_dir: &Path) -> Result<Option<ServerId>, LoadError> {
-    const HINT: &str = "The file must hold only this server's number, the N of its server.N line";
+    const HINT: &str = "The file must contain only this server's id, the N of its server.N line";
     let path = data_dir.join("myid");
     let file = path.display().to_string();
     let text = match text::read(&path) {
@@ -354,8 +358,8 @@ pub fn read_my_id(data_dir: &Path) -> Result<Option<ServerId>, LoadError> {
             return Err(LoadError::of_file(&file, error.to_string(), HINT));
         }
         Err(error) => {
-            let hint = "Make the file readable for this process";
-            return Err(LoadError::of_file(&file, format!("cannot read it: {error}"), hint));
+            let hint = "Make the file readable by the user that runs the server";
+            return Err(LoadError::of_file(&file, format!("cannot read the file: {error}"), hint));
         }
     };
     let Some(line) = text.lines().map(str::trim).find(|line| !line.is_empty()) else {

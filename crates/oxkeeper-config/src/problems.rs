@@ -81,8 +81,8 @@ pub enum LoadError {
     },
     /// A member of an ensemble has no `myid` file.
     #[error(
-        "{path}: myid file is missing. Create it with this server's number, the N of its server.N \
-         line: echo 1 > myid"
+        "{path}: myid file is missing. Create it with this server's id, the N of its server.N \
+         line, for example: echo 1 > myid"
     )]
     MissingMyId {
         /// The path at which the file is expected.
@@ -93,8 +93,8 @@ pub enum LoadError {
     Security(String),
     /// The id in `myid` is not one of the members.
     #[error(
-        "My id {me} not in the peer list: {file} has servers {members}. Write this server's number \
-         into {myid}, or add a server.{me} line on every server"
+        "My id {me} not in the peer list: {file} lists the servers {members}. Write this server's \
+         id into {myid}, or add a server.{me} line on every server"
     )]
     NotAMember {
         /// The id.

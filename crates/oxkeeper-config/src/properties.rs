@@ -20,7 +20,7 @@ pub struct Property {
 
 /// A `\u` that is not followed by four hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("Malformed \\uxxxx encoding.")]
+#[error("Malformed \\uxxxx encoding")]
 pub struct MalformedEscape {
     /// Line on which the entry starts.
     pub line: u32,

@@ -73,7 +73,7 @@ pub(super) fn read(
     if let Some(setting) = settings.get("electionAlg")
         && settings.number::<i32>("electionAlg")? != 3
     {
-        let message = "Invalid electionAlg value. Only 3 is supported.";
+        let message = "Invalid electionAlg value. Only 3 is supported";
         return Err(setting.wrong(message, "Remove electionAlg"));
     }
     membership::peer_type(settings)?;
@@ -90,7 +90,9 @@ pub(super) fn read(
     let limit = |key: &str, fallback: Option<u64>| match settings.number_or(key, 0i32)? {
         ticks @ 1.. => Ok(u64::from(ticks.unsigned_abs())),
         _ => fallback.ok_or_else(|| {
-            let hint = format!("Write a number of ticks, for example {key}=10");
+            let hint = format!(
+                "An ensemble needs it. Set it to a positive number of ticks, for example {key}=10"
+            );
             settings.about(key, &format!("{key} is not set"), &hint)
         }),
     };
@@ -154,15 +156,16 @@ fn members(
 /// Who is known to have had a vote, so that it counts no more once it has lost its data.
 fn voted(settings: &Settings, config: &ServerConfig) -> Result<Voted, LoadError> {
     let ids = voters::read(&config.data.data_dir).map_err(|error| {
- let (path, message) = (voters::path(&config.data.data_dir), error.to_string());
-        let hint = "Remove the file. Until this server has served again, it takes a member that has lost its \
-                    data for a new one";
+        let (path, message) = (voters::path(&config.data.data_dir), error.to_string());
+        let hint = "Remove the file if it is damaged, or make it readable. Without it, this server \
+             treats a member that has lost its data as a new member until it has served clients \
+             again";
         LoadError::of_file(&path.display().to_string(), message, hint)
     })?;
     let lenient = settings.rescue(
         "oxkeeper.acceptEmptyVoters",
-        "members that have lost their data help to elect a leader, and what only they had acknowledged with \
-         servers that are missing is gone",
+        "the votes of members that have lost their data count, so writes that were stored only on \
+         them and on absent servers will be lost",
     );
     Ok(Voted::new(ids, lenient))
 }

@@ -1,4 +1,4 @@
-//! Files with keys and passwords that everybody may read.
+//! Warns about world-readable files that contain private keys or passwords.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
@@ -32,7 +32,8 @@ pub(super) fn check(settings: &Settings) {
     for (path, content) in found {
         if is_readable_by_all(Path::new(path)) {
             settings.warn(Warning::warn(format!(
-                "{path} has {content} in it, and everybody on this machine may read it: chmod o= {path}"
+                "{path} contains {content}, and every user of this host may read it. Restrict it \
+                 with: chmod o= {path}"
             )));
         }
     }

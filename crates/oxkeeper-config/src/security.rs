@@ -165,7 +165,8 @@ pub(super) fn text(settings: &Settings, key: &str) -> Option<String> {
     let needs_prefix = catalog::find(key).is_some_and(|it| it.place == catalog::Place::Property);
     if needs_prefix && weakens(key, &setting.text) {
         settings.warn(Warning::warn(format!(
-            "{} is ignored, as in Apache ZooKeeper: the flag is -Dzookeeper.{key}",
+            "{} is ignored, as in Apache ZooKeeper, because it lacks its prefix. If you want it \
+             to apply, use -Dzookeeper.{key}",
             setting.place
         )));
         return None;
@@ -195,8 +196,8 @@ fn read_auth(settings: &Settings, x509: bool, logins: bool) -> Result<AuthSettin
     let algorithm = settings.property("DigestAuthenticationProvider.digestAlg");
     let algorithm = algorithm.map(|setting| {
         DigestAlgorithm::parse(&setting.text).ok_or_else(|| {
-            let hint = format!("There are {}", DigestAlgorithm::NAMES);
-            setting.wrong(format!("the hash {} is not available", setting.text), hint)
+            let hint = format!("Use one of {}", DigestAlgorithm::NAMES);
+            setting.wrong(format!("the digest algorithm {} is not available", setting.text), hint)
         })
     });
     let names = text(settings, "ensembleAuthName").filter(|_| providers.ensemble);
@@ -226,8 +227,9 @@ fn read_auth(settings: &Settings, x509: bool, logins: bool) -> Result<AuthSettin
     auth.enforced_schemes = enforced(settings, &auth)?;
     if auth.enforces("sasl") && !logins {
         settings.warn(Warning::error(
-            "clients must log in by SASL, but there is no login: every request will be refused. Name a JAAS file \
-             with a section Server: -Djava.security.auth.login.config=FILE",
+            "clients must authenticate with SASL, but the server has no SASL credentials, so \
+             every request will be refused. Set java.security.auth.login.config to a JAAS file \
+             with a section Server",
         ));
     }
     Ok(auth)
@@ -244,7 +246,8 @@ fn enforced(settings: &Settings, auth: &AuthSettings) -> Result<Vec<String>, Loa
     let schemes = settings.property("enforce.auth.schemes");
     let names = schemes.map_or("", |setting| &setting.text).split(',').map(str::trim);
     let names: Vec<_> = names.filter(|name| !name.is_empty()).map(str::to_owned).collect();
-    let hint = "Write enforce.auth.schemes=digest, or other schemes, separated by commas";
+    let hint = "List the schemes, separated by commas, as in enforce.auth.schemes=digest. The schemes \
+         sasl and x509 need an authProvider setting";
     if names.is_empty() {
         let message = "enforce.auth.enabled is true, but enforce.auth.schemes names no scheme";
         return Err(enabled.wrong(message, hint));
@@ -288,10 +291,14 @@ impl Providers {
             "EnsembleAuthenticationProvider" => self.ensemble = true,
             "DigestAuthenticationProvider" | "IPAuthenticationProvider" => {}
             _ => {
-                let message = format!("{} is a Java class, which cannot run here", setting.text);
+                let message = format!(
+                    "the authentication provider {} is a Java class, which Oxkeeper cannot run",
+                    setting.text
+                );
                 let hint = format!(
-                    "There are {PACKAGE}SASLAuthenticationProvider, X509AuthenticationProvider and \
-                     EnsembleAuthenticationProvider"
+                    "Remove the setting, or use SASLAuthenticationProvider, \
+                     X509AuthenticationProvider or EnsembleAuthenticationProvider with the prefix \
+                     {PACKAGE}"
                 );
                 return Err(setting.wrong(message, hint));
             }
@@ -318,7 +325,9 @@ fn peer_logins(settings: &Settings, jaas: &Jaas) -> Result<PeerLogins, LoadError
         let found = jaas.section(settings, key, default)?;
         found.ok_or_else(|| {
             let message = format!("quorum.auth.enableSasl=true: {}", jaas.lacks(default));
-            let hint = "Name a file with it: -Djava.security.auth.login.config=FILE";
+            let hint =
+                "Set java.security.auth.login.config to a JAAS file with that section. See \"SASL \
+                 between servers\" in the manual";
             settings.about("quorum.auth.enableSasl", &message, hint)
         })
     };

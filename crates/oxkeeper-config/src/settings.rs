@@ -61,7 +61,10 @@ impl Setting {
     fn parsed<T: FromStr>(&self, key: &str) -> Result<T, LoadError> {
         self.text.parse().map_err(|_| {
             let message = format!("{key}: For input string: \"{}\"", self.text);
-            self.wrong(message, format!("Write a whole number that fits {key}"))
+            self.wrong(
+                message,
+                format!("Set {key} to a whole decimal number of at most 2147483647"),
+            )
         })
     }
 }
@@ -109,7 +112,11 @@ impl Settings {
             let place = Place::Line(settings.file.clone(), line);
             let new = Setting { text: value, place };
             if let Some(old) = settings.entries.get(&key) {
-                let text = format!("{key} was set in {} already; the last one counts", old.place);
+                let text = format!(
+                    "{key} was set in {} already, and the last value applies. Remove one of the \
+                     two lines",
+                    old.place
+                );
                 let kind = crate::WarningKind::DuplicateKey(new.place.clone());
                 settings.warn(Warning { kind, ..Warning::warn(format!("{}: {text}", new.place)) });
             }
@@ -179,7 +186,7 @@ impl Settings {
             Ok(port) => Ok(Some(port)),
             Err(_) => Err(setting.wrong(
                 format!("{key}: port out of range:{number}"),
-                "Ports are numbers from 1 to 65535",
+                "Use a number from 1 to 65535",
             )),
         }
     }
@@ -193,10 +200,8 @@ impl Settings {
         match &setting.text {
             text if text.eq_ignore_ascii_case("true") => Ok(true),
             text if text.eq_ignore_ascii_case("false") => Ok(false),
-            text => Err(setting.wrong(
-                format!("Invalid option {text} for {key}. Choose 'true' or 'false.'"),
-                format!("Write {key}=true or {key}=false"),
-            )),
+            text => Err(setting
+                .wrong(format!("Invalid option {text} for {key}"), "Choose 'true' or 'false.'")),
         }
     }
 
@@ -254,7 +259,7 @@ impl Settings {
 
     fn use_default<T: fmt::Display>(&self, setting: &Setting, key: &str, default: T) -> T {
         self.warn(Warning::warn(format!(
-            "{}: {key} is not a number that fits: \"{}\". Using {default}",
+            "{}: {key} is not a number in the valid range: \"{}\". Using {default} instead",
             setting.place, setting.text
         )));
         default
@@ -276,7 +281,8 @@ impl Settings {
         let on = self.process(key).filter(|setting| self.is_on(setting, key));
         if let Some(Setting { place, .. }) = on {
             self.warn(Warning::error(format!(
-                "{place}: the rescue setting {key} is on: {consequence}. Remove it after this start"
+                "{place}: the rescue setting {key} is on: {consequence}. Remove it after this \
+                 start"
             )));
         }
         on.is_some()

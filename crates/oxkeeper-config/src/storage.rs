@@ -54,19 +54,22 @@ pub(super) fn read(settings: &Settings) -> Result<StorageConfig, LoadError> {
     let positive = |key| u64::try_from(settings.long::<i64>(key)).ok();
     let mut snap_count = settings.integer::<i64>("snapCount");
     if snap_count < 2 {
-        settings.warn(Warning::warn("SnapCount should be 2 or more. Now, snapCount is reset to 2"));
+        settings.warn(Warning::warn("snapCount should be 2 or more. Using 2 instead"));
         snap_count = 2;
     }
     let mut purge_retain = settings.number::<i32>("autopurge.snapRetainCount")?;
     if purge_retain < 3 {
         settings.warn(Warning::warn(format!(
-            "Invalid autopurge.snapRetainCount: {purge_retain}. Defaulting to 3"
+            "Invalid autopurge.snapRetainCount: {purge_retain}. Defaulting to 3, which is the \
+             minimum"
         )));
         purge_retain = 3;
     }
     let mut factor = settings.real("snapshotSizeFactor");
     if factor > 1.0 || factor.is_nan() {
-        settings.warn(Warning::warn(format!("snapshotSizeFactor {factor} is above 1: using 0.33")));
+        settings.warn(Warning::warn(format!(
+            "snapshotSizeFactor {factor} is above 1, which is the maximum. Using 0.33 instead"
+        )));
         factor = 0.33;
     }
     Ok(StorageConfig {
@@ -81,11 +84,14 @@ pub(super) fn read(settings: &Settings) -> Result<StorageConfig, LoadError> {
         compression: read_compression(settings),
         last_zxid_section: settings.flag("serializeLastProcessedZxid.enabled"),
         trust_empty_snapshot: settings.flag("snapshot.trust.empty"),
-        skip_lone_checks: settings
-            .rescue("oxkeeper.skipLoneChecks", "checks that stand alone in the log are skipped"),
+        skip_lone_checks: settings.rescue(
+            "oxkeeper.skipLoneChecks",
+            "transaction log records that hold a check outside a multi are skipped",
+        ),
         accept_lost_tail: settings.rescue(
             "oxkeeper.acceptLostTail",
-            "a log whose end is lost is accepted, and what was acknowledged there is gone",
+            "the server starts even if the end of its transaction log is missing, and \
+             acknowledged writes in that part may be lost",
         ),
         digests: settings.flag("digest.enabled"),
         purge_retain: purge_retain.unsigned_abs() as usize,
@@ -122,7 +128,8 @@ fn read_compression(settings: &Settings) -> Compression {
     };
     Compression::of_setting(&setting.text).unwrap_or_else(|| {
         settings.warn(Warning::warn(format!(
-            "{}: unknown snapshot.compression.method \"{}\"; snapshots stay uncompressed",
+            "{}: unknown snapshot.compression.method \"{}\", so snapshots are not compressed. Use \
+             gz or snappy",
             setting.place, setting.text
         )));
         Compression::None

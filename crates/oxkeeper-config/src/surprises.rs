@@ -134,7 +134,8 @@ impl PropertiesFile {
                 && !has_data(value)
             {
                 let message = format!(
-                    "{key} names the directory {value:?}, which has no data, while {other:?} has"
+                    "{key} names the directory {value:?}, which has no data, but there is data in \
+                     {other:?}"
                 );
                 let hint = format!("To use that data, write {key}={}", properties::escape(&other));
                 return Err(LoadError::at(&self.name, *line, message, hint));
@@ -185,7 +186,8 @@ fn explanations(entry: &Written) -> impl Iterator<Item = String> {
         format!("value of {} {}", key.escape_debug(), surprise.explanation())
     });
     let of_key = (!key.is_ascii()).then(|| {
-        "key has a character that is not ASCII, such as a no-break space, and is not recognized"
+        "key has a non-ASCII character, such as a no-break space, and is not recognized. Type the \
+         key again"
             .to_owned()
     });
     of_key.into_iter().chain(of_value)

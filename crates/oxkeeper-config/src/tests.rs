@@ -454,7 +454,7 @@ fn unknown_and_unsupported_keys_warn_once_and_do_not_stop_the_start() {
     };
     once("line 2: unknown key autopurge.purgeInteval");
     once(
-        "line 3: unknown key zookeeper.snapCount is ignored; in a file the key is written snapCount",
+        "line 3: unknown key zookeeper.snapCount is ignored; in the file, write it without the prefix",
     );
     once("line 4: not supported: leader.maxConcurrentSnapSyncs is ignored");
     once("line 6: reconfigEnabled was set in");
@@ -567,7 +567,11 @@ fn a_switch_of_the_file_among_the_properties_is_ignored_loudly_as_the_reference_
     assert!(config.security.peers.is_none());
     let warning = warnings.iter().find(|warning| warning.text.contains("sslQuorum")).unwrap();
     assert_eq!(warning.level, Level::Error);
-    assert!(warning.text.contains("must stand in the configuration file"), "{}", warning.text);
+    assert!(
+        warning.text.contains("Put sslQuorum=true in the configuration file"),
+        "{}",
+        warning.text
+    );
 }
 
 #[test]

@@ -13,10 +13,10 @@ use oxkeeper_proto::ServerId;
 #[derive(Debug, thiserror::Error)]
 pub enum VotersError {
     /// The file exists and cannot be read.
-    #[error("cannot read it: {0}")]
+    #[error("cannot read the file: {0}")]
     Unreadable(io::Error),
     /// This line is not a number.
-    #[error("{0:?} is not the id of a server")]
+    #[error("{0:?} is not a server id")]
     NotAnId(String),
 }
 

@@ -88,7 +88,7 @@ impl fmt::Display for Error {
             Error::Utf32 => write!(f, "the file is encoded as UTF-32"),
             Error::BrokenUtf16 => write!(
                 f,
-                "the file begins as UTF-16, but is cut short or continues in another encoding"
+                "the file begins as UTF-16, but is truncated or continues in another encoding"
             ),
             Error::Nul { line } => write!(
                 f,

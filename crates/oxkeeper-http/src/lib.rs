@@ -17,13 +17,13 @@ use tokio::task::JoinSet;
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The path or a header has characters that HTTP does not allow.
-    #[error("HTTP: {0}")]
+    #[error("the HTTP request is invalid: {0}")]
     Request(#[from] hyper::http::Error),
     /// The connection failed, or the peer does not speak HTTP.
-    #[error("HTTP: {0}")]
+    #[error("the HTTP request failed: {0}")]
     Exchange(#[from] hyper::Error),
     /// The body is incomplete, or longer than the limit.
-    #[error("the answer breaks off, or is too long: {0}")]
+    #[error("the HTTP response is incomplete or too long: {0}")]
     Body(Box<dyn std::error::Error + Send + Sync>),
 }
 

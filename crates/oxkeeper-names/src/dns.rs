@@ -44,9 +44,11 @@ impl Miss {
     fn into_error(self, conf: &ResolvConf) -> io::Error {
         let servers = conf.describe_servers();
         match self {
-            Miss::NoName => io::Error::new(ErrorKind::NotFound, "there is no such name"),
-            Miss::NoRecords => io::Error::new(ErrorKind::NotFound, "it has no address"),
-            Miss::Failed(code) => io::Error::other(format!("{servers} report an error: {code}")),
+            Miss::NoName => io::Error::new(ErrorKind::NotFound, "there is no such name in DNS"),
+            Miss::NoRecords => {
+                io::Error::new(ErrorKind::NotFound, "DNS has no A or AAAA record for it")
+            }
+            Miss::Failed(code) => io::Error::other(format!("{servers} returned an error: {code}")),
             Miss::Unreachable(error) => {
                 // Callers take ConnectionRefused for a refusal by the host that they dial.
                 let is_late = error.kind() == ErrorKind::TimedOut;

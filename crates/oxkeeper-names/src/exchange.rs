@@ -54,7 +54,7 @@ async fn over_tcp(server: SocketAddr, request: &Message) -> io::Result<Message> 
     stream.write_all(&[&(bytes.len() as u16).to_be_bytes()[..], &bytes].concat()).await?;
     let mut buffer = vec![0; stream.read_u16().await?.into()];
     stream.read_exact(&mut buffer).await?;
-    let malformed = || io::Error::new(io::ErrorKind::InvalidData, "its response is malformed");
+    let malformed = || io::Error::new(io::ErrorKind::InvalidData, "the DNS response is malformed");
     response_to(request, &buffer).ok_or_else(malformed)
 }
 

@@ -126,8 +126,8 @@ pub(crate) fn dns_name(host: &str) -> io::Result<Name> {
     };
     let labels: Result<Vec<_>, _> = relative.split('.').map(label).collect();
     let wrong = |_: ProtoError| {
-        let text =
-            "it is no valid host name: between dots stand 1 to 63 letters, digits, '-' or '_'";
+        let text = "it is not a valid host name: each part between dots must have 1 to 63 letters, \
+             digits, '-' or '_'";
         io::Error::new(io::ErrorKind::InvalidInput, text)
     };
     let mut name = labels.and_then(Name::from_labels).map_err(wrong)?;

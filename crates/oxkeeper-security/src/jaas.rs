@@ -35,7 +35,7 @@ pub struct JaasError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// Something else must stand here.
-    #[error("{expected} is expected here, not {found}")]
+    #[error("expected {expected}, but found {found}")]
     Unexpected {
         /// What may stand here.
         expected: &'static str,
@@ -43,7 +43,7 @@ pub enum Problem {
         found: &'static str,
     },
     /// A character that has no meaning outside of quotes.
-    #[error("text with '{0}' here must stand in double quotes (comments are // and /* */)")]
+    #[error("text that contains '{0}' must be in double quotes (comments start with // or /*)")]
     NeedsQuotes(char),
     /// A name or value has bytes that are not UTF-8. Comments may have them.
     #[error("the text here is not valid UTF-8; save the file as UTF-8")]
@@ -57,16 +57,24 @@ pub enum Problem {
     )]
     Typographic(char),
     /// Behind the class stands none of the four flags.
-    #[error("behind a module's class stands required, requisite, sufficient or optional")]
+    #[error(
+        "the login module class must be followed by required, requisite, sufficient or optional"
+    )]
     UnknownFlag,
     /// The name was used before.
-    #[error("there is a section '{0}' already")]
+    #[error("the section '{0}' is defined twice; merge the two or remove one")]
     SecondSection(String),
     /// A value names a property that has no value.
-    #[error("the value of '{0}' names a property, as ${{property}}, that is not set")]
+    #[error(
+        "the value of '{0}' names a property, as ${{property}}, that is not set; set it with a -D \
+         flag"
+    )]
     UnknownProperty(String),
     /// A value consists of properties that are empty.
-    #[error("the value of '{0}' is empty once its properties, as ${{property}}, are filled in")]
+    #[error(
+        "the value of '{0}' is empty after its ${{property}} references are expanded; give the \
+         property a value"
+    )]
     EmptyValue(String),
 }
 
@@ -196,7 +204,7 @@ impl<'a> Parser<'a> {
         let mut file = JaasFile::default();
         while self.token != Token::End {
             let at = self.at;
-            let name = self.text("a section's name")?;
+            let name = self.text("a section name")?;
             let modules = self.modules()?;
             if file.sections.contains_key(&name) {
                 return Err((Problem::SecondSection(name), at));
@@ -210,7 +218,7 @@ impl<'a> Parser<'a> {
         let mut modules = Vec::new();
         self.mark('{', "'{'")?;
         while self.token != Token::Mark('}') {
-            let class = self.text("a module's class or '}'")?;
+            let class = self.text("a login module class or '}'")?;
             let flag = self.flag()?;
             let mut options = BTreeMap::new();
             while self.token != Token::Mark(';') {
@@ -227,7 +235,7 @@ impl<'a> Parser<'a> {
 
     fn flag(&mut self) -> Parsed<Flag> {
         let at = self.at;
-        match self.text("a flag")?.to_ascii_lowercase().as_str() {
+        match self.text("a flag such as required")?.to_ascii_lowercase().as_str() {
             "required" => Ok(Flag::Required),
             "requisite" => Ok(Flag::Requisite),
             "sufficient" => Ok(Flag::Sufficient),
@@ -237,10 +245,10 @@ impl<'a> Parser<'a> {
     }
 
     fn option(&mut self) -> Parsed<(String, OptionValue)> {
-        let key = self.text("an option or the ';' that ends them")?;
-        self.mark('=', "the '=' of an option")?;
+        let key = self.text("an option or the ';' that ends the login module")?;
+        self.mark('=', "'=' after the option name")?;
         let at = self.at;
-        let text = self.text("an option's value")?;
+        let text = self.text("an option value")?;
         if text.is_empty() {
             return Ok((key.clone(), OptionValue::new(&key, text)));
         }

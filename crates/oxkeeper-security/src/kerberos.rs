@@ -24,7 +24,10 @@ pub struct KerberosName {
 
 /// Not `service[/host]@realm`. No such id may stand in an ACL of scheme `sasl`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no Kerberos name: it must be NAME, NAME@REALM or NAME/HOST@REALM")]
+#[error(
+    "{0:?} is not a valid Kerberos principal: the form must be NAME, NAME@REALM or \
+     NAME/HOST@REALM"
+)]
 pub struct MalformedName(pub String);
 
 impl KerberosName {

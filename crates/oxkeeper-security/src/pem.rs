@@ -34,7 +34,7 @@ pub(crate) struct Block {
 pub(crate) enum BlockError {
     #[error("it has no END line")]
     Unterminated,
-    #[error("its content is not base64")]
+    #[error("its content is not valid base64")]
     NotBase64,
     #[error("it is encrypted in the format of RFC 1421")]
     OldEncryption,

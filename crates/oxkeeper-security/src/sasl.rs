@@ -61,7 +61,10 @@ pub enum SaslError {
     #[error(transparent)]
     Name(#[from] MalformedName),
     /// A server wants to act as somebody else.
-    #[error("{user:?} asks to act as {wanted:?}; a server may only be itself")]
+    #[error(
+        "{user:?} asked to be authorized as {wanted:?}, but a server may use only its own \
+         identity"
+    )]
     ActsAsAnother {
         /// Who it is.
         user: String,
@@ -70,14 +73,18 @@ pub enum SaslError {
     },
     /// A principal that stands for none of the configured servers.
     #[error(
-        "{0:?} is no member of the ensemble: its principal must be NAME/HOST@REALM with the HOST of a server.N line"
+        "{0:?} is not a member of the ensemble. The principal must be NAME/HOST@REALM, where HOST \
+         is the host in a server.N line"
     )]
     NoMember(String),
     /// A file or a KDC does not answer; see [`SaslServerSettings::may_block`].
-    #[error("no answer in {0:?} from what Kerberos needs: a keytab, a replay cache or a KDC")]
+    #[error(
+        "Kerberos: no answer in {0:?}. Check that the KDC is reachable, and that the keytab and \
+         the replay cache are on a working file system"
+    )]
     Hangs(Duration),
     /// A token after the end, or after an error.
-    #[error("the SASL exchange is over, but the peer goes on with it")]
+    #[error("the peer sent a SASL token after the exchange had ended")]
     Over,
 }
 

@@ -125,7 +125,7 @@ fn an_empty_dynamic_file_does_not_make_a_member_standalone() {
     fs::create_dir(lab.data().join("version-2")).unwrap();
     fs::write(lab.data().join("version-2/currentEpoch"), "3").unwrap();
     let error = lab.load(&[]).unwrap_err().to_string();
-    assert!(error.contains("names no server, but the data is that of an ensemble"), "{error}");
+    assert!(error.contains("names no server, but the data directory belongs to"), "{error}");
 }
 
 #[test]

@@ -62,7 +62,8 @@ impl ClientId {
         };
         let kind = setting("SanMatchType").unwrap_or_default();
         let group = setting("SanExtractMatcherGroupIndex").unwrap_or_else(|| "0".into());
-        let kinds = "must be 1 (mail), 2 (host), 4 (directory name), 6 (URI), 7 (address) or 8 (object identifier)";
+        let kinds = "the value must be 1 (email), 2 (DNS name), 4 (directory name), 6 (URI), 7 (IP \
+             address) or 8 (registered id)";
         let extracted = regex("SanExtractRegex")?;
         Ok(ClientId::AlternativeName {
             kind: match kind.parse() {
@@ -74,7 +75,8 @@ impl ClientId {
                 Ok(group) if group < extracted.captures_len() => group,
                 _ => {
                     let problem = format!(
-                        "SanExtractRegex has the groups 0 to {}",
+                        "the value must be a capture group of {PREFIX}SanExtractRegex, from 0 to \
+                         {}",
                         extracted.captures_len() - 1
                     );
                     return Err(wrong("SanExtractMatcherGroupIndex", &group, problem));

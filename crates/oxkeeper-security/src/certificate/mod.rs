@@ -35,8 +35,12 @@ impl<'a> Certificate<'a> {
             Ok(([], certificate)) if name::rfc2253(certificate.subject.as_raw()).is_some() => {
                 Ok(Certificate(certificate))
             }
-            Ok(([], _)) => Err(CertificateError("its subject is no name".into())),
-            Ok((rest, _)) => Err(CertificateError(format!("{} bytes too many", rest.len()))),
+            Ok(([], _)) => {
+                Err(CertificateError("its subject is not a valid distinguished name".into()))
+            }
+            Ok((rest, _)) => {
+                Err(CertificateError(format!("it is followed by {} extra bytes", rest.len())))
+            }
             Err(error) => Err(CertificateError(error.to_string())),
         }
     }

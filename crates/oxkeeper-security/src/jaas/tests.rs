@@ -70,25 +70,28 @@ fn passwords_are_not_shown() {
 #[test]
 fn errors_tell_the_place_but_no_text() {
     for (text, expected) in [
-        ("Server {\n  M needed\n};", "line 2, column 5: behind a module's class stands required"),
+        (
+            "Server {\n  M needed\n};",
+            "line 2, column 5: the login module class must be followed by",
+        ),
         (
             "S { M required\n\tpassword \"pw\";\n};",
-            "line 2, column 11: the '=' of an option is expected here, not text",
+            "line 2, column 11: expected '=' after the option name, but found text",
         ),
         (
             "S { M required user_a=\"pw; \n};",
-            "line 2, column 1: an option or the ';' that ends them is expected here, not '}'",
+            "line 2, column 1: expected an option or the ';' that ends the login module, but found '}'",
         ),
         (
             "S { M required;\r\n}",
-            "line 2, column 2: the ';' that ends a section is expected here, not the end",
+            "line 2, column 2: expected the ';' that ends a section, but found the end",
         ),
-        ("S { }; S { };", "line 1, column 8: there is a section 'S' already"),
+        ("S { }; S { };", "line 1, column 8: the section 'S' is defined twice"),
         (
             "S { M required a=\"${no}pw\"; };",
             "line 1, column 18: the value of 'a' names a property, as ${property}, that",
         ),
-        ("{", "line 1, column 1: a section's name is expected here, not '{'"),
+        ("{", "line 1, column 1: expected a section name, but found '{'"),
     ] {
         let error = error(text);
         assert!(error.starts_with(expected) && !error.contains("pw"), "{error}");

@@ -80,7 +80,7 @@ struct Reader {
 impl Reader {
     fn file(&mut self, path: &Path) {
         if let Err(error) = self.try_file(path) {
-            self.warn(path, &format!("cannot read it: {error}"));
+            self.warn(path, &format!("cannot read the Kerberos configuration: {error}"));
         }
     }
 
@@ -112,7 +112,9 @@ impl Reader {
     fn directory(&mut self, path: &Path) {
         let entries = match fs::read_dir(path) {
             Ok(entries) => entries,
-            Err(error) => return self.warn(path, &format!("cannot list it: {error}")),
+            Err(error) => {
+                return self.warn(path, &format!("cannot list the included directory: {error}"));
+            }
         };
         // Backup files of editors and package managers are left out.
         let is_included = |name: &str| {
@@ -132,7 +134,8 @@ impl Reader {
         }
         if realm.contains(['#', ';']) {
             let problem = format!(
-                "the default realm is {realm:?}, as in Java. Put a comment on a line of its own"
+                "the default realm is read as {realm:?}, as in Java. Put comments on lines of \
+                 their own"
             );
             self.warn(path, &problem);
         }

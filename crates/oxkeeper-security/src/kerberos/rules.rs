@@ -18,11 +18,15 @@ use super::KerberosName;
 pub enum RuleError {
     /// Neither `DEFAULT` nor `RULE:[n:text](pattern)s/from/to/g`.
     #[error(
-        "no rule of auth_to_local begins at {0:?}: it is DEFAULT or RULE:[n:text](pattern)s/from/to/g"
+        "security.auth_to_local has an invalid rule at {0:?}. A rule is DEFAULT or \
+         RULE:[n:format](pattern)s/from/to/g"
     )]
     Syntax(String),
     /// A `$` with a number that its rule does not have, or without any.
-    #[error("{text:?} in auth_to_local: behind '$' stands a number from 0 to {max}")]
+    #[error(
+        "security.auth_to_local has the invalid text {text:?}: '$' must be followed by a number \
+         from 0 to {max}"
+    )]
     Parameter {
         /// Where the `$` stands.
         text: String,
@@ -30,7 +34,7 @@ pub enum RuleError {
         max: usize,
     },
     /// Not a regular expression, or one that looks around or back, which Java has and we do not.
-    #[error("the pattern {pattern:?} in auth_to_local: {reason}")]
+    #[error("security.auth_to_local has the invalid regular expression {pattern:?}: {reason}")]
     Pattern {
         /// As written.
         pattern: String,

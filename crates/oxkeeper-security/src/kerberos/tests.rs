@@ -58,10 +58,7 @@ fn rules_that_cannot_work_are_refused_with_their_text() {
     let error = |rules| Rules::parse(rules, "").unwrap_err().to_string();
     assert!(error("DEFAULT RULE:[1:$1").contains("begins at \"RULE:[1:$1\""));
     assert!(error("RULE:[1:$1](a").contains("no rule"));
-    assert!(
-        error("RULE:[1:$2]")
-            .contains("\"$2\" in auth_to_local: behind '$' stands a number from 0 to 1")
-    );
+    assert!(error("RULE:[1:$2]").contains("\"$2\": '$' must be followed by a number from 0 to 1"));
     assert!(error("RULE:[2:$12]").contains("from 0 to 2"));
     assert!(error("RULE:[1:$1]s/a/$1/").contains("from 0 to 0"));
     assert!(error("RULE:[1:$1](a[)").contains("the pattern \"a[\""));

@@ -61,7 +61,7 @@ impl Service {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DigestError {
     /// More bytes than the mechanism allows.
-    #[error("DIGEST-MD5: the message has {len} bytes, at most {max} are allowed")]
+    #[error("DIGEST-MD5: the message has {len} bytes, but the limit is {max}")]
     TooLong {
         /// Its length.
         len: usize,
@@ -69,19 +69,19 @@ pub enum DigestError {
         max: usize,
     },
     /// Not a list of `key=value`.
-    #[error("DIGEST-MD5: no key=value at byte {at}")]
+    #[error("DIGEST-MD5: the message is malformed: expected key=value at byte {at}")]
     Malformed {
         /// Where the malformed part starts.
         at: usize,
     },
     /// A directive is not there.
-    #[error("DIGEST-MD5: '{0}' is missing")]
+    #[error("DIGEST-MD5: the directive '{0}' is missing from the message")]
     Missing(&'static str),
     /// A directive is there more than once.
-    #[error("DIGEST-MD5: '{0}' stands there twice")]
+    #[error("DIGEST-MD5: the directive '{0}' occurs twice in the message")]
     Repeated(&'static str),
     /// A directive has a value that this exchange does not allow.
-    #[error("DIGEST-MD5: '{directive}' is {found:?} instead of {expected:?}")]
+    #[error("DIGEST-MD5: the directive '{directive}' is {found:?} instead of {expected:?}")]
     Unexpected {
         /// Its key.
         directive: &'static str,
@@ -92,20 +92,26 @@ pub enum DigestError {
     },
     /// The nonce is not that of this exchange.
     #[error(
-        "DIGEST-MD5: this answers another challenge than ours; somebody may replay what they recorded"
+        "DIGEST-MD5: the response answers another challenge than the one that was sent. It may be \
+         a replay of a recorded login"
     )]
     ForeignNonce,
     /// The server knows no such user.
     #[error(
-        "DIGEST-MD5: there is no user {0:?}; a line user_NAME=\"password\" in the JAAS section makes one"
+        "DIGEST-MD5: there is no user {0:?}. To create it, add user_NAME=\"password\" to the \
+         server's JAAS section"
     )]
     UnknownUser(String),
     /// The proof was made with another password.
-    #[error("DIGEST-MD5: user {0:?} has another password here")]
+    #[error(
+        "DIGEST-MD5: wrong password: this server has another password for user {0:?}. Compare the \
+         JAAS files of both sides"
+    )]
     WrongPassword(String),
     /// The server's proof was made with another password, or without one.
     #[error(
-        "DIGEST-MD5: the server does not prove that it knows our password; it may not be the one we mean"
+        "DIGEST-MD5: the server failed to prove that it knows the password. Check that the \
+         address is that of the intended server"
     )]
     UnprovenServer,
 }

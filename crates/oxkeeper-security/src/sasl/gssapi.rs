@@ -47,10 +47,13 @@ pub enum GssapiError {
     #[error("Kerberos: {0}")]
     Token(String),
     /// An exchange that begins with nothing, as those with passwords do.
-    #[error("Kerberos: there is no ticket; whoever connects wants to use a password, perhaps")]
+    #[error(
+        "Kerberos: there is no ticket in the peer's message. The peer may be configured for a \
+         password (DIGEST-MD5); check its JAAS file"
+    )]
     NoTicket,
     /// There is no ticket for a service, or it answers with nonsense.
-    #[error("Kerberos, towards {service}: {reason}")]
+    #[error("Kerberos: cannot authenticate to {service}: {reason}")]
     Service {
         /// Its principal.
         service: String,
@@ -59,12 +62,15 @@ pub enum GssapiError {
     },
     /// The message about layers is none, or leaves out what we can do.
     #[error(
-        "Kerberos: the peer insists on encrypting SASL itself (qop=auth-int or auth-conf); ZooKeeper has TLS for that"
+        "Kerberos: the peer requires a SASL security layer (qop=auth-int or auth-conf), which the \
+         ZooKeeper protocol does not support. Configure qop=auth on the peer, and use TLS for \
+         encryption"
     )]
     Layer,
     /// A principal with characters that have a meaning in names.
     #[error(
-        "Kerberos: {0:?} is no name that ZooKeeper can use; it has '/', '@' or '\\' within a part"
+        "Kerberos: the principal {0:?} cannot be used, because one of its components contains \
+         '/', '@' or '\\'"
     )]
     Principal(String),
 }
@@ -113,7 +119,7 @@ impl KerberosLogin {
         let login = KerberosLogin::new(module);
         match login.keytab {
             Some(_) => Ok(login),
-            None => Err("a server needs useKeyTab=true and keyTab=\"FILE\""),
+            None => Err("a server needs a keytab. Add useKeyTab=true and keyTab=\"FILE\""),
         }
     }
 
@@ -121,11 +127,15 @@ impl KerberosLogin {
     pub fn of_initiator(module: &Module) -> Result<KerberosLogin, &'static str> {
         let login = KerberosLogin::new(module);
         if module.option("isInitiator").is_some_and(|value| value.eq_ignore_ascii_case("false")) {
-            return Err("who connects needs tickets, but isInitiator=false forbids to get them");
+            return Err(
+                "isInitiator=false prevents this section from getting the tickets that it needs \
+                 to connect. Remove that option",
+            );
         }
         match (&login.keytab, &login.ticket_cache) {
             (None, None) => {
-                Err("it needs useKeyTab=true and keyTab=\"FILE\", or useTicketCache=true")
+                Err("it has no source of credentials. Add useKeyTab=true and keyTab=\"FILE\", or \
+                     useTicketCache=true")
             }
             _ => Ok(login),
         }

@@ -1,9 +1,10 @@
-//! In the place of `gssapi` in a binary without Kerberos: types without values, and the reason.
+//! Replaces the module `gssapi` in a build without Kerberos. Its types have no values.
 
 use crate::jaas::Module;
 
-const ABSENT: &str = "it uses Kerberos, which this binary cannot. The image 'oxkeeper:VERSION-kerberos' can, and what \
-                      `cargo build --release -p oxkeeper --features gssapi` builds";
+const ABSENT: &str = "it uses Kerberos, but this binary was built without Kerberos support. Install the deb \
+     package, use the image oxkeeper:VERSION-kerberos, or build with `cargo build --release -p \
+     oxkeeper --features gssapi`";
 
 /// Never told, since nothing comes so far.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -42,14 +42,15 @@ pub struct AuthPacket {
 pub enum AuthPacketError {
     /// It begins with something else.
     #[error(
-        "the peer does not authenticate itself with SASL; does it have quorum.auth.learnerRequireSasl=true?"
+        "the peer does not authenticate with SASL. If it is a member, set \
+         quorum.auth.learnerRequireSasl=true on it"
     )]
     NotSasl,
     /// Neither 0, 1 nor -1.
     #[error("a SASL packet has the unknown status {0}")]
     Status(i32),
     /// Negative, or more than we take.
-    #[error("a SASL packet announces a token of {0} bytes, at most {MAX_TOKEN} are allowed")]
+    #[error("a SASL packet announces a token of {0} bytes, but the limit is {MAX_TOKEN}")]
     TokenLength(i32),
 }
 

@@ -14,9 +14,9 @@ use crate::secret::Secret;
 pub enum SettingsError {
     /// A Java class, in a section that has neither passwords nor a Kerberos module.
     #[error(
-        "JAAS section '{section}': the login module {class} is a Java class, which cannot run \
-         here. Use Krb5LoginModule, or write the passwords as options: user_NAME=\"...\" to accept \
-         logins, username=\"...\" and password=\"...\" to log in"
+        "JAAS section '{section}': the login module {class} is a Java class, which Oxkeeper \
+         cannot run. Use Krb5LoginModule, or give the credentials as options: user_NAME=\"...\" \
+         to accept logins, and username=\"...\" and password=\"...\" to log in"
     )]
     UnknownModule {
         /// Name of the section.
@@ -34,8 +34,9 @@ pub enum SettingsError {
     },
     /// MD5 is forbidden.
     #[error(
-        "JAAS section '{0}' proves passwords with DIGEST-MD5, which fips-mode forbids since MD5 is no approved hash: \
-         set fips-mode=false, or let the section use Kerberos (Krb5LoginModule)"
+        "JAAS section '{0}' uses DIGEST-MD5, which fips-mode forbids because MD5 is not an \
+         approved algorithm. Either set fips-mode=false, or use Kerberos (Krb5LoginModule) in \
+         that section"
     )]
     FipsMode(String),
 }
@@ -198,7 +199,8 @@ impl SaslClientSettings {
                 let (Some(user), Some(password)) = (option("username"), option("password")) else {
                     return Err(option_error(
                         section,
-                        "it must have username=\"...\" and password=\"...\"",
+                        "the credentials are incomplete. Add username=\"...\" and \
+                         password=\"...\"",
                     ));
                 };
                 ClientLogin::DigestMd5 { user: user.to_owned(), password: Secret::new(password) }

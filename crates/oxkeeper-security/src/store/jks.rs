@@ -47,7 +47,9 @@ impl<'a> Reader<'a> {
         self.take(MAGIC.len())?;
         let version = self.int()?;
         if !(1..=2).contains(&version) {
-            return Err(StoreError::Damaged(format!("JKS version {version}, known are 1 and 2")));
+            return Err(StoreError::Damaged(format!(
+                "it has JKS version {version}, but only 1 and 2 exist"
+            )));
         }
         let mut contents = Contents::default();
         for _ in 0..self.int()? {
@@ -69,7 +71,7 @@ impl<'a> Reader<'a> {
                 2 => contents.trusted.push(self.certificate(version)?),
                 _ => {
                     return Err(StoreError::Damaged(format!(
-                        "an entry of the unknown kind {kind}"
+                        "it has an entry of the unknown type {kind}"
                     )));
                 }
             }
@@ -77,7 +79,7 @@ impl<'a> Reader<'a> {
         if self.0.is_empty() {
             Ok(contents)
         } else {
-            Err(StoreError::Damaged("bytes behind its last entry".into()))
+            Err(StoreError::Damaged("it has extra bytes after its last entry".into()))
         }
     }
 
@@ -86,7 +88,7 @@ impl<'a> Reader<'a> {
             let kind = self.name()?;
             if kind != "X.509" {
                 return Err(StoreError::Damaged(format!(
-                    "a certificate of the unknown kind {kind:?}"
+                    "it has a certificate of the unknown type {kind:?}"
                 )));
             }
         }
@@ -124,7 +126,7 @@ fn open(key: &[u8], password: &[u8], alias: &str) -> Result<Vec<u8>, StoreError>
         algorithm.starts_with(&KEY_PROTECTOR).then_some(data)
     };
     let unknown =
-        || StoreError::Damaged(format!("key {alias:?} is not protected as keytool does it"));
+        || StoreError::Damaged(format!("the key {alias:?} is not encrypted in keytool's format"));
     let data = hidden().filter(|data| data.len() >= 2 * HASH).ok_or_else(unknown)?;
     let (salt, rest) = data.split_at(HASH);
     let (hidden, check) = rest.split_at(rest.len() - HASH);

@@ -52,51 +52,65 @@ pub struct Identity {
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum StoreError {
     /// Neither the setting nor the file's name tells how it is written.
-    #[error("its name does not tell how it is written: set the type to JKS, PKCS12 or PEM")]
+    #[error(
+        "the type of the store cannot be told from the file name. Use the extension .jks, .p12 or \
+         .pem, or set the matching .type setting to JKS, PKCS12 or PEM"
+    )]
     UnknownName,
     /// A type that nobody knows.
-    #[error("{0} is no type of key store: JKS, PKCS12 and PEM are")]
+    #[error("{0} is not a supported store type. Use JKS, PKCS12 or PEM")]
     UnknownKind(String),
     /// Bouncy Castle's store.
     #[error(
-        "BCFKS stores cannot be read. Convert it: keytool -importkeystore -srcstoretype BCFKS -srckeystore OLD \
-         -destkeystore NEW.p12 -deststoretype PKCS12 -providerpath bc-fips.jar \
-         -providerclass org.bouncycastle.jcajce.provider.BouncyCastleFipsProvider"
+        "BCFKS stores cannot be read. Convert the store with: keytool -importkeystore \
+         -srcstoretype BCFKS -srckeystore OLD -destkeystore NEW.p12 -deststoretype PKCS12 \
+         -providerpath bc-fips.jar -providerclass \
+         org.bouncycastle.jcajce.provider.BouncyCastleFipsProvider"
     )]
     Bcfks,
     /// Java's store for secret keys.
     #[error(
-        "JCEKS stores cannot be read. Convert it: keytool -importkeystore -srcstoretype JCEKS -srckeystore OLD \
-         -destkeystore NEW.p12 -deststoretype PKCS12"
+        "JCEKS stores cannot be read. Convert the store with: keytool -importkeystore \
+         -srcstoretype JCEKS -srckeystore OLD -destkeystore NEW.p12 -deststoretype PKCS12"
     )]
     Jceks,
     /// No byte in it.
     #[error("the file is empty")]
     Empty,
     /// The end is missing.
-    #[error("the file is cut off, or no key store of this type")]
+    #[error(
+        "the file is truncated, or is not a store of the configured type. Check the type, or copy \
+         the file again"
+    )]
     Cut,
     /// Something else in it is not as it must be.
     #[error("the file is damaged: {0}")]
     Damaged(String),
     /// The seal does not match.
-    #[error("the password is wrong, or the file is damaged")]
+    #[error(
+        "the password is wrong, or the file is damaged. Check the password or passwordPath \
+         setting of this store"
+    )]
     Password,
     /// The password is wrong, and the file that holds it is not text in a supported encoding.
     #[error("its password file cannot be decoded: {0}")]
     PasswordFile(String),
     /// An encrypted key, and no password.
-    #[error("its private key is encrypted, and no password is set")]
+    #[error(
+        "its private key is encrypted, but no password is set. Add the password or passwordPath \
+         setting of this store"
+    )]
     PasswordNeeded,
     /// One key has another password than the store.
     #[error(
-        "key {0:?} has another password than the store, and only one can be set. Make them equal: \
-         keytool -keypasswd -alias {0} -keystore FILE"
+        "the key {0:?} has a different password from the store, and only one can be configured. \
+         Change it to that of the store with: keytool -keypasswd -alias {0} -keystore FILE"
     )]
     KeyPassword(String),
     /// Encrypted in a way that was weak thirty years ago.
     #[error(
-        "its private key is encrypted as openssl did it before PKCS#8. Convert it: openssl pkcs8 -topk8 -in OLD -out NEW"
+        "its private key uses the legacy PEM encryption (Proc-Type: 4,ENCRYPTED), which is not \
+         supported. Convert it to PKCS#8 with: openssl pkcs8 -topk8 -in OLD -out NEW"
     )]
     OldEncryption,
     /// The file is protected with RC4 or with another algorithm that is not supported.
@@ -107,17 +121,20 @@ pub enum StoreError {
     )]
     Cipher,
     /// A key store without a key.
-    #[error("it holds no private key")]
+    #[error("it holds no private key. A key store needs both the private key and its certificate")]
     NoKey,
     /// [`identity`] was asked for the only key of a store that holds several.
-    #[error("it holds {} private keys ({}): keep one, the server cannot know which", .0.len(), .0.join(", "))]
+    #[error("it holds {} private keys ({}), but only one is allowed here. Remove the others", .0.len(), .0.join(", "))]
     SeveralKeys(Vec<String>),
     /// A key alone.
-    #[error("it holds a private key, but no certificate for it")]
+    #[error(
+        "it holds a private key, but no certificate for it. Add the certificate to the same file"
+    )]
     NoCertificate,
     /// A kind of key that TLS cannot use here.
     #[error(
-        "its private key is of a kind that is not supported: RSA from 2048 bits, EC (P-256, P-384, P-521) and Ed25519 are"
+        "the type or size of its private key is not supported. Use RSA with at least 2048 bits, \
+         EC (P-256, P-384 or P-521) or Ed25519"
     )]
     KeyKind,
     /// The only keys are of the type RSASSA-PSS, and TLS 1.3 is disabled.
@@ -127,12 +144,14 @@ pub enum StoreError {
     PssWithoutTls13,
     /// The first certificate is of another key.
     #[error(
-        "its private key does not fit its first certificate, {0}: the key's own certificate comes first, then its issuers"
+        "its private key does not match its first certificate, {0}. Put the key's own certificate \
+         first, followed by the CA certificates"
     )]
     Mismatch(String),
     /// A trust store that trusts nobody.
     #[error(
-        "it holds no trusted certificate. Add one: keytool -importcert -keystore FILE -file CA.pem"
+        "it holds no trusted certificate. Append the CA certificate to a PEM file, or add it to a \
+         JKS or PKCS#12 store with: keytool -importcert -keystore FILE -file CA.pem"
     )]
     NoAnchor,
 }

@@ -102,7 +102,7 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
     if content.len() as u64 > LONGEST {
         return Err(io::Error::new(
             io::ErrorKind::FileTooLarge,
-            format!("longer than {} MiB", LONGEST >> 20),
+            format!("the file is larger than the limit of {} MiB", LONGEST >> 20),
         ));
     }
     Ok(content)

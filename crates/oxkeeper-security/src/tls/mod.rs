@@ -46,8 +46,9 @@ pub enum TlsError {
     },
     /// A check that is asked for, and that this server does not make.
     #[error(
-        "{key}=true: responders for the state of certificates (OCSP) are not asked by this server. Lists of revoked \
-         certificates are checked, if ssl.crl=true. To go on without OCSP, set {way_out}=ignore"
+        "{key}=true is not supported, because Oxkeeper cannot check certificates with OCSP. To \
+         start without OCSP, set {way_out}=ignore. To check revocation with CRLs instead, also \
+         set ssl.crl=true or ssl.quorum.crl=true"
     )]
     Ocsp {
         /// The setting.
@@ -66,7 +67,7 @@ pub enum TlsError {
         error: StoreError,
     },
     /// A file that cannot be read.
-    #[error("{}: {error}", path.display())]
+    #[error("cannot read {}: {error}. Check the path, and that this user may read the file", path.display())]
     File {
         /// Where it is.
         path: PathBuf,
@@ -74,15 +75,16 @@ pub enum TlsError {
         error: io::Error,
     },
     /// A server needs a key.
-    #[error("a key store is required for a TLS port: set {0}keyStore.location")]
+    #[error("a key store is required for a TLS port. Set {0}keyStore.location")]
     NoKeyStore(&'static str),
     /// Nobody could be trusted.
     #[error(
-        "nobody is trusted, and this machine has no list of its own: set {0}trustStore.location"
+        "no trust store is configured, and this host has no system CA certificates. Set \
+         {0}trustStore.location"
     )]
     NoTrust(&'static str),
     /// A list of revoked certificates that is none.
-    #[error("{from}: no list of revoked certificates: {problem}")]
+    #[error("{from} is not a valid certificate revocation list (CRL): {problem}")]
     Crl {
         /// The file or URL.
         from: String,
@@ -90,7 +92,10 @@ pub enum TlsError {
         problem: String,
     },
     /// What is set does not go together.
-    #[error("TLS cannot be set up: {0}")]
+    #[error(
+        "TLS cannot be set up: {0}. Check that the TLS versions, the cipher suites and the key \
+         fit together"
+    )]
     Setup(#[from] rustls::Error),
 }
 

@@ -166,8 +166,10 @@ impl<F: Fn(&str) -> Option<String>> Reader<F> {
         let value = value.trim();
         let on = value.eq_ignore_ascii_case("true");
         if !on && !value.eq_ignore_ascii_case("false") {
-            self.warnings
-                .push(format!("{}={value} counts as false: write true or false", self.key(suffix)));
+            self.warnings.push(format!(
+                "{}={value} counts as false. Set it to true or false",
+                self.key(suffix)
+            ));
         }
         on
     }
@@ -175,8 +177,10 @@ impl<F: Fn(&str) -> Option<String>> Reader<F> {
     fn warn_of_java_only(&mut self) {
         if let Some(value) = self.text("sslProvider").filter(|value| value != "JDK") {
             let key = self.key("sslProvider");
-            self.warnings
-                .push(format!("{key}={value} has no effect: it names a part of Java's server"));
+            self.warnings.push(format!(
+                "{key}={value} has no effect, because Oxkeeper always uses its built-in TLS \
+                 library. Remove the setting"
+            ));
         }
     }
 
@@ -193,8 +197,9 @@ impl<F: Fn(&str) -> Option<String>> Reader<F> {
         let supplier = named("context.supplier.class");
         let provider = named("authProvider").filter(|(_, name)| !is_ours(name));
         let Some((suffix, value)) = supplier.or(provider) else { return Ok(()) };
-        let problem = "it stands for a Java class, which cannot run here. Certificates are checked by the trust \
-                       store, ssl.clientAuth and ssl.crl: leave this setting out if that is enough";
+        let problem = "this setting refers to a Java class, which Oxkeeper cannot run. Oxkeeper checks \
+             certificates with the trust store, ssl.clientAuth and ssl.crl. Remove the setting if \
+             these checks are enough";
         Err(TlsError::Value { key: self.key(suffix), value, problem: problem.to_owned() })
     }
 
@@ -206,8 +211,10 @@ impl<F: Fn(&str) -> Option<String>> Reader<F> {
         if (self.lookup)(&way_out).as_deref().map(str::trim) != Some("ignore") {
             return Err(TlsError::Ocsp { key, way_out });
         }
-        self.warnings
-            .push(format!("{key}=true is ignored, since {way_out}=ignore: no responder is asked"));
+        self.warnings.push(format!(
+            "{key}=true is ignored because of {way_out}=ignore, so certificates are not \
+             checked with OCSP"
+        ));
         Ok(())
     }
 
@@ -224,8 +231,8 @@ impl<F: Fn(&str) -> Option<String>> Reader<F> {
         }
         let key = self.key("clientHostnameVerification");
         self.warnings.push(format!(
-            "{key}=true lets no client in while fips-mode is on, which it is by default: set fips-mode=false, or leave \
-             {key} out"
+            "{key}=true refuses every client while fips-mode is on, which is the default. Set \
+             fips-mode=false, or remove {key}"
         ));
         ClientNames::Refused
     }
@@ -313,15 +320,19 @@ impl<F: Fn(&str) -> Option<String>> Reader<F> {
         for name in value.split(',').map(str::trim).filter(|name| !name.is_empty()) {
             match known(name) {
                 Some(one) => chosen.push(one),
-                None => warnings
-                    .push(format!("{key}: {name} is not supported and left out. There are {all}")),
+                None => warnings.push(format!(
+                    "{key}: {name} is not supported and is ignored. The supported values are \
+                     {all}"
+                )),
             }
         }
         if chosen.is_empty() {
             return Err(TlsError::Value {
                 key,
                 value,
-                problem: format!("none of it is supported. There are {all}"),
+                problem: format!(
+                    "none of these values is supported. The supported values are {all}"
+                ),
             });
         }
         self.warnings.extend(warnings);
@@ -336,7 +347,11 @@ impl<F: Fn(&str) -> Option<String>> Reader<F> {
             "none" => Ok(ClientAuth::None),
             _ => {
                 let key = self.key("clientAuth");
-                Err(TlsError::Value { key, value, problem: "must be need, want or none".into() })
+                Err(TlsError::Value {
+                    key,
+                    value,
+                    problem: "the value must be need, want or none".into(),
+                })
             }
         }
     }
@@ -347,7 +362,7 @@ impl<F: Fn(&str) -> Option<String>> Reader<F> {
         if !check_revocation && !files.trim().is_empty() {
             let switch = self.key("crl");
             self.warnings.push(format!(
-                "{key} has no effect and revoked certificates are accepted: set {switch}=true"
+                "{key} has no effect, so revoked certificates are accepted. Set {switch}=true"
             ));
         }
         files.split(',').map(str::trim).filter(|file| !file.is_empty()).map(PathBuf::from).collect()
@@ -358,8 +373,10 @@ impl<F: Fn(&str) -> Option<String>> Reader<F> {
         let Some(value) = self.text("handshakeDetectionTimeoutMillis") else { return DEFAULT };
         value.trim().parse().ok().filter(|timeout| *timeout > 0).unwrap_or_else(|| {
             let key = self.key("handshakeDetectionTimeoutMillis");
-            self.warnings
-                .push(format!("{key}={value} is no number of milliseconds: {DEFAULT} is used"));
+            self.warnings.push(format!(
+                "{key}={value} is not a positive number of milliseconds. Using {DEFAULT} \
+                 instead"
+            ));
             DEFAULT
         })
     }

@@ -136,7 +136,7 @@ fn a_client_can_be_known_by_an_alternative_name() {
         (&[("Type", "SAN"), ("SanMatchType", "6"), ("SanMatchRegex", "(")], "SanMatchRegex=("),
         (
             &[("Type", "SAN"), ("SanMatchType", "6"), ("SanExtractMatcherGroupIndex", "1")],
-            "the groups 0 to 0",
+            "SanExtractRegex, from 0 to 0",
         ),
     ] {
         let error = id(wrong).unwrap_err().to_string();

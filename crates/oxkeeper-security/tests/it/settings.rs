@@ -59,7 +59,7 @@ fn the_trust_store_of_the_jvm_counts_between_servers_if_no_other_is_set() {
 #[test]
 fn revocation_lists_that_are_not_checked_cause_a_warning() {
     let files = ("oxkeeper.ssl.crl.files", "/ca.crl");
-    assert!(read(Scope::Client, &[files]).unwrap().warnings[0].contains("set ssl.crl=true"));
+    assert!(read(Scope::Client, &[files]).unwrap().warnings[0].contains("Set ssl.crl=true"));
     assert!(read(Scope::Client, &[files, ("ssl.crl", "true")]).unwrap().warnings.is_empty());
 }
 
@@ -141,7 +141,7 @@ fn what_cannot_be_meant_is_refused_with_a_way_out() {
         (&[("ssl.clientAuth", "maybe")], "ssl.clientAuth=maybe: must be need, want or none"),
         (
             &[("ssl.enabledProtocols", "SSLv3")],
-            "ssl.enabledProtocols=SSLv3: none of it is supported. There are TLSv1.3",
+            "ssl.enabledProtocols=SSLv3: none of these values is supported",
         ),
         (
             &[("ssl.ciphersuites", "")],
@@ -150,12 +150,12 @@ fn what_cannot_be_meant_is_refused_with_a_way_out() {
         (&[("ssl.ocsp", "true")], "set oxkeeper.ssl.ocsp=ignore"),
         (
             &[("ssl.keyStore.location", "/etc/store")],
-            "/etc/store (ssl.keyStore.location): its name does not tell",
+            "/etc/store (ssl.keyStore.location): the type of the store cannot be told",
         ),
         (&[("ssl.keyStore.location", "a.bcfks")], "keytool -importkeystore -srcstoretype BCFKS"),
         (
             &[("ssl.trustStore.location", "a"), ("ssl.trustStore.type", "x")],
-            "X is no type of key store",
+            "X is not a supported store type",
         ),
     ];
     for (settings, said) in cases {
