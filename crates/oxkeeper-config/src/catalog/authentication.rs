@@ -88,7 +88,7 @@ section! {
          address of the KDC from `krb5.conf` and not from this setting.";
     "security.auth_to_local" Property Word "DEFAULT" "" Used
         "Lists the rules that map Kerberos principals to the names in ACLs, each either `DEFAULT` \
-         or `RULE:[n:format](pattern)s/from/to/g`. `DEFAULT` takes the first component of a \
+         or a Hadoop-style rule such as `RULE:[2:$1]`. `DEFAULT` takes the first component of a \
          principal of the default realm. The host and the realm stay in the name unless \
          `kerberos.removeHostFromPrincipal` and `kerberos.removeRealmFromPrincipal` remove them.";
     "kerberos.removeHostFromPrincipal" Property Switch "false" "" Used

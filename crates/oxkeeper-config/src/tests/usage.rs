@@ -146,8 +146,9 @@ fn the_catalog_has_the_tls_keys_that_are_read_and_their_defaults() {
     // Some keys are read only together with another.
     base.extend(rows.iter().filter(|key| key.kind == Kind::Path).map(|key| (key.name, "a.pem")));
     settings(&base);
-    base.retain(|(key, _)| !key.ends_with("Path") && *key != "ssl.quorum.trustStore.location");
+    base.retain(|(key, _)| !key.ends_with("Path"));
     settings(&base);
+    settings(&[("javax.net.ssl.trustStore", "a.jks")]);
     settings(&[("ssl.ocsp", "true"), ("ssl.quorum.ocsp", "true")]);
     let read = read.take();
     let read: BTreeSet<_> =

@@ -134,8 +134,8 @@ impl Reader {
         }
         if realm.contains(['#', ';']) {
             let problem = format!(
-                "the default realm is read as {realm:?}, as in Java. Put comments on lines of \
-                 their own"
+                "the default realm is read as {realm:?}, as in Java. Put a comment on a line of \
+                 its own"
             );
             self.warn(path, &problem);
         }

@@ -56,13 +56,13 @@ fn a_rule_that_leaves_no_short_name_ends_the_search() {
 #[test]
 fn rules_that_cannot_work_are_refused_with_their_text() {
     let error = |rules| Rules::parse(rules, "").unwrap_err().to_string();
-    assert!(error("DEFAULT RULE:[1:$1").contains("begins at \"RULE:[1:$1\""));
-    assert!(error("RULE:[1:$1](a").contains("no rule"));
+    assert!(error("DEFAULT RULE:[1:$1").contains("invalid rule at \"RULE:[1:$1\""));
+    assert!(error("RULE:[1:$1](a").contains("invalid rule"));
     assert!(error("RULE:[1:$2]").contains("\"$2\": '$' must be followed by a number from 0 to 1"));
     assert!(error("RULE:[2:$12]").contains("from 0 to 2"));
     assert!(error("RULE:[1:$1]s/a/$1/").contains("from 0 to 0"));
-    assert!(error("RULE:[1:$1](a[)").contains("the pattern \"a[\""));
-    assert!(error("RULE:[1:$1]s/(?=a)/b/").contains("the pattern \"(?=a)\""));
+    assert!(error("RULE:[1:$1](a[)").contains("regular expression \"a[\""));
+    assert!(error("RULE:[1:$1]s/(?=a)/b/").contains("regular expression \"(?=a)\""));
 }
 
 #[test]

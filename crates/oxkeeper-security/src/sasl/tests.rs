@@ -113,7 +113,7 @@ fn sections_by_which_nobody_can_log_in_say_what_to_do() {
     let error = |section| client(section, CLIENT_PORT).unwrap_err().to_string();
     assert_eq!(
         error("Nobody"),
-        "JAAS section 'Nobody': it must have username=\"...\" and password=\"...\""
+        "JAAS section 'Nobody': the credentials are incomplete. Add username=\"...\" and password=\"...\""
     );
     assert!(error("Other").contains("com.example.PlainLoginModule is a Java class"));
     #[cfg(not(feature = "gssapi"))]

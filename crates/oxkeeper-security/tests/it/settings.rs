@@ -138,14 +138,17 @@ fn protocols_and_ciphers_have_javas_names() {
 #[test]
 fn what_cannot_be_meant_is_refused_with_a_way_out() {
     let cases: [(&[(&str, &str)], &str); 7] = [
-        (&[("ssl.clientAuth", "maybe")], "ssl.clientAuth=maybe: must be need, want or none"),
+        (
+            &[("ssl.clientAuth", "maybe")],
+            "ssl.clientAuth=maybe: the value must be need, want or none",
+        ),
         (
             &[("ssl.enabledProtocols", "SSLv3")],
             "ssl.enabledProtocols=SSLv3: none of these values is supported",
         ),
         (
             &[("ssl.ciphersuites", "")],
-            "There are TLS_AES_256_GCM_SHA384, TLS_AES_128_GCM_SHA256, TLS_CHACHA20",
+            "values are TLS_AES_256_GCM_SHA384, TLS_AES_128_GCM_SHA256, TLS_CHACHA20",
         ),
         (&[("ssl.ocsp", "true")], "set oxkeeper.ssl.ocsp=ignore"),
         (
