@@ -132,7 +132,16 @@ fn metrics(settings: &Settings) -> Result<Option<TlsSettings>, LoadError> {
     let own = |key: &str| settings.get(&format!("metricsProvider.{key}"));
     let mut tls =
         TlsSettings::read(Scope::Client, |key| own(key).map(|setting| setting.text.clone()))
-            .map_err(refused)?;
+            .map_err(|error| refused(format!("metricsProvider: {error}")))?;
+    // Errors about a store name its key, which the TLS code knows only without the prefix.
+    for store in [&mut tls.key_store, &mut tls.trust_store].into_iter().flatten() {
+        store.key.insert_str(0, "metricsProvider.");
+    }
+    if tls.key_store.is_none() {
+        settings.warn(Warning::error(
+            "metricsProvider.httpsPort needs a key store. Set metricsProvider.ssl.keyStore.location",
+        ));
+    }
     for text in tls.warnings.drain(..) {
         settings.warn(Warning::warn(format!("metricsProvider: {text}")));
     }

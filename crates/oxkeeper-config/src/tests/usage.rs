@@ -162,6 +162,8 @@ fn the_catalog_has_the_tls_keys_that_are_read_and_their_defaults() {
             "TLSv1.2"
         } else if key.name.ends_with(".ciphersuites") {
             "TLS_AES_256_GCM_SHA384"
+        } else if key.kind == Kind::Path {
+            "/a.pem"
         } else {
             "PEM"
         };
@@ -169,6 +171,16 @@ fn the_catalog_has_the_tls_keys_that_are_read_and_their_defaults() {
         let all = texts(&load(&text).1).concat();
         assert!(!all.contains("is not used") && !all.contains("unknown key"), "{all}");
     }
+}
+
+#[test]
+fn messages_about_the_stores_of_the_metrics_port_name_its_own_keys() {
+    const KEY: &str = "metricsProvider.ssl.keyStore.location";
+    let text = format!("{MINIMAL}metricsProvider.httpsPort=1\n");
+    assert!(texts(&load(&text).1).concat().contains(KEY));
+    assert_fails(&format!("{text}{KEY}=/store"), None, 2, &["metricsProvider: /store"]);
+    let tls = load(&format!("{text}{KEY}=/k.pem")).0.security.metrics.unwrap();
+    assert_eq!(tls.key_store.unwrap().key, KEY);
 }
 
 /// Adds the code below `path` to `files`, without tests and comments.
