@@ -168,7 +168,7 @@ fn print_clap_message(message: &clap::Error) -> ExitCode {
 /// Reports lost output. A command that has failed anyway keeps its exit code.
 fn output_failed(error: &io::Error, code: ExitCode) -> ExitCode {
     errln!("error: cannot write the output: {error}");
-    if code == ExitCode::SUCCESS { ExitCode::FAILURE } else { code }
+    if code == ExitCode::SUCCESS { ExitCode::from(2) } else { code }
 }
 
 fn run(command: Command) -> ExitCode {

@@ -169,7 +169,10 @@ fn a_full_disk_is_an_error() {
     let site = Site::new();
     for line in LOCAL.iter().filter(|line| **line != "help start").chain(&["journal write"]) {
         let (code, stderr) = site.run(line, File::options().write(true).open("/dev/full").unwrap());
-        assert!(code == Some(1) && stderr.contains("cannot write the output"), "{line}: {stderr}");
+        // Where writing is the command's whole job, it reports the failure itself, with code 1.
+        let expected = if *line == "journal write" { 1 } else { 2 };
+        assert_eq!(code, Some(expected), "{line}: {stderr}");
+        assert!(stderr.contains("cannot write the output"), "{line}: {stderr}");
     }
 }
 
