@@ -2,8 +2,11 @@
 
 use std::fmt;
 
+use serde::Serialize;
+
 /// The severity of a [`Finding`]. As a number it is the exit code of the commands that check.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Level {
     /// Nothing needs to be done.
     Ok,
@@ -14,13 +17,15 @@ pub enum Level {
 }
 
 /// The result of one check.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// Its severity.
     pub level: Level,
     /// The topic, such as `dataDir`.
+    #[serde(rename = "topic")]
     pub of: &'static str,
     /// What was found.
+    #[serde(rename = "message")]
     pub what: String,
     /// What to do about it.
     pub remedy: Option<String>,

@@ -18,6 +18,7 @@
 //! | [`check`] | examines a configuration and the machine that it is for |
 //! | [`migrate`] | plans and verifies a migration from Apache ZooKeeper, or copies a tree |
 //! | [`recover`] | continues from one member after a majority has lost its data |
+//! | [`local_process`] | finds the process behind an address of this machine |
 //! | [`text`] | formats numbers and lists in messages |
 
 pub mod activity;
@@ -29,6 +30,7 @@ pub mod ensemble;
 mod error;
 mod finding;
 pub mod four_letter;
+pub mod local_process;
 pub mod membership;
 pub mod migrate;
 pub mod recover;

@@ -1,4 +1,4 @@
-//! Directories and their disks.
+//! Checks the data directories: permissions, file system, free space and fsync latency.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use oxkeeper_config::ServerConfig;
 use rustix::fs::{Access, access, statfs, statvfs};
+use rustix::io::Errno;
 
 use crate::{Finding, text};
 
@@ -16,11 +17,15 @@ const WRITES: usize = 200;
 const WRITES_LIMIT: Duration = Duration::from_secs(2);
 /// As the log writes a small transaction.
 const BLOCK: usize = 4096;
-/// ms that one write in a hundred may take. Above the second, elections and lost sessions have to be expected.
+/// A higher p99 fsync latency, in ms, is a warning.
 const SLOW_MS: f64 = 20.0;
+/// A higher p99 fsync latency, in ms, is a problem: it leads to elections and lost sessions.
 const TOO_SLOW_MS: f64 = 200.0;
 /// Bytes that should be free whatever the data: a log is made 64 MiB at a time.
 const LEAST_FREE: u64 = 1 << 30;
+/// The advice for a read-only file system.
+const REMOUNT: &str =
+    "mount it read-write; if it was writable before, look for disk errors in dmesg";
 
 /// Looks at both data directories, and measures the disk of the log.
 pub fn check(config: &ServerConfig) -> Vec<Finding> {
@@ -29,13 +34,41 @@ pub fn check(config: &ServerConfig) -> Vec<Finding> {
     let (Some(data), Some(log)) = (data, log) else { return found };
     found.push(match measure(&log) {
         Ok(times) => judge(&log, &times, is_same_disk(&data, &log)),
-        Err(error) => Finding::warning(
-            "fsync",
-            format!("cannot be measured in {}: {error}", log.display()),
-            "run this as the user that runs the server",
-        ),
+        Err(error) => not_measured(&log, &error, &purge_advice(config)),
     });
     found
+}
+
+/// Explains why the test file could not be written in `dir`.
+fn not_measured(dir: &Path, error: &io::Error, purge: &str) -> Finding {
+    let what = |cause: &str| format!("cannot write a test file in {}: {cause}", dir.display());
+    let cause = error.to_string();
+    match error.kind() {
+        io::ErrorKind::StorageFull => Finding::problem("fsync", what("the disk is full"), purge),
+        io::ErrorKind::QuotaExceeded => {
+            Finding::problem("fsync", what("the disk quota is exhausted"), purge)
+        }
+        io::ErrorKind::PermissionDenied => Finding::warning(
+            "fsync",
+            what(&cause),
+            "run this check as the user that runs the server",
+        ),
+        io::ErrorKind::ReadOnlyFilesystem => Finding::problem("fsync", what(&cause), REMOUNT),
+        _ => Finding::warning(
+            "fsync",
+            what(&cause),
+            "look for disk errors in the kernel log (dmesg)",
+        ),
+    }
+}
+
+fn purge_advice(config: &ServerConfig) -> String {
+    let [logs, data] = [&config.data.log_dir, &config.data.data_dir]
+        .map(|dir| text::quote(&dir.to_string_lossy()));
+    format!(
+        "delete old logs and snapshots with `oxkeeper purge {logs} {data} -n 3`, or enlarge the \
+         disk. Set autopurge.purgeInterval=1 to purge every hour"
+    )
 }
 
 fn is_same_disk(data: &Path, log: &Path) -> bool {
@@ -53,10 +86,10 @@ pub fn look(config: &ServerConfig) -> Vec<Finding> {
     let (Some(data), Some(log)) = (existing(data), existing(log)) else { return found };
     found.extend(owners(&config.data.snapshot_dir()));
     found.extend(medium("dataDir", &data));
-    found.extend(space("dataDir", &data, &config.data.snapshot_dir()));
+    found.extend(space("dataDir", &data, config));
     if !is_same_disk(&data, &log) {
         found.extend(medium("dataLogDir", &log));
-        found.extend(space("dataLogDir", &log, &config.data.snapshot_dir()));
+        found.extend(space("dataLogDir", &log, config));
     }
     found
 }
@@ -70,13 +103,15 @@ fn existing(dir: &Path) -> Option<PathBuf> {
 fn directory(of: &'static str, dir: &Path, may_create: bool) -> Finding {
     let shown = dir.display();
     match fs::metadata(dir) {
-        Ok(found) if !found.is_dir() => {
-            Finding::problem(of, format!("{shown} is no directory"), "move that file away")
-        }
+        Ok(found) if !found.is_dir() => Finding::problem(
+            of,
+            format!("{shown} is not a directory"),
+            "move that file away, or choose another path",
+        ),
         Err(error) if error.kind() != io::ErrorKind::NotFound => Finding::problem(
             of,
-            format!("{shown}: {error}"),
-            "check who owns it, and those above it",
+            format!("cannot access {shown}: {error}"),
+            "check the owner and the permissions of the directory and of its parents",
         ),
         Err(_) if !may_create => Finding::problem(
             of,
@@ -85,22 +120,29 @@ fn directory(of: &'static str, dir: &Path, may_create: bool) -> Finding {
         ),
         Err(_) => match existing(dir).filter(|above| is_writable(above)) {
             Some(_) => {
-                Finding::ok(of, format!("{shown} is not there yet; the server will make it"))
+                Finding::ok(of, format!("{shown} does not exist yet; the server will create it"))
             }
             None => {
-                let what = format!("{shown} is missing, and this user cannot make it");
-                Finding::problem(of, what, "create it for the user that runs the server")
+                let what = format!("{shown} does not exist, and this user cannot create it");
+                Finding::problem(
+                    of,
+                    what,
+                    "create it, and make the user that runs the server its owner",
+                )
             }
         },
+        Ok(_) if access(dir, Access::WRITE_OK) == Err(Errno::ROFS) => {
+            Finding::problem(of, format!("{shown} is on a read-only file system"), REMOUNT)
+        }
         Ok(_) if !is_writable(dir) => {
-            let what = format!("{shown} cannot be written by this user");
+            let what = format!("{shown} is not writable by this user");
             Finding::problem(
                 of,
                 what,
-                "give it to the user that runs the server, and run this as that user",
+                "make the user that runs the server its owner, and run this check as that user",
             )
         }
-        Ok(_) => Finding::ok(of, format!("{shown} can be written")),
+        Ok(_) => Finding::ok(of, format!("{shown} is writable")),
     }
 }
 
@@ -116,8 +158,8 @@ fn owners(dir: &Path) -> Option<Finding> {
     let (uid, path) = strange.into_iter().find(|(uid, _)| *uid != owner)?;
     Some(Finding::problem(
         "dataDir",
-        format!("{} belongs to user {uid}, its directory to user {owner}", path.display()),
-        format!("if {owner} runs the server: chown -R {owner} {}", dir.display()),
+        format!("{} is owned by uid {uid}, but its directory by uid {owner}", path.display()),
+        format!("if the server runs as uid {owner}, run `chown -R {owner} {}`", dir.display()),
     ))
 }
 
@@ -127,15 +169,13 @@ fn medium(of: &'static str, dir: &Path) -> Option<Finding> {
     const OVERLAY: i64 = 0x794c_7630;
     const NFS: i64 = 0x6969;
     let (what, remedy) = match statfs(dir).ok()?.f_type {
-        TMPFS => {
-            ("is in memory: all of it is lost when the machine stops", "name a directory on a disk")
-        }
+        TMPFS => ("is on tmpfs, so the data is lost at a reboot", "use a directory on a disk"),
         OVERLAY => (
-            "is in the container's own layer: it is lost with the container",
+            "is on the container's overlay file system, so the data is lost with the container",
             "mount a volume there",
         ),
         NFS => (
-            "is on a network file system: each write waits for the network, and some of these lie about fsync",
+            "is on NFS: each write waits for the network, and fsync may not be durable",
             "use a local disk or a block device",
         ),
         _ => return None,
@@ -143,24 +183,30 @@ fn medium(of: &'static str, dir: &Path) -> Option<Finding> {
     Some(Finding::warning(of, format!("{} {what}", dir.display()), remedy))
 }
 
-/// Is there room for some more snapshots like the largest?
-fn space(of: &'static str, dir: &Path, snapshots: &Path) -> Option<Finding> {
+/// Checks that there is space for a few more snapshots of the size of the largest.
+fn space(of: &'static str, dir: &Path, config: &ServerConfig) -> Option<Finding> {
     let disk = statvfs(dir).ok()?;
     let (free, all) = (disk.f_bavail * disk.f_frsize, disk.f_blocks * disk.f_frsize);
-    let files = fs::read_dir(snapshots).into_iter().flatten().flatten();
+    let files = fs::read_dir(config.data.snapshot_dir()).into_iter().flatten().flatten();
     let files = files.filter(|file| file.file_name().to_string_lossy().starts_with("snapshot."));
     let largest = files.filter_map(|file| Some(file.metadata().ok()?.len())).max().unwrap_or(0);
     let what = format!("{} of {} are free", text::bytes(free), text::bytes(all));
-    let remedy = "let the server remove old files (autopurge.purgeInterval=1), or remove them now: `oxkeeper purge LOGDIR DATADIR -n 3`";
+    let remedy = purge_advice(config);
     Some(match free {
+        _ if disk.f_files > 0 && disk.f_favail == 0 => {
+            Finding::problem(of, "the disk is full: it has no free inodes", remedy)
+        }
         free if free < (2 * largest).max(LEAST_FREE / 8) => Finding::problem(
             of,
             format!(
-                "{what}: too little for the next snapshot and log. A server stops when its disk is full"
+                "the disk is full or nearly full: {what}. The server exits when it cannot write \
+                 its transaction log"
             ),
             remedy,
         ),
-        free if free < (4 * largest).max(LEAST_FREE) => Finding::warning(of, what, remedy),
+        free if free < (4 * largest).max(LEAST_FREE) => {
+            Finding::warning(of, format!("disk space is low: {what}"), remedy)
+        }
         _ => Finding::ok(of, what),
     })
 }
@@ -190,15 +236,13 @@ fn judge(dir: &Path, times: &[f64], same_disk: bool) -> Finding {
     let at = |share: f64| times[((times.len() as f64 * share) as usize).min(times.len() - 1)];
     let (median, p99) = (at(0.5), at(0.99));
     let what = format!(
-        "{} writes in {}: half take up to {median:.2} ms, one in a hundred {p99:.1} ms",
+        "fsync latency is {median:.2} ms (median) and {p99:.1} ms (p99) for {} writes in {}",
         times.len(),
         dir.display()
     );
     let remedy = match same_disk {
-        true => "name a disk of its own in dataLogDir: each snapshot also holds up the log now",
-        false => {
-            "use a faster disk, with nothing else on it: every write of every client waits for it"
-        }
+        true => "put dataLogDir on a dedicated disk, so that snapshots do not delay the log",
+        false => "use a faster, dedicated disk for dataLogDir: every write waits for it",
     };
     match p99 {
         ms if TOO_SLOW_MS < ms => Finding::problem("fsync", what, remedy),
@@ -221,6 +265,14 @@ mod tests {
         };
         assert_eq!([5.0, 50.0, 500.0].map(level), [Level::Ok, Level::Warning, Level::Problem]);
         assert_eq!(judge(Path::new("/log"), &[1.0], true).level, Level::Ok);
+    }
+
+    #[test]
+    fn a_full_disk_is_not_blamed_on_the_user() {
+        let error = write(&mut File::options().write(true).open("/dev/full").unwrap()).unwrap_err();
+        let finding = not_measured(Path::new("/log"), &error, "purge");
+        assert!(finding.what.ends_with("the disk is full"), "{finding}");
+        assert_eq!((finding.level, finding.remedy.as_deref()), (Level::Problem, Some("purge")));
     }
 
     #[test]

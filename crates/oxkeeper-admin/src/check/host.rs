@@ -17,11 +17,11 @@ fn descriptors(most: Option<u64>) -> Finding {
     match most {
         Some(most) if most < FEW_DESCRIPTORS => Finding::warning(
             "limits",
-            format!("a process may open {most} files: each client needs one"),
-            "raise the hard limit: ulimit -Hn, LimitNOFILE= of systemd, nofile in limits.conf",
+            format!("the open file limit is only {most}, and each client needs a file descriptor"),
+            "raise the hard limit with LimitNOFILE= in the systemd unit, or nofile in limits.conf",
         ),
-        Some(most) => Finding::ok("limits", format!("a process may open {most} files")),
-        None => Finding::ok("limits", "a process may open any number of files"),
+        Some(most) => Finding::ok("limits", format!("the open file limit is {most}")),
+        None => Finding::ok("limits", "there is no open file limit"),
     }
 }
 
@@ -36,10 +36,10 @@ fn clock() -> Finding {
     match state {
         -1 | libc::TIME_ERROR => Finding::warning(
             "clock",
-            "the kernel says that nothing synchronizes it",
-            "run chrony or systemd-timesyncd: certificates, TTL znodes and logs need the right time",
+            "the system clock is not synchronized (NTP)",
+            "run chrony or systemd-timesyncd: certificates and TTL znodes depend on the time",
         ),
-        _ => Finding::ok("clock", "it is synchronized"),
+        _ => Finding::ok("clock", "the system clock is synchronized"),
     }
 }
 

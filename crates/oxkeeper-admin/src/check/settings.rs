@@ -1,4 +1,4 @@
-//! The configuration file: read as the server reads it, then looked at with an operator's eyes.
+//! Loads the configuration file as the server does, and warns of settings that are rarely intended.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,16 +25,11 @@ pub fn check(
     let path = absolute.as_deref().unwrap_or(path);
     let words = properties.iter().cloned().chain([path.display().to_string()]);
     let loaded = Invocation::parse(words)
-        .map_err(|error| error.to_string())
+        .map_err(|error| refusal(error.to_string()))
         .and_then(|invocation| load(&invocation, path, config_only));
     let ((config, warnings), missing) = match loaded {
         Ok(loaded) => loaded,
-        Err(error) => {
-            return (
-                None,
-                vec![Finding::problem(OF, error, "the server does not start with this")],
-            );
-        }
+        Err(finding) => return (None, vec![finding]),
     };
     let mut findings = vec![Finding::ok(OF, summary(path, &config))];
     findings.extend(missing);
@@ -54,18 +49,36 @@ pub fn check(
 
 type Loaded = (ServerConfig, Vec<Warning>);
 
+fn refusal(error: String) -> Finding {
+    Finding::problem(OF, error, "correct this first: the server will not start")
+}
+
 /// Without a `myid` the rest is read all the same, as if this were the first member.
 fn load(
     invocation: &Invocation,
     path: &Path,
     config_only: bool,
-) -> Result<(Loaded, Option<Finding>), String> {
+) -> Result<(Loaded, Option<Finding>), Finding> {
     match ServerConfig::load(invocation) {
         Ok(loaded) => return Ok((loaded, None)),
         Err(LoadError::MissingMyId { .. }) => {}
-        Err(error) => return Err(error.to_string()),
+        Err(error @ LoadError::NotAMember { .. }) => {
+            let mut backup = path.as_os_str().to_owned();
+            backup.push(".bak");
+            let backup = PathBuf::from(backup);
+            if !backup.is_file() {
+                return Err(refusal(error.to_string()));
+            }
+            let remedy = format!(
+                "if this server was removed, or was restarted before `oxkeeper members add`, it \
+                 has stored a member list without itself. To join, restore its own list from {}",
+                backup.display()
+            );
+            return Err(Finding::problem(OF, error.to_string(), remedy));
+        }
+        Err(error) => return Err(refusal(error.to_string())),
     }
-    let (mut config, warnings) = load_as_first(invocation, path)?;
+    let (mut config, warnings) = load_as_first(invocation, path).map_err(refusal)?;
     if config_only {
         return Ok(((config, warnings), None));
     }
@@ -74,7 +87,8 @@ fn load(
         quorum.me = 0;
     }
     let missing = format!("{} is missing", config.data.data_dir.join("myid").display());
-    let remedy = "write this server's number into it, the N of its server.N line: echo 1 > myid";
+    let remedy =
+        "write this server's id into it, the N of its server.N line. For example: echo 1 > myid";
     Ok(((config, warnings), Some(Finding::problem(OF, missing, remedy))))
 }
 
@@ -128,8 +142,8 @@ fn write_copy(
             members.set(entry.key.trim(), entry.value.trim(), true)?;
         }
     }
-    let first = members.servers.keys().next().ok_or("it names no server")?;
-    let dir = copy.parent().ok_or("it has no directory")?;
+    let first = members.servers.keys().next().ok_or("the file has no server.N line")?;
+    let dir = copy.parent().ok_or("the temporary copy has no parent directory")?;
     fs::write(dir.join("myid"), first.to_string())?;
     // The last of several entries counts.
     let own = format!("\n\ndataDir={}\n", properties::escape(&dir.to_string_lossy())).into_bytes();
@@ -145,52 +159,52 @@ fn value(entries: &[Property], key: &str) -> Option<String> {
 
 fn summary(path: &Path, config: &ServerConfig) -> String {
     let what = match &config.quorum {
-        None => "a single server".to_owned(),
+        None => "a standalone server".to_owned(),
         Some(quorum) if quorum.me == 0 => "a member of an ensemble".to_owned(),
         Some(quorum) => {
             let members = quorum.members.committed();
             let (all, voters) = (members.servers.len(), members.voters().count());
-            format!("member {} of {all}, {voters} of them with a vote", quorum.me)
+            format!("member {} of an ensemble of {all} ({voters} voting)", quorum.me)
         }
     };
     let clients = match (&config.client, &config.secure_client) {
         (Some(client), None) => format!("clients at {client}"),
-        (Some(client), Some(secure)) => format!("clients at {client}, with TLS at {secure}"),
-        (None, Some(secure)) => format!("clients with TLS at {secure}"),
-        (None, None) => "no port for clients".to_owned(),
+        (Some(client), Some(secure)) => format!("clients at {client}, TLS clients at {secure}"),
+        (None, Some(secure)) => format!("TLS clients at {secure}"),
+        (None, None) => "no client port".to_owned(),
     };
     format!("{}: {what}, {clients}", path.display())
 }
 
-/// What starts, and is seldom meant.
+/// Warns of settings that the server accepts, but that are rarely intended.
 fn lint(config: &ServerConfig) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut warn = |what: String, remedy: &str| found.push(Finding::warning(OF, what, remedy));
     if !config.storage.force_sync {
-        let what = "forceSync=no: what clients were told is written can be lost with the power";
-        warn(what.to_owned(), "remove it; a faster disk for dataLogDir does not lie");
-    }
-    if config.storage.purge_interval.is_zero() {
-        let what = "autopurge.purgeInterval is not set: old logs and snapshots fill the disk";
+        let what = "forceSync=no: acknowledged writes can be lost in a power failure";
         warn(
             what.to_owned(),
-            "write autopurge.purgeInterval=1: every hour all but the newest are removed",
+            "remove this setting. For faster writes, put dataLogDir on a faster disk",
         );
+    }
+    if config.storage.purge_interval.is_zero() {
+        let what = "autopurge.purgeInterval is not set: old logs and snapshots will fill the disk";
+        warn(what.to_owned(), "set autopurge.purgeInterval=1 to delete old files every hour");
     }
     if config.clients.max_buffer > 10 << 20 {
         let what = format!("jute.maxbuffer is {} MiB", config.clients.max_buffer >> 20);
         warn(
             what,
-            "large znodes slow everybody down, and clients need the same setting: keep large things elsewhere",
+            "store large values elsewhere: they delay all clients, and each client needs this setting",
         );
     }
     let Some(quorum) = &config.quorum else { return found };
     let silence_ms = config.tick_ms * quorum.sync_limit;
     if silence_ms < 2000 {
         let what = format!(
-            "syncLimit x tickTime is {silence_ms} ms: a short pause of the network costs a leader"
+            "syncLimit x tickTime is {silence_ms} ms: a short network pause can cause a leader election"
         );
-        warn(what, "5000 to 10000 ms are usual");
+        warn(what, "raise syncLimit, so that the product is 5000 to 10000 ms");
     }
     found
 }

@@ -19,7 +19,7 @@ const SOUND: &str =
 #[test]
 fn a_file_for_another_machine_needs_no_myid() {
     let config = format!("{SOUND}{MEMBERS}");
-    let expected = "ok       settings  DIR/zoo.cfg: member 1 of 3, 3 of them with a vote, clients at 0.0.0.0:2181";
+    let expected = "ok       settings  DIR/zoo.cfg: member 1 of an ensemble of 3 (3 voting), clients at 0.0.0.0:2181";
     assert_eq!(found(&config, true), [expected]);
     let here = found(&config, false);
     assert!(here[1].starts_with("problem  settings  DIR/data/myid is missing\n"), "{here:?}");
