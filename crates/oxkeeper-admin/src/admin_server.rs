@@ -48,10 +48,10 @@ pub enum AdminError {
     #[error(transparent)]
     Http(#[from] oxkeeper_http::Error),
     /// The status was not 200.
-    #[error("the answer is {0}")]
+    #[error("the AdminServer answered with HTTP status {0}")]
     Status(StatusCode),
     /// The body was not a JSON object.
-    #[error("the answer is no JSON object")]
+    #[error("the answer is not a JSON object, so this is probably not an AdminServer")]
     NotJson,
     /// The server refused the command with this message.
     #[error("{0}")]
@@ -163,13 +163,18 @@ impl FromStr for AdminAddress {
         let (is_tls, rest) = match text.split_once("://") {
             Some(("http", rest)) => (false, rest),
             Some(("https", rest)) => (true, rest),
-            Some((scheme, _)) => return Err(format!("'{scheme}' is neither http nor https")),
+            Some((scheme, _)) => {
+                return Err(format!("the scheme must be http or https, not '{scheme}'"));
+            }
             None => (false, text),
         };
         let (server, path) = rest.split_once('/').unwrap_or((rest, ""));
-        let connect: oxkeeper_client::ConnectString =
-            server.parse().map_err(|_| "write it as 8080, host:8080 or http://host:8080")?;
-        let [at] = &connect.servers[..] else { return Err("one server each".to_owned()) };
+        let connect: oxkeeper_client::ConnectString = server
+            .parse()
+            .map_err(|_| "expected a port, HOST:PORT or a URL, such as http://zk1:8080")?;
+        let [at] = &connect.servers[..] else {
+            return Err("expected the address of one AdminServer".to_owned());
+        };
         let mut at = at.clone();
         if !server.ends_with(&format!(":{}", at.port)) {
             at.port = DEFAULT_PORT;
@@ -197,7 +202,7 @@ mod tests {
         assert_eq!(place("zk-1"), "http://zk-1:8080/commands");
         assert_eq!(place("https://zk-1:8443"), "https://zk-1:8443/commands");
         assert_eq!(place("http://[::1]:80/zk/"), "http://[::1]:80/zk");
-        assert_eq!(place("ftp://zk-1"), "'ftp' is neither http nor https");
+        assert_eq!(place("ftp://zk-1"), "the scheme must be http or https, not 'ftp'");
     }
 
     #[test]

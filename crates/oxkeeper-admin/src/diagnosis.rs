@@ -1,11 +1,13 @@
-//! What is wrong, in words: only what was measured, and only what somebody should do something about.
+//! Finds the problems of an ensemble that an operator should act on.
 //!
-//! Counters that only grow are told of where each count is a fault by itself (digests, lost transactions), not where a
-//! slow minute last month would ring for ever.
+//! A counter that only grows is reported only if each event is a fault in itself, such as a digest
+//! mismatch. Otherwise one slow minute would raise an alarm until the next restart.
 
 use oxkeeper_proto::Zxid;
 
-use crate::ensemble::{Ensemble, Server};
+use crate::ensemble::{Ensemble, Server, Unreachable};
+use crate::health::{State, voters_in};
+use crate::text::counted;
 
 mod identity;
 
@@ -13,7 +15,7 @@ pub use identity::ensembles;
 
 /// Transactions that a member may lack that the leader had before. A busy follower has a few on their way.
 const MAX_LAG: u64 = 1000;
-/// ms that one in a hundred writes to the log may take. Members wait for each other's disks.
+/// The highest p99 fsync latency that is not reported, in ms.
 const SLOW_FSYNC_MS: f64 = 100.0;
 /// Requests that wait. Above `globalOutstandingLimit`, by default 1000, servers stop to read from clients.
 const MANY_OUTSTANDING: u64 = 500;
@@ -21,6 +23,8 @@ const MANY_OUTSTANDING: u64 = 500;
 const FULL: f64 = 0.85;
 /// Days that a certificate should last.
 const SHORT_LIFE_DAYS: f64 = 14.0;
+/// The advice for every digest mismatch.
+const SEE_DIGESTS: &str = "See \"Digests do not match\" in the manual";
 
 /// How many transactions this server lacks that the leader had when it was asked, just before.
 pub fn lag(server: &Server, leader: Option<&Server>) -> Option<u64> {
@@ -32,7 +36,7 @@ pub fn lag(server: &Server, leader: Option<&Server>) -> Option<u64> {
     })
 }
 
-/// Everything that is wrong: whose fault, and what.
+/// Returns all problems, each with the name of its server or with `ensemble`.
 pub fn diagnose(ensemble: &Ensemble) -> Vec<(String, String)> {
     let mut found = Vec::new();
     found.extend(identity::split(ensemble).map(|text| ("ensemble".to_owned(), text)));
@@ -40,41 +44,76 @@ pub fn diagnose(ensemble: &Ensemble) -> Vec<(String, String)> {
         ensemble.servers.iter().filter(|server| server.mode() == Some("leader")).collect();
     if let [one, two, ..] = &leaders[..] {
         let text = format!(
-            "{} leads, too: one of them has not noticed yet that it was replaced. If this lasts, these are two \
-             ensembles",
+            "reports that it is the leader, and so does {}. One of them has not yet noticed that \
+             it was replaced. If this persists, the servers are two separate ensembles",
             one.name()
         );
         found.push((two.name(), text));
     }
     for server in ensemble.servers.iter().filter(|server| server.is_known()) {
-        let texts = of_server(server, ensemble.leader());
+        let texts = of_server(server, ensemble);
         found.extend(texts.into_iter().map(|text| (server.name(), text)));
     }
+    found.extend(missing_followers(ensemble).map(|text| ("ensemble".to_owned(), text)));
     found.extend(identity::digests(ensemble));
     found
 }
 
-fn of_server(server: &Server, leader: Option<&Server>) -> Vec<String> {
-    let mut found = Vec::new();
-    if let Some(unreachable) = &server.unreachable {
-        found.push(format!("no answer: {unreachable}"));
-    } else if let Some(why) = identity::why_not_serving(server) {
-        found.push(why);
-    } else if server.mode().is_none() {
-        found.push(match server.phase.as_deref() {
-            Some("synchronization") => {
-                "does not serve yet: it copies what it lacks from the leader".to_owned()
-            }
-            Some(phase) => format!("does not serve: it looks for a leader ({phase})"),
-            None => "runs, but does not serve: it has no quorum, or is still starting".to_owned(),
-        });
-    } else if server.mode() == Some("read-only") {
-        found.push("is cut off from the quorum: it lets clients read old data".to_owned());
+/// Reports followers that the leader misses, if they are among those that could not be asked.
+fn missing_followers(ensemble: &Ensemble) -> Option<String> {
+    let config = ensemble.config.as_ref()?;
+    let synced = ensemble.leader()?.metrics.count("synced_followers")?;
+    let count = |states: &[State]| voters_in(config, &ensemble.servers, states).len() as u64;
+    let (unknown, all) = (count(&[State::Unknown]), config.voters().count() as u64);
+    (unknown > 0 && synced + 1 < count(&[State::Serving]) + unknown).then(|| {
+        format!("the leader reports that only {synced} of {} followers are synchronized", all - 1)
+    })
+}
+
+/// Says why `server` is not serving, or why that is unknown. `servers` are all that were asked.
+///
+/// Returns `None` for a server that is serving, and for one without a known address.
+pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<String> {
+    match &server.unreachable {
+        Some(refused @ Unreachable::Refused) => return Some(format!("no answer: {refused}")),
+        Some(reason) => return Some(format!("could not be asked: {reason}")),
+        None => {}
     }
-    if let Some(lag) = lag(server, leader).filter(|lag| MAX_LAG < *lag) {
-        found.push(format!(
-            "is {lag} transactions behind the leader: its disk or its network is slow"
-        ));
+    if let Some(why) = identity::why_not_serving(server) {
+        return Some(why);
+    }
+    if State::of(server) != State::NotServing {
+        return None;
+    }
+    let reported = server.report.as_ref().and_then(|report| report.phase.as_deref());
+    let others_serve = servers.iter().any(Server::serves);
+    let why = match (server.mode(), server.phase.as_deref().or(reported)) {
+        (Some(_), _) => "is cut off from the quorum, and serves read-only clients with old data",
+        (_, Some("synchronization")) => "does not serve yet: it is synchronizing with the leader",
+        (_, Some("discovery")) => "does not serve yet: it is connecting to the elected leader",
+        (_, Some("election")) if others_serve => {
+            "does not serve: it has not found the leader. Run `oxkeeper check` on its host, and \
+             read its log"
+        }
+        (_, Some("election")) => "does not serve: it is waiting for a quorum to elect a leader",
+        _ if !others_serve => {
+            "does not serve: it is running, but is still starting or is not part of a quorum"
+        }
+        _ if servers.iter().any(Server::leads) => {
+            "does not serve: it is still starting, or cannot reach the leader. Read its log"
+        }
+        _ => {
+            "does not serve: it is still starting, cannot reach the leader, or is the leader and \
+             has leaderServes=no"
+        }
+    };
+    Some(why.to_owned())
+}
+
+fn of_server(server: &Server, ensemble: &Ensemble) -> Vec<String> {
+    let mut found = Vec::from_iter(why_unavailable(server, &ensemble.servers));
+    if let Some(lag) = lag(server, ensemble.leader()).filter(|lag| MAX_LAG < *lag) {
+        found.push(format!("is {lag} transactions behind the leader. Check its disk and network"));
     }
     found.extend(of_metrics(server));
     found
@@ -86,18 +125,22 @@ fn of_metrics(server: &Server) -> Vec<String> {
     let mut found = Vec::new();
     let outstanding = count("outstanding_requests").or(server.summary.outstanding);
     if let Some(waiting) = outstanding.filter(|waiting| MANY_OUTSTANDING < *waiting) {
-        found.push(format!("{waiting} requests wait for an answer: more comes in than it can do"));
+        found.push(format!(
+            "{waiting} requests are outstanding, so it may be overloaded. Find the busiest \
+             clients with `oxkeeper top`"
+        ));
     }
     if let Some(ms) = fsync_p99(server).filter(|ms| SLOW_FSYNC_MS < *ms) {
         found.push(format!(
-            "its disk is slow: one write to the log in a hundred takes {ms:.0} ms or more"
+            "its disk is slow: the p99 fsync latency is {ms:.0} ms. Give the transaction log \
+             (dataLogDir) a faster or dedicated disk"
         ));
     }
     let report = server.report.as_ref();
     if count("lost_tail").is_some() || report.is_some_and(|report| report.lost_tail) {
         found.push(
-            "acknowledged transactions are gone from the end of its log: it has no vote until the leader has brought \
-             it up to date"
+            "acknowledged transactions are missing from the end of its log. It cannot vote until \
+             it has synchronized with a leader. Check its disk"
                 .to_owned(),
         );
     }
@@ -106,37 +149,47 @@ fn of_metrics(server: &Server) -> Vec<String> {
     let is_unreported = server.is_ours() && report.is_none();
     if let Some(times) = count("digest_mismatches_count").filter(|_| is_unreported) {
         found.push(format!(
-            "its data differ from the leader's: {times} digest mismatches since its start"
+            "its data differs from the leader's: {times} digest mismatches since it started. \
+             {SEE_DIGESTS}"
         ));
     }
     if let Some(times) = count("unrecoverable_error_count") {
-        found.push(format!("{times} errors that it cannot recover from: its log names them"));
+        found.push(format!(
+            "has had {}. Read its log",
+            counted(times as usize, "unrecoverable error")
+        ));
     }
     let open = metrics.number("open_file_descriptor_count");
     if let (Some(open), Some(most)) = (open, metrics.number("max_file_descriptor_count"))
         && most * FULL < open
     {
         found.push(format!(
-            "{open:.0} of {most:.0} file descriptors are in use: beyond that, nobody can connect"
+            "{open:.0} of {most:.0} file descriptors are in use. At the limit, clients cannot \
+             connect. Raise the limit (ulimit -n, LimitNOFILE)"
         ));
     }
     if let Some(files) = count("tls_files_refused") {
         found.push(format!(
-            "{files} changed certificate files cannot be used: the old ones are still in use"
+            "could not load {}, and still uses the old certificates. Its log gives the reason",
+            counted(files as usize, "changed TLS file")
         ));
     }
     if let Some(seconds) = metrics.number("tls_certificate_seconds_left") {
         let days = seconds / 86400.0;
         if seconds <= 0.0 {
-            found.push("a certificate has ended: who checks it is not let in".to_owned());
+            found.push(
+                "a certificate has expired, and peers that verify it will refuse to connect. \
+                 Renew it"
+                    .to_owned(),
+            );
         } else if days < SHORT_LIFE_DAYS {
-            found.push(format!("a certificate ends in {days:.1} days"));
+            found.push(format!("a certificate expires in {days:.1} days. Renew it"));
         }
     }
     found
 }
 
-/// How long one write to the log in a hundred takes at least, in ms.
+/// Returns the p99 fsync latency of the transaction log, in ms.
 pub fn fsync_p99(server: &Server) -> Option<f64> {
     let p99 = |summary| server.metrics.p99(summary);
     p99("fsynctime").or_else(|| p99("sync_processor_queue_flush_time_ms"))
@@ -180,21 +233,21 @@ mod tests {
             (server(2, "follower", Zxid::new(5, 0x7f0), ""), ""),
             (server(2, "follower", Zxid::new(5, 1), ""), "server 2 is 2047 transactions behind"),
             (server(2, "follower", Zxid::new(4, 9), ""), "server 2 is 2048 transactions behind"),
-            (server(2, "", at, ""), "server 2 runs, but does not serve"),
+            (server(2, "", at, ""), "server 2 does not serve: it is still starting"),
             (server(2, "read-only", at, ""), "server 2 is cut off from the quorum"),
-            (server(2, "leader", at, ""), "server 2 server 1 leads, too"),
+            (server(2, "leader", at, ""), "server 2 reports that it is the leader"),
             (metrics("zk_outstanding_requests 500"), ""),
-            (metrics("zk_outstanding_requests 501"), "server 2 501 requests wait"),
+            (metrics("zk_outstanding_requests 501"), "server 2 501 requests are outstanding"),
             (metrics("zk_p99_fsynctime 400\nzk_cnt_fsynctime 0"), ""),
             (
                 metrics("zk_p99_fsynctime 400\nzk_cnt_fsynctime 9"),
-                "server 2 its disk is slow: one write to the log in a hundred takes 400 ms",
+                "server 2 its disk is slow: the p99 fsync latency is 400 ms",
             ),
             (metrics("zk_lost_tail 0\nzk_digest_mismatches_count 0.0"), ""),
-            (metrics("zk_lost_tail 1"), "server 2 acknowledged transactions are gone"),
+            (metrics("zk_lost_tail 1"), "server 2 acknowledged transactions are missing"),
             (
                 metrics("zk_digest_mismatches_count 2.0"),
-                "server 2 its data differ from the leader's: 2 digest",
+                "server 2 its data differs from the leader's: 2 digest",
             ),
             (
                 metrics("zk_open_file_descriptor_count 900\nzk_max_file_descriptor_count 1000"),
@@ -202,9 +255,9 @@ mod tests {
             ),
             (
                 metrics("zk_tls_certificate_seconds_left 172800"),
-                "server 2 a certificate ends in 2.0 days",
+                "server 2 a certificate expires in 2.0 days",
             ),
-            (metrics("zk_tls_certificate_seconds_left -5"), "server 2 a certificate has ended"),
+            (metrics("zk_tls_certificate_seconds_left -5"), "server 2 a certificate has expired"),
         ];
         for (server, expected) in cases {
             let shown = format!("{server:?}");
@@ -226,10 +279,10 @@ mod tests {
 
     #[test]
     fn who_does_not_answer_is_told_of_once() {
-        let unreachable = Some(crate::ensemble::Unreachable::Refused);
+        let unreachable = Some(Unreachable::Refused);
         let summary = Summary::default();
         let server = Server { unreachable, summary, ..server(2, "", Zxid::ZERO, "") };
-        assert_eq!(said(server), ["server 2 no answer: connection refused: no server runs there"]);
+        assert_eq!(said(server), [format!("server 2 no answer: {}", Unreachable::Refused)]);
     }
 
     #[test]

@@ -13,19 +13,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use oxkeeper_client::{Access, ConnectString, HostPort, Target};
-use oxkeeper_host::port_owner;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::{ServerId, Zxid};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 pub(crate) use self::discovery::configured_addresses;
 use crate::admin_server::{Admin, AdminAddress, AdminError, Answer, DEFAULT_PORT};
 use crate::answers::{self, Connection, Dump, Metrics, SessionId, Summary};
 use crate::four_letter::{self, Refusal};
+use crate::local_process;
 use crate::report::{self, Report};
 use crate::tasks::join_all;
+use crate::text::server_list;
 
-/// How long an AdminServer may take that nobody has spoken of.
+/// The timeout for an AdminServer at the default port, which the user has not named.
 const GUESS_LIMIT: Duration = Duration::from_millis(700);
 
 /// Finds the members of an ensemble and queries them.
@@ -86,13 +88,16 @@ pub const DIGESTS: Question<std::collections::BTreeMap<Zxid, i64>> = Question {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QueryError {
     /// It is not in the whitelist, and no AdminServer answers.
-    #[error("{0} is not in its 4lw.commands.whitelist, and no AdminServer answers")]
+    #[error(
+        "it does not allow the four-letter command {0}. Add {0} to its 4lw.commands.whitelist, \
+         or name its AdminServer with --admin"
+    )]
     NotWhitelisted(&'static str),
     /// The server runs, but does not serve.
-    #[error("it does not serve")]
+    #[error("it is running, but not serving clients")]
     NotServing,
     /// The client address of the server is not known.
-    #[error("nobody says where its clients connect")]
+    #[error("its client address is unknown. Name all members in --connect")]
     NoAddress,
     /// The server could not be reached.
     #[error(transparent)]
@@ -102,17 +107,20 @@ pub enum QueryError {
 /// The reason why a server gave no answer at its client port.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unreachable {
-    /// Nothing listens at the port, so the server is certainly not running.
-    #[error("connection refused: no server runs there")]
+    /// Nothing listens at the port.
+    #[error("connection refused: nothing is listening on its client port")]
     Refused,
     /// It did not answer within this time. It may be running behind a firewall.
-    #[error("no answer within {0:?}")]
+    #[error("no answer within {0:?}. It may be down, overloaded or behind a firewall")]
     Timeout(Duration),
     /// It closed a plaintext connection without a reply, as a TLS port does.
-    #[error("it closed the connection; if this port expects TLS, use --tls or --ca")]
+    #[error(
+        "it closed the connection without an answer. If this port expects TLS, use --tls or --ca; \
+         otherwise this host may have reached maxClientCnxns"
+    )]
     PlaintextRejected,
     /// The server with this id answers in its place.
-    #[error("server {0} answers at its address; name all members in --connect")]
+    #[error("server {0} answers at its address. Name all members in --connect")]
     OtherServer(ServerId),
     /// The connection failed with this message.
     #[error("{0}")]
@@ -175,11 +183,11 @@ impl Ensemble {
 /// Advises how to reach those of `servers` whose address was not found, if there are any.
 pub(crate) fn unknown_addresses(servers: &[Server]) -> Option<String> {
     let unknown = servers.iter().filter(|server| !server.is_known());
-    let names = unknown.map(Server::name).collect::<Vec<_>>().join(", ");
-    (!names.is_empty()).then(|| {
+    let ids: Vec<_> = unknown.filter_map(|server| server.id).collect();
+    (!ids.is_empty()).then(|| {
         format!(
-            "The configuration does not say where clients of {names} connect: name them all in \
-             --connect."
+            "The member list has no client address for {}. Name all members in --connect.",
+            server_list(&ids)
         )
     })
 }
@@ -190,7 +198,7 @@ pub fn is_ours(version: &str) -> bool {
 }
 
 impl Server {
-    fn at(address: HostPort) -> Server {
+    pub(crate) fn at(address: HostPort) -> Server {
         Server { address: Some(address), ..Server::default() }
     }
 
@@ -204,7 +212,19 @@ impl Server {
         self.mode().is_some_and(|mode| mode != "read-only")
     }
 
-    /// Is it one of ours?
+    /// Whether it leads a quorum with `leaderServes=no`. Such a leader answers `srvr` like a
+    /// server without a quorum.
+    pub(crate) fn leads_without_clients(&self) -> bool {
+        let is_idle = |report: &Report| report.in_quorum && report.mode.is_none();
+        self.mode().is_none() && self.report.as_ref().is_some_and(is_idle)
+    }
+
+    /// Whether it reports that it is the leader of an ensemble.
+    pub(crate) fn leads(&self) -> bool {
+        self.mode() == Some("leader") || self.leads_without_clients()
+    }
+
+    /// Whether it is an Oxkeeper server.
     pub fn is_ours(&self) -> bool {
         self.summary.version.as_deref().is_some_and(is_ours)
     }
@@ -220,6 +240,7 @@ impl Server {
             (Some(mode), _) => mode,
             (None, Some(_)) => "no answer",
             (None, None) if !self.is_known() => "-",
+            (None, None) if self.leads_without_clients() => "leader",
             (None, None) => "not serving",
         }
     }
@@ -237,11 +258,15 @@ impl Server {
 impl Inspector {
     /// Asks all servers that were `found` for their role, their metrics and their report.
     pub async fn look(self: &Arc<Self>, found: &Ensemble) -> Ensemble {
-        let mut servers = found.servers.clone();
-        // Asked before the others tell theirs: who is not that far by then is behind.
-        let asked = servers.iter().map(|server| self.clone().introduce_member(server.clone()));
-        let (introduced, admins) = tokio::join!(join_all(asked), self.find_admins(&found.servers));
-        servers = introduced;
+        // The leader's zxid is read here and the followers' again in `examine`, so a follower
+        // that has not reached the leader's zxid by then really lags.
+        let (mut servers, admins) =
+            tokio::join!(self.introduce_all(found), self.identify_admins(&found.servers));
+        let admin_of = |server: &Server| {
+            let found = admins.iter().find(|admin| admin.is_of(server, &servers));
+            (found.map(|found| found.admin.clone()), found.and_then(|found| found.phase.clone()))
+        };
+        let admins: Vec<_> = servers.iter().map(admin_of).collect();
         for (server, (admin, phase)) in servers.iter_mut().zip(admins) {
             // Without an AdminServer, the report tells whether a synchronization is under way.
             let reported = server.report.as_ref().and_then(|report| report.phase.clone());
@@ -250,6 +275,38 @@ impl Inspector {
         }
         let asked = servers.into_iter().map(|server| self.clone().examine(server));
         Ensemble { config: found.config.clone(), servers: join_all(asked).await }
+    }
+
+    /// Asks all servers that were `found` for their role, in parallel.
+    pub(crate) async fn introduce_all(self: &Arc<Self>, found: &Ensemble) -> Vec<Server> {
+        let ask = |server: &Server| {
+            let spec = found.config.as_ref().zip(server.id);
+            let spec = spec.and_then(|(config, id)| config.servers.get(&id));
+            let election = spec.and_then(|spec| spec.election_addresses().next());
+            let (inspector, server) = (self.clone(), server.clone());
+            async move {
+                let mut server = inspector.clone().introduce_member(server).await;
+                // The client port may be a wrong guess, or a firewall may reject connections to it.
+                if server.unreachable == Some(Unreachable::Refused)
+                    && let Some(election) = election
+                    && inspector.accepts_connections(&election).await
+                {
+                    server.unreachable = Some(refused_but_running("election port"));
+                }
+                server
+            }
+        };
+        join_all(found.servers.iter().map(ask)).await
+    }
+
+    async fn accepts_connections(&self, address: &HostPort) -> bool {
+        let connect = async {
+            let target = Target::resolve(address).await.ok()?.into_iter().next()?;
+            // A wildcard address would lead to this machine, not to the member.
+            let address = Some(target.address).filter(|at| !at.ip().is_unspecified())?;
+            TcpStream::connect(address).await.ok()
+        };
+        matches!(timeout(self.limit, connect).await, Ok(Some(_)))
     }
 
     /// Asks one server through its AdminServer, or else with the four-letter command.
@@ -261,6 +318,14 @@ impl Inspector {
                 return Ok((question.of_json)(&answer));
             }
             let address = server.address.as_ref().ok_or(QueryError::NoAddress)?;
+            // Another server's answer, or the silence of a TLS port, must not pass for a result.
+            match &server.unreachable {
+                None => {}
+                Some(Unreachable::Refused | Unreachable::Timeout(_)) => {
+                    self.srvr(address).await?;
+                }
+                Some(unreachable) => return Err(unreachable.clone().into()),
+            }
             let answer = four_letter::ask_any(&self.access, address, question.word).await;
             let answer = answer.map_err(Unreachable::from)?;
             match Refusal::of(&answer) {
@@ -303,7 +368,19 @@ impl Inspector {
         if is_rejected && !self.access.is_tls() {
             return Err(Unreachable::PlaintextRejected);
         }
-        Ok(Summary::read(&answer?))
+        let answer = answer?;
+        let summary = Summary::read(&answer);
+        let reason = match Refusal::of(&answer) {
+            _ if summary.mode.is_some() => return Ok(summary),
+            Some(Refusal::NotServing) => return Ok(summary),
+            Some(Refusal::NotWhitelisted) => "srvr is not in its 4lw.commands.whitelist",
+            None if answer.is_empty() => {
+                "it closed the connection without an answer. Its log may give the reason, such as \
+                 an untrusted client certificate or maxClientCnxns"
+            }
+            None => "its answer to srvr is not that of a ZooKeeper server. Check the port",
+        };
+        Err(Unreachable::Other(reason.to_owned()))
     }
 
     /// Asks a server the commands that need no whitelist: `srvr` and `oxst`.
@@ -332,6 +409,11 @@ impl Inspector {
             Some(id) if server.id != Some(id) => {
                 Server { unreachable: Some(Unreachable::OtherServer(id)), ..member }
             }
+            _ if member.id.is_some() && server.mode() == Some("standalone") => {
+                let reason = "a standalone server answers at its address. Check the server.N \
+                              lines in that server's zoo.cfg, or name all members in --connect";
+                Server { unreachable: Some(Unreachable::Other(reason.to_owned())), ..member }
+            }
             _ => server,
         }
     }
@@ -341,10 +423,12 @@ impl Inspector {
         let is_heard = server.address.is_some() && server.unreachable.is_none();
         match &server.admin {
             None if !is_heard => return server,
-            // Its client port may be closed to who asks.
+            // A firewall may block the client port, but not the AdminServer.
             Some(admin) if !is_heard => {
                 if let Ok(answer) = self.ask_admin(admin, "server_stats").await {
                     (server.summary, server.unreachable) = (Summary::of_json(&answer), None);
+                } else if server.unreachable == Some(Unreachable::Refused) {
+                    server.unreachable = Some(refused_but_running("AdminServer"));
                 }
             }
             _ => {}
@@ -370,11 +454,8 @@ impl Inspector {
         server
     }
 
-    /// The AdminServer of each server, and what it does.
-    async fn find_admins(
-        self: &Arc<Self>,
-        servers: &[Server],
-    ) -> Vec<(Option<Admin>, Option<String>)> {
+    /// Asks the AdminServers which servers they belong to.
+    async fn identify_admins(self: &Arc<Self>, servers: &[Server]) -> Vec<AdminIdentity> {
         let default = [AdminAddress::Port(DEFAULT_PORT)];
         let (places, limit) = match self.admins.is_empty() {
             true => (&default[..], self.limit.min(GUESS_LIMIT)),
@@ -391,12 +472,7 @@ impl Inspector {
             })
             .collect();
         let asked = admins.into_iter().map(|admin| self.clone().identify(admin, limit));
-        let told: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
-        let of = |server: &Server| {
-            let found = told.iter().find(|told| told.is_of(server, servers));
-            (found.map(|told| told.admin.clone()), found.and_then(|told| told.phase.clone()))
-        };
-        servers.iter().map(of).collect()
+        join_all(asked).await.into_iter().flatten().collect()
     }
 
     async fn identify(self: Arc<Self>, admin: Admin, limit: Duration) -> Option<AdminIdentity> {
@@ -417,6 +493,7 @@ impl Inspector {
                 port: port.filter(|port| *port != 0 && !self.access.is_tls()),
                 phase: phase.filter(|phase| !phase.is_empty()).map(str::to_owned),
                 admin: admin.clone(),
+                is_guess: self.admins.is_empty(),
             })
         };
         timeout(limit, asked).await.ok().flatten()
@@ -430,14 +507,21 @@ struct AdminIdentity {
     /// For clients without TLS, if this is where they are asked.
     port: Option<u16>,
     phase: Option<String>,
+    /// Whether it was found at the default port, and not named by the user.
+    is_guess: bool,
 }
 
 impl AdminIdentity {
-    /// By its id, else by its host. Other ensembles may have servers there, too: these have other ports for clients.
+    /// Whether this AdminServer belongs to `server`, judged by its id, or else by its host. A server
+    /// of another ensemble may have the same host and id, but then it has another client port.
     fn is_of(&self, server: &Server, all: &[Server]) -> bool {
         let port = server.address.as_ref().map(|address| address.port);
         let ports = self.port.zip(port);
         if ports.is_some_and(|(own, port)| own != port) {
+            return false;
+        }
+        // A neighbour at the default port must not stand in for a server that is down.
+        if self.is_guess && ports.is_none() && server.unreachable == Some(Unreachable::Refused) {
             return false;
         }
         if let (Some(id), Some(other)) = (self.id, server.id) {
@@ -451,12 +535,20 @@ impl AdminIdentity {
     }
 }
 
-/// What the process at this port has in memory, if it runs on this machine and /proc shows it.
+/// Describes a server whose client port refuses connections, although its `other` port is open.
+fn refused_but_running(other: &str) -> Unreachable {
+    Unreachable::Other(format!(
+        "its {other} is open, but the client address refuses connections. The server is still \
+         starting, uses another client port, or is behind a firewall. Name its client address in \
+         --connect"
+    ))
+}
+
+/// Returns the resident memory of the server at `address`, if it runs on this machine.
 async fn resident(address: &HostPort) -> Option<u64> {
     let target = Target::resolve(address).await.ok()?.into_iter().next()?;
-    // Only own addresses can be bound.
-    std::net::UdpSocket::bind((target.address.ip(), 0)).ok()?;
-    let owner = port_owner::find(address.port)?;
+    let owner = local_process::listener(target.address);
+    let owner = owner.filter(|owner| local_process::may_be_server(owner.pid))?;
     let status = std::fs::read_to_string(format!("/proc/{}/status", owner.pid)).ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     Some(line.trim().strip_suffix(" kB")?.trim().parse::<u64>().ok()? * 1024)

@@ -12,6 +12,7 @@
 //! | [`ensemble`] | finds the members of an ensemble and queries them |
 //! | [`admin_server`], [`four_letter`] | the two ways to query one server |
 //! | [`answers`] | parses the answers of both into the same types |
+//! | [`health`] | decides whether an ensemble is serving, or whether that is unknown |
 //! | [`diagnosis`], [`status`] | finds what is wrong with an ensemble |
 //! | [`activity`] | measures request rates by operation, path and client |
 //! | [`membership`] | adds and removes members, and transfers leadership |
@@ -30,6 +31,7 @@ pub mod ensemble;
 mod error;
 mod finding;
 pub mod four_letter;
+pub mod health;
 pub mod local_process;
 pub mod membership;
 pub mod migrate;

@@ -4,13 +4,13 @@ use serde::Serialize;
 
 use crate::diagnosis::{diagnose, ensembles, fsync_p99, lag};
 use crate::ensemble::{Ensemble, Server, unknown_addresses};
-use crate::membership::margin;
+use crate::health::{Health, State, voters_in};
 use crate::report::SetAside;
 
-/// The status of an ensemble. Its fields are the keys of `oxkeeper status -o json`.
+/// The status of an ensemble. Its fields are keys of `oxkeeper status -o json`.
 #[derive(Debug, Serialize)]
 pub struct Status {
-    /// Whether any server accepts writes.
+    /// Whether a server was found that is standalone or reports a quorum.
     pub serves: bool,
     /// How many more failures the ensemble survives, as a sentence; `None` if that is unknown.
     pub margin: Option<String>,
@@ -25,6 +25,26 @@ pub struct Status {
     /// Whether a standalone server was found.
     #[serde(skip)]
     pub is_standalone: bool,
+}
+
+/// A [`Status`] together with its conclusion. This is the output of `oxkeeper status -o json`.
+#[derive(Debug, Serialize)]
+#[non_exhaustive]
+pub struct Overview {
+    /// Whether the ensemble is serving.
+    #[serde(flatten)]
+    pub health: Health,
+    /// The servers and their problems.
+    #[serde(flatten)]
+    pub status: Status,
+}
+
+impl Overview {
+    /// Summarizes and diagnoses an inspected ensemble.
+    pub fn of(ensemble: &Ensemble) -> Overview {
+        let health = Health::of(ensemble.config.as_ref(), &ensemble.servers);
+        Overview { health, status: Status::of(ensemble) }
+    }
 }
 
 /// One problem of a server or of the whole ensemble.
@@ -76,16 +96,16 @@ pub struct Row {
 impl Status {
     /// Summarizes and diagnoses an inspected ensemble.
     pub fn of(ensemble: &Ensemble) -> Status {
-        let serves =
-            |id| ensemble.servers.iter().any(|server| server.id == Some(id) && server.serves());
         let problems = diagnose(ensemble).into_iter().map(|(of, text)| Problem { of, text });
-        let is_all_known = ensemble.servers.iter().all(Server::is_known);
-        let config = ensemble.config.as_ref().filter(|_| is_all_known);
+        let servers = &ensemble.servers;
+        let config = ensemble.config.as_ref();
+        let config =
+            config.filter(|config| voters_in(config, servers, &[State::Unknown]).is_empty());
         let ids: Vec<_> = ensembles(ensemble).into_keys().collect();
         Status {
-            serves: ensemble.serves(),
+            serves: servers.iter().any(|server| State::of(server) == State::Serving),
             ensemble_id: ids.first().filter(|_| ids.len() == 1).map(|id| (*id).to_owned()),
-            margin: config.map(|config| margin(config, serves)),
+            margin: config.map(|config| Health::of(Some(config), servers).summary),
             servers: ensemble
                 .servers
                 .iter()
@@ -104,10 +124,18 @@ impl Status {
 fn hints(ensemble: &Ensemble) -> Vec<String> {
     let mut hints = Vec::new();
     hints.extend(unknown_addresses(&ensemble.servers));
+    let is_member = |server: &Server| server.serves() && server.mode() != Some("standalone");
+    if ensemble.config.is_none() && ensemble.servers.iter().any(is_member) {
+        hints.push(
+            "To see all members, add conf to 4lw.commands.whitelist, or pass credentials (--auth, \
+             --jaas) that may read /zookeeper/config."
+                .to_owned(),
+        );
+    }
     if ensemble.servers.iter().any(|server| server.serves() && server.metrics.is_empty()) {
         hints.push(
-            "More is told by servers with mntr in 4lw.commands.whitelist, or with an AdminServer \
-             (admin.enableServer=true; --admin says where, if not at port 8080)."
+            "To see WATCHES and FSYNC, add mntr to 4lw.commands.whitelist, or enable the \
+             AdminServer (use --admin if its port is not 8080)."
                 .to_owned(),
         );
     }

@@ -1,48 +1,54 @@
-//! `oxkeeper debug bundle`: everything that helps to understand a fault, in one archive, without secrets.
+//! `oxkeeper debug bundle`: collects diagnostic information into one archive, without secrets.
 //!
-//! What cannot be had is named in its MANIFEST. Each file, the whole and the time are bounded.
+//! Its MANIFEST lists what could not be collected. The size and the time are limited.
 
-use std::fs::{self, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom};
-use std::os::unix::fs::OpenOptionsExt;
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use oxkeeper_admin::answers::Metrics;
 use oxkeeper_admin::ensemble::{Inspector, METRICS, Server};
-use oxkeeper_admin::status::Status;
-use oxkeeper_admin::{four_letter, join_all};
-use oxkeeper_cli::{AskArgs, Failure, block_on, output, time};
+use oxkeeper_admin::four_letter::{self, Refusal};
+use oxkeeper_admin::status::Overview;
+use oxkeeper_admin::{join_all, local_process};
+use oxkeeper_cli::{
+    Activity, AskArgs, Failure, OutputArgs, block_on, errln, out, outln, output, time,
+};
+use oxkeeper_client::Target;
 use oxkeeper_config::properties::{self, Property};
 use oxkeeper_config::{Invocation, ServerConfig};
-use oxkeeper_host::port_owner;
 use oxkeeper_scripts::environment;
 
+use self::archive::Bundle;
 use self::secrets::Secrets;
-use crate::check;
+use crate::check::{self, Source};
 use crate::status::Table;
 
+mod archive;
 mod secrets;
 
 const AFTER_HELP: &str = "\
-In it: the configuration, states and metrics of all members, logs, what `oxkeeper check` finds,
-and facts about this machine (kernel, memory, disks, limits, control group). Passwords, digests
-and key files are left out; addresses of clients and names of znodes are not. Its MANIFEST says
-what is missing, and why. It works when no server answers.
+The archive contains the configuration, the status and metrics of all members, the end of the \
+server's logs, the output of `oxkeeper check`, and this host's kernel, memory, disks and limits. \
+Its MANIFEST lists what could not be collected, and why. The command also works if no server \
+answers.
 
-Logs are taken from --logs, else from $ZOO_LOG_DIR. Those in a journal are added by hand:
-journalctl -u UNIT > FILE.
+Passwords, digests and keys are removed. Client addresses and znode names are not, so review the \
+archive before you share it.
 
 Examples:
-  oxkeeper debug bundle /etc/zookeeper/zoo.cfg
-  oxkeeper debug bundle -f /tmp/zk-1.tar.gz --connect zk-0:2181 --seconds 30";
+  oxkeeper debug bundle /etc/oxkeeper/zoo.cfg --logs /var/log/zookeeper
+  oxkeeper debug bundle -f /tmp/zk1.tar.gz --connect zk1:2181 --seconds 30
 
-/// Collect what is needed to understand a fault
+Under systemd, save the journal first:
+  journalctl -u oxkeeper --since -1h > server.log
+  oxkeeper debug bundle /etc/oxkeeper/zoo.cfg --logs server.log";
+
+/// Collect diagnostic information for a bug report
 #[derive(Args, Debug)]
 pub struct DebugArgs {
     #[command(subcommand)]
@@ -54,38 +60,38 @@ enum DebugCommand {
     Bundle(BundleArgs),
 }
 
-/// Put configuration, states, metrics, logs and facts about this machine into one archive, without secrets
+/// Write the configuration, status, metrics and logs into one archive, without secrets
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 struct BundleArgs {
-    #[command(flatten)]
-    ask: AskArgs,
-    /// Configuration of the server on this machine [default: the one that zkServer.sh would find]
+    /// The configuration file of the server on this host [default: the one that zkServer.sh would
+    /// use]
     #[arg(value_name = "zoo.cfg")]
     config: Option<PathBuf>,
-    /// The archive [default: oxkeeper-debug-<time>.tar.gz]
-    #[allow(rustdoc::invalid_html_tags, reason = "the comment is help text")]
+    /// The archive to create [default: oxkeeper-debug-TIME.tar.gz]
     #[arg(long, short, value_name = "FILE.tar.gz")]
     file: Option<PathBuf>,
-    /// Directory with the server's logs
-    #[arg(long, value_name = "DIR")]
-    logs: Option<PathBuf>,
-    /// Time between the first and the last look at the metrics
+    /// A log file of the server, or a directory of log files; may be repeated [default:
+    /// $ZOO_LOG_DIR]
+    #[arg(long, value_name = "PATH")]
+    logs: Vec<PathBuf>,
+    /// The time between the two samples of the metrics
     #[arg(long, default_value = "5s", value_name = "TIME", value_parser = time::parse)]
     seconds: Duration,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    ask: AskArgs,
 }
 
-/// Longest file in the archive; of logs it is the end.
-const LONGEST: usize = 4 << 20;
-/// All files together, before they are packed.
-const ALL: usize = 64 << 20;
-/// The youngest logs that are taken.
+/// The number of log files that are taken from a directory, newest first.
 const LOGS: usize = 6;
-/// Beyond what was asked for, no server may take longer than this altogether.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// The time limit for querying all servers, in addition to `--seconds`.
+const QUERY_LIMIT: Duration = Duration::from_secs(30);
 
-/// Words and commands that tell of a server, and of no znode's content.
+/// The four-letter commands to run. None of them reveals the data of a znode.
 const WORDS: [&str; 7] = ["srvr", "conf", "cons", "envi", "wchs", "dirs", "ruok"];
+/// The AdminServer commands to run.
 const COMMANDS: [&str; 7] = [
     "zabstate",
     "server_stats",
@@ -96,80 +102,80 @@ const COMMANDS: [&str; 7] = [
     "configuration",
 ];
 
-/// Runs it.
+/// Runs `oxkeeper debug`.
 pub fn run(args: DebugArgs) -> Result<ExitCode, Failure> {
     let DebugCommand::Bundle(args) = args.command;
     let inspector = args.ask.inspector()?;
+    // Reading a pipe or a device might never end.
+    if let Some(path) = args.logs.iter().find(|path| !path.is_file() && !path.is_dir()) {
+        let what = format!("--logs {}: there is no such file or directory", path.display());
+        return Err(Failure::usage(what).hint("Name a regular file, or a directory of log files."));
+    }
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let name = || PathBuf::from(format!("oxkeeper-debug-{}.tar.gz", now.as_secs()));
     let path = args.file.clone().unwrap_or_else(name);
-    let failure =
-        |error: io::Error| Failure::new(format!("cannot write {}: {error}", path.display()));
-    let (config, entries, unread) = own_config(&args);
-    let mut bundle = Bundle::create(&path, Secrets::of(&entries)).map_err(failure)?;
-    bundle.note(format!(
-        "made at {} by oxkeeper {}",
-        oxkeeper_shell::date(now.as_millis() as i64),
-        env!("CARGO_PKG_VERSION")
-    ));
-    unread.into_iter().for_each(|note| bundle.note(note));
-    let files = collect(&args, &inspector, config.as_deref(), &entries, &mut bundle)?;
-    files.and_then(|()| bundle.finish()).map_err(failure)?;
-    output::print(&format!("{}\n", path.display()));
+    let failure = |error: io::Error| {
+        Failure::new(format!("cannot write {}: {error}", path.display()))
+            .hint("Name a new file on a disk with free space, with --file.")
+    };
+    let config = own_config(&args);
+    let entries = config.as_ref().map_or(&[][..], |(_, entries)| &entries[..]);
+    let mut bundle = Bundle::create(&path, Secrets::of(entries)).map_err(failure)?;
+    if let Err(why) = &config {
+        bundle.note(format!("config: missing, {why}"));
+    }
+    let source = config.as_ref().ok().map(|(source, _)| source);
+    collect(&args, &inspector, source, entries, &mut bundle)?.map_err(failure)?;
+    let date = oxkeeper_shell::date(now.as_millis() as i64);
+    let heading = format!("Created on {date} by oxkeeper {}.", env!("CARGO_PKG_VERSION"));
+    let notes = bundle.finish(&heading).map_err(failure)?;
+    // Nobody should have to open the MANIFEST to learn that the main parts are missing.
+    let is_major =
+        |note: &&String| ["config:", "logs", "servers:"].iter().any(|part| note.starts_with(part));
+    notes.iter().filter(is_major).for_each(|note| errln!("warning: {note}"));
+    let file = path.to_string_lossy();
+    match args.output.is_json() {
+        true => out!("{}", output::json(&serde_json::json!({"file": file, "incomplete": notes}))),
+        false => outln!("{file}"),
+    }
     Ok(ExitCode::SUCCESS)
 }
 
 fn collect(
     args: &BundleArgs,
     inspector: &Arc<Inspector>,
-    config: Option<&Path>,
+    source: Option<&Source>,
     entries: &[Property],
     bundle: &mut Bundle,
 ) -> Result<io::Result<()>, Failure> {
-    let limit = PATIENCE + args.seconds;
+    let limit = QUERY_LIMIT + args.seconds;
+    let activity = Activity::start("Collecting the status and two samples of the metrics");
     let asked =
         block_on(async { tokio::time::timeout(limit, servers(inspector, args.seconds)).await })?;
     let add_all = || {
         match asked {
             Ok(files) => files.into_iter().try_for_each(|(name, text)| bundle.add(&name, &text))?,
-            Err(_) => bundle.note(format!("servers: partial, they took longer than {limit:?}")),
+            Err(_) => bundle.note(format!("servers: missing, the queries took over {limit:?}")),
         }
-        add_config(bundle, config, entries)?;
+        if let Some(source) = source {
+            add_config(bundle, entries)?;
+            bundle.add("check.txt", &check::text(source, &activity))?;
+        }
+        activity.set_message("Collecting the logs and facts about this host");
         add_machine(bundle)?;
-        add_process(bundle, config)?;
-        let logs = args.logs.clone().or_else(|| {
-            let [dir] = environment::script_variables(["ZOO_LOG_DIR"]);
-            (!dir.is_empty()).then(|| dir.into())
-        });
-        match logs {
-            Some(dir) => add_logs(bundle, &dir),
-            None => {
-                bundle.note(
-                    "logs: missing, neither --logs nor ZOO_LOG_DIR says where they are".to_owned(),
-                );
-                Ok(())
-            }
-        }
+        add_process(bundle, source)?;
+        add_logs(bundle, &args.logs)
     };
     Ok(add_all())
 }
 
-/// The configuration of the server on this machine, if there is one, and what to say if there is none.
-fn own_config(args: &BundleArgs) -> (Option<PathBuf>, Vec<Property>, Option<String>) {
-    let path = match &args.config {
-        Some(path) => path.clone(),
-        None => match environment::own_server() {
-            Ok((path, _)) => path,
-            Err(error) => return (None, Vec::new(), Some(format!("config: missing, {error}"))),
-        },
-    };
-    let read = fs::read(&path).map_err(|error| error.to_string());
+/// Reads the configuration of the server on this machine, or says why it cannot.
+fn own_config(args: &BundleArgs) -> Result<(Source, Vec<Property>), String> {
+    let source = Source::find(args.config.as_deref(), true)?;
+    let read = fs::read(&source.path).map_err(|error| error.to_string());
     match read.and_then(|text| properties::parse_file(&text).map_err(|error| error.to_string())) {
-        Ok(entries) => (Some(path), entries, None),
-        Err(error) => {
-            let note = format!("config: missing, {} cannot be read: {error}", path.display());
-            (None, Vec::new(), Some(note))
-        }
+        Ok(entries) => Ok((source, entries)),
+        Err(error) => Err(format!("cannot read {}: {error}", source.path.display())),
     }
 }
 
@@ -182,7 +188,7 @@ async fn servers(inspector: &Arc<Inspector>, between: Duration) -> Vec<(String, 
             .await;
     tokio::time::sleep(between).await;
     let last = inspector.ask_all(&ensemble.servers, &METRICS).await;
-    let status = Status::of(&ensemble);
+    let status = Overview::of(&ensemble);
     let mut files = vec![
         ("status.txt".to_owned(), Table(&status).to_string()),
         ("status.json".to_owned(), output::json(&status)),
@@ -204,13 +210,22 @@ async fn servers(inspector: &Arc<Inspector>, between: Duration) -> Vec<(String, 
 /// What a server answers, as it stands.
 async fn tell(inspector: Arc<Inspector>, server: Server) -> Vec<(String, String)> {
     let mut files = Vec::new();
+    // Another server may answer at the address, and its files must not get this server's name.
+    if let Some(reason) = &server.unreachable {
+        files.push(("srvr.txt".to_owned(), format!("missing: {reason}\n")));
+    }
     for word in WORDS {
-        let Some(address) = &server.address else { break };
+        let (Some(address), None) = (&server.address, &server.unreachable) else { break };
         let asked = four_letter::ask_any(&inspector.access, address, word);
         let answer = tokio::time::timeout(inspector.limit, asked).await;
         let is_silent = !matches!(answer, Ok(Ok(_)));
         let text = match answer {
-            Ok(Ok(text)) => text,
+            Ok(Ok(text)) => match Refusal::of(&text) {
+                Some(Refusal::NotWhitelisted) => {
+                    format!("missing: {word} is not in 4lw.commands.whitelist\n")
+                }
+                _ => text,
+            },
             Ok(Err(error)) => format!("missing: {error}\n"),
             Err(_) => format!("missing: no answer within {:?}\n", inspector.limit),
         };
@@ -230,8 +245,7 @@ async fn tell(inspector: Arc<Inspector>, server: Server) -> Vec<(String, String)
     files
 }
 
-fn add_config(bundle: &mut Bundle, path: Option<&Path>, entries: &[Property]) -> io::Result<()> {
-    let Some(path) = path else { return Ok(()) };
+fn add_config(bundle: &mut Bundle, entries: &[Property]) -> io::Result<()> {
     // Without comments: they may have old passwords in them.
     let lines = entries.iter().map(|entry| format!("{}={}\n", entry.key, secrets::shown(entry)));
     bundle.add("config/zoo.cfg", &lines.collect::<String>())?;
@@ -244,7 +258,7 @@ fn add_config(bundle: &mut Bundle, path: Option<&Path>, entries: &[Property]) ->
     if let Some(dir) = value("dataDir") {
         bundle.add_file("config/myid", &Path::new(dir).join("myid"))?;
     }
-    bundle.add("check.txt", &check::text(path))
+    Ok(())
 }
 
 /// Facts about the machine.
@@ -267,14 +281,12 @@ fn add_machine(bundle: &mut Bundle) -> io::Result<()> {
 }
 
 /// The server's process, its control group, and the names of its files.
-fn add_process(bundle: &mut Bundle, path: Option<&Path>) -> io::Result<()> {
-    let invocation = path.and_then(|path| Invocation::parse([path.display().to_string()]).ok());
-    let loaded = invocation.and_then(|invocation| ServerConfig::load(&invocation).ok());
-    let config = loaded.map(|(config, _)| config);
-    let port = config.as_ref().and_then(|config| {
-        config.client.as_ref().or(config.secure_client.as_ref()).map(|address| address.port)
+fn add_process(bundle: &mut Bundle, source: Option<&Source>) -> io::Result<()> {
+    let config = source.and_then(|Source { path, properties, .. }| {
+        let arguments = properties.iter().cloned().chain([path.display().to_string()]);
+        Some(ServerConfig::load(&Invocation::parse(arguments).ok()?).ok()?.0)
     });
-    let pid = port.and_then(port_owner::find).map(|owner| owner.pid);
+    let pid = config.as_ref().and_then(server_process);
     match pid {
         Some(pid) => {
             for fact in ["status", "limits", "io", "cgroup"] {
@@ -282,9 +294,11 @@ fn add_process(bundle: &mut Bundle, path: Option<&Path>) -> io::Result<()> {
                 bundle.add_file(&format!("process/{fact}"), Path::new(&path))?;
             }
         }
-        None => {
-            bundle.note("process: missing, no server of this configuration runs here".to_owned())
-        }
+        None => bundle.note(
+            "process: missing, no running server of this configuration was found. The cgroup \
+                 files are those of this command"
+                .to_owned(),
+        ),
     }
     let pid = pid.unwrap_or_else(std::process::id);
     let limit = match oxkeeper_host::control_group::memory_of(pid) {
@@ -303,8 +317,7 @@ fn add_process(bundle: &mut Bundle, path: Option<&Path>) -> io::Result<()> {
         bundle.add_file(&format!("cgroup/{fact}"), &group.join(fact))?;
     }
     let Some(data) = config.map(|config| config.data) else {
-        bundle
-            .note("files: missing, the configuration names no directory: see check.txt".to_owned());
+        bundle.note("files: missing, the configuration could not be loaded".to_owned());
         return Ok(());
     };
     for (name, dir) in [("snapshots", data.snapshot_dir()), ("logs", data.txn_log_dir())] {
@@ -318,7 +331,15 @@ fn add_process(bundle: &mut Bundle, path: Option<&Path>) -> io::Result<()> {
     Ok(())
 }
 
-/// Where the limits of this process stand. In a container its own group is the root of all that it sees.
+/// Returns the id of the process that runs `config`.
+fn server_process(config: &ServerConfig) -> Option<u32> {
+    let client = config.client.as_ref().or(config.secure_client.as_ref())?;
+    let targets = block_on(Target::resolve(client)).ok()?.ok()?;
+    let owners = targets.iter().filter_map(|target| local_process::listener(target.address));
+    owners.map(|owner| owner.pid).find(|pid| local_process::runs_config(*pid, config))
+}
+
+/// Returns the directory of a process's control group. In a container that is the root.
 fn control_group(pid: u32) -> PathBuf {
     let root = PathBuf::from("/sys/fs/cgroup");
     let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap_or_default();
@@ -343,17 +364,42 @@ fn listing(dir: &Path) -> io::Result<String> {
     Ok(lines.concat())
 }
 
-fn add_logs(bundle: &mut Bundle, dir: &Path) -> io::Result<()> {
+/// Adds the log files and directories that were `named`, or else those of `ZOO_LOG_DIR`.
+fn add_logs(bundle: &mut Bundle, named: &[PathBuf]) -> io::Result<()> {
+    let [default] = environment::script_variables(["ZOO_LOG_DIR"]);
+    let default = Vec::from_iter((!default.is_empty()).then(|| PathBuf::from(default)));
+    let paths = if named.is_empty() { &default[..] } else { named };
+    if paths.is_empty() {
+        bundle.note("logs: missing, name a log file or a directory with --logs".to_owned());
+    }
+    let mut names = Vec::new();
+    for path in paths {
+        let files = if path.is_file() { vec![path.clone()] } else { newest_logs(bundle, path) };
+        for file in files {
+            let mut name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            // Servers that share a host may all call their log server.log.
+            if names.contains(&name) {
+                name = format!("{name}.{}", names.len() + 1);
+            }
+            bundle.add_file(&format!("logs/{name}"), &file)?;
+            names.push(name);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the newest log files in `dir`, and notes those that are left out.
+fn newest_logs(bundle: &mut Bundle, dir: &Path) -> Vec<PathBuf> {
     let files = match fs::read_dir(dir) {
         Ok(files) => files.flatten(),
         Err(error) => {
-            bundle.note(format!("logs: missing, {}: {error}", dir.display()));
-            return Ok(());
+            bundle.note(format!("logs: missing, cannot read {}: {error}", dir.display()));
+            return Vec::new();
         }
     };
     let is_log = |path: &Path| {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        // Transaction logs are named log.<zxid>; what is packed cannot be cleaned.
+        // This excludes transaction logs (log.ZXID). Secrets cannot be removed from a .gz file.
         (name.contains(".log") || name.ends_with(".out")) && !name.ends_with(".gz")
     };
     let age = |path: &PathBuf| path.metadata().and_then(|about| about.modified()).ok();
@@ -361,102 +407,10 @@ fn add_logs(bundle: &mut Bundle, dir: &Path) -> io::Result<()> {
         files.map(|file| file.path()).filter(|path| path.is_file() && is_log(path)).collect();
     logs.sort_by_key(|path| std::cmp::Reverse(age(path)));
     if logs.is_empty() {
-        bundle.note(format!("logs: missing, there are none in {}", dir.display()));
+        bundle.note(format!("logs: missing, {} has no *.log or *.out files", dir.display()));
     } else if LOGS < logs.len() {
-        bundle.note(format!("logs: partial, the {LOGS} youngest of {}", logs.len()));
+        bundle.note(format!("logs: partial, only the newest {LOGS} of {} files", logs.len()));
     }
-    for path in logs.iter().take(LOGS) {
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        bundle.add_file(&format!("logs/{name}"), path)?;
-    }
-    Ok(())
-}
-
-/// An archive that is being written.
-struct Bundle {
-    archive: tar::Builder<GzEncoder<fs::File>>,
-    /// Bytes that may still come.
-    room: usize,
-    /// Lines of the MANIFEST.
-    notes: Vec<String>,
-    secrets: Secrets,
-}
-
-impl Bundle {
-    /// For its owner alone.
-    fn create(path: &Path, secrets: Secrets) -> io::Result<Bundle> {
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-        let archive = tar::Builder::new(GzEncoder::new(file, Compression::default()));
-        Ok(Bundle { archive, room: ALL, notes: Vec::new(), secrets })
-    }
-
-    fn note(&mut self, note: String) {
-        self.notes.push(self.secrets.clean(&note));
-    }
-
-    /// Adds a text, without what is secret in it.
-    fn add(&mut self, name: &str, text: &str) -> io::Result<()> {
-        let text = self.secrets.clean(text);
-        if let Some(why) = text.strip_prefix("missing: ") {
-            self.note(format!("{name}: missing, {}", why.trim()));
-            return Ok(());
-        }
-        let mut end = text.len().min(LONGEST);
-        while !text.is_char_boundary(end) {
-            end -= 1;
-        }
-        if self.room < end {
-            self.note(format!("{name}: missing, the archive is full"));
-            return Ok(());
-        }
-        if end < text.len() {
-            self.note(format!("{name}: partial, the first {end} of {} bytes", text.len()));
-        }
-        self.room -= end;
-        self.put(name, &text.as_bytes()[..end])
-    }
-
-    /// Adds the end of a file.
-    fn add_file(&mut self, name: &str, path: &Path) -> io::Result<()> {
-        let read = || {
-            let mut file = fs::File::open(path)?;
-            let length = file.metadata()?.len();
-            let skipped = length.saturating_sub(LONGEST as u64);
-            file.seek(SeekFrom::Start(skipped))?;
-            let mut bytes = Vec::new();
-            file.take(LONGEST as u64).read_to_end(&mut bytes)?;
-            let decoded = oxkeeper_files::text::decode(&bytes).map(|decoded| decoded.text);
-            let text = decoded.unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
-            io::Result::Ok((skipped, text))
-        };
-        match read() {
-            Ok((skipped, text)) => {
-                if skipped > 0 {
-                    self.note(format!("{name}: partial, without its first {skipped} bytes"));
-                }
-                self.add(name, &text)
-            }
-            Err(error) => {
-                self.note(format!("{name}: missing, {}: {error}", path.display()));
-                Ok(())
-            }
-        }
-    }
-
-    fn put(&mut self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        let mut header = tar::Header::new_gnu();
-        header.set_size(bytes.len() as u64);
-        header.set_mode(0o600);
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        header.set_mtime(now.as_secs());
-        self.archive.append_data(&mut header, format!("oxkeeper-debug/{name}"), bytes)
-    }
-
-    fn finish(mut self) -> io::Result<()> {
-        let text = "What is not named here is there, and whole.\n\n".to_owned()
-            + &self.notes.join("\n")
-            + "\n";
-        self.put("MANIFEST", text.as_bytes())?;
-        self.archive.into_inner()?.finish()?.sync_all()
-    }
+    logs.truncate(LOGS);
+    logs
 }

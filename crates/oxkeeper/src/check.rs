@@ -1,127 +1,187 @@
-//! `oxkeeper check`: is all as a server needs it? Before its first start, or while it runs.
-//!
-//! Nothing is changed. A measurement of the log's disk writes a file, which is gone afterwards.
+//! `oxkeeper check`: examines a configuration and its host, before a start or next to a running
+//! server. It changes nothing.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use oxkeeper_admin::check::{disk, host, network, settings};
+use oxkeeper_admin::check::{data, disk, host, network, settings};
 use oxkeeper_admin::{Finding, Level};
-use oxkeeper_cli::{Failure, block_on, output, time};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, block_on, out, output, time};
 use oxkeeper_config::ServerConfig;
-use oxkeeper_scripts::environment;
+use oxkeeper_scripts::{environment, migration};
 
 const AFTER_HELP: &str = "\
-Reads the configuration as the server does, then looks at directories, disks, clock, limits, names
-and ports. Run it as the user that runs the server. Nothing is changed; for a second or two a file
-is written where the log is, to measure how long the disk takes.
+Reads the configuration as the server does. Then checks keys and certificates, data directories, \
+free space, fsync latency, recent transaction logs, limits, the clock, host names and ports. It \
+does not read snapshots; `oxkeeper snapshot verify` does.
 
-Without FILE it is the configuration that zkServer.sh would find. With --config-only, or as
-`oxkeeper check-config FILE`, only the file is read: for files that are made on another machine.
+Run it as the user that runs the server. It changes nothing, and is safe while the server is \
+running. To measure fsync latency, it writes a temporary file for up to two seconds.
 
-Exit codes: 0 all is well; 1 warnings; 2 problems.
+Exit codes:
+  0  No warnings or problems
+  1  There are warnings
+  2  There are problems, or the arguments are wrong
 
 Examples:
-  oxkeeper check /etc/zookeeper/zoo.cfg
-  oxkeeper check-config deploy/zoo.cfg";
+  oxkeeper check /etc/oxkeeper/zoo.cfg
+  oxkeeper check /etc/oxkeeper/zoo.cfg -o json";
 
-/// Examine a configuration and the machine that it is for, before a start or beside a running server
+const CONFIG_AFTER_HELP: &str = "\
+Reads the configuration as the server does, but does not examine this host or contact other \
+servers. Use it in CI, or for a file that is meant for another host.
+
+Exit codes:
+  0  No warnings or problems
+  1  There are warnings
+  2  There are problems, or the arguments are wrong
+
+Example:
+  oxkeeper check-config zoo.cfg";
+
+/// Check a server's configuration, disks, transaction logs and network
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct CheckArgs {
-    /// Look at the configuration file alone
+    /// Check only the configuration file, like `oxkeeper check-config`
     #[arg(long)]
     config_only: bool,
     #[command(flatten)]
-    file: FileArgs,
-    /// How long a name, a port or another server may take
+    common: CommonArgs,
+    /// How long to wait for a DNS lookup or a connection
     #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
     timeout: Duration,
 }
 
-/// Examine a configuration file alone, as `check --config-only`
+/// Check a configuration file without examining this host
 #[derive(Args, Debug)]
+#[command(after_help = CONFIG_AFTER_HELP)]
 pub struct CheckConfigArgs {
     #[command(flatten)]
-    file: FileArgs,
+    common: CommonArgs,
 }
 
 #[derive(Args, Clone, Debug)]
-struct FileArgs {
-    /// The configuration
+struct CommonArgs {
+    /// The configuration file [default: the one that zkServer.sh would use]
     #[arg(value_name = "zoo.cfg")]
     path: Option<PathBuf>,
-    /// A process property of the server, as on its command line
+    /// Set a system property, as on the server's command line
     #[arg(short = 'D', value_name = "name=value")]
     properties: Vec<String>,
+    /// Ignore java.env and zookeeper-env.sh next to the file, as `oxkeeper server` does. By default
+    /// their -D flags apply, as with zkServer.sh
+    #[arg(long)]
+    no_env_files: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
-/// Of who does not say it.
-const LIMIT: Duration = Duration::from_secs(2);
+/// The timeout of network checks for a debug bundle.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The files next to zoo.cfg in which the start scripts find JVM flags.
+const ENV_FILES: [&str; 3] = ["zookeeper-env.sh", "java.env", "environment"];
 
-/// `oxkeeper check-config`
+/// A configuration file, and the system properties that its server is started with.
+pub struct Source {
+    /// The path of the file.
+    pub path: PathBuf,
+    /// Arguments of the form `-Dname=value`.
+    pub properties: Vec<String>,
+    /// Says where the properties came from, and what is wrong with those files.
+    findings: Vec<Finding>,
+}
+
+impl Source {
+    /// Takes the file `named`, or else finds that of this machine's server.
+    pub fn find(named: Option<&Path>, reads_env_files: bool) -> Result<Source, String> {
+        let path = match named {
+            Some(path) => path.to_owned(),
+            None => match environment::own_server()? {
+                (path, properties) if reads_env_files => {
+                    return Ok(Source { path, properties, findings: Vec::new() });
+                }
+                (path, _) => path,
+            },
+        };
+        let absolute = std::path::absolute(&path).unwrap_or_else(|_| path.clone());
+        let is_there = |name: &&str| absolute.with_file_name(name).is_file();
+        let env_files: Vec<_> = ENV_FILES.into_iter().filter(is_there).collect();
+        if !reads_env_files || env_files.is_empty() {
+            return Ok(Source { path, properties: Vec::new(), findings: Vec::new() });
+        }
+        let (mut findings, properties) = migration::examine_flags(&absolute);
+        // The other findings compare a JVM with Oxkeeper, which is the job of `migrate check`.
+        findings.retain(|finding| finding.of == "scripts");
+        let applied = format!(
+            "applied the -D flags of {}, as zkServer.sh does. `oxkeeper server` ignores them; to \
+             check without them, use --no-env-files",
+            env_files.join(" and ")
+        );
+        findings.insert(0, Finding::ok("scripts", applied));
+        Ok(Source { path, properties, findings })
+    }
+}
+
+/// Runs `oxkeeper check-config`.
 pub fn config_only(args: CheckConfigArgs) -> Result<ExitCode, Failure> {
-    run(&CheckArgs { config_only: true, file: args.file, timeout: Duration::ZERO })
+    run(&CheckArgs { config_only: true, common: args.common, timeout: Duration::ZERO })
 }
 
-/// `oxkeeper check`
+/// Runs `oxkeeper check`.
 pub fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
-    let (path, mut properties) = match &args.file.path {
-        Some(path) => (path.clone(), Vec::new()),
-        None => environment::own_server().map_err(Failure::new)?,
-    };
-    properties.extend(args.file.properties.iter().map(|property| format!("-D{property}")));
-    let mut worst = Level::Ok;
-    let tell = |finding: Finding| {
-        worst = worst.max(finding.level);
-        output::print(&format!("{finding}\n"));
-    };
-    examine(
-        &path,
-        &properties,
-        Scope { config_only: args.config_only, limit: args.timeout },
-        tell,
-    )?;
+    let CommonArgs { path, properties, no_env_files, output: format } = &args.common;
+    let mut source = Source::find(path.as_deref(), !no_env_files).map_err(Failure::new)?;
+    source.properties.extend(properties.iter().map(|property| format!("-D{property}")));
+    let activity = Activity::start("Reading the configuration");
+    let findings = examine(&source, args.config_only, args.timeout, &activity)?;
+    drop(activity);
+    let worst = findings.iter().map(|finding| finding.level).max().unwrap_or(Level::Ok);
+    match format.is_json() {
+        true => {
+            out!("{}", output::json(&serde_json::json!({"level": worst, "findings": findings})))
+        }
+        false => out!("{}", lines(&findings)),
+    }
     Ok((worst as u8).into())
 }
 
-/// All findings as text.
-pub fn text(path: &Path) -> String {
-    let mut text = String::new();
-    let scope = Scope { config_only: false, limit: LIMIT };
-    match examine(path, &[], scope, |finding| text += &format!("{finding}\n")) {
-        Ok(()) => text,
-        Err(failure) => format!("{text}{failure}\n"),
+/// Returns the findings of a full check as text.
+pub fn text(source: &Source, activity: &Activity) -> String {
+    match examine(source, false, DEFAULT_TIMEOUT, activity) {
+        Ok(findings) => lines(&findings),
+        Err(failure) => format!("{failure}\n"),
     }
 }
 
-/// How much is looked at.
-struct Scope {
-    config_only: bool,
-    /// How long a name, a port or another server may take.
-    limit: Duration,
+fn lines(findings: &[Finding]) -> String {
+    findings.iter().map(|finding| format!("{finding}\n")).collect()
 }
 
 fn examine(
-    path: &Path,
-    properties: &[String],
-    scope: Scope,
-    mut tell: impl FnMut(Finding),
-) -> Result<(), Failure> {
-    let (config, findings) = settings::check(path, properties, scope.config_only);
-    findings.into_iter().for_each(&mut tell);
-    if let Some(config) = config.filter(|_| !scope.config_only) {
-        keys(&config).into_iter().for_each(&mut tell);
-        disk::check(&config).into_iter().for_each(&mut tell);
-        host::check().into_iter().for_each(&mut tell);
-        block_on(network::check(&config, scope.limit))?.into_iter().for_each(&mut tell);
+    source: &Source,
+    config_only: bool,
+    timeout: Duration,
+    activity: &Activity,
+) -> Result<Vec<Finding>, Failure> {
+    let (config, mut findings) = settings::check(&source.path, &source.properties, config_only);
+    findings.extend(source.findings.iter().cloned());
+    if let Some(config) = config.filter(|_| !config_only) {
+        findings.extend(keys(&config));
+        activity.set_message("Measuring fsync latency");
+        findings.extend(disk::check(&config));
+        activity.set_message("Reading the transaction logs");
+        findings.extend(data::check(&config));
+        findings.extend(host::check());
+        activity.set_message("Checking host names and ports");
+        findings.extend(block_on(network::check(&config, timeout))?);
     }
-    Ok(())
+    Ok(findings)
 }
 
-/// Can the keys, certificates and logins be used that it names?
+/// Checks that the keys, certificates and JAAS logins of the configuration can be used.
 pub fn keys(config: &ServerConfig) -> Option<Finding> {
     let Err(error) = oxkeeper_server::check_security(&config.security) else {
         let remedy = "issue a certificate with that host name or its address, or set \
@@ -129,7 +189,6 @@ pub fn keys(config: &ServerConfig) -> Option<Finding> {
         let mismatch = oxkeeper_server::own_certificate_mismatch(config)?;
         return Some(Finding::warning("keys", mismatch, remedy));
     };
-    let remedy =
-        "the server does not start with this: check the file, its password, and who may read it";
+    let remedy = "check the file, its password and its permissions: the server will not start";
     Some(Finding::problem("keys", error.to_string(), remedy))
 }

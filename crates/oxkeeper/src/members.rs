@@ -3,34 +3,46 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use oxkeeper_admin::membership::{self, Membership, Scaled, Transfer, View};
-use oxkeeper_cli::{Failure, ServersArgs, time};
+use oxkeeper_admin::health::Availability;
+use oxkeeper_admin::membership::{self, Handover, Membership, Scaled, View};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, out, outln, output, time};
 use oxkeeper_proto::ServerId;
 use oxkeeper_scripts::environment;
 
 const AFTER_HELP: &str = "\
-Without a command it shows the members: their part, what they do now, how far they are, where they are.
+Without a command, this shows each member's role, state, zxid and addresses. It needs a quorum; \
+without one, use `oxkeeper status`.
 
-A change needs reconfigEnabled=true on the servers, and the right to write /zookeeper/config: that of the super
-user, unless its ACL says otherwise (--auth digest:super:PASSWORD, or the variable OXKEEPER_AUTH).
-A new server is started first, with its own server line and those of the members in its zoo.cfg. It follows
-without a vote until it is added. One that is removed goes on in the same way until it is stopped.
+A change needs reconfigEnabled=true on all servers, and write permission on /zookeeper/config. By \
+default only the super user has it: pass --auth digest:super:PASSWORD, or set OXKEEPER_AUTH.
+
+Start a new server before you add it. Its zoo.cfg needs the server.N lines of the members and its \
+own. It follows the leader without a vote until it is added, and so does a removed server until \
+you stop it.
+
+Exit codes:
+  0  Success
+  1  The change failed, or no quorum could be confirmed
+  2  The arguments are wrong
 
 Examples:
-  oxkeeper members --connect zk-0:2181
-  oxkeeper members add 'server.4=zk-3:2888:3888;2181'
-  oxkeeper members add 'server.5=zk-4:2888:3888:observer;2181'
+  oxkeeper members --connect zk1:2181
+  oxkeeper members add 'server.4=zk4:2888:3888;2181'
+  oxkeeper members add 'server.5=zk5:2888:3888:observer;2181'
   oxkeeper members remove 4 5
-  oxkeeper members scale 5                   in a pod, after: kubectl scale sts zk --replicas=5
-  oxkeeper members transfer-leader 2         before the leader's machine is taken down";
+  oxkeeper members scale 5
+  oxkeeper members transfer-leader 2";
 
-/// Show and change who belongs to the ensemble, and who leads it
+/// Show, add and remove the members of an ensemble, or transfer leadership
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
+#[command(mut_arg("output", |arg| arg.global(true)), mut_arg("json", |arg| arg.global(true)))]
 pub struct MembersArgs {
-    /// How long to wait for what was asked for
+    /// How long to wait for a new server to synchronize, and for a change to take effect
     #[arg(long, global = true, default_value = "60s", value_name = "TIME", value_parser = time::parse)]
     timeout: Duration,
+    #[command(flatten)]
+    output: OutputArgs,
     #[command(subcommand)]
     command: Option<Command>,
     #[command(flatten)]
@@ -39,72 +51,120 @@ pub struct MembersArgs {
 
 #[derive(Subcommand, Debug)]
 enum Command {
-    /// Show the members (also without a command)
+    /// Show the members (the default)
     Show,
-    /// Add servers that run already, or change the part or the addresses of members
+    /// Add running servers, or change the role or the addresses of members
     #[command(visible_alias = "change")]
     Add {
-        /// As in zoo.cfg: server.ID=HOST:QUORUM_PORT:ELECTION_PORT[:observer];[HOST:]CLIENT_PORT
+        /// A line as in zoo.cfg: server.ID=HOST:QUORUM_PORT:ELECTION_PORT[:observer];[HOST:]CLIENT_PORT
         #[allow(rustdoc::broken_intra_doc_links, reason = "the comment is help text")]
         #[arg(required = true, value_name = "SERVER")]
         servers: Vec<String>,
-        /// Also if too few of the members would be there
+        /// Skip the check that a quorum is serving after the change
         #[arg(long)]
         force: bool,
     },
     /// Remove members
     Remove {
-        /// Their ids
+        /// The ids of the members to remove
         #[arg(required = true, value_name = "ID")]
         ids: Vec<ServerId>,
-        /// Also if too few of the others are there
+        /// Skip the check that a quorum is serving after the change
         #[arg(long)]
         force: bool,
     },
-    /// Add or remove members until there are so many, where their names end in numbers, as those of pods
+    /// Add or remove members with numbered host names, such as the pods of a StatefulSet
+    ///
+    /// To grow, start the new servers first (kubectl scale sts zk --replicas=5), then run this
+    /// command. To shrink, run this command first, then stop the servers with the highest ids.
     Scale {
-        /// Participants that there are to be
+        /// The number of participants that the ensemble should have
         #[arg(value_parser = clap::value_parser!(u32).range(1..=255))]
         count: u32,
-        /// Also if too few of the members would be there
+        /// Skip the check that a quorum is serving after the change
         #[arg(long)]
         force: bool,
     },
-    /// Let another member lead, without an election
+    /// Transfer leadership to another member, without an election
+    ///
+    /// Use this before maintenance on the leader's host. Both servers must run Oxkeeper. It needs
+    /// the same permission as a membership change, but not reconfigEnabled.
     TransferLeader {
-        /// Its id; without one the leader chooses
+        /// The id of the new leader. By default the current leader chooses a follower
         id: Option<ServerId>,
     },
 }
 
-/// Runs the command.
+/// The result of a subcommand.
+enum Outcome {
+    Shown(View),
+    Changed(View),
+    Removed(View),
+    Transferred(Handover),
+}
+
+/// Runs `oxkeeper members`.
 pub fn run(args: MembersArgs) -> Result<(), Failure> {
-    let in_pod =
-        || environment::super_password().map(|password| format!("digest:super:{password}"));
-    let servers = args.servers.or_auth(in_pod);
-    let ensemble = Membership::connect(servers.connect()?, servers.access()?, args.timeout)?;
-    match args.command.unwrap_or(Command::Show) {
-        Command::Show => print!("{}", ensemble.look()?),
-        Command::Add { servers, force } => {
-            print!("{}", membership::add(&ensemble, &servers, force)?)
-        }
-        Command::Remove { ids, force } => {
-            print_removed(&membership::remove(&ensemble, &ids, force)?)
-        }
-        Command::Scale { count, force } => match membership::scale(&ensemble, count, force)? {
-            Scaled::Up(view) | Scaled::Unchanged(view) => print!("{view}"),
-            Scaled::Down(view) => print_removed(&view),
-        },
-        Command::TransferLeader { id } => match membership::transfer_leader(&ensemble, id)? {
-            Transfer::AlreadyLeads(id) => println!("server {id} leads already"),
-            Transfer::Done(id, time) => {
-                println!("server {id} leads, {} ms later", time.as_millis())
+    let format = args.output;
+    let outcome = execute(args)?;
+    match &outcome {
+        Outcome::Transferred(handover) if format.is_json() => out!("{}", output::json(handover)),
+        Outcome::Transferred(handover) => outln!("{}", describe(handover)),
+        Outcome::Shown(view) | Outcome::Changed(view) | Outcome::Removed(view) => {
+            match format.is_json() {
+                true => out!("{}", output::json(view)),
+                false => out!("{view}"),
             }
-        },
+        }
+    }
+    match outcome {
+        Outcome::Removed(_) if !format.is_json() => {
+            outln!("Stop the removed servers. Until then they follow the leader without a vote.");
+        }
+        Outcome::Shown(view) if view.health().availability != Availability::Serving => {
+            return Err(Failure::new("could not confirm that a quorum of the members is serving")
+                .hint("Run `oxkeeper status` with all members in --connect."));
+        }
+        _ => {}
     }
     Ok(())
 }
 
-fn print_removed(view: &View) {
-    println!("{view}What was removed follows without a vote until you stop it.");
+fn execute(args: MembersArgs) -> Result<Outcome, Failure> {
+    let in_pod =
+        || environment::super_password().map(|password| format!("digest:super:{password}"));
+    let servers = args.servers.or_auth(in_pod);
+    let (connect, access) = (servers.connect()?, servers.access()?);
+    let activity = Activity::start("Connecting to the ensemble");
+    let ensemble = Membership::connect(connect, access, args.timeout)?;
+    activity.set_message("Querying the members");
+    let ensemble = ensemble.with_progress(move |step| activity.set_message(step));
+    Ok(match args.command.unwrap_or(Command::Show) {
+        Command::Show => Outcome::Shown(ensemble.look()?),
+        Command::Add { servers, force } => {
+            Outcome::Changed(membership::add(&ensemble, &servers, force)?)
+        }
+        Command::Remove { ids, force } => {
+            Outcome::Removed(membership::remove(&ensemble, &ids, force)?)
+        }
+        Command::Scale { count, force } => match membership::scale(&ensemble, count, force)? {
+            Scaled::Up(view) | Scaled::Unchanged(view) => Outcome::Changed(view),
+            Scaled::Down(view) => Outcome::Removed(view),
+        },
+        Command::TransferLeader { id } => {
+            Outcome::Transferred(membership::hand_over(&ensemble, id)?)
+        }
+    })
+}
+
+fn describe(handover: &Handover) -> String {
+    let Handover { previous_leader, elapsed_ms, .. } = handover;
+    match handover.leader {
+        Some(id) if id == *previous_leader => format!("server {id} leads already"),
+        Some(id) => format!("server {id} leads, after a transfer of {elapsed_ms} ms"),
+        None => format!(
+            "server {previous_leader} has transferred leadership to a member that could not be \
+             asked. Name all members in --connect to see which."
+        ),
+    }
 }

@@ -1,80 +1,102 @@
-//! `oxkeeper sessions` and `oxkeeper watches`: who holds what, from where, since when, and what it costs.
+//! `oxkeeper sessions` and `oxkeeper watches`: the sessions of an ensemble, with their ephemeral
+//! znodes and watches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use clap::{Args, ValueEnum};
+use clap::Args;
 use oxkeeper_admin::activity::Activity;
 use oxkeeper_admin::answers::{Connection, Dump, SessionId};
 use oxkeeper_admin::ensemble::{
     CONNECTIONS, DUMP, Ensemble, Inspector, QueryError, Server, WATCHES,
 };
-use oxkeeper_cli::{AskArgs, Failure, block_on, output};
+use oxkeeper_cli::{AskArgs, Failure, OutputArgs, block_on, out, output};
 use serde::Serialize;
 
+use crate::status::require_serving;
+
 const SESSIONS_HELP: &str = "\
-A session without an address has no connection now: it ends after its timeout, and its ephemeral
-znodes with it. BYTES: of its requests and their replies, as far as the server counts them. AGE is
-that of the connection.
+Each server needs an AdminServer, or cons, dump and wchc in its 4lw.commands.whitelist.
+
+A session without an address has lost its connection, unless a note says that a server is missing. \
+It expires after its timeout, and its ephemeral znodes are then deleted.
+
+Columns:
+  AGE      Age of the connection
+  WAITING  Outstanding requests
+  BYTES    Size of the requests and replies, if the server counts it
+  -        The servers do not report this value
+
+Exit codes:
+  0  The list is complete
+  1  The list is incomplete
+  2  The arguments are wrong
+  3  No serving server was found
 
 Examples:
-  oxkeeper sessions                           all, those with most watches first
-  oxkeeper sessions --path /app/locks/leader  who holds this lock?
-  oxkeeper sessions --from 10.0.0.7 --long    with the ephemeral znodes of each
-  oxkeeper sessions --by-host                 one line a host";
+  oxkeeper sessions                           All sessions, by number of watches
+  oxkeeper sessions --path /app/locks/leader  The holder of this lock
+  oxkeeper sessions --from 10.0.0.7 --long    The sessions of one host, with their ephemeral znodes
+  oxkeeper sessions --by-host                 One line for each host";
 
 const WATCHES_HELP: &str = "\
-Servers tell of watches for data and existence, not of those for children.
+Lists data and existence watches. Servers do not report child watches. Each server needs an \
+AdminServer, or cons and wchc in its 4lw.commands.whitelist.
+
+Exit codes:
+  0  The list is complete
+  1  The list is incomplete
+  2  The arguments are wrong
+  3  No serving server was found
 
 Examples:
-  oxkeeper watches                    the paths that are watched most first
-  oxkeeper watches --path /app --long with the sessions that watch each path";
+  oxkeeper watches                     All watched paths, by number of watches
+  oxkeeper watches --path /app --long  The watches under /app, with their sessions";
 
-/// Show who has a session: from where, since when, with which ephemeral znodes and watches
+/// List client sessions, with their ephemeral znodes and watches
 #[derive(Args, Debug)]
 #[command(after_help = SESSIONS_HELP)]
 pub struct SessionsArgs {
     #[command(flatten)]
-    ask: AskArgs,
-    #[command(flatten)]
     filter: Filter,
-    /// One line for each host that sessions come from
+    /// Print one line for each client host
     #[arg(long, conflicts_with = "long")]
     by_host: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    ask: AskArgs,
 }
 
-/// Show which znodes are watched, and by whom
+/// List watched znodes and the sessions that watch them
 #[derive(Args, Debug)]
 #[command(after_help = WATCHES_HELP)]
 pub struct WatchesArgs {
     #[command(flatten)]
-    ask: AskArgs,
-    #[command(flatten)]
     filter: Filter,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    ask: AskArgs,
 }
 
 #[derive(Args, Debug)]
 struct Filter {
-    /// Only what concerns this znode and those below it
-    #[arg(long, value_name = "PATH")]
+    /// Show only entries for this znode and its descendants
+    #[arg(long, value_name = "PATH", value_parser = absolute_path)]
     path: Option<String>,
-    /// Only clients of this host, or of this host:port
+    /// Show only clients with this IP address, or this IP:PORT
     #[arg(long, value_name = "ADDRESS")]
     from: Option<String>,
-    /// With the znodes, or the sessions, of each line
+    /// List the ephemeral znodes of each session, or the sessions that watch each path
     #[arg(long, short)]
     long: bool,
-    /// Shape of the output
-    #[arg(long, short, value_enum, default_value = "table")]
-    output: Output,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Output {
-    Table,
-    Json,
+fn absolute_path(path: &str) -> Result<String, &'static str> {
+    path.starts_with('/').then(|| path.to_owned()).ok_or("the path must start with /")
 }
 
 impl Filter {
@@ -113,27 +135,70 @@ struct Session {
     watches: Vec<String>,
 }
 
-/// What all servers tell of their clients.
+/// The sessions that all servers report.
 #[derive(Debug, Default)]
 struct Clients {
     sessions: BTreeMap<SessionId, Session>,
-    /// Servers that did not tell, and why.
-    untold: BTreeSet<String>,
-    serves: bool,
+    /// The servers that did not answer a query, each with the reason.
+    gaps: BTreeSet<String>,
+    /// Whether any server has listed its connections.
+    has_connections: bool,
+    /// Whether any server has listed the ephemeral znodes.
+    has_ephemerals: bool,
+    /// Whether any server has listed its watches.
+    has_watches: bool,
 }
 
 impl Clients {
-    async fn ask(inspector: &Arc<Inspector>) -> Clients {
-        let ensemble = inspector.look(&inspector.find().await).await;
+    /// Asks all servers. With `watches_only`, ephemeral znodes and traffic are left out.
+    ///
+    /// Fails if no server gives the list, because an empty table would claim that there are no
+    /// sessions. JSON output is still an array then.
+    fn collect(ask: &AskArgs, format: OutputArgs, watches_only: bool) -> Result<Clients, Failure> {
+        let inspector = ask.inspector()?;
+        let activity = oxkeeper_cli::Activity::start("Querying the servers");
+        let clients = block_on(async {
+            let ensemble = inspector.look(&inspector.find().await).await;
+            require_serving(&ensemble)?;
+            let clients = Clients::ask(&inspector, &ensemble, watches_only).await;
+            let has_sessions = clients.has_connections || clients.has_ephemerals;
+            if clients.has_watches || (has_sessions && !watches_only) {
+                return Ok(clients);
+            }
+            let what = if watches_only { "watches" } else { "sessions" };
+            let failure =
+                Failure::new(format!("the servers are serving, but none lists its {what}"));
+            Err(failure.hint(Vec::from_iter(clients.gaps).join("\n")))
+        })?;
+        drop(activity);
+        if clients.is_err() && format.is_json() {
+            output::print("[]\n");
+        }
+        clients
+    }
+
+    async fn ask(inspector: &Arc<Inspector>, ensemble: &Ensemble, watches_only: bool) -> Clients {
         let servers = &ensemble.servers;
+        let for_details = if watches_only { &servers[..0] } else { &servers[..] };
         let (connections, watches, dumps, activities) = tokio::join!(
             inspector.ask_all(servers, &CONNECTIONS),
             inspector.ask_all(servers, &WATCHES),
-            inspector.ask_all(servers, &DUMP),
-            Activity::ask_all(inspector, servers),
+            inspector.ask_all(for_details, &DUMP),
+            Activity::ask_all(inspector, for_details),
         );
-        let mut clients = Clients { serves: ensemble.serves(), ..Clients::default() };
-        let dump = clients.fullest(&ensemble, dumps);
+        let mut clients = Clients {
+            has_connections: connections.iter().any(Result::is_ok),
+            has_ephemerals: dumps.iter().any(Result::is_ok),
+            has_watches: watches.iter().any(Result::is_ok),
+            ..Clients::default()
+        };
+        let is_member = |server: &Server| server.serves() && server.mode() != Some("standalone");
+        if ensemble.config.is_none() && servers.iter().any(is_member) {
+            let gap =
+                "the member list could not be read, so only the servers in --connect were asked";
+            clients.gaps.insert(gap.to_owned());
+        }
+        let dump = clients.fullest(ensemble, dumps);
         for (id, timeout_ms) in dump.sessions {
             clients.session(id).timeout_ms = timeout_ms;
         }
@@ -164,7 +229,7 @@ impl Clients {
     /// The answer, or nothing and a note.
     fn told<T: Default>(&mut self, server: &Server, answer: Result<T, QueryError>) -> T {
         answer.unwrap_or_else(|why| {
-            self.untold.insert(format!("{}: {why}", server.name()));
+            self.gaps.insert(format!("{}: {why}", server.name()));
             T::default()
         })
     }
@@ -206,23 +271,31 @@ impl Clients {
         }
     }
 
-    fn notes(&self) -> String {
-        self.untold.iter().map(|note| format!("! {note}\n")).collect()
+    /// Prints the result with notes about its gaps, and returns the exit code.
+    fn print(&self, result: &str, format: OutputArgs) -> ExitCode {
+        output::print(result);
+        if self.gaps.is_empty() {
+            return ExitCode::SUCCESS;
+        }
+        let notes: String = self.gaps.iter().map(|gap| format!("! {gap}\n")).collect();
+        let notes = format!("This list is incomplete:\n{notes}");
+        match format.is_json() {
+            true => output::print_to_stderr(&notes),
+            false => out!("{notes}"),
+        }
+        ExitCode::FAILURE
     }
 
-    fn exit_code(&self) -> ExitCode {
-        match (self.serves, self.untold.is_empty()) {
-            (false, _) => 3.into(),
-            (true, false) => 1.into(),
-            (true, true) => ExitCode::SUCCESS,
-        }
+    /// Formats a number of ephemeral znodes and one of watches, each as `-` if it is unknown.
+    fn counts(&self, ephemerals: usize, watches: usize) -> [String; 2] {
+        [self.has_ephemerals.then_some(ephemerals), self.has_watches.then_some(watches)]
+            .map(output::or_dash)
     }
 }
 
-/// `oxkeeper sessions`
+/// Runs `oxkeeper sessions`.
 pub fn sessions(args: &SessionsArgs) -> Result<ExitCode, Failure> {
-    let inspector = args.ask.inspector()?;
-    let mut clients = block_on(Clients::ask(&inspector))?;
+    let mut clients = Clients::collect(&args.ask, args.output, false)?;
     let filter = &args.filter;
     clients.sessions.retain(|_, session| {
         let mut paths = session.ephemerals.iter().chain(&session.watches);
@@ -233,24 +306,15 @@ pub fn sessions(args: &SessionsArgs) -> Result<ExitCode, Failure> {
     sessions.sort_by_key(|session| {
         std::cmp::Reverse((session.watches.len(), session.ephemerals.len(), session.requests))
     });
-    match filter.output {
-        Output::Json => {
-            output::print(&output::json(&sessions));
-            // What is missing must not be among the data.
-            eprint!("{}", clients.notes());
-        }
-        Output::Table if args.by_host => {
-            output::print(&(hosts(&sessions) + &totals(&sessions) + &clients.notes()));
-        }
-        Output::Table => {
-            let table = session_table(&sessions, filter);
-            output::print(&(table + &totals(&sessions) + &clients.notes()));
-        }
-    }
-    Ok(clients.exit_code())
+    let result = match (args.output.is_json(), args.by_host) {
+        (true, _) => output::json(&sessions),
+        (false, true) => hosts(&clients, &sessions) + &totals(&clients, &sessions),
+        (false, false) => session_table(&clients, &sessions, filter) + &totals(&clients, &sessions),
+    };
+    Ok(clients.print(&result, args.output))
 }
 
-fn session_table(sessions: &[&Session], filter: &Filter) -> String {
+fn session_table(clients: &Clients, sessions: &[&Session], filter: &Filter) -> String {
     let header = [
         "SESSION",
         "FROM",
@@ -264,14 +328,15 @@ fn session_table(sessions: &[&Session], filter: &Filter) -> String {
         ">BYTES",
     ];
     let row = |session: &&Session| {
+        let [ephemerals, watches] = clients.counts(session.ephemerals.len(), session.watches.len());
         let first = vec![
             session.id.clone(),
             output::or_dash(session.from.as_ref()),
             output::or_dash(session.server.as_ref()),
             output::or_dash(session.age_ms.map(output::time)),
             output::or_dash(session.timeout_ms.map(output::time)),
-            session.ephemerals.len().to_string(),
-            session.watches.len().to_string(),
+            ephemerals,
+            watches,
             output::or_dash(session.requests),
             output::or_dash(session.outstanding),
             output::or_dash(session.bytes.map(output::bytes)),
@@ -296,21 +361,25 @@ fn with_details(table: &str, below: &[String]) -> String {
     text
 }
 
-fn totals(sessions: &[&Session]) -> String {
+fn totals(clients: &Clients, sessions: &[&Session]) -> String {
     let hosts: BTreeSet<_> =
         sessions.iter().filter_map(|session| Some(host(session.from.as_ref()?))).collect();
     let sum =
         |count: fn(&Session) -> usize| sessions.iter().map(|session| count(session)).sum::<usize>();
-    format!(
-        "\n{} from {}, {}, {}.\n",
-        output::counted(sessions.len(), "session"),
-        output::counted(hosts.len(), "host"),
-        output::counted(sum(|session| session.ephemerals.len()), "ephemeral znode"),
-        output::counted(sum(|session| session.watches.len()), "watch")
-    )
+    let mut text = format!("\n{}", output::counted(sessions.len(), "session"));
+    for (is_known, before, count, noun) in [
+        (clients.has_connections, " from", hosts.len(), "host"),
+        (clients.has_ephemerals, ",", sum(|session| session.ephemerals.len()), "ephemeral znode"),
+        (clients.has_watches, ",", sum(|session| session.watches.len()), "watch"),
+    ] {
+        if is_known {
+            text += &format!("{before} {}", output::counted(count, noun));
+        }
+    }
+    text + ".\n"
 }
 
-fn hosts(sessions: &[&Session]) -> String {
+fn hosts(clients: &Clients, sessions: &[&Session]) -> String {
     let mut hosts: BTreeMap<&str, [usize; 5]> = BTreeMap::new();
     for session in sessions {
         let sums = hosts.entry(session.from.as_deref().map_or("-", host)).or_default();
@@ -326,8 +395,11 @@ fn hosts(sessions: &[&Session]) -> String {
     let mut rows: Vec<_> = hosts.into_iter().collect();
     rows.sort_by_key(|(_, sums)| std::cmp::Reverse(*sums));
     let header = ["HOST", ">SESSIONS", ">EPHEMERALS", ">WATCHES", ">REQUESTS", ">WAITING"];
-    let row = |(host, sums): (&str, [usize; 5])| {
-        std::iter::once(host.to_owned()).chain(sums.iter().map(ToString::to_string)).collect()
+    let row = |(host, [sessions, ephemerals, watches, requests, waiting]): (&str, [usize; 5])| {
+        let [ephemerals, watches] = clients.counts(ephemerals, watches);
+        let [requests, waiting] =
+            [requests, waiting].map(|sum| output::or_dash(clients.has_connections.then_some(sum)));
+        vec![host.to_owned(), sessions.to_string(), ephemerals, watches, requests, waiting]
     };
     output::table(&header, rows.into_iter().map(row))
 }
@@ -340,15 +412,12 @@ struct Watched {
     by: Vec<(String, Option<String>)>,
 }
 
-/// `oxkeeper watches`
+/// Runs `oxkeeper watches`.
 pub fn watches(args: &WatchesArgs) -> Result<ExitCode, Failure> {
-    let inspector = args.ask.inspector()?;
-    let clients = block_on(Clients::ask(&inspector))?;
+    let clients = Clients::collect(&args.ask, args.output, true)?;
     let watched = watched(&clients, &args.filter);
-    if args.filter.output == Output::Json {
-        output::print(&output::json(&watched));
-        eprint!("{}", clients.notes());
-        return Ok(clients.exit_code());
+    if args.output.is_json() {
+        return Ok(clients.print(&output::json(&watched), args.output));
     }
     let below = |watched: &Watched| match args.filter.long {
         true => watched
@@ -365,13 +434,12 @@ pub fn watches(args: &WatchesArgs) -> Result<ExitCode, Failure> {
     let count: usize = watched.iter().map(|watched| watched.by.len()).sum();
     let sessions: BTreeSet<_> = watched.iter().flat_map(|watched| &watched.by).collect();
     let totals = format!(
-        "\n{} of {} by {}.\n",
+        "\n{} on {}, set by {}.\n",
         output::counted(count, "watch"),
         output::counted(watched.len(), "znode"),
         output::counted(sessions.len(), "session")
     );
-    output::print(&(with_details(&table, &below) + &totals + &clients.notes()));
-    Ok(clients.exit_code())
+    Ok(clients.print(&(with_details(&table, &below) + &totals), args.output))
 }
 
 fn watched(clients: &Clients, filter: &Filter) -> Vec<Watched> {
@@ -394,7 +462,7 @@ mod tests {
 
     fn filter(path: Option<&str>, from: Option<&str>) -> Filter {
         let owned = |text: Option<&str>| text.map(str::to_owned);
-        Filter { path: owned(path), from: owned(from), long: false, output: Output::Table }
+        Filter { path: owned(path), from: owned(from), long: false }
     }
 
     #[test]

@@ -5,99 +5,123 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
-use oxkeeper_admin::ensemble::Inspector;
+use clap::Args;
+use oxkeeper_admin::ensemble::{Ensemble, Inspector};
+use oxkeeper_admin::health::{self, Health};
 use oxkeeper_admin::report::SetAside;
-use oxkeeper_admin::status::{Row, Status};
-use oxkeeper_cli::{AskArgs, Failure, block_on, output, time};
+use oxkeeper_admin::status::{Overview, Row, Status};
+use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on, output, time};
 
 const AFTER_HELP: &str = "\
-Works with Apache ZooKeeper too. What a server does not tell is shown as -. LAG: transactions that
-the member lacks; FSYNC: ms that one write to the log in a hundred takes; MEMORY: of the process
-if it runs on this machine, else the part of a Java heap that is in use.
+Works with Oxkeeper, Apache ZooKeeper and mixed ensembles. One serving member in --connect is \
+usually enough to find the others. Name all members if there is no quorum, or if their client \
+ports differ and are not in the server.N lines.
 
-Below the table are the ensemble id, the problems (marked with !), and histories that members have
-set aside. Members of different ensembles, a recovery in progress and differing digests are
-problems. A history that was set aside is not, and does not change the exit code.
+Columns:
+  LAG     Transactions by which the member is behind the leader
+  FSYNC   p99 fsync latency of the transaction log, in ms
+  MEMORY  Resident memory of a local server, or the used heap of a remote JVM
+  -       The server does not report this value
 
-Exit codes: 0 all is well; 1 it serves, but something is wrong; 2 wrong arguments; 3 nobody
-serves.
+Problems are listed below the table, marked with !. A server that could not be asked (timeout, \
+TLS, DNS or an unknown port) is reported as unknown, not as down.
+
+Exit codes:
+  0  The ensemble is serving, and no problem was found
+  1  The ensemble is serving, but there is a problem
+  2  The arguments are wrong
+  3  No serving server was found: they are down, have no quorum, or could not be asked
 
 Examples:
-  oxkeeper status --connect zk-0:2181
+  oxkeeper status --connect zk1:2181,zk2:2181,zk3:2181
   oxkeeper status --watch
-  oxkeeper status -o json | jq '.problems'
-  oxkeeper status --admin 127.0.0.1:8081,127.0.0.1:8082     AdminServers at other ports than 8080";
+  oxkeeper status -o json | jq .problems
+  oxkeeper status --admin 127.0.0.1:8081,127.0.0.1:8082";
 
-/// Show all members of an ensemble in one table, and what is wrong with them
+/// Show the state of every member of an ensemble, and any problems
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct StatusArgs {
+    /// Refresh the status at this interval, or every 2s if none is given
+    #[arg(long, value_name = "INTERVAL", num_args = 0..=1, default_missing_value = "2s", value_parser = time::parse)]
+    watch: Option<Duration>,
+    #[command(flatten)]
+    output: OutputArgs,
     #[command(flatten)]
     ask: AskArgs,
-    /// Shape of the output
-    #[arg(long, short, value_enum, default_value = "table")]
-    output: Output,
-    /// Show it again and again
-    #[arg(long, value_name = "EVERY", num_args = 0..=1, default_missing_value = "2s", value_parser = time::parse)]
-    watch: Option<Duration>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Output {
-    Table,
-    Json,
-}
+/// The number of refreshes after which `--watch` reads the member list again.
+const REFRESHES_PER_DISCOVERY: usize = 15;
+/// The exit code of the commands that inspect an ensemble, if they find no serving server.
+pub const NOT_SERVING: u8 = 3;
 
-/// After so many looks it is asked again who belongs to the ensemble.
-const LOOKS: usize = 15;
-
-/// Runs it.
+/// Runs `oxkeeper status`.
 pub fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
     let inspector = args.ask.inspector()?;
     block_on(async {
         match args.watch {
             None => {
-                let status = Status::of(&inspector.look(&inspector.find().await).await);
-                print(&status, args.output);
-                exit_code(&status)
+                let activity = Activity::start("Querying the servers");
+                let overview = Overview::of(&inspector.look(&inspector.find().await).await);
+                drop(activity);
+                print(&overview, args.output);
+                exit_code(&overview.status)
             }
             Some(pause) => watch(&inspector, args.output, pause).await,
         }
     })
 }
 
-async fn watch(inspector: &Arc<Inspector>, output: Output, pause: Duration) -> ExitCode {
+/// Fails with the reasons and with the exit code [`NOT_SERVING`] unless a server is serving.
+pub fn require_serving(ensemble: &Ensemble) -> Result<(), Failure> {
+    if ensemble.serves() {
+        return Ok(());
+    }
+    let health = Health::of(ensemble.config.as_ref(), &ensemble.servers);
+    let lines = [vec![health.summary], health::reasons(&ensemble.servers)].concat();
+    let failure = Failure::new("found no server that is serving clients").hint(lines.join("\n"));
+    Err(Failure { code: NOT_SERVING, ..failure })
+}
+
+async fn watch(inspector: &Arc<Inspector>, format: OutputArgs, pause: Duration) -> ExitCode {
     let is_terminal = std::io::stdout().is_terminal();
+    let mut activity = Some(Activity::start("Querying the servers"));
+    let mut found = Ensemble::default();
     loop {
-        let found = inspector.find().await;
-        for _ in 0..LOOKS {
-            let status = Status::of(&inspector.look(&found).await);
-            if is_terminal && output == Output::Table {
+        // Without a quorum the member list cannot be read, and the last one is still the best.
+        let again = inspector.find().await;
+        if again.config.is_some() || found.config.is_none() {
+            found = again;
+        }
+        for _ in 0..REFRESHES_PER_DISCOVERY {
+            let overview = Overview::of(&inspector.look(&found).await);
+            drop(activity.take());
+            if is_terminal && !format.is_json() {
                 output::clear_screen();
             }
-            if !print(&status, output) {
-                return exit_code(&status);
+            if !print(&overview, format) {
+                return exit_code(&overview.status);
             }
             tokio::time::sleep(pause).await;
-            if !status.serves {
+            if !overview.status.serves {
                 break;
             }
         }
     }
 }
 
-fn print(status: &Status, output: Output) -> bool {
-    match output {
-        Output::Table => output::print(&Table(status).to_string()),
-        Output::Json => output::print(&output::json(status)),
+fn print(overview: &Overview, format: OutputArgs) -> bool {
+    match format.is_json() {
+        true => output::print(&output::json(overview)),
+        false => output::print(&Table(overview).to_string()),
     }
 }
 
 fn exit_code(status: &Status) -> ExitCode {
     match (status.serves, status.problems.is_empty()) {
-        (false, _) => 3.into(),
-        (true, false) => 1.into(),
+        (false, _) => NOT_SERVING.into(),
+        (true, false) => ExitCode::FAILURE,
         (true, true) => ExitCode::SUCCESS,
     }
 }
@@ -110,7 +134,7 @@ fn set_aside_notes(row: &Row) -> Vec<String> {
     let describe = |SetAside { number, reason, zxid, bytes, .. }: &SetAside| {
         format!(
             "Server {id} has set aside history {number} (up to zxid {}, {}): {reason}. See \
-                 docs/operations.md, \"History was set aside\".",
+                 \"History was set aside\" in the manual.",
             zxid.0,
             output::bytes(*bytes)
         )
@@ -129,7 +153,7 @@ fn set_aside_notes(row: &Row) -> Vec<String> {
 fn cells(row: &Row) -> Vec<String> {
     let fsync = match (row.fsync_p99_ms, row.fsync_max_ms) {
         (Some(ms), _) => Some(format!("{ms:.0}")),
-        // No write has taken longer, so neither does the one in a hundred.
+        // The maximum is an upper bound of the p99.
         (None, Some(ms)) => Some(format!("<={ms:.0}")),
         (None, None) => None,
     };
@@ -150,23 +174,17 @@ fn cells(row: &Row) -> Vec<String> {
 }
 
 /// Displays a status as a table with notes below it.
-pub struct Table<'a>(pub &'a Status);
+pub struct Table<'a>(pub &'a Overview);
 
 impl std::fmt::Display for Table<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Table(status) = self;
+        let Table(Overview { health, status, .. }) = self;
         let header = [
             "ID", "ADDRESS", "ROLE", ">EPOCH", ">ZXID", ">LAG", ">CLIENTS", ">WATCHES", ">ZNODES",
             ">FSYNC", ">MEMORY", "VERSION",
         ];
         writeln!(f, "{}", output::table(&header, status.servers.iter().map(cells)))?;
-        let is_single = status.is_standalone;
-        match &status.margin {
-            Some(margin) => writeln!(f, "{margin}")?,
-            None if is_single => writeln!(f, "A single server: nobody takes over if it fails.")?,
-            None if status.serves => writeln!(f, "It serves.")?,
-            None => writeln!(f, "Nobody serves.")?,
-        }
+        writeln!(f, "{}", health.summary)?;
         if let Some(id) = &status.ensemble_id {
             writeln!(f, "Ensemble id: {id}")?;
         }

@@ -1,4 +1,4 @@
-//! `oxkeeper top`: what clients ask for a second, by operation, top-level znode and client.
+//! `oxkeeper top`: request rates by operation, top-level znode and client.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -8,50 +8,68 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use oxkeeper_admin::activity::{ClientRate, Counts, Rates, Sample};
 use oxkeeper_admin::ensemble::Inspector;
-use oxkeeper_cli::{AskArgs, Failure, block_on, output, time};
+use oxkeeper_cli::{Activity, AskArgs, Failure, block_on, output, time};
+
+use crate::status::{NOT_SERVING, require_serving};
 
 mod screen;
 
 const AFTER_HELP: &str = "\
-Servers of Oxkeeper tell all of it with an AdminServer (admin.enableServer=true). Others tell
-reads and writes with mntr, requests of each client with cons, and Apache's also those of each
-top-level znode. * stands for all the rest.
+All figures are per second, except WAITING (outstanding requests) and WATCHES. READ and WRITTEN \
+are bytes. The path * stands for all paths that are not listed.
 
-Keys: r reads, w writes, b bytes, n requests: sort by these; h clients by host or by session;
-space stops and goes on; q ends.
+Oxkeeper reports all figures through its AdminServer (admin.enableServer=true). Without one, and \
+for Apache ZooKeeper, the four-letter commands mntr and cons provide some of them.
+
+Keys:
+  n, r, w, b  Sort by requests, reads, writes or bytes
+  h           Group clients by host, or list them by session
+  space       Pause or resume
+  q           Quit
+
+Exit codes with --once:
+  0  All servers reported their rates
+  1  Some servers did not
+  2  The arguments are wrong
+  3  No server did
 
 Examples:
-  oxkeeper top --connect zk-0:2181
+  oxkeeper top --connect zk1:2181
   oxkeeper top --once --every 10s -o csv > load.csv";
 
-/// Show what clients ask for a second: by operation, top-level znode and client
+/// Show request rates by operation, top-level znode and client
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct TopArgs {
-    #[command(flatten)]
-    ask: AskArgs,
-    /// Time between two looks
+    /// The interval over which rates are measured
     #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
     every: Duration,
-    /// Print one look, and end
+    /// Print one sample and exit
     #[arg(long)]
     once: bool,
-    /// Shape of what --once prints
-    #[arg(long, short, value_enum, default_value = "table", requires = "once")]
+    /// Output format; csv and json imply --once
+    #[arg(long, short, value_enum, value_name = "FORMAT", default_value = "text")]
     output: Output,
-    /// What comes first
-    #[arg(long, value_enum, default_value = "requests")]
+    /// The same as `-o json`
+    #[arg(long, hide = true)]
+    json: bool,
+    /// The column to sort by
+    #[arg(long, value_enum, value_name = "COLUMN", default_value = "requests")]
     sort: Sort,
+    #[command(flatten)]
+    ask: AskArgs,
 }
 
+/// The formats of `OutputArgs`, and CSV.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Output {
-    Table,
+    #[value(alias = "table")]
+    Text,
     Csv,
     Json,
 }
 
-/// By what lines are sorted.
+/// The column that rows are sorted by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Sort {
     Requests,
@@ -59,6 +77,10 @@ enum Sort {
     Writes,
     Bytes,
 }
+
+/// The advice for servers that are serving, but report no rates.
+const HOW_TO_ENABLE: &str = "Add mntr and cons to 4lw.commands.whitelist, or enable the \
+                             AdminServer (use --admin if its port is not 8080).";
 
 impl Sort {
     fn of(self, counts: &Counts<f64>) -> f64 {
@@ -71,37 +93,44 @@ impl Sort {
     }
 }
 
-/// Runs it.
+/// Runs `oxkeeper top`.
 pub fn run(args: &TopArgs) -> Result<ExitCode, Failure> {
     let inspector = args.ask.inspector()?;
-    match args.once {
-        true => once(args, &inspector),
+    let format = if args.json { Output::Json } else { args.output };
+    match args.once || format != Output::Text {
+        true => once(args, format, &inspector),
         false => screen::run(inspector, args.every, args.sort),
     }
 }
 
-fn once(args: &TopArgs, inspector: &Arc<Inspector>) -> Result<ExitCode, Failure> {
+fn once(args: &TopArgs, format: Output, inspector: &Arc<Inspector>) -> Result<ExitCode, Failure> {
+    let activity = Activity::start("Querying the servers");
+    let ensemble = block_on(async { inspector.look(&inspector.find().await).await })?;
+    drop(activity);
+    require_serving(&ensemble)?;
+    let message = format!("Measuring request rates for {:?}", args.every);
+    // The default interval is just long enough for progress to flash up.
+    let activity = (args.every > Duration::from_secs(2)).then(|| Activity::start(message));
     let rates = block_on(async {
-        let servers = inspector.look(&inspector.find().await).await.servers;
-        let before = Sample::take(inspector, &servers).await;
+        let before = Sample::take(inspector, &ensemble.servers).await;
         tokio::time::sleep(args.every).await;
-        Sample::take(inspector, &servers).await.since(&before)
+        Sample::take(inspector, &ensemble.servers).await.since(&before)
     })?;
+    drop(activity);
     if rates.told.0 == 0 {
-        let hint = "Servers of Oxkeeper tell it with admin.enableServer=true, all others with mntr and cons in \
-                    4lw.commands.whitelist; --admin says where an AdminServer is that is not at port 8080";
-        return Err(Failure {
-            code: 3,
-            ..Failure::new("no server tells what its clients ask for").hint(hint)
-        });
+        let failure = Failure::new("the servers are serving, but none reports its request rates");
+        return Err(Failure { code: NOT_SERVING, ..failure.hint(HOW_TO_ENABLE) });
     }
     let view = View::of(&rates, args.sort, false);
-    output::print(&match args.output {
+    output::print(&match format {
         Output::Json => output::json(&rates),
         Output::Csv => view.csv(),
-        Output::Table => view.text(),
+        Output::Text => view.text(),
     });
-    Ok(if rates.told.0 == rates.told.1 { ExitCode::SUCCESS } else { 1.into() })
+    if format != Output::Text {
+        output::print_to_stderr(&view.missing_note());
+    }
+    Ok(if rates.told.0 == rates.told.1 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Rates as lines, sorted.
@@ -131,8 +160,9 @@ impl View {
             self.operations.iter().map(|(name, rate)| format!("{name} {}", number(*rate)));
         let operations = operations.collect::<Vec<_>>().join("  ");
         match operations.is_empty() {
-            true => "no requests".to_owned(),
-            false => format!("a second: {operations}"),
+            true if self.told.0 == 0 => "No server reports its request rates.".to_owned(),
+            true => "No operations were counted.".to_owned(),
+            false => format!("Requests per second: {operations}"),
         }
     }
 
@@ -147,11 +177,18 @@ impl View {
         }
         text +=
             &format!("\n{}", output::table(&CLIENT_HEADER, self.clients.iter().map(client_cells)));
-        let (told, all) = self.told;
-        if told < all {
-            text += &format!("! {} of {all} servers do not tell.\n", all - told);
+        text + &self.missing_note()
+    }
+
+    /// Returns a line that says how many servers are not included, or nothing if all are.
+    fn missing_note(&self) -> String {
+        match self.told {
+            (told, all) if told < all => format!(
+                "! The rates of {} of {all} servers are missing. Run `oxkeeper status` to see why.\n",
+                all - told
+            ),
+            _ => String::new(),
         }
-        text
     }
 
     /// All lines in one table; a field that is not known is empty.
@@ -246,7 +283,8 @@ fn hosts(clients: &[ClientRate]) -> Vec<ClientRate> {
             }
         }
     }
-    let named = |(count, client)| ClientRate { session: format!("{count} sessions"), ..client };
+    let named =
+        |(count, client)| ClientRate { session: output::counted(count, "session"), ..client };
     hosts.into_values().map(named).collect()
 }
 
@@ -293,7 +331,7 @@ mod tests {
         assert_eq!(
             View::of(&rates(), Sort::Requests, true).text(),
             "\
-a second: get_data 110
+Requests per second: get_data 110
 
 PATH  REQUESTS  READS  WRITES  READ  WRITTEN
 /a         101    100     1.0  2.0K        5
@@ -301,7 +339,7 @@ PATH  REQUESTS  READS  WRITES  READ  WRITTEN
 
 CLIENT    SESSION     REQUESTS  READS  WRITES  READ  WRITTEN  WAITING  WATCHES
 10.0.0.1  2 sessions       114    110     3.5  4.0K       10        2        4
-! 1 of 3 servers do not tell.
+! The rates of 1 of 3 servers are missing. Run `oxkeeper status` to see why.
 "
         );
     }

@@ -4,9 +4,13 @@ use std::collections::BTreeMap;
 
 use oxkeeper_proto::ServerId;
 
+use super::SEE_DIGESTS;
 use crate::ensemble::{Ensemble, Server};
 use crate::report::DigestMismatches;
 use crate::text::server_list;
+
+/// The advice for members that refuse each other.
+const SEE_SPLIT: &str = "See \"Members belong to different ensembles\" in the manual";
 
 /// The members of each ensemble id, as they report it themselves or as others have heard them.
 pub fn ensembles(ensemble: &Ensemble) -> BTreeMap<&str, Vec<ServerId>> {
@@ -33,7 +37,7 @@ pub fn split(ensemble: &Ensemble) -> Option<String> {
         ensembles.iter().map(|(id, members)| format!("{id} ({})", server_list(members))).collect();
     (parts.len() > 1).then(|| {
         format!(
-            "the members are split into {} ensembles with different data: {}",
+            "the members are split into {} ensembles with different data: {}. {SEE_SPLIT}",
             parts.len(),
             parts.join(", ")
         )
@@ -45,29 +49,29 @@ pub fn why_not_serving(server: &Server) -> Option<String> {
     let report = server.report.as_ref().filter(|report| !report.in_quorum)?;
     if !report.refused_without_id.is_empty() {
         return Some(format!(
-            "does not serve: its recovery cannot overrule the ensemble without an id that {} \
-             leads. Stop those servers, move their version-2 directories away, and start them one \
-             at a time",
+            "does not serve: its recovery cannot overrule the ensemble led by {}, which has no \
+             ensemble id. Stop the servers of that ensemble, move their version-2 directories \
+             away, and start them one at a time",
             server_list(&report.refused_without_id)
         ));
     }
     if report.overruled {
-        let text = "does not serve yet: a recovery on another member has overruled its data, \
-                    which it will set aside";
+        let text = "does not serve yet: `oxkeeper recover` was run on another member. This server \
+                    will set its own data aside and copy that member's";
         return Some(text.to_owned());
     }
     if report.recovering {
-        let text = "does not serve yet: a recovery from its data is in progress (`oxkeeper \
-                    recover`), which ends when a majority of the members runs";
+        let text = "does not serve yet: a recovery from its data (`oxkeeper recover`) is in \
+                    progress. Start a majority of the members to finish it";
         return Some(text.to_owned());
     }
     let refused: Vec<_> = report.foreign_members.iter().map(|member| member.server_id).collect();
     let electing = report.phase.as_deref() == Some("election");
     (electing && !refused.is_empty()).then(|| {
         format!(
-            "does not serve: it refuses {} of another ensemble. If this member has the data that \
-             you need, run `oxkeeper recover` on it; otherwise replace its data \
-             (docs/operations.md, \"Members belong to different ensembles\")",
+            "does not serve: it refuses {} because of a different ensemble id. If this member has \
+             the data that you need, run `oxkeeper recover` on it; otherwise replace its data. \
+             {SEE_SPLIT}",
             server_list(&refused)
         )
     })
@@ -91,8 +95,8 @@ pub fn digests(ensemble: &Ensemble) -> Vec<(String, String)> {
     if let Some(leader) = leader.filter(|_| learners.len() > 1 && learners.iter().all(disagrees)) {
         let ids: Vec<_> = learners.iter().filter_map(|server| server.id).collect();
         let text = format!(
-            "its data differ from those of all other members: it leads, and {} report digest \
-             mismatches with it",
+            "its data differs from that of all other members: it is the leader, and {} report \
+             digest mismatches with it. {SEE_DIGESTS}",
             server_list(&ids)
         );
         return vec![(leader.name(), text)];
@@ -101,8 +105,8 @@ pub fn digests(ensemble: &Ensemble) -> Vec<(String, String)> {
         let DigestMismatches { count, first_zxid, .. } = mismatches(server)?;
         let found = format!("{count} digest mismatches, the first at zxid {}", first_zxid.0);
         let text = match epoch.is_none() || disagrees(&server) {
-            true => format!("its data differ from the leader's: {found}"),
-            false => format!("its data differed from an earlier leader's: {found}"),
+            true => format!("its data differs from the leader's: {found}. {SEE_DIGESTS}"),
+            false => format!("its data differed from an earlier leader's: {found}. {SEE_DIGESTS}"),
         };
         Some((server.name(), text))
     };
@@ -156,7 +160,7 @@ mod tests {
             report.foreign_members = vec![foreign(2), foreign(3)];
         });
         let said = said(vec![survivor]);
-        assert!(said[0].ends_with("aa (server 1), bb (servers 2 and 3)"), "{said:?}");
+        assert!(said[0].contains("aa (server 1), bb (servers 2 and 3)"), "{said:?}");
         assert!(said[1].starts_with("server 1: does not serve: it refuses servers 2 and 3"));
         assert_eq!(said.len(), 2);
     }

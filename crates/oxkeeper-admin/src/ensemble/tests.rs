@@ -6,6 +6,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::*;
+use crate::health::State;
 
 const SRVR: &str = "Zookeeper version: 3.9.5-, built on x\nConnections: 1\nOutstanding: 0\nZxid: 0x5\nMode: standalone\nNode count: 5\n";
 
@@ -46,7 +47,7 @@ fn word(question: &str) -> Option<String> {
 #[tokio::test]
 async fn a_server_tells_by_words_what_it_is_allowed_to() {
     let address = server(word).await;
-    let inspector = inspector(&address, vec![AdminAddress::Port(1)]);
+    let inspector = inspector(&address, vec![AdminAddress::Port(address.port)]);
     let found = inspector.look(&inspector.find().await).await;
     let one = &found.servers[0];
     assert_eq!((one.mode(), one.metrics.count("watch_count")), (Some("standalone"), Some(7)));
@@ -87,6 +88,15 @@ async fn who_never_answers_and_who_talks_nonsense_holds_nobody_up() {
     let mad = server(|_| Some("\u{0}\u{1}[](){}\n\n=,Mode:Zxid: 0xq".to_owned())).await;
     let found = inspector(&mad, vec![AdminAddress::Port(mad.port)]);
     let found = found.look(&found.find().await).await;
-    assert!(!found.serves() && found.servers[0].unreachable.is_none());
+    assert_eq!(State::of(&found.servers[0]), State::Unknown);
     assert!(start.elapsed() < Duration::from_secs(5));
+}
+
+#[tokio::test]
+async fn a_port_that_closes_without_an_answer_is_not_a_server_without_clients() {
+    let address = server(|_| Some(String::new())).await;
+    let inspector = inspector(&address, vec![AdminAddress::Port(address.port)]);
+    let found = inspector.look(&inspector.find().await).await;
+    let connections = inspector.ask(&found.servers[0], &CONNECTIONS).await;
+    assert_eq!(connections, Err(Unreachable::PlaintextRejected.into()));
 }

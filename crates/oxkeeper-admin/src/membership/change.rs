@@ -3,7 +3,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use oxkeeper_client::{Error as ClientError, ReconfigRequest};
+use oxkeeper_client::{Error as ClientError, ErrorCode, ReconfigRequest};
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, Role, ServerSpec};
 
@@ -11,11 +11,15 @@ use super::view::View;
 use super::{Membership, refused};
 use crate::Error;
 use crate::ensemble::Server;
+use crate::health::{State, voters_in};
+use crate::text::server_list;
 
-/// Between two looks at a server.
+/// The pause between two queries while a change waits.
 const PAUSE: Duration = Duration::from_millis(100);
+/// The beginning of the error for a refused reconfig request.
+const CHANGE_REFUSED: &str = "the servers refused the membership change";
 
-/// Adds servers, or gives members another part or other addresses.
+/// Adds servers, or changes the role or the addresses of members.
 pub fn add(ensemble: &Membership, lines: &[String], force: bool) -> Result<View, Error> {
     let joining = parse(lines)?;
     let before = ensemble.look()?;
@@ -27,8 +31,8 @@ pub fn add(ensemble: &Membership, lines: &[String], force: bool) -> Result<View,
     let text: Vec<_> = lines.iter().map(|line| line.trim().to_owned()).collect();
     reconfigure(ensemble, &before.config, Some(text.join(",")), None)?;
     let ids: Vec<_> = joining.servers.keys().copied().collect();
-    wait_until(ensemble, "the members do not serve as they should", |view| {
-        ids.iter().all(|id| plays_its_part(view, *id))
+    wait_until(ensemble, &format!("{} to serve in the new role", server_list(&ids)), |view| {
+        ids.iter().all(|id| has_its_role(view, *id))
     })?;
     ensemble.look()
 }
@@ -37,7 +41,8 @@ pub fn add(ensemble: &Membership, lines: &[String], force: bool) -> Result<View,
 pub fn remove(ensemble: &Membership, ids: &[ServerId], force: bool) -> Result<View, Error> {
     let before = ensemble.look()?;
     if let Some(id) = ids.iter().find(|id| !before.config.servers.contains_key(id)) {
-        return Err(Error::invalid(format!("server {id} is no member")));
+        return Err(Error::invalid(format!("server {id} is not a member"))
+            .hint("`oxkeeper members` lists the members."));
     }
     let mut config = before.config.clone();
     config.servers.retain(|id, _| !ids.contains(id));
@@ -47,7 +52,10 @@ pub fn remove(ensemble: &Membership, ids: &[ServerId], force: bool) -> Result<Vi
     check_quorum(&after, force)?;
     let leaving: Vec<_> = ids.iter().map(ToString::to_string).collect();
     reconfigure(ensemble, &before.config, None, Some(leaving.join(",")))?;
-    wait_until(ensemble, "no member leads", |view| view.leader().is_some())?;
+    wait_until(ensemble, "a leader", |view| {
+        let unknown = voters_in(&view.config, &view.servers, &[State::Unknown]);
+        view.leader().is_some() || (!unknown.is_empty() && view.servers.iter().any(Server::serves))
+    })?;
     ensemble.look()
 }
 
@@ -69,8 +77,10 @@ pub fn scale(ensemble: &Membership, count: u32, force: bool) -> Result<Scaled, E
     let (first, last) = (ids[0], ids[ids.len() - 1]);
     let wanted = first + i64::from(count) - 1;
     if last - first + 1 != ids.len() as i64 || before.config.voters().count() != ids.len() {
-        return Err(Error::failed("the members are not participants with numbers in a row")
-            .hint("say which to change: oxkeeper members add, or remove"));
+        return Err(Error::failed(
+            "cannot scale: the members are not all participants with consecutive ids",
+        )
+        .hint("Use `oxkeeper members add` or `oxkeeper members remove` instead."));
     }
     if wanted < last {
         return remove(ensemble, &(wanted + 1..=last).collect::<Vec<_>>(), force).map(Scaled::Down);
@@ -81,8 +91,11 @@ pub fn scale(ensemble: &Membership, count: u32, force: bool) -> Result<Scaled, E
     match lines.collect::<Option<Vec<_>>>() {
         Some(lines) if !lines.is_empty() => add(ensemble, &lines, force).map(Scaled::Up),
         Some(_) => Ok(Scaled::Unchanged(before)),
-        None => Err(Error::failed(format!("the name of server {last} does not end in a number"))
-            .hint("say where the new servers are: oxkeeper members add")),
+        None => Err(Error::failed(format!(
+            "cannot derive the names of new servers: the host name of server {last} does not end \
+             in a number, as zk-2 does"
+        ))
+        .hint("Name the new servers with `oxkeeper members add`.")),
     }
 }
 
@@ -105,9 +118,9 @@ fn parse(lines: &[String]) -> Result<EnsembleConfig, Error> {
     let mut config = EnsembleConfig::default();
     for line in lines {
         let wrong = |why: String| {
-            Error::invalid(format!("'{line}' is no server: {why}")).hint(
-                "write it as in zoo.cfg: server.4=host:2888:3888;2181, an observer as \
-                 server.4=host:2888:3888:observer;2181",
+            Error::invalid(format!("'{line}' is not a valid server line: {why}")).hint(
+                "Write it as in zoo.cfg, in quotes: 'server.4=host:2888:3888;2181', or for an \
+                 observer 'server.4=host:2888:3888:observer;2181'.",
             )
         };
         let (key, value) =
@@ -118,32 +131,28 @@ fn parse(lines: &[String]) -> Result<EnsembleConfig, Error> {
         config.set(key.trim(), value.trim(), true).map_err(|error| wrong(error.to_string()))?;
     }
     if let Some((id, _)) = config.servers.iter().find(|(_, spec)| spec.client.is_none()) {
-        return Err(Error::invalid(format!("server {id} has no client port"))
-            .hint("add it behind a semicolon: …:3888;2181"));
+        return Err(Error::invalid(format!("server {id} has no client port")).hint(
+            "Add it after a semicolon, and quote the line: 'server.4=host:2888:3888;2181'.",
+        ));
     }
     Ok(config)
 }
 
-/// A server that is to vote must have what the others have, and show it by following the leader.
+/// Waits until each new server follows the leader, which shows that it has the data.
 fn wait_for_joiners(ensemble: &Membership, before: &View, after: &View) -> Result<(), Error> {
     let members = after.config.servers.keys().zip(&after.servers);
-    for (id, joiner) in members.filter(|(id, _)| !before.config.servers.contains_key(id)) {
+    let joiners = members.filter(|(id, _)| !before.config.servers.contains_key(id));
+    for (id, joiner) in joiners.filter(|(_, joiner)| !joiner.serves()) {
+        check_reconfig_enabled(ensemble)?;
+        (ensemble.progress)(&format!("Waiting for server {id} to synchronize with the leader"));
         let end = Instant::now() + ensemble.timeout;
         loop {
             let state = ensemble.ask_again(joiner);
-            if state.mode().is_some() {
+            if state.serves() {
                 break;
             }
             if end < Instant::now() {
-                let what = if state.is_known() && state.unreachable.is_none() {
-                    "runs, and follows nobody"
-                } else {
-                    "does not answer"
-                };
-                return Err(Error::failed(format!("server {id} {what}: nothing was changed")).hint(
-                    "start it first, with its own server line and those of the members in its zoo.cfg, and its \
-                     id in myid",
-                ));
+                return Err(joiner_not_ready(*id, &state));
             }
             sleep(PAUSE);
         }
@@ -151,17 +160,73 @@ fn wait_for_joiners(ensemble: &Membership, before: &View, after: &View) -> Resul
     Ok(())
 }
 
+/// Fails if the servers have `reconfigEnabled=false`, in which case waiting for a joiner is futile.
+///
+/// No query reveals that setting. The leader checks it before anything else, though, so this sends
+/// a reconfig that cannot succeed: it changes nothing, and it expects an impossible version.
+fn check_reconfig_enabled(ensemble: &Membership) -> Result<(), Error> {
+    let probe = ReconfigRequest { joining: None, leaving: None, members: None, version: i64::MAX };
+    match ensemble.session.wait(ensemble.session.client().reconfig(&probe)) {
+        Err(error @ ClientError::Refused(ErrorCode::ReconfigDisabled)) => {
+            Err(refused(CHANGE_REFUSED, &error))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn joiner_not_ready(id: ServerId, joiner: &Server) -> Error {
+    let at = joiner.address.as_ref().map(|address| format!("{address}: ")).unwrap_or_default();
+    let setup = format!(
+        "Its zoo.cfg needs reconfigEnabled=true, the server.N lines of the members and its own \
+         line, and its myid file must contain {id}."
+    );
+    let reason = joiner.unreachable.as_ref().map(|reason| format!("{at}{reason}.\n"));
+    let reason = reason.unwrap_or_default();
+    let (what, hint) = match State::of(joiner) {
+        State::Down => (
+            "does not answer",
+            format!(
+                "{reason}Start it first. {setup}\nIf it was restarted before it was added, it \
+                 exits with \"My id {id} not in the peer list\", because it has stored the \
+                 ensemble's member list. Copy its zoo.cfg.bak to zoo.cfg and start it again."
+            ),
+        ),
+        State::Unknown => {
+            ("could not be asked", format!("{reason}Name its client address in --connect."))
+        }
+        State::NotServing | State::Serving => (
+            "is running, but does not follow the leader",
+            format!("{setup}\nRead its log. If it is still copying data, use a longer --timeout."),
+        ),
+    };
+    Error::failed(format!("server {id} {what}: nothing was changed")).hint(hint)
+}
+
+/// Refuses a change unless the participants that are known to serve are a quorum afterwards.
 fn check_quorum(after: &View, force: bool) -> Result<(), Error> {
-    if force || after.config.is_quorum(|id| after.serves(id)) {
+    let voters = |states: &[State]| voters_in(&after.config, &after.servers, states);
+    let is_quorum = |ids: Vec<ServerId>| after.config.is_quorum(|id| ids.contains(&id));
+    if force || is_quorum(voters(&[State::Serving])) {
         return Ok(());
     }
-    let voters = after.config.voters();
-    let missing: Vec<_> = voters.filter(|id| !after.serves(*id)).map(|id| id.to_string()).collect();
+    if after.config.voters().next().is_none() {
+        return Err(Error::invalid("the change would leave no participant. Nothing was changed"));
+    }
+    if is_quorum(voters(&[State::Serving, State::Unknown])) {
+        return Err(Error::failed(format!(
+            "cannot confirm that a quorum remains after the change, because {} could not be \
+             asked. Nothing was changed",
+            server_list(&voters(&[State::Unknown]))
+        ))
+        .hint("Name all members in --connect, or use --force to leave the check to the leader."));
+    }
+    let missing = voters(&[State::Down, State::NotServing]);
     Err(Error::failed(format!(
-        "there would be no quorum: of the participants after the change, {} do not serve. Nothing was changed",
-        missing.join(", ")
+        "there would be no quorum after the change, because {} {} not serving. Nothing was changed",
+        server_list(&missing),
+        if missing.len() == 1 { "is" } else { "are" }
     ))
-    .hint("start them, or remove them, too; --force leaves it to the servers"))
+    .hint("Start the missing servers, or remove them first. --force skips this check."))
 }
 
 fn reconfigure(
@@ -176,42 +241,51 @@ fn reconfigure(
         members: None,
         version: before.version,
     };
+    (ensemble.progress)("Waiting for the leader to commit the change");
     match ensemble.session.wait(ensemble.session.client().reconfig(&request)) {
         Ok(_) => Ok(()),
-        // The server asked may change its part with the change, and closes its connections.
+        // A server closes its connections if the change gives it another role.
         Err(ClientError::ConnectionLoss(_)) if ensemble.config()?.version != before.version => {
             Ok(())
         }
-        Err(error) => Err(refused("the servers refuse the change", &error)),
+        Err(error @ (ClientError::ConnectionLoss(_) | ClientError::Timeout)) => {
+            Err(Error::failed(format!("the change may or may not have been made: {error}"))
+                .hint("Run `oxkeeper members` to see the member list."))
+        }
+        Err(error) => Err(refused(CHANGE_REFUSED, &error)),
     }
 }
 
-fn plays_its_part(view: &View, id: ServerId) -> bool {
-    let mode = view.member(id).and_then(Server::mode);
+/// Whether a member serves in its configured role. True if it has no address to be asked at.
+fn has_its_role(view: &View, id: ServerId) -> bool {
+    let Some(member) = view.member(id).filter(|member| member.is_known()) else { return true };
     match view.config.servers.get(&id).map(|spec| spec.role) {
-        Some(Role::Observer) => mode == Some("observer"),
-        _ => matches!(mode, Some("leader" | "follower")),
+        Some(Role::Observer) => member.role() == "observer",
+        _ => matches!(member.role(), "leader" | "follower"),
     }
 }
 
-/// Looks until all is as it should be.
+/// Asks the members until `done` holds. `goal` completes the words "Waiting for".
 fn wait_until(
     ensemble: &Membership,
-    problem: &str,
+    goal: &str,
     done: impl Fn(&View) -> bool,
 ) -> Result<(), Error> {
+    (ensemble.progress)(&format!("Waiting for {goal}"));
     let end = Instant::now() + ensemble.timeout;
     loop {
-        // A server that changes its part serves nobody for a moment.
+        // The query can fail for a moment while a server changes its role.
         if ensemble.look().is_ok_and(|view| done(&view)) {
             return Ok(());
         }
         if end < Instant::now() {
-            let waited = ensemble.timeout;
             return Err(Error::failed(format!(
-                "the change is made, but {problem} after {waited:?}"
+                "the change was committed, but the wait for {goal} timed out after {:?}",
+                ensemble.timeout
             ))
-            .hint("oxkeeper members shows what each does; their logs say why"));
+            .hint(
+                "Run `oxkeeper status`, and read the logs of the servers that are not serving.",
+            ));
         }
         sleep(PAUSE);
     }

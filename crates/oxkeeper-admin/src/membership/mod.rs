@@ -17,20 +17,21 @@ use oxkeeper_proto::ensemble::EnsembleConfig;
 
 pub use self::change::{Scaled, add, remove, scale};
 use self::session::Session;
-pub use self::transfer::{Transfer, transfer_leader};
+pub use self::transfer::{Handover, Transfer, hand_over, transfer_leader};
 pub use self::view::View;
-pub(crate) use self::view::margin;
 use crate::Error;
-use crate::ensemble::{Inspector, Server};
+use crate::ensemble::{Ensemble, Inspector, Server};
+use crate::health::{self, Availability, Health};
 
 /// How long a member may take to report its role.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A session with an ensemble, for reading and changing its members.
 pub struct Membership {
     session: Session,
     inspector: Arc<Inspector>,
     timeout: Duration,
+    progress: Box<dyn Fn(&str) + Send + Sync>,
 }
 
 impl Membership {
@@ -40,9 +41,16 @@ impl Membership {
         access: Access,
         timeout: Duration,
     ) -> Result<Membership, Error> {
-        let session = open(connect.clone(), &access)?;
         let inspector = Inspector { connect, access, admins: Vec::new(), limit: QUERY_TIMEOUT };
-        Ok(Membership { session, inspector: Arc::new(inspector), timeout })
+        let inspector = Arc::new(inspector);
+        let session = open(&inspector, inspector.connect.clone())?;
+        Ok(Membership { session, inspector, timeout, progress: Box::new(|_| ()) })
+    }
+
+    /// Calls `report` whenever a change begins to wait for something, with a description such as
+    /// "Waiting for server 4 to synchronize with the leader".
+    pub fn with_progress(self, report: impl Fn(&str) + Send + Sync + 'static) -> Membership {
+        Membership { progress: Box::new(report), ..self }
     }
 
     /// The members as the servers know them, and what each does now.
@@ -66,55 +74,73 @@ impl Membership {
         // What the leader has, not what this server has heard of.
         let _ = session.wait(client.sync("/"));
         let read = session.wait(client.get_config(false));
-        let (data, _) =
-            read.map_err(|error| refused("the configuration cannot be read", &error))?;
+        let (data, _) = read.map_err(|error| {
+            refused("cannot read the member list from /zookeeper/config", &error)
+        })?;
         let config = EnsembleConfig::parse(&String::from_utf8_lossy(&data.unwrap_or_default()));
-        let config =
-            config.map_err(|error| Error::failed(format!("the configuration: {error}")))?;
+        let config = config
+            .map_err(|error| Error::failed(format!("cannot parse /zookeeper/config: {error}")))?;
         if config.servers.is_empty() {
-            return Err(Error::failed("this is a single server, no member of an ensemble"));
+            return Err(Error::failed("this is a standalone server, not a member of an ensemble")
+                .hint("`oxkeeper status` shows its state."));
         }
         Ok(config)
     }
 }
 
-/// A session with one of these servers.
-fn open(connect: ConnectString, access: &Access) -> Result<Session, Error> {
+/// Opens a session with one of the servers in `connect`.
+fn open(inspector: &Arc<Inspector>, connect: ConnectString) -> Result<Session, Error> {
+    let named = connect.servers.iter().cloned().map(Server::at).collect();
+    let named = Ensemble { config: None, servers: named };
     let servers = connect.servers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
     let settings = Settings {
         connect,
         session_timeout: Duration::from_secs(10),
         read_only: false,
-        access: access.clone(),
+        access: inspector.access.clone(),
         resume: None,
     };
     let session = Session::open(settings, Some(Duration::from_secs(30)), |_| ())?;
-    session
-        .wait(session.client().ready())
-        .map_err(|error| refused(&format!("{servers} cannot be asked"), &error))?;
-    Ok(session)
+    let Err(error) = session.wait(session.client().ready()) else { return Ok(session) };
+    // A failed handshake does not show whether the quorum, TLS or the network is the cause.
+    let what = format!("cannot open a session with {servers}");
+    let asked = session.block_on(inspector.introduce_all(&named));
+    let health = Health::of(None, &asked);
+    if health.availability == Availability::Serving {
+        return Err(refused(&what, &error));
+    }
+    let lines = [vec![health.summary], health::reasons(&asked)].concat();
+    Err(Error::failed(what).hint(lines.join("\n")))
 }
 
-/// Explains to the operator why a membership change was refused.
+/// Describes the failure of a request, with what the operator can do about it.
 fn refused(what: &str, error: &ClientError) -> Error {
-    let why = match error {
-        ClientError::ConnectionLoss(why) => format!("no server answers: {why}"),
-        other => other.to_string(),
-    };
-    let failure = Error::failed(format!("{what}: {why}"));
-    match ErrorCode::from_code(error.code()) {
-        Some(ErrorCode::NoAuth) => failure.hint(
-            "changes need the right to write /zookeeper/config: --auth digest:super:PASSWORD, where the servers \
-             have a super user",
-        ),
-        Some(ErrorCode::AuthFailed) => failure.hint("the servers do not know who --auth names"),
+    let failure = Error::failed(format!("{what}: {error}"));
+    failure.hint(match ErrorCode::from_code(error.code()) {
+        Some(ErrorCode::NoAuth) => {
+            "This needs permission on /zookeeper/config. By default only the super user may change \
+             it: pass --auth digest:super:PASSWORD."
+        }
+        Some(ErrorCode::AuthFailed) => "Check the credentials in --auth or --jaas.",
+        Some(ErrorCode::SessionClosedRequireAuth) => {
+            "The servers accept only authenticated clients. Pass --jaas FILE or --auth."
+        }
         Some(ErrorCode::ReconfigDisabled) => {
-            failure.hint("write reconfigEnabled=true into each server's zoo.cfg, and restart them in turn")
+            "Dynamic reconfiguration is off: reconfigEnabled is false. Set reconfigEnabled=true in \
+             zoo.cfg on every server, and restart them one at a time."
         }
         Some(ErrorCode::NewConfigNoQuorum) => {
-            failure.hint("too few of the members that there would be follow the leader now")
+            "Too few participants of the new member list are connected to the leader. Start the \
+             missing ones and try again."
         }
-        Some(ErrorCode::ReconfigInProgress) => failure.hint("try again once it is done"),
-        _ => failure,
-    }
+        Some(ErrorCode::ReconfigInProgress | ErrorCode::BadVersion) => {
+            "Another membership change is in progress or has just finished. Look at `oxkeeper \
+             members` and try again."
+        }
+        Some(ErrorCode::BadArguments) => {
+            "The leader's log gives the reason. Addresses must be unique, groups and weights \
+             cannot be changed this way, and a single participant needs standaloneEnabled=false."
+        }
+        _ => "Run `oxkeeper status` to see the state of the servers.",
+    })
 }

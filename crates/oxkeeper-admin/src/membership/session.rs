@@ -4,8 +4,12 @@ use std::time::Duration;
 
 use oxkeeper_client::{Client, Error as ClientError, Event, Reply, Settings};
 use tokio::runtime::{Builder, Runtime};
+use tokio::time::timeout;
 
 use crate::Error;
+
+/// How long to wait for the server to confirm the end of a session.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A session, and the thread that keeps it.
 #[derive(Debug)]
@@ -24,7 +28,8 @@ impl Session {
         listener: impl FnMut(&Event) + Send + 'static,
     ) -> Result<Session, Error> {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
-        let runtime = runtime.map_err(|error| Error::failed(format!("cannot start: {error}")))?;
+        let runtime = runtime
+            .map_err(|error| Error::failed(format!("cannot start the I/O threads: {error}")))?;
         let client = {
             let _inside = runtime.enter();
             Client::open(settings, listener)
@@ -48,5 +53,12 @@ impl Session {
     /// Waits for whatever else the client does.
     pub fn block_on<F: Future>(&self, future: F) -> F::Output {
         self.runtime.block_on(future)
+    }
+}
+
+/// Closes the session, which `oxkeeper sessions` would otherwise show until it expires.
+impl Drop for Session {
+    fn drop(&mut self) {
+        let _ = self.block_on(async { timeout(CLOSE_TIMEOUT, self.client.close()).await });
     }
 }

@@ -5,12 +5,14 @@ use std::time::{Duration, Instant};
 
 use oxkeeper_client::{ConnectString, Error as ClientError, ErrorCode, OpCode};
 use oxkeeper_proto::ServerId;
+use serde::Serialize;
 
 use super::view::View;
 use super::{Membership, open, refused};
 use crate::Error;
+use crate::health::{self, State};
 
-/// How long the leader may go on before it is clear that it does.
+/// How long to wait for a new leader before the transfer counts as failed.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of [`transfer_leader`].
@@ -22,58 +24,115 @@ pub enum Transfer {
     Done(ServerId, Duration),
 }
 
-/// Asks the leader to let `transferee` lead, and waits until another member does.
+/// The result of [`hand_over`]. Its fields are the keys of `members transfer-leader -o json`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Handover {
+    /// The leader before the request.
+    pub previous_leader: ServerId,
+    /// The leader now; `None` if it is one of the members that cannot be asked.
+    pub leader: Option<ServerId>,
+    /// How long the transfer took; 0 if the requested member was the leader already.
+    pub elapsed_ms: u64,
+}
+
+/// Like [`hand_over`], but fails if the new leader cannot be identified.
 pub fn transfer_leader(
     ensemble: &Membership,
     transferee: Option<ServerId>,
 ) -> Result<Transfer, Error> {
+    let Handover { previous_leader, leader, elapsed_ms } = hand_over(ensemble, transferee)?;
+    match leader {
+        Some(leader) if leader == previous_leader => Ok(Transfer::AlreadyLeads(leader)),
+        Some(leader) => Ok(Transfer::Done(leader, Duration::from_millis(elapsed_ms))),
+        None => Err(Error::failed(format!(
+            "server {previous_leader} is no longer the leader, but the new one could not be asked"
+        ))),
+    }
+}
+
+/// Asks the leader to transfer leadership to `transferee`, or to a follower of its choice, and
+/// waits until another member leads.
+pub fn hand_over(ensemble: &Membership, transferee: Option<ServerId>) -> Result<Handover, Error> {
     let view = ensemble.look()?;
-    let leader = view.leader().ok_or_else(|| Error::failed("no member says that it leads"))?;
+    if let Some(id) = transferee.filter(|id| !view.config.is_voter(*id)) {
+        return Err(Error::invalid(format!("server {id} is not a participant, so it cannot lead"))
+            .hint("`oxkeeper members` lists the participants."));
+    }
+    let leader = view.leader().and_then(|id| Some((id, view.member(id)?.address.clone()?)));
+    let Some((leader, address)) = leader else {
+        let mut hint = health::reasons(&view.servers);
+        hint.push("The request must reach the leader. Name all members in --connect.".to_owned());
+        return Err(Error::failed("the leader is not among the members that could be asked")
+            .hint(hint.join("\n")));
+    };
     if transferee == Some(leader) {
-        return Ok(Transfer::AlreadyLeads(leader));
+        return Ok(Handover { previous_leader: leader, leader: Some(leader), elapsed_ms: 0 });
     }
-    if let Some(transferee) = transferee.filter(|transferee| !view.config.is_voter(*transferee)) {
-        return Err(Error::invalid(format!(
-            "server {transferee} is no participant: it cannot lead"
-        )));
+    if !view.serves(leader) {
+        return Err(Error::failed(format!(
+            "leader {leader} accepts no requests from clients (leaderServes=no)"
+        ))
+        .hint("Restart it instead: on SIGTERM it transfers leadership before it exits."));
     }
-    let address = view
-        .member(leader)
-        .and_then(|leader| leader.address.clone())
-        .ok_or_else(|| Error::failed(format!("leader {leader} tells no address for clients")))?;
     let connect = ConnectString { servers: vec![address], chroot: String::new() };
-    let session = open(connect, &ensemble.inspector.access)?;
+    let session = open(&ensemble.inspector, connect)?;
     let since = Instant::now();
     match session.wait(session.client().request(OpCode::Handover, &transferee.unwrap_or(-1))) {
         Ok(_) => {}
         Err(ClientError::Refused(ErrorCode::Unimplemented)) => {
-            return Err(Error::failed(format!("leader {leader} cannot give leadership away"))
-                .hint("Apache's servers do not know how: stop it, and the others elect"));
+            return Err(Error::failed(format!("leader {leader} cannot transfer leadership")).hint(
+                "Apache ZooKeeper does not support this. Restart the leader, and the other members \
+                 elect a new one.",
+            ));
         }
         Err(ClientError::Refused(ErrorCode::BadArguments)) => {
-            return Err(Error::failed(format!(
-                "server {} does not follow the leader now",
-                transferee.unwrap_or_default()
-            )));
+            let what = match transferee {
+                Some(id) => format!("server {id} is not following the leader, so it cannot lead"),
+                None => format!("leader {leader} has no follower that can take over"),
+            };
+            return Err(Error::failed(what).hint("Run `oxkeeper status` to see the followers."));
         }
-        Err(error) => return Err(refused(&format!("leader {leader} refuses"), &error)),
+        Err(error) => {
+            return Err(refused(&format!("leader {leader} did not accept the transfer"), &error));
+        }
     }
-    let next = wait_for_another(&view, ensemble, leader).ok_or_else(|| {
-        Error::failed(format!("server {leader} still leads after {TIMEOUT:?}"))
-            .hint("its log says why: a server of Apache's, for one, cannot be given leadership")
-    })?;
-    Ok(Transfer::Done(next, since.elapsed()))
+    (ensemble.progress)("Waiting for the new leader");
+    let next = wait_for_another(&view, ensemble, leader)?;
+    let elapsed_ms = since.elapsed().as_millis() as u64;
+    Ok(Handover { previous_leader: leader, leader: next, elapsed_ms })
 }
 
-fn wait_for_another(view: &View, ensemble: &Membership, leader: ServerId) -> Option<ServerId> {
+/// Returns the new leader, or `None` if `leader` follows a member that cannot be asked.
+fn wait_for_another(
+    view: &View,
+    ensemble: &Membership,
+    leader: ServerId,
+) -> Result<Option<ServerId>, Error> {
     let end = Instant::now() + TIMEOUT;
-    while Instant::now() < end {
-        for id in view.config.voters().filter(|id| *id != leader) {
-            if ensemble.ask_again(view.member(id)?).mode() == Some("leader") {
-                return Some(id);
-            }
+    // Members that did not answer before would only delay each round by their timeout.
+    let voters: Vec<_> = view.config.voters().filter_map(|id| view.member(id)).collect();
+    let askable = || voters.iter().filter(|server| State::of(server) != State::Unknown);
+    let has_unknown = askable().count() < voters.len();
+    loop {
+        let old = view.member(leader).map(|old| ensemble.ask_again(old)).unwrap_or_default();
+        let mut others = askable().filter(|server| server.id != Some(leader));
+        if let Some(next) = others.find(|server| ensemble.ask_again(server).leads()) {
+            return Ok(next.id);
+        }
+        if has_unknown && old.mode() == Some("follower") {
+            return Ok(None);
+        }
+        if end < Instant::now() {
+            let what = match old.leads() {
+                true => format!("server {leader} is still the leader after {TIMEOUT:?}"),
+                false => format!("no new leader was found within {TIMEOUT:?}"),
+            };
+            return Err(Error::failed(what).hint(format!(
+                "The log of server {leader} gives the reason. Leadership cannot be transferred to \
+                 an Apache ZooKeeper server."
+            )));
         }
         sleep(Duration::from_millis(5));
     }
-    None
 }

@@ -4,12 +4,15 @@ use std::fmt;
 use std::sync::Arc;
 
 use oxkeeper_proto::ServerId;
-use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort, Role};
+use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort, Role, ServerSpec};
+use serde::{Serialize, Serializer};
 
+use crate::diagnosis::why_unavailable;
 use crate::ensemble::{Inspector, Server, unknown_addresses};
-use crate::tasks::join_all;
+use crate::health::{self, Health};
 
-/// The members and their present roles. It is displayed as a table.
+/// The members and their present roles. It is displayed as a table, and serialized as the output
+/// of `oxkeeper members -o json`.
 #[derive(Debug)]
 pub struct View {
     /// The configuration of the ensemble.
@@ -22,8 +25,7 @@ impl View {
     /// Finds the members of `config`, and asks all of them in parallel.
     pub(crate) async fn of(inspector: &Arc<Inspector>, config: EnsembleConfig) -> View {
         let found = inspector.members(config.clone(), inspector.connect.servers[0].clone()).await;
-        let ask = |server| inspector.clone().introduce_member(server);
-        View { config, servers: join_all(found.servers.into_iter().map(ask)).await }
+        View { config, servers: inspector.introduce_all(&found).await }
     }
 
     /// Returns the member with this id.
@@ -38,37 +40,94 @@ impl View {
 
     /// Returns the id of the leader.
     pub fn leader(&self) -> Option<ServerId> {
-        self.servers.iter().find(|server| server.mode() == Some("leader"))?.id
+        self.servers.iter().find(|server| server.leads())?.id
+    }
+
+    /// Returns whether the members are serving, and how many more may fail.
+    pub fn health(&self) -> Health {
+        Health::of(Some(&self.config), &self.servers)
+    }
+
+    fn members(&self) -> impl Iterator<Item = Member<'_>> {
+        self.config.servers.iter().zip(&self.servers).map(|((id, spec), server)| Member {
+            id: *id,
+            role: if spec.role == Role::Observer { "observer" } else { "participant" },
+            weight: if spec.role == Role::Observer { 0 } else { self.config.weight(*id) },
+            state: Some(server.role()).filter(|_| server.is_known()),
+            zxid: server.summary.zxid.map(|zxid| zxid.to_string()),
+            version: server.summary.version.as_deref(),
+            address: server.address.as_ref().map(ToString::to_string),
+            configured_address: spec.client.as_ref().map(ToString::to_string),
+            peer_addresses: peer_addresses(spec),
+            problem: why_unavailable(server, &self.servers),
+        })
     }
 }
 
-/// A table, and whether the ensemble could lose a member.
+/// One member. Its fields are keys of `oxkeeper members -o json`.
+#[derive(Serialize)]
+struct Member<'a> {
+    id: ServerId,
+    role: &'static str,
+    weight: i64,
+    state: Option<&'a str>,
+    zxid: Option<String>,
+    version: Option<&'a str>,
+    /// The client address at which the member was asked.
+    address: Option<String>,
+    /// The client address in its `server.N` line.
+    configured_address: Option<String>,
+    peer_addresses: Vec<String>,
+    problem: Option<String>,
+}
+
+fn peer_addresses(spec: &ServerSpec) -> Vec<String> {
+    let addresses = spec.addresses.iter().map(|address| {
+        let quorum = HostPort { host: address.host.clone(), port: address.quorum_port };
+        format!("{quorum}:{}", address.election_port)
+    });
+    addresses.collect()
+}
+
+impl Serialize for View {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        struct Json<'a> {
+            #[serde(flatten)]
+            health: Health,
+            config_version: String,
+            leader: Option<ServerId>,
+            members: Vec<Member<'a>>,
+        }
+        let json = Json {
+            health: self.health(),
+            config_version: format!("{:x}", self.config.version),
+            leader: self.leader(),
+            members: self.members().collect(),
+        };
+        json.serialize(serializer)
+    }
+}
+
+/// A table, how many members may fail, and why some are not serving.
 impl fmt::Display for View {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rows =
-            vec![["ID", "PART", "STATE", "ZXID", "VERSION", "CLIENTS", "PEERS"].map(str::to_owned)];
-        for ((id, spec), server) in self.config.servers.iter().zip(&self.servers) {
-            let part = match (spec.role, self.config.weight(*id)) {
-                (Role::Observer, _) => "observer".to_owned(),
-                (Role::Participant, 1) => "participant".to_owned(),
-                (Role::Participant, weight) => format!("participant, weight {weight}"),
+            vec![["ID", "ROLE", "STATE", "ZXID", "VERSION", "CLIENTS", "PEERS"].map(str::to_owned)];
+        for member in self.members() {
+            let role = match (member.role, member.weight) {
+                ("observer", _) | (_, 1) => member.role.to_owned(),
+                (role, weight) => format!("{role}, weight {weight}"),
             };
-            let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
-            let clients = spec.client.as_ref().map(ToString::to_string);
-            let peers = spec.addresses.iter().map(|address| {
-                let quorum = HostPort { host: address.host.clone(), port: address.quorum_port };
-                format!("{quorum}:{}", address.election_port)
-            });
-            let peers = peers.collect::<Vec<_>>().join("|");
-            let zxid = server.summary.zxid.map(|zxid| zxid.to_string());
+            let or_dash = |text: Option<&str>| text.unwrap_or("-").to_owned();
             rows.push([
-                id.to_string(),
-                part,
-                server.role().to_owned(),
-                or_dash(zxid),
-                or_dash(server.summary.version.clone()),
-                or_dash(clients),
-                peers,
+                member.id.to_string(),
+                role,
+                or_dash(member.state),
+                or_dash(member.zxid.as_deref()),
+                or_dash(member.version),
+                or_dash(member.configured_address.or(member.address).as_deref()),
+                member.peer_addresses.join("|"),
             ]);
         }
         let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
@@ -77,36 +136,13 @@ impl fmt::Display for View {
             let cells = row.iter().zip(&widths).map(|(cell, width)| format!("{cell:width$}"));
             writeln!(f, "{}", cells.collect::<Vec<_>>().join("  ").trim_end())?;
         }
-        writeln!(f, "\n{}", self.margin())
+        let version = self.config.version;
+        writeln!(f, "\n{} Configuration version {version:x}.", self.health().summary)?;
+        for reason in health::reasons(&self.servers) {
+            writeln!(f, "! {reason}")?;
+        }
+        unknown_addresses(&self.servers).iter().try_for_each(|hint| writeln!(f, "{hint}"))
     }
-}
-
-impl View {
-    fn margin(&self) -> String {
-        // Nothing can be said of the quorum while the state of a member is unknown.
-        let margin = unknown_addresses(&self.servers)
-            .unwrap_or_else(|| margin(&self.config, |id| self.serves(id)));
-        format!("{margin} Configuration version {:x}.", self.config.version)
-    }
-}
-
-/// What the ensemble can bear.
-pub fn margin(config: &EnsembleConfig, serves: impl Fn(ServerId) -> bool) -> String {
-    let voters: Vec<_> = config.voters().collect();
-    let up: Vec<_> = voters.iter().copied().filter(|id| serves(*id)).collect();
-    let bears = |one: ServerId, two: ServerId| {
-        config.is_quorum(|id| id != one && id != two && up.contains(&id))
-    };
-    let what = if !config.is_quorum(|id| up.contains(&id)) {
-        "no quorum: nobody can write"
-    } else if up.iter().all(|one| up.iter().all(|two| bears(*one, *two))) {
-        "any two of them may fail"
-    } else if up.iter().all(|id| bears(*id, *id)) {
-        "any one of them may fail"
-    } else {
-        "if one more fails, nobody can write"
-    };
-    format!("{} of {} participants serve: {what}.", up.len(), voters.len())
 }
 
 #[cfg(test)]
@@ -145,40 +181,33 @@ mod tests {
         assert_eq!(
             all.to_string(),
             "\
-ID  PART         STATE      ZXID         VERSION  CLIENTS        PEERS
+ID  ROLE         STATE      ZXID         VERSION  CLIENTS        PEERS
 1   participant  follower   0x100000007  3.9.5    0.0.0.0:2181   zk-0:2888:3888
 2   participant  leader     0x100000007  3.9.5    0.0.0.0:2181   zk-1:2888:3888
 3   participant  follower   0x100000007  3.9.5    0.0.0.0:2181   zk-2:2888:3888
 4   observer     no answer  -            -        10.0.0.4:2182  zk-3:2888:3888
 
 3 of 3 participants serve: any one of them may fail. Configuration version 100000000.
+! server 4: no answer: connection refused: nothing is listening on its client port
 "
         );
-        let two = view([None, Some("leader"), Some("follower"), None]).margin();
-        assert!(two.starts_with("2 of 3 participants serve: if one more fails, nobody can write."));
-        assert!(view([None, None, Some("read-only"), None]).margin().contains("no quorum"));
     }
 
     #[test]
     fn members_without_a_known_address_are_not_reported_as_a_lost_quorum() {
         let mut view = view([Some("leader"), None, None, None]);
         view.servers[1] = Server { id: Some(2), ..Server::default() };
-        assert!(view.margin().contains("clients of server 2 connect"), "{view}");
-        assert!(!view.margin().contains("no quorum"), "{view}");
+        let text = view.to_string();
+        assert!(text.contains("no client address for server 2"), "{text}");
+        assert!(!text.contains("no quorum"), "{text}");
     }
 
     #[test]
-    fn five_members_bear_the_loss_of_two() {
-        let line = |id: u64| format!("server.{id}=zk-{id}:2888:3888:participant;2181\n");
-        let text: String = (1..=5).map(line).collect();
-        let server = |id| Server {
-            id: Some(id),
-            address: Some(HostPort { host: "zk".to_owned(), port: 2181 }),
-            summary: Summary { mode: Some("follower".to_owned()), ..Summary::default() },
-            ..Server::default()
-        };
-        let servers = (1..=5).map(server).collect();
-        let view = View { config: EnsembleConfig::parse(&text).unwrap(), servers };
-        assert!(view.margin().starts_with("5 of 5 participants serve: any two of them may fail."));
+    fn json_has_the_members_and_the_conclusion() {
+        let view = view([Some("follower"), Some("leader"), None, None]);
+        let json = serde_json::to_value(view).unwrap();
+        assert_eq!((&json["availability"], &json["leader"]), (&"serving".into(), &2.into()));
+        assert_eq!(json["members"][2]["state"], "no answer");
+        assert_eq!(json["members"][3]["role"], "observer");
     }
 }

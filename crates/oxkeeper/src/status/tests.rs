@@ -1,5 +1,5 @@
 use oxkeeper_admin::answers::{Metrics, Summary};
-use oxkeeper_admin::ensemble::{Ensemble, Server, Unreachable};
+use oxkeeper_admin::ensemble::{Server, Unreachable};
 use oxkeeper_client::HostPort;
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::ensemble::EnsembleConfig;
@@ -36,7 +36,7 @@ fn ensemble() -> Ensemble {
 
 #[test]
 fn all_members_are_one_table() {
-    let status = Status::of(&ensemble());
+    let status = Overview::of(&ensemble());
     assert_eq!(
         Table(&status).to_string(),
         "\
@@ -48,7 +48,7 @@ ID  ADDRESS    ROLE      EPOCH         ZXID  LAG  CLIENTS  WATCHES  ZNODES  FSYN
 3 of 3 participants serve: any one of them may fail.
 "
     );
-    assert_eq!(exit_code(&status), ExitCode::SUCCESS);
+    assert_eq!(exit_code(&status.status), ExitCode::SUCCESS);
 }
 
 #[test]
@@ -58,41 +58,51 @@ fn what_is_not_told_is_a_dash_and_the_end_says_how_to_see_it() {
     ensemble.servers[0].metrics = Metrics::default();
     let address = ensemble.servers[1].address.clone();
     ensemble.servers[1] = Server { id: Some(2), address, unreachable, ..Server::default() };
-    let status = Status::of(&ensemble);
+    let status = Overview::of(&ensemble);
     let text = Table(&status).to_string();
     let line = "2   zk-1:2181  no answer      -            -    -        -        -       -      -       -  -\n";
     assert!(text.contains(line), "{text}");
-    assert!(
-        text.contains("\n! server 2: no answer: no answer within 2s\nMore is told by"),
-        "{text}"
-    );
-    assert_eq!(exit_code(&status), 1.into());
+    assert!(text.contains("\n! server 2: could not be asked: no answer within 2s"), "{text}");
+    assert!(text.contains("\nTo see WATCHES and FSYNC"), "{text}");
+    assert_eq!(exit_code(&status.status), 1.into());
 }
 
 #[test]
 fn an_ensemble_that_nobody_serves_has_an_exit_code_of_its_own() {
     let mut ensemble = ensemble();
     ensemble.servers.iter_mut().for_each(|server| server.summary = Summary::default());
-    let status = Status::of(&ensemble);
+    let status = Overview::of(&ensemble);
     assert!(
-        Table(&status).to_string().contains("0 of 3 participants serve: no quorum"),
+        Table(&status).to_string().contains("0 of 3 participants serve: there is no quorum"),
         "{status:?}"
     );
-    assert_eq!(exit_code(&status), 3.into());
+    assert_eq!(exit_code(&status.status), 3.into());
 }
 
 #[test]
 fn members_that_cannot_be_found_are_no_fault_of_theirs() {
     let mut ensemble = ensemble();
     ensemble.servers[1] = Server { id: Some(2), ..Server::default() };
-    let status = Status::of(&ensemble);
+    let status = Overview::of(&ensemble);
     let text = Table(&status).to_string();
     assert!(
         text.ends_with(
-            "\nIt serves.\nThe configuration does not say where clients of server 2 connect: \
-                            name them all in --connect.\n"
+            "the state of server 2 is unknown.\nThe member list has no client address for \
+             server 2. Name all members in --connect.\n"
         ),
         "{text}"
     );
-    assert_eq!(exit_code(&status), ExitCode::SUCCESS);
+    assert_eq!(exit_code(&status.status), ExitCode::SUCCESS);
+}
+
+#[test]
+fn the_leader_reveals_a_follower_that_is_down_and_has_no_known_address() {
+    let mut ensemble = ensemble();
+    ensemble.servers[1] = Server { id: Some(2), ..Server::default() };
+    let problems = |ensemble: &mut Ensemble, synced| {
+        ensemble.servers[0].metrics = Metrics::of_text(&format!("zk_synced_followers\t{synced}"));
+        Status::of(ensemble).problems
+    };
+    assert!(problems(&mut ensemble, 2).is_empty());
+    assert!(problems(&mut ensemble, 1)[0].text.contains("only 1 of 2 followers"));
 }

@@ -13,7 +13,7 @@ use oxkeeper_cli::Failure;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Modifier, Style};
-use ratatui::text::Line;
+use ratatui::text::{Line, Text};
 use ratatui::widgets::{Cell, Row, Table};
 use ratatui::{DefaultTerminal, Frame};
 use signal_hook::consts::{SIGHUP, SIGTERM};
@@ -29,12 +29,15 @@ const LOOKS: usize = 30;
 /// Shows it until somebody ends it.
 pub fn run(inspector: Arc<Inspector>, every: Duration, sort: Sort) -> Result<ExitCode, Failure> {
     if !std::io::stdout().is_terminal() {
-        return Err(Failure::usage("this is no terminal").hint("--once prints one look"));
+        return Err(Failure::usage("standard output is not a terminal")
+            .hint("Use --once to print one sample."));
     }
-    let runtime = Runtime::new().map_err(|error| Failure::new(format!("cannot start: {error}")))?;
+    let runtime = Runtime::new()
+        .map_err(|error| Failure::new(format!("cannot start the I/O threads: {error}")))?;
     let (sender, looks) = sync_channel(1);
     runtime.spawn(look(inspector, every, sender));
-    end_with_terminal().map_err(|error| Failure::new(format!("signals: {error}")))?;
+    end_with_terminal()
+        .map_err(|error| Failure::new(format!("cannot install signal handlers: {error}")))?;
     // It is restored also by a panic.
     let shown = ratatui::try_init().and_then(|mut terminal| {
         let shown = Screen::new(sort).show(&mut terminal, &looks);
@@ -46,7 +49,7 @@ pub fn run(inspector: Arc<Inspector>, every: Duration, sort: Sort) -> Result<Exi
     });
     let _ = ratatui::try_restore();
     runtime.shutdown_background();
-    shown.map_err(|error| Failure::new(format!("the terminal: {error}")))?;
+    shown.map_err(|error| Failure::new(format!("cannot use the terminal: {error}")))?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -132,9 +135,10 @@ impl Screen {
     }
 
     fn draw(&self, frame: &mut Frame<'_>) {
-        let keys = "sort by n requests, r reads, w writes, b bytes   h hosts   space stop   q end";
+        let keys =
+            "Sort: n requests, r reads, w writes, b bytes   h by host   space pause   q quit";
         let Some(rates) = &self.rates else {
-            frame.render_widget(Line::from("asking the servers …"), frame.area());
+            frame.render_widget(Line::from("Querying the servers …"), frame.area());
             return;
         };
         let view = View::of(rates, self.sort, self.by_host);
@@ -151,9 +155,10 @@ impl Screen {
         ];
         let [top, paths, clients, bottom] = Layout::vertical(parts).areas(frame.area());
         let (told, all) = view.told;
-        let still = if self.stands_still { ", stopped" } else { "" };
-        let head = format!("{}   ({told} of {all} servers tell{still})", view.summary());
-        frame.render_widget(Line::from(head), top);
+        let still = if self.stands_still { ", paused" } else { "" };
+        let head = format!("{}   ({told} of {all} servers report{still})", view.summary());
+        let advice = if told < all { "Run `oxkeeper status` to see what is missing." } else { "" };
+        frame.render_widget(Text::from(vec![Line::from(head), Line::from(advice)]), top);
         let rows = view.paths.iter().map(|(path, counts)| {
             std::iter::once(path.clone()).chain(cells(counts)).collect::<Vec<_>>()
         });

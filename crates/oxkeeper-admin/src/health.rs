@@ -1,0 +1,271 @@
+//! Decides whether an ensemble is serving.
+//!
+//! A false "no quorum" sends operators to disaster recovery, so this module keeps "it is down"
+//! apart from "it could not be asked". A timeout, a failed TLS handshake, a name that does not
+//! resolve and a missing address all leave the state of a server unknown.
+
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::ensemble::EnsembleConfig;
+use serde::Serialize;
+
+use crate::diagnosis::why_unavailable;
+use crate::ensemble::{Server, Unreachable};
+use crate::text::{counted, server_list};
+
+/// What is known about one server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// It is standalone, or it leads, follows or observes a quorum.
+    Serving,
+    /// It answered that it is not serving, or that it serves reads only.
+    NotServing,
+    /// Its client port refuses connections, and nothing else shows that it is running.
+    Down,
+    /// It could not be asked. It may be healthy.
+    Unknown,
+}
+
+impl State {
+    /// Returns the state of a server that has been asked.
+    pub fn of(server: &Server) -> State {
+        match &server.unreachable {
+            _ if server.serves() || server.leads_without_clients() => State::Serving,
+            Some(Unreachable::Refused) => State::Down,
+            Some(_) => State::Unknown,
+            None if server.is_known() => State::NotServing,
+            None => State::Unknown,
+        }
+    }
+}
+
+/// Whether an ensemble is serving.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Availability {
+    /// A server reports a quorum, or a standalone server is serving.
+    Serving,
+    /// The servers are known to be down or not serving.
+    NotServing,
+    /// Too few servers could be asked, or their answers contradict each other.
+    Unknown,
+}
+
+/// The conclusion from the answers of all servers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Health {
+    /// Whether the ensemble is serving.
+    pub availability: Availability,
+    /// The conclusion and its grounds, in whole sentences.
+    pub summary: String,
+}
+
+impl Health {
+    /// Judges `servers`. Without `config` they are only those that the user has named, so the
+    /// ensemble may have more members.
+    pub fn of(config: Option<&EnsembleConfig>, servers: &[Server]) -> Health {
+        let (availability, summary) = match config {
+            Some(config) => of_members(config, servers),
+            None => of_named(servers),
+        };
+        Health { availability, summary }
+    }
+}
+
+/// Returns one line for each of `servers` that is not serving or could not be asked, with the
+/// reason.
+pub fn reasons(servers: &[Server]) -> Vec<String> {
+    let line =
+        |server: &Server| Some(format!("{}: {}", server.name(), why_unavailable(server, servers)?));
+    servers.iter().filter_map(line).collect()
+}
+
+/// Returns the ids of the participants whose state is one of `states`.
+pub(crate) fn voters_in(
+    config: &EnsembleConfig,
+    servers: &[Server],
+    states: &[State],
+) -> Vec<ServerId> {
+    let state = |id| servers.iter().find(|server| server.id == Some(id)).map(State::of);
+    config.voters().filter(|id| states.contains(&state(*id).unwrap_or(State::Unknown))).collect()
+}
+
+fn of_members(config: &EnsembleConfig, servers: &[Server]) -> (Availability, String) {
+    let up = voters_in(config, servers, &[State::Serving]);
+    let unknown = voters_in(config, servers, &[State::Unknown]);
+    let count = format!("{} of {} participants", up.len(), config.voters().count());
+    let witness = servers.iter().find(|server| State::of(server) == State::Serving);
+    if !config.is_quorum(|id| up.contains(&id) || unknown.contains(&id)) {
+        return match witness {
+            None => (
+                Availability::NotServing,
+                format!("{count} serve: there is no quorum, and clients cannot write."),
+            ),
+            // A leader notices only after syncLimit ticks that its followers have vanished.
+            Some(witness) => (
+                Availability::Unknown,
+                format!(
+                    "Only {count} are confirmed to serve, but {} still reports a quorum. Either \
+                     the quorum has just been lost, or the other members are not at the addresses \
+                     shown. Run the command again, with all members in --connect.",
+                    witness.name()
+                ),
+            ),
+        };
+    }
+    if unknown.is_empty() {
+        return (Availability::Serving, format!("{count} serve: {}.", tolerance(config, &up)));
+    }
+    let unknown = server_list(&unknown);
+    match witness {
+        Some(_) => (
+            Availability::Serving,
+            format!(
+                "The ensemble has a quorum. {count} are confirmed to serve; the state of \
+                 {unknown} is unknown."
+            ),
+        ),
+        None => (
+            Availability::Unknown,
+            format!("The state of the ensemble is unknown, because {unknown} could not be asked."),
+        ),
+    }
+}
+
+/// Says how many of the participants `up`, which are a quorum, may fail.
+fn tolerance(config: &EnsembleConfig, up: &[ServerId]) -> &'static str {
+    let survives = |one: ServerId, two: ServerId| {
+        config.is_quorum(|id| id != one && id != two && up.contains(&id))
+    };
+    if up.iter().all(|one| up.iter().all(|two| survives(*one, *two))) {
+        "any two of them may fail"
+    } else if up.iter().all(|id| survives(*id, *id)) {
+        "any one of them may fail"
+    } else {
+        "if one more fails, nobody can write"
+    }
+}
+
+fn of_named(servers: &[Server]) -> (Availability, String) {
+    let count = |state| servers.iter().filter(|server| State::of(server) == state).count();
+    let (running, down, unknown) =
+        (count(State::NotServing), count(State::Down), count(State::Unknown));
+    if count(State::Serving) > 0 {
+        let standalone = servers.iter().filter(|server| server.mode() == Some("standalone"));
+        let summary = match standalone.count() {
+            0 => "The ensemble has a quorum. Its member list could not be read, so only the \
+                  servers in --connect are shown."
+                .to_owned(),
+            1 => "This is a standalone server: no other server takes over if it fails.".to_owned(),
+            count => format!("{count} of these servers are standalone: they do not share data."),
+        };
+        return (Availability::Serving, summary);
+    }
+    if running + down == 0 {
+        let summary = "The state is unknown, because no server could be asked. The servers may \
+                       be healthy.";
+        return (Availability::Unknown, summary.to_owned());
+    }
+    let parts = [(running, "running but not serving"), (down, "down"), (unknown, "unknown")];
+    let parts = parts.iter().filter(|(count, _)| *count > 0);
+    let parts: Vec<_> = parts.map(|(count, state)| format!("{count} {state}")).collect();
+    let found = format!(
+        "No serving server was found among the {} in --connect: {}.",
+        counted(servers.len(), "server"),
+        parts.join(", ")
+    );
+    match (unknown, servers.len()) {
+        (1.., _) => (
+            Availability::Unknown,
+            format!("{found} Those that could not be asked may be serving."),
+        ),
+        (0, 1) => (
+            Availability::NotServing,
+            format!(
+                "{} is {}. If it is a member of an ensemble, the other members may still be \
+                 serving: name them all in --connect.",
+                servers[0].address.as_ref().map_or_else(|| servers[0].name(), ToString::to_string),
+                if down == 1 { "down" } else { "running but not serving" }
+            ),
+        ),
+        (0, _) => (
+            Availability::NotServing,
+            format!("{found} If these are all the members, the ensemble has lost its quorum."),
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use oxkeeper_client::HostPort;
+
+    use super::*;
+    use crate::report::Report;
+
+    /// One server for each letter: Serving, Not serving, Down, Timeout, or ? for no address.
+    fn servers(letters: &str) -> Vec<Server> {
+        let server = |(id, letter)| {
+            let mut server = Server { id: Some(id), ..Server::default() };
+            server.address = (letter != '?').then(|| HostPort { host: "zk".into(), port: 2181 });
+            match letter {
+                'S' => server.summary.mode = Some("follower".to_owned()),
+                'D' => server.unreachable = Some(Unreachable::Refused),
+                'T' => server.unreachable = Some(Unreachable::Timeout(Duration::from_secs(2))),
+                _ => {}
+            }
+            server
+        };
+        (1..).zip(letters.chars()).map(server).collect()
+    }
+
+    fn config(size: usize) -> EnsembleConfig {
+        let lines: String = (1..=size).map(|id| format!("server.{id}=zk{id}:1:2\n")).collect();
+        EnsembleConfig::parse(&lines).unwrap()
+    }
+
+    #[test]
+    fn members_that_cannot_be_asked_are_never_a_lost_quorum() {
+        use Availability::{NotServing, Serving, Unknown};
+        for (letters, availability, part) in [
+            ("SSS", Serving, "3 of 3 participants serve: any one of them may fail."),
+            ("SSSSS", Serving, "any two of them may fail."),
+            ("SSD", Serving, "if one more fails"),
+            ("STT", Serving, "the state of servers 2 and 3 is unknown"),
+            ("S??", Serving, "has a quorum"),
+            ("SDT", Serving, "the state of server 3 is unknown"),
+            ("SDD", Unknown, "server 1 still reports a quorum"),
+            ("NTT", Unknown, "could not be asked"),
+            ("NDT", NotServing, "no quorum"),
+            ("NDD", NotServing, "no quorum"),
+        ] {
+            let health = Health::of(Some(&config(letters.len())), &servers(letters));
+            assert_eq!(health.availability, availability, "{letters}");
+            assert!(health.summary.contains(part), "{letters}: {health:?}");
+            assert_eq!(health.summary.contains("no quorum"), availability == NotServing);
+        }
+    }
+
+    #[test]
+    fn without_a_member_list_only_the_named_servers_are_judged() {
+        use Availability::{NotServing, Serving, Unknown};
+        for (letters, availability, part) in [
+            ("S", Serving, "member list could not be read"),
+            ("TT", Unknown, "no server could be asked"),
+            ("NTT", Unknown, "1 running but not serving, 2 unknown"),
+            ("D", NotServing, "the other members may still be serving"),
+            ("NDD", NotServing, "If these are all the members"),
+        ] {
+            let health = Health::of(None, &servers(letters));
+            assert_eq!(health.availability, availability, "{letters}");
+            assert!(health.summary.contains(part), "{letters}: {health:?}");
+        }
+    }
+
+    #[test]
+    fn a_leader_that_takes_no_clients_counts_towards_the_quorum() {
+        let mut servers = servers("SSN");
+        servers[2].report = Some(Report { in_quorum: true, ..Report::default() });
+        assert!(Health::of(Some(&config(3)), &servers).summary.starts_with("3 of 3"));
+    }
+}
