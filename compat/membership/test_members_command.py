@@ -1,6 +1,8 @@
 """`oxkeeper members`: the members in plain words, and changes that do not end in a loss of the quorum."""
 
+import json
 import os
+import shutil
 import subprocess
 
 import harness
@@ -44,7 +46,7 @@ def test_servers_are_added_changed_and_removed(group):
     assert "3 of 3 participants serve" in members(group, "change", joiner.member_line())
     assert joiner.mode() == "observer"
     assert "3 of 3 participants serve" in members(group, "remove", "4")
-    assert "server 4 is no member" in members(group, "remove", "4", code=2)
+    assert "server 4 is not a member" in members(group, "remove", "4", code=2)
 
 
 def test_a_change_that_would_lose_the_quorum_is_refused(group):
@@ -65,3 +67,16 @@ def test_the_leader_is_named_by_hand(group):
     assert text.startswith(f"server {heir.sid} leads, ")
     until(lambda: group.leader() is heir, 5, "it leads")
     assert "leads already" in members(group, "transfer-leader", str(heir.sid))
+
+
+def test_a_joiner_that_was_restarted_can_be_added_as_the_error_advises(group):
+    joiner = group.joiner().start().wait_serving()
+    backup = joiner.config.with_name("zoo.cfg.bak")
+    until(lambda: "dynamicConfigFile" in joiner.config.read_text(), 20, "it stores the member list")
+    joiner.stop()
+    assert joiner.start(write_config=False).wait_exit(30) == 1
+    assert "zoo.cfg.bak" in members(group, "add", joiner.member_line(), "--timeout", "100ms", code=1)
+    shutil.copy(backup, joiner.config)
+    joiner.start(write_config=False)
+    added = json.loads(members(group, "add", joiner.member_line(), "-o", "json"))
+    assert [member["id"] for member in added["members"]] == [1, 2, 3, 4]

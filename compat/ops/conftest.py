@@ -46,13 +46,15 @@ class Result:
 
 
 @pytest.fixture
-def run():
+def run(_ports):
     """Runs `oxkeeper` with these words."""
+    # An unused port keeps the commands from looking for an AdminServer at port 8080.
+    no_admin = {"OXKEEPER_ADMIN": str(harness.free_port())}
 
     def run(*words, seconds=60):
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("OXKEEPER_", "ZOO"))}
         command = [str(harness.binary()), *map(str, words)]
-        return Result(subprocess.run(command, capture_output=True, text=True, timeout=seconds, env=environment))
+        return Result(subprocess.run(command, capture_output=True, text=True, timeout=seconds, env=environment | no_admin))
 
     return run
 

@@ -11,9 +11,14 @@ import termios
 import threading
 
 import pytest
-from harness import binary, standalone, until
+from harness import binary, free_port, standalone, until
 
 SECRET = "correct-horse-battery"
+
+
+def no_server():
+    """Flags that name ports on which nothing listens."""
+    return ["--connect", f"127.0.0.1:{free_port()}", "--admin", str(free_port())]
 
 
 def test_status_tells_who_is_missing_and_whether_it_matters(group, run):
@@ -35,7 +40,7 @@ def test_status_tells_who_is_missing_and_whether_it_matters(group, run):
 
 def test_without_more_than_srvr_the_rest_is_unknown_and_not_wrong(kind, run, tmp_path):
     server = standalone(kind, tmp_path, **{"4lw.commands.whitelist": "srvr"}).start().wait_serving()
-    status = run("status", "--connect", server.address, "--admin", "1", "-o", "json")
+    status = run("status", "--connect", server.address, "-o", "json")
     (row,) = status.json["servers"]
     assert status.code == 0 and row["role"] == "standalone" and row["watches"] is None, status
     assert "4lw.commands.whitelist" in " ".join(status.json["hints"])
@@ -90,10 +95,11 @@ def test_top_shows_what_a_client_does_and_nothing_once_it_ends(group, run, clien
 @pytest.mark.limit(30)
 @pytest.mark.parametrize("end", ["q", "\x03", signal.SIGTERM], ids=["q", "ctrl-c", "term"])
 def test_top_leaves_the_terminal_as_it_was(end):
+    flags = no_server()
     process, terminal = pty.fork()
     if process == 0:
         fcntl.ioctl(0, termios.TIOCSWINSZ, struct.pack("HHHH", 24, 100, 0, 0))
-        os.execve(binary(), ["oxkeeper", "top", "--connect", "127.0.0.1:1"], {"TERM": "xterm"})
+        os.execve(binary(), ["oxkeeper", "top", *flags], {"TERM": "xterm"})
     shown = b""
     ended = False
     while True:
@@ -101,7 +107,7 @@ def test_top_leaves_the_terminal_as_it_was(end):
             shown += os.read(terminal, 65536)
         except OSError:  # the other side is gone
             break
-        if b"asking" in shown and not ended:
+        if b"Querying" in shown and not ended:
             ended = True
             os.write(terminal, end.encode()) if isinstance(end, str) else os.kill(process, end)
     _, status = os.waitpid(process, 0)
@@ -112,10 +118,11 @@ def test_top_leaves_the_terminal_as_it_was(end):
 
 @pytest.mark.limit(30)
 def test_top_ends_when_its_terminal_is_gone():
+    flags = no_server()
     process, terminal = pty.fork()
     if process == 0:
         signal.signal(signal.SIGHUP, signal.SIG_IGN)  # as under nohup
-        os.execve(binary(), ["oxkeeper", "top", "--connect", "127.0.0.1:1"], {"TERM": "xterm"})
+        os.execve(binary(), ["oxkeeper", "top", *flags], {"TERM": "xterm"})
     os.read(terminal, 1)
     os.close(terminal)
     _, status = os.waitpid(process, 0)
@@ -124,7 +131,7 @@ def test_top_ends_when_its_terminal_is_gone():
 
 def test_a_bundle_tells_of_everything_but_secrets(group, run, tmp_path):
     server = group[0]
-    config = tmp_path / "zoo.cfg"
+    config = server.config
     planted = (
         f"# ssl.keyStore.password=old-{SECRET}\nssl.quorum.keyStore.password={SECRET}\n"
         f"DigestAuthenticationProvider.superDigest=super:{SECRET}=\n"
@@ -148,9 +155,25 @@ def test_a_bundle_tells_of_everything_but_secrets(group, run, tmp_path):
 
 def test_a_bundle_is_made_when_no_server_answers(run, tmp_path):
     file = tmp_path / "bundle.tar.gz"
-    made = run("debug", "bundle", tmp_path / "none.cfg", "-f", file, "--connect", "127.0.0.1:1", "--seconds", "0")
+    made = run("debug", "bundle", tmp_path / "none.cfg", "-f", file, *no_server(), "--seconds", "0")
     assert made.code == 0, made
     with tarfile.open(file) as archive:
         manifest = archive.extractfile("oxkeeper-debug/MANIFEST").read().decode()
         status = archive.extractfile("oxkeeper-debug/status.txt").read().decode()
-    assert "config: missing" in manifest and "Nobody serves." in status, manifest + status
+    assert "config: missing" in manifest and "is down" in status, manifest + status
+    assert "warning: logs: missing" in made.errors, made
+
+
+def test_a_bundle_refuses_a_log_that_does_not_exist(run, tmp_path):
+    file = tmp_path / "bundle.tar.gz"
+    made = run("debug", "bundle", "-f", file, "--logs", tmp_path / "none.log", *no_server())
+    assert made.code == 2 and "none.log" in made.errors and not file.exists(), made
+
+
+def test_sessions_shows_no_zero_for_what_the_server_does_not_list(kind, run, tmp_path, clients):
+    server = standalone(kind, tmp_path, **{"4lw.commands.whitelist": "cons"}).start().wait_serving()
+    clients.open(server).create("/lock", ephemeral=True)
+    listed = run("sessions", "--connect", server.address)
+    assert listed.code == 1 and "1 session from 1 host." in listed.text and "incomplete" in listed.text, listed
+    assert listed.text.splitlines()[1].split()[5:7] == ["-", "-"], listed
+    assert run("sessions", "--connect", server.address, "--path", "lock").code == 2
