@@ -30,6 +30,9 @@ use crate::text::server_list;
 /// The timeout for an AdminServer at the default port, which the user has not named.
 const GUESS_LIMIT: Duration = Duration::from_millis(700);
 
+/// How long to wait for an answer to plaintext before testing whether the port expects TLS.
+const TLS_PROBE_DELAY: Duration = Duration::from_millis(500);
+
 /// Finds the members of an ensemble and queries them.
 #[derive(Debug)]
 pub struct Inspector {
@@ -357,12 +360,13 @@ impl Inspector {
     }
 
     async fn srvr(&self, address: &HostPort) -> Result<Summary, Unreachable> {
-        /// The first bytes of a TLS alert record.
-        const TLS_ALERT: &str = "\x15\x03";
         let asked = timeout(self.limit, four_letter::ask_any(&self.access, address, "srvr"));
-        let answer = asked.await.map_err(|_| Unreachable::Timeout(self.limit))?;
+        let answer = tokio::select! {
+            answer = asked => answer.map_err(|_| Unreachable::Timeout(self.limit))?,
+            true = self.is_silent_tls_port(address) => return Err(Unreachable::PlaintextRejected),
+        };
         let is_rejected = match &answer {
-            Ok(answer) => answer.is_empty() || answer.starts_with(TLS_ALERT),
+            Ok(answer) => is_tls_rejection(answer),
             Err(error) => error.kind() == io::ErrorKind::ConnectionReset,
         };
         if is_rejected && !self.access.is_tls() {
@@ -381,6 +385,18 @@ impl Inspector {
             None => "its answer to srvr is not that of a ZooKeeper server. Check the port",
         };
         Err(Unreachable::Other(reason.to_owned()))
+    }
+
+    /// Whether a port that is slow to answer plaintext expects TLS. Apache ZooKeeper waits there
+    /// for the five bytes of a record header, so it rejects a four-letter command only if another
+    /// byte follows.
+    async fn is_silent_tls_port(&self, address: &HostPort) -> bool {
+        if self.access.is_tls() {
+            return false;
+        }
+        tokio::time::sleep(TLS_PROBE_DELAY.min(self.limit / 2)).await;
+        let answer = four_letter::ask_any(&self.access, address, "srvr\n").await;
+        answer.is_ok_and(|answer| is_tls_rejection(&answer))
     }
 
     /// Asks a server the commands that need no whitelist: `srvr` and `oxst`.
@@ -533,6 +549,11 @@ impl AdminIdentity {
         let is_alone = || all.iter().filter(|other| is_here(other)).count() == 1;
         is_here(server) && (ports.is_some() || is_alone())
     }
+}
+
+/// Whether `answer` is what a TLS port sends in reply to plaintext: nothing, or an alert record.
+fn is_tls_rejection(answer: &str) -> bool {
+    answer.is_empty() || answer.starts_with("\x15\x03")
 }
 
 /// Describes a server whose client port refuses connections, although its `other` port is open.
