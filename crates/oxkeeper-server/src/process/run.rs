@@ -5,6 +5,7 @@ use std::mem::ManuallyDrop;
 use std::sync::Arc;
 
 use oxkeeper_replica::Service;
+use sd_notify::NotifyState;
 
 use super::signals::{Dump, Signals};
 use super::{logging, system, termination};
@@ -29,7 +30,7 @@ pub fn main(args: Vec<String>, format: LogFormat) -> i32 {
     let invocation = Invocation::parse(&args);
     logging::start(format, invocation.as_ref().ok());
     if let Err(error) = descriptors {
-        tracing::warn!(%error, "cannot raise the limit of open files");
+        tracing::warn!(%error, "Cannot raise the limit of open files; the current limit stays in force");
     }
     termination::watch_panics();
     let lifecycle = Arc::new(Lifecycle::new(Some(termination::exit_after)));
@@ -62,7 +63,11 @@ fn run(
     let mut resources = ManuallyDrop::new(Resources::new(&config, lifecycle.clone(), None, audit)?);
     let result = Running::start(&resources, config, system::give_back_free_memory).map(|server| {
         let mut server = ManuallyDrop::new(server);
-        let code = signals.wait(dump(server.port.clone()));
+        // Ready means that the data is loaded and the ports are open. Waiting for a quorum would
+        // block `systemctl start` on the first server of an ensemble.
+        let ready = || system::notify_systemd(NotifyState::Ready);
+        let code = signals.wait(dump(server.port.clone()), ready);
+        system::notify_systemd(NotifyState::Stopping);
         server.shut_down(&resources);
         code
     });

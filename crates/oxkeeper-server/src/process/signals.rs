@@ -1,7 +1,7 @@
-//! Signals, from the first moment of the process to the last.
+//! Handles signals for the whole life of the process.
 //!
-//! They have a thread of their own, which waits for nothing else (for the log a fraction of a second at
-//! most): nothing that hangs can keep a signal from ending the process. Source: `docs/spec/operations.md` 9.2.
+//! A dedicated thread receives them. It blocks on nothing except the log, and on that only briefly,
+//! so a hung server can still be stopped. Source: `docs/spec/operations.md` 9.2.
 
 use std::io;
 use std::sync::Arc;
@@ -61,11 +61,14 @@ impl Signals {
         Ok(signals)
     }
 
-    /// The server runs: waits for the signal that ends it, and returns the exit code. From then on the
-    /// process ends within the limit, whatever the caller does.
-    pub(crate) fn wait(&self, dump: Dump) -> i32 {
+    /// Waits for the signal that stops the running server, and returns the exit code. The process
+    /// then ends within [`SHUTDOWN_LIMIT`], whatever the caller does.
+    ///
+    /// Calls `ready` first, as soon as a signal would lead to an orderly shutdown.
+    pub(crate) fn wait(&self, dump: Dump, ready: impl FnOnce()) -> i32 {
         let (tell, told) = mpsc::channel();
         *self.phase.lock() = Phase::Running(tell, dump);
+        ready();
         // The sender lives in `phase` until it has sent.
         told.recv().unwrap_or(1)
     }
@@ -93,7 +96,9 @@ fn end(phase: &Mutex<Phase>, name: &str, code: i32) {
         Phase::Running(tell, _) => {
             let limit = move || {
                 std::thread::sleep(SHUTDOWN_LIMIT);
-                tracing::error!("the shutdown takes too long");
+                tracing::error!(
+                    "The shutdown takes too long (more than {SHUTDOWN_LIMIT:?}), so the server exits now"
+                );
                 termination::announce(code);
                 std::process::exit(code);
             };
@@ -118,6 +123,6 @@ fn dump(phase: &Mutex<Phase>) {
     // The state may be locked for long; the next signal must not wait for it.
     let print = move || logging::print(&dump());
     if let Err(error) = std::thread::Builder::new().name("dump".to_owned()).spawn(print) {
-        tracing::warn!(%error, "no thread for a state dump");
+        tracing::warn!(%error, "Cannot start a thread to print the state that SIGQUIT asked for");
     }
 }

@@ -1,8 +1,10 @@
-//! Changes the state of the whole process: its resource limits, environment and heap.
+//! Changes the state of the whole process: its resource limits, its environment, its heap, and its
+//! status in systemd.
 
 use std::io;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use sd_notify::NotifyState;
 
 /// The initial size of the kernel's table of descriptors, which takes 8 bytes for each.
 const DESCRIPTORS: u64 = 1 << 16;
@@ -35,6 +37,13 @@ pub fn give_back_free_memory() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     unsafe {
         libc::malloc_trim(0);
+    }
+}
+
+/// Reports a change of state to systemd if it has started the process with `Type=notify`.
+pub fn notify_systemd(state: NotifyState<'_>) {
+    if let Err(error) = sd_notify::notify(&[state]) {
+        tracing::warn!(%error, "Cannot send the server's state to systemd through NOTIFY_SOCKET");
     }
 }
 
