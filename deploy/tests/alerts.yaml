@@ -37,7 +37,7 @@ tests:
     exp_alerts:
     - exp_labels: {namespace: a, severity: critical}
       exp_annotations:
-        summary: 1 members of the ensemble in a are up, which is no majority.
+        summary: 1 members of the ensemble in a are up, which is not a majority.
         description: Without a majority nothing can be written or read.
         runbook: docs/operations.md, "No quorum"
   - alertname: ZooKeeperNotOneLeader
@@ -46,7 +46,7 @@ tests:
     - exp_labels: {namespace: a, severity: critical}
       exp_annotations:
         summary: The ensemble in a does not have exactly one leader.
-        description: None is an election that does not end. Two for longer than a scrape are two ensembles.
+        description: No leader means that an election is stuck. Two leaders mean that the members have split into two ensembles.
         runbook: docs/operations.md, "No quorum"
 - name: a standalone server (a) and an ensemble of one (b) are healthy
   interval: 15s
@@ -99,8 +99,8 @@ tests:
     exp_alerts:
     - exp_labels: {namespace: a, pod: zk-0, severity: warning}
       exp_annotations:
-        summary: One write in a hundred takes longer than 260.2ms at zk-0.
-        description: Most often a slow disk; see the flushes of the log of all members.
+        summary: The p99 write latency is 260.2ms at zk-0.
+        description: The usual cause is a slow disk. Check the fsync latency of all members.
         runbook: docs/operations.md, "Writes are slow"
   - {alertname: ZooKeeperSlowWrites, eval_time: 28m, exp_alerts: []}
 - name: data differ
@@ -114,9 +114,20 @@ tests:
     exp_alerts:
     - exp_labels: {job: zk, namespace: a, pod: zk-1, severity: critical}
       exp_annotations:
-        summary: The data of zk-1 differ from what the leader says they are.
-        description: Move clients to other members, and keep the volume of this one for whoever looks for the cause.
+        summary: The data of zk-1 does not match the digest from the leader.
+        description: Move clients to other members, and keep the volume of this member for the investigation.
         runbook: docs/operations.md, "Digests do not match"
+- name: data differ on a server whose counters end in _total (oxkeeper.compat=3.10)
+  interval: 15s
+  input_series:
+  - {series: 'up{job="zk", namespace="a", pod="zk-1"}', values: 1x40}
+  - {series: 'digest_mismatches_count_total{job="zk", namespace="a", pod="zk-1"}', values: 0x10 1x30}
+  promql_expr_test:
+  - {expr: ALERTS, eval_time: 2m, exp_samples: []}
+  - expr: count by (alertname, pod) (ALERTS)
+    eval_time: 4m
+    exp_samples:
+    - {labels: '{alertname="ZooKeeperDigestMismatch", pod="zk-1"}', value: 1}
 - name: an empty pair forms an ensemble, and is set aside by a recovery
   interval: 15s
   input_series:

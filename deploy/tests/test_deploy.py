@@ -283,6 +283,9 @@ def names_in(expression):
 def known(metric):
     # Histograms are in seconds for Prometheus alone.
     base = re.sub(r"(_seconds)?(_bucket|_sum|_count)?$", "", metric)
+    # With oxkeeper.compat=3.10, the names of counters end in _total.
+    if metric.endswith("_total") and known(metric.removesuffix("_total")):
+        return True
     if metric in FOREIGN:
         return True
     if metric in ("jvm_memory_bytes_used", "jvm_memory_bytes_max"):

@@ -1,48 +1,51 @@
-# Values of the chart: docs/kubernetes/production.md says why each is as it is. A wrong value is refused by
-# values.schema.json with its name.
+# The chart's default values. The Kubernetes page of the manual explains them. Helm checks your values against
+# values.schema.json.
 
-# Names of everything come from the release's name: a release `zk` gives pods zk-0, zk-1, zk-2.
+# Replaces the release's name in the names of all objects. A release `zk` has the pods zk-0, zk-1 and zk-2.
 fullnameOverride: ""
 
-# Members of the ensemble: 3 survive the loss of one, 5 of two. Not to be changed while the ensemble serves, unless
-# scaling is enabled.
+# The number of members. Three survive the loss of one, and five the loss of two. Changing it on a running ensemble
+# needs scaling.enabled.
 replicas: 3
 
-# Members that change while clients go on: after more replicas, and before fewer, `oxkeeper members scale N` in a pod.
+# Allows membership changes without downtime. Run `oxkeeper members scale N` in a pod after you raise replicas, or
+# before you lower it.
 scaling:
   enabled: false
-  firstMembers: 3        # of the first start; never changed
-  passwordSecret: ""     # Secret with the key `password`: of the super user, who changes the members
+  firstMembers: 3        # The number of members at the first start. Never change it.
+  passwordSecret: ""     # A Secret whose key `password` is the super user's password. Scaling needs it.
 
 image:
   repository: oxkeeper
-  tag: ""            # the chart's appVersion
-  digest: ""         # sha256:…; wins over the tag
+  tag: ""            # The default is the chart's appVersion.
+  digest: ""         # sha256:… It takes precedence over the tag.
   pullPolicy: IfNotPresent
-  pullSecrets: []    # names
+  pullSecrets: []    # The names of Secrets.
 
-clusterDomain: ""    # what /etc/hosts of the pod says, usually cluster.local
+clusterDomain: ""    # The default comes from the pod's /etc/hosts, and is usually cluster.local.
 
 ports:
   client: 2181
   server: 2888
   election: 3888
-  metrics: 7000      # 0 closes it
-  admin: 8080        # health checks
+  metrics: 7000      # 0 disables the Prometheus endpoint.
+  admin: 8080        # The AdminServer, which answers the health checks.
 
-# TLS for clients and among the members. The client port stays the same one.
+# TLS for clients and between the members. The number of the client port does not change.
 tls:
-  # plain, accept, both or only. only: no port without TLS, and clients need a certificate. An ensemble that runs goes
-  # through all of them, one `helm upgrade` and rollout each: accept understands TLS, both speaks it among the members.
-  # In both of them clients may use either.
+  #   plain   No TLS.
+  #   accept  Members accept both TLS and plaintext, from clients and from each other.
+  #   both    Like accept, and members connect to each other with TLS.
+  #   only    The client, quorum and election ports require TLS, and clients need a certificate.
+  # A running ensemble must go through the modes in order, with one `helm upgrade` and rollout for each.
   mode: plain
-  # cert-manager's Issuer or ClusterIssuer, from which the chart orders a certificate with all names. It must be an
-  # authority of yours (its CA is what members trust), not a public one.
+  # The cert-manager Issuer or ClusterIssuer from which the chart requests its certificate. It must be a private CA,
+  # because the members trust every certificate that it issues.
   issuerRef: {}      # {name: …, kind: ClusterIssuer}
-  extraNames: []     # more names by which clients reach the ensemble
-  # Or a Secret that is there: tls.crt, tls.key, ca.crt, for the names that README.md lists.
+  extraNames: []     # Further host names that clients connect to.
+  # Instead of issuerRef, an existing Secret with tls.crt, tls.key and ca.crt. README.md lists the required names.
   secret: ""
-  # ConfigMap with ca.crt, in place of the one above: several authorities, while one follows the other.
+  # A ConfigMap whose ca.crt replaces the Secret's. Use it to trust two CAs while you move from one to the other.
   trustBundle: ""
 
 # Logins by password (DIGEST-MD5) or Kerberos. The files are mounted in /etc/zookeeper/sasl.
@@ -73,11 +76,11 @@ server:
   minSessionTimeout: 4000   # ms
   maxSessionTimeout: 40000  # ms
   snapRetainCount: 3
-  purgeInterval: 1   # hours; 0 never
+  purgeInterval: 1   # hours; 0 disables purging
   logLevel: INFO     # FATAL, ERROR, WARN, INFO, DEBUG
   logFormat: pattern # or json
   extraFlags: []     # --log_dir, --heap, --myid_offset, --whitelist, --reconfig, such as --whitelist=srvr,ruok
-  properties: {}     # process properties: zookeeper.snapCount: "50000"
+  properties: {}     # -D properties, such as zookeeper.snapCount: "50000"
 
 resources:
   requests: {cpu: 500m, memory: 1Gi}
@@ -85,7 +88,7 @@ resources:
 
 storage:
   data: {size: 20Gi, storageClass: "", accessMode: ReadWriteOnce}
-  # The transaction log on a volume of its own: each write waits for it.
+  # A separate volume for the transaction log. Every write waits for this volume, so make it fast.
   log: {enabled: true, size: 20Gi, storageClass: "", accessMode: ReadWriteOnce}
   retention: {whenDeleted: Retain, whenScaled: Retain}
 
@@ -107,7 +110,7 @@ podDisruptionBudget:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
 
-# Members on nodes of their own: hard refuses two on one, soft prefers.
+# hard requires a different node for each member, and soft prefers it.
 antiAffinity: hard
 topologySpread:
   zone: ScheduleAnyway   # DoNotSchedule, or "" for none
@@ -123,22 +126,23 @@ extraVolumeMounts: []    # mounts of the server's container: [{name: …, mountP
 
 serviceAccount:
   create: true
-  name: ""               # the release's name
+  name: ""               # The default is the release's name.
   annotations: {}
 
 networkPolicy:
   enabled: true
-  # Who may connect to the client port: a list of NetworkPolicy peers. Empty: pods of this namespace with the label.
+  # The NetworkPolicy peers that may connect to the client port. The default is the pods in this namespace that have
+  # the label zookeeper-client=true.
   clients: []
-  # Who may scrape and ask for health: a list of NetworkPolicy peers. Empty: namespaces labelled
-  # zookeeper-monitoring=true.
+  # The NetworkPolicy peers that may reach the metrics and admin ports. The default is the namespaces that have the
+  # label zookeeper-monitoring=true.
   monitoring: []
   # More NetworkPolicy egress rules, for example for a server with certificate revocation lists.
   extraEgress: []
 
-# For the Prometheus operator: one of the two monitors, and the alerts, which look for its job.
+# These need the Prometheus operator. Enable only one of the two monitors. The alerts need one of them.
 podMonitor: {enabled: false, interval: 30s, labels: {}}
 serviceMonitor: {enabled: false, interval: 30s, labels: {}}
 prometheusRule: {enabled: false, labels: {}}
-# For Grafana's sidecar: a ConfigMap with this label.
+# A ConfigMap with the dashboard. Grafana's sidecar finds it by these labels.
 dashboard: {enabled: false, labels: {grafana_dashboard: "1"}}

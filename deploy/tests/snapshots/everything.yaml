@@ -10,9 +10,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.1.0
+    helm.sh/chart: oxkeeper-0.2.0
 spec:
   podSelector:
     matchLabels:
@@ -90,9 +90,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.1.0
+    helm.sh/chart: oxkeeper-0.2.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: IfHealthyBudget
@@ -110,9 +110,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.1.0
+    helm.sh/chart: oxkeeper-0.2.0
   annotations:
     example.com/role: none
 automountServiceAccountToken: false
@@ -126,9 +126,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.1.0
+    helm.sh/chart: oxkeeper-0.2.0
     grafana_dashboard: "1"
 data:
   coordination.json: |
@@ -234,8 +234,8 @@ data:
       },
       {
        "id": 2,
-       "title": "Writes: time to the answer",
-       "description": "From the request to the answer, for clients of each server.",
+       "title": "Write latency",
+       "description": "The time from a request to its reply, for the clients of each server.",
        "type": "timeseries",
        "datasource": {
         "type": "prometheus",
@@ -280,8 +280,8 @@ data:
       },
       {
        "id": 3,
-       "title": "Reads: time to the answer",
-       "description": "A read behind a write of its session waits for that.",
+       "title": "Read latency",
+       "description": "A read also waits for earlier writes of its session.",
        "type": "timeseries",
        "datasource": {
         "type": "prometheus",
@@ -326,8 +326,8 @@ data:
       },
       {
        "id": 4,
-       "title": "Flush of the log",
-       "description": "Every write waits for it at a majority of the members.",
+       "title": "Fsync latency of the transaction log",
+       "description": "Every write waits for an fsync on a majority of the members.",
        "type": "timeseries",
        "datasource": {
         "type": "prometheus",
@@ -406,12 +406,12 @@ data:
        "targets": [
         {
          "refId": "A",
-         "expr": "rate(proposal_count{job=\"$job\", namespace=~\"$namespace\"}[1m])",
+         "expr": "rate(proposal_count{job=\"$job\", namespace=~\"$namespace\"}[1m]) or rate(proposal_count_total{job=\"$job\", namespace=~\"$namespace\"}[1m])",
          "legendFormat": "{{pod}} proposed"
         },
         {
          "refId": "B",
-         "expr": "rate(commit_count{job=\"$job\", namespace=~\"$namespace\"}[1m])",
+         "expr": "rate(commit_count{job=\"$job\", namespace=~\"$namespace\"}[1m]) or rate(commit_count_total{job=\"$job\", namespace=~\"$namespace\"}[1m])",
          "legendFormat": "{{pod}} committed"
         }
        ]
@@ -419,7 +419,7 @@ data:
       {
        "id": 6,
        "title": "Operations",
-       "description": "Asked for by clients, all servers together.",
+       "description": "Client requests per second, summed over all servers.",
        "type": "timeseries",
        "datasource": {
         "type": "prometheus",
@@ -452,42 +452,42 @@ data:
        "targets": [
         {
          "refId": "A",
-         "expr": "sum(rate(op_count_get_data{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
+         "expr": "sum(rate(op_count_get_data{job=\"$job\", namespace=~\"$namespace\"}[1m]) or rate(op_count_get_data_total{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
          "legendFormat": "get_data"
         },
         {
          "refId": "B",
-         "expr": "sum(rate(op_count_exists{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
+         "expr": "sum(rate(op_count_exists{job=\"$job\", namespace=~\"$namespace\"}[1m]) or rate(op_count_exists_total{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
          "legendFormat": "exists"
         },
         {
          "refId": "C",
-         "expr": "sum(rate(op_count_get_children{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
+         "expr": "sum(rate(op_count_get_children{job=\"$job\", namespace=~\"$namespace\"}[1m]) or rate(op_count_get_children_total{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
          "legendFormat": "get_children"
         },
         {
          "refId": "D",
-         "expr": "sum(rate(op_count_create{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
+         "expr": "sum(rate(op_count_create{job=\"$job\", namespace=~\"$namespace\"}[1m]) or rate(op_count_create_total{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
          "legendFormat": "create"
         },
         {
          "refId": "E",
-         "expr": "sum(rate(op_count_set_data{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
+         "expr": "sum(rate(op_count_set_data{job=\"$job\", namespace=~\"$namespace\"}[1m]) or rate(op_count_set_data_total{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
          "legendFormat": "set_data"
         },
         {
          "refId": "F",
-         "expr": "sum(rate(op_count_delete{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
+         "expr": "sum(rate(op_count_delete{job=\"$job\", namespace=~\"$namespace\"}[1m]) or rate(op_count_delete_total{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
          "legendFormat": "delete"
         },
         {
          "refId": "G",
-         "expr": "sum(rate(op_count_multi{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
+         "expr": "sum(rate(op_count_multi{job=\"$job\", namespace=~\"$namespace\"}[1m]) or rate(op_count_multi_total{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
          "legendFormat": "multi"
         },
         {
          "refId": "H",
-         "expr": "sum(rate(op_count_sync{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
+         "expr": "sum(rate(op_count_sync{job=\"$job\", namespace=~\"$namespace\"}[1m]) or rate(op_count_sync_total{job=\"$job\", namespace=~\"$namespace\"}[1m]))",
          "legendFormat": "sync"
         }
        ]
@@ -540,8 +540,8 @@ data:
       },
       {
        "id": 8,
-       "title": "Requests that wait",
-       "description": "In each server; and proposals that a member has still to acknowledge, as the leader sees it.",
+       "title": "Outstanding requests",
+       "description": "The requests in progress on each server, and the proposals that each member has not yet acknowledged to the leader.",
        "type": "timeseries",
        "datasource": {
         "type": "prometheus",
@@ -763,14 +763,14 @@ data:
         },
         {
          "refId": "B",
-         "expr": "increase(looking_count{job=\"$job\", namespace=~\"$namespace\"}[5m])",
+         "expr": "increase(looking_count{job=\"$job\", namespace=~\"$namespace\"}[5m]) or increase(looking_count_total{job=\"$job\", namespace=~\"$namespace\"}[5m])",
          "legendFormat": "{{pod}} looked for a leader"
         }
        ]
       },
       {
        "id": 13,
-       "title": "Processor",
+       "title": "CPU",
        "description": "",
        "type": "timeseries",
        "datasource": {
@@ -812,7 +812,7 @@ data:
       {
        "id": 14,
        "title": "Memory",
-       "description": "Resident, and its limit.",
+       "description": "Resident memory, and its limit.",
        "type": "timeseries",
        "datasource": {
         "type": "prometheus",
@@ -903,8 +903,8 @@ data:
       },
       {
        "id": 16,
-       "title": "Free on the volumes",
-       "description": "As kubelet sees it.",
+       "title": "Free space on the volumes",
+       "description": "Reported by the kubelet.",
        "type": "timeseries",
        "datasource": {
         "type": "prometheus",
@@ -955,9 +955,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.1.0
+    helm.sh/chart: oxkeeper-0.2.0
 spec:
   clusterIP: None
   # A name must resolve before its server is ready: servers become ready by finding each other.
@@ -985,9 +985,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.1.0
+    helm.sh/chart: oxkeeper-0.2.0
   annotations:
     example.com/internal: "true"
 spec:
@@ -1009,9 +1009,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.1.0
+    helm.sh/chart: oxkeeper-0.2.0
     monitoring: coordination
 spec:
   clusterIP: None
@@ -1035,9 +1035,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.1.0
+    helm.sh/chart: oxkeeper-0.2.0
 spec:
   serviceName: coordination-hs
   # After more, and before fewer: oxkeeper members scale N, in a pod.
@@ -1098,7 +1098,7 @@ spec:
         value: coordination
       containers:
       - name: kubernetes-zookeeper
-        image: oxkeeper:0.1.0
+        image: oxkeeper:0.2.0
         imagePullPolicy: IfNotPresent
         command:
         - start-zookeeper
@@ -1282,9 +1282,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.1.0
+    helm.sh/chart: oxkeeper-0.2.0
     release: prometheus
 spec:
   # The job is the value of the pod's label `app`: the rules look for it.
@@ -1307,9 +1307,9 @@ metadata:
     app: coordination
     app.kubernetes.io/name: oxkeeper
     app.kubernetes.io/instance: zk
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: oxkeeper-0.1.0
+    helm.sh/chart: oxkeeper-0.2.0
     release: prometheus
 spec:
   # The alerts of deploy/kubernetes/production/overlays/monitoring; a test keeps both the same.
@@ -1323,7 +1323,7 @@ spec:
         severity: critical
       annotations:
         summary: No member of the ensemble can be scraped.
-        description: All members are gone, or Prometheus does not reach port 7000 (network policy, PodMonitor).
+        description: All members are down, or Prometheus cannot reach port 7000. Check the NetworkPolicy and the PodMonitor.
         runbook: docs/operations.md, "No quorum"
     - alert: ZooKeeperMajorityDown
       # Earlier sizes count only if no member is left to report one: the ensemble may have been scaled down.
@@ -1335,7 +1335,7 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: "{{ $value }} members of the ensemble in {{ $labels.namespace }} are up, which is no majority."
+        summary: "{{ $value }} members of the ensemble in {{ $labels.namespace }} are up, which is not a majority."
         description: Without a majority nothing can be written or read.
         runbook: docs/operations.md, "No quorum"
     - alert: ZooKeeperNotOneLeader
@@ -1349,7 +1349,7 @@ spec:
         severity: critical
       annotations:
         summary: The ensemble in {{ $labels.namespace }} does not have exactly one leader.
-        description: None is an election that does not end. Two for longer than a scrape are two ensembles.
+        description: No leader means that an election is stuck. Two leaders mean that the members have split into two ensembles.
         runbook: docs/operations.md, "No quorum"
     - alert: ZooKeeperMemberDown
       expr: up{job="coordination"} == 0
@@ -1366,8 +1366,8 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "The leader {{ $labels.pod }} has {{ $value }} synchronized followers, fewer than the ensemble has."
-        description: Start no drain and no update before the missing one is back.
+        summary: "The leader {{ $labels.pod }} has {{ $value }} synchronized followers, so at least one is missing."
+        description: Do not drain a node or start an update until the missing follower is back.
         runbook: docs/operations.md, "A member does not come back"
     - alert: ZooKeeperMemberWithoutVote
       # Transactions that it had acknowledged are gone from the end of its log.
@@ -1377,7 +1377,7 @@ spec:
         severity: critical
       annotations:
         summary: "{{ $labels.pod }} has lost acknowledged transactions, and has no vote until a leader has brought it up to date."
-        description: It copies them by itself when a majority of the others serves. Keep the volumes of all members until then, and look for what damaged its disk.
+        description: It copies them from the leader once the other members have a quorum. Keep all volumes until then, and find out what damaged its disk.
         runbook: docs/operations.md, "A member does not come back"
     - alert: ZooKeeperEnsembleSplit
       # The members that a server refuses because they have another ensemble id.
@@ -1413,17 +1413,17 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "A certificate of {{ $labels.pod }} or of whom it trusts ends in {{ $value | humanizeDuration }}."
-        description: From then on others refuse it. cert-manager renews a month before; its log says why it did not.
+        summary: "A certificate in the key store or trust store of {{ $labels.pod }} expires in {{ $value | humanizeDuration }}."
+        description: Peers and clients refuse an expired certificate. If cert-manager should have renewed it, read the log of cert-manager.
         runbook: docs/operations.md, "A certificate ends"
     - alert: ZooKeeperCertificateRefused
-      # Between two files that belong together there is a moment.
+      # A key and its certificate may briefly not match while they are being replaced.
       expr: tls_files_refused{job="coordination"} > 0
       for: 1m
       labels:
         severity: warning
       annotations:
-        summary: "{{ $labels.pod }} cannot use its new certificates, and goes on with the old ones."
+        summary: "{{ $labels.pod }} cannot use its new certificates, and still uses the old ones."
         description: Its log names the file and what is wrong with it. A restart would fail.
         runbook: docs/operations.md, "A certificate ends"
     - alert: ZooKeeperElection
@@ -1432,20 +1432,20 @@ spec:
         severity: info
       annotations:
         summary: "{{ $labels.pod }} took part in an election."
-        description: Normal while members are replaced. Otherwise look for a slow disk, a slow network, a node that was lost.
+        description: This is normal while members restart. Otherwise look for a slow disk, a slow network or a failed node.
         runbook: docs/operations.md, "No quorum"
   - name: zookeeper-service
     rules:
     - alert: ZooKeeperSlowWrites
-      # Of the last minutes: a mean since the start could neither rise late in life nor fall again.
+      # This uses a recent window, because an average since the start hardly moves on an old server.
       expr: |
         histogram_quantile(0.99, sum by (namespace, pod, le) (rate(write_latency_seconds_bucket{job="coordination"}[5m]))) > 0.1
       for: 5m
       labels:
         severity: warning
       annotations:
-        summary: "One write in a hundred takes longer than {{ $value | humanizeDuration }} at {{ $labels.pod }}."
-        description: Most often a slow disk; see the flushes of the log of all members.
+        summary: "The p99 write latency is {{ $value | humanizeDuration }} at {{ $labels.pod }}."
+        description: The usual cause is a slow disk. Check the fsync latency of all members.
         runbook: docs/operations.md, "Writes are slow"
     - alert: ZooKeeperSlowReads
       expr: |
@@ -1454,8 +1454,8 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "One read in a hundred takes longer than {{ $value | humanizeDuration }} at {{ $labels.pod }}."
-        description: Reads wait for nothing but a processor, and for writes of the same session before them.
+        summary: "The p99 read latency is {{ $value | humanizeDuration }} at {{ $labels.pod }}."
+        description: Reads wait only for a CPU and for earlier writes of the same session.
         runbook: docs/operations.md, "Reads are slow"
     - alert: ZooKeeperOutstandingRequests
       expr: outstanding_requests{job="coordination"} > 10
@@ -1463,7 +1463,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "{{ $value }} requests wait in {{ $labels.pod }}."
+        summary: "{{ $value }} requests are outstanding on {{ $labels.pod }}."
         runbook: docs/operations.md, "Writes are slow"
     - alert: ZooKeeperSlowLog
       expr: |
@@ -1472,17 +1472,17 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "One flush of the log in a hundred takes longer than {{ $value | humanizeDuration }} at {{ $labels.pod }}."
-        description: Every write waits for it. Give the log a volume of its own, on faster storage.
+        summary: "The p99 fsync latency of the transaction log is {{ $value | humanizeDuration }} at {{ $labels.pod }}."
+        description: Every write waits for an fsync. Give the log a volume of its own, on faster storage.
         runbook: docs/operations.md, "Writes are slow"
     - alert: ZooKeeperDigestMismatch
-      # Never seen in a healthy ensemble.
-      expr: increase(digest_mismatches_count{job="coordination"}[10m]) > 0
+      # With oxkeeper.compat=3.10, and in Apache ZooKeeper 3.10, the names of counters end in _total.
+      expr: increase(digest_mismatches_count{job="coordination"}[10m]) > 0 or increase(digest_mismatches_count_total{job="coordination"}[10m]) > 0
       labels:
         severity: critical
       annotations:
-        summary: "The data of {{ $labels.pod }} differ from what the leader says they are."
-        description: Move clients to other members, and keep the volume of this one for whoever looks for the cause.
+        summary: "The data of {{ $labels.pod }} does not match the digest from the leader."
+        description: Move clients to other members, and keep the volume of this member for the investigation.
         runbook: docs/operations.md, "Digests do not match"
     - alert: ZooKeeperSnapshotsBusy
       expr: rate(snapshottime_sum{job="coordination"}[5m]) > 100
@@ -1510,9 +1510,9 @@ spec:
         severity: warning
       annotations:
         summary: "{{ $labels.persistentvolumeclaim }} has {{ $value | humanizePercentage }} free."
-        description: A server that cannot write its log ends, and does not start before there is room.
+        description: A server that cannot write its log exits, and cannot start until there is free space.
         runbook: docs/operations.md, "A disk is full"
-  # Customary limits. They say that an ensemble is bigger than most, not that it is ill: set them to your own.
+  # Customary thresholds. They show that an ensemble is large, not that it is unhealthy. Adjust them to your load.
   - name: zookeeper-size
     rules:
     - alert: ZooKeeperManyZnodes

@@ -3,7 +3,7 @@ could get one name. */}}
 {{- define "oxkeeper.fullname" -}}
 {{- $name := default .Release.Name .Values.fullnameOverride -}}
 {{- if or (gt (len $name) 52) (not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" $name)) -}}
-{{- fail (printf "%q cannot name an ensemble: at most 52 small letters, digits and '-', a letter first; set fullnameOverride" $name) -}}
+{{- fail (printf "%q cannot name an ensemble: the name must start with a letter and have at most 52 lowercase letters, digits and '-'. Set fullnameOverride" $name) -}}
 {{- end -}}
 {{- $name -}}
 {{- end -}}
@@ -19,17 +19,17 @@ could get one name. */}}
 {{- $_ := set $taken $key $name -}}
 {{- end -}}
 {{- if and .Values.scaling.enabled (not .Values.scaling.passwordSecret) -}}
-{{- fail "scaling.passwordSecret: nobody could change the members without the super user's password" -}}
+{{- fail "scaling.enabled needs scaling.passwordSecret, because only the super user can change the members" -}}
 {{- end -}}
 {{- with .Values.tls -}}
 {{- if and (ne .mode "plain") (not .issuerRef.name) (not .secret) -}}
-{{- fail (printf "tls.mode is %s, and nobody issues certificates: set tls.issuerRef (cert-manager) or tls.secret" .mode) -}}
+{{- fail (printf "tls.mode is %s, but there is no certificate: set tls.issuerRef (cert-manager) or tls.secret" .mode) -}}
 {{- end -}}
 {{- if and .issuerRef.name .secret -}}
-{{- fail "tls.issuerRef and tls.secret are both set: certificates come from one of them" -}}
+{{- fail "tls.issuerRef and tls.secret are both set: set only one of them" -}}
 {{- end -}}
 {{- if and (eq .mode "only") $.Values.scaling.enabled -}}
-{{- fail "tls.mode=only and scaling.enabled: the members' list names their client port without TLS. Use tls.mode=both" -}}
+{{- fail "tls.mode=only does not work with scaling.enabled, because the member list contains plaintext client ports. Use tls.mode=both" -}}
 {{- end -}}
 {{- end -}}
 {{- with .Values.server -}}
@@ -41,10 +41,10 @@ could get one name. */}}
 {{- fail "podMonitor and serviceMonitor would both scrape each member, and the alerts would count it twice: enable one" -}}
 {{- end -}}
 {{- if and .Values.prometheusRule.enabled (not .Values.podMonitor.enabled) (not .Values.serviceMonitor.enabled) -}}
-{{- fail "prometheusRule: the alerts look for the job of podMonitor or serviceMonitor: enable one" -}}
+{{- fail "prometheusRule needs the metrics of podMonitor or serviceMonitor: enable one" -}}
 {{- end -}}
 {{- if le (int .Values.terminationGracePeriodSeconds) (int .Values.preStopSleepSeconds) -}}
-{{- fail "terminationGracePeriodSeconds must be more than preStopSleepSeconds, which is a part of it" -}}
+{{- fail "terminationGracePeriodSeconds must be more than preStopSleepSeconds, because it includes that time" -}}
 {{- end -}}
 {{- range .Values.extraVolumes -}}
 {{- if has .name (list "datadir" "logdir" "conf" "tmp" "tls" "sasl") -}}

@@ -14,7 +14,7 @@ them after `helm upgrade --reuse-values`. */}}
 {{- fail "sasl.clients and sasl.quorum need a JAAS file: set sasl.jaasSecret" -}}
 {{- end -}}
 {{- if and (not $used) (or $sasl.jaasSecret $sasl.kerberos.keytabSecret) -}}
-{{- fail "a Secret for SASL is named, but nobody would have to log in: set sasl.clients or sasl.quorum" -}}
+{{- fail "a Secret for SASL is named, but SASL is disabled: set sasl.clients or sasl.quorum" -}}
 {{- end -}}
 {{- with $sasl.kerberos -}}
 {{- if and (not .keytabSecret) (or .configMap .quorumPrincipal) -}}

@@ -13,7 +13,7 @@ is asked, and a set without pods has been stopped for the change. */}}
 {{- end -}}
 
 {{- $wanted := int .Values.replicas -}}
-{{- $guide := "docs/kubernetes/production.md, \"Changing the number of members\"" -}}
+{{- $guide := "see \"Changing the number of members\" in the manual" -}}
 {{- $scalable := eq (get $flags "--reconfig") "true" -}}
 {{- if ne $now $wanted -}}
 {{- if and $scalable (not .Values.scaling.enabled) -}}
@@ -33,7 +33,7 @@ is asked, and a set without pods has been stopped for the change. */}}
 {{- $was := get $flags "--tls" -}}
 {{- $far := sub (get $steps .Values.tls.mode) (get $steps $was) -}}
 {{- if or (gt $far 1) (lt $far -1) -}}
-{{- fail (printf "tls.mode: the members are at %s, and would not understand those at %s. Go step by step: plain, accept, both, only" $was .Values.tls.mode) -}}
+{{- fail (printf "tls.mode: the members are at %s, and could not form an ensemble with those at %s. Take one step per upgrade: plain, accept, both, only" $was .Values.tls.mode) -}}
 {{- end -}}
 
 {{- $steps = dict "disabled" 0 "accept" 1 "login" 2 "required" 3 -}}

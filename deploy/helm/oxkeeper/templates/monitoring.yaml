@@ -1,7 +1,7 @@
 {{- $name := include "oxkeeper.fullname" . }}
 {{- if or .Values.podMonitor.enabled .Values.serviceMonitor.enabled .Values.prometheusRule.enabled }}
 {{- if not .Values.ports.metrics }}
-{{- fail "monitoring is on and ports.metrics is 0: give it a port, 7000 is the usual one" }}
+{{- fail "monitoring is enabled, but ports.metrics is 0: set it to a port, such as 7000" }}
 {{- end }}
 {{- end }}
 {{- with .Values.podMonitor }}

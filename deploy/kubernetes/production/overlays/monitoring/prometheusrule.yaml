@@ -16,7 +16,7 @@ spec:
         severity: critical
       annotations:
         summary: No member of the ensemble can be scraped.
-        description: All members are gone, or Prometheus does not reach port 7000 (network policy, PodMonitor).
+        description: All members are down, or Prometheus cannot reach port 7000. Check the NetworkPolicy and the PodMonitor.
         runbook: docs/operations.md, "No quorum"
     - alert: ZooKeeperMajorityDown
       # Earlier sizes count only if no member is left to report one: the ensemble may have been scaled down.
@@ -28,7 +28,7 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: "{{ $value }} members of the ensemble in {{ $labels.namespace }} are up, which is no majority."
+        summary: "{{ $value }} members of the ensemble in {{ $labels.namespace }} are up, which is not a majority."
         description: Without a majority nothing can be written or read.
         runbook: docs/operations.md, "No quorum"
     - alert: ZooKeeperNotOneLeader
@@ -42,7 +42,7 @@ spec:
         severity: critical
       annotations:
         summary: The ensemble in {{ $labels.namespace }} does not have exactly one leader.
-        description: None is an election that does not end. Two for longer than a scrape are two ensembles.
+        description: No leader means that an election is stuck. Two leaders mean that the members have split into two ensembles.
         runbook: docs/operations.md, "No quorum"
     - alert: ZooKeeperMemberDown
       expr: up{job="zk"} == 0
@@ -59,8 +59,8 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "The leader {{ $labels.pod }} has {{ $value }} synchronized followers, fewer than the ensemble has."
-        description: Start no drain and no update before the missing one is back.
+        summary: "The leader {{ $labels.pod }} has {{ $value }} synchronized followers, so at least one is missing."
+        description: Do not drain a node or start an update until the missing follower is back.
         runbook: docs/operations.md, "A member does not come back"
     - alert: ZooKeeperMemberWithoutVote
       # Transactions that it had acknowledged are gone from the end of its log.
@@ -70,7 +70,7 @@ spec:
         severity: critical
       annotations:
         summary: "{{ $labels.pod }} has lost acknowledged transactions, and has no vote until a leader has brought it up to date."
-        description: It copies them by itself when a majority of the others serves. Keep the volumes of all members until then, and look for what damaged its disk.
+        description: It copies them from the leader once the other members have a quorum. Keep all volumes until then, and find out what damaged its disk.
         runbook: docs/operations.md, "A member does not come back"
     - alert: ZooKeeperEnsembleSplit
       # The members that a server refuses because they have another ensemble id.
@@ -106,17 +106,17 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "A certificate of {{ $labels.pod }} or of whom it trusts ends in {{ $value | humanizeDuration }}."
-        description: From then on others refuse it. cert-manager renews a month before; its log says why it did not.
+        summary: "A certificate in the key store or trust store of {{ $labels.pod }} expires in {{ $value | humanizeDuration }}."
+        description: Peers and clients refuse an expired certificate. If cert-manager should have renewed it, read the log of cert-manager.
         runbook: docs/operations.md, "A certificate ends"
     - alert: ZooKeeperCertificateRefused
-      # Between two files that belong together there is a moment.
+      # A key and its certificate may briefly not match while they are being replaced.
       expr: tls_files_refused{job="zk"} > 0
       for: 1m
       labels:
         severity: warning
       annotations:
-        summary: "{{ $labels.pod }} cannot use its new certificates, and goes on with the old ones."
+        summary: "{{ $labels.pod }} cannot use its new certificates, and still uses the old ones."
         description: Its log names the file and what is wrong with it. A restart would fail.
         runbook: docs/operations.md, "A certificate ends"
     - alert: ZooKeeperElection
@@ -125,20 +125,20 @@ spec:
         severity: info
       annotations:
         summary: "{{ $labels.pod }} took part in an election."
-        description: Normal while members are replaced. Otherwise look for a slow disk, a slow network, a node that was lost.
+        description: This is normal while members restart. Otherwise look for a slow disk, a slow network or a failed node.
         runbook: docs/operations.md, "No quorum"
   - name: zookeeper-service
     rules:
     - alert: ZooKeeperSlowWrites
-      # Of the last minutes: a mean since the start could neither rise late in life nor fall again.
+      # This uses a recent window, because an average since the start hardly moves on an old server.
       expr: |
         histogram_quantile(0.99, sum by (namespace, pod, le) (rate(write_latency_seconds_bucket{job="zk"}[5m]))) > 0.1
       for: 5m
       labels:
         severity: warning
       annotations:
-        summary: "One write in a hundred takes longer than {{ $value | humanizeDuration }} at {{ $labels.pod }}."
-        description: Most often a slow disk; see the flushes of the log of all members.
+        summary: "The p99 write latency is {{ $value | humanizeDuration }} at {{ $labels.pod }}."
+        description: The usual cause is a slow disk. Check the fsync latency of all members.
         runbook: docs/operations.md, "Writes are slow"
     - alert: ZooKeeperSlowReads
       expr: |
@@ -147,8 +147,8 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "One read in a hundred takes longer than {{ $value | humanizeDuration }} at {{ $labels.pod }}."
-        description: Reads wait for nothing but a processor, and for writes of the same session before them.
+        summary: "The p99 read latency is {{ $value | humanizeDuration }} at {{ $labels.pod }}."
+        description: Reads wait only for a CPU and for earlier writes of the same session.
         runbook: docs/operations.md, "Reads are slow"
     - alert: ZooKeeperOutstandingRequests
       expr: outstanding_requests{job="zk"} > 10
@@ -156,7 +156,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "{{ $value }} requests wait in {{ $labels.pod }}."
+        summary: "{{ $value }} requests are outstanding on {{ $labels.pod }}."
         runbook: docs/operations.md, "Writes are slow"
     - alert: ZooKeeperSlowLog
       expr: |
@@ -165,17 +165,17 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: "One flush of the log in a hundred takes longer than {{ $value | humanizeDuration }} at {{ $labels.pod }}."
-        description: Every write waits for it. Give the log a volume of its own, on faster storage.
+        summary: "The p99 fsync latency of the transaction log is {{ $value | humanizeDuration }} at {{ $labels.pod }}."
+        description: Every write waits for an fsync. Give the log a volume of its own, on faster storage.
         runbook: docs/operations.md, "Writes are slow"
     - alert: ZooKeeperDigestMismatch
-      # Never seen in a healthy ensemble.
-      expr: increase(digest_mismatches_count{job="zk"}[10m]) > 0
+      # With oxkeeper.compat=3.10, and in Apache ZooKeeper 3.10, the names of counters end in _total.
+      expr: increase(digest_mismatches_count{job="zk"}[10m]) > 0 or increase(digest_mismatches_count_total{job="zk"}[10m]) > 0
       labels:
         severity: critical
       annotations:
-        summary: "The data of {{ $labels.pod }} differ from what the leader says they are."
-        description: Move clients to other members, and keep the volume of this one for whoever looks for the cause.
+        summary: "The data of {{ $labels.pod }} does not match the digest from the leader."
+        description: Move clients to other members, and keep the volume of this member for the investigation.
         runbook: docs/operations.md, "Digests do not match"
     - alert: ZooKeeperSnapshotsBusy
       expr: rate(snapshottime_sum{job="zk"}[5m]) > 100
@@ -203,9 +203,9 @@ spec:
         severity: warning
       annotations:
         summary: "{{ $labels.persistentvolumeclaim }} has {{ $value | humanizePercentage }} free."
-        description: A server that cannot write its log ends, and does not start before there is room.
+        description: A server that cannot write its log exits, and cannot start until there is free space.
         runbook: docs/operations.md, "A disk is full"
-  # Customary limits. They say that an ensemble is bigger than most, not that it is ill: set them to your own.
+  # Customary thresholds. They show that an ensemble is large, not that it is unhealthy. Adjust them to your load.
   - name: zookeeper-size
     rules:
     - alert: ZooKeeperManyZnodes
