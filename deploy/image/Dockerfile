@@ -1,5 +1,5 @@
-# The images of `cargo xtask image`, for whoever has an engine and a public Debian to build on:
-#   docker build -f deploy/image/Dockerfile --target production -t oxkeeper:0.1.0 .
+# The images of `cargo xtask image`, built with a container engine instead:
+#   docker build -f deploy/image/Dockerfile --target production -t oxkeeper:0.2.0 .
 #   docker build -f deploy/image/Dockerfile --target tutorial -t oxkeeper:tutorial .
 # Files, links, users and modes come from the table `contents`, which the chore reads as well; a test keeps the rest
 # of this file in step with it.
@@ -14,6 +14,11 @@ RUN target="$(rustc -vV | sed -n 's/^host: //p')" && \
     RUSTFLAGS="-C target-feature=+crt-static" CARGO_PROFILE_DIST_STRIP=debuginfo \
     cargo build --profile dist --locked -p oxkeeper --target "$target" && \
     install -D "target/$target/dist/oxkeeper" /out/oxkeeper
+RUN SOURCE_DATE_EPOCH=0 cargo xtask dist notices --out /notices && \
+    cp /notices/*.licenses.txt /out/THIRD-PARTY-LICENSES.txt && \
+    cp /notices/*.cdx.json /out/sbom.cdx.json && \
+    awk 1 /usr/share/ca-certificates/mozilla/*.crt > /out/ca-certificates.crt && \
+    cp /usr/share/doc/ca-certificates/copyright /out/ca-certificates.copyright
 RUN sh deploy/image/apply.sh production /out/oxkeeper /rootfs
 
 FROM scratch AS production

@@ -1,6 +1,8 @@
 //! Chores of the workspace: `cargo xtask test` is what CI runs, the others are its parts and the measurements.
 
+mod binary;
 mod compare;
+mod dist;
 mod earlier;
 mod explore;
 mod fuzz;
@@ -8,9 +10,11 @@ mod image;
 mod install;
 mod loc;
 mod mutations;
+mod notices;
 mod sim;
 mod test;
 mod tools;
+mod tree;
 
 use std::process::ExitCode;
 
@@ -44,6 +48,8 @@ enum Chore {
     Mutations(mutations::MutationsArgs),
     /// Build a container image, without an engine: `cargo xtask image tutorial`
     Image(image::ImageArgs),
+    /// Build the release: tarball, deb, Python wheel, images and Helm chart
+    Dist(dist::DistArgs),
     /// Lines of code by crate, tests by level
     Loc,
 }
@@ -58,6 +64,7 @@ fn main() -> ExitCode {
         Chore::Compare(args) => compare::run(&args),
         Chore::Mutations(args) => mutations::run(&args),
         Chore::Image(args) => image::run(&args),
+        Chore::Dist(args) => dist::run(&args),
         Chore::Loc => loc::run(),
     };
     report(outcome)

@@ -2,8 +2,16 @@
 
 use std::env;
 use std::fmt;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use sha2::{Digest, Sha256};
+
+/// The version of the workspace.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// What went wrong, in words for the terminal.
 #[derive(Debug)]
@@ -55,6 +63,57 @@ pub fn oxkeeper() -> PathBuf {
 /// Where the black-box tests keep what they installed.
 pub fn compat_cache() -> PathBuf {
     root().join("compat/.cache")
+}
+
+/// Reads a file. The error names it.
+pub fn read(path: &Path) -> Outcome<Vec<u8>> {
+    std::fs::read(path).map_err(|error| Failure(format!("cannot read {}: {error}", path.display())))
+}
+
+/// Reads a text file, and replaces bytes that are not UTF-8. The error names the file.
+pub fn read_text(path: &Path) -> Outcome<String> {
+    Ok(String::from_utf8_lossy(&read(path)?).into_owned())
+}
+
+/// The paths of all files below a directory, relative to it and sorted.
+pub fn files_below(directory: &Path) -> Outcome<Vec<String>> {
+    let mut files = Vec::new();
+    let entries = std::fs::read_dir(directory)
+        .map_err(|error| format!("cannot list {}: {error}", directory.display()))?;
+    for entry in entries {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if entry.file_type()?.is_dir() {
+            files.extend(files_below(&entry.path())?.iter().map(|file| format!("{name}/{file}")));
+        } else {
+            files.push(name);
+        }
+    }
+    files.sort();
+    Ok(files)
+}
+
+/// The time of all files in packages and images, in seconds since 1970: `SOURCE_DATE_EPOCH`, or
+/// else the time of the last commit.
+pub fn source_time() -> Outcome<u64> {
+    let time = env::var("SOURCE_DATE_EPOCH").or_else(|_| {
+        let log = output(&mut command("git", &["log", "-1", "--format=%ct"]));
+        log.map_err(|why| format!("{why}; set SOURCE_DATE_EPOCH"))
+    })?;
+    let wrong = |_| Failure(format!("SOURCE_DATE_EPOCH is {time:?}, not a number of seconds"));
+    time.trim().parse().map_err(wrong)
+}
+
+/// The SHA-256 digest in hexadecimal.
+pub fn sha256(bytes: &[u8]) -> String {
+    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Compresses with gzip. The header has no time stamp.
+pub fn gzip(bytes: &[u8], level: Compression) -> Outcome<Vec<u8>> {
+    let mut gzip = GzEncoder::new(Vec::new(), level);
+    gzip.write_all(bytes)?;
+    Ok(gzip.finish()?)
 }
 
 /// A command in the workspace's root.

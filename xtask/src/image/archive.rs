@@ -1,23 +1,20 @@
 //! An image as one file that `docker load`, `podman load` and `ctr images import` read: a docker archive that is an
 //! OCI image layout as well, as Docker itself has written since version 25.
 
-use std::io::Write;
-
 use chrono::{DateTime, SecondsFormat};
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 use super::contents::Contents;
-use super::tree::{Node, Tree};
-use crate::tools::{Failure, Outcome};
+use crate::tools::{Outcome, sha256};
+use crate::tree::{Node, Tree};
 
 /// What is inside and what it is called.
 pub struct Parts<'a> {
     /// `repository:tag`.
     pub name: &'a str,
     pub version: &'a str,
+    /// The processor, such as `amd64`.
+    pub architecture: &'a str,
     /// Commit of the sources, if known.
     pub revision: Option<&'a str>,
     /// Time of everything, in seconds of 1970.
@@ -45,9 +42,7 @@ struct Blob {
 
 impl Blob {
     fn new(media_type: &'static str, bytes: Vec<u8>) -> Blob {
-        let digest: String =
-            Sha256::digest(&bytes).iter().map(|byte| format!("{byte:02x}")).collect();
-        Blob { media_type, digest, bytes }
+        Blob { media_type, digest: sha256(&bytes), bytes }
     }
 
     fn json(media_type: &'static str, value: &Value) -> Blob {
@@ -69,7 +64,7 @@ impl Blob {
 
 /// Puts an image together.
 pub fn write(parts: Parts<'_>) -> Outcome<Archive> {
-    let architecture = architecture()?;
+    let architecture = parts.architecture;
     let created = date(parts.time)?;
     let kinds: Vec<&str> = parts.layers.iter().map(|(kind, _)| *kind).collect();
     let mut layers = Vec::new();
@@ -143,16 +138,7 @@ pub fn write(parts: Parts<'_>) -> Outcome<Archive> {
     {
         tree.insert(name, Node::file(0o644, value.to_string().into_bytes()))?;
     }
-    let mut bytes = Vec::new();
-    tree.write(&mut bytes, parts.time)?;
-    Ok(Archive { bytes, id, digest })
-}
-
-/// The size of a layer as a registry sends it.
-pub fn compressed_size(bytes: &[u8]) -> Outcome<u64> {
-    let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
-    gzip.write_all(bytes)?;
-    Ok(gzip.finish()?.len() as u64)
+    Ok(Archive { bytes: tree.tar(parts.time)?, id, digest })
 }
 
 fn labels(version: &str, revision: Option<&str>) -> Value {
@@ -165,15 +151,6 @@ fn labels(version: &str, revision: Option<&str>) -> Value {
         labels["org.opencontainers.image.revision"] = revision.into();
     }
     labels
-}
-
-/// The name that images have for this machine's kind of processor.
-fn architecture() -> Outcome<&'static str> {
-    match std::env::consts::ARCH {
-        "x86_64" => Ok("amd64"),
-        "aarch64" => Ok("arm64"),
-        other => Err(Failure(format!("no image for {other}"))),
-    }
 }
 
 /// Seconds of 1970 as RFC 3339.
@@ -201,7 +178,8 @@ mod tests {
         };
         write(Parts {
             name: "oxkeeper:tutorial",
-            version: "0.1.0",
+            version: "1.2.3",
+            architecture: "amd64",
             revision: None,
             time: 1_700_000_000,
             contents: &contents,

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use super::tree::{Node, Owner, Tree};
 use crate::tools::{Failure, Outcome};
+use crate::tree::{Node, Owner, Tree};
 
 /// Which image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -58,6 +58,8 @@ pub enum Kind {
     Dir,
     /// With the path of the content, relative to the table.
     File(String),
+    /// A file that the build generates, with its name.
+    Generated(String),
     /// The server.
     Binary,
     /// With the text of the link.
@@ -97,6 +99,7 @@ impl Contents {
             ("dir", [_, _, _]) => Kind::Dir,
             ("binary", [_, _, _]) => Kind::Binary,
             ("file", [_, _, _, content]) => Kind::File((*content).to_owned()),
+            ("generated", [_, _, _, name]) => Kind::Generated((*name).to_owned()),
             ("link", [_, "-", _, target]) => Kind::Link((*target).to_owned()),
             _ => {
                 let mut other = Contents::default();
@@ -129,14 +132,25 @@ impl Contents {
         Some(())
     }
 
-    /// The layer that the entries make, with the files beside the table and this binary.
-    pub fn tree(&self, table: &Path, binary: &[u8]) -> Outcome<Tree> {
+    /// The layer that the entries make, from the files beside the table, the binary, and the
+    /// generated files by name.
+    pub fn tree(
+        &self,
+        table: &Path,
+        binary: &[u8],
+        generated: &[(&str, Vec<u8>)],
+    ) -> Outcome<Tree> {
         let beside = table.parent().unwrap_or(table);
         let mut tree = Tree::default();
         for Entry { kind, owner, mode, path } in &self.entries {
             let node = match kind {
                 Kind::Dir => Node::dir(*mode),
                 Kind::Binary => Node::file(*mode, binary.to_vec()),
+                Kind::Generated(name) => {
+                    let found = generated.iter().find(|(known, _)| known == name);
+                    let (_, content) = found.ok_or(format!("the build generates no {name}"))?;
+                    Node::file(*mode, content.clone())
+                }
                 Kind::Link(target) => Node::link(target),
                 Kind::File(content) => {
                     let source = beside.join(content);
@@ -218,6 +232,16 @@ mod tests {
             assert!(text.contains(&format!("apply.sh {} /out/oxkeeper /", image.word())));
             for words in ["ln ", "mkdir ", "chown ", "chmod ", "useradd", "ADD "] {
                 assert!(!text.contains(words), "{words:?} belongs into the table");
+            }
+        }
+    }
+
+    #[test]
+    fn the_dockerfile_makes_every_generated_file() {
+        let text = fs::read_to_string(deploy().join("Dockerfile")).unwrap();
+        for entry in Contents::read(&table(), Image::Production).unwrap().entries {
+            if let Kind::Generated(name) = entry.kind {
+                assert!(text.contains(&format!(" /out/{name}")), "{name}");
             }
         }
     }

@@ -6,8 +6,8 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use super::tree::{Node, Owner, Tree};
 use crate::tools::{self, Failure, Outcome, command, on_path, output};
+use crate::tree::{Node, Owner, Tree};
 
 /// Installed beside the wanted packages for apt's sake: of the ways to have /bin be /usr/bin the one without Perl.
 const FOR_APT: &str = "usr-is-merged";
@@ -74,6 +74,38 @@ pub fn tree(wanted: &[String], cache: &Path) -> Outcome<(Tree, Vec<Package>)> {
     packages.sort();
     tree.retain(|path| !is_trimmed(path));
     Ok((tree, packages))
+}
+
+/// Returns Mozilla's root certificates as one PEM file, and their copyright file.
+///
+/// They come from Debian's package, because this machine's own bundle may contain private CAs.
+pub fn ca_bundle(cache: &Path) -> Outcome<(Vec<u8>, Vec<u8>)> {
+    fs::create_dir_all(cache)?;
+    // apt's own user may not write to the cache.
+    let args = ["download", "-qq", "-oAPT::Sandbox::User=", "ca-certificates"];
+    let directory = tempfile::tempdir_in(cache)?;
+    let download = || output(command("apt-get", &args).current_dir(directory.path()));
+    // Old package lists may name versions that are gone, and a new machine has no lists.
+    if download().is_err() {
+        tools::run(&mut crate::install::as_root(&["apt-get", "update", "-q"])?)?;
+        download()?;
+    }
+    let mut tree = Tree::default();
+    for file in tools::files_below(directory.path())? {
+        unpack(&directory.path().join(file), &mut tree)?;
+    }
+    let (mut bundle, mut copyright) = (Vec::new(), Vec::new());
+    for (path, content) in tree.files() {
+        if path.starts_with("usr/share/ca-certificates/mozilla/") {
+            bundle.extend(content.trim_ascii_end().iter().chain(b"\n"));
+        } else if path == "usr/share/doc/ca-certificates/copyright" {
+            copyright = content.to_vec();
+        }
+    }
+    if bundle.is_empty() || copyright.is_empty() {
+        return Err("the package ca-certificates has no certificates or no copyright file".into());
+    }
+    Ok((bundle, copyright))
 }
 
 /// Lets apt choose and fetch, as for a machine that has nothing installed; returns the packages' files.

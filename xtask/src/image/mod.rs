@@ -4,23 +4,22 @@
 //! is that of the commit, or `SOURCE_DATE_EPOCH`.
 
 mod archive;
-mod binary;
 mod contents;
 mod debian;
-mod tree;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use flate2::Compression;
 
 use self::archive::{Archive, Parts};
-use self::binary::{Kind, SERVER};
-use self::contents::{Contents, Image};
-use self::tree::Node;
-use crate::tools::{Failure, Outcome, command, output, root, target_dir};
-
-const VERSION: &str = env!("CARGO_PKG_VERSION");
+use self::contents::Contents;
+pub use self::contents::Image;
+use crate::binary::{self, Kind, Target};
+use crate::notices::Notices;
+use crate::tools::{self, Failure, Outcome, VERSION, command, output, root, target_dir};
+use crate::tree::Node;
 
 /// The libraries of MIT Kerberos; apt adds what they need. Debian has them for dynamic binaries only.
 const KERBEROS: &str = "libgssapi-krb5-2";
@@ -30,6 +29,10 @@ const REPLAYS: &str = "KRB5RCACHEDIR=/tmp";
 
 /// What of Debian is in an image.
 const PACKAGES: &str = "/usr/share/oxkeeper/packages.txt";
+
+/// Images keep the names of functions for the backtrace of a panic, because a symbol file cannot
+/// be added to a running container.
+const KEEP_FUNCTION_NAMES: &str = "--strip-debug";
 
 #[derive(Args)]
 pub struct ImageArgs {
@@ -46,22 +49,31 @@ pub struct ImageArgs {
     profile: String,
 }
 
-/// The chore.
+/// Builds the executable and one image, and prints the image's packages and sizes.
 pub fn run(args: &ImageArgs) -> Outcome {
     let directory = args.out.clone().unwrap_or_else(images);
     let kind = if args.kerberos { Kind::Kerberos } else { Kind::Static };
-    let server = binary::build(SERVER, kind, &args.profile)?;
-    build(args.image, kind, &server, &directory, true)
+    let target = Target::host()?;
+    let server = binary::build(kind, target, &args.profile)?;
+    let inputs = Inputs::new(&server, kind, target, KEEP_FUNCTION_NAMES)?;
+    inputs.write(args.image, &directory, true)
 }
 
-/// Builds both images around a static server, in the directory where the tests look for them.
+/// Builds both images and the tarball around a static server, where the tests look for them.
 pub fn build_for_tests(server: &Path) -> Outcome {
-    binary::check(server, Kind::Static)?;
+    let target = Target::host()?;
+    binary::check(server, Kind::Static, target)?;
     // The symbols of unoptimized code alone would push the image over the size that is tested.
-    let stripped = server.with_extension("stripped");
-    output(command("strip", &["-o"]).arg(&stripped).arg(server))?;
-    build(Image::Production, Kind::Static, &stripped, &images(), false)?;
-    build(Image::Tutorial, Kind::Static, &stripped, &images(), false)
+    let inputs = Inputs::new(server, Kind::Static, target, "--strip-all")?;
+    inputs.write(Image::Production, &images(), false)?;
+    inputs.write(Image::Tutorial, &images(), false)?;
+    crate::dist::build_for_tests(server)
+}
+
+/// Returns the archive of the production image with this executable.
+pub fn production(server: &Path, kind: Kind, target: Target) -> Outcome<Vec<u8>> {
+    let inputs = Inputs::new(server, kind, target, KEEP_FUNCTION_NAMES)?;
+    Ok(inputs.archive(Image::Production, false)?.bytes)
 }
 
 /// Where archives are written.
@@ -69,68 +81,92 @@ pub fn images() -> PathBuf {
     target_dir().join("images")
 }
 
-/// Writes the archive of an image. With `describe`, also prints its packages and its sizes, for
-/// which each layer is compressed.
-fn build(image: Image, kind: Kind, server: &Path, directory: &Path, describe: bool) -> Outcome {
-    let time = time()?;
-    let mut contents = Contents::read(&table(), image)?;
-    let kerberos = kind == Kind::Kerberos;
-    let binary = fs::read(server)?;
-    if kerberos {
-        contents.packages.push(KERBEROS.to_owned());
-        contents.env.push(REPLAYS.to_owned());
-    }
-    let mut own = contents.tree(&table(), &binary)?;
-    let mut layers = Vec::new();
-    if !contents.packages.is_empty() {
-        let (base, packages) = debian::tree(&contents.packages, &images().join("debian"))?;
-        let list = debian::list(&packages);
-        if describe {
-            print!("{list}");
-        }
-        own.insert(PACKAGES, Node::file(0o644, list.into_bytes()))?;
-        layers.push(("Debian packages", base));
-    }
-    layers.push(("oxkeeper", own));
+/// The parts that all images with one executable share.
+struct Inputs {
+    kind: Kind,
+    target: Target,
+    binary: Vec<u8>,
+    /// The files that the table calls `generated`, by name.
+    generated: [(&'static str, Vec<u8>); 4],
+}
 
-    let revision = revision();
-    let tag = if image == Image::Tutorial { "tutorial" } else { VERSION };
-    let more = if kerberos { "-kerberos" } else { "" };
-    let mut parts = Parts {
-        name: &format!("oxkeeper:{tag}{more}"),
-        version: VERSION,
-        revision: revision.as_deref(),
-        time,
-        contents: &contents,
-        layers: Vec::new(),
-    };
-    let mut sizes = Vec::new();
-    for (kind, tree) in layers {
-        let mut bytes = Vec::new();
-        tree.write(&mut bytes, time)?;
-        if describe {
-            sizes.push((kind, bytes.len() as u64, archive::compressed_size(&bytes)?));
-        }
-        parts.layers.push((kind, bytes));
-    }
-    let name = parts.name.to_owned();
-    let Archive { bytes, id, digest } = archive::write(parts)?;
-    fs::create_dir_all(directory)?;
-    let path = directory.join(format!("{}.tar", name.replace(':', "-")));
-    fs::write(&path, bytes).map_err(|error| Failure(format!("{}: {error}", path.display())))?;
-    if !describe {
-        return Ok(());
+impl Inputs {
+    /// `strip` is the option of `objcopy` that removes symbols from the executable.
+    fn new(server: &Path, kind: Kind, target: Target, strip: &str) -> Outcome<Inputs> {
+        let notices = Notices::collect(kind, target)?;
+        let (certificates, copyright) = debian::ca_bundle(&root().join(images()).join("debian"))?;
+        let generated = [
+            ("THIRD-PARTY-LICENSES.txt", notices.licenses.into_bytes()),
+            ("sbom.cdx.json", notices.sbom.into_bytes()),
+            ("ca-certificates.crt", certificates),
+            ("ca-certificates.copyright", copyright),
+        ];
+        Ok(Inputs { kind, target, binary: binary::objcopy(server, target, &[strip])?, generated })
     }
 
-    println!("image    {name}\nid       {id}\ndigest   {digest}");
+    fn tag(&self, image: Image) -> String {
+        let tag = if image == Image::Tutorial { "tutorial" } else { VERSION };
+        format!("{tag}{}", self.kind.suffix())
+    }
+
+    fn write(&self, image: Image, directory: &Path, describe: bool) -> Outcome {
+        let Archive { bytes, id, digest } = self.archive(image, describe)?;
+        let tag = self.tag(image);
+        fs::create_dir_all(directory)?;
+        let path = directory.join(format!("oxkeeper-{tag}.tar"));
+        fs::write(&path, bytes).map_err(|error| Failure(format!("{}: {error}", path.display())))?;
+        if describe {
+            println!("image    oxkeeper:{tag}\nid       {id}\ndigest   {digest}");
+            println!("written  {}", path.display());
+        }
+        Ok(())
+    }
+
+    /// With `describe`, also prints the image's packages and the sizes of its layers.
+    fn archive(&self, image: Image, describe: bool) -> Outcome<Archive> {
+        let time = tools::source_time()?;
+        let mut contents = Contents::read(&table(), image)?;
+        if self.kind == Kind::Kerberos {
+            contents.packages.push(KERBEROS.to_owned());
+            contents.env.push(REPLAYS.to_owned());
+        }
+        let mut own = contents.tree(&table(), &self.binary, &self.generated)?;
+        let mut layers = Vec::new();
+        if !contents.packages.is_empty() {
+            let (base, packages) = debian::tree(&contents.packages, &images().join("debian"))?;
+            let list = debian::list(&packages);
+            if describe {
+                print!("{list}");
+            }
+            own.insert(PACKAGES, Node::file(0o644, list.into_bytes()))?;
+            layers.push(("Debian packages", base.tar(time)?));
+        }
+        layers.push(("oxkeeper", own.tar(time)?));
+        if describe {
+            print_sizes(&layers)?;
+        }
+        archive::write(Parts {
+            name: &format!("oxkeeper:{}", self.tag(image)),
+            version: VERSION,
+            architecture: self.target.architecture(),
+            revision: revision().as_deref(),
+            time,
+            contents: &contents,
+            layers,
+        })
+    }
+}
+
+/// Prints the size of each layer, unpacked and as a registry sends it.
+fn print_sizes(layers: &[(&str, Vec<u8>)]) -> Outcome {
     println!("{:<20} {:>14} {:>14}", "layer", "bytes", "gzip");
     let mut total = (0, 0);
-    for (kind, plain, compressed) in sizes {
-        println!("{kind:<20} {plain:>14} {compressed:>14}");
-        total = (total.0 + plain, total.1 + compressed);
+    for (name, bytes) in layers {
+        let compressed = tools::gzip(bytes, Compression::default())?.len();
+        println!("{name:<20} {:>14} {compressed:>14}", bytes.len());
+        total = (total.0 + bytes.len(), total.1 + compressed);
     }
     println!("{:<20} {:>14} {:>14}", "total", total.0, total.1);
-    println!("written  {}", path.display());
     Ok(())
 }
 
@@ -141,20 +177,6 @@ fn deploy() -> PathBuf {
 
 fn table() -> PathBuf {
     deploy().join("contents")
-}
-
-/// Time of everything in the image, in seconds of 1970: `SOURCE_DATE_EPOCH`, or that of the commit.
-fn time() -> Outcome<u64> {
-    let (said, by) = match std::env::var("SOURCE_DATE_EPOCH") {
-        Ok(time) => (time, "SOURCE_DATE_EPOCH"),
-        Err(_) => {
-            let log = output(&mut command("git", &["log", "-1", "--format=%ct"]));
-            (log.map_err(|Failure(why)| format!("{why}; set SOURCE_DATE_EPOCH"))?, "the commit")
-        }
-    };
-    said.trim()
-        .parse()
-        .map_err(|_| Failure(format!("{by} says {said:?}, which is no time in seconds")))
 }
 
 fn revision() -> Option<String> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Write;
+use std::path::Path;
 
 use tar::{EntryType, Header};
 
@@ -57,10 +58,48 @@ impl Tree {
     pub fn insert(&mut self, path: &str, node: Node) -> Outcome {
         let path = path.trim_matches('/');
         if path.is_empty() || path.split('/').any(|part| matches!(part, "" | "." | "..")) {
-            return Err(Failure(format!("not a path of an image: {path:?}")));
+            return Err(Failure(format!("not a valid path in an archive: {path:?}")));
         }
         self.0.insert(path.to_owned(), node);
         Ok(())
+    }
+
+    /// Like [`Tree::insert`], and also adds the missing parent directories.
+    pub fn add(&mut self, path: &str, node: Node) -> Outcome {
+        self.insert(path, node)?;
+        let path = path.trim_matches('/');
+        for (end, _) in path.match_indices('/') {
+            self.0.entry(path[..end].to_owned()).or_insert_with(|| Node::dir(0o755));
+        }
+        Ok(())
+    }
+
+    /// Adds a file that is not executable, and its parent directories.
+    pub fn add_file(&mut self, path: &str, content: impl Into<Vec<u8>>) -> Outcome {
+        self.add(path, Node::file(0o644, content.into()))
+    }
+
+    /// The path and the content of each regular file.
+    pub fn files(&self) -> impl Iterator<Item = (&str, &[u8])> {
+        self.0.iter().filter_map(|(path, node)| match &node.what {
+            What::File(content) => Some((path.as_str(), content.as_slice())),
+            _ => None,
+        })
+    }
+
+    /// The tree as a tar archive.
+    pub fn tar(&self, time: u64) -> Outcome<Vec<u8>> {
+        let mut bytes = Vec::new();
+        self.write(&mut bytes, time)?;
+        Ok(bytes)
+    }
+
+    /// Creates the nodes in a directory, with their modes whatever the umask is.
+    pub fn unpack(&self, directory: &Path, time: u64) -> Outcome {
+        let bytes = self.tar(time)?;
+        let mut archive = tar::Archive::new(bytes.as_slice());
+        archive.set_preserve_permissions(true);
+        Ok(archive.unpack(directory)?)
     }
 
     pub fn get(&self, path: &str) -> Option<&Node> {

@@ -1,0 +1,237 @@
+//! `cargo xtask dist`: builds the files of a release. `docs/internals/releasing.md` lists them.
+//!
+//! The same executables and sources give the same archives: entries are sorted, owners are root,
+//! and every time stamp is that of the commit, or `SOURCE_DATE_EPOCH`.
+
+mod chart;
+mod deb;
+mod payload;
+mod prerequisites;
+mod tarball;
+mod wheel;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueEnum};
+use flate2::Compression;
+
+use self::payload::Payload;
+use crate::binary::{self, Kind, Target};
+use crate::image;
+use crate::notices::Notices;
+use crate::tools::{self, Failure, Outcome, VERSION, root, target_dir};
+
+/// The largest allowed size of the stripped static executable in the profile `dist`, in bytes.
+const MAX_STATIC_SIZE: usize = 25_000_000;
+
+/// The file with the checksums, in the format of `sha256sum`.
+const CHECKSUMS: &str = "SHA256SUMS";
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Artifact {
+    /// The static executable with the scripts, man pages and the manual
+    Tarball,
+    /// The Debian package, with Kerberos and a systemd unit
+    Deb,
+    /// The static executable and a pytest fixture, for pip
+    Wheel,
+    /// The production image
+    Image,
+    /// The production image with Kerberos
+    KerberosImage,
+    /// The Helm chart
+    Chart,
+    /// The third-party licenses and the SBOM of the static executable, without building it
+    Notices,
+}
+
+impl Artifact {
+    /// The build of the executable that the artifact contains.
+    fn kind(self) -> Option<Kind> {
+        match self {
+            Artifact::Tarball | Artifact::Wheel | Artifact::Image => Some(Kind::Static),
+            Artifact::Deb | Artifact::KerberosImage => Some(Kind::Kerberos),
+            Artifact::Chart | Artifact::Notices => None,
+        }
+    }
+}
+
+#[derive(Args)]
+pub struct DistArgs {
+    /// Build only these artifacts [default: all that are possible for the target]
+    artifacts: Vec<Artifact>,
+    /// Cargo's profile for the executables
+    #[arg(long, default_value = "dist")]
+    profile: String,
+    /// The platform to build for. A cross build has no Kerberos, and so no deb [default: this machine's]
+    #[arg(long)]
+    target: Option<Target>,
+    /// Package this static executable instead of building one
+    #[arg(long, value_name = "FILE")]
+    binary: Option<PathBuf>,
+    /// Package this executable with Kerberos support instead of building one
+    #[arg(long, value_name = "FILE")]
+    kerberos_binary: Option<PathBuf>,
+    /// Where to write the files [default: target/packages]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+}
+
+impl DistArgs {
+    fn given(&self, kind: Kind) -> Option<&Path> {
+        if kind == Kind::Static { self.binary.as_deref() } else { self.kerberos_binary.as_deref() }
+    }
+}
+
+/// The default output directory.
+pub fn packages() -> PathBuf {
+    root().join(target_dir()).join("packages")
+}
+
+/// Builds the selected artifacts, and writes the checksums of the output directory.
+pub fn run(args: &DistArgs) -> Outcome {
+    let host = Target::host()?;
+    let target = args.target.unwrap_or(host);
+    let possible = |artifact: &Artifact| target == host || artifact.kind() != Some(Kind::Kerberos);
+    let artifacts: Vec<Artifact> = match args.artifacts.as_slice() {
+        [] => Artifact::value_variants().iter().copied().filter(possible).collect(),
+        named if named.iter().all(possible) => named.to_vec(),
+        _ => return Err("build the deb and the Kerberos image on the target platform".into()),
+    };
+    prerequisites::install(&artifacts, args, target)?;
+    let out = std::path::absolute(args.out.clone().unwrap_or_else(packages))?;
+    fs::create_dir_all(&out)?;
+
+    for kind in [Kind::Static, Kind::Kerberos] {
+        let mut wanted = artifacts.iter().filter(|one| one.kind() == Some(kind)).peekable();
+        if wanted.peek().is_none() {
+            continue;
+        }
+        let payload = prepare(args, kind, target, &out)?;
+        for artifact in wanted {
+            let (name, bytes) = match artifact {
+                Artifact::Tarball => tarball::build(&payload, Compression::best())?,
+                Artifact::Deb => deb::build(&payload)?,
+                Artifact::Wheel => wheel::build(&payload)?,
+                _ => {
+                    let archive = image::production(&payload.unstripped, kind, target)?;
+                    let name = format!("{}.image.tar.gz", stem(kind, target));
+                    (name, tools::gzip(&archive, Compression::default())?)
+                }
+            };
+            write(&out, &name, &bytes)?;
+        }
+    }
+    let has_static = artifacts.iter().any(|artifact| artifact.kind() == Some(Kind::Static));
+    if artifacts.contains(&Artifact::Notices) && !has_static {
+        write_notices(&out, &stem(Kind::Static, target), &Notices::collect(Kind::Static, target)?)?;
+    }
+    if artifacts.contains(&Artifact::Chart) {
+        let (name, bytes) = chart::build()?;
+        write(&out, &name, &bytes)?;
+    }
+    write(&out, CHECKSUMS, checksums(&out)?.as_bytes())?;
+    println!("The files are in {}.", out.display());
+    Ok(())
+}
+
+/// Builds the tarball around a static server, beside the images for the tests.
+pub fn build_for_tests(server: &Path) -> Outcome {
+    let payload = Payload::new(server, Kind::Static, Target::host()?, None)?;
+    let (name, bytes) = tarball::build(&payload, Compression::none())?;
+    fs::create_dir_all(image::images())?;
+    Ok(fs::write(image::images().join(name), bytes)?)
+}
+
+/// Builds the executable unless one is given, and writes its symbols and notices into `out`.
+fn prepare(args: &DistArgs, kind: Kind, target: Target, out: &Path) -> Outcome<Payload> {
+    let executable = match args.given(kind) {
+        Some(file) => std::path::absolute(file)?,
+        None => binary::build(kind, target, &args.profile)?,
+    };
+    binary::check(&executable, kind, target)?;
+    let stem = stem(kind, target);
+    let symbols = format!("{stem}.debug");
+    let options = ["--only-keep-debug", "--compress-debug-sections=zlib"];
+    write(out, &symbols, &binary::objcopy(&executable, target, &options)?)?;
+    let payload = Payload::new(&executable, kind, target, Some(&out.join(symbols)))?;
+    let is_release = args.profile == "dist" && args.given(kind).is_none();
+    if is_release && kind == Kind::Static && payload.executable.len() > MAX_STATIC_SIZE {
+        return Err(Failure(format!(
+            "the stripped executable has {} bytes, and the limit is {MAX_STATIC_SIZE}",
+            payload.executable.len()
+        )));
+    }
+    write_notices(out, &stem, &payload.notices)?;
+    Ok(payload)
+}
+
+/// The beginning of the names of the files that belong to one build of the executable.
+fn stem(kind: Kind, target: Target) -> String {
+    format!("oxkeeper-{VERSION}{}-linux-{}", kind.suffix(), target.machine())
+}
+
+fn write_notices(out: &Path, stem: &str, notices: &Notices) -> Outcome {
+    write(out, &format!("{stem}.licenses.txt"), notices.licenses.as_bytes())?;
+    write(out, &format!("{stem}.cdx.json"), notices.sbom.as_bytes())
+}
+
+fn write(out: &Path, name: &str, bytes: &[u8]) -> Outcome {
+    let path = out.join(name);
+    fs::write(&path, bytes).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+    println!("{:>12}  {name}", bytes.len());
+    Ok(())
+}
+
+/// The checksums of this version's files in `out`, including those of earlier runs, so that the
+/// files for several platforms can be collected in one directory.
+fn checksums(out: &Path) -> Outcome<String> {
+    let starts = [format!("oxkeeper-{VERSION}"), format!("oxkeeper_{VERSION}")];
+    let mut lines = String::new();
+    for name in tools::files_below(out)? {
+        if !name.contains('/') && starts.iter().any(|start| name.starts_with(start)) {
+            let digest = tools::sha256(&tools::read(&out.join(&name))?);
+            lines.push_str(&format!("{digest}  {name}\n"));
+        }
+    }
+    Ok(lines)
+}
+
+/// Reads a file in `packaging/`, and fills in its `@NAME@` placeholders.
+fn template(file: &str, values: &[(&str, &str)]) -> Outcome<String> {
+    let text = tools::read_text(&root().join("packaging").join(file))?;
+    let values = values.iter().chain(&[("VERSION", VERSION)]);
+    Ok(values.fold(text, |text, (name, value)| text.replace(&format!("@{name}@"), value)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checksums_cover_the_files_of_this_version_only() {
+        let out = tempfile::tempdir().unwrap();
+        let ours = format!("oxkeeper-{VERSION}.tgz");
+        for name in [ours.as_str(), "oxkeeper-0.0.1.tgz", CHECKSUMS] {
+            fs::write(out.path().join(name), "abc").unwrap();
+        }
+        let digest = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
+        assert_eq!(checksums(out.path()).unwrap(), format!("{digest}  {ours}\n"));
+    }
+
+    #[test]
+    fn the_chart_and_the_manifests_have_the_version_of_the_workspace() {
+        for (file, before) in [
+            ("helm/oxkeeper/Chart.yaml", "\nversion: "),
+            ("helm/oxkeeper/Chart.yaml", "\nappVersion: "),
+            ("image/Dockerfile", "-t oxkeeper:"),
+            ("kubernetes/migrate_there_and_back", "\"oxkeeper:"),
+            ("kubernetes/production/base/kustomization.yaml", "newTag: "),
+            ("kubernetes/production/base/statefulset.yaml", "image: oxkeeper:"),
+        ] {
+            let text = tools::read_text(&root().join("deploy").join(file)).unwrap();
+            assert!(text.contains(&format!("{before}{VERSION}")), "{file}");
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! The tarball. It has the layout of Apache ZooKeeper's, with `bin/` and `conf/`.
+
+use flate2::Compression;
+
+use super::payload::{self, Payload, SCRIPTS};
+use super::{stem, template};
+use crate::binary::Kind;
+use crate::tools::{self, Outcome, VERSION, root};
+use crate::tree::{Node, Tree};
+
+/// Returns the name and the content of the tarball.
+pub fn build(payload: &Payload, compression: Compression) -> Outcome<(String, Vec<u8>)> {
+    let top = format!("oxkeeper-{VERSION}");
+    let mut tree = Tree::default();
+    tree.add(&format!("{top}/bin/oxkeeper"), Node::file(0o755, payload.executable.clone()))?;
+    for script in SCRIPTS {
+        tree.add(&format!("{top}/bin/{script}"), Node::link("oxkeeper"))?;
+    }
+    // The sample is not called zoo.cfg, so that unpacking never replaces a user's configuration.
+    let sample = template("zoo.cfg", &[("DATA_DIR", "data")])?;
+    tree.add_file(&format!("{top}/conf/zoo_sample.cfg"), sample)?;
+    let unit = template("oxkeeper.service", &[("PREFIX", "/opt/oxkeeper")])?;
+    tree.add_file(&format!("{top}/systemd/oxkeeper.service"), unit)?;
+    tree.add_file(&format!("{top}/LICENSE"), tools::read(&root().join("LICENSE"))?)?;
+    for (folder, files) in [
+        ("", payload.legal()?),
+        ("share/", payload.completions("site-functions")?),
+        ("share/doc/oxkeeper/", payload::manual()?),
+        ("share/man/man1/", payload.man_pages()?),
+    ] {
+        for (name, content) in files {
+            tree.add_file(&format!("{top}/{folder}{name}"), content)?;
+        }
+    }
+    let name = format!("{}.tar.gz", stem(Kind::Static, payload.target));
+    Ok((name, tools::gzip(&tree.tar(payload.time)?, compression)?))
+}
