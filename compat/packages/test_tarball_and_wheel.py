@@ -1,0 +1,52 @@
+"""The tarball and the wheel on a clean machine, by the commands of the manual."""
+
+import install_guide
+from install_guide import blocks
+
+TESTING = "testing-your-application.md"
+FAILURES = """
+import os, socket
+import oxkeeper, pytest
+
+def test_a_wrong_setting_is_named():
+    with pytest.raises(oxkeeper.ServerError, match="noSuchKey"):
+        oxkeeper.Server({"noSuchKey": 1})
+
+def test_a_stopped_server_leaves_nothing(tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    with oxkeeper.Server() as server:
+        assert os.listdir(tmp_path)
+    server.stop()
+    assert not os.listdir(tmp_path)
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection((server.host, server.port))
+"""
+
+
+def test_a_server_runs_from_the_unpacked_tarball(host):
+    install_guide.try_the_tarball(host())
+
+
+def test_the_tarball_runs_as_a_service(host):
+    machine = host()
+    machine.do(*blocks("The tarball as a service"))
+    assert machine.do("systemd-analyze verify --man=no oxkeeper.service 2>&1") == ""
+    machine.do(*blocks("A single server"))
+    _, install, _ = blocks("Rolling upgrade or restart", "upgrading.md")
+    assert machine.do(f"{install}systemctl restart oxkeeper\noxkeeper shell get /hello") == "world\n"
+
+
+def test_the_wheel_gives_tests_a_server_and_runs_one_that_keeps_its_data(host):
+    machine = host()
+    # The machine has no network, so pytest and kazoo are Debian's.
+    machine.do("python3 -m venv --system-site-packages venv")
+    activate = ". venv/bin/activate\nexport PIP_NO_INDEX=1\n"
+    machine.do(activate + blocks("Python", TESTING)[0])
+    for number, code in enumerate([*blocks("Python", TESTING, "python"), FAILURES]):
+        (machine.root / f"root/test_{number}.py").write_text(code)
+    assert "4 passed" in machine.do(f"{activate}python -m pytest -q test_*.py")
+
+    machine.do("printf 'dataDir=/root/data\\nclientPort=2181\\n' >zoo.cfg")
+    machine.do("systemd-run --unit=oxkeeper -p Type=notify /root/venv/bin/oxkeeper server /root/zoo.cfg")
+    machine.do(f"{activate}oxkeeper shell create /hello world\nsystemctl restart oxkeeper")
+    assert machine.do(f"{activate}python -m oxkeeper shell get /hello") == "world\n"
