@@ -187,7 +187,7 @@ def test_a_keytab_without_the_key_stops_the_start(kind, tmp_path, realm):
         text = realm.section("Server", SERVICE).replace(str(realm.keytab(SERVICE)), str(keytab))
         server.jvm_flags = realm.flags(tmp_path / "server.jaas", text)
         assert server.start().wait_exit(10) == 2
-        assert "how clients log in" in server.log_tail() and reason in server.log_tail(), server.log_tail()
+        assert "cannot set up SASL for clients" in server.log_tail() and reason in server.log_tail(), server.log_tail()
 
 
 # ---- servers
@@ -225,7 +225,7 @@ def running(group):
         group.kill_all()
 
 
-REFUSALS = ("refuses this one", "Authentication failed against server", "closed the connection", "Connection reset")
+REFUSALS = ("rejected this server", "Authentication failed against server", "closed the connection", "Connection reset")
 
 
 @pytest.mark.limit(300)
@@ -240,7 +240,7 @@ def test_an_ensemble_turns_to_tickets_and_keeps_strangers_out(kinds, tmp_path, r
         leader, began = group.leader(), time.monotonic()
 
         without = {key: value for key, value in stranger.settings.items() if not key.startswith("quorum.auth")}
-        unproven = ("does not authenticate", "without a proof", "Exception handling connection")
+        unproven = ("does not authenticate", "without authenticating", "Exception handling connection")
         knock(stranger, without, honest[1], rest, unproven)
         # A ticket, but of a host that is no member's.
         foreign = honest[1] + member_flags(realm, stranger, "zkquorum/127.0.0.99")

@@ -39,15 +39,15 @@ def says(port, words, seconds=10):
 def test_who_speaks_otherwise_than_the_port_is_told_of_in_the_log(kind, tmp_path, authority):
     server, _, port = secure(kind, tmp_path, authority)
     cases = [
-        (port, PLAIN_REQUEST, "it does not speak TLS"),
-        (port, b"ruok", "it does not speak TLS"),
+        (port, PLAIN_REQUEST, "does not use TLS"),
+        (port, b"ruok", "does not use TLS"),
         (port, TOO_LONG, "TooLarge"),
         (server.client_port, greeting(authority), "secureClientPort"),
     ]
     for at, words, reason in cases:
         source = says(at, words)
         if kind == "oxkeeper":
-            told = f"from client /127.0.0.1:{source}: "
+            told = f"of client /127.0.0.1:{source} "
             until(lambda: any(told in line and reason in line for line in server.log_text().splitlines()), 5, reason)
     counted = server.metrics()
     assert counted["zk_unsuccessful_handshake"] == counted["zk_auth_failed_count"] == "3"

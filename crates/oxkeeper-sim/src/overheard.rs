@@ -13,7 +13,7 @@ const OF_DISKS: [&str; 3] =
     ["oxkeeper_node::store", "oxkeeper_node::loading", "oxkeeper_node::old_proposals"];
 
 /// Parts of the warnings that correct servers give: read-only mode, and oversized requests.
-const EXPECTED: [&str; 2] = ["serving clients that only read", "jute.maxbuffer"];
+const EXPECTED: [&str; 2] = ["serves only read-only clients", "jute.maxbuffer"];
 
 thread_local! {
     static WARNED: RefCell<Option<String>> = const { RefCell::new(None) };

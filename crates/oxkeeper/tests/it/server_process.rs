@@ -29,8 +29,8 @@ fn a_bad_configuration_ends_with_2_and_a_termination_log() {
     assert!(word.contains("tickTime") && word.ends_with('\n'), "{word:?}");
     assert_eq!(word.lines().count(), 1, "{word:?}");
     let output = server.stdout();
-    assert!(output.contains(" - ERROR [main:QuorumPeerMain@"), "{output}");
-    assert!(output.contains("] - Exiting JVM with code 2\n"), "{output}");
+    assert!(output.contains(" - ERROR [main:server@"), "{output}");
+    assert!(output.contains("] - Exiting with code 2\n"), "{output}");
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn a_busy_election_port_ends_with_14() {
     let output = server.stdout();
     assert!(output.contains("Starting quorum peer, myid=1"), "{output}");
     assert!(output.contains(" [myid:1] - ERROR ["), "{output}");
-    assert!(output.contains("Exiting JVM with code 14"), "{output}");
+    assert!(output.contains("Exiting with code 14"), "{output}");
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn signals_end_a_server_with_their_code() {
         let (found, took) = server.exit();
         assert_eq!(found, code);
         assert!(took < END_LIMIT, "{took:?}");
-        assert!(server.stdout().ends_with(&format!("Exiting JVM with code {code}\n")));
+        assert!(server.stdout().ends_with(&format!("Exiting with code {code}\n")));
         assert!(server.termination_log().is_none(), "a signal is no failure");
     }
 }
@@ -225,7 +225,7 @@ fn the_log_file_beside_the_configuration_sets_the_level_and_json_is_a_choice() {
         let line: serde_json::Value = serde_json::from_str(line).unwrap();
         assert!(line["message"].is_string() && line["level"].is_string(), "{line}");
     }
-    assert!(output.contains("Exiting JVM with code 143"), "{output}");
+    assert!(output.contains("Exiting with code 143"), "{output}");
 
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("log4j.properties"), "zookeeper.console.threshold=ERROR\n").unwrap();
