@@ -22,6 +22,9 @@
 //! | [`local_process`] | finds the process behind an address of this machine |
 //! | [`text`] | formats numbers and lists in messages |
 
+// `println!` and its relatives panic on a closed pipe.
+#![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
+
 pub mod activity;
 pub mod admin_server;
 pub mod answers;

@@ -23,6 +23,9 @@
 //! Loops over all records of a file belong here, because release builds optimize this crate fully
 //! and the crates of the command line less.
 
+// `println!` and its relatives panic on a closed pipe.
+#![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
+
 pub mod compare;
 pub mod directory;
 mod error;

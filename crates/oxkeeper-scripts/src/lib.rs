@@ -24,6 +24,9 @@
 //!
 //! Source: `docs/spec/kubernetes.md` 3 and 4, `docs/spec/operations.md` 6.
 
+// `println!` and its relatives panic on a closed pipe.
+#![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
+
 pub mod control;
 pub mod environment;
 mod fatal;

@@ -9,6 +9,9 @@
 //!
 //! `docs/spec/operations.md` 5 specifies `zkCli.sh`, and `compat/zkcli` has its recorded output.
 
+// `println!` and its relatives panic on a closed pipe.
+#![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
+
 mod answer;
 mod bulk;
 mod command;
