@@ -94,7 +94,8 @@ pub enum LoadError {
     /// The id in `myid` is not one of the members.
     #[error(
         "My id {me} not in the peer list: {file} lists the servers {members}. Write this server's \
-         id into {myid}, or add a server.{me} line on every server"
+         id into {myid}, or add a server.{me} line on every server. If this server was removed, \
+         or was restarted before `oxkeeper members add`, restore its own member list from zoo.cfg.bak"
     )]
     NotAMember {
         /// The id.

@@ -57,6 +57,9 @@ fn installed_files(payload: &Payload, maintainer: &str) -> Outcome<Tree> {
     for (name, content) in payload.man_pages()? {
         tree.add_file(&format!("usr/share/man/man1/{name}.gz"), gzip(&content)?)?;
     }
+    for (name, content) in payload::monitoring()? {
+        tree.add_file(&format!("usr/share/oxkeeper/{name}"), content)?;
+    }
     for (name, content) in payload::manual()?.into_iter().chain(payload.legal()?) {
         tree.add_file(&format!("{DOCUMENTS}/{name}"), content)?;
     }

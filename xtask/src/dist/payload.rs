@@ -112,6 +112,12 @@ impl Payload {
     }
 }
 
+/// The Prometheus alerting rules and the Grafana dashboard, for `share/oxkeeper/`.
+pub fn monitoring() -> Outcome<Files> {
+    let names = ["dashboard.json", "rules.yaml"].map(String::from);
+    read_all(&root().join("deploy/helm/oxkeeper/files"), names)
+}
+
 /// The manual for users, without the pages for developers.
 pub fn manual() -> Outcome<Files> {
     let is_for_users = |file: &String| {

@@ -26,6 +26,7 @@ pub fn build(payload: &Payload, compression: Compression) -> Outcome<(String, Ve
         ("", payload.legal()?),
         ("share/", payload.completions("site-functions")?),
         ("share/doc/oxkeeper/", payload::manual()?),
+        ("share/oxkeeper/", payload::monitoring()?),
         ("share/man/man1/", payload.man_pages()?),
     ] {
         for (name, content) in files {
