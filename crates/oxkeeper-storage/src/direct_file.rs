@@ -34,8 +34,15 @@ pub(crate) struct DirectFile {
 }
 
 impl DirectFile {
+    /// Direct writes are implemented for Linux only.
+    #[cfg(not(target_os = "linux"))]
+    pub(crate) fn open(_path: &Path, _durable: bool) -> Option<DirectFile> {
+        None
+    }
+
     /// `durable`: each write is durable when it returns. `None` if the file system has no such writes
     /// (tmpfs of old kernels, some network ones).
+    #[cfg(target_os = "linux")]
     pub(crate) fn open(path: &Path, durable: bool) -> Option<DirectFile> {
         let flags = if durable { OFlags::DIRECT | OFlags::DSYNC } else { OFlags::DIRECT };
         let flags = flags.bits().cast_signed();

@@ -17,6 +17,7 @@ use clap::{Args, ValueEnum};
 use flate2::Compression;
 
 use self::payload::Payload;
+pub use self::prerequisites::debian_packages;
 use crate::binary::{self, Kind, Target};
 use crate::image;
 use crate::notices::Notices;

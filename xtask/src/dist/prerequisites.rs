@@ -51,7 +51,7 @@ pub fn install(artifacts: &[Artifact], args: &DistArgs, target: Target) -> Outco
 }
 
 /// Installs those of the packages that are missing.
-fn debian_packages(packages: &[&str]) -> Outcome {
+pub fn debian_packages(packages: &[&str]) -> Outcome {
     if !on_path("dpkg-query") || !Path::new("/etc/debian_version").exists() {
         return Err(Failure::from("packages can be built only on Debian and its derivatives"));
     }

@@ -69,6 +69,8 @@ pub fn run(args: &TestArgs) -> Outcome {
     let binaries = install_and_build(&report);
     run_tests(&binaries, &suites, workers)?;
     run_second_tier(&suites, workers);
+    let packages = report.step(Stage::Packages, "cargo xtask dist", || suites.packages());
+    job::run_all(packages.unwrap_or_default(), 1, &report);
     compare_with_last_release(&report);
     report.summary(&allowed, env::var("CI").is_ok_and(|ci| ci == "true"))
 }

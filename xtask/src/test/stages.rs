@@ -27,7 +27,7 @@ pub enum Stage {
     Test,
     /// TLS with Java's clients and servers
     Java,
-    /// Build both container images
+    /// Build both container images and the tarball
     Image,
     /// The simulator, on fixed seeds
     Sim,
@@ -65,6 +65,8 @@ pub enum Stage {
     Upgrade,
     /// Long runs of the storage-fault and lost-disk campaigns (second tier)
     Campaigns,
+    /// Build the release, and install it on clean machines with systemd (second tier)
+    Packages,
     /// Benchmark against the last tagged release; reported, not judged (second tier)
     Pairs,
 }
@@ -76,7 +78,7 @@ impl Stage {
     }
 
     fn is_second_tier(self) -> bool {
-        matches!(self, Stage::Kerberos | Stage::Upgrade | Stage::Campaigns | Stage::Pairs)
+        matches!(self, Stage::Kerberos | Stage::Upgrade | Stage::Campaigns | Stage::Packages | Stage::Pairs)
     }
 
     /// Whether this stage cannot run without the stage `other`.
@@ -87,7 +89,7 @@ impl Stage {
                 self,
                 Install | Fmt | Deny | Manual | Fuzz | Build | Sim | Explore | Pairs
             ),
-            Build => Build < self && !matches!(self, Deploy | Kerberos | Pairs),
+            Build => Build < self && !matches!(self, Deploy | Kerberos | Packages | Pairs),
             Image => self == Pod,
             _ => false,
         }

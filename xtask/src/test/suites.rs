@@ -132,6 +132,18 @@ impl Suites<'_> {
         Job::new(Stage::Kerberos, KERBEROS_TESTS, pytest)
     }
 
+    /// Builds the release. The jobs install its files on clean machines.
+    pub fn packages(&self) -> Outcome<Vec<Job>> {
+        crate::dist::debian_packages(&["debootstrap", "lintian", "systemd-container"])?;
+        crate::tools::run(&mut crate::tools::cargo(&["xtask", "dist"]))?;
+        let jobs = test_files("compat/packages")?.into_iter().map(|file| {
+            let mut pytest = python(&["pytest", "-q", "--durations=0", &file]);
+            pytest.env("OXKEEPER_PACKAGES", crate::dist::packages());
+            Job::new(Stage::Packages, file, pytest)
+        });
+        Ok(jobs.collect())
+    }
+
     /// Builds the earlier releases from this repository's history. The jobs open the data of every
     /// one of them, and form ensembles with the latest.
     pub fn upgrade(&self) -> Outcome<Vec<Job>> {

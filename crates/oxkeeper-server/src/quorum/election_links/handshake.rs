@@ -129,5 +129,6 @@ fn set_options(socket: &TcpStream, config: &ElectionConfig) {
     let _ = socket.set_keepalive(config.keepalive);
     // A peer whose machine is gone acknowledges nothing, and TCP alone would try for a quarter of an
     // hour.
+    #[cfg(target_os = "linux")]
     let _ = socket.set_tcp_user_timeout(Some(config.handshake_timeout));
 }
