@@ -9,6 +9,7 @@ mod fuzz;
 mod image;
 mod install;
 mod loc;
+mod manual;
 mod mutations;
 mod notices;
 mod sim;
@@ -52,6 +53,8 @@ enum Chore {
     Dist(dist::DistArgs),
     /// Lines of code by crate, tests by level
     Loc,
+    /// Build the manual as a site with search, and check all links
+    Manual,
 }
 
 fn main() -> ExitCode {
@@ -66,6 +69,7 @@ fn main() -> ExitCode {
         Chore::Image(args) => image::run(&args),
         Chore::Dist(args) => dist::run(&args),
         Chore::Loc => loc::run(),
+        Chore::Manual => manual::run(),
     };
     report(outcome)
 }
