@@ -11,8 +11,10 @@ use crate::install;
 use crate::tools::{self, Outcome, command, output, root, target_dir};
 
 const INDEX: &str = "docs/README.md";
-/// Files that pages may link to. Markdown files become pages only if the index lists them.
-const SOURCES: [&str; 6] = ["*.md", "docs", "deploy", "packaging", "LICENSE", "NOTICE"];
+/// Git pathspecs of the files that pages may link to. Markdown files become pages only if the index
+/// lists them. Those among the sources of a crate are templates.
+const SOURCES: [&str; 7] =
+    ["*.md", "docs", "deploy", "packaging", "LICENSE", "NOTICE", ":!crates/*/src/*"];
 
 /// Builds the site in `target/manual/site`.
 pub fn run() -> Outcome {

@@ -78,7 +78,10 @@ impl Stage {
     }
 
     fn is_second_tier(self) -> bool {
-        matches!(self, Stage::Kerberos | Stage::Upgrade | Stage::Campaigns | Stage::Packages | Stage::Pairs)
+        matches!(
+            self,
+            Stage::Kerberos | Stage::Upgrade | Stage::Campaigns | Stage::Packages | Stage::Pairs
+        )
     }
 
     /// Whether this stage cannot run without the stage `other`.
