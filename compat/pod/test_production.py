@@ -131,7 +131,10 @@ def test_the_dockerfile_would_lay_out_the_same_files(name, images, tmp_path):
     """apply.sh, which the Dockerfile runs, against the archive of the chore."""
     image = images[name]
     apply = pods.COMPAT.parent / "deploy/image/apply.sh"
-    pods.run("sh", apply, name, image.root / "usr/bin/oxkeeper", tmp_path / "root")
+    # The Dockerfile puts the binary and the generated files into one directory.
+    made = [image.root / "usr/bin/oxkeeper", image.root / "etc/ssl/certs/ca-certificates.crt"]
+    pods.run("cp", *made, *(image.root / "usr/share/oxkeeper").iterdir(), tmp_path)
+    pods.run("sh", apply, name, tmp_path / "oxkeeper", tmp_path / "root")
     applied, built = listing(tmp_path / "root"), listing(image.root)
     if name == "tutorial":
         # Debian's packages are around them.
