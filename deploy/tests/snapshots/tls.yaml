@@ -518,7 +518,7 @@ spec:
       annotations:
         summary: "A certificate in the key store or trust store of {{ $labels.pod }} expires in {{ $value | humanizeDuration }}."
         description: Peers and clients refuse an expired certificate. If cert-manager should have renewed it, read the log of cert-manager.
-        runbook: docs/operations.md, "A certificate ends"
+        runbook: docs/operations.md, "A certificate expires"
     - alert: ZooKeeperCertificateRefused
       # A key and its certificate may briefly not match while they are being replaced.
       expr: tls_files_refused{job="zk"} > 0
@@ -528,7 +528,7 @@ spec:
       annotations:
         summary: "{{ $labels.pod }} cannot use its new certificates, and still uses the old ones."
         description: Its log names the file and what is wrong with it. A restart would fail.
-        runbook: docs/operations.md, "A certificate ends"
+        runbook: docs/operations.md, "A certificate expires"
     - alert: ZooKeeperElection
       expr: increase(election_time_count{job="zk"}[5m]) > 0
       labels:
