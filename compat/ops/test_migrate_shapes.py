@@ -34,7 +34,7 @@ def test_a_healthy_ensemble_with_apache_zookeeper_passes(run, tmp_path, name):
     last = site.members[-1]
     said = run("migrate", "check", last.config, "--unit", "zk-prod.service", "--timeout", "20s")
     assert f"--config {last.directory} start-foreground" in said.text, said
-    assert "systemctl restart zk-prod\n" in said.text and "zookeeper.service" not in said.text, said
+    assert "systemctl start zk-prod\n" in said.text and "zookeeper.service" not in said.text, said
     assert len(site.members) == 1 or "To replace server 3 " in said.text, said
 
 

@@ -114,3 +114,18 @@ def test_it_installs_beside_debians_zookeeper_and_takes_over_its_data(host):
     machine.do(f"oxkeeper shell set /hello again\n{back}apt-get purge -y oxkeeper")
     wait_for_zookeeper(machine)
     assert "\nagain\n" in machine.do(f"{zkcli} get /hello")
+
+
+def test_the_migration_plan_replaces_a_zookeeper_that_an_init_script_starts(host):
+    machine = host(packages=("zookeeperd", "default-jre-headless"))
+    wait_for_zookeeper(machine)
+    machine.do(*blocks("Debian package"))
+    plan = machine.do("oxkeeper shell create /hello world >&2\noxkeeper migrate plan")
+    _, forward, back = re.findall(r"```sh\n(.*?)```", plan, re.DOTALL)
+    assert machine.run(forward.splitlines()[-1]).returncode == 2, "ZooKeeper is still running"
+
+    assert machine.do(forward).endswith("all is well\n")
+    assert machine.do("stat -c %U /proc/$(systemctl show zookeeper --value -p MainPID)") == "zookeeper\n"
+    machine.do("oxkeeper shell set /hello again")
+    assert machine.do(back).endswith("all is well\n")
+    assert machine.do(GET) == "again\n"

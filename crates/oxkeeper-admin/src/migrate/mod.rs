@@ -6,11 +6,13 @@
 //! | [`steps`], [`plan`] | the order of the members, and the commands that replace each of them |
 //! | [`systemd`] | the drop-in file that makes an existing unit run Oxkeeper |
 //! | [`verify`] | checks after each step that all members serve the same data |
+//! | [`expectation`] | checks that a step has started the server that it should |
 //! | [`trees`] | compares trees that may be changing |
 //! | [`import`] | copies and follows the tree of servers that Oxkeeper cannot join |
 //!
 //! Only [`import`] writes znodes, and only at its target.
 
+pub mod expectation;
 pub mod import;
 pub mod plan;
 pub mod readiness;

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use super::expectation::Expectation;
 use super::steps::{Member, Platform};
 use super::systemd::Service;
 use crate::text::counted;
@@ -32,7 +33,7 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// The commands to run after the last member.
     pub after: Vec<String>,
-    /// The command to run before the first step, and after each step or rollback.
+    /// The command to run before the first step.
     pub verify: String,
 }
 
@@ -50,6 +51,10 @@ pub struct Step {
     pub replace: Vec<String>,
     /// The commands that make it run Apache ZooKeeper again.
     pub roll_back: Vec<String>,
+    /// The command to run after `replace`.
+    pub verify_replace: String,
+    /// The command to run after `roll_back`.
+    pub verify_roll_back: String,
 }
 
 /// Returns all steps for `members` as Markdown, with the default unit and configuration file.
@@ -79,7 +84,10 @@ impl Plan {
                 _ => (platform.replace(member, image, None), platform.back(member)),
             };
             let Member { name, host, role, .. } = member.clone();
-            Step { name, host, role, replace, roll_back }
+            let [verify_replace, verify_roll_back] = [true, false].map(|is_oxkeeper| {
+                format!("{verify} --expect {}", Expectation { member: member.id(), is_oxkeeper })
+            });
+            Step { name, host, role, replace, roll_back, verify_replace, verify_roll_back }
         };
         Plan {
             notes: notes(members, deployment),
@@ -92,8 +100,9 @@ impl Plan {
 
     /// Formats the plan as a Markdown document.
     pub fn markdown(&self) -> String {
-        let verified =
-            |lines: &[String]| format!("\n```sh\n{}\n{}\n```\n", lines.join("\n"), self.verify);
+        let verified = |lines: &[String], verify: &str| {
+            format!("\n```sh\n{}\n{verify}\n```\n", lines.join("\n"))
+        };
         let mut text = format!(
             "# Migrating from Apache ZooKeeper to Oxkeeper\n\nThis plan replaces {}, one at a \
              time. Each keeps its data directory, its configuration and its id.\n\n## Before you \
@@ -105,12 +114,13 @@ impl Plan {
         for note in &self.notes {
             text += &format!("- {note}\n");
         }
-        text += &verified(&self.before);
-        for (number, Step { name, host, role, replace, roll_back }) in (1..).zip(&self.steps) {
-            text += &format!("\n## {number}. {name}: {host}, {role}\n{}", verified(replace));
+        text += &verified(&self.before, &self.verify);
+        for (number, step) in (1..).zip(&self.steps) {
+            text += &format!("\n## {number}. {}: {}, {}\n", step.name, step.host, step.role);
+            text += &verified(&step.replace, &step.verify_replace);
             text += "\nContinue only if the last line is `all is well`. To roll this server back, \
                      now or later:\n";
-            text += &verified(roll_back);
+            text += &verified(&step.roll_back, &step.verify_roll_back);
         }
         if !self.after.is_empty() {
             text +=
@@ -139,8 +149,8 @@ fn notes(members: &[Member], deployment: &Deployment) -> Vec<String> {
         config.display()
     ));
     notes.push(
-        "Oxkeeper runs as the unit's `User=`, or as root if the unit has none. If a start script \
-         switches to ZooKeeper's user instead, add `User=` to the drop-in file."
+        "Oxkeeper runs as the unit's `User=`, or as `zookeeper` if the unit comes from an init \
+         script, or else as root. If that is not ZooKeeper's user, set `User=` in the drop-in file."
             .to_owned(),
     );
     let shares_host =
@@ -176,6 +186,7 @@ mod tests {
         );
         let at = |part: &str| text.find(part).unwrap_or_else(|| panic!("{part} is not in {text}"));
         assert!(at("kubectl delete pod zk-1\n") < at("kubectl delete pod zk-2\n"));
+        assert!(at(" --expect 1=oxkeeper\n") < at(" --expect 1=apache\n"));
         assert_eq!(text.matches("To roll this server back").count(), 2);
         assert!(
             text.contains("kubectl patch statefulset zk --type=json --patch-file=oxkeeper.json"),

@@ -30,7 +30,10 @@ impl Service {
         self.unit.contains(ID)
     }
 
-    /// The commands that write the drop-in file and restart the unit.
+    /// The commands that stop the unit, write the drop-in file and start the unit again.
+    ///
+    /// The unit is stopped first, because the drop-in file removes its `ExecStop=`. A unit that
+    /// systemd generates from an init script has no other way to stop the JVM, and has no `User=`.
     ///
     /// The shell looks the program up, because the package and the tarball install it in different
     /// directories.
@@ -42,27 +45,35 @@ impl Service {
             false => format!("\"ExecStart=$(command -v oxkeeper) {arguments}\""),
         };
         let (unit, directory) = self.names(member);
+        let (unit, file) = (quote(&unit), quote(&format!("{directory}/oxkeeper.conf")));
         vec![
             format!("# On {}:", member.host),
+            format!("sudo systemctl stop {unit}"),
             format!("sudo mkdir -p {}", quote(&directory)),
             "printf '%s\\n' '[Service]' Type=simple PIDFile= SuccessExitStatus=143 ExecStart= \
              ExecStop= \\"
                 .to_owned(),
             format!("  {exec_start} \\"),
-            format!("  | sudo tee {}", quote(&format!("{directory}/oxkeeper.conf"))),
+            format!("  | sudo tee {file}"),
+            format!("if systemctl show -p SourcePath {unit} | grep -q init.d; then"),
+            "  printf '%s\\n' User=zookeeper RemainAfterExit=no Restart=on-failure RestartSec=5 \\"
+                .to_owned(),
+            format!("    RestartPreventExitStatus=2 | sudo tee -a {file}"),
+            "fi".to_owned(),
             "sudo systemctl daemon-reload".to_owned(),
-            format!("sudo systemctl restart {}", quote(&unit)),
+            format!("sudo systemctl start {unit}"),
         ]
     }
 
-    /// The commands that remove the drop-in file and restart the unit.
+    /// The commands that stop the unit, remove the drop-in file and start the unit again.
     pub fn roll_back(&self, member: &Member) -> Vec<String> {
         let (unit, directory) = self.names(member);
         vec![
             format!("# On {}:", member.host),
+            format!("sudo systemctl stop {}", quote(&unit)),
             format!("sudo rm {}", quote(&format!("{directory}/oxkeeper.conf"))),
             "sudo systemctl daemon-reload".to_owned(),
-            format!("sudo systemctl restart {}", quote(&unit)),
+            format!("sudo systemctl start {}", quote(&unit)),
         ]
     }
 
@@ -103,7 +114,7 @@ mod tests {
     fn the_given_unit_runs_the_given_configuration() {
         let text = commands("confluent-zk.service", "/etc/kafka/zk.properties");
         assert!(text.contains("--config /etc/kafka start-foreground zk.properties\""), "{text}");
-        assert_eq!(text.matches("/confluent-zk.service.d/oxkeeper.conf").count(), 2, "{text}");
+        assert_eq!(text.matches("/confluent-zk.service.d/oxkeeper.conf").count(), 3, "{text}");
         assert!(!text.contains("zookeeper"), "{text}");
     }
 
@@ -111,7 +122,7 @@ mod tests {
     fn members_on_one_host_get_their_own_unit_and_configuration() {
         let text = commands("zk@{id}", "/srv/zk{id}/zoo.cfg");
         assert!(text.contains("--config /srv/zk2 start-foreground\""), "{text}");
-        assert!(text.ends_with("systemctl restart zk@2"), "{text}");
+        assert!(text.ends_with("systemctl start zk@2"), "{text}");
     }
 
     #[test]

@@ -186,7 +186,7 @@ fn print_next_steps(plan: &Plan, own: Option<String>, is_complete: bool) {
     };
     if let Some(step) = step {
         outln!("\nTo replace {} when its turn comes:", step.name);
-        for line in plan.before.iter().chain(&step.replace) {
+        for line in plan.before.iter().chain(&step.replace).chain([&step.verify_replace]) {
             outln!("  {line}");
         }
         outln!();

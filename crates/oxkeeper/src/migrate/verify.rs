@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use oxkeeper_admin::migrate::expectation::Expectation;
 use oxkeeper_admin::migrate::verify::{Options, verify_with_progress};
 use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on, time};
 
@@ -23,6 +24,7 @@ wrong arguments.
 
 Examples:
   oxkeeper migrate verify --connect zk1:2181
+  oxkeeper migrate verify --connect zk1:2181 --expect 2=oxkeeper
   oxkeeper migrate verify --connect zk1:2181 --sessions sessions.json";
 
 /// Check that all members are serving, are up to date and hold the same data
@@ -39,6 +41,10 @@ pub struct VerifyArgs {
     /// This needs dump in 4lw.commands.whitelist, or an AdminServer
     #[arg(long, value_name = "FILE")]
     sessions: Option<PathBuf>,
+    /// Fail unless the member with this id runs this server, `oxkeeper` or `apache`. Without an id,
+    /// all members must run it. Can be repeated
+    #[arg(long, value_name = "[ID=]SERVER")]
+    expect: Vec<Expectation>,
     #[command(flatten)]
     output: OutputArgs,
     #[command(flatten)]
@@ -51,7 +57,11 @@ pub fn run(args: &VerifyArgs) -> Result<ExitCode, Failure> {
     let options = Options { wait: args.wait, walk: args.walk, sessions: args.sessions.clone() };
     let activity = Activity::start("Querying the members");
     let progress = |message: &str| activity.set_message(message);
-    let found = block_on(verify_with_progress(&inspector, &options, &progress))??;
+    let mut found = block_on(verify_with_progress(&inspector, &options, &progress))??;
+    if !args.expect.is_empty() {
+        let ensemble = block_on(async { inspector.look(&inspector.find().await).await })?;
+        found.extend(args.expect.iter().flat_map(|expectation| expectation.check(&ensemble)));
+    }
     drop(activity);
     let mut findings = Findings::new(args.output);
     findings.add(found);
