@@ -21,7 +21,11 @@ pub const SCRIPTS: [&str; 8] = [
 ];
 
 /// The files outside `docs/` that are part of the manual. They keep their paths, so links work.
-const MANUAL: [&str; 5] = [
+const MANUAL: [&str; 9] = [
+    "ARCHITECTURE.md",
+    "CONTRIBUTING.md",
+    "deploy/helm/oxkeeper/README.md",
+    "deploy/kubernetes/README.md",
     "README.md",
     "CHANGELOG.md",
     "SECURITY.md",
@@ -118,14 +122,10 @@ pub fn monitoring() -> Outcome<Files> {
     read_all(&root().join("deploy/helm/oxkeeper/files"), names)
 }
 
-/// The manual for users, without the pages for developers.
+/// The manual, with the specifications and the other pages that it links to.
 pub fn manual() -> Outcome<Files> {
-    let is_for_users = |file: &String| {
-        let extension = file.rsplit('.').next().unwrap_or_default();
-        ["md", "png", "svg"].contains(&extension)
-            && !["internals/", "spec/", "SUMMARY.md"].iter().any(|start| file.starts_with(start))
-    };
-    let pages = files_below(&root().join("docs"))?.into_iter().filter(is_for_users);
+    let is_page = |file: &String| [".md", ".png", ".svg"].iter().any(|end| file.ends_with(end));
+    let pages = files_below(&root().join("docs"))?.into_iter().filter(is_page);
     read_all(&root(), pages.map(|page| format!("docs/{page}")).chain(MANUAL.map(String::from)))
 }
 
