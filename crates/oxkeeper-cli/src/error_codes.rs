@@ -325,8 +325,9 @@ pub const EXITS: &[Entry] = &[
         "The server failed for a reason that has no code of its own.",
         "The client port or the metrics port is in use, the id in myid is not in the list of \
          members, a transaction log or snapshot is damaged, or the transaction log could not be \
-         written.",
-        "Read the last lines of the server's log. To check the data files, run `oxkeeper log \
+         written, for example because the disk is full.",
+        "Read the last lines of the server's log, and run `oxkeeper check zoo.cfg`. `oxkeeper \
+         purge` frees space on a full disk. To check the data files, run `oxkeeper log \
          verify LOGDIR` and `oxkeeper snapshot verify DATADIR`.",
     ),
     entry(

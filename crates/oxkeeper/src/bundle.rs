@@ -116,7 +116,7 @@ pub fn run(args: DebugArgs) -> Result<ExitCode, Failure> {
     let path = args.file.clone().unwrap_or_else(name);
     let failure = |error: io::Error| {
         Failure::new(format!("cannot write {}: {error}", path.display()))
-            .hint("Name a new file on a disk with free space, with --file.")
+            .hint("Use --file to name a new file in a writable directory with free space.")
     };
     let config = own_config(&args);
     let entries = config.as_ref().map_or(&[][..], |(_, entries)| &entries[..]);
@@ -125,6 +125,11 @@ pub fn run(args: DebugArgs) -> Result<ExitCode, Failure> {
         bundle.note(format!("config: missing, {why}"));
     }
     let source = config.as_ref().ok().map(|(source, _)| source);
+    // `create` has made a new file, and a part of an archive is of no use.
+    let failure = |error| {
+        let _ = std::fs::remove_file(&path);
+        failure(error)
+    };
     collect(&args, &inspector, source, entries, &mut bundle)?.map_err(failure)?;
     let date = oxkeeper_shell::date(now.as_millis() as i64);
     let heading = format!("Created on {date} by oxkeeper {}.", env!("CARGO_PKG_VERSION"));
@@ -370,7 +375,7 @@ fn add_logs(bundle: &mut Bundle, named: &[PathBuf]) -> io::Result<()> {
     let default = Vec::from_iter((!default.is_empty()).then(|| PathBuf::from(default)));
     let paths = if named.is_empty() { &default[..] } else { named };
     if paths.is_empty() {
-        bundle.note("logs: missing, name a log file or a directory with --logs".to_owned());
+        bundle.note("logs: missing. Name a log file or a directory with --logs".to_owned());
     }
     let mut names = Vec::new();
     for path in paths {

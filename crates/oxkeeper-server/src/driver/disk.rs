@@ -423,7 +423,11 @@ impl Answers {
             }
             Done::Reached(milestone) => self.timer.reached(milestone),
             Done::Purged(Ok(purged)) => {
-                tracing::info!(?purged, "Finished purging old snapshots and transaction logs")
+                tracing::info!(
+                    snapshots = purged.snapshots.len(),
+                    logs = purged.logs.len(),
+                    "Finished purging old snapshots and transaction logs"
+                )
             }
             Done::Purged(Err(error)) => {
                 tracing::warn!(

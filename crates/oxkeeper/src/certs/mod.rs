@@ -156,6 +156,8 @@ fn of_server(dir_flag: &str, names: &[String], made: &Made) -> String {
     };
     format!(
         "Created {} with the private key and certificate for {}. It expires on {}.\n\n\
+         Copy it and the CA's certificate to the server, where the server's user can read them, and\n\
+         adjust the paths below.\n\n\
          For TLS with clients, add these lines to zoo.cfg. To refuse plaintext, also remove \
          clientPort.\n  \
          secureClientPort=2281\n{}\n\
