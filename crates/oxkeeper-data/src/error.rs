@@ -30,3 +30,10 @@ pub enum Error {
     #[error(transparent)]
     Storage(#[from] StorageError),
 }
+
+impl Error {
+    /// Whether a file could not be opened because it does not exist.
+    pub fn is_not_found(&self) -> bool {
+        matches!(self, Error::Disk(error) if error.is_not_found())
+    }
+}

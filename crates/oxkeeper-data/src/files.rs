@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::names;
@@ -47,6 +48,26 @@ pub fn all(kind: Kind, arguments: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
         }
     }
     Ok(files)
+}
+
+/// Turns the `result` of reading `path` into `None` if the file was purged after [`all`] had listed
+/// it. A missing file that `arguments` name explicitly remains an error.
+pub fn unless_purged<T>(
+    result: Result<T, Error>,
+    path: &Path,
+    arguments: &[PathBuf],
+) -> Result<Option<T>, Error> {
+    match result {
+        Err(error) if error.is_not_found() && arguments.iter().all(|named| named != path) => {
+            Ok(None)
+        }
+        result => result.map(Some),
+    }
+}
+
+/// Returns when the newest log in `directory` was last written to.
+pub fn last_write(directory: &Path) -> Option<SystemTime> {
+    newest(Kind::Log, directory).ok()?.metadata().ok()?.modified().ok()
 }
 
 /// Returns `argument` itself, or the newest file of this kind if it is a directory.

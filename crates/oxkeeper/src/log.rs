@@ -135,7 +135,8 @@ fn dump(args: &DumpArgs) -> Result<Verdict, Failure> {
             has_printed = true;
             if json { out.json_text(line) } else { out.line(line) }
         };
-        let ending = log::dump(&path, options, &ProgressBar, &mut print)?;
+        let ending = log::dump(&path, options, &ProgressBar, &mut print);
+        let Some(ending) = files::unless_purged(ending, &path, &args.files)? else { continue };
         out.flush();
         if let Some(problem) = ending.problem() {
             errln!(

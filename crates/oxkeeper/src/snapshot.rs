@@ -131,7 +131,8 @@ fn summary(args: &ReadArgs) -> Result<Verdict, Failure> {
 fn verify(args: &ReadArgs) -> Result<Verdict, Failure> {
     let mut verdict = Verdict::Fine;
     for path in files::all(Kind::Snapshot, &args.files)? {
-        let report = snapshot::verify(&path, &ProgressBar)?;
+        let report = snapshot::verify(&path, &ProgressBar);
+        let Some(report) = files::unless_purged(report, &path, &args.files)? else { continue };
         verdict = verdict.and(Verdict::of(report.whole));
         match args.output.format() {
             Format::Json => print_json_line(&report),

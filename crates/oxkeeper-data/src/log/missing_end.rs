@@ -15,15 +15,21 @@ use crate::files;
 ///
 /// Call this before reading the log, because a running server advances both.
 pub fn acknowledged(log: &Path) -> Option<Zxid> {
-    if files::next_log(log).is_some() {
-        return None;
-    }
     let log = std::path::absolute(log).ok()?;
     let directory = log.parent().filter(|directory| directory.ends_with("version-2"))?;
     files::Kind::Log.zxid(&log)?;
-    let disk = ReadOnlyDisk::open(directory.parent()?, directory.parent()?).ok()?;
+    // The server may start a new log at any time, so look for one only after reading the zxid.
+    last_acknowledged(directory, directory).filter(|_| files::next_log(&log).is_none())
+}
+
+/// Returns the last zxid that the server with these two `version-2` directories has acknowledged.
+/// Returns `None` if it has recorded none, or if Apache ZooKeeper has used the directories since.
+///
+/// Call this before listing the logs, because a running server advances both.
+pub fn last_acknowledged(snapshot_dir: &Path, log_dir: &Path) -> Option<Zxid> {
+    let disk = ReadOnlyDisk::open(log_dir.parent()?, log_dir.parent()?).ok()?;
     let Found::Mark(mark) = acknowledged::read(&disk).ok()? else { return None };
-    let current_epoch = fs::read_to_string(directory.join("currentEpoch")).ok();
+    let current_epoch = fs::read_to_string(snapshot_dir.join("currentEpoch")).ok();
     let current_epoch = current_epoch.and_then(|text| text.trim().parse::<u32>().ok());
     // In a later epoch, Apache ZooKeeper may have truncated the log for a good reason.
     current_epoch.is_none_or(|epoch| epoch <= mark.epoch).then_some(mark.zxid)

@@ -1,16 +1,26 @@
 //! Reads one log up to its end or its first damage.
+//!
+//! A running server may append to the log meanwhile. The scan then covers at least the records that
+//! were complete when it began.
 
 use std::path::Path;
+use std::thread::sleep;
+use std::time::Duration;
 
 use oxkeeper_proto::txn::TxnHeader;
 use oxkeeper_proto::{Decode, Zxid};
 use oxkeeper_storage::error::LogProblem;
-use oxkeeper_storage::log_file::{DEFAULT_RECORD_LIMIT, EndOfLog, LogFile, Step};
-use oxkeeper_storage::{Behind, StorageError, look_behind_in};
+use oxkeeper_storage::log_file::{
+    DEFAULT_RECORD_LIMIT, EndOfLog, LogFile, RECORD_OVERHEAD, Step, put_record,
+};
+use oxkeeper_storage::{Behind, DiskFile, RealFile, StorageError, look_behind_in};
 
 use crate::files::{self, Kind};
 use crate::progress::{Progress, TrackedFile};
 use crate::{Error, MAX_RECORD_BYTES};
+
+/// How long a server that has just created a log may take to write its header.
+const HEADER_PAUSE: Duration = Duration::from_millis(200);
 
 /// Where and why the intact records of a log end.
 #[derive(Debug)]
@@ -88,11 +98,21 @@ pub fn scan(
 ) -> Result<Ending, Error> {
     let newest = files::next_log(path).is_none();
     let mut last = None;
-    let mut log =
-        match LogFile::new(TrackedFile::open(path, progress)?, newest, DEFAULT_RECORD_LIMIT) {
-            Ok(log) => log,
-            Err(error) => return damaged(error, 0, None),
-        };
+    // This handle stays readable if the log is purged during the scan.
+    let current = RealFile::open(path)?;
+    let open = || -> Result<_, Error> {
+        Ok(LogFile::new(TrackedFile::open(path, progress)?, newest, DEFAULT_RECORD_LIMIT))
+    };
+    let mut log = open()?;
+    if log.is_err() && newest {
+        sleep(HEADER_PAUSE);
+        log = open()?;
+    }
+    let mut log = match log {
+        Ok(log) => log,
+        Err(error) => return damaged(error, 0, None),
+    };
+    let mut is_rejected = false;
     let reason = loop {
         let offset = log.position();
         match log.step() {
@@ -101,6 +121,7 @@ pub fn scan(
                 match header.and_then(|header| each(offset, &header, payload).map(|()| header)) {
                     Ok(header) => last = Some(Zxid(header.zxid)),
                     Err(problem) => {
+                        is_rejected = true;
                         break Ending { offset, ..ended(EndReason::Damaged(describe(&problem))) };
                     }
                 }
@@ -122,10 +143,32 @@ pub fn scan(
     };
     // A log that begins with damage: its name says what stood there.
     let before = last.or(Kind::Log.zxid(path).map(|first| Zxid(first.0 - 1)));
-    let file = TrackedFile::open(path, progress)?;
     let before = before.unwrap_or(Zxid::ZERO);
-    let behind = look_behind_in(file, reason.offset, before, MAX_RECORD_BYTES);
-    Ok(Ending { last, behind: behind?, ..reason })
+    let behind = match TrackedFile::open(path, progress) {
+        Err(error) if error.is_not_found() => None,
+        file => look_behind_in(file?, reason.offset, before, MAX_RECORD_BYTES)?,
+    };
+    // A server writes in order. If it has appended the later records during this scan, it has also
+    // completed the record where the scan ended, whereas damage stays. So this check comes last.
+    if !is_rejected && has_intact_record(&current, reason.offset)? {
+        return Ok(Ending { offset: reason.offset, last, ..ended(EndReason::Whole) });
+    }
+    Ok(Ending { last, behind, ..reason })
+}
+
+/// Whether a complete record with a correct checksum starts at `offset` now.
+fn has_intact_record(file: &RealFile, offset: u64) -> Result<bool, Error> {
+    // A record is a checksum of 8 bytes, a length of 4, the payload and an end byte.
+    let mut length = [0; 4];
+    file.read_at(&mut length, offset + 8)?;
+    let len = u32::from_be_bytes(length) as usize;
+    if len == 0 || MAX_RECORD_BYTES < len || file.len()? < offset + (len + RECORD_OVERHEAD) as u64 {
+        return Ok(false);
+    }
+    let (mut found, mut intact) = (vec![0; len + RECORD_OVERHEAD], Vec::new());
+    file.read_at(&mut found, offset)?;
+    put_record(&mut intact, &found[12..12 + len]);
+    Ok(found == intact)
 }
 
 fn ended(reason: EndReason) -> Ending {

@@ -103,7 +103,11 @@ pub fn verify_all(
             if expected.is_none() || expected != Kind::Log.zxid(log) {
                 previous = None;
             }
-            let report = verify(log, previous, progress)?;
+            let report = verify(log, previous, progress);
+            let Some(report) = files::unless_purged(report, log, arguments)? else {
+                expected = None;
+                continue;
+            };
             (expected, previous) = (files::next_log(log), report.last.or(previous));
             each(&report);
         }

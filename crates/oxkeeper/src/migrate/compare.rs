@@ -141,11 +141,22 @@ async fn close(side: Side) {
 
 fn load(data: &Path, log: &Path) -> Result<Side, Failure> {
     let activity = Activity::start(format!("Loading {}", data.display()));
-    let loaded = directory::load(data, log).map_err(|error| {
+    let written = files::last_write(log);
+    let loaded = directory::load(data, log);
+    drop(activity);
+    let is_live = files::last_write(log) != written;
+    if is_live {
+        errln!(
+            "warning: a running server wrote to {} while it was read, so the result may be out of \
+             date or incomplete. Stop the server, or compare with its address instead.",
+            log.display()
+        );
+    }
+    let loaded = loaded.map_err(|error| {
         Failure::new(format!("cannot load the data directory {}: {error}", data.display()))
     })?;
-    drop(activity);
-    for warning in &loaded.warnings {
+    // To the loader, records that are appended meanwhile look like a damaged end of the log.
+    for warning in loaded.warnings.iter().filter(|_| !is_live) {
         errln!("warning: {}: {warning}", data.display());
     }
     if files::all(Kind::Log, &[log.to_owned()]).is_err() {
