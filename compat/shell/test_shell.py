@@ -187,7 +187,7 @@ def test_a_subtree_moves_whole(shell, tmp_path, binary):
     assert "5 znodes created" in ok(shell("import", str(file), f"{top}-copy/deep"))
     assert ok(shell("diff", "-a", top, f"{top}-copy/deep")) == ""
     again = ok(shell("import", str(file), f"{top}-copy/deep"))
-    assert "0 znodes created" in again and "5 were there already" in again
+    assert "0 znodes created" in again and "5 already existed" in again
 
 
 def test_an_import_that_meets_others_changes_nothing_unless_told_to(shell, tmp_path):
@@ -198,7 +198,7 @@ def test_an_import_that_meets_others_changes_nothing_unless_told_to(shell, tmp_p
     refused = shell("import", file)
     assert refused.returncode == 1 and "/meet/a" in refused.stderr and "/meet/b" not in refused.stderr
     assert ok(shell("ls", "/meet")) == "a\n"
-    assert "1 znodes created, 0 overwritten, 1 skipped" in ok(shell("import", "-x", "skip", file))
+    assert "1 znode created, 0 overwritten, 1 skipped" in ok(shell("import", "-x", "skip", file))
     assert ok(shell("get", "/meet/a")) == "new\n"
     assert "1 overwritten" in ok(shell("import", "-x", "overwrite", file))
     assert ok(shell("get", "/meet/a")) == "old\n"

@@ -39,7 +39,7 @@ def test_an_import_does_not_write_to_the_znodes_of_the_servers(own):
     refused = own.run("import", "-x", "overwrite", "app", "/")
     assert refused.returncode == 1 and "/zookeeper" in refused.stderr
     assert own.ok("ls", "/") == "app\nzookeeper\n"
-    assert "1 znodes created, 0 overwritten, 3 skipped" in own.ok("import", "-x", "skip", "app", "/")
+    assert "1 znode created, 0 overwritten, 3 skipped" in own.ok("import", "-x", "skip", "app", "/")
     assert own.ok("ls", "/zookeeper/quota") == ""
 
 
@@ -47,3 +47,15 @@ def test_a_path_in_the_file_cannot_leave_the_target(own):
     lines = [{"subtree": "/a", "version": 1}, {"path": "x", "acl": ["world:anyone:cdrwa"]}, {"end": 1}]
     assert own.run("import", "-", "/copy", script="\n".join(map(json.dumps, lines))).returncode == 1
     assert own.ok("ls", "/") == "zookeeper\n"
+
+
+def test_an_import_refuses_a_mistyped_root(own):
+    own.ok(script="create -p /app/x\nexport /app app\n")
+    for target in ("", "//"):
+        assert own.run("import", "app", target).returncode == 1, target
+    assert own.ok("ls", "/") == "app\nzookeeper\n"
+
+
+def test_deleteall_says_that_zookeeper_is_reserved(own):
+    done = own.run("deleteall", "/zookeeper")
+    assert done.returncode == 1 and "are reserved" in done.stderr and "DELETE" not in done.stderr, done

@@ -36,7 +36,7 @@ def test_a_script_can_take_data_from_the_rest_of_its_input(own):
 
 
 def test_paths_are_relative_after_cd(own):
-    script = "create -p /a/b 1\ncd a\npwd\nls\nget b\ncreate -b b/c aGV4\ncd nope\ncd b/\nget ./c\ncd ../..\npwd\n"
+    script = "create -p /a/b 1\ncd a\npwd\nls\nget b\ncreate -b b/c aGV4\ncd b/\nget ./c\ncd ../..\npwd\n"
     assert own.ok(script=script).split() == ["/a", "b", "1", "hex", "/"]
     assert own.chroot("/a").ok(script="cd b\npwd\ncd ../../..\nls\n").split() == ["/b", "b"]
     assert own.ok(script="cd /a\ndiff b ./b\n") == ""
@@ -163,3 +163,11 @@ def test_slow_commands_on_subtrees_show_progress(own):
         for thread in threads:
             thread.join()
     assert all(notices[command].startswith(("Listing /", "Checking znode 1 of 1")) for command in commands), notices
+
+
+@pytest.mark.parametrize("cd", ["cd /stagee", "cd /a /b", "cd //"])
+def test_a_failed_cd_in_a_script_disables_relative_paths(own, cd):
+    own.ok(script="create -p /prod/cache/x\ncreate -p /cache/x\n")
+    done = own.run(script=f"cd /prod\n{cd}\ndeleteall cache\nls\npwd\ncd cache\ndelete x\ncd /prod\nls cache\n")
+    assert done.stdout == "x\n" and done.stderr.count("the last cd failed") == 5, done
+    own.ok("stat", "/cache/x")

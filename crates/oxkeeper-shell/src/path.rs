@@ -32,6 +32,12 @@ pub fn graft(top: &str, path: &str) -> String {
     }
 }
 
+/// Removes the one slash that tab completion or habit adds to a path. `//` stays invalid, because
+/// it is what a script's `/$a/$b` becomes with two empty variables.
+pub fn without_trailing_slash(path: &str) -> &str {
+    path.strip_suffix('/').filter(|rest| !rest.is_empty() && !rest.ends_with('/')).unwrap_or(path)
+}
+
 /// Makes a relative path absolute. As in a Unix shell, `.` is `directory` and `..` is its parent.
 ///
 /// An absolute or empty path is returned as it is, and so is checked as ZooKeeper checks it. If it

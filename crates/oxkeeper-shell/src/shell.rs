@@ -34,6 +34,9 @@ pub struct Shell {
     pub assumes_yes: bool,
     /// The znode that `cd` has selected, if any.
     directory: Option<String>,
+    /// Whether the last `cd` of a script has failed. Relative paths are then refused, because they
+    /// would name other znodes than the script's author meant.
+    has_failed_cd: bool,
 }
 
 impl Shell {
@@ -49,6 +52,7 @@ impl Shell {
             is_interactive: false,
             assumes_yes: false,
             directory: None,
+            has_failed_cd: false,
         }
     }
 
@@ -69,7 +73,10 @@ impl Shell {
         let words = match line::words(line, self.dialect) {
             Ok(words) if words.is_empty() => return None,
             Ok(words) => words,
-            Err(wrong) => return Some(self.show.failed("", &wrong.into())),
+            Err(wrong) => {
+                self.note_failure(line.split_whitespace().next().unwrap_or_default());
+                return Some(self.show.failed("", &wrong.into()));
+            }
         };
         self.history.push(line.to_owned());
         let code = self.words(&words).await;
@@ -84,8 +91,17 @@ impl Shell {
         self.show.end_progress();
         match done {
             Ok(()) => 0,
-            Err(fail) => self.show.failed(name, &self.without_chroot(fail)),
+            Err(fail) => {
+                self.note_failure(name);
+                self.show.failed(name, &self.without_chroot(fail))
+            }
         }
+    }
+
+    /// Records that the command `name` has failed, which matters if it is a script's `cd`.
+    fn note_failure(&mut self, name: &str) {
+        let is_cd = command::find(name, self.dialect).is_some_and(|spec| spec.name == "cd");
+        self.has_failed_cd |= is_cd && !self.is_interactive;
     }
 
     /// The znode that the connect string ends with; of most, none.
@@ -130,7 +146,16 @@ impl Shell {
             self.show.note(note);
         }
         // In a script without `cd`, a path that lacks its slash is more likely a mistake.
-        if self.is_interactive || self.directory.is_some() || spec.name == "cd" {
+        if self.has_failed_cd {
+            let given = parsed.args.clone();
+            parsed.resolve_paths(self.directory());
+            if parsed.args != given || spec.name == "pwd" {
+                return Err(Fail::advice(
+                    "there is no working directory, because the last cd failed",
+                    "Use an absolute path, or cd to one first.",
+                ));
+            }
+        } else if self.is_interactive || self.directory.is_some() || spec.name == "cd" {
             parsed.resolve_paths(self.directory());
         }
         self.dispatch(&parsed).await
@@ -259,14 +284,11 @@ impl Shell {
     }
 
     async fn change_directory(&mut self, p: &Parsed) -> Done {
-        // Tab completion and habit both add a slash.
-        let directory = match p.path().strip_suffix('/') {
-            Some(path) if !path.is_empty() => path,
-            _ => p.path(),
-        };
+        let directory = path::without_trailing_slash(p.path());
         let client = self.session.client().await?;
         self.with(client, p).existing(directory, false).await?;
         self.directory = Some(directory.to_owned());
+        self.has_failed_cd = false;
         Ok(())
     }
 

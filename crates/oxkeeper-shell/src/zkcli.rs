@@ -102,9 +102,9 @@ fn prompt_state(state: Option<State>) -> &'static str {
 pub fn help() -> String {
     format!(
         "{}\n\n\
-         Options stand before the command: -server host:port,…[/chroot], -timeout ms, -r (accept a\n\
-         server without a quorum), -waitforconnection, -client-configuration file. Without a command,\n\
-         commands are read.\n\n\
+         Put options before the command. Without a command, it reads commands from standard input.\n\
+         The options are -server host:port,…[/chroot], -timeout ms, -r (accept a server without a\n\
+         quorum), -waitforconnection and -client-configuration file.\n\n\
          Examples:\n  \
          zkCli.sh -server localhost:2181 create /hello world\n  \
          zkCli.sh get -s /hello\n",

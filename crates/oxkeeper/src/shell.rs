@@ -12,6 +12,8 @@ const AFTER_HELP: &str = "\
 With a COMMAND, the shell runs it and exits. Without one, it is interactive in a terminal, and otherwise runs the \
 commands from standard input, one per line. Run `oxkeeper shell help` to list the commands.
 
+With -o json, `help` still prints text, and `export -b` still writes its binary format.
+
 The options of zkCli.sh also work: -server, -timeout (in milliseconds), -r, -waitforconnection and -auth.
 
 Exit codes (of the last command, if there are several):

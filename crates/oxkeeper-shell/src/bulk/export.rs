@@ -3,6 +3,7 @@
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::Path;
 
+use oxkeeper_cli::output::counted;
 use oxkeeper_client::{Acl, Stat};
 use oxkeeper_files::{Access, Output};
 
@@ -65,7 +66,10 @@ pub async fn run(run: &Run<'_>) -> Done {
     drop(tally);
     let count = writer.end().map_err(failed)?;
     target.map_or(Ok(()), Output::commit).map_err(failed)?;
-    run.show.note(&format!("{count} znodes exported"));
+    run.show.note(&format!(
+        "{} exported",
+        counted(usize::try_from(count).unwrap_or(usize::MAX), "znode")
+    ));
     note_ephemerals(run.show.as_ref(), ephemerals);
     if hidden > 0 {
         run.show.note(&format!(

@@ -6,6 +6,7 @@
 use std::fs::File;
 use std::io;
 
+use oxkeeper_cli::output::counted;
 use oxkeeper_client::{ANY_VERSION, Acl, Error, ErrorCode};
 use serde_json::json;
 
@@ -13,7 +14,7 @@ use super::file::{Contents, Znode, read};
 use super::{Tally, note_ephemerals};
 use crate::fail::{Done, Fail, is_lost};
 use crate::format::check_path;
-use crate::path::graft;
+use crate::path::{graft, without_trailing_slash};
 use crate::run::Run;
 
 /// What the user can do after an import has stopped early.
@@ -51,6 +52,8 @@ pub async fn run(run: &Run<'_>) -> Done {
             ));
         }
     };
+    let target = run.p.args.get(1).map(|path| without_trailing_slash(path));
+    target.map_or(Ok(()), check_path)?;
     let name = &run.p.args[0];
     let file = match name.as_str() {
         "-" => read(io::stdin().lock()),
@@ -61,8 +64,7 @@ pub async fn run(run: &Run<'_>) -> Done {
     };
     let Contents { subtree: top, znodes, ephemerals } =
         file.map_err(|error| format!("cannot import {name}: {error}"))?;
-    let target = run.p.args.get(1).unwrap_or(&top);
-    let target = graft(target, "/");
+    let target = graft(target.unwrap_or(&top), "/");
     check_path(&target)?;
     let placed =
         znodes.into_iter().map(|znode| place(&target, znode)).collect::<Result<Vec<_>, _>>()?;
@@ -99,8 +101,8 @@ pub async fn run(run: &Run<'_>) -> Done {
     }
     let same = found.same;
     let text = format!(
-        "{created} znodes created, {overwritten} overwritten, {skipped} skipped, {same} were there \
-         already"
+        "{} created, {overwritten} overwritten, {skipped} skipped, {same} already existed",
+        counted(created, "znode")
     );
     let value = json!({"created": created, "overwritten": overwritten, "skipped": skipped,
         "same": same, "failed": failed.len()});

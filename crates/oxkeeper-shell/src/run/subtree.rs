@@ -165,6 +165,10 @@ impl Run<'_> {
         // Children must be deleted before their parents.
         paths.reverse();
         self.each(Some("Deleting"), paths, delete, take).await?;
+        let is_reserved = |path: &str| {
+            let path = path::graft(self.chroot, path);
+            matches!(path.as_str(), "/zookeeper" | "/zookeeper/config" | "/zookeeper/quota")
+        };
         match failed.is_empty() {
             true => Ok(()),
             false => Err(Fail::Partly {
@@ -172,8 +176,13 @@ impl Run<'_> {
                     Dialect::Plain => "these znodes could not be deleted:",
                     Dialect::ZkCli => "Failed to delete some node(s) in the subtree!",
                 },
-                hint: "All others were deleted. Deleting a znode needs the DELETE permission on \
-                       its parent, and fails if a client has added a child meanwhile.",
+                hint: if failed.iter().all(|(path, _)| is_reserved(path)) {
+                    "All others were deleted. /zookeeper, /zookeeper/config and /zookeeper/quota \
+                     are reserved for the servers, and cannot be deleted."
+                } else {
+                    "All others were deleted. Deleting a znode needs the DELETE permission on its \
+                     parent, and fails if a client has added a child meanwhile."
+                },
                 paths: failed,
             }),
         }
