@@ -5,12 +5,12 @@
 
 use std::ffi::OsStr;
 use std::fs;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{SocketAddr, UdpSocket};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_config::ServerConfig;
-use oxkeeper_host::port_owner::PortOwner;
+use oxkeeper_host::port_owner::{self, PortOwner};
 
 /// Returns the process that listens at `address`, or at a wildcard address with the same port.
 /// A wildcard `address` matches every listener on its port.
@@ -19,18 +19,7 @@ use oxkeeper_host::port_owner::PortOwner;
 pub fn listener(address: SocketAddr) -> Option<PortOwner> {
     // Only an address of this machine can be bound.
     UdpSocket::bind((address.ip(), 0)).ok()?;
-    let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(fs::read_to_string);
-    let rows = tables.iter().flatten().flat_map(|table| table.lines());
-    let sockets: Vec<_> = rows.filter_map(|row| listening_socket(row, address)).collect();
-    if sockets.is_empty() {
-        return None;
-    }
-    let processes = fs::read_dir("/proc").ok()?.flatten();
-    let mut pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let pid = pids.find(|pid| open_files(*pid).any(|file| sockets.contains(&file)))?;
-    let program = arguments(pid).first().and_then(|path| Some(path.file_name()?.to_owned()));
-    let program = program.map_or("unknown program".into(), |name| name.to_string_lossy().into());
-    Some(PortOwner { pid, program })
+    port_owner::find_at(address)
 }
 
 /// Whether the process is Oxkeeper or a JVM, and not a proxy that forwards the port to one.
@@ -52,29 +41,6 @@ pub fn runs_config(pid: u32, config: &ServerConfig) -> bool {
     let working_directory = PathBuf::from(format!("/proc/{pid}/cwd"));
     let paths = arguments(pid).into_iter().map(|argument| working_directory.join(argument));
     paths.flat_map(fs::canonicalize).any(|path| path == file)
-}
-
-/// Reads a row of /proc/net/tcp. If its socket listens at `address`, returns the name that the
-/// socket has in /proc/PID/fd.
-fn listening_socket(row: &str, address: SocketAddr) -> Option<PathBuf> {
-    const LISTEN: &str = "0A";
-    let fields: Vec<_> = row.split_whitespace().collect();
-    let [_, local, _, LISTEN, _, _, _, _, _, inode, ..] = fields[..] else { return None };
-    let (ip, port) = local.split_once(':')?;
-    let (ip, wanted) = (parse_ip(ip)?.to_canonical(), address.ip().to_canonical());
-    let matches = ip == wanted || ip.is_unspecified() || wanted.is_unspecified();
-    (matches && u16::from_str_radix(port, 16) == Ok(address.port()))
-        .then(|| format!("socket:[{inode}]").into())
-}
-
-/// The kernel prints an address as 32-bit numbers in the byte order of the machine.
-fn parse_ip(hex: &str) -> Option<IpAddr> {
-    let mut bytes = Vec::new();
-    for start in (0..hex.len()).step_by(8) {
-        bytes.extend(u32::from_str_radix(hex.get(start..start + 8)?, 16).ok()?.to_ne_bytes());
-    }
-    let v4 = <[u8; 4]>::try_from(&bytes[..]).map(IpAddr::from);
-    v4.or_else(|_| <[u8; 16]>::try_from(&bytes[..]).map(IpAddr::from)).ok()
 }
 
 fn open_files(pid: u32) -> impl Iterator<Item = PathBuf> {
@@ -102,15 +68,5 @@ mod tests {
         };
         assert!(is_ours([127, 0, 0, 2]));
         assert!(!is_ours([127, 0, 0, 3]));
-    }
-
-    #[test]
-    #[cfg(target_endian = "little")]
-    fn the_ipv4_socket_of_a_jvm_is_found_in_the_ipv6_table() {
-        let row = "0: 0000000000000000FFFF00000200007F:0885 0:0000 0A 0:0 00:0 0 0 0 4711 1";
-        let found = |address: &str| listening_socket(row, address.parse().unwrap());
-        assert_eq!(found("127.0.0.2:2181"), Some("socket:[4711]".into()));
-        assert_eq!(found("0.0.0.0:2181"), Some("socket:[4711]".into()));
-        assert_eq!((found("127.0.0.1:2181"), found("127.0.0.2:2182")), (None, None));
     }
 }

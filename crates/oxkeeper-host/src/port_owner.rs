@@ -5,6 +5,7 @@
 use std::collections::HashSet;
 use std::fmt;
 use std::fs;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 /// A process that listens on a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,35 +24,48 @@ impl fmt::Display for PortOwner {
 
 /// Finds the process that listens on `port`; `None` if /proc does not tell (another user's process,
 /// another container, no Linux).
+///
+/// Several processes may listen on one port at different addresses. Use [`find_at`] if the address
+/// is known.
 pub fn find(port: u16) -> Option<PortOwner> {
-    let mut inodes = HashSet::new();
-    for table in ["/proc/net/tcp", "/proc/net/tcp6"] {
-        // IPv6 may be switched off: then its table is absent.
-        inodes.extend(listening_inodes(&fs::read_to_string(table).unwrap_or_default(), port));
-    }
+    find_at((Ipv4Addr::UNSPECIFIED, port).into())
+}
+
+/// Finds the process that listens at `address`, or at a wildcard address with the same port. A
+/// wildcard `address` matches every listener on its port. Returns `None` if /proc does not show it.
+pub fn find_at(address: SocketAddr) -> Option<PortOwner> {
+    // The second table is absent if IPv6 is disabled.
+    let tables = ["/proc/net/tcp", "/proc/net/tcp6"].map(fs::read_to_string);
+    let rows = tables.iter().flatten().flat_map(|table| table.lines());
+    let inodes: HashSet<_> = rows.filter_map(|row| listening_socket(row, address)).collect();
     if inodes.is_empty() {
         return None;
     }
-    let processes = fs::read_dir("/proc").ok()?;
-    let pids = processes.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let pid = pids.into_iter().find(|pid| holds_one_of(*pid, &inodes))?;
+    let processes = fs::read_dir("/proc").ok()?.flatten();
+    let mut pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let pid = pids.find(|pid| holds_one_of(*pid, &inodes))?;
     Some(PortOwner { pid, program: program(pid) })
 }
 
-/// Inodes of the sockets that listen on `port`, from the text of /proc/net/tcp.
-fn listening_inodes(table: &str, port: u16) -> Vec<String> {
+/// Reads a row of /proc/net/tcp. If its socket listens at `address`, returns its inode.
+fn listening_socket(row: &str, address: SocketAddr) -> Option<String> {
     const LISTEN: &str = "0A";
-    let wanted = format!(":{port:04X}");
-    let row = |line: &str| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        match fields.as_slice() {
-            [_, local, _, LISTEN, _, _, _, _, _, inode, ..] if local.ends_with(&wanted) => {
-                Some((*inode).to_owned())
-            }
-            _ => None,
-        }
-    };
-    table.lines().skip(1).filter_map(row).collect()
+    let fields: Vec<_> = row.split_whitespace().collect();
+    let [_, local, _, LISTEN, _, _, _, _, _, inode, ..] = fields[..] else { return None };
+    let (ip, port) = local.split_once(':')?;
+    let (ip, wanted) = (parse_ip(ip)?.to_canonical(), address.ip().to_canonical());
+    let matches = ip == wanted || ip.is_unspecified() || wanted.is_unspecified();
+    (matches && u16::from_str_radix(port, 16) == Ok(address.port())).then(|| inode.to_owned())
+}
+
+/// The kernel prints an address as 32-bit numbers in the byte order of the machine.
+fn parse_ip(hex: &str) -> Option<IpAddr> {
+    let mut bytes = Vec::new();
+    for start in (0..hex.len()).step_by(8) {
+        bytes.extend(u32::from_str_radix(hex.get(start..start + 8)?, 16).ok()?.to_ne_bytes());
+    }
+    let v4 = <[u8; 4]>::try_from(&bytes[..]).map(IpAddr::from);
+    v4.or_else(|_| <[u8; 16]>::try_from(&bytes[..]).map(IpAddr::from)).ok()
 }
 
 fn holds_one_of(pid: u32, inodes: &HashSet<String>) -> bool {
@@ -83,8 +97,19 @@ mod tests {
              0: 0100007F:0885 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4711 1 0\n\
              1: 0100007F:0885 0100007F:9999 01 00000000:00000000 00:00000000 00000000     0        0 4712 1 0\n\
              2: 0100007F:1885 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4713 1 0\n";
-        assert_eq!(listening_inodes(table, 2181), ["4711"]);
-        assert!(listening_inodes("", 2181).is_empty());
+        let any = "0.0.0.0:2181".parse().unwrap();
+        let inodes: Vec<_> = table.lines().filter_map(|row| listening_socket(row, any)).collect();
+        assert_eq!(inodes, ["4711"]);
+    }
+
+    #[test]
+    #[cfg(target_endian = "little")]
+    fn the_ipv4_socket_of_a_jvm_is_found_in_the_ipv6_table() {
+        let row = "0: 0000000000000000FFFF00000200007F:0885 0:0000 0A 0:0 00:0 0 0 0 4711 1";
+        let found = |address: &str| listening_socket(row, address.parse().unwrap());
+        assert_eq!(found("127.0.0.2:2181"), Some("4711".into()));
+        assert_eq!(found("0.0.0.0:2181"), Some("4711".into()));
+        assert_eq!((found("127.0.0.1:2181"), found("127.0.0.2:2182")), (None, None));
     }
 
     #[test]

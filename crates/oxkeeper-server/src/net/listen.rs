@@ -124,8 +124,9 @@ pub fn local_addresses(listeners: &[TcpListener]) -> Vec<SocketAddr> {
 
 /// Listens on all addresses of this machine, IPv6 and IPv4 in one socket where possible.
 pub fn bind_wildcard(port: u16, backlog: i32, purpose: Purpose) -> Result<TcpListener, BindError> {
+    let wildcard = Some((Ipv4Addr::UNSPECIFIED, port).into());
     open_wildcard(port, backlog).map_err(|source| {
-        failed(purpose, HostPort { host: "0.0.0.0".to_owned(), port }, None, source)
+        failed(purpose, HostPort { host: "0.0.0.0".to_owned(), port }, None, wildcard, source)
     })
 }
 
@@ -150,8 +151,8 @@ pub fn bind(
     if names::is_wildcard(&address.host) {
         return Ok(vec![bind_wildcard(address.port, backlog, purpose)?]);
     }
-    let fail = |at, source| failed(purpose, address.clone(), at, source);
-    let sockets = names::resolve_blocking(address).map_err(|error| fail(None, error))?;
+    let fail = |at, socket, source| failed(purpose, address.clone(), at, socket, source);
+    let sockets = names::resolve_blocking(address).map_err(|error| fail(None, None, error))?;
     let several = sockets.len() > 1;
     let (mut listeners, mut last) = (Vec::new(), None);
     for socket in sockets {
@@ -159,11 +160,11 @@ pub fn bind(
         match open(socket, backlog) {
             Ok(listener) => listeners.push(listener),
             Err(error) if is_not_ours(&error) => last = Some((at, error)),
-            Err(error) => return Err(fail(at, error)),
+            Err(error) => return Err(fail(at, Some(socket), error)),
         }
     }
     match last {
-        Some((at, error)) if listeners.is_empty() => Err(fail(at, error)),
+        Some((at, error)) if listeners.is_empty() => Err(fail(at, None, error)),
         _ => Ok(listeners),
     }
 }
@@ -174,9 +175,16 @@ fn is_not_ours(error: &io::Error) -> bool {
         || error.raw_os_error() == Some(rustix::io::Errno::AFNOSUPPORT.raw_os_error())
 }
 
-fn failed(purpose: Purpose, address: HostPort, at: Option<IpAddr>, source: io::Error) -> BindError {
+/// Builds the error. If `socket` is in use, the error names the process that listens there.
+fn failed(
+    purpose: Purpose,
+    address: HostPort,
+    at: Option<IpAddr>,
+    socket: Option<SocketAddr>,
+    source: io::Error,
+) -> BindError {
     let owner = match source.kind() {
-        io::ErrorKind::AddrInUse => port_owner::find(address.port),
+        io::ErrorKind::AddrInUse => socket.and_then(port_owner::find_at),
         _ => None,
     };
     BindError { purpose, address, at, source, owner }

@@ -115,7 +115,7 @@ fn check_ports(members: &[Member]) -> Result<(), Failure> {
             let what = format!("port {port} ({purpose} of server {})", member.id);
             if error.kind() != std::io::ErrorKind::AddrInUse {
                 busy.push(format!("{what} cannot be used: {error}"));
-            } else if let Some(owner) = port_owner::find(port) {
+            } else if let Some(owner) = port_owner::find_at(([127, 0, 0, 1], port).into()) {
                 busy.push(format!("{what} is in use by {owner}"));
                 owners.push(owner);
             } else {

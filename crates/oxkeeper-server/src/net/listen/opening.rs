@@ -6,7 +6,7 @@
 //! Source: `docs/spec/quorum-protocol.md` 3.1, 5.1.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -194,12 +194,15 @@ impl Place {
         if names::is_wildcard(&self.address.host) {
             return match open_wildcard(self.address.port, DEFAULT_BACKLOG) {
                 Ok(listener) => (vec![listener], None),
-                Err(error) => (Vec::new(), Some(self.failed(None, error).await)),
+                Err(error) => {
+                    let wildcard = Some((Ipv4Addr::UNSPECIFIED, self.address.port).into());
+                    (Vec::new(), Some(self.failed(None, wildcard, error).await))
+                }
             };
         }
         let sockets = match names::resolve(&self.address).await {
             Ok(sockets) => sockets,
-            Err(error) => return (Vec::new(), Some(self.failed(None, error).await)),
+            Err(error) => return (Vec::new(), Some(self.failed(None, None, error).await)),
         };
         let several = sockets.len() > 1;
         let (mut listeners, mut fault, mut foreign) = (Vec::new(), None, None);
@@ -212,22 +215,29 @@ impl Place {
                     self.bound.push(socket);
                     listeners.push(listener);
                 }
-                Err(error) if is_not_ours(&error) => foreign = Some((socket.ip(), error)),
-                Err(error) => fault = Some((socket.ip(), error)),
+                Err(error) if is_not_ours(&error) => foreign = Some((socket, error)),
+                Err(error) => fault = Some((socket, error)),
             }
         }
         let lacking = if self.bound.is_empty() { fault.or(foreign) } else { fault };
         let error = match lacking {
-            Some((at, error)) => Some(self.failed(Some(at).filter(|_| several), error).await),
+            Some((socket, error)) => {
+                Some(self.failed(several.then(|| socket.ip()), Some(socket), error).await)
+            }
             None => None,
         };
         (listeners, error)
     }
 
-    async fn failed(&self, at: Option<IpAddr>, source: io::Error) -> BindError {
+    async fn failed(
+        &self,
+        at: Option<IpAddr>,
+        socket: Option<SocketAddr>,
+        source: io::Error,
+    ) -> BindError {
         let (purpose, address) = (self.purpose, self.address.clone());
         // Looking for the owner of a port can take a while.
-        let find = move || failed(purpose, address, at, source);
+        let find = move || failed(purpose, address, at, socket, source);
         match tokio::task::spawn_blocking(find).await {
             Ok(error) => error,
             Err(panic) => std::panic::resume_unwind(panic.into_panic()),
