@@ -2,7 +2,9 @@
 //!
 //! Snapshots are not read: loading one next to a running server could exhaust the memory.
 
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::io::ErrorKind;
+use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -20,13 +22,12 @@ const OF: &str = "data";
 /// or purging the log during the first.
 const REREAD_PAUSE: Duration = Duration::from_millis(200);
 
-/// Checks the checksums and the continuity of the logs since the newest snapshot. Returns `None` if
-/// there are no logs yet.
+/// Checks the checksums and the continuity of the logs since the newest snapshot, and that the
+/// snapshot and the last acknowledged transaction exist. Returns `None` if there are no logs yet.
 pub fn check(config: &ServerConfig) -> Option<Finding> {
-    let (snapshots, logs) = (config.data.snapshot_dir(), config.data.txn_log_dir());
-    let result = read(&snapshots, &logs).or_else(|_| {
+    let result = read(config).or_else(|_| {
         sleep(REREAD_PAUSE);
-        read(&snapshots, &logs)
+        read(config)
     });
     match result {
         Ok(0) => None,
@@ -43,7 +44,19 @@ pub fn check(config: &ServerConfig) -> Option<Finding> {
 }
 
 /// Returns the number of logs that were read and found intact.
-fn read(snapshot_dir: &Path, log_dir: &Path) -> Result<usize, Finding> {
+fn read(config: &ServerConfig) -> Result<usize, Finding> {
+    let (snapshot_dir, log_dir) = (&config.data.snapshot_dir(), &config.data.txn_log_dir());
+    let unreadable =
+        |what| Finding::warning(OF, what, "run this check as the user that runs the server");
+    for directory in [snapshot_dir, log_dir] {
+        // Files that this user cannot list must not be reported as missing.
+        if let Err(error) = fs::read_dir(directory)
+            && error.kind() == ErrorKind::PermissionDenied
+        {
+            return Err(unreadable(format!("cannot list {}: {error}", directory.display())));
+        }
+    }
+    let acknowledged = log::last_acknowledged(snapshot_dir, log_dir);
     let snapshot = files::newest(Kind::Snapshot, snapshot_dir).ok();
     let snapshot = snapshot.and_then(|path| Kind::Snapshot.zxid(&path));
     let logs: Vec<PathBuf> = match log_dir.is_dir() {
@@ -73,13 +86,55 @@ fn read(snapshot_dir: &Path, log_dir: &Path) -> Result<usize, Finding> {
             last = last.max(Some(zxid));
             Ok(())
         });
-        let ending = ending.map_err(|error| {
-            let what = format!("cannot read a transaction log: {error}");
-            Finding::warning(OF, what, "run this check as the user that runs the server")
-        })?;
+        let ending = ending
+            .map_err(|error| unreadable(format!("cannot read a transaction log: {error}")))?;
         if let Some(problem) = ending.problem().or(gap.take()) {
             return Err(Finding::problem(OF, format!("{}: {problem}", path.display()), remedy));
         }
     }
-    Ok(logs.len() - first)
+    if snapshot.is_none() && last.is_some() && !config.storage.trust_empty_snapshot {
+        return Err(Finding::problem(
+            OF,
+            format!(
+                "{} has transaction logs, but {} has no snapshot, so the server refuses to start",
+                log_dir.display(),
+                snapshot_dir.display()
+            ),
+            "check dataDir, or restore the snapshots. If the data comes from ZooKeeper 3.4, which \
+             may not have written a snapshot, set snapshot.trust.empty=true for the first start",
+        ));
+    }
+    lost_tail(config, last.unwrap_or(Zxid::ZERO), acknowledged).map_or(Ok(logs.len() - first), Err)
+}
+
+/// Reports transactions that the server has acknowledged after `last`, where its files end.
+fn lost_tail(config: &ServerConfig, last: Zxid, acknowledged: Option<Zxid>) -> Option<Finding> {
+    let acknowledged = acknowledged.filter(|zxid| last < *zxid)?;
+    let what = format!(
+        "the server has acknowledged transactions up to {acknowledged}, but its snapshots and the \
+         logs in {} end at {last}",
+        config.data.txn_log_dir().display()
+    );
+    Some(match &config.quorum {
+        // With syncEnabled=false, an observer keeps its transactions in memory only.
+        Some(quorum) if !quorum.observers.sync_enabled => return None,
+        _ if config.storage.accept_lost_tail => Finding::warning(
+            OF,
+            what,
+            "restore the missing files before the next start, or oxkeeper.acceptLostTail=true \
+             gives up these transactions",
+        ),
+        Some(_) => Finding::warning(
+            OF,
+            what,
+            "check dataDir and dataLogDir. This member gets the missing transactions from the \
+             leader, and does not vote until then",
+        ),
+        None => Finding::problem(
+            OF,
+            format!("{what}, so it refuses to start"),
+            "check dataDir and dataLogDir, or restore the missing files. To accept the loss, start \
+             the server once with oxkeeper.acceptLostTail=true",
+        ),
+    })
 }
