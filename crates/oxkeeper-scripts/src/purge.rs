@@ -12,8 +12,8 @@ use clap::Args;
 use oxkeeper_cli::output::{self, counted};
 use oxkeeper_cli::{Activity, Failure, OutputArgs, errln, outln};
 use oxkeeper_config::properties;
-use oxkeeper_storage::RealDisk;
 use oxkeeper_storage::purge::MIN_RETAIN;
+use oxkeeper_storage::{Disk, Place, RealDisk, names};
 use serde_json::json;
 
 use crate::script::{PACKAGE_CONF_DIR, Script};
@@ -36,6 +36,9 @@ Examples:
 /// Where zoo.cfg is looked for if the scripts' own search finds none, or only that of the package.
 const USUAL_CONFIGS: [&str; 4] =
     ["zoo.cfg", "conf/zoo.cfg", "/etc/zookeeper/conf/zoo.cfg", "/etc/zookeeper/zoo.cfg"];
+
+const CONFIG_IGNORED: &str =
+    "warning: --config is ignored, because the command line names the directories";
 
 const USAGE: &str = "\
 Usage: zkCleanup.sh [--config <conf-dir>] [dataLogDir [snapDir]] -n count
@@ -81,7 +84,12 @@ pub fn run(args: PurgeArgs) -> ExitCode {
 
 fn purge_and_print(args: PurgeArgs) -> Result<(), Failure> {
     let (log_dir, data_dir) = match args.log_dir {
-        Some(log_dir) => (log_dir.clone(), args.data_dir.unwrap_or(log_dir)),
+        Some(log_dir) => {
+            if args.config.is_some() {
+                errln!("{CONFIG_IGNORED}");
+            }
+            (log_dir.clone(), args.data_dir.unwrap_or(log_dir))
+        }
         None => {
             let mut words = args.config.map_or_else(Vec::new, |path| vec!["--config".into(), path]);
             let is_named = names_config(&words);
@@ -258,6 +266,7 @@ fn purge(request: &Request, verify: bool) -> Result<Removed, String> {
     // Without a lock: a server may hold it, and never needs what is removed.
     let disk = RealDisk::open_unlocked(&request.data_dir, &request.log_dir)
         .map_err(|error| error.to_string())?;
+    check_directories(&disk)?;
     let purged = match verify {
         true => {
             oxkeeper_storage::purge_verified(&disk, request.keep, oxkeeper_data::MAX_RECORD_BYTES)
@@ -273,6 +282,37 @@ fn purge(request: &Request, verify: bool) -> Result<Removed, String> {
         snapshots: files(&data, &times[0], &purged.snapshots),
         logs: files(&log, &times[1], &purged.logs),
     })
+}
+
+/// Refuses directories that a server would refuse: they are swapped or belong to different servers,
+/// so the snapshots do not show which logs are still needed. Warns if there is no snapshot.
+fn check_directories(disk: &RealDisk) -> Result<(), String> {
+    let find = |place, is_wanted: fn(&str) -> bool| {
+        let names = disk.list(place).map_err(|error| error.to_string())?;
+        let name = names.into_iter().find(|name| is_wanted(name));
+        Ok::<_, String>(name.map(|name| disk.path(place, &name)))
+    };
+    if !disk.one_directory() {
+        let log = find(Place::Snapshots, |name| name.starts_with("log."))?;
+        let snapshot = find(Place::Logs, |name| name.starts_with("snapshot."))?;
+        let log = log.map(|path| format!("the snapshot directory contains the log {path}"));
+        let snapshot =
+            snapshot.map(|path| format!("the log directory contains the snapshot {path}"));
+        if let Some(what) = log.or(snapshot) {
+            return Err(format!(
+                "{what}, so nothing was removed. Name the dataLogDir first and the dataDir second, \
+                 both of the same server"
+            ));
+        }
+    }
+    if find(Place::Snapshots, |name| names::snapshot_zxid(name).is_some())?.is_none() {
+        errln!(
+            "warning: {} has no snapshot, so nothing can be removed. If the server has a \
+             dataLogDir, name it first and the dataDir second",
+            disk.path(Place::Snapshots, "")
+        );
+    }
+    Ok(())
 }
 
 /// When the files of a directory were last changed.
