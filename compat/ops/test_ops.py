@@ -28,7 +28,7 @@ def test_status_tells_who_is_missing_and_whether_it_matters(group, run):
     first, second = group.followers()
     first.kill()
     lacking = run(*words)
-    assert lacking.code == 1 and "if one more fails, nobody can write" in lacking.text, lacking
+    assert lacking.code == 1 and "if one more fails, the ensemble loses its quorum" in lacking.text, lacking
     assert f"! server {first.sid}: no answer: connection refused" in lacking.text
     second.kill()
     until(lambda: not group.leader(), 20, "the last one notices that it is alone")

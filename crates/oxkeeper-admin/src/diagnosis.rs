@@ -59,6 +59,12 @@ pub fn diagnose(ensemble: &Ensemble) -> Vec<(String, String)> {
     found
 }
 
+/// Joins a problem from [`diagnose`] and the name of its server into one line.
+pub fn describe(whose: &str, what: &str) -> String {
+    let separator = if what.starts_with("is ") { " " } else { ": " };
+    format!("{whose}{separator}{what}")
+}
+
 /// Reports followers that the leader misses, if they are among those that could not be asked.
 fn missing_followers(ensemble: &Ensemble) -> Option<String> {
     let config = ensemble.config.as_ref()?;

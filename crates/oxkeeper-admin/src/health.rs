@@ -8,7 +8,7 @@ use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use serde::Serialize;
 
-use crate::diagnosis::why_unavailable;
+use crate::diagnosis::{describe, why_unavailable};
 use crate::ensemble::{Server, Unreachable};
 use crate::text::{counted, server_list};
 
@@ -74,8 +74,7 @@ impl Health {
 /// Returns one line for each of `servers` that is not serving or could not be asked, with the
 /// reason.
 pub fn reasons(servers: &[Server]) -> Vec<String> {
-    let line =
-        |server: &Server| Some(format!("{}: {}", server.name(), why_unavailable(server, servers)?));
+    let line = |server: &Server| Some(describe(&server.name(), &why_unavailable(server, servers)?));
     servers.iter().filter_map(line).collect()
 }
 
@@ -141,7 +140,7 @@ fn tolerance(config: &EnsembleConfig, up: &[ServerId]) -> &'static str {
     } else if up.iter().all(|id| survives(*id, *id)) {
         "any one of them may fail"
     } else {
-        "if one more fails, nobody can write"
+        "if one more fails, the ensemble loses its quorum"
     }
 }
 
@@ -165,7 +164,13 @@ fn of_named(servers: &[Server]) -> (Availability, String) {
                        be healthy.";
         return (Availability::Unknown, summary.to_owned());
     }
-    let parts = [(running, "running but not serving"), (down, "down"), (unknown, "unknown")];
+    let read_only = servers.iter().filter(|server| server.mode() == Some("read-only")).count();
+    let parts = [
+        (running.saturating_sub(read_only), "running but not serving"),
+        (read_only, "read-only"),
+        (down, "down"),
+        (unknown, "unknown"),
+    ];
     let parts = parts.iter().filter(|(count, _)| *count > 0);
     let parts: Vec<_> = parts.map(|(count, state)| format!("{count} {state}")).collect();
     let found = format!(
@@ -184,7 +189,11 @@ fn of_named(servers: &[Server]) -> (Availability, String) {
                 "{} is {}. If it is a member of an ensemble, the other members may still be \
                  serving: name them all in --connect.",
                 servers[0].address.as_ref().map_or_else(|| servers[0].name(), ToString::to_string),
-                if down == 1 { "down" } else { "running but not serving" }
+                match (down, read_only) {
+                    (1, _) => "down",
+                    (_, 1) => "read-only",
+                    _ => "running but not serving",
+                }
             ),
         ),
         (0, _) => (

@@ -189,7 +189,7 @@ impl std::fmt::Display for Table<'_> {
             writeln!(f, "Ensemble id: {id}")?;
         }
         for problem in &status.problems {
-            writeln!(f, "! {}: {}", problem.of, problem.text)?;
+            writeln!(f, "! {}", oxkeeper_admin::diagnosis::describe(&problem.of, &problem.text))?;
         }
         for note in status.servers.iter().flat_map(set_aside_notes) {
             writeln!(f, "{note}")?;

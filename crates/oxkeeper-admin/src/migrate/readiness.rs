@@ -9,6 +9,7 @@ use oxkeeper_config::ServerConfig;
 use oxkeeper_config::properties::{self, Property};
 
 use super::versions;
+use crate::diagnosis::describe;
 use crate::diagnosis::diagnose;
 use crate::ensemble::{CONNECTIONS, Ensemble, Inspector, Server, configured_addresses};
 use crate::recover::local_address;
@@ -40,7 +41,7 @@ pub fn connect_string(config: &ServerConfig, is_tls: bool) -> Option<String> {
 
 /// Explains why no server of `ensemble` serves, with the answer of each.
 pub fn why_none_serves(ensemble: &Ensemble) -> String {
-    let reasons = diagnose(ensemble).into_iter().map(|(whose, what)| format!("{whose}: {what}"));
+    let reasons = diagnose(ensemble).into_iter().map(|(whose, what)| describe(&whose, &what));
     reasons.collect::<Vec<_>>().join("; ")
 }
 
@@ -64,7 +65,8 @@ pub fn unknown_members(ensemble: &Ensemble) -> Option<Finding> {
 
 /// Returns a warning if the named servers belong to an ensemble whose member list is unreadable.
 pub fn unread_membership(ensemble: &Ensemble) -> Option<Finding> {
-    let is_member = |server: &Server| server.mode().is_some_and(|mode| mode != "standalone");
+    // A read-only member has no quorum, and credentials would not change that.
+    let is_member = |server: &Server| server.serves() && server.mode() != Some("standalone");
     (ensemble.config.is_none() && ensemble.servers.iter().any(is_member)).then(|| {
         Finding::warning(
             "members",
@@ -146,7 +148,7 @@ pub async fn examine_live(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Ve
     for (whose, what) in diagnose(ensemble) {
         let remedy =
             "fix this first: while one member is being replaced, all others must be healthy";
-        found.push(Finding::problem("members", format!("{whose}: {what}"), remedy));
+        found.push(Finding::problem("members", describe(&whose, &what), remedy));
     }
     let znodes = ensemble.servers.iter().filter_map(|server| server.summary.znodes).max();
     let bytes =

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::readiness::{unknown_members, unread_membership};
 use super::trees::{self, Compared, Depth, Printer, Side};
 use crate::answers::SessionId;
+use crate::diagnosis::describe;
 use crate::diagnosis::{diagnose, lag};
 use crate::ensemble::{DIGESTS, DUMP, Ensemble, Inspector, Server};
 use crate::tasks::join_all;
@@ -52,7 +53,7 @@ pub async fn verify_with_progress(
     found.extend(unread_membership(&ensemble));
     for (whose, what) in diagnose(&ensemble) {
         let remedy = "fix this before you replace another member";
-        found.push(Finding::problem("members", format!("{whose}: {what}"), remedy));
+        found.push(Finding::problem("members", describe(&whose, &what), remedy));
     }
     if !ensemble.serves() || !is_complete {
         return Ok(found);
