@@ -351,11 +351,13 @@ fn acknowledged(lines: impl BufRead) -> Result<Vec<u64>, Failure> {
     for line in lines.lines() {
         let line =
             line.map_err(|error| Failure::new(format!("cannot read standard input: {error}")))?;
+        // Some editors and shells start a file with a byte-order mark.
+        let line = line.trim_start_matches('\u{feff}');
         let mut words = line.split_whitespace();
         let number = if words.next() == Some("ack") {
             words.next().and_then(|word| word.parse().ok())
         } else {
-            match serde_json::from_str::<Value>(&line) {
+            match serde_json::from_str::<Value>(line) {
                 Ok(object) if object["event"] == "ack" => object["number"].as_u64(),
                 _ => continue,
             }
