@@ -89,7 +89,7 @@ enum Command {
     Digest(digest::DigestArgs),
     Errors(errors::ErrorsArgs),
     Context(context::ContextArgs),
-    /// Print a script for tab completion in bash, zsh or fish
+    /// Print a script for tab completion in bash, zsh, fish, elvish or PowerShell
     #[command(after_help = COMPLETIONS_HELP)]
     Completions {
         /// The shell to print the script for

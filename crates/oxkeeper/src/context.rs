@@ -37,17 +37,23 @@ enum Command {
         /// Name of the context. It must not contain a colon, a comma or a slash
         name: String,
         #[command(flatten)]
+        output: OutputArgs,
+        #[command(flatten)]
         servers: Box<ServersArgs>,
     },
     /// Set the current context, which commands use if they name no servers
     Use {
-        /// Name of the context. Without it, no context is current any more
+        /// Name of the context. Without it, the command clears the current context
         name: Option<String>,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Delete a context
     Remove {
         /// Name of the context
         name: String,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Show a context, without its password
     Show {
@@ -61,13 +67,13 @@ enum Command {
 /// Runs `oxkeeper context`.
 pub fn run(args: ContextArgs) -> Result<(), Failure> {
     let mut saved = ContextFile::read()?;
-    match args.command {
+    let (format, mut result) = match args.command {
         Command::List { output } => {
             list(&saved, output);
             return Ok(());
         }
         Command::Show { name, output } => return show(&saved, name, output),
-        Command::Add { name, servers } => {
+        Command::Add { name, output, servers } => {
             if name.is_empty() || name.contains([':', ',', '/']) {
                 return Err(Failure::usage(format!("'{name}' is not a valid context name")).hint(
                     "Choose a name without a colon, a comma or a slash, so that it cannot be \
@@ -77,19 +83,27 @@ pub fn run(args: ContextArgs) -> Result<(), Failure> {
             let (_, context) = servers.chosen()?;
             servers::parse(&context.connect)?;
             context.access()?;
-            saved.context.insert(name, context.absolute());
+            saved.context.insert(name.clone(), context.absolute());
+            (output, json!({ "added": name }))
         }
-        Command::Use { name } => {
+        Command::Use { name, output } => {
             name.as_ref().map(|name| saved.named(name)).transpose()?;
             saved.current = name;
+            (output, json!({}))
         }
-        Command::Remove { name } => {
+        Command::Remove { name, output } => {
             saved.named(&name)?;
             saved.context.remove(&name);
             saved.current.take_if(|current| *current == name);
+            (output, json!({ "removed": name }))
         }
+    };
+    saved.write()?;
+    if format.is_json() {
+        result["current"] = json!(saved.current);
+        out!("{}", output::json(&result));
     }
-    saved.write()
+    Ok(())
 }
 
 fn list(saved: &ContextFile, format: OutputArgs) {

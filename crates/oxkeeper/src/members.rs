@@ -11,7 +11,8 @@ use oxkeeper_scripts::environment;
 
 const AFTER_HELP: &str = "\
 Without a command, this shows each member's role, state, zxid and addresses. It needs a quorum; \
-without one, use `oxkeeper status`.
+without one, use `oxkeeper status`. A member that is down does not change the exit code, which \
+stays 0. To monitor the members, use `oxkeeper status`.
 
 A change needs reconfigEnabled=true on all servers, and write permission on /zookeeper/config. By \
 default only the super user has it: pass --auth digest:super:PASSWORD, or set OXKEEPER_AUTH.

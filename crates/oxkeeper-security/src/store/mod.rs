@@ -53,8 +53,8 @@ pub struct Identity {
 pub enum StoreError {
     /// Neither the setting nor the file's name tells how it is written.
     #[error(
-        "the type of the store cannot be told from the file name. Use the extension .jks, .p12 or \
-         .pem, or set the matching .type setting to JKS, PKCS12 or PEM"
+        "the type of the store cannot be determined from the file name. Use the extension .jks, \
+         .p12 or .pem, or set the matching .type setting to JKS, PKCS12 or PEM"
     )]
     UnknownName,
     /// A type that nobody knows.

@@ -153,7 +153,7 @@ fn what_cannot_be_meant_is_refused_with_a_way_out() {
         (&[("ssl.ocsp", "true")], "set oxkeeper.ssl.ocsp=ignore"),
         (
             &[("ssl.keyStore.location", "/etc/store")],
-            "/etc/store (ssl.keyStore.location): the type of the store cannot be told",
+            "/etc/store (ssl.keyStore.location): the type of the store cannot be determined",
         ),
         (&[("ssl.keyStore.location", "a.bcfks")], "keytool -importkeystore -srcstoretype BCFKS"),
         (
