@@ -11,6 +11,7 @@ use oxkeeper_admin::health::{self, Health};
 use oxkeeper_admin::report::SetAside;
 use oxkeeper_admin::status::{Overview, Row, Status};
 use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on, output, time};
+use oxkeeper_data::text::size;
 
 const AFTER_HELP: &str = "\
 Works with Oxkeeper, Apache ZooKeeper and mixed ensembles. One serving member in --connect is \
@@ -136,12 +137,12 @@ fn set_aside_notes(row: &Row) -> Vec<String> {
             "Server {id} has set aside history {number} (up to zxid {}, {}): {reason}. See \
                  \"History was set aside\" in the manual.",
             zxid.0,
-            output::bytes(*bytes)
+            size(*bytes)
         )
     };
     let mut notes: Vec<_> = important.into_iter().map(describe).collect();
     if !routine.is_empty() {
-        let bytes = output::bytes(routine.iter().map(|history| history.bytes).sum());
+        let bytes = size(routine.iter().map(|history| history.bytes).sum());
         notes.push(format!(
             "Server {id} has set aside {bytes} of replaced history as a precaution; no action \
                  is needed."

@@ -16,7 +16,7 @@ use super::trees::{self, Compared, Depth, Printer, Side};
 use crate::answers::SessionId;
 use crate::diagnosis::describe;
 use crate::diagnosis::{diagnose, lag};
-use crate::ensemble::{DIGESTS, DUMP, Ensemble, Inspector, Server};
+use crate::ensemble::{DIGESTS, DUMP, Ensemble, Inspector, Server, Unreachable};
 use crate::tasks::join_all;
 use crate::{Error, Finding, text};
 
@@ -102,6 +102,15 @@ fn members(ensemble: &Ensemble) -> Finding {
     let leader = leader.map(|leader| format!("; {} is the leader", leader.name()));
     let what =
         format!("{count} of {all} serve, {ours} of them Oxkeeper{}", leader.unwrap_or_default());
+    // Only a refused connection proves that a member is down.
+    let is_unknown = |server: &&Server| {
+        server.unreachable.as_ref().is_some_and(|reason| !matches!(reason, Unreachable::Refused))
+    };
+    let unknown = ensemble.servers.iter().filter(is_unknown).count();
+    if unknown > 0 {
+        let what = format!("{unknown} of {all} could not be queried, so their state is unknown");
+        return Finding::problem("members", what, "the findings below say why");
+    }
     let remedy = "read the logs of the members that do not serve. If one is still loading or \
                   synchronizing, run this again with a longer --wait";
     match count == all {
