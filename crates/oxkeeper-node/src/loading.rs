@@ -88,6 +88,10 @@ impl Database for Watched<'_> {
         Ok(())
     }
 
+    fn began_empty(&self) -> bool {
+        self.database.began_empty()
+    }
+
     fn apply(&mut self, payload: &Payload<'_>, bytes: &[u8]) -> Result<DigestCheck, String> {
         self.database.apply(payload, bytes)
     }

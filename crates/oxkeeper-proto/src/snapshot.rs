@@ -178,6 +178,12 @@ pub trait Database: SnapshotSink {
     fn snapshot_loaded(&mut self, zxid: Zxid, digest: Option<SnapshotDigest>)
     -> Result<(), String>;
 
+    /// Whether the snapshot held the tree of a new ensemble. The first digest in the log must then
+    /// match, unless transactions are missing before it.
+    fn began_empty(&self) -> bool {
+        false
+    }
+
     /// Applies one transaction of the log, in zxid order, and compares its digest. `bytes` is the
     /// payload as logged. What fails by the replay rules (`docs/spec/storage-formats.md` 8.1) is no
     /// error; an error stops the start.

@@ -14,6 +14,8 @@ pub struct StateDatabase {
     seed: u64,
     options: Options,
     stage: Stage,
+    /// See [`Database::began_empty`].
+    began_empty: bool,
 }
 
 #[derive(Debug)]
@@ -27,7 +29,7 @@ enum Stage {
 impl StateDatabase {
     /// Nothing. Arguments as in [`State::with_options`].
     pub fn new(seed: u64, options: Options) -> StateDatabase {
-        StateDatabase { seed, options, stage: Stage::Empty }
+        StateDatabase { seed, options, stage: Stage::Empty, began_empty: false }
     }
 
     /// The state, once the directory is loaded.
@@ -89,8 +91,15 @@ impl Database for StateDatabase {
                         && digest.zxid != Zxid::ZERO
                         && zxid <= digest.zxid
                 });
+                // Every write leaves a trace in the digest: in its znode, or in the parent's stat.
+                // So a snapshot with the initial digest overlaps no write, and is not fuzzy.
+                self.began_empty = state.digests_enabled()
+                    && state.is_exact()
+                    && state.digest() == State::with_options(self.seed, self.options).digest();
                 if let Some(digest) = known {
                     state.expect_digest(digest.zxid, digest.tree as u64);
+                } else if self.began_empty {
+                    state.mark_exact();
                 } else if digest.is_some_and(|digest| digest.zxid == Zxid::ZERO) {
                     state.note_unverified_snapshot();
                 }
@@ -104,6 +113,10 @@ impl Database for StateDatabase {
         };
         self.stage = Stage::Loaded(Box::new(state));
         Ok(())
+    }
+
+    fn began_empty(&self) -> bool {
+        self.began_empty
     }
 
     fn apply(&mut self, payload: &Payload<'_>, _bytes: &[u8]) -> Result<DigestCheck, String> {

@@ -45,8 +45,10 @@ pub(crate) struct Replay<'a> {
     pub contiguous_from: Zxid,
     /// The first seam that nothing proves.
     pub unproven: Option<Unproven>,
-    /// Whether the last digest that could be compared was equal.
+    /// Whether the last digest that could be compared was equal. An empty tree counts as equal.
     digests_agree: bool,
+    /// The error for an epoch whose first record has no digest, in case the next digest differs.
+    suspected_hole: Option<StorageError>,
     /// The last records, and how many of the first batch are not among them.
     recent: VecDeque<Batch>,
     recent_skipped: usize,
@@ -70,6 +72,7 @@ impl<'a> Replay<'a> {
             contiguous_from: last,
             unproven: None,
             digests_agree: false,
+            suspected_hole: None,
             recent: VecDeque::new(),
             recent_skipped: 0,
             warnings: Vec::new(),
@@ -83,6 +86,7 @@ impl<'a> Replay<'a> {
         reader: &mut LogReader<D>,
         database: &mut impl Database,
     ) -> Result<(), StorageError> {
+        self.digests_agree = database.began_empty();
         for_each_batch(reader, |batch| {
             let mut payloads = Vec::with_capacity(AT_ONCE);
             for first in (0..batch.len()).step_by(AT_ONCE) {
@@ -120,6 +124,9 @@ impl<'a> Replay<'a> {
             }
             if digest != DigestCheck::NotCompared {
                 self.digests_agree = digest == DigestCheck::Equal;
+                if let Some(hole) = self.suspected_hole.take().filter(|_| !self.digests_agree) {
+                    return Err(hole);
+                }
             }
             self.last = record.zxid;
             self.replayed += 1;
@@ -177,6 +184,9 @@ impl<'a> Replay<'a> {
         }
         if digest == DigestCheck::Unequal && self.digests_agree {
             return Err(hole(record, self.last, None));
+        }
+        if digest == DigestCheck::NotCompared && self.digests_agree {
+            self.suspected_hole.get_or_insert_with(|| hole(record, self.last, None));
         }
         // An older file that was damaged looks as if it ended early. Its rest may still be there.
         if record.before.is_none()

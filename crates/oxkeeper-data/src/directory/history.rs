@@ -146,6 +146,10 @@ impl Database for Survey {
         self.tree.as_mut().map_or(Ok(()), |tree| tree.snapshot_loaded(zxid, digest))
     }
 
+    fn began_empty(&self) -> bool {
+        self.tree.as_ref().is_some_and(Database::began_empty)
+    }
+
     fn apply(&mut self, payload: &Payload<'_>, bytes: &[u8]) -> Result<DigestCheck, String> {
         self.last_time_ms = payload.header.time_ms;
         self.tree.as_mut().map_or(Ok(DigestCheck::NotCompared), |tree| tree.apply(payload, bytes))
