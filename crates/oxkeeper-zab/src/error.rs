@@ -152,7 +152,7 @@ pub enum Lost {
          server will ask for a snapshot"
     )]
     CannotCut(ServerId),
-    #[error("an operator has requested a recovery from this server's history")]
+    #[error("an operator has requested a recovery of this ensemble")]
     Recovering,
     #[error("a recovery on another member has overruled this server's history")]
     Overruled,

@@ -106,6 +106,11 @@ impl Leader {
         }
     }
 
+    /// Whether the epoch is chosen, but no quorum has acknowledged it yet.
+    pub fn awaits_epoch_acks(&self) -> bool {
+        matches!(self.wait, Wait::SavingAccepted | Wait::EpochAcks)
+    }
+
     /// acceptedEpoch is durable: announce the epoch.
     pub(super) fn on_accepted_saved(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         if self.wait != Wait::SavingAccepted {

@@ -51,6 +51,7 @@ impl Zab {
         n: &Notification,
         out: &mut Vec<Output>,
     ) -> bool {
+        let was_recovery = self.core.identities.is_recovery();
         let had_joined = self.core.identities.recovering_peers.remove(&from);
         self.publish_identity();
         let identities = &mut self.core.identities;
@@ -75,6 +76,9 @@ impl Zab {
             }
             Relation::Compatible if theirs.recovering && members.is_voter(from) => {
                 self.join_recovery(from, n, had_joined, out);
+                if !was_recovery && self.core.identities.is_recovery() {
+                    self.choose_epoch_again(out);
+                }
             }
             Relation::Compatible => {}
         }
@@ -125,6 +129,14 @@ impl Zab {
         }
         let confirmed = Identity { standing: Standing::Confirmed, ..self.identity().clone() };
         self.core.save_identity(confirmed, out);
+    }
+
+    /// Ends a leadership whose epoch was chosen before the recovery was known, and so skips no
+    /// epochs. The votes of empty members would establish it, although they may have used it.
+    fn choose_epoch_again(&mut self, out: &mut Vec<Output>) {
+        if matches!(&self.role, Role::Leading(leader) if leader.awaits_epoch_acks()) {
+            self.end_role(Lost::Recovering, out);
+        }
     }
 
     /// Gives up this server's history, because a recovery has overruled it.

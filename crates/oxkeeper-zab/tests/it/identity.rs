@@ -277,6 +277,26 @@ fn the_newest_survivor_wins_wherever_recover_runs() {
 }
 
 #[test]
+fn a_leader_that_hears_of_the_recovery_after_choosing_its_epoch_skips_epochs_too() {
+    let mut world = serving(&Settings { voters: 5, ..Settings::default() }, &[1, 2, 3, 4, 5]);
+    world.crash(2);
+    write(&mut world, 2);
+    let history = lose(&mut world, &[3, 4, 5]);
+    recover(&mut world, 2);
+    let accepted = world.server(1).disk.accepted;
+    [1, 3, 4].into_iter().for_each(|id| world.start(id));
+    // A vote for server 1 does not show that the voter has lost its data.
+    world.slots.clear();
+    world.acclaim(1, 1);
+    assert!(world.settle(LONG_MS, |world| accepted < world.server(1).disk.accepted));
+    world.start(2);
+    let notification = world.slots.remove(&(2, 1)).expect("server 2 has sent its vote");
+    world.input(1, Input::Notified { from: 2, notification });
+    assert_all_serve(&mut world, &history);
+    assert!(RECOVERY_EPOCH_GAP < world.zab(1).epoch());
+}
+
+#[test]
 fn recover_changes_nothing_in_an_ensemble_that_has_a_quorum() {
     let mut world = serving(&Settings::default(), &[1, 2, 3]);
     world.crash(1);
