@@ -282,7 +282,7 @@ impl<'t> World<'t> {
             self.schedule_woken();
             if self.now >= next_quiet_check {
                 next_quiet_check = self.now + 200_000;
-                if self.is_quiet() {
+                if self.is_quiet() && !self.awaits_abandoned_requests() {
                     self.check_end()?;
                     self.check_idle_memory()?;
                     return self.check_mismatch_is_logged();

@@ -409,6 +409,14 @@ impl World<'_> {
         Ok(())
     }
 
+    /// Whether requests of a closed connection may still be on their way to the leader. A server
+    /// that still counts their bytes at the last moment of the run has leaked them.
+    pub fn awaits_abandoned_requests(&self) -> bool {
+        let mut processes = self.servers.iter().filter_map(|server| server.process.as_ref());
+        processes.any(|process| process.shared.admitted_bytes() != 0)
+            && self.now + 1_000_000 < self.plan.give_up
+    }
+
     /// Is everything over and agreed?
     pub fn is_quiet(&self) -> bool {
         let mut zxids = BTreeSet::new();
