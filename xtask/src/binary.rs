@@ -106,6 +106,11 @@ pub fn build(kind: Kind, target: Target, profile: &str) -> Outcome<PathBuf> {
     if kind == Kind::Static {
         // `cargo rustc` passes this flag to the last crate only.
         cargo.args(["--", "-Ctarget-feature=+crt-static"]);
+        if target == Target::Amd64 {
+            // Rust links this target with LLD, which can merge identical functions. Packed
+            // relocations need glibc 2.36. Both make the executable smaller.
+            cargo.arg("-Clink-arg=-Wl,--icf=all,-z,pack-relative-relocs");
+        }
     }
     tools::run(&mut cargo)?;
 
