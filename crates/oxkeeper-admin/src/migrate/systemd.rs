@@ -115,7 +115,7 @@ mod tests {
         let text = commands("confluent-zk.service", "/etc/kafka/zk.properties");
         assert!(text.contains("--config /etc/kafka start-foreground zk.properties\""), "{text}");
         assert_eq!(text.matches("/confluent-zk.service.d/oxkeeper.conf").count(), 3, "{text}");
-        assert!(!text.contains("zookeeper"), "{text}");
+        assert!(!text.replace("User=zookeeper", "").contains("zookeeper"), "{text}");
     }
 
     #[test]

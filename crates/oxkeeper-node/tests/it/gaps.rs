@@ -8,7 +8,16 @@ use oxkeeper_storage::{LogReader, MemDisk, Place, StorageError};
 
 use crate::common::store_settings;
 
-const RECORDED: &str = "../oxkeeper-storage/tests/vectors/storage/ensemble-3.9.5-server2/data";
+/// The bytes of a file in a recorded directory of Apache ZooKeeper.
+macro_rules! recorded {
+    ($name:literal) => {
+        include_bytes!(concat!(
+            "../../../oxkeeper-storage/tests/vectors/storage/ensemble-3.9.5-server2/data/version-2/",
+            $name
+        ))
+    };
+}
+
 /// The position of the zxid in a transaction header.
 const ZXID_BYTES: std::ops::Range<usize> = 12..20;
 /// The position of the type, which ends the header.
@@ -20,9 +29,8 @@ const NO_NODE: i32 = -101;
 /// to the start of epoch 2, so that their zxids show no gap. With `after_error`, they follow a failed
 /// transaction, which has no digest.
 fn load_without(lost: usize, after_error: bool) -> Result<LoadedState, StorageError> {
-    let read = |name| std::fs::read(format!("{RECORDED}/version-2/{name}")).expect("a vector");
     let recorded = MemDisk::new("recorded");
-    recorded.put(Place::Logs, "log.100000001", &read("log.100000001"));
+    recorded.put(Place::Logs, "log.100000001", recorded!("log.100000001"));
     let mut reader = LogReader::new(recorded, Zxid::ZERO, DEFAULT_RECORD_LIMIT)?;
     let mut payloads = Vec::new();
     while let Some(record) = reader.next_record()? {
@@ -39,7 +47,7 @@ fn load_without(lost: usize, after_error: bool) -> Result<LoadedState, StorageEr
         put_record(&mut log, payload);
     }
     let disk = MemDisk::new("member");
-    disk.put(Place::Snapshots, "snapshot.0", &read("snapshot.0"));
+    disk.put(Place::Snapshots, "snapshot.0", recorded!("snapshot.0"));
     disk.put(Place::Logs, "log.200000001", &log);
     load_state(&disk, &store_settings().load, &|_| {})
 }

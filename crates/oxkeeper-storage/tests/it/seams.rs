@@ -254,17 +254,20 @@ fn a_digest_proves_a_seam_or_refutes_it() {
     assert_eq!((previous, found), (z(2, 2), z(3, 1)));
 }
 
+/// The exception is a snapshot of the initial tree, whose digest every server knows.
 #[test]
 fn a_digest_that_never_agreed_refutes_nothing() {
     let disk = MemDisk::new("server");
-    put_snapshot(&disk, Zxid::ZERO);
     let mut state = State::with_options(1, Options::default());
     digested(&mut state, z(0, 1), "/elsewhere");
     for epoch in [1, 2] {
         put_log(&disk, z(epoch, 1), &[digested(&mut state, z(epoch, 1), &format!("/n{epoch}"))]);
     }
-    let (_, loaded) = load_state(&disk).unwrap();
+    let options = LoadOptions { trust_empty: true, ..LoadOptions::default() };
+    let (_, loaded) = load_with(&disk, &options).unwrap();
     assert_eq!((loaded.last_zxid, loaded.contiguous_from), (z(2, 1), z(2, 0)));
+    put_snapshot(&disk, Zxid::ZERO);
+    assert!(matches!(load_state(&disk), Err(StorageError::Hole { .. })));
 }
 
 /// A leader's snapshot at the start of its epoch is named by counter 0, which is no transaction.
