@@ -349,6 +349,9 @@ def test_every_version_has_its_file_and_zoo_cfg_points_to_the_newest(group):
     third = group.change(leaving="1")
     known = shown.names(group, FIRST=first, SECOND=second, THIRD=third)
     for server in group:
+        # A member other than the one that answered may still be writing its files.
+        pending = server.config.with_name("zoo.cfg.dynamic.next")
+        until(lambda: f"dynamic.{third:x}" in server.config.read_text() and not pending.exists(), 30, "the files")
         files = shown.files(server, known)
         # The backup is what the server was first started with.
         before = MEMBERS[:3] if server is not joiner else [MEMBERS[0], MEMBERS[3]]

@@ -51,7 +51,7 @@ def test_the_tarball_has_a_stripped_executable_that_names_its_symbol_file(releas
     for file in ("LICENSE", "NOTICE", "share/man/man1/oxkeeper.1", "share/zsh/site-functions/_oxkeeper"):
         assert (tmp_path / file).stat().st_size
     manual = {file.name for file in (tmp_path / "share/doc/oxkeeper/docs").iterdir()}
-    assert "install.md" in manual and not {"spec", "internals"} & manual
+    assert {"install.md", "spec", "internals"} <= manual, "the pages link to both folders"
 
 
 def test_the_images_have_licenses_and_root_certificates(release, tmp_path):
