@@ -35,10 +35,10 @@ def test_cargo_install_works_from_a_git_url_and_from_a_path(boot, tmp_path):
     (machine.root / "root/.cargo").mkdir()
     (machine.root / "root/.cargo/config.toml").write_text(VENDORED)
     # The second installation reuses the dependencies of the first.
-    variables = "export PATH=/mnt/rust/bin:/root/.cargo/bin:$PATH CARGO_TARGET_DIR=/root/target\n"
+    variables = "export PATH=/mnt/rust/bin:$HOME/.cargo/bin:$PATH CARGO_TARGET_DIR=$HOME/target\n"
     from_path, from_git = blocks("From source")
     machine.do(f"{variables}cd /srv/git/oxkeeper\n{from_path}", LIMIT_S)
-    machine.do("printf 'dataDir=/root/data\\nclientPort=2181\\n' >zoo.cfg")
-    machine.do("systemd-run --unit=oxkeeper -p Type=notify /root/.cargo/bin/oxkeeper server /root/zoo.cfg")
+    machine.do("printf 'dataDir=%s/data\\nclientPort=2181\\n' $HOME >zoo.cfg")
+    machine.do("systemd-run --unit=oxkeeper -p Type=notify $HOME/.cargo/bin/oxkeeper server $HOME/zoo.cfg")
     machine.do(f"{variables}oxkeeper shell create /hello world\ncargo uninstall oxkeeper\n{from_git}", LIMIT_S)
     assert machine.do(f"{variables}systemctl restart oxkeeper\noxkeeper shell get /hello") == "world\n"

@@ -46,7 +46,7 @@ def test_the_wheel_gives_tests_a_server_and_runs_one_that_keeps_its_data(host):
         (machine.root / f"root/test_{number}.py").write_text(code)
     assert "4 passed" in machine.do(f"{activate}python -m pytest -q test_*.py")
 
-    machine.do("printf 'dataDir=/root/data\\nclientPort=2181\\n' >zoo.cfg")
-    machine.do("systemd-run --unit=oxkeeper -p Type=notify /root/venv/bin/oxkeeper server /root/zoo.cfg")
+    machine.do("printf 'dataDir=%s/data\\nclientPort=2181\\n' $HOME >zoo.cfg")
+    machine.do("systemd-run --unit=oxkeeper -p Type=notify $HOME/venv/bin/oxkeeper server $HOME/zoo.cfg")
     machine.do(f"{activate}oxkeeper shell create /hello world\nsystemctl restart oxkeeper")
     assert machine.do(f"{activate}python -m oxkeeper shell get /hello") == "world\n"

@@ -16,8 +16,8 @@ from test_migration_guide import Host, Machine, blocks, do
 ROOT = pods.COMPAT.parent
 CARGO = """#!/bin/sh
 case "$*" in
-'run --release -- '*) shift 3; exec /root/built "$@" ;;
-'install --locked --path crates/oxkeeper') exec cp /root/built /usr/local/bin/oxkeeper ;;
+'run --release -- '*) shift 3; exec "$HOME/built" "$@" ;;
+'install --locked --path crates/oxkeeper') exec cp "$HOME/built" /usr/local/bin/oxkeeper ;;
 *) echo "unexpected: cargo $*" >&2; exit 1 ;;
 esac
 """
