@@ -6,6 +6,7 @@ import ssl
 import pytest
 import rawclient as wire
 from harness import Server, free_port, until
+from kazoo.client import KazooClient
 from kazoo.exceptions import NoAuthError
 from kazoo.security import ACL, Id, Permissions
 
@@ -148,8 +149,13 @@ def test_clients_log_in_with_a_password(kind, tmp_path, clients):
     assert bob.get("/bobs")[0] == b"x"
     with pytest.raises(NoAuthError):
         clients.open(server).get("/bobs")
-    eve = clients.open(server, **login("bob", "wrong"))
-    until(lambda: eve.client_state in ("AUTH_FAILED", "CLOSED"), 10, lambda: f"{eve.client_state} {eve.state}")
+    # `start` would raise a timeout whenever the refusal arrives before it looks at the state.
+    eve = KazooClient(hosts=server.address, **login("bob", "wrong"))
+    states = []
+    eve.add_listener(lambda _: states.append(eve.client_state))
+    eve.start_async()
+    clients.opened.append(eve)
+    until(lambda: "AUTH_FAILED" in states, 10, lambda: f"the states were {states}")
     assert "bobsecret" not in server.log.read_text()
 
 
