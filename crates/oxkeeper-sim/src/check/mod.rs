@@ -312,6 +312,9 @@ impl World<'_> {
         let seen = Seen { state: zab.state(), serving };
         let (epoch, applied) = (zab.epoch(), zab.applied());
         let loss = zab.last_loss().map(health::name_of);
+        let is_me = |id: ServerId| id == server as ServerId + 1;
+        let commits_alone =
+            zab.members().proposed().is_none() && zab.members().committed().is_quorum(is_me);
         let before = std::mem::replace(&mut process.seen, seen);
         if before != seen {
             process.changed_at = self.now;
@@ -361,6 +364,11 @@ impl World<'_> {
             self.summary.count_event("in-memory observer serves");
         }
         let deliveries = &mut self.checks.deliveries;
+        if before.leads() && !seen.leads() && commits_alone {
+            // A leader that is a quorum by itself commits whatever becomes durable. If it steps
+            // down in the same step, no COMMIT shows that, but its clients have seen the result.
+            deliveries.commits(server, self.servers[server].durable)?;
+        }
         match (before == seen, seen.leads()) {
             // The log of an in-memory observer says nothing about what it delivers.
             _ if !serving || in_memory => deliveries.idle(server),
