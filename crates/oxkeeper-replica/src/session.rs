@@ -27,8 +27,10 @@ struct Session {
     deadline_ms: u64,
     /// `None` after a leader change, until the first request or revalidation.
     owner: Option<Owner>,
-    /// A closeSession has been proposed.
+    /// The session has expired, or a closeSession has been proposed.
     closing: bool,
+    /// Its client has asked for the closeSession, so an expiry must not propose another.
+    closed_by_client: bool,
 }
 
 /// All sessions of the ensemble, as the leader sees them.
@@ -87,7 +89,9 @@ impl SessionTracker {
         let timeout_ms = timeout_ms.max(0) as u64;
         let deadline_ms = self.deadline(now_ms, timeout_ms);
         self.remove(id);
-        self.sessions.insert(id, Session { timeout_ms, deadline_ms, owner, closing: false });
+        let session =
+            Session { timeout_ms, deadline_ms, owner, closing: false, closed_by_client: false };
+        self.sessions.insert(id, session);
         self.buckets.entry(deadline_ms).or_default().insert(id);
     }
 
@@ -156,16 +160,21 @@ impl SessionTracker {
         }
     }
 
-    /// From now on the session's requests fail. False if it is unknown or closing already.
+    /// Notes the client's closeSession: from now on the session's requests fail. Returns false if
+    /// the session is unknown or closing already.
     pub fn set_closing(&mut self, id: SessionId) -> bool {
-        match self.sessions.get_mut(&id) {
-            Some(session) if !session.closing => {
-                session.closing = true;
-                unfile(&mut self.buckets, session.deadline_ms, id);
-                true
-            }
-            _ => false,
+        let Some(session) = self.sessions.get_mut(&id) else { return false };
+        session.closed_by_client = true;
+        let was_open = !std::mem::replace(&mut session.closing, true);
+        if was_open {
+            unfile(&mut self.buckets, session.deadline_ms, id);
         }
+        was_open
+    }
+
+    /// Whether the session has expired, and its client has not closed it since.
+    pub fn is_expiring(&self, id: SessionId) -> bool {
+        self.sessions.get(&id).is_some_and(|session| session.closing && !session.closed_by_client)
     }
 
     /// When [`Self::expired`] must be asked next.

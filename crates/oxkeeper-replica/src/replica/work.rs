@@ -65,7 +65,12 @@ impl Replica {
             Work::Throttled { link, session, cxid } => {
                 self.fail_throttled(now, link, session, cxid, out);
             }
-            Work::Expire(session) => self.close_session(now, session, out),
+            Work::Expire(session) => {
+                // The client's own closeSession may have waited in the backlog before the expiry.
+                if self.tracker.is_expiring(session) {
+                    self.close_session(now, session, out);
+                }
+            }
         }
     }
 }

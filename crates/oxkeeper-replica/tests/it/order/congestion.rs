@@ -201,3 +201,21 @@ fn writes_beyond_a_full_backlog_fail_in_their_turn() {
     assert_eq!(errors, [&[ErrorCode::NoNode; 64][..], &[ErrorCode::ThrottledOp; 6]].concat());
     assert_no_role_ended(&world);
 }
+
+#[test]
+fn a_session_that_expires_while_its_close_waits_is_closed_once() {
+    let mut world = with_client(SMALL_QUEUES, 1);
+    run(&mut world, "B connects 1 300");
+    let session = world.session_of("B");
+    run(&mut world, "hold 3 | A: fill /a 30000");
+    assert!(world.replica(3).is_congested());
+    run(&mut world, "B: close");
+    world.vanish("B");
+    run(&mut world, "pass 800 | release 3 | pass 100");
+    assert_no_role_ended(&world);
+    let closes = |payload: &Bytes| {
+        let Payload { header, txn, .. } = Payload::decode(payload).expect("a payload");
+        header.client_id == session && matches!(txn, Txn::CloseSession { .. })
+    };
+    assert_eq!(world.log(3).iter().filter(|it| closes(&it.payload)).count(), 1);
+}
