@@ -132,6 +132,12 @@ pub enum Service {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StateId(u64);
 
+impl From<StateId> for u64 {
+    fn from(id: StateId) -> u64 {
+        id.0
+    }
+}
+
 /// The part of a server that many threads see.
 #[derive(Debug)]
 pub struct Shared {

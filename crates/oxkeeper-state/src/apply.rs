@@ -333,7 +333,12 @@ impl State {
     }
 
     /// Changes a stat, and the digest with it.
-    fn change_stat(&mut self, node: NodeId, path: &str, change: impl FnOnce(&mut StatPersisted)) {
+    pub(crate) fn change_stat(
+        &mut self,
+        node: NodeId,
+        path: &str,
+        change: impl FnOnce(&mut StatPersisted),
+    ) {
         let old = if self.options.digests { self.tree.digest(node, path) } else { 0 };
         self.change_stat_from(old, node, path, change);
     }

@@ -36,6 +36,22 @@ impl State {
         RestoreRepairs { orphaned_ephemerals: ephemerals - self.ephemerals_count(), lost_acls }
     }
 
+    /// Removes all sessions, and returns their number. [`State::prepare_for_restore`] then deletes
+    /// their ephemeral znodes.
+    pub fn forget_sessions(&mut self) -> usize {
+        std::mem::take(&mut self.sessions).len()
+    }
+
+    /// Makes `next` the next sequence number below `path`, if that znode exists and has a lower
+    /// one. Returns whether it has changed.
+    pub fn raise_sequence_counter(&mut self, path: &str, next: i32) -> bool {
+        let is_lower = |node: &NodeId| self.tree.persisted(*node).cversion < next;
+        let Some(node) = self.tree.lookup(path).filter(is_lower) else { return false };
+        // The digest names the root by an empty path.
+        self.change_stat(node, if path == "/" { "" } else { path }, |stat| stat.cversion = next);
+        true
+    }
+
     /// Whether [`State::prepare_for_restore`] was called on this very value. It is not stored, so
     /// it is false for a state that was loaded from the disk or received from a leader.
     pub fn is_restored(&self) -> bool {

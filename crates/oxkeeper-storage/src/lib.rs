@@ -21,7 +21,7 @@
 //! | [`epochs`] | acceptedEpoch, currentEpoch | 10.1 |
 //! | [`load`](mod@load), `replay` | start-up: newest valid snapshot, then the log | 7 |
 //! | [`lost_tail`], `tail` | acknowledged transactions that are gone | 7.1 |
-//! | [`purge`](mod@purge) | removing what is no longer needed | 11 |
+//! | [`purge`](mod@purge), [`log_hold`] | removing what no start and no backup needs | 11, 10.11 |
 //!
 //! Invariants of absence: nothing here retries a failed write or sync, starts to write before it is
 //! asked, or applies a transaction.
@@ -40,6 +40,7 @@ pub mod load;
 mod log_batch;
 pub mod log_cut;
 pub mod log_file;
+pub mod log_hold;
 pub mod log_range;
 pub mod log_reader;
 pub mod log_writer;

@@ -121,6 +121,18 @@ impl<D: Disk> LogReader<D> {
         self.from = Zxid(i64::MIN);
     }
 
+    /// Continues at `offset`, the start of a record, if the first file is the one that `begins`
+    /// with that zxid. Call it before the first record is read.
+    pub fn skip_to(&mut self, begins: Zxid, offset: u64) -> Result<(), StorageError> {
+        if self.current.is_none()
+            && self.open_next()?
+            && let Some(current) = self.current.as_mut().filter(|it| it.begins == begins)
+        {
+            current.file.skip_to(offset.max(current.file.position()));
+        }
+        Ok(())
+    }
+
     /// The next record, or `None` after the last one.
     pub fn next_record(&mut self) -> Result<Option<LogRecord<'_>>, StorageError> {
         loop {

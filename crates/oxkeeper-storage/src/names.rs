@@ -5,6 +5,7 @@ use oxkeeper_proto::Zxid;
 use crate::acknowledged::ACKNOWLEDGED;
 use crate::adoption::ADOPTING;
 use crate::container::Compression;
+use crate::log_hold::LOG_HOLD;
 use crate::seams::SEAMS;
 
 /// Beginning of the names of unfinished files. No reader, ours or Apache's, looks at them.
@@ -20,7 +21,7 @@ pub const SET_ASIDE: &str = "set-aside.";
 pub fn is_common(name: &str) -> bool {
     !name.starts_with(TEMPORARY)
         && !name.starts_with(SET_ASIDE)
-        && ![ACKNOWLEDGED, SEAMS, ADOPTING, "ensemble", "recover"].contains(&name)
+        && ![ACKNOWLEDGED, SEAMS, ADOPTING, "ensemble", "recover", LOG_HOLD].contains(&name)
 }
 
 /// Name of the log whose first record is `first`.

@@ -1,7 +1,10 @@
 //! Removing what no start would need. Source: `docs/spec/storage-formats.md` 11.
 
-use crate::disk::{Disk, Place};
+use oxkeeper_proto::Zxid;
+
+use crate::disk::{Disk, DiskFile, Place};
 use crate::error::StorageError;
+use crate::log_hold::LogHold;
 use crate::log_reader::log_files;
 use crate::snapshot_reader::{Nowhere, looks_valid, read_snapshot, snapshot_files};
 
@@ -18,7 +21,8 @@ pub struct Purged {
 }
 
 /// Keeps the newest `retain` valid snapshots (at least 3) and all that is needed to start from the
-/// oldest of them; removes the rest. Removes nothing if there is no valid snapshot.
+/// oldest of them; removes the rest. Removes nothing if there is no valid snapshot. Logs that a
+/// backup has not uploaded yet stay, within the limit of its [`LogHold`].
 ///
 /// Takes no lock. In a running server it belongs into the queue of the thread that owns the log, so that
 /// neither a cut nor an adoption is under way. What [`seams`](crate::seams) says of the logs that go is
@@ -62,11 +66,37 @@ fn purge_if<D: Disk>(
     disk.sync_dir(Place::Snapshots)?;
     let logs = log_files(disk)?;
     // The last log that begins at or below the oldest snapshot has the records after it.
-    let needed = logs.iter().take_while(|(first, _)| *first <= oldest).count().saturating_sub(1);
-    for (_, name) in logs.into_iter().take(needed) {
+    let needed = first_needed(&logs, oldest);
+    let held = held_logs(disk, &logs[..(needed + 1).min(logs.len())])?;
+    for (_, name) in logs.into_iter().take(needed - held) {
         disk.remove(Place::Logs, &name)?;
         purged.logs.push(name);
     }
     disk.sync_dir(Place::Logs)?;
     Ok(purged)
+}
+
+/// The index of the last log that begins at or below `zxid`.
+fn first_needed(logs: &[(Zxid, String)], zxid: Zxid) -> usize {
+    logs.iter().take_while(|(first, _)| *first <= zxid).count().saturating_sub(1)
+}
+
+/// The number of logs that a backup still needs before the last one of `logs`.
+fn held_logs<D: Disk>(disk: &D, logs: &[(Zxid, String)]) -> Result<usize, StorageError> {
+    let Some(hold) = LogHold::read(disk)? else { return Ok(0) };
+    let held = &logs[first_needed(logs, hold.from)..logs.len().saturating_sub(1)];
+    let mut bytes = 0;
+    for (_, name) in held {
+        bytes += disk.open(Place::Logs, name)?.len()?;
+        if hold.limit < bytes {
+            tracing::warn!(
+                "Purging transaction logs that the backup has not uploaded, because they exceed \
+                 oxkeeper.backup.maxPendingSize ({} bytes). Unless another member has them, the \
+                 backup will have a gap and restart with a snapshot",
+                hold.limit
+            );
+            return Ok(0);
+        }
+    }
+    Ok(held.len())
 }

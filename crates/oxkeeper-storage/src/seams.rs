@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 
 use oxkeeper_proto::Zxid;
 
+use crate::acknowledged::{self, Found};
 use crate::disk::{Disk, DiskError, Place};
+use crate::epochs::current_epoch;
 use crate::log_reader::log_files;
 use crate::own_file::{self, Content};
 use crate::{StorageError, names};
@@ -44,6 +46,21 @@ impl Seams {
                 pairs.map(Seams)
             }
         })
+    }
+
+    /// Reads the file in a directory that a server is using. It is empty if it is damaged, or if
+    /// another program has used the directory since and may have replaced the logs.
+    pub fn read_current<D: Disk>(disk: &D) -> Result<Seams, StorageError> {
+        let epoch = current_epoch(disk)?.unwrap_or(0);
+        Ok(match acknowledged::read(disk)? {
+            Found::Mark(mark) if epoch <= mark.epoch => Seams::read(disk)?.unwrap_or_default(),
+            _ => Seams::default(),
+        })
+    }
+
+    /// Whether this server has written the log that begins with `first`.
+    pub fn has_file(&self, first: Zxid) -> bool {
+        self.0.contains_key(&first)
     }
 
     /// Forgets everything, durably.

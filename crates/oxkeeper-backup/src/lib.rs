@@ -1,0 +1,51 @@
+//! Continuous backup: its format, the uploader, and the tree at any point in time.
+//!
+//! A backup consists of *timelines*, one for each history that was uploaded to its URL. The
+//! [`Manifest`] of a timeline lists *ranges*: transactions without a gap, and the snapshots among
+//! them. A snapshot with the transactions up to the next one is a *chain*. Source:
+//! `docs/spec/backup-format.md`.
+//!
+//! Nothing here touches a socket, a clock or a real file. Requests go to a [`Store`], and the
+//! uploader reads a [`oxkeeper_storage::Disk`]. Code that changes a store is `async` but needs no
+//! runtime, so the simulator can interleave the requests of several members. Code that only reads
+//! blocks until the store has answered.
+//!
+//! | module | job |
+//! |---|---|
+//! | [`store`] | the requests that a store must answer, and a store in memory |
+//! | [`manifest`] | what a timeline holds |
+//! | [`catalog`] | reads and replaces manifests |
+//! | [`object`] | compresses, encrypts, names and checks objects |
+//! | [`upload`] | the uploader, and single snapshots |
+//! | [`select`] | finds the timeline and the zxid that a user means |
+//! | [`read`] | streams snapshots and transactions from the store |
+//! | [`replay`] | builds the tree at a zxid |
+//! | [`restore`] | turns that tree into a data directory |
+//! | [`verify`] | checks chains, and records the result |
+//! | [`retention`] | removes what the retention window no longer needs |
+
+pub mod catalog;
+mod error;
+pub mod manifest;
+pub mod object;
+pub mod read;
+pub mod replay;
+pub mod restore;
+pub mod retention;
+pub mod select;
+pub mod store;
+pub mod upload;
+pub mod verify;
+
+pub use catalog::Catalog;
+pub use error::Error;
+pub use manifest::Manifest;
+pub use select::{Point, Until};
+pub use store::{Store, StoreError};
+
+/// The version of the format that this release writes, and the newest one that it reads.
+pub const FORMAT_VERSION: u32 = 1;
+
+/// Maximum length of a transaction, string or buffer, in bytes. It is far above any usual
+/// `jute.maxbuffer`, because readers do not know the server's setting.
+pub const MAX_RECORD_BYTES: usize = 256 << 20;

@@ -1,0 +1,247 @@
+//! Streams the snapshots and transactions of a timeline. Every object is checked before any of its
+//! contents are used, and memory does not grow with the size of the backup.
+
+use std::collections::VecDeque;
+use std::io;
+use std::ops::ControlFlow;
+
+use oxkeeper_proto::snapshot::SnapshotSink;
+use oxkeeper_proto::txn::{Payload, TxnHeader};
+use oxkeeper_proto::{Decode, DecodeError, Zxid};
+use oxkeeper_storage::SnapshotInfo;
+use oxkeeper_storage::log_file::{HEADER, RECORD_OVERHEAD};
+use oxkeeper_storage::snapshot_reader::read_stream;
+use pollster::block_on;
+
+use crate::manifest::{Range, Segment, Snapshot};
+use crate::object::Object;
+use crate::store::Pending;
+use crate::{Error, MAX_RECORD_BYTES, Manifest, Store};
+
+/// Maximum number of objects that are downloaded ahead. It hides the latency of small logs.
+const MAX_AHEAD: usize = 16;
+/// No further download is begun while those in flight have this many bytes.
+const MAX_AHEAD_BYTES: u64 = 12 << 20;
+
+/// Reads one timeline.
+#[derive(Clone, Copy)]
+pub struct Reader<'a> {
+    store: &'a dyn Store,
+    manifest: &'a Manifest,
+    progress: &'a dyn Fn(u64),
+}
+
+impl<'a> Reader<'a> {
+    /// A reader of the timeline that `manifest` describes.
+    pub fn new(store: &'a dyn Store, manifest: &'a Manifest) -> Reader<'a> {
+        Reader { store, manifest, progress: &|_| {} }
+    }
+
+    /// Calls `progress` with the stored size of each log and each part of a snapshot that is read.
+    pub fn with_progress(self, progress: &'a dyn Fn(u64)) -> Reader<'a> {
+        Reader { progress, ..self }
+    }
+
+    /// Passes the contents of `snapshot` to `sink`, which must be discarded after an error.
+    pub fn snapshot(
+        &self,
+        snapshot: &Snapshot,
+        sink: &mut impl SnapshotSink,
+    ) -> Result<SnapshotInfo, Error> {
+        let parts: Vec<Object> = block_on(snapshot.index.read_index(self.store, self.manifest))?;
+        let downloads = Downloads::new(*self, parts);
+        let mut stream = Parts { downloads, part: io::Cursor::default(), error: None };
+        let name = snapshot.index.path(self.manifest);
+        let result = read_stream(&mut stream, "the snapshot", sink, MAX_RECORD_BYTES);
+        match (stream.error, result) {
+            (Some(error), _) => Err(error),
+            (None, Ok(info)) => Ok(SnapshotInfo { zxid: snapshot.zxid, ..info }),
+            (None, Err(error)) => Err(Error::object(&name, format!("lists invalid data: {error}"))),
+        }
+    }
+
+    /// Passes each transaction of `range` with `after` < zxid <= `until` to `visit`, in order.
+    pub fn transactions(
+        &self,
+        range: &Range,
+        (after, until): (Zxid, Zxid),
+        visit: &mut dyn FnMut(&Payload<'_>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        self.walk(&range.logs, &|log| after < log.last && log.after < until, &mut |name, record| {
+            let damaged = |error| Error::object(name, format!("has an invalid record: {error}"));
+            let header = TxnHeader::from_bytes(record).map_err(damaged)?;
+            if after.0 < header.zxid && header.zxid <= until.0 {
+                match Payload::decode(record) {
+                    Ok(payload) => visit(&payload)?,
+                    // Apache ZooKeeper can log a check outside of a multi, which changes nothing.
+                    Err(DecodeError::BadValue { what: "transaction type", value: 13, at: 32 }) => {}
+                    Err(error) => return Err(damaged(error)),
+                }
+            }
+            Ok(ControlFlow::Continue(()))
+        })
+        .map(drop)
+    }
+
+    /// Finds the first transaction that `is_later`, in the first segment that `may_hold` it.
+    /// Returns the zxid before it and its own.
+    pub(crate) fn neighbors(
+        &self,
+        range: &Range,
+        is_later: impl Fn(&TxnHeader) -> bool,
+        may_hold: impl Fn(&Segment) -> bool,
+    ) -> Result<(Option<Zxid>, Option<Zxid>), Error> {
+        let mut logs = range.logs.clone();
+        let log = loop {
+            let Some(found) = logs.iter().find(|log| may_hold(log)).cloned() else {
+                return Ok((logs.last().map(|log| log.last), None));
+            };
+            if found.level == 0 {
+                break found;
+            }
+            logs = block_on(children(self.store, self.manifest, &found))?;
+        };
+        let (mut before, mut next) = (log.after, None);
+        let _ = self.walk(&[log], &|_| true, &mut |name, record| {
+            let header = TxnHeader::from_bytes(record)
+                .map_err(|error| Error::object(name, format!("has an invalid record: {error}")))?;
+            if is_later(&header) {
+                next = Some(Zxid(header.zxid));
+                return Ok(ControlFlow::Break(()));
+            }
+            before = Zxid(header.zxid);
+            Ok(ControlFlow::Continue(()))
+        })?;
+        Ok((Some(before), next))
+    }
+
+    /// Passes the records of the `wanted` segments to `visit`, with the name of their object.
+    fn walk(
+        &self,
+        segments: &[Segment],
+        wanted: &dyn Fn(&Segment) -> bool,
+        visit: &mut Visit<'_>,
+    ) -> Result<ControlFlow<()>, Error> {
+        let segments: Vec<&Segment> = segments.iter().filter(|segment| wanted(segment)).collect();
+        let logs = segments.iter().filter(|segment| segment.level == 0);
+        let mut downloads = Downloads::new(*self, logs.map(|log| log.object.clone()).collect());
+        for segment in segments {
+            let flow = if segment.level == 0 {
+                let log = downloads.next().expect("each log has a download")?;
+                records(&segment.object.path(self.manifest), segment, &log, visit)?
+            } else {
+                self.walk(&block_on(children(self.store, self.manifest, segment))?, wanted, visit)?
+            };
+            if flow.is_break() {
+                return Ok(flow);
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+}
+
+type Visit<'a> = dyn FnMut(&str, &[u8]) -> Result<ControlFlow<()>, Error> + 'a;
+
+/// The segments that an index lists.
+pub(crate) async fn children(
+    store: &dyn Store,
+    manifest: &Manifest,
+    index: &Segment,
+) -> Result<Vec<Segment>, Error> {
+    let list: Vec<Segment> = index.object.read_index(store, manifest).await?;
+    let fits = list.first().is_some_and(|first| first.after == index.after)
+        && list.last().is_some_and(|last| last.last == index.last)
+        && list.windows(2).all(|pair| pair[0].last == pair[1].after)
+        && list.iter().all(|segment| segment.level < index.level);
+    match fits {
+        true => Ok(list),
+        false => Err(Error::object(&index.object.path(manifest), "lists logs that have a gap")),
+    }
+}
+
+/// Passes on the records of a log, and checks that they lead from one end of `segment` to the other.
+fn records(
+    name: &str,
+    segment: &Segment,
+    log: &[u8],
+    visit: &mut Visit<'_>,
+) -> Result<ControlFlow<()>, Error> {
+    let invalid = || Error::object(name, "does not hold the transactions that its index names");
+    let mut rest = log.strip_prefix(&HEADER).ok_or_else(invalid)?;
+    let mut previous = segment.after;
+    while let Some([_, _, _, _, _, _, _, _, length @ ..]) = rest.first_chunk::<12>() {
+        let length = u32::from_be_bytes(*length) as usize;
+        let (record, later) =
+            rest.split_at_checked(length + RECORD_OVERHEAD).ok_or_else(invalid)?;
+        let payload = &record[12..12 + length];
+        let zxid = oxkeeper_proto::txn::payload_zxid(payload).map_err(|_| invalid())?;
+        if !zxid.may_follow(previous) {
+            return Err(invalid());
+        }
+        if visit(name, payload)?.is_break() {
+            return Ok(ControlFlow::Break(()));
+        }
+        (previous, rest) = (zxid, later);
+    }
+    match rest.is_empty() && previous == segment.last {
+        true => Ok(ControlFlow::Continue(())),
+        false => Err(invalid()),
+    }
+}
+
+/// The contents of objects in order, each requested before it is needed.
+struct Downloads<'a> {
+    reader: Reader<'a>,
+    waiting: VecDeque<Object>,
+    requested: VecDeque<(Object, Pending<Vec<u8>>)>,
+}
+
+impl<'a> Downloads<'a> {
+    fn new(reader: Reader<'a>, objects: Vec<Object>) -> Downloads<'a> {
+        Downloads { reader, waiting: objects.into(), requested: VecDeque::new() }
+    }
+}
+
+impl Iterator for Downloads<'_> {
+    type Item = Result<Vec<u8>, Error>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let Reader { store, manifest, progress } = self.reader;
+        while self.requested.len() < MAX_AHEAD
+            && self.requested.iter().map(|(it, _)| it.bytes).fold(0, u64::saturating_add)
+                < MAX_AHEAD_BYTES
+            && let Some(object) = self.waiting.pop_front()
+        {
+            let pending = store.get(&object.path(manifest));
+            self.requested.push_back((object, pending));
+        }
+        let (object, pending) = self.requested.pop_front()?;
+        let bytes = block_on(pending).map_err(Error::from);
+        progress(object.bytes);
+        Some(bytes.and_then(|bytes| object.unpack(store, manifest, bytes)))
+    }
+}
+
+/// The parts of a snapshot as one stream.
+struct Parts<'a> {
+    downloads: Downloads<'a>,
+    part: io::Cursor<Vec<u8>>,
+    /// Why the stream has failed.
+    error: Option<Error>,
+}
+
+impl io::Read for Parts<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.part.position() == self.part.get_ref().len() as u64 {
+            self.part = match self.downloads.next() {
+                None => return Ok(0),
+                Some(Ok(part)) => io::Cursor::new(part),
+                Some(Err(error)) => {
+                    self.error = Some(error);
+                    return Err(io::ErrorKind::Other.into());
+                }
+            };
+        }
+        self.part.read(buffer)
+    }
+}

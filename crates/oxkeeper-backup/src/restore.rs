@@ -1,0 +1,168 @@
+//! Turns the tree at a point into the data directory of a new ensemble.
+//!
+//! Applications use zxids as fencing tokens and sequence numbers as unique names, so neither may
+//! be issued twice. Source: `docs/spec/backup-format.md` 7.
+
+use oxkeeper_proto::snapshot::{NodeRecord, SnapshotDigest, SnapshotSink};
+use oxkeeper_proto::txn::{DIGEST_VERSION, Txn};
+use oxkeeper_proto::{Acl, Epoch, Zxid};
+use oxkeeper_state::{State, Walk};
+use oxkeeper_storage::{Compression, Disk, EpochFiles, Sections, SnapshotWriter};
+
+use crate::read::Reader;
+use crate::{Error, Manifest, Point, Store};
+
+/// A restored ensemble begins this many epochs above the backup's highest, which leaves room for
+/// elections that were never uploaded.
+pub const EPOCH_MARGIN: Epoch = 1000;
+/// The number of digits that a sequential create appends to a name.
+const SEQUENCE_DIGITS: usize = 10;
+
+/// The epoch of an ensemble that is restored from a backup with these timelines. Returns `None`
+/// if the epochs are used up.
+pub fn next_epoch<'a>(timelines: impl IntoIterator<Item = &'a Manifest>) -> Option<Epoch> {
+    let highest = timelines.into_iter().map(|manifest| manifest.highest_zxid().epoch()).max();
+    let epoch = highest.unwrap_or(0).checked_add(EPOCH_MARGIN)?;
+    (epoch < i32::MAX as Epoch - EPOCH_MARGIN).then_some(epoch)
+}
+
+/// Reports the sequence numbers that were issued after `point`, as far as its timeline shows them.
+///
+/// `raise` is called with the path of a parent (`/` for the root) and a number from which its next
+/// sequence numbers are unused. It may be called many times for one parent. After an error, the
+/// numbers of later transactions are unknown.
+pub fn later_sequence_numbers(
+    store: &dyn Store,
+    point: Point<'_>,
+    progress: &dyn Fn(u64),
+    raise: &mut dyn FnMut(&str, i32),
+) -> Result<(), Error> {
+    let reader = Reader::new(store, point.manifest).with_progress(progress);
+    for range in point.manifest.ranges.iter().filter(|range| point.zxid < range.end.through) {
+        if point.zxid < range.first().zxid {
+            // The transactions before this range are missing, so only its counters tell.
+            reader.snapshot(range.first(), &mut Counters(raise))?;
+        }
+        reader.transactions(range, (point.zxid, range.end.last), &mut |payload| {
+            let parts = match &payload.txn {
+                Txn::Multi(parts) if parts.iter().any(|it| matches!(it, Txn::Error(_))) => &[][..],
+                Txn::Multi(parts) => parts,
+                txn => std::slice::from_ref(txn),
+            };
+            for part in parts {
+                if let Txn::Create(create) = part
+                    && let Some((parent, name)) = create.path.rsplit_once('/')
+                    && sequence_number(name) == Some(create.parent_cversion.wrapping_sub(1))
+                {
+                    raise(if parent.is_empty() { "/" } else { parent }, create.parent_cversion);
+                }
+            }
+            Ok(())
+        })?;
+    }
+    Ok(())
+}
+
+fn sequence_number(name: &str) -> Option<i32> {
+    let digits = name.get(name.len().checked_sub(SEQUENCE_DIGITS)?..)?;
+    digits.bytes().all(|byte| byte.is_ascii_digit()).then(|| digits.parse().ok())?
+}
+
+/// Reports the counter of every znode that has had a child.
+struct Counters<'a>(&'a mut dyn FnMut(&str, i32));
+
+impl SnapshotSink for Counters<'_> {
+    fn session(&mut self, _: i64, _: i32) {}
+
+    fn acl(&mut self, _: i64, _: Vec<Acl>) {}
+
+    fn node(&mut self, node: NodeRecord<'_>) -> Result<(), String> {
+        if node.stat.cversion > 0 {
+            (self.0)(if node.path.is_empty() { "/" } else { &node.path }, node.stat.cversion);
+        }
+        Ok(())
+    }
+}
+
+/// What [`prepare`] has changed in a tree.
+#[derive(Clone, Debug, Default)]
+pub struct Prepared {
+    /// The zxid at which the new ensemble begins.
+    pub zxid: Zxid,
+    /// The number of sessions that were removed.
+    pub sessions: usize,
+    /// The number of ephemeral znodes that were removed with them.
+    pub ephemerals: usize,
+    /// The number of znodes whose sequence counter was raised.
+    pub counters: usize,
+    /// The znodes whose ACL the snapshot lacks. Only the super user can access them now.
+    pub lost_acls: Vec<String>,
+    /// Damage after the point. Sequence numbers that were issued after it may be issued again.
+    pub unread: Option<Error>,
+}
+
+/// Makes `state`, the tree at `point`, fit for a new ensemble that begins in `epoch`.
+///
+/// Sessions and ephemeral znodes are removed, because their clients have seen a later state.
+pub fn prepare(
+    store: &dyn Store,
+    point: Point<'_>,
+    state: &mut State,
+    epoch: Epoch,
+    progress: &dyn Fn(u64),
+) -> Result<Prepared, Error> {
+    let mut raised = std::collections::BTreeSet::new();
+    let read = later_sequence_numbers(store, point, progress, &mut |parent, next| {
+        if state.raise_sequence_counter(parent, next) && !raised.contains(parent) {
+            raised.insert(parent.to_owned());
+        }
+    });
+    let unread = match read {
+        Err(error) if !error.is_damage() => return Err(error),
+        read => read.err(),
+    };
+    let sessions = state.forget_sessions();
+    let repairs = state.prepare_for_restore();
+    // Members that were restored to different points by mistake must not claim the same zxid. The
+    // highest counters are left out, since they would use up the epoch at once.
+    let zxid = Zxid::new(epoch, state.last_zxid().counter() % (1 << 31));
+    state.set_last_zxid(zxid);
+    let (ephemerals, lost_acls) = (repairs.orphaned_ephemerals, repairs.lost_acls);
+    Ok(Prepared { zxid, sessions, ephemerals, counters: raised.len(), lost_acls, unread })
+}
+
+/// Writes `state` as a snapshot file that Apache ZooKeeper reads too. Returns its name. `progress`
+/// is called with the number of znodes written so far.
+pub fn write_snapshot<D: Disk>(
+    disk: &D,
+    state: &State,
+    progress: &dyn Fn(u64),
+) -> Result<String, Error> {
+    const STEP_BYTES: usize = 1 << 20;
+    let zxid = state.last_zxid();
+    let mut writer = SnapshotWriter::create(disk.clone(), zxid, Compression::None)?;
+    let (mut walk, mut chunk) = (Walk::begin(state), Vec::new());
+    walk.put_tables(&mut chunk);
+    let mut done = false;
+    while !done {
+        done = walk.step(state, u32::MAX, STEP_BYTES, &mut chunk);
+        writer.write(&chunk)?;
+        chunk.clear();
+        progress(walk.nodes());
+    }
+    let digest = SnapshotDigest { zxid, version: DIGEST_VERSION, tree: state.digest() as i64 };
+    let digest = state.digests_enabled().then_some(digest);
+    Ok(writer.finish(&Sections { digest, last_zxid: digest.map(|_| zxid) })?)
+}
+
+/// Writes the snapshot and the epoch files of a [prepared](prepare) tree to an empty `disk`.
+pub fn write_directory<D: Disk>(
+    disk: &D,
+    state: &State,
+    progress: &dyn Fn(u64),
+) -> Result<(), Error> {
+    write_snapshot(disk, state, progress)?;
+    // Loading creates both missing files with the epoch of the history.
+    EpochFiles::new(disk.clone()).load(state.last_zxid())?;
+    Ok(())
+}

@@ -1,0 +1,231 @@
+//! Reads the committed transactions that continue a range from the local log.
+//!
+//! Reporting a gap where there is none costs a snapshot, but missing one would corrupt the backup.
+//! So a transaction is returned only if it is certain to follow the one before it.
+
+use oxkeeper_proto::txn::TxnHeader;
+use oxkeeper_proto::{Decode, Epoch, Zxid};
+use oxkeeper_storage::log_file::{HEADER, put_record};
+use oxkeeper_storage::seams::{Seam, Seams};
+use oxkeeper_storage::snapshot_reader::snapshot_files;
+use oxkeeper_storage::{Disk, LogReader};
+
+use crate::manifest::End;
+use crate::{Error, MAX_RECORD_BYTES};
+
+/// The length of a transaction's header: session, cxid, zxid, time and type.
+const HEADER_BYTES: usize = 32;
+
+/// How the local history relates to the end of a range.
+#[derive(Debug)]
+pub(super) enum Tail {
+    /// It continues the range.
+    Continues(Batch),
+    /// It has not reached the end of the range.
+    Behind,
+    /// The local files do not prove what follows the range.
+    Gap,
+    /// It has another transaction with the range's last zxid.
+    Diverged,
+}
+
+/// The next transactions of a range.
+#[derive(Debug)]
+pub(super) struct Batch {
+    /// The transactions as a log file. It is empty if there are none.
+    pub log: Vec<u8>,
+    /// The zxid of the first one.
+    pub first: Zxid,
+    /// The latest of their times.
+    pub latest_ms: i64,
+    /// The end of the range after them.
+    pub end: End,
+    /// Whether the log has the range's last transaction itself, which proves the same history.
+    pub matched: bool,
+}
+
+/// Remembers the position in the log between two reads.
+#[derive(Debug, Default)]
+pub(super) struct LogTail {
+    /// The first zxid of a log file, and the offset and zxid of a record in it.
+    bookmark: Option<(Zxid, u64, Zxid)>,
+    /// An earlier epoch whose records in the log are known to be the committed ones.
+    intact_epoch: Option<Epoch>,
+}
+
+fn fingerprint(payload: &[u8]) -> u32 {
+    crc32fast::hash(&payload[..payload.len().min(HEADER_BYTES)])
+}
+
+/// Local facts that tell whether a snapshot from a leader has replaced a part of the history.
+struct Evidence {
+    seams: Seams,
+    snapshots: Vec<Zxid>,
+}
+
+impl Evidence {
+    /// Whether there is a snapshot with `after` < zxid <= `until`.
+    fn has_snapshot(&self, after: Zxid, until: Zxid) -> bool {
+        self.snapshots.iter().any(|zxid| after < *zxid && *zxid <= until)
+    }
+}
+
+impl LogTail {
+    /// Reads about `max_bytes` of the transactions after `end`, up to `committed`.
+    pub fn read<D: Disk>(
+        &mut self,
+        disk: &D,
+        end: End,
+        committed: Zxid,
+        max_bytes: usize,
+    ) -> Result<Tail, Error> {
+        if committed < end.last {
+            return Ok(Tail::Behind);
+        }
+        if let Some((file, offset, zxid)) = self.bookmark.take().filter(|it| it.2 <= end.last) {
+            // The file may have been replaced, so the bookmark counts only if its record is there.
+            let resumed = || -> Result<_, Error> {
+                let mut reader = open(disk, end.last)?;
+                reader.skip_to(file, offset)?;
+                Ok(reader)
+            };
+            if resumed()?.next_record().is_ok_and(|it| it.is_some_and(|it| it.zxid == zxid)) {
+                return self.read_from(disk, resumed()?, end, committed, max_bytes);
+            }
+        }
+        self.read_from(disk, open(disk, end.last)?, end, committed, max_bytes)
+    }
+
+    fn read_from<D: Disk>(
+        &mut self,
+        disk: &D,
+        mut reader: LogReader<D>,
+        start: End,
+        committed: Zxid,
+        max_bytes: usize,
+    ) -> Result<Tail, Error> {
+        let snapshots = snapshot_files(disk)?.into_iter().map(|(zxid, _)| zxid).collect();
+        let evidence = Evidence { seams: Seams::read_current(disk)?, snapshots };
+        let mut batch =
+            Batch { log: Vec::new(), first: start.last, latest_ms: 0, end: start, matched: false };
+        // Whether the local history is known to have the state at the end of the batch.
+        let mut has_end = evidence.has_snapshot(Zxid(start.last.0 - 1), start.through);
+        // Whether Oxkeeper wrote the last record. It removes its logs when they become obsolete.
+        let mut is_own = false;
+        let stop = |batch: Batch| match batch.log.is_empty() {
+            true => Tail::Gap,
+            false => Tail::Continues(batch),
+        };
+        loop {
+            let end = batch.end;
+            if committed <= end.through && (batch.matched || !batch.log.is_empty()) {
+                return Ok(Tail::Continues(batch));
+            }
+            let record = match reader.next_record() {
+                Ok(Some(record)) => record,
+                Ok(None) => break,
+                // The server may be writing the record right now.
+                Err(_) if !batch.log.is_empty() => return Ok(Tail::Continues(batch)),
+                Err(error) => return Err(error.into()),
+            };
+            let zxid = record.zxid;
+            if zxid <= start.last {
+                self.bookmark = Some((record.begins, record.offset, zxid));
+                is_own = evidence.seams.has_file(record.begins);
+                if zxid == start.last {
+                    if start.fingerprint.is_some_and(|it| it != fingerprint(record.payload)) {
+                        return Ok(Tail::Diverged);
+                    }
+                    (has_end, batch.matched) = (true, start.fingerprint.is_some());
+                }
+                continue;
+            }
+            let follows = end.through < zxid
+                && (zxid.is_next(end.last)
+                    || zxid.is_next(end.through)
+                    || zxid.may_follow(end.last)
+                        && match evidence.seams.seam(end.last, zxid, record.begins, record.before) {
+                            Seam::Proven => true,
+                            Seam::Torn(_) => false,
+                            Seam::Unknown => has_end && !evidence.has_snapshot(end.through, zxid),
+                        });
+            if !follows {
+                return Ok(stop(batch));
+            }
+            if committed < zxid {
+                if committed.counter() == 0 {
+                    batch.end.through = end.through.max(committed);
+                }
+                return Ok(Tail::Continues(batch));
+            }
+            is_own = evidence.seams.has_file(record.begins);
+            if !is_own && !self.is_committed(disk, zxid, committed, &evidence)? {
+                return Ok(stop(batch));
+            }
+            if batch.log.is_empty() {
+                batch.log.extend_from_slice(&HEADER);
+                batch.first = zxid;
+            }
+            put_record(&mut batch.log, record.payload);
+            let time_ms = TxnHeader::from_bytes(record.payload).map_or(0, |it| it.time_ms);
+            batch.latest_ms = batch.latest_ms.max(time_ms);
+            let fingerprint = Some(fingerprint(record.payload));
+            batch.end = End { last: zxid, fingerprint, through: zxid };
+            self.bookmark = Some((record.begins, record.offset, zxid));
+            has_end = true;
+            if batch.log.len() >= max_bytes {
+                return Ok(Tail::Continues(batch));
+            }
+        }
+        // The log ends before `committed`. It lags, an epoch has just begun, or a snapshot has
+        // replaced the history.
+        let through = batch.end.through;
+        let begins_epoch = committed.counter() == 0 && has_end;
+        if evidence.has_snapshot(through, committed) && !(begins_epoch && is_own) {
+            return Ok(stop(batch));
+        }
+        if begins_epoch {
+            batch.end.through = through.max(committed);
+        }
+        Ok(Tail::Continues(batch))
+    }
+
+    /// Whether the record `zxid` in a log of Apache ZooKeeper is certain to be committed.
+    ///
+    /// After a SNAP, Apache ZooKeeper keeps its old log, whose end may never have been committed.
+    /// The only trace is a snapshot between the end of that epoch and the next record.
+    fn is_committed<D: Disk>(
+        &mut self,
+        disk: &D,
+        zxid: Zxid,
+        committed: Zxid,
+        evidence: &Evidence,
+    ) -> Result<bool, Error> {
+        if zxid.epoch() == committed.epoch()
+            || self.intact_epoch == Some(zxid.epoch())
+            || !evidence.has_snapshot(zxid, Zxid(i64::MAX))
+        {
+            return Ok(true);
+        }
+        let mut reader = LogReader::new(disk.clone(), zxid, MAX_RECORD_BYTES)?;
+        let (mut last, mut next) = (zxid, Zxid(i64::MAX));
+        while let Some(record) = reader.next_record()? {
+            if record.zxid.epoch() != zxid.epoch() {
+                next = record.zxid;
+                break;
+            }
+            last = record.zxid;
+        }
+        let is_intact = !evidence.has_snapshot(last, Zxid(next.0 - 1));
+        self.intact_epoch = is_intact.then_some(zxid.epoch());
+        Ok(is_intact)
+    }
+}
+
+/// A reader at the start of the file that would hold the transaction `zxid`.
+fn open<D: Disk>(disk: &D, zxid: Zxid) -> Result<LogReader<D>, Error> {
+    let from = Zxid(zxid.0.saturating_add(1));
+    let mut reader = LogReader::new(disk.clone(), from, MAX_RECORD_BYTES)?;
+    reader.include_earlier();
+    Ok(reader)
+}

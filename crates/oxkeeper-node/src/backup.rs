@@ -1,0 +1,20 @@
+//! Tells the uploader of a continuous backup how far this server's history is committed.
+
+use oxkeeper_backup::replay::znode_count;
+use oxkeeper_backup::upload::Position;
+use oxkeeper_replica::Replica;
+
+/// The position of a server that serves. Without a quorum, its tree may hold transactions that
+/// were never committed.
+pub fn position(replica: &Replica) -> Option<Position> {
+    let shared = replica.shared();
+    let state = shared.state.read();
+    let is_serving = replica.is_serving() && replica.zab().is_none_or(|zab| zab.serving());
+    (is_serving && state.is_exact()).then(|| Position {
+        committed: state.last_zxid(),
+        history: shared.state_id().into(),
+        alone: replica.zab().is_none(),
+        digest: state.digests_enabled().then(|| state.digest()),
+        znodes: Some(znode_count(&state)),
+    })
+}

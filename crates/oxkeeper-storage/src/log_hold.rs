@@ -1,0 +1,55 @@
+//! The file `backup-hold`, which tells every purge which logs a backup has not uploaded yet.
+//!
+//! ```text
+//! oxkeeper backup-hold 1
+//! from <zxid, hex>
+//! limit <bytes>
+//! crc32 <8 hex digits>
+//! ```
+//!
+//! Source: `docs/spec/storage-formats.md` 10.11.
+
+use oxkeeper_proto::Zxid;
+
+use crate::disk::{Disk, DiskError, Place};
+use crate::own_file::{self, Content};
+
+/// Name of the file, next to the logs.
+pub const LOG_HOLD: &str = "backup-hold";
+const TITLE: &str = "oxkeeper backup-hold 1";
+
+/// The logs that a purge keeps for a backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogHold {
+    /// This transaction and all later ones are kept.
+    pub from: Zxid,
+    /// The hold ends when the logs that only it keeps are larger than this, in bytes.
+    pub limit: u64,
+}
+
+impl LogHold {
+    /// Reads the file. A damaged one holds nothing.
+    pub fn read<D: Disk>(disk: &D) -> Result<Option<LogHold>, DiskError> {
+        let Content::Lines(lines) = own_file::read(disk, Place::Logs, LOG_HOLD, TITLE)? else {
+            return Ok(None);
+        };
+        let [from, limit] = &lines[..] else { return Ok(None) };
+        let from = from.strip_prefix("from ").and_then(|hex| i64::from_str_radix(hex, 16).ok());
+        let limit = limit.strip_prefix("limit ").and_then(|bytes| bytes.parse().ok());
+        Ok(from.zip(limit).map(|(from, limit)| LogHold { from: Zxid(from), limit }))
+    }
+
+    /// Writes the file. A crash may bring the previous one back, which holds more.
+    pub fn write<D: Disk>(&self, disk: &D) -> Result<(), DiskError> {
+        let lines = [format!("from {:x}", self.from), format!("limit {}", self.limit)];
+        own_file::write(disk, Place::Logs, LOG_HOLD, TITLE, &lines)
+    }
+
+    /// Removes the file if it exists.
+    pub fn remove<D: Disk>(disk: &D) -> Result<(), DiskError> {
+        match disk.remove(Place::Logs, LOG_HOLD) {
+            Err(error) if error.is_not_found() => Ok(()),
+            removed => removed,
+        }
+    }
+}
