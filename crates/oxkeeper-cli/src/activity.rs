@@ -1,12 +1,15 @@
 //! Progress for work that may take more than two seconds.
 
 use std::io::IsTerminal;
+use std::path::Path;
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget};
+use oxkeeper_data::progress::{PositionListener, Progress};
+use oxkeeper_data::text::size;
 use oxkeeper_files::escape;
 
 use crate::errln;
@@ -17,6 +20,8 @@ const DELAY: Duration = Duration::from_secs(2);
 const FRAME: Duration = Duration::from_millis(120);
 /// The time between two progress lines in a file or a pipe.
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
+/// The number of characters in the bar that shows how much has been read.
+const BAR_WIDTH: usize = 20;
 
 /// Reports on standard error what a command is doing, from two seconds after its creation until it
 /// is dropped. A terminal shows a spinner; a file or a pipe gets a line every ten seconds.
@@ -66,6 +71,19 @@ impl Activity {
     /// Replaces the message, for example to include a count.
     pub fn set_message(&self, message: impl Into<String>) {
         *self.message.lock().unwrap_or_else(PoisonError::into_inner) = message.into();
+    }
+}
+
+/// Adds to the message how much of the current file has been read.
+impl Progress for Activity {
+    fn begin(&self, name: &Path, len: u64) -> Option<PositionListener> {
+        let (message, name) = (Arc::clone(&self.message), name.display().to_string());
+        Some(Box::new(move |position| {
+            let done = (u128::from(position) * BAR_WIDTH as u128).checked_div(len.into());
+            let bar = "#".repeat(done.unwrap_or(0).min(BAR_WIDTH as u128) as usize);
+            *message.lock().unwrap_or_else(PoisonError::into_inner) =
+                format!("Reading {name} [{bar:-<BAR_WIDTH$}] {} of {}", size(position), size(len));
+        }))
     }
 }
 

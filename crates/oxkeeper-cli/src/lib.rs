@@ -14,6 +14,8 @@
 //! | [`Out`], [`Format`], [`Verdict`] | buffered output and exit codes of commands that read files |
 //! | [`ProgressBar`] | the progress of reading a long file |
 //! | [`time`] | durations in arguments, and dates in output |
+//! | [`point_in_time`] | times and zxids as users type them |
+//! | [`backup`] | `--store`, `--time` and `--zxid`, and the errors of reading a backup |
 //! | [`error_codes`] | the explanations of client errors and of exit codes |
 //! | [`help`] | the structure of help texts, for man pages and the command reference |
 
@@ -22,6 +24,7 @@
 
 mod access;
 mod activity;
+pub mod backup;
 pub mod context;
 pub mod error_codes;
 mod failure;
@@ -29,6 +32,7 @@ pub mod help;
 mod inspect;
 mod outcome;
 pub mod output;
+pub mod point_in_time;
 mod progress;
 pub mod servers;
 mod stdout;

@@ -15,6 +15,7 @@
 //! | [`log`] | scans, verifies, dumps and repairs one transaction log |
 //! | [`snapshot`] | reads, verifies, summarizes, exports and compares snapshots |
 //! | [`directory`] | loads a whole data directory as a server would |
+//! | [`point_in_time`] | builds the exact tree at a zxid or a time, from files or from a backup |
 //! | [`compare`] | compares two trees, from files or from servers |
 //! | [`progress`] | lets the caller follow how much of a file has been read |
 //! | [`java`] | reproduces the orders and names in the output of Apache ZooKeeper's tools |
@@ -32,6 +33,7 @@ mod error;
 pub mod files;
 pub mod java;
 pub mod log;
+pub mod point_in_time;
 pub mod progress;
 pub mod snapshot;
 pub mod text;

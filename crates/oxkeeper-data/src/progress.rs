@@ -1,5 +1,6 @@
 //! Lets the caller follow how much of a file has been read, for example with a progress bar.
 
+use std::cell::Cell;
 use std::io::{self, Read};
 use std::path::Path;
 use std::time::Duration;
@@ -24,6 +25,18 @@ pub struct NoProgress;
 impl Progress for NoProgress {
     fn begin(&self, _: &Path, _: u64) -> Option<PositionListener> {
         None
+    }
+}
+
+/// Reports work on `len` bytes in several files or objects as if they were the one file `name`.
+/// Call the result with the length of each piece that was read.
+pub fn counter(progress: &dyn Progress, name: &Path, len: u64) -> impl Fn(u64) + Send + use<> {
+    let (listener, position) = (progress.begin(name, len), Cell::new(0_u64));
+    move |bytes| {
+        if let Some(listener) = &listener {
+            position.set(position.get().saturating_add(bytes));
+            listener(position.get().min(len));
+        }
     }
 }
 

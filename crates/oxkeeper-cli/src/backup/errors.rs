@@ -1,0 +1,117 @@
+//! Explains why a backup cannot be read, and which points it holds instead.
+
+use oxkeeper_backup::select::{Bound, Refusal};
+use oxkeeper_backup::{Catalog, Error, Manifest, Until};
+
+use super::Backup;
+use crate::Failure;
+use crate::time::iso;
+
+/// Maximum number of ranges that a hint lists for one timeline. The newest are listed.
+const MAX_LISTED_RANGES: usize = 5;
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        let hint = match &error {
+            Error::Object { .. } => {
+                "`oxkeeper backup verify --all` checks every object. Points that do not need this \
+                 object can still be read."
+            }
+            Error::Mismatch { .. } => {
+                "Choose a point before that zxid. `oxkeeper backup restore --ignore-mismatches` \
+                 accepts the tree as it is."
+            }
+            Error::Conflict { .. } => "Run the command again.",
+            _ => return Failure::new(error.to_string()),
+        };
+        Failure::new(error.to_string()).hint(hint)
+    }
+}
+
+impl Backup {
+    /// Converts an error, and names this backup if the message names only one of its objects.
+    pub fn failure(&self, error: Error) -> Failure {
+        let is_damage = error.is_damage();
+        let mut failure = Failure::from(error);
+        if is_damage {
+            failure.what = format!("in the backup {}, {}", self.name, failure.what);
+        }
+        failure
+    }
+
+    /// Explains why `until` selects no point. Every time and zxid in the text is accepted as it
+    /// is printed.
+    pub fn refusal(&self, catalog: &Catalog, until: Until, refusal: Refusal) -> Failure {
+        let name = &self.name;
+        let subject = match self.timeline {
+            Some(number) => format!("timeline {number} of the backup {name}"),
+            None => format!("the backup {name}"),
+        };
+        match refusal {
+            Refusal::Failed(error) => self.failure(error),
+            Refusal::NoTimeline(_) | Refusal::Empty if catalog.timelines.is_empty() => {
+                Failure::new(format!("there is no backup at {name}")).hint(
+                    "Check the URL: it must be the value of oxkeeper.backup.url, which has \
+                     folders such as timeline-1.",
+                )
+            }
+            Refusal::Empty => Failure::new(format!("{subject} has no restorable point yet"))
+                .hint("Try again when the first snapshot and the log after it are uploaded."),
+            Refusal::NoTimeline(number) => {
+                Failure::new(format!("the backup {name} has no timeline {number}"))
+                    .hint(choices(catalog.timelines.iter()))
+            }
+            Refusal::Ambiguous(numbers) => {
+                let problem = match until {
+                    Until::End => "has several timelines".to_owned(),
+                    _ => format!("holds {} in several timelines", state_at(until)),
+                };
+                let timelines = numbers.iter().filter_map(|number| catalog.timeline(*number));
+                Failure::new(format!("{subject} {problem}")).hint(choices(timelines))
+            }
+            Refusal::Outside { before, after } => {
+                let line = |side, bound: Option<Bound>| {
+                    let Bound { timeline, time_ms, zxid } = bound?;
+                    let choice = (catalog.timelines.len() > 1)
+                        .then(|| format!(", with --timeline {timeline}"));
+                    let (time, choice) = (iso(time_ms), choice.unwrap_or_default());
+                    Some(format!("The nearest {side} point is {time} (zxid {zxid}){choice}."))
+                };
+                let lines = [line("earlier", before), line("later", after)];
+                Failure::new(format!("{subject} does not hold {}", state_at(until)))
+                    .hint(lines.into_iter().flatten().collect::<Vec<_>>().join("\n"))
+            }
+        }
+    }
+}
+
+/// Names a point in a message.
+pub(crate) fn state_at(until: Until) -> String {
+    match until {
+        Until::End => "the latest state".to_owned(),
+        Until::Zxid(zxid) => format!("the state at zxid {zxid}"),
+        Until::Time(ms) => format!("the state at {}", iso(ms)),
+    }
+}
+
+/// Lists timelines with their ranges.
+fn choices<'a>(timelines: impl Iterator<Item = &'a Manifest>) -> String {
+    let mut text = "Choose a timeline:".to_owned();
+    for manifest in timelines {
+        let flag = format!("\n  --timeline {}", manifest.timeline);
+        let ranges: Vec<_> = manifest.restorable().collect();
+        let (older, listed) = ranges.split_at(ranges.len().saturating_sub(MAX_LISTED_RANGES));
+        if listed.is_empty() {
+            text += &format!("{flag}  no restorable point yet");
+        } else if !older.is_empty() {
+            text += &format!("{flag}  older ranges, which `oxkeeper backup list` shows");
+        }
+        for range in listed {
+            let (from, to) = (iso(range.from_ms()), iso(range.to_ms()));
+            let first = range.first().exact_from;
+            let last = range.end.last.max(first);
+            text += &format!("{flag}  from {from} to {to} (zxids {first} to {last})");
+        }
+    }
+    text
+}

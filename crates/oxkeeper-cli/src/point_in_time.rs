@@ -1,0 +1,174 @@
+//! Points in time and zxids as users type them.
+//!
+//! A restore to the wrong hour is worse than an error, so text with two readings is refused, and
+//! the message lists the readings in a form that is accepted.
+
+mod calendar;
+mod relative;
+#[cfg(test)]
+mod tests;
+mod zone;
+
+use chrono::{DateTime, Local, SecondsFormat, TimeZone, Utc};
+use oxkeeper_backup::Until;
+use oxkeeper_proto::Zxid;
+
+use crate::errln;
+use crate::time::iso;
+
+/// The last accepted time, in ms since 1970: the end of the year 9999.
+const MAX_MS: i64 = 253_402_300_799_999;
+
+const EXPECTED: &str = "expected a time such as 2026-11-23T16:37:05Z, \"2026-11-23 17:37\" (local \
+                        time), \"yesterday 14:30\" or \"1 hour ago\"";
+
+/// A time from the command line.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Time {
+    /// The text that the user typed.
+    pub text: String,
+    /// The time that it means, in ms since 1970.
+    pub ms: i64,
+}
+
+impl Time {
+    /// Parses a time. Local times are in the zone of `TZ`, or else in that of the system.
+    pub fn parse(text: &str) -> Result<Time, String> {
+        let ms = match zone::configured() {
+            zone::Configured::Local => parse_at(text, &Local::now(), None),
+            zone::Configured::Utc => parse_at(text, &Utc::now(), None),
+            zone::Configured::Unknown(name) => parse_at(text, &Utc::now(), Some(&name)),
+        }?;
+        Ok(Time { text: text.trim().to_owned(), ms })
+    }
+
+    /// Reports on standard error which time the text means, unless the text is that report's form.
+    pub fn echo(&self) {
+        if self.text != iso(self.ms) {
+            errln!("\"{}\" is {}.", self.text, with_local_time(self.ms));
+        }
+    }
+}
+
+/// A time or a zxid from the command line.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TimeOrZxid {
+    /// The state at this time.
+    Time(Time),
+    /// The state after this transaction.
+    Zxid(Zxid),
+}
+
+impl TimeOrZxid {
+    /// Parses a zxid if the text begins with `0x`, and otherwise a time.
+    pub fn parse(text: &str) -> Result<TimeOrZxid, String> {
+        match hex_digits(text) {
+            Some(_) => parse_zxid(text).map(TimeOrZxid::Zxid),
+            None => Time::parse(text).map(TimeOrZxid::Time),
+        }
+    }
+
+    /// Returns the point, and [echoes](Time::echo) a time. `now` means the end of the history,
+    /// because no file or backup is complete up to the present moment.
+    pub fn resolve(&self) -> Until {
+        match self {
+            TimeOrZxid::Zxid(zxid) => Until::Zxid(*zxid),
+            TimeOrZxid::Time(time) if time.text.eq_ignore_ascii_case("now") => Until::End,
+            TimeOrZxid::Time(time) => {
+                time.echo();
+                Until::Time(time.ms)
+            }
+        }
+    }
+}
+
+fn hex_digits(text: &str) -> Option<&str> {
+    text.trim().strip_prefix("0x").or_else(|| text.trim().strip_prefix("0X"))
+}
+
+/// Parses a zxid. The prefix `0x` is required, because file names show zxids in hexadecimal
+/// without it, and client libraries show them in decimal.
+pub fn parse_zxid(text: &str) -> Result<Zxid, String> {
+    let hex = |digits: &str| {
+        let is_hex = digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+        i64::from_str_radix(digits, 16).ok().filter(|_| is_hex).map(Zxid)
+    };
+    if let Some(zxid) = hex_digits(text).and_then(hex) {
+        return Ok(zxid);
+    }
+    let expected = "expected a zxid in hexadecimal with the prefix 0x";
+    Err(match (hex(text), text.parse().map(Zxid)) {
+        (Some(hex), Ok(decimal)) if hex != decimal => {
+            format!("{expected}: {hex} if this number is hexadecimal, {decimal} if it is decimal")
+        }
+        (Some(hex), _) => format!("{expected}: {hex}"),
+        (None, _) => format!("{expected}, such as 0x100000005"),
+    })
+}
+
+/// Formats a time in UTC, followed by the local time if that differs.
+pub fn with_local_time(ms: i64) -> String {
+    let is_known = zone::configured() == zone::Configured::Local;
+    match Local.timestamp_millis_opt(ms).single() {
+        Some(local) if is_known && local.offset().local_minus_utc() != 0 => {
+            format!("{} ({} local time)", iso(ms), local.format("%F %T %:z"))
+        }
+        _ => iso(ms),
+    }
+}
+
+/// Parses `text` as seen from `now`, whose zone is the local one. `unknown_zone` is the value of
+/// `TZ` if that zone cannot be loaded; local times are refused then.
+fn parse_at<Z: TimeZone>(
+    text: &str,
+    now: &DateTime<Z>,
+    unknown_zone: Option<&str>,
+) -> Result<i64, String> {
+    let text = text.trim().to_lowercase();
+    let ms = if text == "now" {
+        now.timestamp_millis()
+    } else if let Some(seconds) = text.strip_prefix('@') {
+        unix_time(seconds)?
+    } else if relative::scaled(&text, 1).is_some() {
+        return Err(bare_number(&text));
+    } else if let Some(ago_ms) = relative::parse(&text) {
+        now.timestamp_millis().saturating_sub(ago_ms?)
+    } else {
+        calendar::parse(&text, now, unknown_zone)?
+    };
+    match (0..=MAX_MS).contains(&ms) {
+        true => Ok(ms),
+        false => Err("the time must be between the years 1970 and 9999".to_owned()),
+    }
+}
+
+fn unix_time(seconds: &str) -> Result<i64, String> {
+    match relative::scaled(seconds, 1000) {
+        Some(ms) if MAX_MS < ms && ms / 1000 <= MAX_MS => Err(format!(
+            "@ takes seconds since 1970. If this number is in milliseconds, write {}",
+            as_unix_time(ms / 1000)
+        )),
+        Some(ms) => Ok(ms),
+        None => Err("expected seconds since 1970 after @, such as @1795451825".to_owned()),
+    }
+}
+
+fn as_unix_time(ms: i64) -> String {
+    format!("@{}.{:03}", ms / 1000, ms % 1000)
+}
+
+fn bare_number(text: &str) -> String {
+    let as_time = match relative::scaled(text, 1) {
+        Some(ms) if MAX_MS / 1000 < ms => format!("{} for milliseconds", as_unix_time(ms)),
+        _ => format!("@{text} for seconds"),
+    };
+    format!(
+        "a number alone is ambiguous. Write {as_time} since 1970, \"{text} minutes ago\" for a \
+         relative time, or a zxid with the prefix 0x"
+    )
+}
+
+/// Formats one reading of an ambiguous time, with its offset from UTC.
+fn candidate<Z: TimeZone>(time: &DateTime<Z>) -> String {
+    time.to_rfc3339_opts(SecondsFormat::AutoSi, true)
+}
