@@ -47,6 +47,7 @@ macro_rules! section {
 }
 
 mod authentication;
+mod backup;
 mod clients;
 mod decimal;
 mod ensemble;
@@ -137,6 +138,7 @@ pub struct Section {
 pub const SECTIONS: &[Section] = &[
     storage::DATA,
     storage::LOG,
+    backup::BACKUP,
     clients::PORTS,
     clients::LIMITS,
     clients::FEATURES,

@@ -124,7 +124,7 @@ fn check_flags_of_quorum_sasl(settings: &Settings) -> Result<(), LoadError> {
 }
 
 /// Returns the warning about a key, if it needs one.
-fn comment(key: &str, setting: &Setting) -> Option<Warning> {
+pub(super) fn comment(key: &str, setting: &Setting) -> Option<Warning> {
     let place = &setting.place;
     if matches!(place, Place::Property(_)) && setting.is_true() && begins(OF_THE_FILE, key) {
         return Some(Warning::error(format!(

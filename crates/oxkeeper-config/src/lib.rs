@@ -33,6 +33,7 @@ use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
 
 mod audit;
+mod backup;
 pub mod catalog;
 mod clients;
 pub mod compat;
@@ -57,10 +58,15 @@ mod storage;
 mod surprises;
 #[cfg(test)]
 mod tests;
+mod units;
 pub mod voters;
 mod whitelist;
 
 pub use audit::AuditConfig;
+pub use backup::{
+    BackupConfig, BackupLocation, BackupSettings, BackupStoreConfig, Cloud, check_endpoint,
+    check_region, parse_backup_interval, parse_snapshot_interval,
+};
 pub use clients::ClientConfig;
 pub use compat::Compat;
 pub use data::DataConfig;
@@ -78,6 +84,7 @@ use settings::{Setting, Settings};
 pub use storage::StorageConfig;
 use surprises::PropertiesFile;
 pub use surprises::encoding_warning;
+pub use units::{parse_duration, parse_size};
 pub use whitelist::Whitelist;
 
 /// The version that the server reports unless `oxkeeper.compat` names another release.
@@ -114,6 +121,8 @@ pub struct ServerConfig {
     pub quorum: Option<QuorumConfig>,
     /// The transaction log and snapshots.
     pub storage: StorageConfig,
+    /// Continuous backup; `None` if it is off.
+    pub backup: Option<BackupConfig>,
     /// Client connections and requests.
     pub clients: ClientConfig,
     /// Rules of requests.
@@ -170,6 +179,7 @@ impl ServerConfig {
         compat::apply_defaults(&mut settings)?;
         let mut config = read_single(&settings)?;
         quorum::read(&settings, &entries, &mut config)?;
+        config.backup = backup::read(&settings, &config)?;
         config.security = security::read(&settings, config.secure_client.is_some())?;
         secret_files::check(&settings);
         keys::check_families(&settings);
@@ -194,6 +204,7 @@ impl ServerConfig {
         keys::check(&settings)?;
         compat::apply_defaults(&mut settings)?;
         let mut config = read_single(&settings)?;
+        config.backup = backup::read(&settings, &config)?;
         config.security = security::read(&settings, false)?;
         secret_files::check(&settings);
         keys::check_families(&settings);
@@ -242,6 +253,7 @@ fn read_single(settings: &Settings) -> Result<ServerConfig, LoadError> {
         max_session_timeout_ms,
         quorum: None,
         storage: storage::read(settings)?,
+        backup: None,
         clients: clients::read(settings)?,
         rules: rules::read(settings, compat),
         audit: audit::read(settings)?,

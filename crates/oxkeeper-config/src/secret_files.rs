@@ -10,7 +10,9 @@ use super::Warning;
 use super::settings::Settings;
 
 /// Ends of keys that name a file, and what is in it.
-const FILES: [(&str, &str); 3] = [
+const FILES: [(&str, &str); 5] = [
+    ("backup.credentialsFile", "credentials"),
+    ("backup.ageIdentityFile", "a private key"),
     ("keyStore.location", "a private key"),
     ("passwordPath", "a password"),
     ("java.security.auth.login.config", "passwords"),
