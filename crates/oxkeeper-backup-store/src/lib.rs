@@ -1,1 +1,57 @@
 //! Folders and cloud object stores for backups, encryption, and the threads that upload.
+//!
+//! `oxkeeper-backup` decides what is stored. This crate connects it to real stores, clocks and
+//! threads. [`open`] gives a [`Remote`], which implements [`oxkeeper_backup::Store`].
+//!
+//! | module | job |
+//! |---|---|
+//! | `remote` | runs the requests on a runtime of its own |
+//! | `folder` | opens a folder, and keeps it private |
+//! | `cloud` | builds the clients for S3, GCS and Azure |
+//! | `credentials` | reads credentials from a file or the environment |
+//! | `explain` | turns a failed request into one line without secrets |
+//! | `encryption` | encrypts and decrypts objects with age |
+
+mod cloud;
+mod credentials;
+mod encryption;
+mod explain;
+mod folder;
+mod remote;
+
+pub use folder::is_backup_folder;
+pub use remote::{Remote, open, open_or_create};
+
+/// Why a store cannot be opened. The message has a hint, and no secret.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum OpenError {
+    /// A setting or flag has an invalid value, so another attempt fails too.
+    #[error("{0}")]
+    Invalid(String),
+    /// A folder, credentials, certificates or keys are missing or cannot be read.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+/// Maximum size of a file with credentials, keys or certificates, in bytes.
+const MAX_FILE_BYTES: u64 = 4 << 20;
+
+/// Reads a text file that a setting names. `what` names the file in errors.
+fn read_text(what: &str, path: &std::path::Path) -> Result<String, OpenError> {
+    use std::io::Read;
+    let failed = |reason: &dyn std::fmt::Display| {
+        // A key may have been given instead of the name of its file.
+        let name = path.display().to_string();
+        let name = if name.contains("AGE-SECRET-KEY-") { "(a key, not a path)" } else { &name };
+        OpenError::Unavailable(format!(
+            "cannot read the {what} {name}: {reason}. Check the path and its permissions"
+        ))
+    };
+    let mut bytes = Vec::new();
+    let file = std::fs::File::open(path).map_err(|error| failed(&error))?;
+    file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes).map_err(|error| failed(&error))?;
+    if bytes.len() as u64 > MAX_FILE_BYTES {
+        return Err(failed(&"it is larger than 4 MiB"));
+    }
+    Ok(oxkeeper_files::text::decode(&bytes).map_err(|error| failed(&error))?.text)
+}

@@ -1,0 +1,108 @@
+//! Turns a failed request into one line with a cause and a hint.
+//!
+//! The errors of `object_store` quote the request's URL and the whole answer, and either may hold a
+//! signature or a token. Only the status and the error code are taken from an answer.
+
+use std::error::Error;
+
+use oxkeeper_files::escape;
+
+/// The text before the HTTP status in the errors of `object_store`, whose type is private.
+const BEFORE_STATUS: &str = "Server returned non-2xx status code: ";
+/// Maximum length of a cause, in characters.
+const MAX_CAUSE: usize = 300;
+
+/// What a store has answered to a failed request.
+pub(crate) struct Answer {
+    status: u16,
+    /// The error code of S3, GCS or Azure, such as `NoSuchBucket`.
+    code: Option<String>,
+}
+
+fn innermost(error: &(dyn Error + 'static)) -> String {
+    let chain = std::iter::successors(Some(error), |error| Error::source(*error));
+    chain.last().unwrap_or(error).to_string()
+}
+
+impl Answer {
+    /// Returns `None` if the request had no answer.
+    pub fn of(error: &object_store::Error) -> Option<Answer> {
+        let text = error.to_string();
+        let (_, rest) = text.split_once(BEFORE_STATUS)?;
+        let code = rest.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>"));
+        let is_word = |it: &&str| it.len() <= 64 && it.chars().all(|c| c.is_ascii_alphanumeric());
+        let code = code.map(|(code, _)| code).filter(is_word).map(str::to_owned);
+        Some(Answer { status: rest.get(..3)?.parse().ok()?, code })
+    }
+
+    pub fn is_missing_bucket(&self) -> bool {
+        matches!(self.code.as_deref(), Some("NoSuchBucket" | "ContainerNotFound"))
+    }
+
+    fn hint(&self, is_conditional: bool) -> &'static str {
+        match (self.status, self.code.as_deref().unwrap_or_default()) {
+            (_, "RequestTimeTooSkewed") => "Correct the clock of this host",
+            (301, _) | (_, "AuthorizationHeaderMalformed") => "Set the region of the bucket",
+            (_, "ExpiredToken") => "The credentials have expired; renew them",
+            (401 | 403, _) | (_, "InvalidAccessKeyId" | "InvalidToken") => {
+                "Check the credentials, and that they may list, read, write and delete objects there"
+            }
+            (404, _) => "The bucket does not exist; create it, or correct the URL or the endpoint",
+            (501, _) | (_, "NotImplemented") if is_conditional => {
+                "The store has no conditional put; set oxkeeper.backup.conditionalPut=false"
+            }
+            (507, _) | (_, "QuotaExceeded") => {
+                "The store is full; free space or shorten the retention"
+            }
+            (429 | 500.., _) => "Check the health of the store",
+            _ => "Check the endpoint and the region",
+        }
+    }
+}
+
+/// The innermost error as one line, without the queries of URLs and without `secrets`.
+pub(crate) fn root_cause(error: &(dyn Error + 'static), secrets: &[String]) -> String {
+    let mut text = innermost(error);
+    // A value of a few characters is no real secret, and replacing it would garble the text.
+    for secret in secrets.iter().filter(|secret| secret.len() >= 6) {
+        text = text.replace(secret, "***");
+    }
+    // An answer of the store or a quoted value may follow.
+    for start in ["error response", "invalid type", "invalid value"] {
+        text.truncate(text.find(start).map_or(text.len(), |at| at + start.len()));
+    }
+    let words = text.split_whitespace().map(|word| word.split('?').next().unwrap_or(word));
+    let line: String = words.collect::<Vec<_>>().join(" ").chars().take(MAX_CAUSE).collect();
+    escape::field(line.trim_end_matches('.')).into_owned()
+}
+
+/// The cause of a failed request to an object store, and a hint.
+pub(crate) fn of_bucket(
+    error: &object_store::Error,
+    is_conditional: bool,
+    secrets: &[String],
+) -> String {
+    if let Some(answer) = Answer::of(error) {
+        let code = answer.code.as_ref().map(|code| format!(" ({code})")).unwrap_or_default();
+        let hint = answer.hint(is_conditional);
+        return format!("the answer was HTTP status {}{code}. {hint}", answer.status);
+    }
+    let cause = root_cause(error, secrets);
+    let mentions = |word| cause.to_lowercase().contains(word);
+    let hint = if mentions("certificate") {
+        "Check the endpoint's host name, or name the store's CA in --ca-file or \
+         oxkeeper.backup.caFile"
+    } else if mentions("redirect") {
+        "Set the region of the bucket"
+    } else if mentions("corrupt message") {
+        "If the store has no TLS, write the endpoint with http://"
+    } else {
+        "Check the endpoint, and that the store is running and reachable"
+    };
+    format!("{cause}. {hint}")
+}
+
+/// The cause of a failed request to a folder, and a hint.
+pub(crate) fn of_folder(error: &(dyn Error + 'static)) -> String {
+    format!("{}. Check the folder's permissions and free space", root_cause(error, &[]))
+}
