@@ -4,6 +4,9 @@ use oxkeeper_state::{OwnerKind, State, Tree};
 
 use crate::check::model::{Model, Owner};
 
+/// The difference of two states whose znodes are equal.
+pub const SESSIONS_DIFFER: &str = "the sessions differ";
+
 /// The tree's digest with the sessions, which are not part of it and must be the same everywhere, too.
 pub fn digest(state: &State) -> u64 {
     let sessions = state.sessions().map(|(id, timeout_ms)| {
@@ -54,5 +57,5 @@ pub fn difference_at(state: &State, model: &Model, zxid: i64) -> Option<String> 
         let missing = model.all_at(zxid).find(|(path, _)| tree.lookup(path).is_none());
         return Some(format!("{} is missing", missing.map_or("nothing", |(path, _)| path)));
     }
-    (!state.sessions().eq(model.sessions_at(zxid))).then(|| "the sessions differ".to_owned())
+    (!state.sessions().eq(model.sessions_at(zxid))).then(|| SESSIONS_DIFFER.to_owned())
 }

@@ -204,7 +204,9 @@ fn leave_snapshot(disk: &MemDisk, dice: &mut Dice, durable: Zxid) -> Option<Stri
     if durable <= newest {
         return None;
     }
-    let len = dice.below(bytes.len() as u64) as usize * dice.below(2) as usize;
+    let mut len = dice.below(bytes.len() as u64) as usize * dice.below(2) as usize;
+    // Cut right after a seal, the file would be a valid snapshot of the older tree.
+    len -= usize::from(bytes[..len].ends_with(b"\0\0\0\x01/"));
     let left = format!("snapshot.{:x}{suffix}", durable.0);
     disk.put(Place::Snapshots, &left, &bytes[..len]);
     Some(left)

@@ -9,7 +9,10 @@ use std::hash::{Hash, Hasher};
 
 use oxkeeper_node::{LoadedState, load_state};
 use oxkeeper_proto::{Epochs, Zxid};
-use oxkeeper_storage::StorageError;
+use oxkeeper_state::State;
+use oxkeeper_storage::log_reader::log_files;
+use oxkeeper_storage::seams::Seams;
+use oxkeeper_storage::{StorageError, names};
 
 use crate::check::tree;
 use crate::disk::trust::{HarmKind, UnderWay};
@@ -84,6 +87,11 @@ impl World<'_> {
     /// histories. A start counts that their digests do not fit (`digest_mismatches_count`), and the operator
     /// replaces the disk.
     pub fn is_mixture(&mut self, server: usize, loaded: &LoadedState) -> bool {
+        if self.has_unproven_log(server) && self.differs_in_sessions(loaded) {
+            self.servers[server].trust.given_up = true;
+            self.summary.count_disk("session lost from a log of Apache's");
+            return true;
+        }
         let trust = &mut self.servers[server].trust;
         let forgot = trust.harm.as_ref().is_some_and(|harm| harm.kind == HarmKind::Forgot);
         if !forgot || loaded.state.last_digest_mismatch().is_none() {
@@ -92,6 +100,27 @@ impl World<'_> {
         trust.given_up = true;
         self.summary.count_disk("files of two histories told");
         true
+    }
+
+    /// Whether a log is damaged whose end nothing proves, because Apache ZooKeeper wrote the next
+    /// one. Only digests can reveal a loss there, and they do not cover sessions.
+    pub fn has_unproven_log(&self, server: usize) -> bool {
+        let me = &self.servers[server];
+        let files = me.trust.harm.iter().flat_map(|harm| &harm.files);
+        files.filter_map(|(_, name)| names::log_zxid(name)).any(|damaged| {
+            let disk = me.disk.mem.copy();
+            let seams = Seams::read(&disk).ok().flatten().unwrap_or_default();
+            let mut logs = log_files(&disk).unwrap_or_default().into_iter();
+            logs.find(|(first, _)| damaged < *first).is_some_and(|(next, _)| !seams.has_file(next))
+        })
+    }
+
+    /// Whether the znodes are those of the other servers at the same zxid, but the sessions are not.
+    fn differs_in_sessions(&self, loaded: &LoadedState) -> bool {
+        let last = loaded.state.last_zxid();
+        let difference = tree::difference_at(&loaded.state, &self.checks.clients.model, last.0);
+        self.checks.digest_at(last).is_some()
+            && difference.as_deref() == Some(tree::SESSIONS_DIFFER)
     }
 
     /// What was loaded is what was proposed, and the tree is the one that all others have there.
@@ -114,6 +143,14 @@ impl World<'_> {
             );
         }
         let (last, digest) = (loaded.state.last_zxid(), tree::digest(&loaded.state));
+        // A leader's tree that no client has written to counts as exact, although it can have
+        // sessions that were opened or closed after the zxid of its SNAP.
+        if last < self.servers[server].fuzzy_until
+            && loaded.state.digest() == State::new(0).digest()
+            && self.differs_in_sessions(loaded)
+        {
+            return Ok(());
+        }
         match self.checks.digest_at(last).filter(|_| loaded.state.is_verified()) {
             Some(known) if known != digest => Err(Rule::Storage.broken(format!(
                 "{whom} loads a wrong tree: digest {digest:x} at {last}, others have {known:x}"
@@ -132,6 +169,9 @@ impl World<'_> {
         let me = &self.servers[server];
         let Ok(loaded) = self.load_copy(server) else { return Ok(false) };
         let whole = me.durable <= loaded.history.last_zxid && loaded.history.lost_tail.is_none();
+        if self.has_unproven_log(server) && self.differs_in_sessions(&loaded) {
+            return Ok(false);
+        }
         if whole {
             self.check_history(server, &loaded)?;
         }
