@@ -5,6 +5,7 @@
 
 use oxkeeper_proto::txn::TxnHeader;
 use oxkeeper_proto::{Decode, Epoch, Zxid};
+use oxkeeper_storage::acknowledged::{self, Found};
 use oxkeeper_storage::log_file::{HEADER, put_record};
 use oxkeeper_storage::seams::{Seam, Seams};
 use oxkeeper_storage::snapshot_reader::snapshot_files;
@@ -106,6 +107,11 @@ impl LogTail {
     ) -> Result<Tail, Error> {
         let snapshots = snapshot_files(disk)?.into_iter().map(|(zxid, _)| zxid).collect();
         let evidence = Evidence { seams: Seams::read_current(disk)?, snapshots };
+        // How far the log must reach. It is read first, because the log grows meanwhile.
+        let durable = match acknowledged::read(disk)? {
+            Found::Mark(mark) => mark.zxid,
+            _ => Zxid::ZERO,
+        };
         let mut batch =
             Batch { log: Vec::new(), first: start.last, latest_ms: 0, end: start, matched: false };
         // Whether the local history is known to have the state at the end of the batch.
@@ -137,6 +143,7 @@ impl LogTail {
                         return Ok(Tail::Diverged);
                     }
                     (has_end, batch.matched) = (true, start.fingerprint.is_some());
+                    batch.end.fingerprint = Some(fingerprint(record.payload));
                 }
                 continue;
             }
@@ -177,10 +184,11 @@ impl LogTail {
                 return Ok(Tail::Continues(batch));
             }
         }
-        // The log ends before `committed`. It lags, an epoch has just begun, or a snapshot has
-        // replaced the history.
+        // The log ends before `committed`. It lags, an epoch has just begun, a snapshot has
+        // replaced the history, or the disk has lost the end of the log.
         let through = batch.end.through;
-        let begins_epoch = committed.counter() == 0 && has_end;
+        let is_whole = durable <= through || !is_own && evidence.seams == Seams::default();
+        let begins_epoch = committed.counter() == 0 && has_end && is_whole;
         if evidence.has_snapshot(through, committed) && !(begins_epoch && is_own) {
             return Ok(stop(batch));
         }

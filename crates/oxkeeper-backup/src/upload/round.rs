@@ -2,7 +2,7 @@
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::snapshot_reader::{looks_valid, snapshot_files};
-use oxkeeper_storage::{Disk, DiskFile, Place};
+use oxkeeper_storage::{Compression, Disk, DiskFile, Place, names};
 
 use super::log_tail::{Batch, Tail};
 use super::snapshot_file::{self, SnapshotUpload};
@@ -128,25 +128,25 @@ impl Uploader {
             if view.renewed(source)?.is_none() {
                 return Ok(Logs::Waiting);
             }
+            // Equal zxids prove nothing unless the history is known to be the same.
+            let is_trusted = match kinship {
+                Kinship::Same => true,
+                Kinship::Unknown => timeline.is_own || has_base_file(&source.disk(), range),
+                Kinship::Recovered | Kinship::Foreign => false,
+            };
             let batch = match tail {
-                Ok(Tail::Continues(batch)) if batch.matched || kinship != Kinship::Recovered => {
-                    batch
-                }
+                Ok(Tail::Continues(batch)) if batch.matched || is_trusted => batch,
+                Ok(Tail::Continues(_) | Tail::Gap) => return Ok(Logs::Gap),
                 Ok(Tail::Behind) => return Ok(Logs::Waiting),
-                Ok(Tail::Gap) if kinship != Kinship::Recovered => return Ok(Logs::Gap),
-                Ok(_) => return Ok(Logs::Foreign),
+                Ok(Tail::Diverged) => return Ok(Logs::Foreign),
                 Err(error) if self.is_stuck(began_ms) => {
                     tracing::warn!("The backup cannot read the transaction log: {error}");
-                    return Ok(if kinship == Kinship::Recovered {
-                        Logs::Foreign
-                    } else {
-                        Logs::Gap
-                    });
+                    return Ok(Logs::Gap);
                 }
                 Err(error) => return Err(error),
             };
             let is_complete = committed <= batch.end.through;
-            if batch.end == before && !is_complete {
+            if batch.end.through == before.through && !is_complete {
                 return Ok(if self.is_stuck(began_ms) { Logs::Gap } else { Logs::Waiting });
             }
             (self.stuck_since_ms, timeline.is_own) = (None, true);
@@ -235,8 +235,10 @@ impl Uploader {
             (timeline.gap_since_ms, timeline.is_active) = (Some(source.mono_ms()), false);
             return Ok(Some(Next::Wait));
         }
-        if !timeline.is_own {
-            return Ok(Some(Next::Leave));
+        match Kinship::of(view.ensemble.as_ref(), manifest) {
+            Kinship::Same => {}
+            Kinship::Unknown if timeline.is_own => {}
+            _ => return Ok(Some(Next::Leave)),
         }
         self.job = None;
         self.begin_snapshot(source, view, manifest, true)?;
@@ -394,4 +396,11 @@ fn has_news(old: &Manifest, new: &Manifest) -> bool {
         range.map(|it| (it.id, it.end, it.snapshots.len(), it.recorded.is_some()))
     };
     summary(old) != summary(new)
+}
+
+/// Whether `range` consists of a snapshot that has the same name and length as a local file.
+fn has_base_file<D: Disk>(disk: &D, range: &Range) -> bool {
+    let base = range.first();
+    let file = disk.open(Place::Snapshots, &names::snapshot(base.zxid, Compression::None));
+    range.logs.is_empty() && file.and_then(|file| file.len()).is_ok_and(|it| it == base.file_bytes)
 }

@@ -15,6 +15,8 @@ use crate::{Catalog, Error, Manifest, Store, catalog};
 /// After each lost race, a member waits twice as long before it takes over, up to this many times.
 /// Otherwise two members on a slow store would keep interrupting each other's snapshots.
 const MAX_DOUBLINGS: u32 = 4;
+/// The active member looks for a newer timeline of its ensemble once in this many heartbeats.
+const SUCCESSOR_HEARTBEATS: u64 = 5;
 
 /// The backup of one member. Call [`Uploader::step`] repeatedly.
 pub struct Uploader {
@@ -58,6 +60,8 @@ pub(super) struct Timeline {
     pub gap_since_ms: Option<u64>,
     /// The end of the backup when the member found itself behind it, and since when it has been.
     behind: Option<(Zxid, u64)>,
+    /// When the member last looked for a newer timeline.
+    compared_ms: u64,
     standby: Standby,
 }
 
@@ -251,6 +255,7 @@ impl Uploader {
                 Some(range) => (self.tail)
                     .read(&source.disk(), range.end, view.position.committed, 1)
                     .unwrap_or(Tail::Gap),
+                None if view.ensemble.is_some() != manifest.ensemble.is_some() => continue,
                 None => Tail::Gap,
             };
             match tail {
@@ -258,8 +263,9 @@ impl Uploader {
                     return Ok(Timeline::new(manifest, true));
                 }
                 Tail::Diverged => {}
-                _ if kinship == Kinship::Unknown && manifest.timeline == highest => {
-                    possible = Some(manifest);
+                // Another member may be able to continue it.
+                _ if kinship == Kinship::Recovered || manifest.timeline == highest => {
+                    possible.get_or_insert(manifest);
                 }
                 _ => {}
             }
@@ -340,7 +346,28 @@ impl Uploader {
                 timeline.manifest.timeline
             );
         }
+        if timeline.compared_ms + SUCCESSOR_HEARTBEATS * heartbeat_ms <= now_ms {
+            timeline.compared_ms = now_ms;
+            if self.has_successor(store, view, timeline.manifest.timeline).await? {
+                return Ok(Next::Leave);
+            }
+        }
         self.round(store, source, view, timeline).await
+    }
+
+    /// Whether another member has begun a newer timeline for the same history, so that both would
+    /// upload everything.
+    async fn has_successor(
+        &self,
+        store: &dyn Store,
+        view: &View,
+        timeline: u32,
+    ) -> Result<bool, Error> {
+        Ok(Catalog::load(store).await?.timelines.iter().any(|other| {
+            timeline < other.timeline
+                && Kinship::of(view.ensemble.as_ref(), other) == Kinship::Same
+                && !self.rejected.contains(&other.id)
+        }))
     }
 
     /// Reads the manifest again. Returns false if the timeline is gone or unreadable.
@@ -388,6 +415,7 @@ impl Timeline {
             is_own,
             gap_since_ms: None,
             behind: None,
+            compared_ms: 0,
             standby: Standby::default(),
         }
     }
