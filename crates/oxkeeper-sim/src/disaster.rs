@@ -32,7 +32,7 @@ const LONGEST_PAUSE: u64 = 4_000_000;
 #[derive(Debug)]
 pub struct Disaster {
     /// The id of the ensemble that has lost its disks.
-    id: EnsembleId,
+    pub id: EnsembleId,
     /// Whether each server has lost its disk.
     pub lost: Vec<bool>,
     /// The server on which the operator runs `recover`.
@@ -279,6 +279,10 @@ impl World<'_> {
             }
         }
         (0..self.clients.len()).for_each(|client| self.hang_up_all(client));
+        self.check_backup()?;
+        if let Some(uploads) = &mut self.uploads {
+            uploads.forgotten = Some((last, Zxid::new(epoch, 0)));
+        }
         self.checks.roll_back(last, epoch)
     }
 }

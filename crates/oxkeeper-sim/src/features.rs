@@ -41,6 +41,8 @@ pub enum Feature {
     Recover,
     /// `jute.maxbuffer` is raised, and a client sends multis of more than 1 MiB.
     HugeMultis,
+    /// The members upload a continuous backup.
+    Uploads,
 }
 
 impl Feature {
@@ -59,6 +61,7 @@ impl Feature {
         (Feature::BackPressure, "back-pressure", 30),
         (Feature::Recover, "recover", 30),
         (Feature::HugeMultis, "huge-multis", 15),
+        (Feature::Uploads, "uploads", 35),
     ];
 
     /// The feature with this name, or an error that lists the names.
@@ -115,7 +118,12 @@ impl Features {
         for (feature, _, percent) in Feature::ALL {
             // Few runs are standalone, and a standalone server restores in its own way.
             let favored = *feature == Feature::Restores && shape.is_standalone();
-            let drawn = dice.below(100) < if favored { 80 } else { *percent };
+            // A stream of its own leaves the other draws of a seed as they are.
+            let number = match feature {
+                Feature::Uploads => Dice::new(!seed ^ STREAM).below(100),
+                _ => dice.below(100),
+            };
+            let drawn = number < if favored { 80 } else { *percent };
             if (drawn || wishes.features.contains(feature)) && feature.is_possible(shape) {
                 used.insert(*feature);
             }

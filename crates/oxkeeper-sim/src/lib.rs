@@ -20,6 +20,7 @@
 //! | [`plan`] | what the seed decides before the run begins |
 //! | [`faults`] | what goes wrong: processes, network, disks |
 //! | [`backup`] | backups and restores |
+//! | [`uploads`] | continuous backup to a store with faults |
 //! | [`disaster`] | the loss of a majority of disks, and `oxkeeper recover` |
 //! | [`clients`] | what they send, what they may see |
 //! | [`check`], [`violation`] | what must hold, by name |
@@ -49,6 +50,7 @@ pub mod shrink;
 pub mod store;
 pub mod tell;
 pub mod trace;
+pub mod uploads;
 pub mod violation;
 pub mod world;
 

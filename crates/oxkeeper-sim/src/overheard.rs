@@ -9,8 +9,13 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
 /// What disks are made to do is no server's fault.
-const OF_DISKS: [&str; 3] =
-    ["oxkeeper_node::store", "oxkeeper_node::loading", "oxkeeper_node::old_proposals"];
+const OF_DISKS: [&str; 5] = [
+    "oxkeeper_node::store",
+    "oxkeeper_node::loading",
+    "oxkeeper_node::old_proposals",
+    "oxkeeper_storage::purge",
+    "oxkeeper_backup::upload::round",
+];
 
 /// Parts of the warnings that correct servers give: read-only mode, and oversized requests.
 const EXPECTED: [&str; 2] = ["serves only read-only clients", "jute.maxbuffer"];

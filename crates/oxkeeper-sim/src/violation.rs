@@ -42,6 +42,8 @@ pub enum Rule {
     Backup,
     /// A restore installs a backup unchanged, and later zxids are in an epoch above the backup's.
     Restore,
+    /// Every point that a continuous backup can restore is the model's tree at that zxid.
+    Uploaded,
     // ---- clients
     /// An acknowledged write survives.
     Durability,

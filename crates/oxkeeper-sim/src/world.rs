@@ -23,6 +23,7 @@ use crate::run::Summary;
 use crate::server::{Death, Server};
 use crate::tell::Line;
 use crate::trace::Trace;
+use crate::uploads::{UploadEvent, Uploads};
 use crate::violation::{Rule, Violation};
 
 /// What can be due.
@@ -97,6 +98,8 @@ pub enum Event {
         from: Ailment,
     },
     LastHang,
+    /// An event of the continuous backup.
+    Backup(UploadEvent),
 }
 
 /// What can be due in a process.
@@ -183,6 +186,8 @@ pub struct World<'t> {
     pub checks: Checks,
     /// Backups and restores.
     pub backups: Backups,
+    /// The continuous backup, if the run has one.
+    pub uploads: Option<Uploads>,
     /// The loss of a majority of disks, once it has happened.
     pub disaster: Option<Disaster>,
     /// Counters.
@@ -214,6 +219,7 @@ impl<'t> World<'t> {
                 .map(|index| SimClient::new(index, servers + index, &plan))
                 .collect(),
             checks: Checks::new(&plan),
+            uploads: plan.features.has(Feature::Uploads).then(|| Uploads::new(seed, servers)),
             plan,
             net: Network::default(),
             conns: BTreeMap::new(),
@@ -275,6 +281,7 @@ impl<'t> World<'t> {
         }
         self.after(self.plan.faults_end, Event::FaultsEnd);
         self.after(0, Event::Calm);
+        self.start_uploads();
         let mut next_quiet_check = self.plan.work_end;
         while let Some((at, event)) = self.agenda.pop() {
             self.now = at;
@@ -347,6 +354,7 @@ impl<'t> World<'t> {
             Event::SlowDiskEnds { server } => self.servers[server].disk_slow = 1,
             Event::DiskHeals { server, from } => self.disk_heals(server, from),
             Event::LastHang => return self.check_last_hang(),
+            Event::Backup(event) => return self.upload_event(event),
         }
         Ok(())
     }

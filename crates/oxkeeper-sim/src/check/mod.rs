@@ -21,6 +21,7 @@ pub mod quota;
 pub mod reads;
 mod size;
 pub mod tree;
+pub mod uploaded;
 pub mod watches;
 pub mod writes;
 
@@ -444,7 +445,7 @@ impl World<'_> {
             }
             zxids.insert(state.last_zxid());
         }
-        zxids.len() == 1 && !self.is_reaping()
+        zxids.len() == 1 && !self.is_reaping() && self.is_uploaded()
     }
 
     /// For the message of a run that does not end.
@@ -473,6 +474,9 @@ impl World<'_> {
             };
             text.push_str(&line);
         }
+        if !self.is_uploaded() {
+            text.push_str("the backup lacks the last write");
+        }
         text
     }
 
@@ -486,6 +490,7 @@ impl World<'_> {
         }
         self.check_trees()?;
         self.check_kept()?;
+        self.check_backup()?;
         let mut first: Option<(u64, Vec<Vec<u8>>)> = None;
         for (index, server) in self.servers.iter().enumerate() {
             let Some(process) = &server.process else { continue };
