@@ -64,6 +64,9 @@ impl From<oxkeeper_data::Error> for Failure {
             Error::NoFiles(..) => {
                 failure.hint("Name a file, or the dataDir or dataLogDir of a server's zoo.cfg.")
             }
+            Error::NoZxid(_) => {
+                failure.hint("Leave out --until, or give the file its original name.")
+            }
             Error::IsDirectory(_) => {
                 failure.hint("Name the damaged log file. `oxkeeper log verify DIR` finds it.")
             }

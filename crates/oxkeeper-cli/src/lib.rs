@@ -16,6 +16,7 @@
 //! | [`time`] | durations in arguments, and dates in output |
 //! | [`point_in_time`] | times and zxids as users type them |
 //! | [`backup`] | `--store`, `--time` and `--zxid`, and the errors of reading a backup |
+//! | [`source`] | `--until` and `--path`, and the snapshot, directory or backup that they apply to |
 //! | [`error_codes`] | the explanations of client errors and of exit codes |
 //! | [`help`] | the structure of help texts, for man pages and the command reference |
 
@@ -35,6 +36,7 @@ pub mod output;
 pub mod point_in_time;
 mod progress;
 pub mod servers;
+pub mod source;
 mod stdout;
 pub mod time;
 

@@ -20,6 +20,9 @@ pub enum Error {
     /// A single log was expected, but this is a directory.
     #[error("{} is a directory", .0.display())]
     IsDirectory(PathBuf),
+    /// The log cannot be applied to this snapshot, because its name does not say where to begin.
+    #[error("the name of {} is not snapshot.ZXID, so its place in a history is unknown", .0.display())]
+    NoZxid(PathBuf),
     /// This new file could not be written.
     #[error("cannot write {}: {}", .0.display(), .1)]
     Write(PathBuf, #[source] io::Error),

@@ -107,16 +107,21 @@ pub fn configured_dir(directory: &Path) -> &Path {
 }
 
 /// The directory of a file.
-fn directory_of(path: &Path) -> &Path {
+pub(crate) fn directory_of(path: &Path) -> &Path {
     match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         _ => Path::new("."),
     }
 }
 
-fn in_directory(kind: Kind, directory: &Path) -> Result<Vec<PathBuf>, Error> {
+/// The files of this kind in `directory`, or in its `version-2` if it has one, oldest first.
+pub(crate) fn in_directory(kind: Kind, directory: &Path) -> Result<Vec<PathBuf>, Error> {
     let inner = directory.join("version-2");
-    let directory = if inner.is_dir() { &inner } else { directory };
+    directly_in(kind, if inner.is_dir() { &inner } else { directory })
+}
+
+/// The files of this kind in `directory` itself, oldest first.
+pub(crate) fn directly_in(kind: Kind, directory: &Path) -> Result<Vec<PathBuf>, Error> {
     let failed = |error| Error::List(directory.to_owned(), error);
     let mut found = Vec::new();
     for entry in fs::read_dir(directory).map_err(failed)? {

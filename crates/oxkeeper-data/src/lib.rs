@@ -16,6 +16,7 @@
 //! | [`snapshot`] | reads, verifies, summarizes, exports and compares snapshots |
 //! | [`directory`] | loads a whole data directory as a server would |
 //! | [`point_in_time`] | builds the exact tree at a zxid or a time, from files or from a backup |
+//! | [`znode_history`] | lists the changes of one znode in a backup |
 //! | [`compare`] | compares two trees, from files or from servers |
 //! | [`progress`] | lets the caller follow how much of a file has been read |
 //! | [`java`] | reproduces the orders and names in the output of Apache ZooKeeper's tools |
@@ -37,6 +38,7 @@ pub mod point_in_time;
 pub mod progress;
 pub mod snapshot;
 pub mod text;
+pub mod znode_history;
 
 pub use error::Error;
 

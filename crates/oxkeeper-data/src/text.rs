@@ -55,6 +55,11 @@ pub fn iso_time(ms: i64) -> String {
     DateTime::from_timestamp_millis(ms).unwrap_or_default().format("%FT%T%.3fZ").to_string()
 }
 
+/// Encodes `data` as base64, for JSON.
+pub fn base64(data: &[u8]) -> String {
+    base64::Engine::encode(&base64::engine::general_purpose::STANDARD, data)
+}
+
 /// `scheme:id:permissions`, as the shell takes them.
 pub fn acls(acl: &[Acl]) -> Vec<String> {
     const LETTERS: [(i32, char); 5] = [(4, 'c'), (8, 'd'), (1, 'r'), (2, 'w'), (16, 'a')];

@@ -1,35 +1,45 @@
 //! `oxkeeper snapshot`: examines and compares snapshots with [`oxkeeper_data::snapshot`].
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::{Failure, Format, Out, OutputArgs, ProgressBar, Verdict, errln, out, outln};
+use oxkeeper_cli::point_in_time::TimeOrZxid;
+use oxkeeper_cli::source::{Request, SourceArgs};
+use oxkeeper_cli::{Failure, Format, Out, OutputArgs, ProgressBar, Verdict, out, outln};
 use oxkeeper_data::compare::Change;
 use oxkeeper_data::files::{self, Kind};
-use oxkeeper_data::snapshot::{self, Damage, Difference};
+use oxkeeper_data::snapshot::{self, Difference};
 use oxkeeper_data::text::{count, grouped};
 
 use crate::log::print_json_line;
 
 const AFTER_HELP: &str = "\
-These commands read the snapshots (snapshot.*, also .gz and .snappy) of Oxkeeper and of Apache \
-ZooKeeper, and change nothing. The server may be running. A directory (dataDir, or the version-2 \
-directory in it) stands for its newest snapshot, and in `verify` for all of them. Transaction \
-logs are not read, so writes after the snapshot are not included.
+These commands read the files of Oxkeeper and of Apache ZooKeeper, and change nothing. The server \
+may be running. A SOURCE is a snapshot (snapshot.*, also .gz and .snappy), a directory (dataDir, \
+or the version-2 directory in it), or the folder or URL of a backup. The transaction log after the \
+snapshot is read too: to its end, or up to --until. If a command has several sources, a snapshot \
+file stands for its own state unless you pass --until. `verify` checks only snapshots.
 
-Files are streamed, whatever their size. `verify` needs up to 64 MiB of memory, `compare` about \
-40 bytes for each znode of LEFT, and `export --ncdu` about 150 bytes for each znode.
+Applying a log takes as much memory as a server needs for the tree. Without a log, or with \
+--no-log, files are streamed: `verify` needs up to 64 MiB, `compare` about 40 bytes for each znode \
+of LEFT, and `export --ncdu` about 150 bytes for each znode.
 
-Exit codes: 0 success; 1 a snapshot is damaged, or the snapshots differ; 2 wrong arguments, or a \
-file cannot be read.
+Exit codes: 0 success; 1 a file is damaged, or the trees differ; 2 wrong arguments, a file cannot \
+be read, or the source does not hold the point or the path.
 
 Examples:
   oxkeeper snapshot verify /var/lib/oxkeeper
   oxkeeper snapshot big /var/lib/oxkeeper
   oxkeeper snapshot compare zk-0/snapshot.5 zk-1/snapshot.5
+  oxkeeper snapshot compare /var/lib/oxkeeper --left-until \"1 hour ago\"
+  oxkeeper snapshot export /var/lib/oxkeeper --path /app --until \"1 hour ago\"
   oxkeeper snapshot export snapshot.5 | jq -r 'select(.path == \"/app\") | .data | @base64d'";
 
-/// Inspect, verify, compare and export snapshots
+const COMPARE_HELP: &str = "\
+A directory or a backup stands for its latest state. A snapshot file stands for its own state: the \
+log after it is read only if you give a point for that side.";
+
+/// Inspect, verify, compare and export snapshots, also at a point in time
 #[derive(Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub struct SnapshotArgs {
@@ -39,12 +49,13 @@ pub struct SnapshotArgs {
 
 #[derive(Subcommand, Debug)]
 enum Task {
-    /// Count the znodes, data, sessions and ACLs in a snapshot
-    Summary(ReadArgs),
+    /// Count the znodes, data, sessions and ACLs
+    Summary(SummaryArgs),
     /// Check that snapshots are intact
     Verify(ReadArgs),
-    /// List the znodes that differ between two snapshots
-    Compare(CompareArgs),
+    /// List the znodes that differ between two sources, or two points of one
+    #[command(after_help = COMPARE_HELP)]
+    Compare(Box<CompareArgs>),
     /// Print every znode as one line of JSON, with its data in base64
     #[command(after_help = "The output is JSON with either value of -o.")]
     Export(ExportArgs),
@@ -62,45 +73,74 @@ struct ReadArgs {
 }
 
 #[derive(Args, Debug)]
+struct SummaryArgs {
+    /// Snapshots, data directories, or backups [default: the backup of --store or --config]
+    #[arg(value_name = "SOURCE")]
+    sources: Vec<PathBuf>,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    read: SourceArgs,
+}
+
+#[derive(Args, Debug)]
 struct CompareArgs {
-    /// The first snapshot, or a directory. Znodes that only it has are marked with -
-    left: PathBuf,
-    /// The second snapshot, or a directory. Znodes that only it has are marked with +
-    right: PathBuf,
+    /// The first snapshot, data directory or backup. Znodes that only it has are marked with -
+    /// [default: the backup of --store or --config]
+    left: Option<PathBuf>,
+    /// The second one. Znodes that only it has are marked with + [default: LEFT]
+    #[arg(required_unless_present_any = ["left_until", "right_until"])]
+    right: Option<PathBuf>,
+    /// Like --until, for LEFT alone
+    #[arg(long, value_name = "TIME|ZXID", value_parser = TimeOrZxid::parse)]
+    #[arg(allow_hyphen_values = true, conflicts_with = "no_log")]
+    left_until: Option<TimeOrZxid>,
+    /// Like --until, for RIGHT alone
+    #[arg(long, value_name = "TIME|ZXID", value_parser = TimeOrZxid::parse)]
+    #[arg(allow_hyphen_values = true, conflicts_with = "no_log")]
+    right_until: Option<TimeOrZxid>,
+    /// The dataLogDir of RIGHT, if that is another server's. --log-dir then applies to LEFT alone
+    #[arg(long, value_name = "DIR", conflicts_with = "no_log")]
+    right_log_dir: Option<PathBuf>,
     /// Compare only data and ACLs. Use this for snapshots of different ensembles, whose zxids,
     /// versions and timestamps differ
     #[arg(long)]
     ignore_stat: bool,
     #[command(flatten)]
     output: OutputArgs,
+    #[command(flatten)]
+    read: SourceArgs,
 }
 
 #[derive(Args, Debug)]
 struct ExportArgs {
-    /// A snapshot, or a directory for its newest snapshot
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
+    /// A snapshot, a data directory, or a backup [default: the backup of --store or --config]
+    source: Option<PathBuf>,
     /// Print only names and sizes, as one JSON document that `ncdu -f` can browse
     #[arg(long)]
     ncdu: bool,
     #[command(flatten)]
     _output: OutputArgs,
+    #[command(flatten)]
+    read: SourceArgs,
 }
 
 #[derive(Args, Debug)]
 struct BigArgs {
-    /// A snapshot, or a directory for its newest snapshot
-    #[arg(value_name = "FILE")]
-    file: PathBuf,
+    /// A snapshot, a data directory, or a backup [default: the backup of --store or --config]
+    source: Option<PathBuf>,
     /// The number of entries in each list
     #[arg(short = 'n', long, default_value_t = 10, value_name = "N")]
     lines: usize,
-    /// The depth of the subtrees whose data is added up: 2 means paths such as /app/config
+    /// The depth of the subtrees whose data is added up: 2 means paths such as /app/config.
+    /// With --path, it counts from that znode
     #[arg(long, default_value_t = 2, value_name = "N",
         value_parser = clap::value_parser!(u16).range(1..=100))]
     depth: u16,
     #[command(flatten)]
     output: OutputArgs,
+    #[command(flatten)]
+    read: SourceArgs,
 }
 
 /// Runs one of the subcommands.
@@ -114,16 +154,21 @@ pub fn run(args: &SnapshotArgs) -> Result<Verdict, Failure> {
     }
 }
 
-fn summary(args: &ReadArgs) -> Result<Verdict, Failure> {
+fn summary(args: &SummaryArgs) -> Result<Verdict, Failure> {
     let mut verdict = Verdict::Fine;
-    for argument in &args.files {
-        let path = files::newest(Kind::Snapshot, argument)?;
-        let (summary, damage) = snapshot::summarize(&path, &ProgressBar)?;
+    let request = args.read.request(None);
+    for number in 0..args.sources.len().max(1) {
+        let source = args.sources.get(number).map(PathBuf::as_path);
+        let is_one_of_several = args.sources.len() > 1;
+        let opened = args.read.open(Request { source, is_one_of_several, ..request })?;
+        let input = opened.input();
+        let (summary, damage) = snapshot::summarize_input(&input, &ProgressBar)?;
+        opened.check_path(&input, damage.as_ref())?;
         match args.output.format() {
             Format::Json => print_json_line(&summary),
             Format::Text => out!("{}", summary.text()),
         }
-        verdict = verdict.and(report_damage(&path, damage));
+        verdict = verdict.and(opened.verdict(damage));
     }
     Ok(verdict)
 }
@@ -143,8 +188,16 @@ fn verify(args: &ReadArgs) -> Result<Verdict, Failure> {
 }
 
 fn compare(args: &CompareArgs) -> Result<Verdict, Failure> {
-    let left = files::newest(Kind::Snapshot, &args.left)?;
-    let right = files::newest(Kind::Snapshot, &args.right)?;
+    let both = Request { is_one_of_several: true, ..args.read.request(args.left.as_deref()) };
+    let until = |own: &Option<TimeOrZxid>| own.as_ref().map(TimeOrZxid::resolve).or(both.until);
+    let left = args.read.open(Request { until: until(&args.left_until), ..both })?;
+    let right = args.read.open(Request {
+        source: args.right.as_deref().or(both.source),
+        until: until(&args.right_until),
+        log_dir: args.right_log_dir.as_deref().or(both.log_dir),
+        ..both
+    })?;
+    let inputs = [&left.input(), &right.input()];
     let mut out = Out::new();
     let mut print = |difference: &Difference<'_>| {
         let Difference { path, change, parts } = difference;
@@ -157,7 +210,11 @@ fn compare(args: &CompareArgs) -> Result<Verdict, Failure> {
             }
         }
     };
-    let compared = snapshot::compare([&left, &right], !args.ignore_stat, &ProgressBar, &mut print)?;
+    let compared = snapshot::compare_inputs(inputs, !args.ignore_stat, &ProgressBar, &mut print)?;
+    let [left_damage, right_damage] = compared.damage;
+    if !inputs[1].has_subtree() {
+        left.check_path(inputs[0], left_damage.as_ref().or(right_damage.as_ref()))?;
+    }
     if !args.output.is_json() {
         out.line(format_args!(
             "{} equal, {} differ, {} only in LEFT (-), {} only in RIGHT (+)",
@@ -169,38 +226,29 @@ fn compare(args: &CompareArgs) -> Result<Verdict, Failure> {
     }
     out.flush();
     let verdict = Verdict::of(compared.differing + compared.only_left + compared.only_right == 0);
-    let [left_damage, right_damage] = compared.damage;
-    Ok(verdict.and(report_damage(&left, left_damage)).and(report_damage(&right, right_damage)))
+    Ok(verdict.and(left.verdict(left_damage)).and(right.verdict(right_damage)))
 }
 
 fn export(args: &ExportArgs) -> Result<Verdict, Failure> {
-    let path = files::newest(Kind::Snapshot, &args.file)?;
-    let damage = if args.ncdu {
-        oxkeeper_scripts::toolkit::export_ncdu(&path)?
-    } else {
-        let mut out = Out::new();
-        snapshot::export(&path, &ProgressBar, &mut |line| out.json_text(line))?
+    let opened = args.read.open(args.read.request(args.source.as_deref()))?;
+    let (input, mut out) = (opened.input(), Out::new());
+    let damage = match args.ncdu {
+        true => snapshot::export_ncdu(&input, &ProgressBar, &mut |text| out.text(text))?,
+        false => snapshot::export_input(&input, &ProgressBar, &mut |line| out.json_text(line))?,
     };
-    Ok(report_damage(&path, damage))
+    out.flush();
+    opened.check_path(&input, damage.as_ref())?;
+    Ok(opened.verdict(damage))
 }
 
 fn big(args: &BigArgs) -> Result<Verdict, Failure> {
-    let path = files::newest(Kind::Snapshot, &args.file)?;
-    let (usage, damage) = snapshot::usage(&path, args.lines, args.depth, &ProgressBar)?;
+    let opened = args.read.open(args.read.request(args.source.as_deref()))?;
+    let input = opened.input();
+    let (usage, damage) = snapshot::usage_of(&input, args.lines, args.depth, &ProgressBar)?;
+    opened.check_path(&input, damage.as_ref())?;
     match args.output.format() {
         Format::Json => print_json_line(&usage),
         Format::Text => out!("{}", usage.text(args.depth)),
     }
-    Ok(report_damage(&path, damage))
-}
-
-/// Warns that the output is incomplete if the snapshot is damaged.
-fn report_damage(path: &Path, damage: Option<Damage>) -> Verdict {
-    let Some(damage) = damage else { return Verdict::Fine };
-    errln!(
-        "error: {}: {damage}\n  The output may be incomplete or wrong. Use an older snapshot, or \
-         one of another member.",
-        path.display()
-    );
-    Verdict::Wrong
+    Ok(opened.verdict(damage))
 }

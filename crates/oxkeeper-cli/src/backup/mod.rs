@@ -13,6 +13,7 @@ use oxkeeper_backup::{Catalog, Point, Store, Until};
 use oxkeeper_data::point_in_time::{self, ReadOptions, Source, TreeAt};
 use oxkeeper_proto::Zxid;
 
+pub(crate) use self::errors::state_at;
 pub use self::store_args::StoreArgs;
 use crate::point_in_time::{Time, TimeOrZxid, parse_zxid, with_local_time};
 use crate::{Activity, Failure, errln};
@@ -84,7 +85,7 @@ impl Backup {
         drop(activity);
         let tree = result.map_err(|error| match error {
             point_in_time::ReadError::Backup(refusal) => self.refusal(catalog, until, refusal),
-            error => Failure::new(format!("{error:?}")),
+            _ => unreachable!("the other errors are about local files"),
         })?;
         tree.warnings.iter().for_each(|warning| errln!("warning: {warning}."));
         Ok(tree)

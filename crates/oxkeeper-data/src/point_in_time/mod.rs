@@ -3,20 +3,32 @@
 //! Every command that needs such a tree calls [`read`], whether the history is in a data directory
 //! or in a backup.
 
-use std::path::Path;
+mod disk;
+mod files;
+mod local;
+mod replay;
+#[cfg(test)]
+mod tests;
+
+use std::path::{Path, PathBuf};
 
 pub use oxkeeper_backup::Until;
 use oxkeeper_backup::replay::{ReplayOptions, tree_at};
 use oxkeeper_backup::select::Refusal;
 use oxkeeper_backup::{Catalog, Store, catalog};
 use oxkeeper_proto::Zxid;
+use oxkeeper_proto::txn::TxnHeader;
 use oxkeeper_state::State;
 
+pub use self::files::{Files, LogAfter};
+use crate::Error;
 use crate::progress::{NoProgress, Progress};
 
 /// Where a history is stored.
 #[derive(Clone, Copy)]
 pub enum Source<'a> {
+    /// A data directory, or a snapshot with the logs next to it. A server may be running on them.
+    Files(&'a Files),
     /// A backup.
     Backup {
         /// Its store.
@@ -54,6 +66,8 @@ pub struct TreeAt {
     pub time_ms: Option<i64>,
     /// The zxid of the snapshot that the replay began with.
     pub snapshot: Zxid,
+    /// The path of that snapshot, if it is a local file.
+    pub snapshot_file: Option<PathBuf>,
     /// The number of transactions that were applied after the snapshot.
     pub transactions: u64,
     /// The number of the server's digests that were compared with the tree.
@@ -68,21 +82,72 @@ pub struct TreeAt {
 
 /// Why no tree was built.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum ReadError {
     /// A backup does not hold the point, or could not be read.
     Backup(Refusal),
+    /// The files do not hold the point.
+    Outside {
+        /// The nearest earlier point that they hold.
+        before: Option<Position>,
+        /// The nearest later one.
+        after: Option<Position>,
+    },
+    /// A file that the point needs is damaged or missing.
+    Damaged {
+        /// What is wrong, and in which file.
+        problem: String,
+        /// The last point before the damage.
+        before: Option<Position>,
+        /// The nearest later point that does not need the file.
+        after: Option<Position>,
+    },
+    /// A file could not be opened or read.
+    Unreadable(Error),
+}
+
+impl From<Error> for ReadError {
+    fn from(error: Error) -> ReadError {
+        ReadError::Unreadable(error)
+    }
+}
+
+/// A point in a history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Position {
+    /// The last transaction.
+    pub zxid: Zxid,
+    /// Its time in ms since 1970, if that is known.
+    pub time_ms: Option<i64>,
+}
+
+impl Position {
+    fn of(header: TxnHeader) -> Position {
+        Position { zxid: Zxid(header.zxid), time_ms: Some(header.time_ms) }
+    }
+
+    fn untimed(zxid: Zxid) -> Position {
+        Position { zxid, time_ms: None }
+    }
+
+    /// Raises the time to that of `earlier`. After a clock was set back, a transaction's own time
+    /// means a point before it.
+    fn not_before(self, earlier: Option<Position>) -> Position {
+        Position { time_ms: self.time_ms.max(earlier.and_then(|it| it.time_ms)), ..self }
+    }
 }
 
 /// Builds the tree of `source` at `until`, in as much memory as a server needs for it.
 ///
-/// Nothing after the point is applied, so later damage does not matter.
+/// The replay begins with the newest intact snapshot that holds nothing later than the point, and
+/// stops at the point, so later damage does not matter. The only tree that is not exact is that of
+/// a fuzzy snapshot whose logs end too early, at [`Until::End`]; it comes with a warning.
 pub fn read(
     source: Source<'_>,
     until: Until,
     options: ReadOptions<'_>,
 ) -> Result<TreeAt, ReadError> {
     match source {
+        Source::Files(files) => local::read(files, until, options.progress),
         Source::Backup { store, catalog, timeline } => {
             read_backup(store, catalog, timeline, until, options).map_err(ReadError::Backup)
         }
@@ -111,6 +176,7 @@ fn read_backup(
         state: tree.state,
         time_ms: tree.time_ms,
         snapshot: tree.snapshot,
+        snapshot_file: None,
         transactions: tree.transactions,
         digests_compared: tree.digests_compared,
         count_compared: tree.count_compared,

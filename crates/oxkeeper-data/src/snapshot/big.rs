@@ -8,7 +8,7 @@ use oxkeeper_proto::Acl;
 use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
 use serde::Serialize;
 
-use super::{Damage, parent, read, shown};
+use super::{Damage, Input, parent, shown};
 use crate::Error;
 use crate::progress::Progress;
 use crate::text::{count, grouped, size};
@@ -85,6 +85,8 @@ pub struct Entry {
 struct Big {
     lines: usize,
     depth: usize,
+    /// The length of the path of the subtree's top, whose parent is not counted.
+    top_len: usize,
     /// Smallest on top.
     largest: BinaryHeap<Reverse<(usize, Reverse<String>)>>,
     /// Children of each parent; the bytes are those of a reply that lists them.
@@ -106,7 +108,7 @@ impl SnapshotSink for Big {
                 self.largest.pop();
             }
         }
-        if let Some(parent) = parent(path) {
+        if let Some(parent) = parent(path).filter(|_| self.top_len < path.len()) {
             let name = path.len() - parent.len() - 1;
             self.parents.add(parent, size_of::<i32>() + name);
         }
@@ -143,21 +145,32 @@ pub fn usage(
     depth: u16,
     progress: &dyn Progress,
 ) -> Result<(Usage, Option<Damage>), Error> {
+    usage_of(&Input::file(path), lines, depth, progress)
+}
+
+/// Like [`usage`], for any input. `depth` counts from the top of its subtree.
+pub fn usage_of(
+    input: &Input<'_>,
+    lines: usize,
+    depth: u16,
+    progress: &dyn Progress,
+) -> Result<(Usage, Option<Damage>), Error> {
     let mut big = Big {
         lines,
-        depth: depth.into(),
+        depth: usize::from(depth) + input.top().matches('/').count(),
+        top_len: input.top().len(),
         largest: BinaryHeap::new(),
         parents: Counts::default(),
         subtrees: Counts::default(),
     };
-    let damage = read(path, progress, &mut big)?.err();
+    let damage = input.read(progress, &mut big)?.err();
     let largest =
         big.largest.into_sorted_vec().into_iter().map(|Reverse((data, Reverse(path)))| Entry {
             path: shown(&path).to_owned(),
             weight: Weight { bytes: data as u64, znodes: 1 },
         });
     let report = Usage {
-        file: path.display().to_string(),
+        file: input.name(),
         complete: damage.is_none(),
         largest_znodes: largest.collect(),
         most_children: big.parents.top(lines, |weight| (weight.znodes, weight.bytes)),

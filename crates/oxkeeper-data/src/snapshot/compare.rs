@@ -10,7 +10,7 @@ use oxkeeper_proto::snapshot::{NodeRecord, OPEN_ACL_ID, SnapshotSink};
 use oxkeeper_proto::{Acl, Encode};
 use serde::Serialize;
 
-use super::{Damage, read, shown};
+use super::{Damage, Input, shown};
 use crate::Error;
 use crate::compare::{
     AclHash, Change, Comparison, Fingerprint, Fingerprinter, Part, is_quota_usage,
@@ -93,10 +93,20 @@ pub fn compare(
     progress: &dyn Progress,
     each: &mut dyn FnMut(&Difference<'_>),
 ) -> Result<Compared, Error> {
+    compare_inputs([&Input::file(left), &Input::file(right)], with_stat, progress, each)
+}
+
+/// Like [`compare`], for any inputs.
+pub fn compare_inputs(
+    [left, right]: [&Input<'_>; 2],
+    with_stat: bool,
+    progress: &dyn Progress,
+    each: &mut dyn FnMut(&Difference<'_>),
+) -> Result<Compared, Error> {
     let fingerprinter = &Fingerprinter::default();
-    let scan = |path: &Path, each: &mut dyn FnMut(&str, Fingerprint)| {
+    let scan = |input: &Input<'_>, each: &mut dyn FnMut(&str, Fingerprint)| {
         let acls = HashMap::from([(OPEN_ACL_ID, fingerprinter.acl(&Acl::open_unsafe()))]);
-        read(path, progress, &mut Sink { fingerprinter, with_stat, acls, each }).map(Result::err)
+        input.read(progress, &mut Sink { fingerprinter, with_stat, acls, each }).map(Result::err)
     };
     let mut comparison = Comparison::default();
     let mut report = Report { compared: Compared::default(), each };

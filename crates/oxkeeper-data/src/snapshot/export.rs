@@ -12,7 +12,7 @@ use oxkeeper_proto::snapshot::{NodeRecord, OPEN_ACL_ID, SnapshotSink};
 use oxkeeper_state::{OwnerKind, OwnerRules};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{Damage, read, shown};
+use super::{Damage, Input, shown};
 use crate::Error;
 use crate::progress::Progress;
 use crate::text::acls;
@@ -23,12 +23,21 @@ pub fn export(
     progress: &dyn Progress,
     line: &mut dyn FnMut(&str),
 ) -> Result<Option<Damage>, Error> {
-    let open = acls(&Acl::open_unsafe());
-    let mut export = Export { line, acls: HashMap::from([(OPEN_ACL_ID, open)]) };
-    Ok(read(path, progress, &mut export)?.err())
+    export_input(&Input::file(path), progress, line)
+}
+
+/// Like [`export`], for any input.
+pub fn export_input(
+    input: &Input<'_>,
+    progress: &dyn Progress,
+    line: &mut dyn FnMut(&str),
+) -> Result<Option<Damage>, Error> {
+    let acls = HashMap::from([(OPEN_ACL_ID, acls(&Acl::open_unsafe()))]);
+    Ok(input.read(progress, &mut Export { top: input.top(), line, acls })?.err())
 }
 
 struct Export<'a> {
+    top: &'a str,
     line: &'a mut dyn FnMut(&str),
     acls: HashMap<i64, Vec<String>>,
 }
@@ -60,6 +69,9 @@ pub struct ExportedZnode<'a> {
     /// Unlike the value that clients see, this counts only the creations of children.
     cversion: i32,
     aversion: i32,
+    /// True on the first line of an export of a subtree other than `/`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub subtree: bool,
 }
 
 /// How long a znode lives.
@@ -125,6 +137,7 @@ impl SnapshotSink for Export<'_> {
             version: stat.version,
             cversion: stat.cversion,
             aversion: stat.aversion,
+            subtree: !self.top.is_empty() && node.path == self.top,
         });
         (self.line)(&line.expect("a line consists of text and numbers"));
         Ok(())

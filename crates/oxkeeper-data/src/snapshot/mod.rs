@@ -2,11 +2,14 @@
 //!
 //! [`read`] streams a snapshot into a sink, and everything else here is built on it. Only
 //! [`tree::Tree`] keeps the znodes in memory. A function that finds [`Damage`] returns it together
-//! with the result for the part before it.
+//! with the result for the part before it. The functions that take an [`Input`] also work on a
+//! subtree, and on the result of [`crate::point_in_time::read`].
 
 mod big;
 mod compare;
 mod export;
+mod input;
+mod ncdu;
 mod summary;
 pub mod tree;
 mod verify;
@@ -19,10 +22,12 @@ use oxkeeper_storage::error::SnapshotProblem;
 use oxkeeper_storage::snapshot_reader::read_stream;
 use oxkeeper_storage::{Compression, SnapshotInfo, StorageError};
 
-pub use self::big::{Entry, Usage, Weight, usage};
-pub use self::compare::{Compared, Difference, compare};
-pub use self::export::{ExportedZnode, ZnodeKind, export};
-pub use self::summary::{Summary, summarize};
+pub use self::big::{Entry, Usage, Weight, usage, usage_of};
+pub use self::compare::{Compared, Difference, compare, compare_inputs};
+pub use self::export::{ExportedZnode, ZnodeKind, export, export_input};
+pub use self::input::Input;
+pub use self::ncdu::{export_ncdu, ncdu};
+pub use self::summary::{Summary, summarize, summarize_input};
 pub use self::verify::{Report, verify};
 use crate::progress::{Progress, TrackedFile};
 use crate::{Error, MAX_RECORD_BYTES};
@@ -53,6 +58,10 @@ pub struct Damage {
 }
 
 impl Damage {
+    fn of_znode(problem: String) -> Damage {
+        Damage { offset: 0, problem: SnapshotProblem::Node(problem) }
+    }
+
     /// Whether all znodes were read before it was found.
     pub fn is_after_the_znodes(&self) -> bool {
         matches!(self.problem, SnapshotProblem::Checksum { .. } | SnapshotProblem::Sections { .. })

@@ -1,5 +1,6 @@
 //! Counts the contents of a snapshot.
 
+use std::collections::HashSet;
 use std::path::Path;
 
 use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
@@ -7,9 +8,8 @@ use oxkeeper_proto::{Acl, Zxid};
 use oxkeeper_state::{OwnerKind, OwnerRules};
 use serde::Serialize;
 
-use super::{Damage, read};
+use super::{Damage, Input};
 use crate::Error;
-use crate::files::Kind;
 use crate::progress::Progress;
 use crate::text::{grouped, opt_zxid_text, size};
 
@@ -20,7 +20,7 @@ pub struct Summary {
     pub file: String,
     /// False if the snapshot is damaged, and only the part before the damage was counted.
     pub complete: bool,
-    /// The zxid in the name of the file.
+    /// The zxid in the name of the file, or that of the tree if a log was applied.
     #[serde(serialize_with = "opt_zxid_text")]
     pub zxid: Option<Zxid>,
     /// The last transaction whose effects may be in the snapshot.
@@ -46,7 +46,8 @@ pub struct Summary {
     pub sessions: u64,
     /// The number of different ACLs.
     pub acls: u64,
-    /// The uncompressed size of the file; 0 if it is damaged.
+    /// The uncompressed size of the file; 0 if it is damaged. If a log was applied, this is the
+    /// approximate size of a snapshot of the tree.
     pub stream_bytes: u64,
 }
 
@@ -76,19 +77,54 @@ impl SnapshotSink for Summary {
     }
 }
 
+/// Counts a subtree, with only the sessions and ACLs that its znodes refer to.
+struct Subtree<'a> {
+    summary: &'a mut Summary,
+    sessions: HashSet<i64>,
+    acls: HashSet<i64>,
+}
+
+impl SnapshotSink for Subtree<'_> {
+    fn session(&mut self, _: i64, _: i32) {}
+
+    fn acl(&mut self, _: i64, _: Vec<Acl>) {}
+
+    fn node(&mut self, node: NodeRecord<'_>) -> Result<(), String> {
+        if let OwnerKind::Ephemeral(id) = OwnerRules::default().kind(node.stat.ephemeral_owner) {
+            self.summary.sessions += u64::from(self.sessions.insert(id));
+        }
+        self.summary.acls += u64::from(self.acls.insert(node.acl));
+        self.summary.node(node)
+    }
+}
+
 /// Counts the contents of one snapshot.
 pub fn summarize(path: &Path, progress: &dyn Progress) -> Result<(Summary, Option<Damage>), Error> {
+    summarize_input(&Input::file(path), progress)
+}
+
+/// Like [`summarize`], for any input.
+pub fn summarize_input(
+    input: &Input<'_>,
+    progress: &dyn Progress,
+) -> Result<(Summary, Option<Damage>), Error> {
     let mut summary = Summary::default();
-    let damage = match read(path, progress, &mut summary)? {
+    let totals = if input.top().is_empty() {
+        input.read(progress, &mut summary)?
+    } else {
+        let (sessions, acls) = (HashSet::new(), HashSet::new());
+        input.read(progress, &mut Subtree { summary: &mut summary, sessions, acls })?
+    };
+    let damage = match totals {
         Ok(info) => {
-            (summary.complete, summary.stream_bytes) = (true, info.len);
+            (summary.complete, summary.stream_bytes) = (true, info.stream_bytes);
             summary.last_zxid = info.last_zxid;
             None
         }
         Err(damage) => Some(damage),
     };
-    summary.file = path.display().to_string();
-    summary.zxid = Kind::Snapshot.zxid(path);
+    summary.file = input.name();
+    summary.zxid = input.zxid();
     Ok((summary, damage))
 }
 

@@ -244,7 +244,7 @@ impl Tree {
     }
 
     /// The reference counts anew, when it loads a tree, what each quota is about.
-    fn count_quotas(&mut self) {
+    pub(super) fn count_quotas(&mut self) {
         let Some(quotas) = self.find(QUOTAS) else { return };
         let mut open = vec![quotas];
         let mut limited = Vec::new();

@@ -13,8 +13,9 @@
 //! which differs from empty data. `container` and `ttl` (ms) give the type of the znode. A file
 //! without the end marker is incomplete and is refused.
 //!
-//! [`read`] also accepts the lines of `oxkeeper snapshot export` ([`ExportedZnode`]), as the subtree
-//! `/`. That format has no first and no last line of its own.
+//! [`read`] also accepts the lines of `oxkeeper snapshot export` ([`ExportedZnode`]), whose paths are
+//! absolute. They are the subtree `/`, unless `--path` has marked the first znode as the top. That
+//! format has no last line of its own.
 
 use std::borrow::Cow;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -267,23 +268,34 @@ fn read_snapshot_export<'a>(
     lines: impl Iterator<Item = (&'a [u8], usize)>,
 ) -> Result<Contents, String> {
     let mut contents = Contents { subtree: "/".to_owned(), znodes: Vec::new(), ephemerals: 0 };
-    for (line, at) in lines {
+    for (number, (line, at)) in lines.enumerate() {
         let wrong = |what: String| format!("line {at}: {what}");
         let znode: ExportedZnode<'_> =
             serde_json::from_slice(line).map_err(|error| wrong(error.to_string()))?;
-        if is_system(&znode.path) {
-            continue;
-        }
         if !znode.path.starts_with('/') {
             return Err(wrong("the path does not begin with /".to_owned()));
         }
+        if znode.subtree && number > 0 {
+            return Err(wrong("a second export begins. Split the file there".to_owned()));
+        } else if znode.subtree {
+            contents.subtree = znode.path.to_string();
+        }
+        if contents.subtree == "/" && is_system(&znode.path) {
+            continue;
+        }
+        let below = znode.path.strip_prefix(contents.subtree.trim_end_matches('/'));
+        let path = match below.filter(|below| below.is_empty() || below.starts_with('/')) {
+            Some("/") => String::new(),
+            Some(below) => below.to_owned(),
+            None => return Err(wrong(format!("the znode is not below {}", contents.subtree))),
+        };
         if znode.kind == ZnodeKind::Ephemeral {
             contents.ephemerals += 1;
             continue;
         }
         let acl = znode.acl.ok_or_else(|| wrong("the znode has no ACL".to_owned()))?;
         contents.znodes.push(Znode {
-            path: if znode.path == "/" { String::new() } else { znode.path.into_owned() },
+            path,
             data: znode.data.map(Cow::into_owned),
             acl: parse_entries(&acl).map_err(wrong)?,
             container: znode.kind == ZnodeKind::Container,
@@ -419,6 +431,17 @@ mod tests {
         assert!(cut.starts_with("line 5: "), "{cut}");
         let without_acl = file.replace(r#"["ip:::1:r"]"#, "null");
         assert_eq!(read(without_acl.as_bytes()).unwrap_err(), "line 1: the znode has no ACL");
+
+        let plain = r#""kind":"persistent""#;
+        let top = line("/app", "null", r#""kind":"persistent","subtree":true"#);
+        let child = line("/app/x", "null", plain);
+        let subtree = read(format!("{top}\n{child}").as_bytes()).unwrap();
+        assert_eq!(subtree.subtree, "/app");
+        assert_eq!(subtree.znodes, [znode("", None, false, 0), znode("/x", None, false, 0)]);
+        assert_eq!(read(child.as_bytes()).unwrap().znodes, [znode("/app/x", None, false, 0)]);
+        let outside = read(format!("{top}\n{}", line("/apple", "null", plain)).as_bytes());
+        assert_eq!(outside.unwrap_err(), "line 2: the znode is not below /app");
+        assert!(read(format!("{top}\n{top}").as_bytes()).unwrap_err().contains("a second export"));
     }
 
     #[test]

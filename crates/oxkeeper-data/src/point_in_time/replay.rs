@@ -1,0 +1,177 @@
+//! Replays one snapshot and the logs after it up to a zxid.
+//!
+//! The server's own loader does the work, so that a hole in the logs is found by the same rules
+//! as in a start. The replay is stopped by refusing the first transaction after the point.
+
+use std::path::Path;
+
+use oxkeeper_proto::snapshot::{Database, DigestCheck, NodeRecord, SnapshotDigest, SnapshotSink};
+use oxkeeper_proto::txn::{DIGEST_VERSION, Payload};
+use oxkeeper_proto::{Acl, Zxid};
+use oxkeeper_state::{Options, StateDatabase};
+use oxkeeper_storage::{LoadOptions, StorageError};
+
+use super::Position;
+use super::disk::Selection;
+use crate::progress::NoProgress;
+use crate::{MAX_RECORD_BYTES, snapshot};
+
+/// The mzxid of this znode is the version of the configuration, which is no transaction's zxid.
+const CONFIG: &str = "/zookeeper/config";
+/// The number of transactions after a change of epoch in which the loader looks for a digest.
+const PROOF_TRANSACTIONS: u8 = 2;
+
+/// Finds the last transaction whose effects may be in a snapshot.
+#[derive(Default)]
+pub(super) struct SnapshotEnd {
+    /// The highest zxid in any stat.
+    newest: Zxid,
+}
+
+impl SnapshotEnd {
+    /// Reads a whole snapshot. Returns `None` if it is damaged.
+    pub fn of_file(zxid: Zxid, path: &Path) -> Option<Zxid> {
+        let mut end = SnapshotEnd::default();
+        let info = snapshot::read(path, &NoProgress, &mut end).ok()?.ok()?;
+        Some(end.finish(zxid, info.digest))
+    }
+
+    fn note(&mut self, node: &NodeRecord<'_>) {
+        let newest = Zxid(node.stat.mzxid.max(node.stat.pzxid));
+        if self.newest < newest && node.path != CONFIG {
+            self.newest = newest;
+        }
+    }
+
+    fn finish(&self, zxid: Zxid, digest: Option<SnapshotDigest>) -> Zxid {
+        let is_known = |it: &SnapshotDigest| {
+            it.version == DIGEST_VERSION && Zxid::ZERO < it.zxid && zxid <= it.zxid
+        };
+        match digest.filter(is_known) {
+            // Apache ZooKeeper changes a znode before it records the digest, so the file can hold
+            // the next transaction too.
+            Some(digest) if !self.newest.is_next(digest.zxid) => digest.zxid,
+            _ => self.newest.max(zxid),
+        }
+    }
+}
+
+impl SnapshotSink for SnapshotEnd {
+    fn session(&mut self, _: i64, _: i32) {}
+
+    fn acl(&mut self, _: i64, _: Vec<Acl>) {}
+
+    fn node(&mut self, node: NodeRecord<'_>) -> Result<(), String> {
+        self.note(&node);
+        Ok(())
+    }
+}
+
+/// One replay, and how far it has come.
+pub(super) struct Replay {
+    pub database: StateDatabase,
+    /// No later transaction belongs to the tree.
+    bound: Zxid,
+    stats: SnapshotEnd,
+    /// The last transaction whose effects may be in the snapshot; `None` until that is read.
+    pub snapshot_end: Option<Zxid>,
+    /// The last transaction up to the bound that was applied, or the snapshot.
+    pub last: Position,
+    /// The transaction at which the replay was stopped.
+    pub next: Option<Position>,
+    /// The number of transactions after the bound that were applied. If a new epoch follows the
+    /// bound, only its digests can show that the end of the old one is not missing.
+    pub overshot: u8,
+    pub transactions: u64,
+    pub digests_compared: u64,
+}
+
+impl Replay {
+    /// Loads the snapshot of `selection`, and applies its logs up to `bound`. The error is `None`
+    /// if the replay has reached the end of the logs, and may be about a part after the bound.
+    pub fn run(selection: &Selection, bound: Zxid) -> (Replay, Option<StorageError>) {
+        let mut replay = Replay {
+            database: StateDatabase::new(0, Options::default()),
+            bound,
+            stats: SnapshotEnd::default(),
+            snapshot_end: None,
+            last: Position { zxid: Zxid::ZERO, time_ms: None },
+            next: None,
+            overshot: 0,
+            transactions: 0,
+            digests_compared: 0,
+        };
+        let options = LoadOptions {
+            skip_lone_checks: true,
+            record_limit: MAX_RECORD_BYTES,
+            recent: 0,
+            ..LoadOptions::default()
+        };
+        let mut unused = Some(&mut replay);
+        let make = || unused.take().expect("a selection has only one readable snapshot");
+        let error = oxkeeper_storage::load(selection, &options, make).err();
+        (replay, error)
+    }
+}
+
+impl SnapshotSink for &mut Replay {
+    fn session(&mut self, id: i64, timeout_ms: i32) {
+        self.database.session(id, timeout_ms);
+    }
+
+    fn acl(&mut self, id: i64, acl: Vec<Acl>) {
+        self.database.acl(id, acl);
+    }
+
+    fn node(&mut self, node: NodeRecord<'_>) -> Result<(), String> {
+        self.stats.note(&node);
+        self.database.node(node)
+    }
+
+    fn digest_of(node: &NodeRecord<'_>) -> u64 {
+        StateDatabase::digest_of(node)
+    }
+
+    fn node_digested(&mut self, node: NodeRecord<'_>, digest: u64) -> Result<(), String> {
+        self.stats.note(&node);
+        self.database.node_digested(node, digest)
+    }
+}
+
+impl Database for &mut Replay {
+    fn snapshot_loaded(
+        &mut self,
+        zxid: Zxid,
+        digest: Option<SnapshotDigest>,
+    ) -> Result<(), String> {
+        self.database.snapshot_loaded(zxid, digest)?;
+        let end = self.stats.finish(zxid, digest);
+        (self.snapshot_end, self.last.zxid) = (Some(end), zxid);
+        if end <= self.bound { Ok(()) } else { Err(format!("it is fuzzy up to {end}")) }
+    }
+
+    fn began_empty(&self) -> bool {
+        self.database.began_empty()
+    }
+
+    fn apply(&mut self, payload: &Payload<'_>, bytes: &[u8]) -> Result<DigestCheck, String> {
+        let position = Position::of(payload.header);
+        if position.zxid <= self.bound {
+            self.last = position;
+            self.transactions += 1;
+        } else {
+            self.next.get_or_insert(position);
+            if self.last.zxid == self.bound || self.overshot == PROOF_TRANSACTIONS {
+                return Err("it is after the requested point".to_owned());
+            }
+            self.overshot += 1;
+        }
+        let check = self.database.apply(payload, bytes)?;
+        self.digests_compared += u64::from(check != DigestCheck::NotCompared);
+        Ok(check)
+    }
+
+    fn expect(&self, next: &mut dyn Iterator<Item = &Payload<'_>>) {
+        self.database.expect(next);
+    }
+}
