@@ -9,10 +9,11 @@
 //! | `oxkeeper-admin` | `status`, `top`, `sessions`, `members`, `check`, `migrate`, `recover` |
 //! | `oxkeeper-data` | `log`, `snapshot` |
 //! | `oxkeeper-shell` | `shell` |
+//! | `oxkeeper-backup-cli` | `backup` |
 //! | `oxkeeper-bench` | `bench`, `journal` |
 //! | `oxkeeper-scripts` | `start`, `control`, `ready`, and the names of Apache ZooKeeper's scripts |
 //!
-//! The last two bring their own flags. `oxkeeper-cli` has the flags and the output that all share.
+//! The last three bring their own flags. `oxkeeper-cli` has the flags and the output that all share.
 
 // `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]

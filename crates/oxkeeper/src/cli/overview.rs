@@ -8,7 +8,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ("Work with znodes", &["shell", "context"]),
     ("Monitor and troubleshoot", &["status", "top", "sessions", "watches", "debug", "errors"]),
     ("Configure", &["check", "check-config", "config", "certs", "digest"]),
-    ("Manage an ensemble", &["members", "migrate", "recover"]),
+    ("Manage an ensemble", &["backup", "members", "migrate", "recover"]),
     ("Work with data files", &["log", "snapshot", "purge"]),
     ("Test under load", &["bench", "journal"]),
     ("Replace ZooKeeper's scripts", &["control", "cli", "start", "gen-config", "ready", "metrics"]),
