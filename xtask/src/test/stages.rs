@@ -47,6 +47,8 @@ pub enum Stage {
     Security,
     /// The AdminServer, backups and metrics
     Admin,
+    /// Continuous backup and restore, with an S3 server on loopback
+    Backup,
     /// The commands for operators
     Ops,
     /// Both shells

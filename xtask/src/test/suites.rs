@@ -19,10 +19,11 @@ use crate::{earlier, image, install};
 
 /// The folders of pytest files. Those with the longest files come first, so that the run does not
 /// end with one long job.
-const FOLDERS: [(Stage, &str); 13] = [
+const FOLDERS: [(Stage, &str); 14] = [
     (Stage::Blackbox, "compat/blackbox"),
     (Stage::Migration, "compat/migration"),
     (Stage::Pod, "compat/pod"),
+    (Stage::Backup, "compat/backup"),
     (Stage::DataTools, "compat/data_tools"),
     (Stage::Membership, "compat/membership"),
     (Stage::Admin, "compat/admin"),

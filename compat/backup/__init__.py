@@ -1,0 +1,12 @@
+"""The process tests and the benchmark of continuous backup.
+
+    compat/.cache/venv/bin/python -m pytest compat/backup     the tests
+    compat/.cache/venv/bin/python -m compat.backup --help     the benchmark
+
+`site` starts servers with backup settings and runs the commands. `stores` provides folders and an S3 server.
+"""
+
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent))

@@ -1,0 +1,31 @@
+"""Fixtures of the backup tests."""
+
+import harness
+import pytest
+from blackbox.conftest import (  # noqa: F401  (fixtures and hooks that work here as they do there)
+    _end_servers,
+    _ports_of_the_module,
+    clients,
+    pytest_configure,
+    pytest_generate_tests,
+    pytest_runtest_call,
+    pytest_runtest_makereport,
+)
+from differential.conftest import pytest_addoption  # noqa: F401
+
+from .site import Backup
+
+
+@pytest.fixture
+def backup(tmp_path):
+    """A backup in a folder that does not exist yet."""
+    return Backup(str(tmp_path / "store"))
+
+
+@pytest.fixture
+def apache():
+    """The kind of Apache ZooKeeper that must start from a restore."""
+    kind = "apache-3.9.7"
+    if reason := harness.unavailable(kind):
+        pytest.skip(reason)
+    return kind
