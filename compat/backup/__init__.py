@@ -3,7 +3,7 @@
     compat/.cache/venv/bin/python -m pytest compat/backup     the tests
     compat/.cache/venv/bin/python -m compat.backup --help     the benchmark
 
-`site` starts servers with backup settings and runs the commands. `stores` provides folders and an S3 server.
+`site` starts servers with backup settings and runs the commands. `s3` provides an S3 server on loopback.
 """
 
 import sys

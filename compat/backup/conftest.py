@@ -1,5 +1,7 @@
 """Fixtures of the backup tests."""
 
+import uuid
+
 import harness
 import pytest
 from blackbox.conftest import (  # noqa: F401  (fixtures and hooks that work here as they do there)
@@ -13,6 +15,7 @@ from blackbox.conftest import (  # noqa: F401  (fixtures and hooks that work her
 )
 from differential.conftest import pytest_addoption  # noqa: F401
 
+from . import s3
 from .site import Backup
 
 
@@ -20,6 +23,21 @@ from .site import Backup
 def backup(tmp_path):
     """A backup in a folder that does not exist yet."""
     return Backup(str(tmp_path / "store"))
+
+
+@pytest.fixture(scope="module")
+def bucket(tmp_path_factory):
+    """The bucket of an S3 server that the tests of a module share."""
+    if reason := s3.unavailable():
+        pytest.skip(reason)
+    with s3.S3Server(tmp_path_factory.mktemp("s3")) as server:
+        yield server.bucket
+
+
+@pytest.fixture
+def s3_backup(bucket):
+    """An empty backup in that bucket."""
+    return Backup.in_s3(bucket, f"site/{uuid.uuid4().hex}")
 
 
 @pytest.fixture

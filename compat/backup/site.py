@@ -21,6 +21,8 @@ from typing import Any, Self
 
 import harness
 
+from .s3 import CREDENTIALS, Bucket
+
 #: The time limit for a command, and for anything that a test waits for.
 LIMIT_S = 60
 #: The upload interval of the tests. The timeouts of the uploader are multiples of it.
@@ -121,8 +123,13 @@ class Backup:
     endpoint: str | None = None
     #: Environment variables of servers and commands, such as credentials.
     variables: Mapping[str, str] = field(default_factory=dict)
-    #: The folder that holds the objects as files, if the URL is not that folder itself.
-    files: Path | None = None
+    #: The bucket of an `s3://` URL, for reading its objects directly.
+    bucket: Bucket | None = None
+
+    @classmethod
+    def in_s3(cls, bucket: Bucket, prefix: str, port: int | None = None) -> Self:
+        """A backup in `bucket`. With `port`, servers and commands reach it through the proxy there."""
+        return cls(f"s3://{bucket.name}/{prefix}", f"http://127.0.0.1:{port or bucket.port}", CREDENTIALS, bucket)
 
     def __post_init__(self) -> None:
         is_local = self.url.startswith(("/", "file://"))
@@ -130,7 +137,8 @@ class Backup:
 
     @property
     def folder(self) -> Path:
-        return self.files or Path(self.url.removeprefix("file://"))
+        """The folder of a local backup."""
+        return Path(self.url.removeprefix("file://"))
 
     @property
     def flags(self) -> list[str]:
@@ -162,12 +170,27 @@ class Backup:
         """Runs `oxkeeper backup WORDS -o json`, which must succeed, and returns its output."""
         return self.run(*words, "-o", "json", seconds=seconds).ok().json
 
-    def manifest(self, timeline: int = 1) -> dict[str, Any]:
-        """The manifest of a timeline, from its file. It has no ranges if there is none yet."""
+    def read(self, name: str) -> bytes | None:
+        """The contents of the object with this name relative to the URL, or None if there is none."""
+        if self.bucket:
+            return self.bucket.read(f"{self.url.split('/', 3)[3]}/{name}")
         try:
-            return json.loads((self.folder / f"timeline-{timeline}/manifest.json").read_bytes())["manifest"]
-        except (FileNotFoundError, ValueError):
-            return {"ranges": []}
+            return (self.folder / name).read_bytes()
+        except FileNotFoundError:
+            return None
+
+    def names(self, timeline: int = 1) -> list[str]:
+        """The names of all objects of a timeline, relative to the URL."""
+        if self.bucket:
+            prefix = f"{self.url.split('/', 3)[3]}/"
+            return [key.removeprefix(prefix) for key in self.bucket.keys(f"{prefix}timeline-{timeline}/")]
+        files = (path for path in (self.folder / f"timeline-{timeline}").rglob("*") if path.is_file())
+        return sorted(str(path.relative_to(self.folder)) for path in files)
+
+    def manifest(self, timeline: int = 1) -> dict[str, Any]:
+        """The manifest of a timeline, read directly from the store. It has no ranges if there is none yet."""
+        stored = self.read(f"timeline-{timeline}/manifest.json")
+        return json.loads(stored)["manifest"] if stored else {"ranges": []}
 
     def end(self, timeline: int = 1) -> int:
         """The last zxid that can be restored, or -1."""
@@ -187,8 +210,9 @@ class Backup:
 
     def objects(self, timeline: int = 1) -> dict[str, bytes]:
         """The contents of all objects of a timeline, by their names relative to the URL."""
-        files = (path for path in (self.folder / f"timeline-{timeline}").rglob("*") if path.is_file())
-        return {str(path.relative_to(self.folder)): path.read_bytes() for path in sorted(files)}
+        contents = {name: self.read(name) for name in self.names(timeline)}
+        # A running uploader deletes old manifests.
+        return {name: content for name, content in contents.items() if content is not None}
 
 
 def start_from(restored: Path, directory: Path, kind: str = "oxkeeper", **settings: object) -> Server:

@@ -7,7 +7,7 @@
 //! | Debian | ZooKeeper 3.8.0, Prometheus, a KDC; unpacked, not installed | `debian-*`, `bin` |
 //! | PyPI | `compat/requirements.txt` | `venv` |
 //! | Maven Central | Apache ZooKeeper 3.9.7, 3.9.5 and 3.8.6 | `zookeeper-<version>` |
-//! | conda-forge | cargo-deny, Helm, kubectl, mdBook, lychee | `<package>-<version>`, `bin` |
+//! | conda-forge | cargo-deny, Helm, kubectl, MinIO, mdBook, lychee | `<package>-<version>`, `bin` |
 //!
 //! Only compilers, libraries and command-line tools are installed system-wide. No service is.
 
@@ -31,13 +31,14 @@ const APACHE: [&str; 3] = ["3.9.7", "3.9.5", "3.8.6"];
 pub fn run() -> Outcome {
     fs::create_dir_all(programs())?;
     thread::scope(|scope| {
-        let kubernetes = scope.spawn(prebuilt::kubernetes_tools);
+        let conda =
+            scope.spawn(|| prebuilt::kubernetes_tools().and_then(|()| prebuilt::s3_server()));
         debian::system_packages()?;
         let python = scope.spawn(python_packages);
         let maven = scope.spawn(|| APACHE.into_iter().try_for_each(apache));
         debian::zookeeper()?;
         debian::prometheus()?;
-        [kubernetes, python, maven].into_iter().try_for_each(|thread| {
+        [conda, python, maven].into_iter().try_for_each(|thread| {
             thread.join().unwrap_or_else(|_| Err(Failure::from("an installation panicked")))
         })
     })

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::{add_program, programs};
+use super::{add_program, once, programs};
 use crate::tools::{self, Outcome, cargo, command, compat_cache, on_path};
 
 /// The version is fixed, so that the findings do not change by themselves.
@@ -13,6 +13,8 @@ const LYCHEE: &str = "0.23.0";
 const HELM: &str = "3.19.0";
 /// The version of kubectl, which includes kustomize, that is installed if none is on the path.
 const KUBECTL: &str = "1.34";
+/// The version of MinIO, the S3 server of the backup tests. It honors conditional puts.
+const MINIO: &str = "2025.01.20.14.49.07";
 
 /// Installs cargo-deny and returns its path.
 pub fn cargo_deny() -> Outcome<PathBuf> {
@@ -58,6 +60,15 @@ pub fn kubernetes_tools() -> Outcome {
         let mut build = command("go", &["install", &format!("helm.sh/helm/v3/cmd/helm@v{HELM}")]);
         build.env("GOBIN", programs()).env("GOFLAGS", "-trimpath -p=2").env("CGO_ENABLED", "0");
         tools::run(&mut build)?;
+    }
+    Ok(())
+}
+
+/// Installs the S3 server. If it cannot be installed, its tests report that they are skipped.
+pub fn s3_server() -> Outcome {
+    let launcher = format!(r#"exec "$cache/minio-server-{MINIO}/bin/minio" "$@""#);
+    if from_conda("minio", "minio-server", MINIO) {
+        once(&compat_cache().join("minio.txt"), &launcher, || add_program("minio", &launcher))?;
     }
     Ok(())
 }
