@@ -1,0 +1,103 @@
+//! Small parts that several subcommands use.
+
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use oxkeeper_backup::select::Refusal;
+use oxkeeper_backup::{Catalog, Manifest, Until};
+use oxkeeper_cli::backup::Backup;
+use oxkeeper_cli::time::iso;
+use oxkeeper_cli::{Failure, output};
+use oxkeeper_config::properties;
+use oxkeeper_data::text::count;
+use serde::{Serialize, Serializer};
+
+/// A timeline that was written less than this long ago is taken to have a running ensemble, in ms.
+/// An idle ensemble writes once a minute.
+pub const ACTIVE_MS: i64 = 5 * 60_000;
+
+/// A time in ms since 1970, which text and JSON show in RFC 3339.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Timestamp(pub i64);
+
+impl Timestamp {
+    /// The present time.
+    pub fn now() -> Timestamp {
+        let elapsed = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        Timestamp(elapsed.as_millis().try_into().unwrap_or(i64::MAX))
+    }
+
+    /// The time that has passed since, in ms.
+    pub fn age_ms(self) -> i64 {
+        Timestamp::now().0.saturating_sub(self.0)
+    }
+
+    /// The age as text, such as `12m ago`.
+    pub fn ago(self) -> String {
+        format!("{} ago", output::time(self.age_ms()))
+    }
+}
+
+impl std::fmt::Display for Timestamp {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&iso(self.0))
+    }
+}
+
+impl Serialize for Timestamp {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+/// The timeline of `--timeline`, or else the readable one that was written last.
+pub fn named_or_latest<'a>(backup: &Backup, catalog: &'a Catalog) -> Result<&'a Manifest, Failure> {
+    let found = match backup.timeline {
+        Some(number) => catalog.timeline(number),
+        None => catalog.timelines.iter().max_by_key(|manifest| manifest.written_ms),
+    };
+    found.ok_or_else(|| no_timeline(backup, catalog))
+}
+
+/// Explains why the backup has no readable timeline, or not the one of `--timeline`.
+pub fn no_timeline(backup: &Backup, catalog: &Catalog) -> Failure {
+    let refusal = catalog.candidates(backup.timeline).err().unwrap_or(Refusal::Empty);
+    backup.refusal(catalog, Until::End, refusal)
+}
+
+/// Says which of the server's records were compared with a tree, as a phrase.
+pub fn compared(digests: u64, znode_count: bool) -> String {
+    match (digests, znode_count) {
+        (0, false) => "nothing, because the server recorded no digest or znode count here".into(),
+        (0, true) => "the server's znode count".into(),
+        (_, false) => format!("{} of the server", count(digests, "digest")),
+        (_, true) => format!("{} and the znode count of the server", count(digests, "digest")),
+    }
+}
+
+/// The dataDir and the dataLogDir that a zoo.cfg names.
+///
+/// The rest of the file is not checked, since it may refer to files that were lost, such as `myid`.
+pub fn configured_directories(config: &Path) -> Option<(PathBuf, PathBuf)> {
+    let entries = properties::parse_file(&std::fs::read(config).ok()?).ok()?;
+    let path = |key: &str| {
+        let value = entries.iter().rfind(|entry| entry.key.trim() == key)?.value.trim();
+        (!value.is_empty()).then(|| PathBuf::from(value))
+    };
+    let data_dir = path("dataDir")?;
+    Some((data_dir.clone(), path("dataLogDir").unwrap_or(data_dir)))
+}
+
+/// Formats lines of the form `Label:  value`, with the values in one column.
+pub fn fields(fields: &[(&str, String)]) -> String {
+    let width = fields.iter().map(|(label, _)| label.len() + 1).max().unwrap_or(0);
+    let line = |(label, value): &(&str, String)| {
+        format!("  {:width$}  {}\n", format!("{label}:"), oxkeeper_files::escape::field(value))
+    };
+    fields.iter().map(line).collect()
+}
+
+/// Indents every line by two spaces.
+pub fn indented(text: &str) -> String {
+    text.lines().map(|line| format!("  {line}\n")).collect()
+}

@@ -1,0 +1,210 @@
+//! `backup prune`: applies the retention to a timeline, or deletes a whole timeline.
+
+mod delete;
+
+use std::time::Duration;
+
+use clap::Args;
+use oxkeeper_backup::verify::{self, Chain};
+use oxkeeper_backup::{Manifest, retention};
+use oxkeeper_cli::backup::StoreArgs;
+use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, out, output};
+use oxkeeper_config::report::HexZxid;
+use oxkeeper_data::text::{count, size};
+use serde::Serialize;
+
+use crate::Outcome;
+use crate::common::{Timestamp, indented, named_or_latest};
+
+const AFTER_HELP: &str = "\
+The command removes the chains that are not needed to restore any time within the retention, and \
+the objects of interrupted uploads. The newest intact chain and the last verified chain always \
+stay. It prunes the timeline that was written last, unless --timeline names another. Servers may be \
+uploading meanwhile.
+
+Servers prune their own timeline by oxkeeper.backup.retention, and never touch another. Use \
+--delete-timeline for a timeline that you no longer need, such as the one from before a restore. It \
+refuses a timeline that was written in the last five minutes, and the only one that can be restored.
+
+Examples:
+  oxkeeper backup prune --config zoo.cfg --dry-run
+  oxkeeper backup prune --store /mnt/backup/zk --retention 30d
+  oxkeeper backup prune --store /mnt/backup/zk --timeline 1 --delete-timeline";
+
+/// Remove what is older than the retention, or a whole timeline
+#[derive(Args, Debug)]
+#[command(after_help = AFTER_HELP)]
+pub struct PruneArgs {
+    /// How far back any time must stay restorable, such as 36h or 7d; 0 keeps everything
+    /// [default: oxkeeper.backup.retention of --config]
+    #[arg(long, value_name = "DURATION", value_parser = parse_retention)]
+    retention: Option<Duration>,
+    /// Show what would be removed, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Delete the whole timeline that --timeline names
+    #[arg(long, requires = "timeline", conflicts_with = "retention")]
+    delete_timeline: bool,
+    /// Delete the timeline without asking for confirmation
+    #[arg(long, short)]
+    yes: bool,
+    #[command(flatten)]
+    store: StoreArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+#[derive(Serialize)]
+struct Report {
+    store: String,
+    timeline: u32,
+    dry_run: bool,
+    /// The start of the retention window; `None` if everything is kept.
+    keep_from: Option<Timestamp>,
+    chains: Vec<Decision>,
+    removed_snapshots: usize,
+    removed_bytes: u64,
+    /// `None` in a dry run.
+    deleted_objects: Option<usize>,
+}
+
+#[derive(Serialize)]
+struct Decision {
+    snapshot_zxid: HexZxid,
+    snapshot_time: Timestamp,
+    to_zxid: HexZxid,
+    stored_bytes: u64,
+    kept: bool,
+    reason: Reason,
+}
+
+#[derive(Clone, Copy, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Reason {
+    Expired,
+    Newest,
+    NewestIntact,
+    WithinRetention,
+    LastVerified,
+}
+
+/// Runs `oxkeeper backup prune`.
+pub fn run(args: &PruneArgs) -> Outcome {
+    let backup = args.store.open()?;
+    if args.delete_timeline {
+        return delete::run(args, &backup);
+    }
+    let retention = args.retention.or(backup.retention).ok_or_else(|| {
+        Failure::usage("the retention is not known").hint(
+            "Say how far back the backup must reach, for example with --retention 7d, or use the \
+             server's setting with --config zoo.cfg.",
+        )
+    })?;
+    let catalog = backup.catalog()?;
+    let manifest = named_or_latest(&backup, &catalog)?;
+    for (number, error) in catalog.unreadable.iter().filter(|_| backup.timeline.is_none()) {
+        errln!("warning: timeline {number} cannot be read, and is not pruned: {error}.");
+    }
+    let window_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
+    let keep_from = (window_ms > 0).then(|| Timestamp((Timestamp::now().0 - window_ms).max(0)));
+    let keep_from_ms = keep_from.map_or(i64::MIN, |time| time.0);
+    let pruned = if args.dry_run {
+        retention::plan(manifest, keep_from_ms)
+    } else {
+        let _activity = Activity::start(format!("Pruning timeline {}", manifest.timeline));
+        let pruned = retention::prune(&*backup.store, manifest.timeline, keep_from_ms);
+        pollster::block_on(pruned).map_err(|error| backup.failure(error))?
+    };
+    let report = Report {
+        store: backup.name.clone(),
+        timeline: manifest.timeline,
+        dry_run: args.dry_run,
+        keep_from,
+        chains: decisions(manifest, &pruned.manifest, keep_from_ms),
+        removed_snapshots: pruned.snapshots,
+        removed_bytes: pruned.bytes,
+        deleted_objects: (!args.dry_run).then_some(pruned.objects),
+    };
+    out!("{}", if args.output.is_json() { output::json(&report) } else { text(&report) });
+    Ok(Verdict::Fine)
+}
+
+/// Says for each chain of `before` whether `after` still has it, and why.
+fn decisions(before: &Manifest, after: &Manifest, keep_from_ms: i64) -> Vec<Decision> {
+    let chains = verify::chains(before);
+    let last_verified = chains.iter().rposition(|chain| chain.snapshot.verified.is_some());
+    let decide = |(number, chain): (usize, &Chain<'_>)| {
+        let kept = after.snapshots().any(|snapshot| snapshot.index == chain.snapshot.index);
+        // A damaged chain is no substitute for the one before it.
+        let later = &chains[number + 1..];
+        let next = later.iter().find(|it| it.snapshot.damage.is_none());
+        let next = next.filter(|next| std::ptr::eq(next.range, chain.range));
+        let ends_ms = next.map_or(chain.range.to_ms(), |next| next.snapshot.taken_ms);
+        let reason = match () {
+            () if !kept => Reason::Expired,
+            () if later.is_empty() => Reason::Newest,
+            () if keep_from_ms <= ends_ms => Reason::WithinRetention,
+            () if Some(number) == last_verified => Reason::LastVerified,
+            () => Reason::NewestIntact,
+        };
+        Decision {
+            snapshot_zxid: HexZxid(chain.snapshot.zxid),
+            snapshot_time: Timestamp(chain.snapshot.taken_ms),
+            to_zxid: HexZxid(chain.end),
+            stored_bytes: chain.stored_bytes(),
+            kept,
+            reason,
+        }
+    };
+    chains.iter().enumerate().map(decide).collect()
+}
+
+fn text(report: &Report) -> String {
+    let mut text = match report.keep_from {
+        Some(time) => format!("Timeline {}: keeping every point from {time} on.\n", report.timeline),
+        None => format!("Timeline {}: the retention 0 keeps everything.\n", report.timeline),
+    };
+    let row = |chain: &Decision| {
+        let action = match chain.reason {
+            Reason::Expired => "remove: older than the retention",
+            Reason::Newest => "keep: the newest chain",
+            Reason::NewestIntact => "keep: no later chain is intact",
+            Reason::WithinRetention => "keep: within the retention",
+            Reason::LastVerified => "keep: the last verified chain",
+        };
+        let (from, to) = (chain.snapshot_zxid.0.to_string(), chain.to_zxid.0.to_string());
+        vec![chain.snapshot_time.to_string(), from, to, size(chain.stored_bytes), action.to_owned()]
+    };
+    if !report.chains.is_empty() {
+        let header = ["SNAPSHOT TAKEN", "FROM ZXID", "TO ZXID", ">SIZE", "ACTION"];
+        text += &indented(&output::table(&header, report.chains.iter().map(row)));
+    }
+    let chains = count(report.removed_snapshots as u64, "chain");
+    let removed = format!("{chains} ({})", size(report.removed_bytes));
+    text + &match report.deleted_objects {
+        None => format!("Would remove {removed}. Nothing was changed.\n"),
+        Some(0) if report.removed_snapshots == 0 => "There was nothing to remove.\n".to_owned(),
+        Some(objects) => {
+            format!("Removed {removed}, and deleted {}.\n", count(objects as u64, "object"))
+        }
+    }
+}
+
+/// Parses a duration with a unit. A bare `7` is refused: as seconds it would remove nearly all.
+fn parse_retention(text: &str) -> Result<Duration, String> {
+    let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
+    let (number, unit) = text.split_at(digits);
+    let seconds = match unit {
+        "" if number == "0" => Some(0.0),
+        "ms" => Some(0.001),
+        "s" => Some(1.0),
+        "m" => Some(60.0),
+        "h" => Some(3600.0),
+        "d" => Some(86_400.0),
+        _ => None,
+    };
+    let seconds = seconds.zip(number.parse::<f64>().ok()).map(|(unit, number)| unit * number);
+    seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).ok_or_else(|| {
+        "expected a number with the unit s, m, h or d, such as 7d, or 0 to keep everything".into()
+    })
+}

@@ -1,0 +1,265 @@
+//! `backup restore`: writes the data directory of a new ensemble, or hands over to [`crate::into`].
+//!
+//! | module | job |
+//! |---|---|
+//! | `target` | decides whether the directory may be restored into |
+//! | `staging` | writes the files, and makes them visible in one step |
+//! | `peers` | asks whether the ensemble is alive, for `--bootstrap` |
+//! | `report` | prints the result |
+
+mod peers;
+mod report;
+mod staging;
+mod target;
+
+use std::path::{Path, PathBuf};
+
+use clap::{ArgGroup, Args};
+use oxkeeper_backup::replay::znode_count;
+use oxkeeper_backup::restore::{self, EPOCH_MARGIN};
+use oxkeeper_backup::{Catalog, Point};
+use oxkeeper_cli::backup::{PointArgs, StoreArgs};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, out, output, servers};
+use oxkeeper_config::report::HexZxid;
+use oxkeeper_data::progress;
+use oxkeeper_data::text::grouped;
+use oxkeeper_proto::Epoch;
+
+use self::report::{Restored, Skipped};
+use self::staging::Staging;
+pub use self::target::server_directory;
+use self::target::{Obstacle, Target};
+use crate::common::{ACTIVE_MS, Timestamp, configured_directories};
+use crate::into::IntoArgs;
+use crate::{Outcome, into};
+
+const HEADING: &str = "Restoring to a data directory";
+/// The highest epoch that `--epoch` accepts. It leaves room for elections and for a later restore.
+const MAX_EPOCH: Epoch = i32::MAX as Epoch - 3 * EPOCH_MARGIN;
+
+const AFTER_HELP: &str = "\
+With --to, the command writes the data directory of a new ensemble, from which Oxkeeper and Apache \
+ZooKeeper can start. Restore once, and copy the result to every member. The command never writes \
+into a directory that holds data, and a failure leaves nothing behind. Sessions and ephemeral \
+znodes are removed. Znodes keep the versions that they had at the point. Sequence counters are \
+raised above every number that the backup shows as issued later. The new ensemble begins 1000 \
+epochs above the backup's highest, so zxids never go back.
+
+With --into, the command puts one subtree back into a running ensemble, after showing the \
+difference. It uses ordinary writes, so sessions go on, watches fire, and versions and zxids grow. \
+Ephemeral znodes are neither restored nor changed.
+
+--bootstrap is for init containers, in which every member runs the command before each start. It \
+succeeds without a change if DIR holds data or one of --peers serves, so that a replaced member \
+gets the current data from the leader instead.
+
+Examples:
+  oxkeeper backup restore --config zoo.cfg --to /var/lib/oxkeeper
+  oxkeeper backup restore --store s3://backups/zk --to ./restored --time \"yesterday 14:30\"
+  oxkeeper backup restore --config zoo.cfg --into zk1:2181 --path /prod --time \"1 hour ago\"
+  oxkeeper backup restore --store /mnt/backup/zk --timeline 1 --to /data \\
+    --bootstrap --peers zk-0:2181,zk-1:2181,zk-2:2181";
+
+/// Restore a point in time to a new data directory, or a subtree into a running ensemble
+#[derive(Args, Debug)]
+#[command(after_help = AFTER_HELP)]
+#[command(group = ArgGroup::new("destination").required(true).args(["to", "into"]))]
+pub struct RestoreArgs {
+    #[command(flatten)]
+    point: PointArgs,
+    /// Accept a tree whose digest or znode count differs from what the server recorded
+    #[arg(long)]
+    ignore_mismatches: bool,
+    /// The dataDir of the new server. It must be missing, or hold no data; it may contain myid
+    #[arg(long, value_name = "DIR", help_heading = HEADING)]
+    #[arg(conflicts_with_all = ["path", "dry_run"])]
+    to: Option<PathBuf>,
+    /// The dataLogDir of the new server, to check that it holds no old logs [default: that of
+    /// --config, if DIR is its dataDir]
+    #[arg(long, value_name = "DIR", conflicts_with = "into", help_heading = HEADING)]
+    log_dir: Option<PathBuf>,
+    /// Begin in this epoch, if the old ensemble may have reached the default one [default: 1000
+    /// above the backup's highest]
+    #[arg(long, value_name = "N", conflicts_with = "into", help_heading = HEADING)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_EPOCH)))]
+    epoch: Option<Epoch>,
+    /// Succeed without a change if DIR holds data or one of --peers serves. Requires --timeline
+    #[arg(long, conflicts_with = "into", requires = "timeline", help_heading = HEADING)]
+    bootstrap: bool,
+    /// The client addresses of the members for --bootstrap, as host:port,host:port
+    #[arg(long, value_name = "SERVERS", conflicts_with = "into", requires = "bootstrap")]
+    #[arg(help_heading = HEADING)]
+    peers: Option<String>,
+    #[command(flatten)]
+    into: IntoArgs,
+    #[command(flatten)]
+    store: StoreArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+/// Runs `oxkeeper backup restore`.
+pub fn run(args: &RestoreArgs) -> Outcome {
+    let Some(to) = &args.to else {
+        return into::run(&args.into, &args.store, &args.point, args.ignore_mismatches, args.output);
+    };
+    let configured = args.store.config.as_deref().and_then(configured_directories);
+    let target = Target::new(to, args.log_dir.as_deref(), configured)?;
+    let is_json = args.output.is_json();
+    let text = match restore(args, &target)? {
+        Ok(restored) if is_json => output::json(&restored),
+        Ok(restored) => restored.text(),
+        Err(skipped) if is_json => output::json(&skipped),
+        Err(skipped) => skipped.text(),
+    };
+    out!("{text}");
+    Ok(Verdict::Fine)
+}
+
+/// Restores to `target`. The inner error says why `--bootstrap` has nothing to do.
+fn restore(args: &RestoreArgs, target: &Target) -> Result<Result<Restored, Skipped>, Failure> {
+    // A member with data must start even if the store is gone, so this comes first.
+    if let Some(skipped) = check(args, target)? {
+        return Ok(Err(skipped));
+    }
+    let backup = args.store.open()?;
+    let until = args.point.resolve();
+    let catalog = backup.catalog()?;
+    let point = backup.select(&catalog, until)?;
+    let epoch = epoch(args, &catalog, point)?;
+    let staging = Staging::begin(target)?;
+    let mut tree = backup.read(&catalog, until, args.ignore_mismatches)?;
+    let (zxid, znodes_at_point) = (tree.state.last_zxid(), znode_count(&tree.state));
+
+    let activity = Activity::start("Reading the later transactions");
+    let name = Path::new("the later transactions");
+    let progress = progress::counter(&activity, name, later_bytes(point));
+    let prepared = restore::prepare(&*backup.store, point, &mut tree.state, epoch, &progress);
+    drop(progress);
+    let prepared = prepared.map_err(|error| backup.failure(error))?;
+    let znodes = znode_count(&tree.state);
+    staging.write(&tree.state, &|written| {
+        activity.set_message(format!("Writing znode {} of {}", grouped(written), grouped(znodes)));
+    })?;
+    drop(activity);
+
+    if let Some(skipped) = check(args, target)? {
+        return Ok(Err(skipped));
+    }
+    let belongs_to_root = staging.belongs_to_root();
+    staging.publish()?;
+
+    let mut own = report::warnings_of(&prepared);
+    own.extend(timeline_warnings(args, &catalog, point));
+    own.iter().for_each(|warning| errln!("warning: {warning}."));
+    let earlier = catalog.warnings.iter().map(ToString::to_string).chain(tree.warnings.clone());
+    let restored = Restored {
+        restored: true,
+        directory: target.data_dir.display().to_string(),
+        store: backup.name.clone(),
+        timeline: point.manifest.timeline,
+        zxid: HexZxid(zxid),
+        time: tree.time_ms.map(Timestamp),
+        snapshot_zxid: HexZxid(tree.snapshot),
+        transactions: tree.transactions,
+        digests_compared: tree.digests_compared,
+        znode_count_compared: tree.count_compared,
+        znodes_at_point,
+        znodes,
+        sessions_removed: prepared.sessions as u64,
+        ephemerals_removed: prepared.ephemerals as u64,
+        counters_raised: prepared.counters as u64,
+        new_zxid: HexZxid(prepared.zxid),
+        epoch,
+        lost_acls: prepared.lost_acls,
+        warnings: earlier.chain(own).collect(),
+        next_steps: match args.bootstrap {
+            true => Vec::new(),
+            false => report::next_steps(target, belongs_to_root),
+        },
+    };
+    // The process ends soon, and freeing millions of znodes one by one would take seconds.
+    std::mem::forget(tree);
+    Ok(Ok(restored))
+}
+
+/// Checks the directories and the peers. Returns why `--bootstrap` has nothing to do, if so.
+fn check(args: &RestoreArgs, target: &Target) -> Result<Option<Skipped>, Failure> {
+    let peers = args.peers.as_deref().filter(|peers| !peers.is_empty());
+    let peers = peers.map(servers::parse).transpose()?;
+    let has_data = |obstacle: &Option<Obstacle>| {
+        args.bootstrap && matches!(obstacle, Some(Obstacle::Data(..) | Obstacle::Locked(_)))
+    };
+    let mut obstacle = target.obstacle()?;
+    if let Some(peers) = peers.filter(|_| !has_data(&obstacle)) {
+        let _activity = Activity::start("Asking the peers");
+        if let Some(peer) = peers::first_serving(&peers.servers, &args.into.access()?)? {
+            return Ok(Some(Skipped::peer_serves(target, &peer)));
+        }
+        // Asking can take seconds, and the directory must be examined last.
+        obstacle = target.obstacle()?;
+    }
+    if has_data(&obstacle) {
+        return Ok(Some(Skipped::has_data(target)));
+    }
+    obstacle.map_or(Ok(None), |obstacle| Err(obstacle.into()))
+}
+
+/// Chooses the epoch of the new ensemble.
+fn epoch(args: &RestoreArgs, catalog: &Catalog, point: Point<'_>) -> Result<Epoch, Failure> {
+    // With `--bootstrap`, a later timeline may be that of the living ensemble, against which a
+    // member that is restored late must not win an election.
+    let lowest = match args.bootstrap {
+        true => restore::next_epoch([point.manifest]),
+        false => restore::next_epoch(&catalog.timelines),
+    };
+    let lowest = lowest.ok_or_else(|| {
+        Failure::new("the backup has reached the highest epoch, so no higher zxids are left")
+            .hint("Start an empty ensemble, and restore with --into and --path / instead.")
+    })?;
+    match args.epoch {
+        Some(epoch) if epoch < lowest => {
+            Err(Failure::usage(format!("--epoch {epoch} is too low: zxids could be issued twice"))
+                .hint(format!("Use at least {lowest}, which is the default for this backup.")))
+        }
+        epoch => Ok(epoch.unwrap_or(lowest)),
+    }
+}
+
+/// The approximate number of stored bytes that [`restore::prepare`] reads.
+fn later_bytes(point: Point<'_>) -> u64 {
+    let ranges = &point.manifest.ranges;
+    let logs = ranges.iter().flat_map(|range| &range.logs).filter(|log| point.zxid < log.last);
+    let snapshots = ranges.iter().map(|range| range.first()).filter(|it| point.zxid < it.zxid);
+    let sizes = logs.map(|log| log.stored_bytes).chain(snapshots.map(|it| it.stored_bytes));
+    sizes.fold(0, u64::saturating_add)
+}
+
+/// Warns of what the timelines say about other ensembles.
+fn timeline_warnings(args: &RestoreArgs, catalog: &Catalog, point: Point<'_>) -> Vec<String> {
+    let (mut warnings, restored) = (Vec::new(), point.manifest);
+    for (number, error) in &catalog.unreadable {
+        warnings.push(format!(
+            "timeline {number} cannot be read, so its zxids may be above the new ones: {error}"
+        ));
+    }
+    let latest = catalog.timelines.iter().max_by_key(|manifest| manifest.written_ms);
+    let Some(latest) = latest else { return warnings };
+    let (number, written) = (latest.timeline, Timestamp(latest.written_ms));
+    if restored.written_ms < latest.written_ms {
+        let zxids = if args.bootstrap { ", and its zxids may be issued again" } else { "" };
+        warnings.push(format!(
+            "timeline {number} was written after timeline {}, last at {written}. Its changes are \
+             not in this restore{zxids}",
+            restored.timeline
+        ));
+    }
+    if written.age_ms() < ACTIVE_MS && !args.bootstrap {
+        warnings.push(format!(
+            "timeline {number} was written {}, so its ensemble may still be running. If the \
+             restore replaces that ensemble, stop all its members first",
+            written.ago()
+        ));
+    }
+    warnings
+}

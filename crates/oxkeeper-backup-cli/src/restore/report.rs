@@ -1,0 +1,161 @@
+//! The result of `backup restore --to`, as text and as JSON.
+
+use oxkeeper_backup::restore::Prepared;
+use oxkeeper_cli::point_in_time::with_local_time;
+use oxkeeper_client::HostPort;
+use oxkeeper_config::report::HexZxid;
+use oxkeeper_data::text::{count, grouped, shell_word};
+use oxkeeper_files::escape;
+use oxkeeper_proto::Epoch;
+use serde::Serialize;
+
+use super::target::Target;
+use crate::common::{Timestamp, compared, fields};
+
+/// A finished restore. Znodes are counted as `srvr` counts them.
+#[derive(Debug, Serialize)]
+pub struct Restored {
+    /// Always true. It tells this result from [`Skipped`].
+    pub restored: bool,
+    pub directory: String,
+    pub store: String,
+    pub timeline: u32,
+    /// The last transaction that the restore contains.
+    pub zxid: HexZxid,
+    /// The time of that transaction, if a log has it.
+    pub time: Option<Timestamp>,
+    pub snapshot_zxid: HexZxid,
+    pub transactions: u64,
+    pub digests_compared: u64,
+    pub znode_count_compared: bool,
+    /// The number of znodes before the ephemeral ones were removed.
+    pub znodes_at_point: u64,
+    pub znodes: u64,
+    pub sessions_removed: u64,
+    pub ephemerals_removed: u64,
+    pub counters_raised: u64,
+    /// The zxid at which the new ensemble begins.
+    pub new_zxid: HexZxid,
+    pub epoch: Epoch,
+    pub lost_acls: Vec<String>,
+    pub warnings: Vec<String>,
+    pub next_steps: Vec<String>,
+}
+
+/// Why `--bootstrap` has changed nothing.
+#[derive(Debug, Serialize)]
+pub struct Skipped {
+    /// Always false.
+    restored: bool,
+    directory: String,
+    /// `has_data` or `peer_serves`.
+    reason: &'static str,
+    peer: Option<String>,
+}
+
+impl Restored {
+    /// The report for people. The warnings have gone to standard error.
+    pub fn text(&self) -> String {
+        let Restored { directory, store, timeline, epoch, .. } = self;
+        let time = self.time.map(|time| format!(", written at {}", with_local_time(time.0)));
+        let transactions = count(self.transactions, "transaction");
+        let counters = match self.counters_raised {
+            0 => "unchanged; the backup shows no later sequence numbers".to_owned(),
+            raised => format!("{} raised above the numbers that were issued later", grouped(raised)),
+        };
+        let sessions = format!(
+            "{} and {} removed",
+            count(self.sessions_removed, "session"),
+            count(self.ephemerals_removed, "ephemeral znode")
+        );
+        let mut lines = vec![
+            ("Point", format!("zxid {}{}", self.zxid.0, time.unwrap_or_default())),
+            ("Built from", format!("the snapshot at {} and {transactions}", self.snapshot_zxid.0)),
+            ("Compared with", compared(self.digests_compared, self.znode_count_compared)),
+            ("Znodes", format!("{}, with the versions that they had then", grouped(self.znodes))),
+            ("Sessions", sessions),
+            ("Sequence counters", counters),
+            ("New zxid", format!("{} (epoch {epoch})", self.new_zxid.0)),
+        ];
+        if !self.warnings.is_empty() {
+            lines.push(("Warnings", format!("{}, on standard error", self.warnings.len())));
+        }
+        let mut text = format!("Restored timeline {timeline} of {store} to {directory}.\n");
+        text += &fields(&lines);
+        if !self.next_steps.is_empty() {
+            text += "\nNext steps:\n";
+        }
+        for (number, step) in (1..).zip(&self.next_steps) {
+            text += &format!("  {number}. {step}\n");
+        }
+        text
+    }
+}
+
+impl Skipped {
+    /// The directory holds the data of an earlier start or restore.
+    pub fn has_data(target: &Target) -> Skipped {
+        let directory = target.data_dir.display().to_string();
+        Skipped { restored: false, directory, reason: "has_data", peer: None }
+    }
+
+    /// The ensemble is alive.
+    pub fn peer_serves(target: &Target, peer: &HostPort) -> Skipped {
+        Skipped { reason: "peer_serves", peer: Some(peer.to_string()), ..Skipped::has_data(target) }
+    }
+
+    /// The report for people.
+    pub fn text(&self) -> String {
+        match &self.peer {
+            Some(peer) => format!(
+                "Nothing was restored, because {peer} is serving. This member will get the data \
+                 from the leader.\n"
+            ),
+            None => format!("Nothing was restored, because {} holds data.\n", self.directory),
+        }
+    }
+}
+
+/// What the user must know about the changes to the tree.
+pub fn warnings_of(prepared: &Prepared) -> Vec<String> {
+    const SHOWN: usize = 5;
+    let mut warnings = Vec::new();
+    if let Some(error) = &prepared.unread {
+        warnings.push(format!(
+            "the backup is damaged after the restored point, so sequence numbers that were issued \
+             after the damage may be issued again: {error}"
+        ));
+    }
+    if !prepared.lost_acls.is_empty() {
+        let paths = prepared.lost_acls.iter().take(SHOWN).map(|path| escape::field(path));
+        warnings.push(format!(
+            "the backup lacks the ACL of {}, including {}. Only the super user can access them \
+             until it sets a new ACL",
+            count(prepared.lost_acls.len() as u64, "znode"),
+            paths.collect::<Vec<_>>().join(", ")
+        ));
+    }
+    warnings
+}
+
+/// What to do with the restored directory.
+pub fn next_steps(target: &Target, belongs_to_root: bool) -> Vec<String> {
+    let mut steps = vec![
+        format!(
+            "For an ensemble, copy {} into the dataDir of every member before you start any of \
+             them. Do not restore each member separately.",
+            shell_word(&target.files())
+        ),
+        "Give each member its own myid file. If a server has a separate dataLogDir, that must hold \
+         no old logs."
+            .to_owned(),
+    ];
+    if belongs_to_root {
+        steps.push(format!(
+            "The files belong to root. Give them to the user of the server: chown -R USER: {}",
+            shell_word(&target.data_dir)
+        ));
+    }
+    steps.push("Start the servers, and restart the clients, whose sessions are gone.".to_owned());
+    steps
+}

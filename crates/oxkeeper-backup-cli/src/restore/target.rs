@@ -1,0 +1,219 @@
+//! Finds out whether a data directory may be restored into.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::{Component, Path, PathBuf};
+
+use oxkeeper_cli::Failure;
+use oxkeeper_data::text::shell_word;
+use oxkeeper_storage::names;
+use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
+
+use crate::scratch::VERSION;
+
+/// The directory in which the files are built. A server ignores it.
+pub const STAGING: &str = ".oxkeeper-restore";
+/// The file that a running Oxkeeper server has locked.
+const LOCK: &str = ".oxkeeper.lock";
+/// Names in any directory that say nothing about its contents.
+const IGNORED: [&str; 3] = ["lost+found", STAGING, LOCK];
+/// Files that a dataDir may have before the first start of its server.
+const SETUP_FILES: [&str; 3] = ["myid", "initialize", "zookeeper_server.pid"];
+
+/// The directories of the server that will start from the restore.
+#[derive(Debug)]
+pub struct Target {
+    /// Its dataDir, as an absolute path.
+    pub data_dir: PathBuf,
+    /// Its dataLogDir, if that is known and is another directory.
+    pub log_dir: Option<PathBuf>,
+}
+
+/// Why a directory is not restored into.
+#[derive(Debug)]
+pub enum Obstacle {
+    /// A running server has locked this directory.
+    Locked(PathBuf),
+    /// This directory holds a server's files, which have these names.
+    Data(PathBuf, Vec<String>),
+    /// The `version-2` of the dataLogDir holds these files.
+    Logs(PathBuf, Vec<String>),
+    /// The dataDir holds other files, so it may have been named by mistake.
+    Foreign(PathBuf, Vec<String>),
+}
+
+impl Target {
+    /// Resolves `--to` and `--log-dir`. `configured` has the dataDir and dataLogDir of `--config`,
+    /// which count only if `--to` names one of them.
+    pub fn new(
+        to: &Path,
+        log_dir: Option<&Path>,
+        configured: Option<(PathBuf, PathBuf)>,
+    ) -> Result<Target, Failure> {
+        let data_dir = server_directory(to)?;
+        let mut log_dir = log_dir.map(server_directory).transpose()?;
+        if let Some((data, logs)) = configured.filter(|_| log_dir.is_none()) {
+            if is_same(&data_dir, &data) {
+                log_dir = Some(logs);
+            } else if is_same(&data_dir, &logs) {
+                let what = format!("{} is the dataLogDir of the server", data_dir.display());
+                return Err(Failure::usage(what).hint(format!(
+                    "A server looks for snapshots in its dataDir. Use --to {}.",
+                    shell_word(&data)
+                )));
+            }
+        }
+        Ok(Target { log_dir: log_dir.filter(|logs| !is_same(logs, &data_dir)), data_dir })
+    }
+
+    /// The directory that receives the files.
+    pub fn files(&self) -> PathBuf {
+        self.data_dir.join(VERSION)
+    }
+
+    /// Returns the first reason not to restore, in the order of [`Obstacle`].
+    pub fn obstacle(&self) -> Result<Option<Obstacle>, Failure> {
+        let files = self.files();
+        let logs = self.log_dir.as_ref().map(|logs| logs.join(VERSION));
+        let mut locked = [&files, &self.data_dir].into_iter().chain(&logs);
+        if let Some(directory) = locked.find(|directory| is_locked(directory)) {
+            return Ok(Some(Obstacle::Locked(directory.clone())));
+        }
+        let mut top = entries(&self.data_dir)?;
+        let found = entries(&files)?;
+        if !found.is_empty() {
+            return Ok(Some(Obstacle::Data(files, found)));
+        }
+        // The user may have named the directory that a link `version-2` points to.
+        if top.iter().any(|name| names::snapshot_zxid(name).or(names::log_zxid(name)).is_some()) {
+            return Ok(Some(Obstacle::Data(self.data_dir.clone(), top)));
+        }
+        if let Some(logs) = logs {
+            let found = entries(&logs)?;
+            if !found.is_empty() {
+                return Ok(Some(Obstacle::Logs(logs, found)));
+            }
+        }
+        top.retain(|name| !self.is_harmless(name));
+        Ok((!top.is_empty()).then(|| Obstacle::Foreign(self.data_dir.clone(), top)))
+    }
+
+    /// Whether the dataDir may have the entry `name`.
+    fn is_harmless(&self, name: &str) -> bool {
+        let path = self.data_dir.join(name);
+        // `version-2.1767225600` is old data that the operator has moved out of the server's sight.
+        name.starts_with(VERSION)
+            || SETUP_FILES.contains(&name)
+            || name.starts_with("zoo.cfg")
+            || self.log_dir.as_ref().is_some_and(|logs| is_same(logs, &path))
+            || is_empty_layout(&path)
+    }
+}
+
+impl From<Obstacle> for Failure {
+    fn from(obstacle: Obstacle) -> Failure {
+        let rename = |directory: &Path| {
+            format!(
+                "Stop the server and rename the directory, then repeat the command:\n\
+                 mv {0} {0}.$(date +%s)",
+                shell_word(directory)
+            )
+        };
+        let (what, hint) = match obstacle {
+            Obstacle::Locked(directory) => (
+                format!("{} is in use by a running server", directory.display()),
+                "Stop that server and rename the directory, or restore into another one.".into(),
+            ),
+            Obstacle::Data(directory, names) => (
+                format!("{} already holds data: {}", directory.display(), listed(&names)),
+                format!("A restore never replaces data. {}", rename(&directory)),
+            ),
+            Obstacle::Logs(directory, names) => (
+                format!("the log directory {} holds data: {}", directory.display(), listed(&names)),
+                format!(
+                    "The server would read these logs together with the restored snapshot. {}",
+                    rename(&directory)
+                ),
+            ),
+            Obstacle::Foreign(directory, names) => (
+                format!("{} is not empty: it holds {}", directory.display(), listed(&names)),
+                "Give --to a new or empty directory. It may contain the file myid.".into(),
+            ),
+        };
+        Failure::new(what).hint(hint)
+    }
+}
+
+/// The dataDir or dataLogDir that `named` means: itself, or its parent if it is a `version-2`.
+pub fn server_directory(named: &Path) -> Result<PathBuf, Failure> {
+    let invalid = |why: &dyn std::fmt::Display| {
+        Failure::usage(format!("cannot use '{}' as a directory: {why}", named.display()))
+    };
+    let path = std::path::absolute(named).map_err(|error| invalid(&error))?;
+    let path: PathBuf = path.components().collect();
+    let real = path.canonicalize();
+    // Creating the missing part would give the path a meaning that was never examined.
+    if real.is_err() && path.components().any(|part| part == Component::ParentDir) {
+        let existing = path.ancestors().find(|ancestor| ancestor.exists()).unwrap_or(&path);
+        let rest = path.strip_prefix(existing).unwrap_or(&path);
+        if rest.components().any(|part| part == Component::ParentDir) {
+            return Err(invalid(&"'..' follows a directory that does not exist"));
+        }
+    }
+    let mut spellings = [Some(&path), real.as_ref().ok()].into_iter().flatten();
+    let parent = spellings.find(|path| path.ends_with(VERSION)).and_then(|path| path.parent());
+    Ok(parent.unwrap_or(&path).to_owned())
+}
+
+fn is_same(one: &Path, other: &Path) -> bool {
+    let real = |path: &Path| path.canonicalize().or_else(|_| std::path::absolute(path)).ok();
+    real(one).is_some_and(|one| Some(one) == real(other))
+}
+
+fn is_locked(directory: &Path) -> bool {
+    // A lock that is granted ends when the file is closed.
+    let lock = directory.join(LOCK);
+    lock.is_file()
+        && File::open(lock).is_ok_and(|file| {
+            flock(&file, FlockOperation::NonBlockingLockShared) == Err(Errno::WOULDBLOCK)
+        })
+}
+
+/// Whether `path` is a directory with no more than an empty `version-2`, such as a new dataLogDir.
+fn is_empty_layout(path: &Path) -> bool {
+    entries(path).is_ok_and(|names| names.iter().all(|name| name == VERSION))
+        && entries(&path.join(VERSION)).is_ok_and(|names| names.is_empty())
+}
+
+/// The sorted names in `directory`, except the [`IGNORED`] ones. A missing directory has none.
+fn entries(directory: &Path) -> Result<Vec<String>, Failure> {
+    let read = fs::read_dir(directory).and_then(|entries| {
+        let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+        names.collect::<io::Result<Vec<_>>>()
+    });
+    match read {
+        Ok(mut names) => {
+            names.retain(|name| !IGNORED.contains(&name.as_str()));
+            names.sort();
+            Ok(names)
+        }
+        Err(error) if error.kind() == ErrorKind::NotFound && !directory.is_symlink() => {
+            Ok(Vec::new())
+        }
+        Err(error) => {
+            Err(Failure::new(format!("cannot read the directory {}: {error}", directory.display()))
+                .hint("Check the path, and that its volume is mounted and readable by this user."))
+        }
+    }
+}
+
+fn listed(names: &[String]) -> String {
+    const SHOWN: usize = 4;
+    let first = names.iter().take(SHOWN).map(|name| oxkeeper_files::escape::field(name));
+    let first = first.collect::<Vec<_>>().join(", ");
+    match names.len().saturating_sub(SHOWN) {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
+}
