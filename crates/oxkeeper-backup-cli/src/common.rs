@@ -1,6 +1,5 @@
 //! Small parts that several subcommands use.
 
-use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use oxkeeper_backup::select::Refusal;
@@ -8,7 +7,6 @@ use oxkeeper_backup::{Catalog, Manifest, Until};
 use oxkeeper_cli::backup::Backup;
 use oxkeeper_cli::time::iso;
 use oxkeeper_cli::{Failure, output};
-use oxkeeper_config::properties;
 use oxkeeper_data::text::count;
 use serde::{Serialize, Serializer};
 
@@ -73,19 +71,6 @@ pub fn compared(digests: u64, znode_count: bool) -> String {
         (_, false) => format!("{} of the server", count(digests, "digest")),
         (_, true) => format!("{} and the znode count of the server", count(digests, "digest")),
     }
-}
-
-/// The dataDir and the dataLogDir that a zoo.cfg names.
-///
-/// The rest of the file is not checked, since it may refer to files that were lost, such as `myid`.
-pub fn configured_directories(config: &Path) -> Option<(PathBuf, PathBuf)> {
-    let entries = properties::parse_file(&std::fs::read(config).ok()?).ok()?;
-    let path = |key: &str| {
-        let value = entries.iter().rfind(|entry| entry.key.trim() == key)?.value.trim();
-        (!value.is_empty()).then(|| PathBuf::from(value))
-    };
-    let data_dir = path("dataDir")?;
-    Some((data_dir.clone(), path("dataLogDir").unwrap_or(data_dir)))
 }
 
 /// Formats lines of the form `Label:  value`, with the values in one column.

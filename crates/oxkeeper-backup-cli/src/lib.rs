@@ -13,6 +13,8 @@
 //! | `into` | puts a subtree back into a live ensemble (`restore --into`) |
 //! | `history` | shows every change of a znode |
 //! | `prune` | applies the retention, or deletes a timeline |
+//! | `scratch` | temporary directories that a signal removes too |
+//! | `common` | times, the default timeline, and the layout of reports |
 
 // `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
@@ -25,6 +27,7 @@ mod now;
 mod prune;
 mod restore;
 mod run;
+mod scratch;
 mod verify;
 
 use clap::{Args, Subcommand};
@@ -78,7 +81,6 @@ pub fn run(args: &BackupArgs) -> Outcome {
         Task::Now(args) => now::run(args),
         Task::List(args) => list::run(args),
         Task::Verify(args) => verify::run(args),
-        // For `--into`, this calls `into::run(&IntoArgs, &StoreArgs, &PointArgs, OutputArgs)`.
         Task::Restore(args) => restore::run(args),
         Task::History(args) => history::run(args),
         Task::Prune(args) => prune::run(args),

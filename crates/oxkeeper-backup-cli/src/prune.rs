@@ -37,7 +37,7 @@ Examples:
 pub struct PruneArgs {
     /// How far back any time must stay restorable, such as 36h or 7d; 0 keeps everything
     /// [default: oxkeeper.backup.retention of --config]
-    #[arg(long, value_name = "DURATION", value_parser = parse_retention)]
+    #[arg(long, value_name = "DURATION", value_parser = oxkeeper_config::parse_duration)]
     retention: Option<Duration>,
     /// Show what would be removed, and change nothing
     #[arg(long)]
@@ -188,23 +188,4 @@ fn text(report: &Report) -> String {
             format!("Removed {removed}, and deleted {}.\n", count(objects as u64, "object"))
         }
     }
-}
-
-/// Parses a duration with a unit. A bare `7` is refused: as seconds it would remove nearly all.
-fn parse_retention(text: &str) -> Result<Duration, String> {
-    let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let seconds = match unit {
-        "" if number == "0" => Some(0.0),
-        "ms" => Some(0.001),
-        "s" => Some(1.0),
-        "m" => Some(60.0),
-        "h" => Some(3600.0),
-        "d" => Some(86_400.0),
-        _ => None,
-    };
-    let seconds = seconds.zip(number.parse::<f64>().ok()).map(|(unit, number)| unit * number);
-    seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()).ok_or_else(|| {
-        "expected a number with the unit s, m, h or d, such as 7d, or 0 to keep everything".into()
-    })
 }

@@ -15,11 +15,12 @@ mod target;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
-use oxkeeper_backup::replay::znode_count;
+use oxkeeper_backup::replay::{Replayed, znode_count};
 use oxkeeper_backup::restore::{self, EPOCH_MARGIN};
 use oxkeeper_backup::{Catalog, Point};
 use oxkeeper_cli::backup::{PointArgs, StoreArgs};
 use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, out, output, servers};
+use oxkeeper_config::BackupSettings;
 use oxkeeper_config::report::HexZxid;
 use oxkeeper_data::progress;
 use oxkeeper_data::text::grouped;
@@ -29,7 +30,7 @@ use self::report::{Restored, Skipped};
 use self::staging::Staging;
 pub use self::target::server_directory;
 use self::target::{Obstacle, Target};
-use crate::common::{ACTIVE_MS, Timestamp, configured_directories};
+use crate::common::{ACTIVE_MS, Timestamp};
 use crate::into::IntoArgs;
 use crate::{Outcome, into};
 
@@ -50,8 +51,8 @@ difference. It uses ordinary writes, so sessions go on, watches fire, and versio
 Ephemeral znodes are neither restored nor changed.
 
 --bootstrap is for init containers, in which every member runs the command before each start. It \
-succeeds without a change if DIR holds data or one of --peers serves, so that a replaced member \
-gets the current data from the leader instead.
+succeeds without a change if DIR or the log directory holds data, or if one of --peers serves or has \
+been part of an ensemble. A replaced member then gets the current data from the leader.
 
 Examples:
   oxkeeper backup restore --config zoo.cfg --to /var/lib/oxkeeper
@@ -101,19 +102,42 @@ pub struct RestoreArgs {
 /// Runs `oxkeeper backup restore`.
 pub fn run(args: &RestoreArgs) -> Outcome {
     let Some(to) = &args.to else {
-        return into::run(&args.into, &args.store, &args.point, args.ignore_mismatches, args.output);
+        return restore_into(args);
     };
-    let configured = args.store.config.as_deref().and_then(configured_directories);
+    // An invalid file is reported when the store is opened, which `--bootstrap` may never do.
+    let settings = args.store.config.as_deref().and_then(|file| BackupSettings::load(file).ok());
+    let configured = settings.and_then(|it| it.data).map(|data| (data.data_dir, data.log_dir));
     let target = Target::new(to, args.log_dir.as_deref(), configured)?;
     let is_json = args.output.is_json();
     let text = match restore(args, &target)? {
         Ok(restored) if is_json => output::json(&restored),
         Ok(restored) => restored.text(),
         Err(skipped) if is_json => output::json(&skipped),
-        Err(skipped) => skipped.text(),
+        Err(skipped) => skipped.message + "\n",
     };
     out!("{text}");
     Ok(Verdict::Fine)
+}
+
+/// Builds the tree at the point, and lets [`into::run`] restore a part of it.
+fn restore_into(args: &RestoreArgs) -> Outcome {
+    args.into.check()?;
+    let backup = args.store.open()?;
+    let until = args.point.resolve();
+    let catalog = backup.catalog()?;
+    let point = backup.select(&catalog, until)?;
+    let tree = backup.read(&catalog, until, args.ignore_mismatches)?;
+    let replayed = Replayed {
+        state: tree.state,
+        snapshot: tree.snapshot,
+        transactions: tree.transactions,
+        time_ms: tree.time_ms,
+        digests_compared: tree.digests_compared,
+        count_compared: tree.count_compared,
+        warnings: Vec::new(),
+    };
+    let code = into::run(&args.into, &*backup.store, point, &replayed, args.output.format())?;
+    Ok(Verdict::of(code == std::process::ExitCode::SUCCESS))
 }
 
 /// Restores to `target`. The inner error says why `--bootstrap` has nothing to do.
@@ -188,19 +212,20 @@ fn check(args: &RestoreArgs, target: &Target) -> Result<Option<Skipped>, Failure
     let peers = args.peers.as_deref().filter(|peers| !peers.is_empty());
     let peers = peers.map(servers::parse).transpose()?;
     let has_data = |obstacle: &Option<Obstacle>| {
-        args.bootstrap && matches!(obstacle, Some(Obstacle::Data(..) | Obstacle::Locked(_)))
+        let directory = obstacle.as_ref().and_then(Obstacle::server_directory);
+        directory.filter(|_| args.bootstrap).map(|found| Skipped::has_data(target, found))
     };
     let mut obstacle = target.obstacle()?;
-    if let Some(peers) = peers.filter(|_| !has_data(&obstacle)) {
+    if let Some(peers) = peers.filter(|_| has_data(&obstacle).is_none()) {
         let _activity = Activity::start("Asking the peers");
-        if let Some(peer) = peers::first_serving(&peers.servers, &args.into.access()?)? {
-            return Ok(Some(Skipped::peer_serves(target, &peer)));
+        if let Some(living) = peers::living(&peers.servers, &args.into.access()?)? {
+            return Ok(Some(Skipped::peer_lives(target, &living)));
         }
         // Asking can take seconds, and the directory must be examined last.
         obstacle = target.obstacle()?;
     }
-    if has_data(&obstacle) {
-        return Ok(Some(Skipped::has_data(target)));
+    if let Some(skipped) = has_data(&obstacle) {
+        return Ok(Some(skipped));
     }
     obstacle.map_or(Ok(None), |obstacle| Err(obstacle.into()))
 }

@@ -1,14 +1,16 @@
 //! The result of `backup restore --to`, as text and as JSON.
 
+use std::path::Path;
+
 use oxkeeper_backup::restore::Prepared;
 use oxkeeper_cli::point_in_time::with_local_time;
-use oxkeeper_client::HostPort;
 use oxkeeper_config::report::HexZxid;
 use oxkeeper_data::text::{count, grouped, shell_word};
 use oxkeeper_files::escape;
 use oxkeeper_proto::Epoch;
 use serde::Serialize;
 
+use super::peers::Living;
 use super::target::Target;
 use crate::common::{Timestamp, compared, fields};
 
@@ -48,9 +50,11 @@ pub struct Skipped {
     /// Always false.
     restored: bool,
     directory: String,
-    /// `has_data` or `peer_serves`.
+    /// `has_data`, `peer_serves` or `peer_has_data`.
     reason: &'static str,
     peer: Option<String>,
+    /// The reason as a sentence.
+    pub message: String,
 }
 
 impl Restored {
@@ -93,26 +97,25 @@ impl Restored {
 }
 
 impl Skipped {
-    /// The directory holds the data of an earlier start or restore.
-    pub fn has_data(target: &Target) -> Skipped {
+    /// The directory `found` holds the data of an earlier start or restore.
+    pub fn has_data(target: &Target, found: &Path) -> Skipped {
+        let message = format!("Nothing was restored, because {} holds data.", found.display());
         let directory = target.data_dir.display().to_string();
-        Skipped { restored: false, directory, reason: "has_data", peer: None }
+        Skipped { restored: false, directory, reason: "has_data", peer: None, message }
     }
 
-    /// The ensemble is alive.
-    pub fn peer_serves(target: &Target, peer: &HostPort) -> Skipped {
-        Skipped { reason: "peer_serves", peer: Some(peer.to_string()), ..Skipped::has_data(target) }
-    }
-
-    /// The report for people.
-    pub fn text(&self) -> String {
-        match &self.peer {
-            Some(peer) => format!(
-                "Nothing was restored, because {peer} is serving. This member will get the data \
-                 from the leader.\n"
-            ),
-            None => format!("Nothing was restored, because {} holds data.\n", self.directory),
-        }
+    /// The ensemble has lived on since the backup was restored or taken.
+    pub fn peer_lives(target: &Target, Living { peer, serves }: &Living) -> Skipped {
+        let (reason, state) = match serves {
+            true => ("peer_serves", "is serving"),
+            false => ("peer_has_data", "has the data of an ensemble"),
+        };
+        let message = format!(
+            "Nothing was restored, because {peer} {state}. This member will get the data from the \
+             leader."
+        );
+        let directory = target.data_dir.display().to_string();
+        Skipped { restored: false, directory, reason, peer: Some(peer.to_string()), message }
     }
 }
 
