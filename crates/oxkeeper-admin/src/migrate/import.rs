@@ -452,8 +452,9 @@ fn content(
     }
 }
 
-/// Servers show the digest of a password only to a client that may change the ACL.
-fn hides_digest(entry: &Acl) -> bool {
+/// Whether a server has hidden the password hash of this entry, as it does from every client that
+/// may not change the ACL.
+pub fn hides_digest(entry: &Acl) -> bool {
     entry.id.scheme == "digest" && entry.id.id.ends_with(":x")
 }
 

@@ -59,7 +59,7 @@ impl Print {
 }
 
 /// The number that the next sequential child of a znode gets: how many children it has ever had.
-pub(super) fn next_sequence(stat: &Stat) -> u32 {
+pub fn next_sequence(stat: &Stat) -> u32 {
     // Each create and each delete raises the cversion that clients see, which may have wrapped.
     stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2
 }
@@ -105,8 +105,8 @@ pub struct Compared {
     pub hidden: usize,
 }
 
-/// Does it belong to the servers?
-pub(super) fn is_system(path: &str) -> bool {
+/// Whether `path` is `/zookeeper` or lies below it, where the servers keep their own znodes.
+pub fn is_system(path: &str) -> bool {
     path.strip_prefix("/zookeeper").is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
