@@ -5,9 +5,11 @@ use std::fmt;
 use std::path::PathBuf;
 
 use clap::Args;
+use oxkeeper_admin::migrate::trees::is_system;
 use oxkeeper_cli::context::{self, Context};
 use oxkeeper_cli::{AccessArgs, Failure, servers};
 use oxkeeper_client::{Access, ConnectString};
+use oxkeeper_files::escape;
 use oxkeeper_state::path;
 
 const HEADING: &str = "Restoring into a running ensemble";
@@ -19,10 +21,10 @@ const SECURITY_HEADING: &str = "Secured servers";
 #[command(about = None, long_about = None)]
 pub struct IntoArgs {
     /// Restore a subtree into these running servers: host:port,host:port, or the name of a context.
-    /// With a /chroot, the backup's PATH is restored to /chroot/PATH
+    /// With a /chroot, --path is relative to it, in the backup as on the servers
     #[arg(long, value_name = "SERVERS", requires = "path", help_heading = HEADING)]
     pub into: Option<String>,
-    /// The subtree to restore, by its full path in the backup
+    /// The subtree to restore with --into, such as /prod
     #[arg(long, value_name = "PATH", requires = "into", help_heading = HEADING)]
     pub path: Option<String>,
     /// Show the difference and change nothing
@@ -38,9 +40,9 @@ pub struct IntoArgs {
     /// Do not raise sequence counters. Sequential znodes may then get numbers that were used before
     #[arg(long, requires = "into", help_heading = HEADING)]
     pub skip_counters: bool,
-    /// Restore even if the servers have another ensemble id than the backup, without asking
+    /// Also restore the data and ACL of znodes that have a live ephemeral znode below them
     #[arg(long, requires = "into", help_heading = HEADING)]
-    pub other_ensemble: bool,
+    pub change_ephemeral_parents: bool,
     /// Credentials for --into as scheme:auth, for example digest:user:password
     #[arg(long, env = "OXKEEPER_AUTH", hide_env_values = true, value_parser = credentials)]
     #[arg(value_name = "CREDENTIALS", help_heading = SECURITY_HEADING)]
@@ -70,20 +72,28 @@ fn credentials(text: &str) -> Result<Credentials, Infallible> {
 impl IntoArgs {
     /// Checks the flags, so that a mistake is reported before the backup is downloaded.
     pub fn check(&self) -> Result<(), Failure> {
-        self.subtree()?;
-        self.servers().map(drop)
+        self.subtree(&self.servers()?.0.chroot).map(drop)
     }
 
-    /// Returns `--path` without a trailing slash.
-    pub(super) fn subtree(&self) -> Result<&str, Failure> {
+    /// Returns the full path of the subtree: `--path` below `chroot`, without a trailing slash.
+    pub(super) fn subtree(&self, chroot: &str) -> Result<String, Failure> {
         let typed = self.path.as_deref().unwrap_or_default();
         let trimmed = typed.strip_suffix('/').filter(|rest| !rest.is_empty() && *rest != "/");
-        let subtree = trimmed.unwrap_or(typed);
-        if !path::is_valid(subtree) {
-            return Err(Failure::usage(format!("'{typed}' is not a valid znode path"))
+        let relative = trimmed.unwrap_or(typed);
+        let full = match relative {
+            "/" if !chroot.is_empty() => chroot.to_owned(),
+            _ => format!("{chroot}{relative}"),
+        };
+        if let Some(invalid) = [relative, &full].into_iter().find(|it| !path::is_valid(it)) {
+            let invalid = escape::field(invalid);
+            return Err(Failure::usage(format!("'{invalid}' is not a valid znode path"))
                 .hint("Give --path an absolute path such as /prod, or / for the whole tree."));
         }
-        Ok(subtree)
+        if is_system(&full) {
+            return Err(Failure::usage("/zookeeper belongs to the servers and cannot be restored")
+                .hint("Set quotas again with `oxkeeper shell setquota`."));
+        }
+        Ok(full)
     }
 
     /// Resolves `--into`, and reads the files that the access flags name.

@@ -1,0 +1,229 @@
+//! Sends the writes of a plan.
+
+use std::collections::VecDeque;
+use std::pin::Pin;
+use std::time::Instant;
+
+use oxkeeper_cli::{Activity, output};
+use oxkeeper_client::{ANY_VERSION, Acl, Client, CreateMode, Error, ErrorCode, Operation};
+use oxkeeper_data::text::grouped;
+
+use super::diff::{Diff, Entry};
+use super::plan::{COUNTER_CHILD, Plan, Step, has_temporary_entry, with_temporary_entry};
+use super::problem::{Cause, Problem};
+use super::recheck::Granted;
+use super::rights::refusal;
+use super::saved::{CLOSED_ACL, child_path};
+
+/// Maximum number of multis whose replies are pending. Other clients' writes queue behind them.
+const MULTI_WINDOW: usize = 4;
+/// Maximum number of ACL requests whose replies are pending.
+const ACL_WINDOW: usize = 256;
+
+/// The index and the code of the operation that has failed a request, if one has.
+type Answer = Pin<Box<dyn Future<Output = Result<Option<(usize, ErrorCode)>, Error>>>>;
+
+/// One attempt to carry out the first two phases of a plan.
+pub struct Sender<'a> {
+    pub client: &'a Client,
+    pub diff: &'a Diff<'a>,
+    pub plan: &'a Plan,
+    pub max_bytes: usize,
+    pub activity: &'a Activity,
+    /// The number of requests that the servers have applied.
+    pub applied: usize,
+}
+
+impl Sender<'_> {
+    /// Sends the writes until one is refused. Returns the refused ones.
+    pub async fn send(&mut self) -> Result<Vec<Problem>, Error> {
+        let problems = self.set_acls().await?;
+        // Data is only written once its znode has the backup's ACL.
+        if problems.is_empty() { self.send_batches().await } else { Ok(problems) }
+    }
+
+    async fn set_acls(&mut self) -> Result<Vec<Problem>, Error> {
+        self.activity.set_message("Restoring ACLs");
+        let mut problems = Vec::new();
+        for some in self.plan.set_acls.chunks(ACL_WINDOW) {
+            let ask = |at: &usize| {
+                let entry = &self.diff.entries[*at];
+                let version = entry.content().expect("the znode was read").stat.aversion;
+                let temporary = self.temporary_acl(*at);
+                let acl = temporary.as_deref().unwrap_or(entry.saved_acl());
+                self.client.set_acl(&entry.path, acl, version)
+            };
+            let replies: Vec<_> = some.iter().map(ask).collect();
+            for (at, reply) in some.iter().zip(replies) {
+                match refusal(reply.await)? {
+                    None => self.applied += 1,
+                    Some((_, code)) => problems.push(self.problem(*at, code)),
+                }
+            }
+            if !problems.is_empty() {
+                break;
+            }
+        }
+        Ok(problems)
+    }
+
+    async fn send_batches(&mut self) -> Result<Vec<Problem>, Error> {
+        let mut progress = Progress::new(&self.plan.steps);
+        let mut batches = self.plan.batches(self.diff, self.max_bytes);
+        let (mut pending, mut problem) = (VecDeque::new(), None);
+        loop {
+            while problem.is_none()
+                && pending.len() < MULTI_WINDOW
+                && let Some(batch) = batches.next()
+            {
+                pending.push_back((self.ask(&batch), batch));
+            }
+            let Some((answer, batch)) = pending.pop_front() else {
+                return Ok(problem.into_iter().collect());
+            };
+            match answer.await? {
+                None => {
+                    self.applied += 1;
+                    self.activity.set_message(progress.advance(&batch));
+                }
+                // Later failures usually follow from the first one.
+                Some((failed, code)) => {
+                    problem.get_or_insert_with(|| self.problem(entry_of(&batch, failed), code));
+                }
+            }
+        }
+    }
+
+    fn ask(&self, batch: &[Step]) -> Answer {
+        let entries = &self.diff.entries;
+        // The operations borrow the temporary ACLs and the paths of the counter children.
+        let owned = |step: &Step| match *step {
+            Step::Create(at, _) => (self.temporary_acl(at), String::new()),
+            Step::Raise(at, _) => (None, child_path(&entries[at].path, COUNTER_CHILD)),
+            _ => (None, String::new()),
+        };
+        let owned: Vec<_> = batch.iter().map(owned).collect();
+        let mut operations = Vec::with_capacity(batch.len());
+        for (step, (temporary, child)) in batch.iter().zip(&owned) {
+            let entry = &entries[step.entry()];
+            let (path, data) = (&*entry.path, entry.saved.and_then(|saved| saved.data));
+            match *step {
+                Step::Create(_, mode) => {
+                    let acl = temporary.as_deref().unwrap_or(entry.saved_acl());
+                    operations.push(Operation::Create { path, data, acl, mode });
+                }
+                Step::SetData(_) => {
+                    operations.push(Operation::SetData { path, data, version: version(entry) });
+                }
+                Step::Delete(_) => {
+                    operations.push(Operation::Delete { path, version: version(entry) });
+                }
+                Step::Raise(_, times) => {
+                    let (acl, mode) = (&CLOSED_ACL[..], CreateMode::Persistent);
+                    let pair = [
+                        Operation::Create { path: child, data: None, acl, mode },
+                        Operation::Delete { path: child, version: ANY_VERSION },
+                    ];
+                    (0..times).for_each(|_| operations.extend_from_slice(&pair));
+                }
+            }
+        }
+        // Data near `jute.maxbuffer` fits into a plain request, but not into a multi.
+        match operations[..] {
+            [Operation::Create { path, data, acl, mode }] => {
+                answer(self.client.create(path, data, acl, mode))
+            }
+            [Operation::SetData { path, data, version }] => {
+                answer(self.client.set_data(path, data, version))
+            }
+            _ => answer(self.client.multi(&operations)),
+        }
+    }
+
+    fn temporary_acl(&self, at: usize) -> Option<Vec<Acl>> {
+        self.plan.temporary[at].then(|| with_temporary_entry(self.diff.entries[at].saved_acl()))
+    }
+
+    fn problem(&self, at: usize, code: ErrorCode) -> Problem {
+        Problem::new(&self.diff.entries[at].path, Cause::of(code))
+    }
+}
+
+fn answer<T>(reply: impl Future<Output = Result<T, Error>> + 'static) -> Answer {
+    Box::pin(async move { refusal(reply.await) })
+}
+
+fn version(entry: &Entry<'_>) -> i32 {
+    entry.content().expect("the znode was read").stat.version
+}
+
+/// Returns the entry that the operation with index `operation` of a batch is about.
+fn entry_of(batch: &[Step], operation: usize) -> usize {
+    let mut end = 0;
+    let step = batch.iter().find(|step| {
+        end += if let Step::Raise(_, times) = step { 2 * *times as usize } else { 1 };
+        operation < end
+    });
+    step.unwrap_or(&batch[0]).entry()
+}
+
+/// Counts the applied steps. Index 0 is for znodes, and index 1 for sequence numbers.
+struct Progress {
+    done: [u64; 2],
+    total: [u64; 2],
+    counting_since: Instant,
+}
+
+impl Progress {
+    fn new(steps: &[Step]) -> Progress {
+        Progress { done: [0; 2], total: Progress::sum(steps), counting_since: Instant::now() }
+    }
+
+    fn sum(steps: &[Step]) -> [u64; 2] {
+        steps.iter().fold([0; 2], |[znodes, numbers], step| match step {
+            Step::Raise(_, times) => [znodes, numbers + u64::from(*times)],
+            _ => [znodes + 1, numbers],
+        })
+    }
+
+    /// Counts `batch` as applied, and returns the message to show.
+    fn advance(&mut self, batch: &[Step]) -> String {
+        let [znodes, numbers] = Progress::sum(batch);
+        self.done = [self.done[0] + znodes, self.done[1] + numbers];
+        let of = |at: usize| format!("{} of {}", grouped(self.done[at]), grouped(self.total[at]));
+        if self.done[1] == 0 {
+            self.counting_since = Instant::now();
+            return format!("Restoring znodes: {}", of(0));
+        }
+        let share_left = (self.total[1] - self.done[1]) as f64 / self.done[1] as f64;
+        let left_ms = self.counting_since.elapsed().as_millis() as f64 * share_left;
+        format!("Raising sequence counters: {}, {} left", of(1), output::time(left_ms as i64))
+    }
+}
+
+/// The third phase: removes the temporary ACL entries. It is safe to repeat, and leaves an ACL
+/// alone that another client has set. Returns the znodes that refuse.
+pub async fn revoke(client: &Client, granted: &Granted<'_>) -> Result<Vec<Problem>, Error> {
+    client.sync("/").await?;
+    let granted: Vec<_> = granted.iter().collect();
+    let mut problems = Vec::new();
+    for some in granted.chunks(ACL_WINDOW) {
+        let reads: Vec<_> = some.iter().map(|(path, _)| client.get_acl(path)).collect();
+        let mut writes = Vec::new();
+        for ((path, saved), read) in some.iter().zip(reads) {
+            match read.await {
+                Ok((live, stat)) if has_temporary_entry(saved, &live) => {
+                    writes.push((path, client.set_acl(path, saved, stat.aversion)));
+                }
+                // A znode that is missing or unreadable has no temporary entry.
+                other => _ = refusal(other)?,
+            }
+        }
+        for (path, write) in writes {
+            if refusal(write.await)?.is_some_and(|(_, code)| code != ErrorCode::NoNode) {
+                problems.push(Problem::new(path, Cause::TemporaryAcl));
+            }
+        }
+    }
+    Ok(problems)
+}
