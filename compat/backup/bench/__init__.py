@@ -1,0 +1,1 @@
+"""The subcommands of `python -m compat.backup`. Each module has `add_arguments` and `run`."""
