@@ -65,7 +65,7 @@ pub enum Stage {
     Kerberos,
     /// Data directories and ensembles of earlier releases (second tier)
     Upgrade,
-    /// Long runs of the storage-fault and lost-disk campaigns (second tier)
+    /// Long runs of the storage-fault, lost-disk and backup campaigns (second tier)
     Campaigns,
     /// Build the release, and install it on clean machines with systemd (second tier)
     Packages,

@@ -48,9 +48,12 @@ const WHOLE_DIFFERENTIAL: [&str; 2] =
     ["--scenario all --seeds 0..5", "--ensemble all --ops 60 --seeds 0..49"];
 
 /// The long campaigns. Their seeds are fixed, so that a failure belongs to the change under test.
-const CAMPAIGNS: [&str; 2] = [
+const CAMPAIGNS: [&str; 5] = [
     "compat.storage_faults --seed 1 --trials 100 --jobs 1",
     "compat.lost_disks --seed 1 --runs 8 --jobs 1",
+    "compat.backup points --seed 1 --seconds 40 --rate 1000 --kill-every 8 --points 30 --jobs 1",
+    "compat.backup lost-disks --seed 1 --rounds 2 --jobs 1",
+    "compat.backup damage --seed 1",
 ];
 
 /// The profile in which earlier releases are built; see `.cargo/config.toml`.
@@ -166,7 +169,7 @@ impl Suites<'_> {
 }
 
 /// The jobs of the stage `campaigns`.
-pub fn campaigns() -> [Job; 2] {
+pub fn campaigns() -> [Job; 5] {
     CAMPAIGNS
         .map(|line| Job::new(Stage::Campaigns, line, python(&line.split(' ').collect::<Vec<_>>())))
 }

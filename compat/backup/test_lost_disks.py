@@ -1,0 +1,91 @@
+"""All disks are lost, and the ensemble is restored from S3 with the commands of the manual."""
+
+import shutil
+
+import pytest
+
+from . import trees
+from .load import Load
+from .site import oxkeeper, start_from
+
+
+def write(group, root):
+    """Makes some writes below `root`, and returns their history."""
+    with Load(group, rate=1000, keys=30, root=root) as load:
+        load.wait_for_writes(150)
+    return load.history
+
+
+def lose_disks(group):
+    group.kill_all()
+    for server in group:
+        server.wipe()
+        server.write_config()
+
+
+@pytest.fixture
+def lost(s3_backup, tmp_path):
+    """An ensemble that has lost its disks, and the history that its backup has."""
+    group = s3_backup.ensemble(tmp_path)
+    history = write(group, "/before")
+    s3_backup.wait_for(history.zxids[-1])
+    lose_disks(group)
+    return group, history
+
+
+def restore(backup, server, *flags):
+    words = ["backup", "restore", "--config", server.config, "--to", server.data, *flags]
+    return oxkeeper(*words, variables=backup.variables)
+
+
+def assert_continues(backup, group, history, timeline, directory):
+    """Starts the restored members. They must serve `history`, and upload to a new timeline."""
+    older = [backup.objects(number) for number in range(1, timeline)]
+    assert all(older)
+    group.start()
+    for server in group:
+        trees.assert_equal(trees.served(server), history.tree(), f"the tree of {server}")
+    later = write(group, "/after")
+    assert later.zxids[0] > history.zxids[-1]
+    backup.wait_for(later.zxids[-1], timeline)
+    group.kill_all()
+
+    assert [backup.objects(number) for number in range(1, timeline)] == older
+    assert backup.names(timeline + 1) == []
+    # The newest timeline continues the others, so it needs no --timeline.
+    backup.run("restore", "--to", directory / "latest").ok()
+    trees.assert_equal(trees.restored(directory / "latest"), history.tree() | later.tree(), "the new timeline")
+    backup.run("restore", "--to", directory / "first", "--timeline", 1).ok()
+    trees.assert_equal(trees.restored(directory / "first"), history.tree(), "the first timeline")
+
+
+def test_the_restored_ensemble_begins_a_new_timeline_and_apache_starts_too(lost, s3_backup, apache, tmp_path):
+    group, history = lost
+    for server in group:
+        restore(s3_backup, server).ok()
+    shutil.copytree(group[0].data, tmp_path / "restored")
+    assert_continues(s3_backup, group, history, 2, tmp_path)
+
+    server = start_from(tmp_path / "restored", tmp_path / "apache", apache)
+    trees.assert_equal(trees.served(server), history.tree(), "the tree of Apache ZooKeeper")
+    assert write([server], "/apache").zxids[0] > history.zxids[-1]
+    assert "digest mismatch" not in server.log_text().lower()
+
+
+def test_empty_servers_that_have_begun_a_timeline_do_not_hide_the_backup(lost, s3_backup, tmp_path):
+    group, history = lost
+    first = s3_backup.objects(1)
+    s3_backup.wait_for(write(group.start(), "/empty").zxids[-1], timeline=2)
+    group.kill_all()
+    assert s3_backup.objects(1) == first
+
+    files = sorted(group[0].data.rglob("*"))
+    assert restore(s3_backup, group[0], "--timeline", 1).code == 1
+    assert sorted(group[0].data.rglob("*")) == files
+
+    lose_disks(group)
+    ambiguous = restore(s3_backup, group[0])
+    assert ambiguous.code != 0 and "--timeline" in ambiguous.errors, ambiguous
+    for server in group:
+        restore(s3_backup, server, "--timeline", 1).ok()
+    assert_continues(s3_backup, group, history, 3, tmp_path)

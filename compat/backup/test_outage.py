@@ -1,0 +1,113 @@
+"""The store goes away and returns."""
+
+import random
+import time
+
+import harness
+import pytest
+
+from . import points, trees
+from .load import Load
+from .s3 import Proxy
+from .site import LIMIT_S, Backup, oxkeeper
+
+#: Many small logs and snapshots, and frequent purges.
+PURGING = {"snapCount": 50, "preAllocSize": 16, "autopurge.purgeInterval": "200ms", "autopurge.snapRetainCount": 3}
+
+
+@pytest.fixture
+def proxy(bucket):
+    with Proxy(bucket.port) as running:
+        yield running
+
+
+@pytest.fixture
+def remote(bucket, proxy, tmp_path):
+    """A backup that is reached through the proxy."""
+    return Backup.in_s3(bucket, tmp_path.name, proxy.port)
+
+
+def oldest(server, kind):
+    """The lowest zxid in the name of a `log` or `snapshot` file."""
+    suffixes = [path.suffix[1:] for path in (server.data / "version-2").glob(f"{kind}.*")]
+    return min(int(suffix, 16) for suffix in suffixes if set(suffix) <= set("0123456789abcdef"))
+
+
+def status(server):
+    """The lines of `oxkeeper status` about the backup."""
+    shown = oxkeeper("status", "--connect", server.address, "--admin", harness.free_port())
+    return "\n".join(line for line in shown.text.splitlines() if "backup" in line.lower())
+
+
+def test_writes_go_on_and_purge_keeps_the_logs_until_the_store_returns(remote, proxy, tmp_path):
+    server = remote.standalone(tmp_path / "server", PURGING)
+    remote.wait_for(0)
+    with Load([server]) as load:
+        remote.wait_for(load.wait_for_writes(100))
+        assert server.backup_metric("failures_total") == 0
+
+        proxy.switch("refuse")
+        harness.until(lambda: server.backup_metric("failures_total"), LIMIT_S, "an upload fails")
+        end, cut_off = remote.end(), time.time()
+        later = load.wait_for_writes(200)
+        harness.until(lambda: oldest(server, "snapshot") > later, LIMIT_S, "a purge removes the older snapshots")
+        assert oldest(server, "log") <= end + 1
+        assert remote.end() == end
+        assert 0 < server.backup_metric("last_upload_timestamp_seconds") <= cut_off
+        assert "refused" in status(server).lower()
+
+        proxy.switch("forward")
+        remote.wait_for(later)
+        harness.until(lambda: oldest(server, "log") > later, LIMIT_S, "a purge removes the uploaded logs")
+    remote.wait_for(load.history.zxids[-1])
+    harness.until(lambda: server.backup_metric("last_upload_timestamp_seconds") > cut_off, LIMIT_S, "the metric moves")
+    assert "refused" not in status(server).lower()
+    assert server.backup_metric("last_gap_timestamp_seconds") == 0
+    assert len(remote.manifest()["ranges"]) == 1
+    points.assert_exact(remote, load.history, points.draw(load.history, 4, random.Random(1)), tmp_path / "to")
+
+
+def test_a_store_that_never_answers_delays_neither_the_start_nor_writes_nor_the_stop(remote, proxy, tmp_path):
+    proxy.switch("hang")
+    server = remote.standalone(tmp_path / "server")
+    harness.until(lambda: proxy.connections, LIMIT_S, "the server sends a request")
+    with Load([server]) as load:
+        load.wait_for_writes(200)
+    assert server.backup_metric("last_upload_timestamp_seconds") == 0
+    # A request to the store times out only after 20 s.
+    server.stop(seconds=15)
+
+    proxy.switch("forward")
+    server.start().wait_serving()
+    remote.wait_for(load.history.zxids[-1])
+    remote.run("restore", "--to", tmp_path / "restored").ok()
+    trees.assert_equal(trees.restored(tmp_path / "restored"), load.history.tree(), "the restore")
+
+
+def test_past_the_pending_limit_the_chain_restarts_and_the_gap_is_reported(remote, proxy, tmp_path):
+    server = remote.standalone(tmp_path / "server", PURGING, maxPendingSize="64KiB")
+    remote.wait_for(0)
+    with Load([server]) as load:
+        before = load.wait_for_writes(20)
+        remote.wait_for(before)
+        proxy.switch("refuse")
+        harness.until(lambda: server.backup_metric("failures_total"), LIMIT_S, "an upload fails")
+        missing, cut_off = load.wait_for_writes(1), time.time()
+        harness.until(lambda: oldest(server, "log") > missing, LIMIT_S, "a purge removes logs that are not uploaded")
+        proxy.switch("forward")
+        remote.wait_for(load.wait_for_writes(1))
+        after = load.wait_for_writes(1)
+    history = load.history
+    remote.wait_for(history.zxids[-1])
+    harness.until(lambda: server.backup_metric("last_gap_timestamp_seconds") >= int(cut_off), LIMIT_S, "the gap metric")
+    assert "maxPendingSize" in server.log_text()
+    assert remote.names(timeline=2) == []
+
+    refused = remote.run("restore", "--to", tmp_path / "gap", "--zxid", hex(missing))
+    assert refused.code == 1 and not list((tmp_path / "gap").rglob("snapshot.*")), refused
+    ranges = remote.manifest()["ranges"]
+    assert len(ranges) >= 2
+    nearest = [ranges[0]["end"]["last"], ranges[1]["snapshots"][0]["exact_from"]]
+    assert all(zxid in refused.errors for zxid in nearest), refused
+    both_sides = [points.Point(history.count_until(zxid), ("--zxid", hex(zxid))) for zxid in (before, after)]
+    points.assert_exact(remote, history, both_sides, tmp_path / "to")
