@@ -1,18 +1,22 @@
-//! Encrypts and decrypts objects with age and X25519 keys.
+//! Encrypts and decrypts objects with age, for X25519 and post-quantum keys.
 //!
 //! No error of the `age` crate is ever formatted. An unoptimized build of it loads its messages
 //! from its source directory, and panics on a machine that lacks it.
 
+#![allow(deprecated, reason = "age prefers post-quantum keys, but most existing keys are X25519")]
+
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
-use age::x25519::{Identity, Recipient};
-use age::{DecryptError, Decryptor, Encryptor};
+use age::{DecryptError, Decryptor, Encryptor, pq, x25519};
 use oxkeeper_backup::StoreError;
 use oxkeeper_config::BackupStoreConfig;
 use oxkeeper_files::escape;
 
 use crate::OpenError;
+
+type Recipient = Box<dyn age::Recipient + Send + Sync>;
+type Identity = Box<dyn age::Identity + Send + Sync>;
 
 /// The keys of a backup. Without any, it is not encrypted.
 pub(crate) struct Keys {
@@ -24,18 +28,20 @@ pub(crate) struct Keys {
 impl Keys {
     pub fn load(config: &BackupStoreConfig) -> Result<Keys, OpenError> {
         let identity_file = config.age_identity_file.clone();
-        let identities = identity_file.as_deref().map_or(Ok(Vec::new()), read_identities)?;
-        let parsed: Result<Vec<Recipient>, _> =
-            config.age_recipients.iter().map(|key| key.parse()).collect();
-        let mut recipients = parsed.map_err(|_| {
-            let message = "an age recipient is not a valid X25519 public key. Copy the key that \
-                 begins with age1 from `age-keygen -y`";
+        let pairs = identity_file.as_deref().map_or(Ok(Vec::new()), read_identities)?;
+        let (identities, own): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();
+        let named: Option<Vec<_>> =
+            config.age_recipients.iter().map(|key| recipient(key)).collect();
+        let named = named.ok_or_else(|| {
+            let message = "an age recipient is not a valid public key. Copy the key that begins \
+                 with age1 from `age-keygen -y`";
             OpenError::Invalid(message.to_owned())
         })?;
-        if recipients.is_empty() {
-            recipients = identities.iter().map(Identity::to_public).collect();
-        }
-        Ok(Keys { recipients, identities, identity_file })
+        Ok(Keys {
+            recipients: if named.is_empty() { own } else { named },
+            identities,
+            identity_file,
+        })
     }
 
     pub fn encrypts(&self) -> bool {
@@ -48,7 +54,7 @@ impl Keys {
 
     pub fn encrypt(&self, plaintext: &[u8]) -> Result<Vec<u8>, StoreError> {
         let encrypt = || {
-            let recipients = self.recipients.iter().map(|key| key as &dyn age::Recipient);
+            let recipients = self.recipients.iter().map(|key| &**key as &dyn age::Recipient);
             // The header, and a tag of 16 bytes for every 64 KiB.
             let output = Vec::with_capacity(plaintext.len() + plaintext.len() / 4096 + 1024);
             let encryptor = Encryptor::with_recipients(recipients).ok()?;
@@ -56,7 +62,8 @@ impl Keys {
             writer.write_all(plaintext).ok()?;
             writer.finish().ok()
         };
-        let message = "cannot encrypt to the age recipients. Check their public keys";
+        let message = "cannot encrypt to the age recipients. Use either only post-quantum keys or \
+             only X25519 keys";
         encrypt().ok_or_else(|| StoreError::Failed(message.to_owned()))
     }
 
@@ -71,7 +78,7 @@ impl Keys {
             ));
         };
         let invalid = || failed("cannot be decrypted, because it is not an intact age file");
-        let identities = self.identities.iter().map(|key| key as &dyn age::Identity);
+        let identities = self.identities.iter().map(|key| &**key as &dyn age::Identity);
         let opened = Decryptor::new_buffered(ciphertext).and_then(|it| it.decrypt(identities));
         let mut reader = opened.map_err(|error| match error {
             DecryptError::NoMatchingKeys => failed(&format!(
@@ -87,11 +94,28 @@ impl Keys {
     }
 }
 
-fn read_identities(path: &Path) -> Result<Vec<Identity>, OpenError> {
+fn recipient(key: &str) -> Option<Recipient> {
+    match key.parse::<x25519::Recipient>() {
+        Ok(key) => Some(Box::new(key)),
+        Err(_) => Some(Box::new(key.parse::<pq::Recipient>().ok()?)),
+    }
+}
+
+fn key_pair(private: &str) -> Option<(Identity, Recipient)> {
+    if let Ok(key) = private.parse::<x25519::Identity>() {
+        let public = key.to_public();
+        return Some((Box::new(key), Box::new(public)));
+    }
+    let key = private.parse::<pq::Identity>().ok()?;
+    let public = key.to_public();
+    Some((Box::new(key), Box::new(public)))
+}
+
+fn read_identities(path: &Path) -> Result<Vec<(Identity, Recipient)>, OpenError> {
     let wrong = |problem: &str| {
         OpenError::Unavailable(format!(
             "the age identity file {} {problem}. Use a file as `age-keygen` writes it, with a line \
-             that begins with AGE-SECRET-KEY-1; passphrases, SSH keys and plugins are not supported",
+             that begins with AGE-SECRET-KEY-; passphrases, SSH keys and plugins are not supported",
             path.display()
         ))
     };
@@ -99,8 +123,8 @@ fn read_identities(path: &Path) -> Result<Vec<Identity>, OpenError> {
     for (index, line) in crate::read_text("age identity file", path)?.lines().enumerate() {
         let line = line.trim();
         if !line.is_empty() && !line.starts_with('#') {
-            let invalid = |_| wrong(&format!("has no valid private key in line {}", index + 1));
-            identities.push(line.parse().map_err(invalid)?);
+            let invalid = || wrong(&format!("has no valid private key in line {}", index + 1));
+            identities.push(key_pair(line).ok_or_else(invalid)?);
         }
     }
     if identities.is_empty() { Err(wrong("has no private key")) } else { Ok(identities) }

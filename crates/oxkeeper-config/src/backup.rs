@@ -101,7 +101,7 @@ impl BackupStoreConfig {
     pub fn check(&self) -> Result<BackupLocation, String> {
         self.endpoint.as_deref().map(check_endpoint).transpose()?;
         self.region.as_deref().map(check_region).transpose()?;
-        self.age_recipients.iter().try_for_each(|key| location::check_recipient(key))?;
+        check_recipients(&self.age_recipients)?;
         BackupLocation::parse(&self.url)
     }
 
@@ -206,11 +206,24 @@ fn parse_switch(text: &str) -> Result<bool, String> {
     text.to_ascii_lowercase().parse().map_err(wrong)
 }
 
+fn check_recipients(keys: &[String]) -> Result<(), String> {
+    keys.iter().try_for_each(|key| location::check_recipient(key))?;
+    match keys.windows(2).all(|pair| pair[0].len() == pair[1].len()) {
+        true => Ok(()),
+        false => {
+            Err("age cannot encrypt to post-quantum and X25519 keys together. Use recipients \
+             of one kind"
+                .to_owned())
+        }
+    }
+}
+
 fn parse_recipients(text: &str) -> Result<Vec<String>, String> {
-    let keys: Vec<_> = text.split([',', ' ']).filter(|key| !key.is_empty()).collect();
+    let keys = text.split([',', ' ']).filter(|key| !key.is_empty());
+    let keys: Vec<_> = keys.map(str::to_owned).collect();
     // A list of separators alone must not turn encryption off.
-    location::check_recipient(keys.first().unwrap_or(&""))?;
-    keys.into_iter().map(|key| location::check_recipient(key).map(|()| key.to_owned())).collect()
+    location::check_recipient(keys.first().map_or("", String::as_str))?;
+    check_recipients(&keys).map(|()| keys)
 }
 
 /// Parses the time between two uploads of transactions, which is from 10 ms to one hour.

@@ -139,27 +139,27 @@ pub fn check_region(region: &str) -> Result<(), String> {
     is_name(region).then_some(()).ok_or_else(|| message.to_owned())
 }
 
-/// Checks that `key` is an age X25519 public key, including its Bech32 checksum.
+/// Checks that `key` is an X25519 or post-quantum public key of age, including its Bech32 checksum.
 pub(super) fn check_recipient(key: &str) -> Result<(), String> {
     const ALPHABET: &str = "qpzry9x8gf2tvdw0s3jn54khce6mua7l";
     const GENERATOR: [u32; 5] = [0x3b6a57b2, 0x26508e6d, 0x1ea119fa, 0x3d4233dd, 0x2a1462b3];
-    /// The prefix `age` as the checksum sees it: the high bits, a zero, and the low bits.
-    const PREFIX: [usize; 7] = [3, 3, 3, 0, 1, 7, 5];
     if key.to_ascii_uppercase().contains("AGE-SECRET-KEY-") {
         return Err("an age recipient is a private key. Replace it by the public key that \
              `age-keygen -y` prints"
             .to_owned());
     }
-    let data = key.strip_prefix("age1").filter(|data| data.len() == 58);
-    let values: Option<Vec<_>> =
-        data.and_then(|data| data.chars().map(|c| ALPHABET.find(c)).collect());
-    let checksum = values.map(|values| {
-        PREFIX.into_iter().chain(values).fold(1u32, |sum, value| {
+    let (prefix, data) = key.rsplit_once('1').unwrap_or_default();
+    let has_form = matches!((prefix, data.len()), ("age", 58) | ("age1pq", 1952));
+    let values: Option<Vec<_>> = data.chars().map(|c| ALPHABET.find(c)).collect();
+    let (high, low) = (prefix.bytes().map(|b| b >> 5), prefix.bytes().map(|b| b & 31));
+    let expanded = high.chain([0]).chain(low).map(usize::from);
+    let checksum = values.filter(|_| has_form).map(|values| {
+        expanded.chain(values).fold(1u32, |sum, value| {
             let used = (0..5).filter(|bit| (sum >> (25 + bit)) & 1 == 1);
             used.fold(((sum & 0x1ff_ffff) << 5) ^ value as u32, |sum, bit| sum ^ GENERATOR[bit])
         })
     });
-    let message = "an age recipient is not a valid X25519 public key. Copy the key that begins \
+    let message = "an age recipient is not a valid public key. Copy the key that begins \
          with age1 from `age-keygen -y`, and separate several keys by commas";
     (checksum == Some(1)).then_some(()).ok_or_else(|| message.to_owned())
 }

@@ -51,7 +51,8 @@ section! {
          gap. The units are `B`, `KiB`, `MiB`, `GiB` and `TiB`, or `kB`, `MB`, `GB` and `TB`.";
     "oxkeeper.backup.ageRecipients" Process List "" "" Used
         "Encrypts snapshots and transactions with age to these public keys (`age1...`), separated \
-         by commas. The private key of any one of them can restore the backup.";
+         by commas. They are either all X25519 keys or all post-quantum keys. The \
+         private key of any one of them can restore the backup.";
     "oxkeeper.backup.ageIdentityFile" Process Path "" "" Used
         "Names a file with age private keys, as `age-keygen` writes it, with which the server \
          decrypts the backup to verify it. Without `oxkeeper.backup.ageRecipients`, the backup is \
