@@ -6,6 +6,7 @@
 use oxkeeper_proto::snapshot::{NodeRecord, SnapshotDigest, SnapshotSink};
 use oxkeeper_proto::txn::{DIGEST_VERSION, Txn};
 use oxkeeper_proto::{Acl, Epoch, Zxid};
+use oxkeeper_state::state::CONFIG_NODE;
 use oxkeeper_state::{State, Walk};
 use oxkeeper_storage::{Compression, Disk, EpochFiles, Sections, SnapshotWriter};
 
@@ -121,6 +122,11 @@ pub fn prepare(
         Err(error) if !error.is_damage() => return Err(error),
         read => read.err(),
     };
+    let config = state.tree.lookup(CONFIG_NODE).and_then(|node| state.tree.data(node));
+    if config.is_some_and(|members| !members.is_empty()) {
+        // Otherwise clients of a standalone copy would discover the original ensemble's servers.
+        state.set_config_node(b"", 0, 0, &mut ());
+    }
     let sessions = state.forget_sessions();
     let repairs = state.prepare_for_restore();
     // Members that were restored to different points by mistake must not claim the same zxid. The

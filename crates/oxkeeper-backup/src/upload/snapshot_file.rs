@@ -6,7 +6,10 @@
 use std::io::{self, Read};
 
 use oxkeeper_proto::Zxid;
+use oxkeeper_proto::snapshot::Database;
+use oxkeeper_state::{Options, StateDatabase};
 use oxkeeper_storage::container::Unpacker;
+use oxkeeper_storage::snapshot_reader::read_stream;
 use oxkeeper_storage::{Compression, Disk, DiskFile, Place};
 use simd_adler32::Adler32;
 
@@ -63,6 +66,15 @@ impl Seals {
     }
 }
 
+/// Whether `bytes` are a whole snapshot without sessions, to which no client has written.
+fn is_empty_database(bytes: &[u8]) -> bool {
+    let mut database = StateDatabase::new(0, Options::default());
+    read_stream(bytes, "", &mut database, bytes.len()).is_ok()
+        && database.snapshot_loaded(Zxid::ZERO, None).is_ok()
+        && database.began_empty()
+        && database.into_state().sessions().len() == 0
+}
+
 /// Reads a file up to the length that it had when it was opened.
 struct FileReader<F> {
     file: F,
@@ -105,6 +117,8 @@ pub(super) struct SnapshotUpload<'a> {
     /// A part that was read, and that the store has not accepted yet.
     unsent: Vec<u8>,
     file_bytes: u64,
+    /// Whether it is the snapshot with which a new ensemble starts. It is exact without saying so.
+    is_empty: bool,
 }
 
 impl<'a> SnapshotUpload<'a> {
@@ -129,6 +143,7 @@ impl<'a> SnapshotUpload<'a> {
             parts: Vec::new(),
             unsent: Vec::new(),
             file_bytes: 0,
+            is_empty: false,
         }
     }
 
@@ -159,6 +174,9 @@ impl<'a> SnapshotUpload<'a> {
             let read = (&mut self.stream).take(part_bytes as u64).read_to_end(&mut self.unsent);
             read.map_err(|error| unusable(&format!("cannot be read: {error}")))?;
             self.seals.push(&self.unsent);
+            if self.file_bytes == 0 && self.zxid <= Zxid::new(1, 0) && self.zxid.counter() == 0 {
+                self.is_empty = is_empty_database(&self.unsent);
+            }
             self.file_bytes += self.unsent.len() as u64;
         }
         if !self.unsent.is_empty() {
@@ -176,6 +194,7 @@ impl<'a> SnapshotUpload<'a> {
         // transaction more than its sections say.
         let end = self.seals.digest_zxid().map(|it| it.max(self.seals.last_zxid().unwrap_or(it)));
         let end = end.filter(|end| self.zxid <= *end).map(|end| Zxid(end.0.saturating_add(1)));
+        let end = if self.is_empty { Some(self.zxid) } else { end };
         let name = format!("{}.index-{}", self.name, packer.unique());
         Ok(Some(Snapshot {
             zxid: self.zxid,

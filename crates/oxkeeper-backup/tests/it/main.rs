@@ -1,0 +1,10 @@
+//! The uploader and the readers, on a disk and a store in memory.
+
+#![allow(clippy::unwrap_used)]
+
+mod damage;
+mod format;
+mod member;
+mod points;
+mod retention;
+mod upload;

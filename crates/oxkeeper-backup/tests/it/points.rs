@@ -1,0 +1,122 @@
+//! Points in time, restores for a new ensemble, and single snapshots.
+
+use oxkeeper_backup::manifest::Recorded;
+use oxkeeper_backup::replay::{ReplayOptions, tree_at};
+use oxkeeper_backup::select::Refusal;
+use oxkeeper_backup::store::MemoryStore;
+use oxkeeper_backup::upload::{SingleSnapshot, Source, add_snapshot};
+use oxkeeper_backup::{Catalog, Until, restore};
+use oxkeeper_proto::txn::{CreateMode, Txn};
+use oxkeeper_proto::{OpCode, Zxid};
+use oxkeeper_state::{Options, StateDatabase};
+use oxkeeper_storage::{LoadOptions, MemDisk, Place, load, names};
+
+use crate::member::*;
+
+#[test]
+fn a_time_means_the_state_before_the_first_later_transaction() {
+    let (store, mut member) = (MemoryStore::default(), Member::new(1, 1));
+    member.run(&store, 2_000);
+    let mut times = Vec::new();
+    for second in 0..40 {
+        if second == 25 {
+            member.server.enter_epoch(2);
+        }
+        let before = member.server.state.digest();
+        member.server.write(2);
+        times.push((member.server.wall_ms(), before, member.server.state.digest()));
+        member.run(&store, INTERVAL_MS);
+    }
+    for (time_ms, before, after) in times {
+        assert_eq!(tree(&store, Until::Time(time_ms - 1)).unwrap().state.digest(), before);
+        assert_eq!(tree(&store, Until::Time(time_ms)).unwrap().state.digest(), after);
+    }
+}
+
+#[test]
+fn a_point_outside_the_backup_is_refused_with_bounds_that_are_accepted() {
+    let (store, mut member) = (MemoryStore::default(), Member::new(1, 1));
+    member.server.write(3);
+    member.server.snapshot();
+    member.work(&store, 3, 2);
+    member.server.enter_epoch(2);
+    member.work(&store, 3, 2);
+    let catalog = Catalog::read(&store).unwrap();
+    let outside = [i64::MIN, START_MS - 1, START_MS + 60_000, i64::MAX].map(Until::Time);
+    let zxids = [Zxid(-1), Zxid::new(1, 2), Zxid::new(1, 99), Zxid::new(3, 1), Zxid(i64::MAX)];
+    for until in outside.into_iter().chain(zxids.map(Until::Zxid)) {
+        let Err(Refusal::Outside { before, after }) = catalog.select(&store, None, until) else {
+            panic!("{until:?} is not in the backup");
+        };
+        assert!(before.or(after).is_some());
+        for bound in before.into_iter().chain(after) {
+            tree(&store, Until::Time(bound.time_ms)).unwrap();
+            tree(&store, Until::Zxid(bound.zxid)).unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_restored_directory_repeats_no_zxid_and_no_sequence_number() {
+    let (store, mut member) = (MemoryStore::default(), Member::new(1, 1));
+    let server = &mut member.server;
+    server.commit(Txn::CreateSession { timeout_ms: 5_000 }, true);
+    server.commit(server.create_txn("/lock", CreateMode::Ephemeral), true);
+    server.create("/plain");
+    server.create("/queue");
+    let point = server.create("/queue/item-0000000000");
+    server.create("/plain/later");
+    for number in 1..4 {
+        let path = format!("/queue/item-{number:010}");
+        server.create(&path);
+        server.commit(Txn::Delete { op: OpCode::Delete, path: path.into() }, true);
+    }
+    server.enter_epoch(5);
+    member.work(&store, 3, 1);
+
+    let catalog = Catalog::read(&store).unwrap();
+    let point = catalog.select(&store, None, Until::Zxid(point)).unwrap();
+    let mut state = tree_at(&store, point, ReplayOptions::default()).unwrap().state;
+    let epoch = restore::next_epoch(&catalog.timelines).unwrap();
+    let prepared = restore::prepare(&store, point, &mut state, epoch, &|_| {}).unwrap();
+    assert_eq!((prepared.sessions, prepared.ephemerals, prepared.counters), (1, 1, 1));
+    let disk = MemDisk::new("restored");
+    restore::write_directory(&disk, &state, &|_| {}).unwrap();
+
+    let make = || StateDatabase::new(0, Options::default());
+    let loaded = load(&disk, &LoadOptions::default(), make).unwrap();
+    assert_eq!(loaded.last_zxid.epoch(), 1005);
+    assert_eq!(disk.bytes(Place::Snapshots, "currentEpoch").unwrap(), b"1005");
+    let state = loaded.database.into_state();
+    let counter = |path| state.tree.persisted(state.tree.lookup(path).unwrap()).cversion;
+    assert_eq!((counter("/queue"), counter("/plain")), (4, 0));
+    assert!(state.tree.lookup("/lock").is_none() && state.sessions().len() == 0);
+    assert!(state.is_verified() && state.digest_mismatches() == 0);
+}
+
+fn add(store: &MemoryStore, server: &mut Server, token: u64) -> u32 {
+    server.snapshot();
+    let (zxid, digest) = (server.last(), Some(server.state.digest()));
+    let file = server.disk.bytes(Place::Snapshots, &names::snapshot(zxid, Default::default()));
+    let recorded = Recorded { zxid, digest, znodes: None };
+    let single = SingleSnapshot { recorded, ensemble: None, taken_ms: server.wall_ms(), token };
+    add_snapshot(store, &single, &mut &file.unwrap()[..], &mut || false).unwrap().timeline
+}
+
+#[test]
+fn a_single_snapshot_joins_its_own_history_and_no_other() {
+    let (store, mut member) = (MemoryStore::default(), Member::new(1, 1));
+    member.work(&store, 3, 2);
+    assert_eq!(add(&store, &mut member.server, 10), 1);
+    member.work(&store, 3, 2);
+    assert_eq!(manifest(&store, 1).snapshots().count(), 2);
+    assert_restores_all(&store, &member.server, Zxid::new(1, 2));
+
+    let mut other = Server::new(0);
+    other.create("/other");
+    other.write(4);
+    assert_eq!(add(&store, &mut other, 11), 2);
+    other.write(20);
+    assert_eq!(add(&store, &mut other, 12), 2);
+    assert_eq!(manifest(&store, 2).ranges.len(), 2);
+}
