@@ -5,6 +5,7 @@
 //! production assertions of that rule, so that it shows what the outward checkers find by themselves.
 //! All of it happens in a copy under `target/mutations`; the sources are only read.
 
+mod backup;
 mod build;
 mod checkers;
 mod copy;
@@ -97,6 +98,7 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
         order::MUTATIONS,
         limits::MUTATIONS,
         snapshots::MUTATIONS,
+        backup::MUTATIONS,
     ];
     zab::TABLES.into_iter().chain(others).flatten()
 }
