@@ -11,6 +11,7 @@
 //! | `credentials` | reads credentials from a file or the environment |
 //! | `explain` | turns a failed request into one line without secrets |
 //! | `encryption` | encrypts and decrypts objects with age |
+//! | `service` | runs the uploader, pruning and verification as a [`Service`] |
 
 mod cloud;
 mod credentials;
@@ -18,9 +19,11 @@ mod encryption;
 mod explain;
 mod folder;
 mod remote;
+mod service;
 
 pub use folder::is_backup_folder;
 pub use remote::{Remote, open, open_or_create};
+pub use service::{Monitor, Service, wall_ms};
 
 /// Why a store cannot be opened. The message has a hint, and no secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -13,6 +13,7 @@ use oxkeeper_backup::{MAX_RECORD_BYTES, Store, StoreError};
 use oxkeeper_config::{BackupLocation, BackupStoreConfig, Cloud};
 use oxkeeper_files::escape;
 use tokio::runtime::{Builder, Runtime};
+use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
 use crate::credentials::Variables;
@@ -21,7 +22,7 @@ use crate::explain::{self, Answer};
 use crate::{OpenError, cloud, folder};
 
 /// Maximum number of objects that are deleted in parallel, each over its own connection.
-const PARALLEL_DELETES: usize = 8;
+const PARALLEL_DELETES: usize = 4;
 /// Maximum number of threads for the file operations of a folder.
 const FILE_THREADS: usize = 4;
 /// How long closing a store waits for file operations, which may hang on a network file system.
@@ -38,6 +39,8 @@ pub struct Remote {
     backend: Arc<Backend>,
     keys: Arc<Keys>,
     executor: Arc<Executor>,
+    /// Limits the requests in flight through this clone.
+    permits: Arc<Semaphore>,
 }
 
 /// Opens a store. It sends no request and creates nothing, so a missing folder is an error.
@@ -89,6 +92,7 @@ impl Remote {
             backend: Arc::new(backend),
             keys: Arc::new(keys),
             executor: Arc::new(Executor(Some(runtime))),
+            permits: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)),
         })
     }
 
@@ -107,6 +111,11 @@ impl Remote {
         self.keys.decrypts()
     }
 
+    /// A clone that has at most `requests` in flight. Further ones wait for their turn.
+    pub(crate) fn limited(&self, requests: usize) -> Remote {
+        Remote { permits: Arc::new(Semaphore::new(requests)), ..self.clone() }
+    }
+
     /// Starts a request. It gets only the backend, because a task must not own its runtime.
     fn start<T, F>(&self, request: impl FnOnce(Arc<Backend>) -> F) -> Pending<T>
     where
@@ -114,7 +123,11 @@ impl Remote {
         F: Future<Output = Result<T, StoreError>> + Send + 'static,
     {
         let runtime = self.executor.0.as_ref().expect("only drop takes the runtime");
-        let mut task = Task(runtime.spawn(request(self.backend.clone())));
+        let (request, permits) = (request(self.backend.clone()), self.permits.clone());
+        let mut task = Task(runtime.spawn(async move {
+            let _permit = permits.acquire().await;
+            request.await
+        }));
         let store = self.clone();
         // A caller may block a task of another runtime on this answer. That task's cooperative
         // budget would never be refilled, and the answer would stay pending forever.

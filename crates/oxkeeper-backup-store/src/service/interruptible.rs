@@ -1,0 +1,63 @@
+//! A store whose requests fail as soon as the service stops.
+
+use std::future::ready;
+
+use oxkeeper_backup::store::{Listing, Pending};
+use oxkeeper_backup::{Store, StoreError};
+use tokio::sync::watch;
+
+use crate::Remote;
+
+/// Lets a shutdown end even code that blocks on the store, such as a verification.
+pub(super) struct Interruptible {
+    pub store: Remote,
+    pub stop: watch::Receiver<bool>,
+}
+
+impl Interruptible {
+    fn send<T: 'static>(&self, request: impl FnOnce(&Remote) -> Pending<T>) -> Pending<T> {
+        let stopped = || Err(StoreError::Failed("the backup is stopping".to_owned()));
+        let mut stop = self.stop.clone();
+        if *stop.borrow() {
+            return Box::pin(ready(stopped()));
+        }
+        let answer = request(&self.store);
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                answer = answer => answer,
+                _ = stop.wait_for(|stop| *stop) => stopped(),
+            }
+        })
+    }
+}
+
+impl Store for Interruptible {
+    fn put(&self, name: &str, bytes: Vec<u8>) -> Pending<()> {
+        self.send(|store| store.put(name, bytes))
+    }
+
+    fn create(&self, name: &str, bytes: Vec<u8>) -> Pending<()> {
+        self.send(|store| store.create(name, bytes))
+    }
+
+    fn get(&self, name: &str) -> Pending<Vec<u8>> {
+        self.send(|store| store.get(name))
+    }
+
+    fn list(&self, folder: &str) -> Pending<Listing> {
+        self.send(|store| store.list(folder))
+    }
+
+    fn delete(&self, names: Vec<String>) -> Pending<()> {
+        self.send(|store| store.delete(names))
+    }
+
+    fn encrypt(&self, plaintext: &[u8]) -> Option<Result<Vec<u8>, StoreError>> {
+        self.store.encrypt(plaintext)
+    }
+
+    fn decrypt(&self, name: &str, ciphertext: &[u8]) -> Result<Vec<u8>, StoreError> {
+        self.store.decrypt(name, ciphertext)
+    }
+}

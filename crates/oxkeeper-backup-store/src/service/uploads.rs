@@ -1,0 +1,121 @@
+//! The upload thread: keeps the store open, and steps the uploader.
+
+use std::time::{Duration, Instant};
+
+use oxkeeper_backup::upload::{Role, Settings, Source, Status, Uploader};
+use oxkeeper_backup::{Error, StoreError};
+
+use super::failure_log::FailureLog;
+use super::interruptible::Interruptible;
+use super::{Phase, Shared, random_token};
+
+/// The least time between two attempts to open the store. Each reads files and starts a thread.
+const MIN_REOPEN_PAUSE: Duration = Duration::from_secs(1);
+/// The pause between two steps of the last upload, while the local log catches up.
+const FINISH_PAUSE: Duration = Duration::from_millis(10);
+
+struct Uploads<'a> {
+    shared: &'a Shared,
+    uploader: Uploader,
+    store: Option<Interruptible>,
+    opened: Option<Instant>,
+    /// Whether a step has failed since the store was opened, so that its credentials may be stale.
+    has_failed: bool,
+    log: FailureLog,
+}
+
+/// Uploads until the service stops.
+pub(super) fn run(shared: &Shared, name: &str, source: &mut impl Source) {
+    let config = &shared.config;
+    let [interval_ms, snapshot_interval_ms] =
+        [config.interval, config.snapshot_interval].map(|time| time.as_millis() as u64);
+    let settings =
+        Settings::new(name.to_owned(), random_token(), interval_ms, snapshot_interval_ms);
+    let mut uploads = Uploads {
+        shared,
+        uploader: Uploader::new(settings),
+        store: None,
+        opened: None,
+        has_failed: false,
+        log: FailureLog::new("The backup"),
+    };
+    let mut pause = Duration::ZERO;
+    while shared.sleep(pause) == Phase::Running {
+        uploads.open();
+        pause = uploads.step(source).unwrap_or(MIN_REOPEN_PAUSE);
+    }
+    uploads.finish(source);
+    shared.stop();
+}
+
+impl Uploads<'_> {
+    /// Opens the store if it is not open, or again after a failure to pick up rotated credentials.
+    fn open(&mut self) {
+        let pause = self.shared.config.interval.max(MIN_REOPEN_PAUSE);
+        let is_needed = self.store.is_none() || self.has_failed;
+        if !is_needed || self.opened.is_some_and(|opened| opened.elapsed() < pause) {
+            return;
+        }
+        (self.opened, self.has_failed) = (Some(Instant::now()), false);
+        let opened = crate::open_or_create(&self.shared.config.store);
+        // The old store is dropped outside the lock, because that waits for its threads.
+        let old = std::mem::replace(&mut self.shared.state.lock().store, opened.clone().ok());
+        drop(old);
+        match opened {
+            Ok(store) => {
+                self.store = Some(Interruptible { store, stop: self.shared.stop.subscribe() });
+            }
+            Err(error) => {
+                self.store = None;
+                let error = Error::Store(StoreError::Failed(error.to_string()));
+                self.log.note(Some(&error));
+                let status = &mut self.shared.state.lock().status;
+                (status.role, status.error) = (Role::Waiting, Some(error));
+                status.failures += 1;
+            }
+        }
+    }
+
+    /// Runs one step and publishes its result. Returns the pause until the next one, or `None` if
+    /// the store is not open or the service has stopped.
+    fn step(&mut self, source: &mut impl Source) -> Option<Duration> {
+        let Status { failures, uploaded_bytes, .. } = *self.uploader.status();
+        let pause_ms = pollster::block_on(self.uploader.step(self.store.as_ref()?, source));
+        let new = self.uploader.status();
+        self.has_failed |= new.failures > failures;
+        let mut state = self.shared.state.lock();
+        if state.phase == Phase::Stopped {
+            return None;
+        }
+        // The counters also cover other threads, and uploaders that a panic has ended.
+        state.status = Status {
+            failures: state.status.failures + (new.failures - failures),
+            uploaded_bytes: state.status.uploaded_bytes + (new.uploaded_bytes - uploaded_bytes),
+            ..new.clone()
+        };
+        drop(state);
+        self.log.note(new.error.as_ref());
+        Some(Duration::from_millis(pause_ms))
+    }
+
+    /// Uploads what is committed now. [`super::Service::finish`] limits the time.
+    fn finish(&mut self, source: &mut impl Source) {
+        if self.shared.phase() != Phase::Finishing {
+            return;
+        }
+        let Some(target) = source.position() else { return };
+        self.open();
+        self.uploader.hurry();
+        while let Some(pause) = self.step(source) {
+            let Status { role, zxid, error, .. } = self.uploader.status();
+            if *role != Role::Uploading || error.is_some() || *zxid >= Some(target.committed) {
+                return;
+            }
+            // A step without a pause continues a snapshot, which a new round would postpone.
+            if !pause.is_zero() {
+                std::thread::sleep(FINISH_PAUSE);
+                self.uploader.hurry();
+            }
+        }
+    }
+}
