@@ -47,6 +47,41 @@ pub struct Report {
     pub digest_mismatches: Option<DigestMismatches>,
     /// Histories that were replaced and kept.
     pub set_aside: Vec<SetAside>,
+    /// The continuous backup. The key is absent if this server has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupReport>,
+}
+
+/// What a member last read from the manifest of its backup. Ages are by the member's own clock.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BackupReport {
+    /// Whether this member uploads, rather than standing by.
+    pub uploading: bool,
+    /// Whether its last attempt to open the store, read the manifest or upload has failed.
+    pub failing: bool,
+    /// The number of its timeline.
+    pub timeline: Option<u32>,
+    /// The last zxid that can be restored.
+    pub zxid: Option<HexZxid>,
+    /// The time since the last moment that can be restored.
+    pub upload_age_ms: Option<u64>,
+    /// The time since the newest snapshot was uploaded.
+    pub snapshot_age_ms: Option<u64>,
+    /// The time since the last successful verification.
+    pub verification_age_ms: Option<u64>,
+    /// The time since the backup last restarted after a gap.
+    pub gap_age_ms: Option<u64>,
+    /// The number of chains in which a verification has found damage.
+    pub damaged_chains: u64,
+    /// The size of the timeline in the store.
+    pub stored_bytes: u64,
+    /// The time since this member started.
+    pub uptime_ms: u64,
+    /// The time between two uploads.
+    pub interval_ms: u64,
+    /// The time between two verifications; `None` if this member does not verify.
+    pub verify_interval_ms: Option<u64>,
 }
 
 /// A member of another ensemble.

@@ -7,11 +7,13 @@
 //! |---|---|
 //! | [`task`] | runs the replica task, which owns the node |
 //! | [`disk`] | runs the log thread and the other threads that use the data directory |
+//! | [`backup`] | gives the continuous backup its position, its snapshots and its log hold |
 //! | [`writers`] | writes replies and watch events when many clients are due at once |
 //! | [`member_files`] | rewrites `zoo.cfg` and the dynamic file after a reconfig |
 //! | [`voters_file`] | records which servers have had a vote |
 //! | [`settings`] | translates the configuration into the settings of each part |
 
+pub mod backup;
 pub mod disk;
 pub mod member_files;
 pub mod settings;

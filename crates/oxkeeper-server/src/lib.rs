@@ -16,11 +16,11 @@
 //! | `net/` | listening sockets, TCP and TLS |
 //! | `auth/` | keys, certificates and logins of clients and peers |
 //! | `quorum/` | connections to the other servers |
-//! | `driver/` | the replica task and the disk's threads |
+//! | `driver/` | the replica task, the disk's threads and the backup |
 //! | `client/` | client connections and the audit log |
 //! | `monitor/` | four-letter commands, metrics and the AdminServer |
 //! | `server/` | assembles one server from all of these |
-//! | `process/` | signals, the global logger, resource limits and `exit`; used by [`main`] alone |
+//! | `process/` | signals, the global logger, resource limits and `exit`; used by [`main`] and [`Sidecar`] |
 //!
 //! # Failures
 //!
@@ -45,6 +45,7 @@ pub use auth::security::check as check_security;
 pub use auth::security::host_names::own_certificate_mismatch;
 pub use base::failure::{Failure, FailureCause, OnFatal};
 pub use base::mailbox;
+pub use monitor::backup::backup_metrics;
 pub use monitor::four_letter::Mode;
 pub use monitor::http::HttpError;
 pub use monitor::metrics;
@@ -52,7 +53,7 @@ pub use net::listen::{BindError, Purpose};
 pub use oxkeeper_config as config;
 pub use oxkeeper_config::{LogFormat, VERSION, catalog, properties};
 pub use oxkeeper_host::{control_group, port_owner, termination};
-pub use process::main;
+pub use process::{Sidecar, main};
 pub use quorum::election_links::ElectionError;
 pub use server::{Addresses, Handle, Options, Server, StartError};
 

@@ -7,11 +7,13 @@
 //! |---|---|
 //! | [`view`] | gathers the state of the server |
 //! | [`four_letter`] | formats the answers to `srvr`, `mntr` and the other commands |
+//! | [`backup`] | describes the state of the continuous backup |
 //! | [`metrics`] | defines metrics and their Prometheus text format |
 //! | [`http`] | serves health checks, metrics and the AdminServer |
 //! | [`admin_stats`] | counts the requests to the AdminServer |
 
 pub mod admin_stats;
+pub mod backup;
 pub mod four_letter;
 pub mod http;
 pub mod metrics;

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use oxkeeper_backup_store::Monitor;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_proto::{OpCode, ServerId, SessionId, Zxid};
@@ -60,6 +61,7 @@ pub struct Inspector {
     certificates: Vec<Arc<Followed>>,
     admin: Arc<AdminStats>,
     lifecycle: Arc<Lifecycle>,
+    backup: Option<Monitor>,
     /// Told and set by operators; there is nothing here that it would trace.
     trace_mask: AtomicI64,
 }
@@ -120,7 +122,22 @@ impl Inspector {
     ) -> Inspector {
         config.words = config.words.with_read_only_mode(config.rules.read_only_mode);
         let trace_mask = AtomicI64::new(four_letter::DEFAULT_TRACE_MASK);
-        Inspector { config, mailbox, disk, clock, certificates, admin, lifecycle, trace_mask }
+        Inspector {
+            config,
+            mailbox,
+            disk,
+            clock,
+            certificates,
+            admin,
+            lifecycle,
+            backup: None,
+            trace_mask,
+        }
+    }
+
+    /// Also shows the state of this backup.
+    pub fn with_backup(self, backup: Option<Monitor>) -> Inspector {
+        Inspector { backup, ..self }
     }
 
     /// Asks the replica task. It is busy at worst; without an answer the server is not serving.

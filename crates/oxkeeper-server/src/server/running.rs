@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use oxkeeper_backup_store::Service;
 use oxkeeper_node::{LoadSettings, LoadedState, Started, load_state};
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_replica::{Audit, Input};
@@ -18,6 +19,7 @@ use crate::base::mailbox::Mailbox;
 use crate::client::listeners::ClientListeners;
 use crate::client::port::ClientPort;
 use crate::config::ServerConfig;
+use crate::driver::backup::{self, Hold};
 use crate::driver::disk::{DiskStats, DiskThread, LoadTimer};
 use crate::driver::settings;
 use crate::driver::task::{Driver, Event, IoHandles, ReplicaTask};
@@ -37,6 +39,8 @@ pub struct Running {
     pub port: Arc<ClientPort>,
     listeners: Vec<Arc<ClientListeners>>,
     http: Http,
+    /// Declared before the replica, so that it ends while the replica still answers it.
+    backup: Option<Service>,
     replica: ReplicaTask,
     /// Owns the threads for TLS handshakes.
     _transports: Transports,
@@ -82,12 +86,15 @@ impl Running {
         self.listeners.iter().for_each(|listeners| listeners.accept());
     }
 
-    /// Stops serving, in this order: readiness ends and new clients are refused, a leader transfers
-    /// its leadership, the peers are closed, queued log writes are finished, and the clients are
-    /// closed. Their sessions remain.
+    /// Stops serving, in this order: the backup uploads once more, readiness ends and new clients
+    /// are refused, a leader transfers its leadership, the peers are closed, queued log writes are
+    /// finished, and the clients are closed. Their sessions remain.
     pub fn shut_down(&mut self, resources: &Resources) {
         if let Some(audit) = &resources.audit {
             audit.stopping();
+        }
+        if let Some(backup) = &self.backup {
+            backup.finish();
         }
         self.refuse_clients();
         resources.runtime().block_on(self.replica.stop());
@@ -167,6 +174,8 @@ impl Prepared {
             metrics: http_addresses.metrics,
         };
 
+        // The first purge begins with the log thread.
+        let hold = Hold::prepare(&disk, config.backup.as_ref());
         let load = store.load;
         let audit = resources.audit.clone().map(|audit| audit as Arc<dyn Audit>);
         let node_settings = settings::node_settings(&config, store, audit);
@@ -187,15 +196,19 @@ impl Prepared {
             return Err(failure.clone().into());
         }
 
-        let inspector = Arc::new(Inspector::new(
-            config,
-            mailbox.clone(),
-            stats,
-            clock,
-            transports.followed.clone(),
-            http.stats(),
-            lifecycle.clone(),
-        ));
+        let backup = backup::start(&config, hold, (mailbox.clone(), disk.queue()), clock)?;
+        let inspector = Arc::new(
+            Inspector::new(
+                config,
+                mailbox.clone(),
+                stats,
+                clock,
+                transports.followed.clone(),
+                http.stats(),
+                lifecycle.clone(),
+            )
+            .with_backup(backup.as_ref().map(Service::monitor)),
+        );
         let config = inspector.config();
         let identities = Identities::new(&config.security, transports.client_trust.clone());
         let (limits, commands) = (config.clients.clone(), inspector.clone());
@@ -232,6 +245,7 @@ impl Prepared {
             port,
             listeners,
             http,
+            backup,
             replica,
             _transports: transports,
         })

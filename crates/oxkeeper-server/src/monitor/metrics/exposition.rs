@@ -90,7 +90,9 @@ impl Scrape {
 
     /// Names counters as later releases do.
     pub fn end_counters_in_total(&mut self) {
-        for family in self.families.iter_mut().filter(|family| family.kind == "counter") {
+        let lacks_it =
+            |family: &Family| family.kind == "counter" && !family.name.ends_with("_total");
+        for family in self.families.iter_mut().filter(|family| lacks_it(family)) {
             family.name.push_str("_total");
             for sample in &mut family.samples {
                 sample.name.push_str("_total");

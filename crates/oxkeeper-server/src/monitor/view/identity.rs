@@ -94,6 +94,7 @@ impl View<'_> {
                 last_zxid: HexZxid(last.zxid),
             }),
             set_aside,
+            backup: self.inspector.backup.as_ref().map(crate::monitor::backup::report),
         })
     }
 

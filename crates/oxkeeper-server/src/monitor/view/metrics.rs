@@ -11,6 +11,7 @@ use oxkeeper_replica::summary::Distribution;
 
 use super::{Descriptors, View, load};
 use crate::auth::security;
+use crate::monitor::backup::backup_metrics;
 use crate::monitor::four_letter::{Mode, ServerView, Summary};
 use crate::monitor::metrics::{Metric, MetricValue, still};
 
@@ -30,6 +31,9 @@ impl View<'_> {
         self.summaries(&mut metrics);
         self.by_namespace(&mut metrics);
         self.histograms(&mut metrics);
+        if let Some(backup) = &self.inspector.backup {
+            metrics.extend(backup_metrics(&backup.status()));
+        }
         metrics.extend(still());
         metrics
     }
