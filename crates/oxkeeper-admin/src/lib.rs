@@ -14,6 +14,7 @@
 //! | [`answers`] | parses the answers of both into the same types |
 //! | [`health`] | decides whether an ensemble is serving, or whether that is unknown |
 //! | [`diagnosis`], [`status`] | finds what is wrong with an ensemble |
+//! | [`backup`] | summarizes the state of the continuous backup |
 //! | [`activity`] | measures request rates by operation, path and client |
 //! | [`membership`] | adds and removes members, and transfers leadership |
 //! | [`check`] | examines a configuration and the machine that it is for |
@@ -28,6 +29,7 @@
 pub mod activity;
 pub mod admin_server;
 pub mod answers;
+pub mod backup;
 pub mod check;
 pub mod diagnosis;
 pub mod ensemble;

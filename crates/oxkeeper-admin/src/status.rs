@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use crate::backup::Backup;
 use crate::diagnosis::{diagnose, ensembles, fsync_p99, lag};
 use crate::ensemble::{Ensemble, Server, unknown_addresses};
 use crate::health::{Health, State, voters_in};
@@ -37,13 +38,15 @@ pub struct Overview {
     /// The servers and their problems.
     #[serde(flatten)]
     pub status: Status,
+    /// The continuous backup; `None` if no member reports one.
+    pub backup: Option<Backup>,
 }
 
 impl Overview {
     /// Summarizes and diagnoses an inspected ensemble.
     pub fn of(ensemble: &Ensemble) -> Overview {
         let health = Health::of(ensemble.config.as_ref(), &ensemble.servers);
-        Overview { health, status: Status::of(ensemble) }
+        Overview { health, status: Status::of(ensemble), backup: Backup::of(ensemble) }
     }
 }
 
@@ -96,7 +99,10 @@ pub struct Row {
 impl Status {
     /// Summarizes and diagnoses an inspected ensemble.
     pub fn of(ensemble: &Ensemble) -> Status {
-        let problems = diagnose(ensemble).into_iter().map(|(of, text)| Problem { of, text });
+        // These are not part of `diagnose`, because they must not hold up work on the members.
+        let of_backup = Backup::of(ensemble).map(|backup| backup.problems()).unwrap_or_default();
+        let problems =
+            diagnose(ensemble).into_iter().chain(of_backup).map(|(of, text)| Problem { of, text });
         let servers = &ensemble.servers;
         let config = ensemble.config.as_ref();
         let config =

@@ -179,7 +179,7 @@ pub struct Table<'a>(pub &'a Overview);
 
 impl std::fmt::Display for Table<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Table(Overview { health, status, .. }) = self;
+        let Table(Overview { health, status, backup, .. }) = self;
         let header = [
             "ID", "ADDRESS", "ROLE", ">EPOCH", ">ZXID", ">LAG", ">CLIENTS", ">WATCHES", ">ZNODES",
             ">FSYNC", ">MEMORY", "VERSION",
@@ -188,6 +188,9 @@ impl std::fmt::Display for Table<'_> {
         writeln!(f, "{}", health.summary)?;
         if let Some(id) = &status.ensemble_id {
             writeln!(f, "Ensemble id: {id}")?;
+        }
+        if let Some(backup) = backup {
+            writeln!(f, "{}", backup.summary())?;
         }
         for problem in &status.problems {
             writeln!(f, "! {}", oxkeeper_admin::diagnosis::describe(&problem.of, &problem.text))?;
