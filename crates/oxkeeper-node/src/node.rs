@@ -36,6 +36,11 @@ pub enum Event {
     },
 }
 
+// Every write is moved many times as these types. Above 128 bytes, each move is a call of memcpy,
+// which has cost several percent of the write throughput.
+const _: () = assert!(size_of::<Event>() <= 128 && size_of::<Input>() <= 112);
+const _: () = assert!(size_of::<Output>() <= 112 && size_of::<oxkeeper_zab::Output>() <= 112);
+
 /// What a node asks of its surroundings. Nothing here may block.
 pub trait Driver {
     /// This output is about to be performed: for those who watch.

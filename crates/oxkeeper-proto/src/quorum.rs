@@ -347,7 +347,9 @@ pub struct Notification {
     /// Text of the sender's committed configuration, see [`crate::ensemble`].
     pub config: Option<Bytes>,
     /// The sender's ensemble. `None` from servers that ignore ensemble ids.
-    pub identity: Option<Identity>,
+    /// It is boxed, because the size of a notification is the size of every input and output of
+    /// the cores.
+    pub identity: Option<Box<Identity>>,
 }
 
 /// Version of the notification format with configuration text.
@@ -368,7 +370,7 @@ impl Notification {
             2.. => r.buffer()?.map(Bytes::copy_from_slice),
             _ => None,
         };
-        let identity = if version < 2 { None } else { Identity::decode(r.rest()) };
+        let identity = if version < 2 { None } else { Identity::decode(r.rest()).map(Box::new) };
         Ok(Notification {
             state,
             leader,

@@ -603,7 +603,7 @@ impl Election {
             peer_epoch: vote.peer_epoch,
             version: NOTIFICATION_VERSION,
             config: Some(members.text().clone()),
-            identity: self.identity.clone(),
+            identity: self.identity.clone().map(Box::new),
         };
         out.push(Output::Election(ElectionRequest::Notify { to, notification }));
     }

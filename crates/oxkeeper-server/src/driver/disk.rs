@@ -127,10 +127,13 @@ pub enum Job {
     /// Take a snapshot, and say which it was.
     Snapshot(SnapshotAnswer),
     /// The members are these from now on, or are about to be.
-    Members(Membership),
+    Members(Box<Membership>),
     /// Everything before this is done; end.
     Stop,
 }
+
+// Every transaction is moved through the queue as a job. Larger values are moved by a call of memcpy.
+const _: () = assert!(size_of::<Job>() <= 128);
 
 /// To the log thread.
 pub type JobQueue = Mailbox<Job, ForThread<Job>>;
@@ -195,7 +198,7 @@ impl DiskThread {
 
     /// Queues the files that name the members.
     pub fn members(&self, members: Membership) {
-        self.queue.push(Job::Members(members));
+        self.queue.push(Job::Members(Box::new(members)));
     }
 
     /// Where else work can be queued.

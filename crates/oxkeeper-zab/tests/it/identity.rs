@@ -413,7 +413,7 @@ fn an_older_survivor_does_not_join_a_recovery_because_the_newer_one_follows_it()
     let mut notification = common::alone::vote(ServerState::Following, 2, zxid, 1, epoch.into());
     let mut identity = world.zab(2).identity().clone();
     identity.recovering = true;
-    notification.identity = Some(identity);
+    notification.identity = Some(Box::new(identity));
     world.mute_links = true;
     world.input(2, Input::Notified { from: 1, notification });
     world.pass(10_000);
