@@ -30,13 +30,12 @@ mod text;
 use std::collections::HashMap;
 use std::fs::OpenOptions;
 use std::io::{self, BufRead, IsTerminal, Read, Write};
-use std::process::ExitCode;
 
 use oxkeeper_admin::text::quote;
-use oxkeeper_backup::replay::Replayed;
 use oxkeeper_backup::restore::later_sequence_numbers;
 use oxkeeper_backup::{Point, Store};
-use oxkeeper_cli::{Activity, Failure, Format, block_on, errln, output, time};
+use oxkeeper_cli::backup::{PointArgs, StoreArgs};
+use oxkeeper_cli::{Activity, Failure, Format, OutputArgs, Verdict, block_on, output, time};
 use oxkeeper_client::{Access, ConnectString, Error, perms};
 use oxkeeper_files::escape::field;
 use oxkeeper_state::{NodeId, OwnerKind, Tree};
@@ -48,34 +47,39 @@ use self::problem::Problem;
 use self::report::{Report, Status};
 use self::saved::Saved;
 use self::session::Session;
+use crate::Outcome;
 
-/// Shows how the servers differ from `replayed`, the tree at `point`, and restores the subtree.
-///
-/// Call it if `args.into` is set, outside of a Tokio runtime. It prints the whole result, including
-/// the point. Call [`IntoArgs::check`] before the backup is read.
+/// Shows how the servers differ from the backup at `point`, and restores the subtree.
 pub fn run(
     args: &IntoArgs,
-    store: &dyn Store,
-    point: Point<'_>,
-    replayed: &Replayed,
-    format: Format,
-) -> Result<ExitCode, Failure> {
+    store: &StoreArgs,
+    point: &PointArgs,
+    ignore_mismatches: bool,
+    output: OutputArgs,
+) -> Outcome {
+    // A mistake in the flags is reported before the backup is downloaded.
     let (connect, access) = args.servers()?;
     let top = args.subtree(&connect.chroot)?;
-    let state = &replayed.state;
+    let backup = store.open()?;
+    let until = point.resolve();
+    let catalog = backup.catalog()?;
+    let point = backup.select(&catalog, until)?;
+    let tree = backup.read(&catalog, until, ignore_mismatches)?;
+    let state = &tree.state;
     let servers: Vec<_> = connect.servers.iter().map(ToString::to_string).collect();
     let mut report = Report {
         path: top.clone(),
         servers: servers.join(","),
         timeline: point.manifest.timeline,
         zxid: state.last_zxid().to_string(),
-        time: replayed.time_ms.map(time::iso),
+        time: tree.time_ms.map(time::iso),
         backup_ensemble_id: point.manifest.ensemble.as_ref().map(|ensemble| ensemble.id.clone()),
+        warnings: tree.warnings.clone(),
         ..Report::default()
     };
     let mut saved = saved::collect(state, find(&state.tree, &report, &connect)?);
     if !args.skip_counters {
-        let later = later_counters(store, point, &state.tree, &mut report)?;
+        let later = later_counters(&*backup.store, point, &state.tree, &mut report)?;
         saved::raise_counters(&mut saved, &later);
     }
     let options = Options {
@@ -92,10 +96,10 @@ pub fn run(
         let ids = session::ensemble_ids(&connect, &access).await;
         let other = ids.iter().find(|id| Some(*id) != report.backup_ensemble_id.as_ref());
         report.live_ensemble_id = other.or(ids.first()).cloned();
-        let mut restore = Restore { args, format, report };
+        let mut restore = Restore { args, format: output.format(), report };
         let result = restore.run(&job, &mut session, activity).await;
         session.client.close().await;
-        result.map(|()| ExitCode::SUCCESS)
+        result.map(|()| Verdict::Fine)
     })?
 }
 
@@ -128,7 +132,7 @@ fn later_counters(
     tree: &Tree,
     report: &mut Report,
 ) -> Result<HashMap<String, i32>, Failure> {
-    let _activity = Activity::start("Reading the sequence numbers that were issued later");
+    let activity = Activity::start("Reading the sequence numbers that were issued later");
     let mut later = HashMap::<String, i32>::new();
     let read = later_sequence_numbers(store, point, &|_| {}, &mut |parent, next| {
         if let Some(known) = later.get_mut(parent) {
@@ -137,9 +141,10 @@ fn later_counters(
             later.insert(parent.to_owned(), next);
         }
     });
+    drop(activity);
     match read {
         Ok(()) => {}
-        Err(error) if error.is_damage() => report.warnings.push(format!(
+        Err(error) if error.is_damage() => report.warn(format!(
             "{error}. That is after the restored point, but sequence numbers that were issued \
              after the damage may be issued again."
         )),
@@ -226,16 +231,7 @@ impl Restore<'_> {
     /// Prints the difference and the warnings. A user who is asked always sees the difference.
     fn show_plan(&mut self, can_write: bool, asks: bool) {
         let report = &mut self.report;
-        report.warnings.extend(text::counter_warning(report));
-        if report.is_other_ensemble() {
-            report.warnings.push(format!(
-                "these servers belong to another ensemble than the backup: their ensemble id is \
-                 {}, and the backup's is {}.",
-                output::or_dash(report.live_ensemble_id.as_ref()),
-                output::or_dash(report.backup_ensemble_id.as_ref()),
-            ));
-        }
-        let mut text = text::difference(report);
+                let mut text = text::difference(report);
         if can_write {
             text += &text::consequences(report);
         }
@@ -246,7 +242,17 @@ impl Restore<'_> {
         if asks && !(is_text && io::stdout().is_terminal()) {
             output::print_to_stderr(&text);
         }
-        report.warnings.iter().for_each(|warning| errln!("warning: {}", field(warning)));
+        if let Some(warning) = text::counter_warning(report) {
+            report.warn(warning);
+        }
+        if report.is_other_ensemble() {
+            report.warn(format!(
+                "these servers belong to another ensemble than the backup: their ensemble id is \
+                 {}, and the backup's is {}.",
+                output::or_dash(report.live_ensemble_id.as_ref()),
+                output::or_dash(report.backup_ensemble_id.as_ref()),
+            ));
+        }
     }
 
     /// Asks at the terminal. The session stays alive meanwhile, on the runtime's other threads.

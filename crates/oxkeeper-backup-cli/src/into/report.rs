@@ -1,7 +1,9 @@
 //! The difference and the result of a restore, as `-o json` prints them.
 
+use oxkeeper_cli::errln;
 use oxkeeper_client::Acl;
 use oxkeeper_data::text;
+use oxkeeper_files::escape::field;
 use oxkeeper_state::{OwnerKind, acl};
 use serde::Serialize;
 
@@ -184,6 +186,12 @@ impl Report {
             (Action::Omit, ..) => self.backup_ephemerals += 1,
             _ => {}
         }
+    }
+
+    /// Adds a warning, and prints it on standard error.
+    pub fn warn(&mut self, warning: String) {
+        errln!("warning: {}", field(&warning));
+        self.warnings.push(warning);
     }
 
     /// Adds the problems that end the restore.
