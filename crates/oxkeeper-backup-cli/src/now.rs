@@ -177,7 +177,7 @@ fn destination(args: &NowArgs) -> Result<Destination, Failure> {
             Err(Failure::usage("the snapshot has no destination")
                 .hint("Name a file with --file, or a backup with --store or --config."))
         }
-        None => args.store.open().map(Destination::Store),
+        None => args.store.open_or_create().map(Destination::Store),
     }
 }
 

@@ -17,6 +17,7 @@
 //! | [`directory`] | loads a whole data directory as a server would |
 //! | [`point_in_time`] | builds the exact tree at a zxid or a time, from files or from a backup |
 //! | [`compare`] | compares two trees, from files or from servers |
+//! | [`exactness`] | tells an exact snapshot from a fuzzy one |
 //! | [`progress`] | lets the caller follow how much of a file has been read |
 //! | [`java`] | reproduces the orders and names in the output of Apache ZooKeeper's tools |
 //! | [`text`] | formats sizes, counts, times and ACLs for reports |
@@ -30,6 +31,7 @@
 pub mod compare;
 pub mod directory;
 mod error;
+pub mod exactness;
 pub mod files;
 pub mod java;
 pub mod log;

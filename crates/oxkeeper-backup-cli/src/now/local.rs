@@ -13,7 +13,7 @@ use oxkeeper_backup::{Until, restore, upload};
 use oxkeeper_cli::{Activity, Failure, block_on, errln};
 use oxkeeper_client::HostPort;
 use oxkeeper_config::BackupSettings;
-use oxkeeper_data::point_in_time::{self, ReadOptions, Source, TreeAt};
+use oxkeeper_data::point_in_time::{self, Files, ReadError, ReadOptions, Source, TreeAt};
 use oxkeeper_data::text::grouped;
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::RealDisk;
@@ -133,10 +133,15 @@ impl Member {
             )
         };
         let activity = Activity::start(format!("Reading {directory}"));
-        let source = Source::Directory { data_dir: &self.data_dir, log_dir: Some(&self.log_dir) };
+        let files = Files::find(&self.data_dir, Some(&self.log_dir));
+        let files = files.map_err(|error| failure(error.to_string()))?;
         let options = ReadOptions { progress: &activity, ..ReadOptions::default() };
-        let tree = point_in_time::read(source, Until::Zxid(zxid), options);
-        let tree = tree.map_err(|error| failure(error.to_string()))?;
+        let tree = point_in_time::read(Source::Files(&files), Until::Zxid(zxid), options);
+        let tree = tree.map_err(|error| match error {
+            ReadError::Damaged { problem, .. } => failure(problem),
+            ReadError::Unreadable(error) => failure(error.to_string()),
+            _ => failure("its snapshots and logs do not have that transaction".to_owned()),
+        })?;
         match (znodes, znode_count(&tree.state)) {
             (Some(reported), found) if reported != found => {
                 Err(failure(format!("the server has {reported} znodes, but the files give {found}")))
