@@ -18,6 +18,7 @@
 //! | [`point_in_time`] | builds the exact tree at a zxid or a time, from files or from a backup |
 //! | [`znode_history`] | lists the changes of one znode in a backup |
 //! | [`compare`] | compares two trees, from files or from servers |
+//! | [`exactness`] | tells an exact snapshot from a fuzzy one |
 //! | [`progress`] | lets the caller follow how much of a file has been read |
 //! | [`java`] | reproduces the orders and names in the output of Apache ZooKeeper's tools |
 //! | [`text`] | formats sizes, counts, times and ACLs for reports |
@@ -31,6 +32,7 @@
 pub mod compare;
 pub mod directory;
 mod error;
+pub mod exactness;
 pub mod files;
 pub mod java;
 pub mod log;
