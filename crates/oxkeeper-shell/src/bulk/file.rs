@@ -134,7 +134,7 @@ pub enum Writer<W: Write> {
     /// JSON lines.
     Text(W, u64),
     /// Compact.
-    Binary(GzEncoder<W>, u64),
+    Binary(Box<GzEncoder<W>>, u64),
 }
 
 impl<W: Write> Writer<W> {
@@ -144,7 +144,7 @@ impl<W: Write> Writer<W> {
             let mut out = GzEncoder::new(out, Compression::default());
             out.write_all(MAGIC)?;
             put_record(&mut out, subtree.as_bytes())?;
-            return Ok(Writer::Binary(out, 0));
+            return Ok(Writer::Binary(Box::new(out), 0));
         }
         put_line(&mut out, &Begin { subtree: subtree.to_owned(), version: VERSION })?;
         Ok(Writer::Text(out, 0))
