@@ -1,0 +1,172 @@
+"""`oxkeeper backup history`, and the `snapshot` commands with a backup as their source."""
+
+import base64
+import json
+import re
+import subprocess
+
+import harness
+import pytest
+import rawclient
+
+from .site import LIMIT_S, Server, environment, last_zxid, oxkeeper
+
+HOSTILE = b"\x1b[2J\nforged line\xff" + b"x" * 300
+REAPER = {"znode.container.checkIntervalMs": 100}
+
+
+def connect(server):
+    return rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=60000)
+
+
+def history(backup, path, *words):
+    return [json.loads(line) for line in backup.run("history", path, *words, "-o", "json").ok().text.splitlines()]
+
+
+def value(state):
+    return state and (base64.b64decode(state["data"]), state["version"])
+
+
+def outline(events):
+    return [(event["operation"], event["cause"], value(event["before"]), value(event["after"])) for event in events]
+
+
+def first_write(server, backup):
+    """Makes a write, and waits until the backup can restore it."""
+    with connect(server) as client:
+        backup.wait_for(client.call(*rawclient.create("/prod", b"")).zxid)
+
+
+@pytest.fixture(params=["oxkeeper", "apache"])
+def server(request, backup, tmp_path):
+    """A server that is backed up: by itself, or by `backup run` next to Apache ZooKeeper."""
+    kind = request.getfixturevalue("apache") if request.param == "apache" else "oxkeeper"
+    server = Server(kind, tmp_path / "server", settings=backup.settings())
+    server.jvm_flags = [f"-D{name}={setting}" for name, setting in REAPER.items()]
+    server.start().wait_serving(LIMIT_S)
+    if kind == "oxkeeper":
+        first_write(server, backup)
+        yield server
+        return
+    command = [harness.binary(), "backup", "run", "--config", server.config, "--connect", server.address]
+    with (
+        (tmp_path / "run.log").open("w") as log,
+        subprocess.Popen(command, stdout=log, stderr=log, env=environment()) as run,
+    ):
+        try:
+            first_write(server, backup)
+            yield server
+        finally:
+            run.kill()
+
+
+@pytest.mark.limit(180)
+def test_every_change_is_listed_with_its_session_and_values(server, backup):
+    path = "/prod/config"
+    with connect(server) as client, connect(server) as owner:
+        client.call(*rawclient.create(path, b"one")).ok()
+        set_zxid = client.call(*rawclient.set_data(path, HOSTILE)).zxid
+        assert client.call(*rawclient.set_data(path, b"refused", 7)).err
+        client.call(*rawclient.multi([rawclient.set_data(path, b"refused"), rawclient.delete("/missing")]))
+        client.call(*rawclient.set_acl(path, [rawclient.ACL(rawclient.ALL, "ip", "127.0.0.1")])).ok()
+        parts = [rawclient.delete(path), rawclient.create(path, b"two"), rawclient.set_data(path, b"three")]
+        multi_zxid = client.call(*rawclient.multi(parts)).zxid
+        client.call(*rawclient.delete(path)).ok()
+        owner.call(*rawclient.create(path, b"lock", flags=rawclient.EPHEMERAL)).ok()
+        sessions = [hex(client.session)] * 7 + [hex(owner.session)] * 2 + [hex(client.session), None]
+        owner.close()
+        for request in [rawclient.create_container(path, b"box"), rawclient.create(f"{path}/x", b""),
+                        rawclient.delete(f"{path}/x")]:  # fmt: skip
+            client.call(*request).ok()
+        harness.until(lambda: client.call(*rawclient.get_data(path)).err, LIMIT_S, "the container is reaped")
+        backup.wait_for(last_zxid(server))
+
+    events = history(backup, path)
+    assert outline(events) == [
+        ("create", "request", None, (b"one", 0)),
+        ("set", "request", (b"one", 0), (HOSTILE, 1)),
+        ("setACL", "request", (HOSTILE, 1), (HOSTILE, 1)),
+        ("delete", "multi", (HOSTILE, 1), None),
+        ("create", "multi", None, (b"two", 0)),
+        ("set", "multi", (b"two", 0), (b"three", 1)),
+        ("delete", "request", (b"three", 1), None),
+        ("create", "request", None, (b"lock", 0)),
+        ("delete", "session_end", (b"lock", 0), None),
+        ("create", "request", None, (b"box", 0)),
+        ("delete", "reaper", (b"box", 0), None),
+    ]
+    assert [event["session"] for event in events] == sessions
+    assert (events[2]["before"]["acl"], events[2]["after"]["acl"]) == (["world:anyone:cdrwa"], ["ip:127.0.0.1:cdrwa"])
+    assert history(backup, path, "--since", hex(set_zxid), "--until", hex(multi_zxid)) == events[1:6]
+    since, until = events[2], events[7]
+    between = [event for event in events if since["time_ms"] <= event["time_ms"] <= until["time_ms"]]
+    assert history(backup, path, "--since", since["time"], "--until", until["time"]) == between
+
+    shown = backup.run("history", path).ok()
+    assert len(shown.text.splitlines()) == 3 * len(events) and "\x1b" not in shown.text
+    assert f"11 changes of {path}" in shown.errors
+
+    exported = oxkeeper("snapshot", "export", backup.url, "--path", path, "--until", hex(set_zxid)).ok()
+    assert base64.b64decode(exported.json["data"]) == HOSTILE and f"zxid {set_zxid:#x}" in exported.errors
+    assert oxkeeper("snapshot", "compare", backup.url, server.data, "--until", hex(multi_zxid)).code == 0
+    summary = oxkeeper("snapshot", "summary", "--config", server.config, "--until", hex(set_zxid), "-o", "json")
+    assert summary.ok().json["zxid"] == hex(set_zxid)
+
+
+@pytest.mark.limit(180)
+def test_a_gap_is_reported_with_the_difference_across_it(backup, tmp_path):
+    server = backup.standalone(tmp_path / "server")
+    first_write(server, backup)
+    with connect(server) as client:
+        client.call(*rawclient.create("/same", b"")).ok()
+        before = client.call(*rawclient.set_data("/prod", b"before")).zxid
+        backup.wait_for(before)
+    server.kill()
+    # Without the backup settings, the server writes transactions whose log is then deleted.
+    settings, server.settings = server.settings, harness.SETTINGS | {"snapCount": 10}
+    with connect(server.start().wait_serving(LIMIT_S)) as client:
+        hidden = client.call(*rawclient.set_data("/prod", b"hidden")).zxid
+        files = server.data / "version-2"
+
+        def zxids(kind):
+            return sorted(int(path.name.split(".")[1], 16) for path in files.glob(f"{kind}.*"))
+
+        def is_covered():
+            client.call(*rawclient.create("/filler-", b"", flags=rawclient.SEQUENTIAL)).ok()
+            return any(hidden < log <= zxids("snapshot")[-1] for log in zxids("log"))
+
+        harness.until(is_covered, LIMIT_S, "a snapshot and a new log follow the write")
+    server.kill()
+    for zxid in zxids("log"):
+        if zxid <= hidden:
+            (files / f"log.{zxid:x}").unlink()
+    server.settings = settings
+    with connect(server.start().wait_serving(LIMIT_S)) as client:
+        backup.wait_for(last_zxid(server))
+        backup.wait_for(client.call(*rawclient.set_data("/prod", b"after")).zxid)
+    server.kill()
+
+    *_, gap, last = history(backup, "/prod")
+    assert (gap["event"], gap["changed"]) == ("gap", True)
+    assert (value(gap["before"]), value(gap["after"])) == ((b"before", 1), (b"hidden", 2))
+    assert outline([last]) == [("set", "request", (b"hidden", 2), (b"after", 3))]
+    assert "has not changed in the gap" in backup.run("history", "/same").ok().text
+    assert [event["event"] for event in history(backup, "/prod", "--until", hex(before))] == ["change"] * 2
+    assert history(backup, "/prod", "--since", last["zxid"]) == [last]
+
+    refused = oxkeeper("snapshot", "summary", backup.url, "--until", hex(hidden))
+    nearest = re.findall(r"point is (\S+Z) \(zxid (0x\w+)\)", refused.errors)
+    assert (refused.code, len(nearest)) == (2, 2), refused
+    for point in [*nearest[0], *nearest[1]]:
+        oxkeeper("snapshot", "summary", backup.url, "--until", point).ok()
+
+    outside = backup.run("history", "/prod", "--until", "2001-01-01T00:00:00Z")
+    assert outside.code == 1 and "The nearest later point" in outside.errors
+    assert (
+        backup.run("history", "prod").code == backup.run("history", "/", "--since", "0x9", "--until", "0x1").code == 2
+    )
+
+    log = backup.folder / "timeline-1" / backup.manifest()["ranges"][-1]["logs"][-1]["object"]["name"]
+    log.write_bytes(log.read_bytes()[:-1])
+    damaged = backup.run("history", "/prod")
+    assert damaged.code == 1 and log.name in damaged.errors and '"before"' in damaged.text
