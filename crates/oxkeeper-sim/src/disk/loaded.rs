@@ -59,6 +59,10 @@ impl World<'_> {
             // What it acknowledged until it ended counts, whatever it has now.
             harm.told = told;
         }
+        if me.trust.under_way == Some(UnderWay::Adoption(last)) {
+            // The power went after the leader's snapshot had got its name.
+            me.trust.misleading |= !self.checks.clients.history.is_state(last.0);
+        }
         let interrupted = me.trust.under_way.take().is_some();
         if let Some(harm) = me.trust.harm.as_mut().filter(|_| interrupted && lost.is_none()) {
             // It was to go.
