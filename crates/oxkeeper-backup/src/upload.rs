@@ -162,7 +162,8 @@ impl Status {
         let verified = manifest.snapshots().filter_map(|snapshot| snapshot.verified);
         self.timeline = Some(manifest.timeline);
         self.zxid = newest.map(|range| range.end.through);
-        self.complete_ms = newest.map(|range| range.to_ms());
+        // A time from a leader's wrong clock must not make a stale backup look recent.
+        self.complete_ms = newest.map(|range| range.to_ms().min(manifest.written_ms));
         self.snapshot_ms = newest.map(|range| range.newest().taken_ms);
         self.verified_ms = verified.map(|verified| verified.time_ms).max();
         self.damaged_chains = manifest.snapshots().filter(|it| it.damage.is_some()).count();

@@ -55,7 +55,7 @@ impl Uploader {
         let mut manifest = timeline.manifest.clone();
         self.job.take_if(|job| !job.fits(view, &manifest));
         let is_due = self.round_ms <= now_ms;
-        let mut next = Next::Wait;
+        let (mut next, mut snapshot) = (Next::Wait, Ok(()));
         if is_due {
             self.round_ms = now_ms + self.settings.interval_ms;
             let restarts = self.job.as_ref().is_some_and(|job| job.begins_range);
@@ -76,7 +76,8 @@ impl Uploader {
             }
             let continues = matches!(logs, Logs::Complete | Logs::More);
             if continues && self.job.is_none() && self.is_snapshot_due(view, &manifest) {
-                self.begin_snapshot(source, view, &manifest, false)?;
+                // The logs must reach the manifest even if no snapshot can be opened.
+                snapshot = self.begin_snapshot(source, view, &manifest, false);
             }
         }
         // A part is uploaded only between rounds, so that it never delays a manifest.
@@ -105,7 +106,7 @@ impl Uploader {
                 (self.round_ms, next) = (0, Next::Continue);
             }
         }
-        Ok(next)
+        snapshot.map(|()| next)
     }
 
     /// Uploads the transactions up to the position in `view`, and adds them to `manifest`.
@@ -280,11 +281,11 @@ impl Uploader {
         let lowest = match manifest.ranges.last() {
             None => Zxid::ZERO,
             Some(range) if begins_range => Zxid(range.end.through.0 + 1),
-            // Damage may be in the logs, which only a snapshot after them bypasses.
-            Some(range) if range.newest().damage.is_some() => range.newest().zxid,
+            Some(range) if range.newest().damage.is_some() => {
+                range.newest().zxid.max(*self.repair_from.get_or_insert(range.end.last))
+            }
             Some(range) => Zxid(range.newest().exact_from.0 + 1),
         };
-        let is_repair = manifest.ranges.last().is_some_and(|it| it.newest().damage.is_some());
         let mut found = None;
         for (zxid, name) in snapshot_files(&disk)? {
             if (lowest..=view.position.committed).contains(&zxid) && looks_valid(&disk, &name)? {
@@ -294,7 +295,7 @@ impl Uploader {
             }
         }
         let asked_ms = self.requested_ms.filter(|at| now_ms < at + self.settings.heartbeat_ms());
-        if asked_ms.is_none() && (found.is_none() || is_repair && !begins_range) {
+        if asked_ms.is_none() && found.is_none() {
             self.requested_ms = Some(now_ms);
             source.request_snapshot();
             return Ok(());
@@ -311,7 +312,7 @@ impl Uploader {
             range: manifest.ranges.last().map(|range| range.id),
             ensemble: view.ensemble.clone(),
         });
-        self.requested_ms = None;
+        (self.requested_ms, self.repair_from) = (None, None);
         Ok(())
     }
 

@@ -12,7 +12,7 @@ use crate::manifest::Ensemble;
 use crate::object::Packer;
 use crate::{Catalog, Error, Manifest, Store, catalog};
 
-/// After each lost race, a member waits twice as long before it takes over, up to this many times.
+/// Each interrupted snapshot doubles the time until a member takes over again, this often at most.
 /// Otherwise two members on a slow store would keep interrupting each other's snapshots.
 const MAX_DOUBLINGS: u32 = 4;
 /// The active member looks for a newer timeline of its ensemble once in this many heartbeats.
@@ -31,6 +31,9 @@ pub struct Uploader {
     pub(super) unusable: Option<(String, u64)>,
     /// When the server was last asked for a snapshot, in monotonic ms.
     pub(super) requested_ms: Option<u64>,
+    /// The end of the range when damage was reported in it. Only a snapshot from there on is
+    /// certain to bypass the damage.
+    pub(super) repair_from: Option<Zxid>,
     /// When the next round is due.
     pub(super) round_ms: u64,
     /// When this process last wrote a manifest.
@@ -40,7 +43,10 @@ pub struct Uploader {
     timeline: Option<Timeline>,
     /// The ids of the timelines that have turned out to hold another history.
     rejected: BTreeSet<String>,
+    /// How often another member has recently interrupted the upload of a snapshot.
     lost_races: u32,
+    /// Whether another process has ever taken over from this one.
+    has_rival: bool,
     /// No request is made before this time, after a failure.
     retry_ms: u64,
     status: Status,
@@ -141,12 +147,14 @@ impl Uploader {
             job: None,
             unusable: None,
             requested_ms: None,
+            repair_from: None,
             round_ms: 0,
             written_ms: 0,
             stuck_since_ms: None,
             timeline: None,
             rejected: BTreeSet::new(),
             lost_races: 0,
+            has_rival: false,
             retry_ms: 0,
             status: Status::default(),
         }
@@ -223,7 +231,8 @@ impl Uploader {
         let result = self.follow(store, source, view, &mut timeline).await;
         if matches!(result, Ok(Next::Leave)) {
             self.rejected.insert(timeline.manifest.id);
-            (self.job, self.stuck_since_ms, self.round_ms) = (None, None, 0);
+            (self.job, self.repair_from, self.stuck_since_ms, self.round_ms) =
+                (None, None, None, 0);
             return result;
         }
         if result.is_err() {
@@ -301,7 +310,7 @@ impl Uploader {
         let now_ms = source.mono_ms();
         let Position { committed, alone, .. } = view.position;
         let patience_ms = match self.lost_races {
-            0 if alone => 0,
+            0 if alone && !self.has_rival => 0,
             races => self.settings.takeover_ms() << races,
         };
         let heartbeat_ms = self.settings.heartbeat_ms();
@@ -390,7 +399,9 @@ impl Uploader {
             && manifest.writer != self.writer
         {
             if std::mem::take(&mut timeline.is_active) {
-                self.lost_races = (self.lost_races + 1).min(MAX_DOUBLINGS);
+                let interrupted = u32::from(self.job.is_some());
+                self.lost_races = (self.lost_races + interrupted).min(MAX_DOUBLINGS);
+                self.has_rival = true;
                 tracing::info!("{} has taken over the backup", manifest.writer.escape_debug());
             } else if manifest.snapshot_since.is_none() {
                 self.lost_races = self.lost_races.saturating_sub(1);
