@@ -91,8 +91,9 @@ fn parse_address(text: &str) -> Result<HostPort, String> {
 /// Runs `oxkeeper backup run` until a signal ends it.
 pub fn run(args: &RunArgs) -> Outcome {
     if args.store.timeline.is_some() {
-        return Err(Failure::usage("--timeline cannot be used with backup run")
-            .hint("Leave it out. The uploader finds the timeline that holds the server's history."));
+        return Err(Failure::usage("--timeline cannot be used with backup run").hint(
+            "Leave it out. The uploader finds the timeline that holds the server's history.",
+        ));
     }
     let file = args.store.settings()?;
     let config = args.backup_config(file.as_ref())?;
@@ -100,9 +101,10 @@ pub fn run(args: &RunArgs) -> Outcome {
     let address = args.address(file.as_ref())?;
     config.store.check_outside(&data).map_err(Failure::usage)?;
     let disk = ReadOnlyDisk::open(&data.data_dir, &data.log_dir).map_err(|error| {
-        Failure::new(error.to_string())
-            .hint("Name the dataDir and dataLogDir of a server that has been started, and \
-             run this command as a user that may read them.")
+        Failure::new(error.to_string()).hint(
+            "Name the dataDir and dataLogDir of a server that has been started, and \
+             run this command as a user that may read them.",
+        )
     })?;
     let mut server = LiveServer::new(disk, address.clone(), args.access.access()?);
     let listeners = args.metrics.as_ref().map(metrics::bind).transpose()?;
@@ -117,7 +119,8 @@ pub fn run(args: &RunArgs) -> Outcome {
         config.store.url,
         config.interval
     );
-    let service = Service::start(config, format!("backup run for {address}"), server).map_err(internal)?;
+    let service =
+        Service::start(config, format!("backup run for {address}"), server).map_err(internal)?;
     if let Some(listener) = listeners {
         metrics::serve(listener, service.monitor()).map_err(internal)?;
     }
@@ -136,9 +139,10 @@ pub fn run(args: &RunArgs) -> Outcome {
 impl RunArgs {
     fn backup_config(&self, file: Option<&BackupSettings>) -> Result<BackupConfig, Failure> {
         let store = self.store.store_config(file)?;
-        let config = file.map_or_else(|| BackupConfig::new(store.clone()), |file| file.backup.clone());
+        let config =
+            file.map_or_else(|| BackupConfig::new(store.clone()), |file| file.backup.clone());
         Ok(BackupConfig {
- store,
+            store,
             interval: self.interval.unwrap_or(config.interval),
             snapshot_interval: self.snapshot_interval.unwrap_or(config.snapshot_interval),
             retention: self.retention.unwrap_or(config.retention),
@@ -154,7 +158,8 @@ impl RunArgs {
             Failure::usage("the server's data directory is not known")
                 .hint("Name it with --data-dir, or name a zoo.cfg that sets dataDir with --config.")
         })?;
-        let separate = of_file.filter(|data| data.log_dir != data.data_dir).map(|data| &data.log_dir);
+        let separate =
+            of_file.filter(|data| data.log_dir != data.data_dir).map(|data| &data.log_dir);
         let log_dir = self.log_dir.as_ref().or(separate).unwrap_or(&data_dir).clone();
         Ok(DataConfig { data_dir, log_dir, create: false, create_database: false })
     }

@@ -20,6 +20,8 @@ mod explain;
 mod folder;
 mod remote;
 mod service;
+#[cfg(test)]
+mod tests;
 
 pub use folder::is_backup_folder;
 pub use remote::{Remote, open, open_or_create};

@@ -14,6 +14,8 @@
 mod failure_log;
 mod interruptible;
 mod maintenance;
+#[cfg(test)]
+mod tests;
 mod uploads;
 
 use std::hash::{BuildHasher, RandomState};

@@ -4,6 +4,7 @@ use oxkeeper_proto::jute::DEFAULT_MAX_BUFFER;
 use oxkeeper_storage::Compression;
 use std::path::PathBuf;
 
+mod backup;
 mod logins;
 mod saved_files;
 mod usage;

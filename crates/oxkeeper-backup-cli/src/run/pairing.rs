@@ -47,7 +47,8 @@ impl Pairing {
         let stored = last_stored(disk).map_err(|error| error.to_string())?;
         let (first_served, first_stored) = *self.first.get_or_insert((served, stored));
         // No transaction has the first zxid of an epoch, which a new leader shows.
-        let has_begun = first_served.counter() == 0 && current_epoch(disk) >= Some(first_served.epoch());
+        let has_begun =
+            first_served.counter() == 0 && current_epoch(disk) >= Some(first_served.epoch());
         if stored < first_served && !has_begun {
             let logs = disk.path(Place::Logs, "");
             return Err(format!(

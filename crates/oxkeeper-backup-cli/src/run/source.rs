@@ -78,7 +78,8 @@ impl History {
     fn position(&mut self, answer: Answer, now: Instant) -> Position {
         let last = self.last.take().filter(|(last, _)| answer.continues(last));
         self.number += u64::from(last.is_none());
-        let same = last.filter(|(last, _)| (last.zxid, last.znodes) == (answer.zxid, answer.znodes));
+        let same =
+            last.filter(|(last, _)| (last.zxid, last.znodes) == (answer.zxid, answer.znodes));
         let since = same.map_or(now, |(_, since)| since);
         let position = Position {
             committed: answer.zxid,
@@ -116,12 +117,22 @@ enum Obstacle {
 impl LiveServer {
     pub fn new(disk: ReadOnlyDisk, address: HostPort, access: Access) -> LiveServer {
         let (history, pairing) = Default::default();
-        LiveServer { disk, address, access, started: Instant::now(), history, pairing, logged: None }
+        LiveServer {
+            disk,
+            address,
+            access,
+            started: Instant::now(),
+            history,
+            pairing,
+            logged: None,
+        }
     }
 
     fn look(&mut self) -> Result<Position, Obstacle> {
-        let text = four_letter::ask(&self.access, &self.address, "srvr", ASK_TIMEOUT)
-            .map_err(|error| format!("does not answer: {error}. Check that it runs, and --connect"));
+        let text =
+            four_letter::ask(&self.access, &self.address, "srvr", ASK_TIMEOUT).map_err(|error| {
+                format!("does not answer: {error}. Check that it runs, and --connect")
+            });
         let answer = text.and_then(|text| Answer::read(&text)).map_err(|problem| {
             self.history.last = None;
             Obstacle::Server(problem)
@@ -165,14 +176,21 @@ impl Source for LiveServer {
         let result = self.look();
         let problem = match &result {
             Ok(_) => None,
-            Err(Obstacle::Server(problem)) => Some(format!("the server at {} {problem}", self.address)),
+            Err(Obstacle::Server(problem)) => {
+                Some(format!("the server at {} {problem}", self.address))
+            }
             Err(Obstacle::Directory(_)) if self.pairing.1.age() < PAIRING_LIMIT => return None,
-            Err(Obstacle::Directory(problem)) => Some(format!("{}. {PAIRING_HINT}", self.mismatch(problem))),
+            Err(Obstacle::Directory(problem)) => {
+                Some(format!("{}. {PAIRING_HINT}", self.mismatch(problem)))
+            }
         };
         if problem != self.logged {
             match &problem {
                 Some(problem) => tracing::warn!("The backup waits, because {problem}"),
-                None => tracing::info!("The server at {} serves, and the backup continues", self.address),
+                None => tracing::info!(
+                    "The server at {} serves, and the backup continues",
+                    self.address
+                ),
             }
             self.logged = problem;
         }
@@ -222,7 +240,9 @@ mod tests {
             ("leader", "0x200000000", 9),
             ("leader", "0x200000001", 1),
         ]
-        .map(|(mode, zxid, received)| history.position(answer(mode, zxid, received).unwrap(), now).history);
+        .map(|(mode, zxid, received)| {
+            history.position(answer(mode, zxid, received).unwrap(), now).history
+        });
         assert_eq!(numbers, [1, 1, 2, 3, 4, 5]);
     }
 

@@ -24,7 +24,7 @@ const EVERYTHING: &str = "\
     metricsProvider.httpsPort=7001\naudit.enable=true\nenforce.auth.enabled=true\n\
     enforce.auth.schemes=digest\njava.security.auth.login.config=@/jaas\nfips-mode=false\n\
     java.security.krb5.realm=A\njava.security.krb5.kdc=kdc\nquorum.auth.enableSasl=true\n\
-    quorum.auth.learnerRequireSasl=true\n\
+    quorum.auth.learnerRequireSasl=true\noxkeeper.backup.url=/backup\n\
     authProvider.1=org.apache.zookeeper.server.auth.EnsembleAuthenticationProvider\n";
 
 /// Settings whose only effect is that a wrong value stops the start.
@@ -51,6 +51,10 @@ fn samples(key: &Key) -> (&'static str, &'static [&'static str]) {
         ("weight.N", _) => return ("weight.1", &["2"]),
         ("security.auth_to_local", _) => &["RULE:[1:$1]"],
         ("oxkeeper.compat", _) => &["3.10"],
+        ("oxkeeper.backup.url", _) => &["/other"],
+        ("oxkeeper.backup.endpoint", _) => &["http://127.0.0.1:9000"],
+        ("oxkeeper.backup.ageRecipients", _) => &[super::backup::RECIPIENT],
+        (name, Kind::Word) if name.starts_with("oxkeeper.backup.") => &["7m", "7"],
         (_, Kind::Switch) => &["true", "false"],
         (_, Kind::Number | Kind::Port) => &["7777", "0.5"],
         (_, Kind::Path) => &["@/members"],
@@ -206,6 +210,7 @@ fn the_server_reads_every_field_of_the_configuration() {
     let (mut parser, mut server) = (Vec::new(), Vec::new());
     add_sources(&root.join("src"), &mut parser);
     add_sources(&root.join("../oxkeeper-server/src"), &mut server);
+    add_sources(&root.join("../oxkeeper-backup-store/src"), &mut server);
     let is_read = |field: &str| {
         let continues = |c: char| c.is_alphanumeric() || c == '_' || c == '(';
         let mut after = server.iter().flat_map(|(_, code)| {

@@ -112,6 +112,35 @@ fn three_servers_leave_no_thread_and_no_descriptor() {
 }
 
 #[test]
+fn the_threads_of_a_backup_end_also_while_its_store_hangs() {
+    leaves_nothing_behind(async || {
+        let files = tempfile::tempdir().unwrap();
+        let credentials = files.path().join("credentials");
+        fs::write(&credentials, "AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=key\n").unwrap();
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let endpoint = format!("http://{}", silent.local_addr().unwrap());
+        let mut server = TestServer::start_with(&[
+            ("oxkeeper.backup.url", "s3://bucket"),
+            ("oxkeeper.backup.endpoint", &endpoint),
+            ("oxkeeper.backup.credentialsFile", credentials.to_str().unwrap()),
+        ])
+        .unwrap();
+        let _request = silent.accept().unwrap();
+        assert!(threads().iter().any(|name| name == "backup"), "{:?}", threads());
+        server.stop().unwrap();
+        assert!(threads().iter().all(|name| !name.starts_with("backup")), "{:?}", threads());
+
+        let folder = files.path().join("backup");
+        let settings = [("oxkeeper.backup.url", folder.to_str().unwrap())];
+        let mut server = TestServer::start_with(&settings).unwrap();
+        create(&connect(&server.connect_string()).await, "/a", CreateMode::Persistent)
+            .await
+            .unwrap();
+        server.stop().unwrap();
+    });
+}
+
+#[test]
 fn the_threads_for_http_tls_and_audit_end_also_after_a_failed_start() {
     leaves_nothing_behind(async || {
         let files = tempfile::tempdir().unwrap();
