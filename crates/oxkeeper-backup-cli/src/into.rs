@@ -30,12 +30,13 @@ mod text;
 use std::collections::HashMap;
 use std::fs::OpenOptions;
 use std::io::{self, BufRead, IsTerminal, Read, Write};
+use std::process::ExitCode;
 
 use oxkeeper_admin::text::quote;
+use oxkeeper_backup::replay::Replayed;
 use oxkeeper_backup::restore::later_sequence_numbers;
 use oxkeeper_backup::{Point, Store};
-use oxkeeper_cli::backup::{PointArgs, StoreArgs};
-use oxkeeper_cli::{Activity, Failure, Format, OutputArgs, Verdict, block_on, output, time};
+use oxkeeper_cli::{Activity, Failure, Format, block_on, output, time};
 use oxkeeper_client::{Access, ConnectString, Error, perms};
 use oxkeeper_files::escape::field;
 use oxkeeper_state::{NodeId, OwnerKind, Tree};
@@ -47,39 +48,34 @@ use self::problem::Problem;
 use self::report::{Report, Status};
 use self::saved::Saved;
 use self::session::Session;
-use crate::Outcome;
 
-/// Shows how the servers differ from the backup at `point`, and restores the subtree.
+/// Shows how the servers differ from `replayed`, the tree at `point`, and restores the subtree.
+///
+/// Call it outside of a Tokio runtime. It prints the whole result, including the point. Call
+/// [`IntoArgs::check`] before the backup is read.
 pub fn run(
     args: &IntoArgs,
-    store: &StoreArgs,
-    point: &PointArgs,
-    ignore_mismatches: bool,
-    output: OutputArgs,
-) -> Outcome {
-    // A mistake in the flags is reported before the backup is downloaded.
+    store: &dyn Store,
+    point: Point<'_>,
+    replayed: &Replayed,
+    format: Format,
+) -> Result<ExitCode, Failure> {
     let (connect, access) = args.servers()?;
     let top = args.subtree(&connect.chroot)?;
-    let backup = store.open()?;
-    let until = point.resolve();
-    let catalog = backup.catalog()?;
-    let point = backup.select(&catalog, until)?;
-    let tree = backup.read(&catalog, until, ignore_mismatches)?;
-    let state = &tree.state;
+    let state = &replayed.state;
     let servers: Vec<_> = connect.servers.iter().map(ToString::to_string).collect();
     let mut report = Report {
         path: top.clone(),
         servers: servers.join(","),
         timeline: point.manifest.timeline,
         zxid: state.last_zxid().to_string(),
-        time: tree.time_ms.map(time::iso),
+        time: replayed.time_ms.map(time::iso),
         backup_ensemble_id: point.manifest.ensemble.as_ref().map(|ensemble| ensemble.id.clone()),
-        warnings: tree.warnings.clone(),
         ..Report::default()
     };
     let mut saved = saved::collect(state, find(&state.tree, &report, &connect)?);
     if !args.skip_counters {
-        let later = later_counters(&*backup.store, point, &state.tree, &mut report)?;
+        let later = later_counters(store, point, &state.tree, &mut report)?;
         saved::raise_counters(&mut saved, &later);
     }
     let options = Options {
@@ -96,10 +92,10 @@ pub fn run(
         let ids = session::ensemble_ids(&connect, &access).await;
         let other = ids.iter().find(|id| Some(*id) != report.backup_ensemble_id.as_ref());
         report.live_ensemble_id = other.or(ids.first()).cloned();
-        let mut restore = Restore { args, format: output.format(), report };
+        let mut restore = Restore { args, format, report };
         let result = restore.run(&job, &mut session, activity).await;
         session.client.close().await;
-        result.map(|()| Verdict::Fine)
+        result.map(|()| ExitCode::SUCCESS)
     })?
 }
 
@@ -216,8 +212,10 @@ impl Restore<'_> {
             return self.end(Status::Planned, Ok(text.to_owned()));
         }
         if asks && !io::stdin().is_terminal() {
-            let failure = Failure::usage("nothing was changed, because there is no terminal to ask")
-                .hint("Pass --yes to restore without confirmation, or --dry-run to only compare.");
+            let failure = Failure::usage(
+                "nothing was changed, because there is no terminal to ask",
+            )
+            .hint("Pass --yes to restore without confirmation, or --dry-run to only compare.");
             return self.end(Status::Planned, Err(failure));
         }
         if asks && !self.is_confirmed() {
@@ -231,7 +229,7 @@ impl Restore<'_> {
     /// Prints the difference and the warnings. A user who is asked always sees the difference.
     fn show_plan(&mut self, can_write: bool, asks: bool) {
         let report = &mut self.report;
-                let mut text = text::difference(report);
+        let mut text = text::difference(report);
         if can_write {
             text += &text::consequences(report);
         }

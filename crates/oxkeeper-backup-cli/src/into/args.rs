@@ -70,6 +70,11 @@ fn credentials(text: &str) -> Result<Credentials, Infallible> {
 }
 
 impl IntoArgs {
+    /// Checks the flags, so that a mistake is reported before the backup is downloaded.
+    pub fn check(&self) -> Result<(), Failure> {
+        self.subtree(&self.servers()?.0.chroot).map(drop)
+    }
+
     /// Returns the full path of the subtree: `--path` below `chroot`, without a trailing slash.
     pub(super) fn subtree(&self, chroot: &str) -> Result<String, Failure> {
         let typed = self.path.as_deref().unwrap_or_default();
