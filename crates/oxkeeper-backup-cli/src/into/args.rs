@@ -70,6 +70,11 @@ fn credentials(text: &str) -> Result<Credentials, Infallible> {
 }
 
 impl IntoArgs {
+    /// Returns the TLS and SASL settings alone, which `--bootstrap` uses for its peers.
+    pub fn access(&self) -> Result<Access, Failure> {
+        self.access.access()
+    }
+
     /// Checks the flags, so that a mistake is reported before the backup is downloaded.
     pub fn check(&self) -> Result<(), Failure> {
         self.subtree(&self.servers()?.0.chroot).map(drop)

@@ -76,8 +76,8 @@ impl Target {
     pub fn obstacle(&self) -> Result<Option<Obstacle>, Failure> {
         let files = self.files();
         let logs = self.log_dir.as_ref().map(|logs| logs.join(VERSION));
-        let mut locked = [&files, &self.data_dir].into_iter().chain(&logs);
-        if let Some(directory) = locked.find(|directory| is_locked(directory)) {
+        let locked = [&files, &self.data_dir].into_iter().chain(&logs).find(|it| is_locked(it));
+        if let Some(directory) = locked {
             return Ok(Some(Obstacle::Locked(directory.clone())));
         }
         let mut top = entries(&self.data_dir)?;
