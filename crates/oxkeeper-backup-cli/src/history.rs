@@ -93,13 +93,13 @@ pub fn run(args: &HistoryArgs) -> Result<Verdict, Failure> {
         let failure = backup.failure(error);
         Failure { what: format!("the history is incomplete: {}", failure.what), ..failure }
     })?;
-    let end = end.map_or("does not exist".to_owned(), |it| format!("has version {}", it.version));
+    let end = match (until, end) {
+        (Until::End, None) => " At the end it does not exist.".to_owned(),
+        (Until::End, Some(znode)) => format!(" At the end it has version {}.", znode.version),
+        _ => String::new(),
+    };
     let (changes, span) = (count(changes, "change"), span(manifest, query));
-    errln!(
-        "{changes} of {} in timeline {}{span}. At the end it {end}.",
-        args.path,
-        manifest.timeline
-    );
+    errln!("{changes} of {} in timeline {}{span}.{end}", args.path, manifest.timeline);
     Ok(Verdict::Fine)
 }
 

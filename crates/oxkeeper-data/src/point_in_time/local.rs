@@ -109,8 +109,9 @@ fn locate(
         ControlFlow::Continue(())
     })?;
     match (before, next) {
+        // The time of a transaction is accepted even if the logs end or have a hole after it.
+        (Some(last), _) if last.time_ms == Some(time_ms) => Ok((last.zxid, Some(last.zxid))),
         (_, Some(next)) => Ok((Zxid(next.saturating_sub(1)), before.map(|it| it.zxid))),
-        (Some(last), None) if last.time_ms == Some(time_ms) => Ok((last.zxid, Some(last.zxid))),
         // The files cannot tell whether they were the ensemble's latest at that time.
         _ => {
             let snapshot = files.snapshots.last().map(|(zxid, _)| Position::untimed(*zxid));

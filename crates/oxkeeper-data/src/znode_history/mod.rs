@@ -83,7 +83,8 @@ impl Query<'_> {
     }
 }
 
-/// Passes the history of a znode to `each`, oldest first. Returns the znode as it is at the end.
+/// Passes the history of a znode to `each`, oldest first. Returns the znode as it was last read,
+/// which without `until` is at the end of the timeline.
 ///
 /// # Errors
 ///
@@ -108,8 +109,12 @@ pub fn follow(
     let mut history = History { reader, query, each, is_finished: false };
     let mut end: Option<(&Range, Option<Znode>)> = None;
     for range in ranges {
-        let is_past =
-            |range: &Range| query.is_after_end(range.to_ms() + 1, Zxid(range.end.through.0 + 1));
+        let is_past = |range: &Range| {
+            query.is_after_end(
+                range.to_ms().saturating_add(1),
+                Zxid(range.end.through.0.saturating_add(1)),
+            )
+        };
         if history.is_finished || end.as_ref().is_some_and(|(earlier, _)| is_past(earlier)) {
             break;
         }
