@@ -75,6 +75,11 @@ impl IntoArgs {
         self.subtree(&self.servers()?.0.chroot).map(drop)
     }
 
+    /// Returns the TLS settings and the SASL login of the flags, which `--peers` uses too.
+    pub fn access(&self) -> Result<Access, Failure> {
+        self.access.access()
+    }
+
     /// Returns the full path of the subtree: `--path` below `chroot`, without a trailing slash.
     pub(super) fn subtree(&self, chroot: &str) -> Result<String, Failure> {
         let typed = self.path.as_deref().unwrap_or_default();

@@ -152,7 +152,7 @@ fn a_huge_counter_is_announced_with_its_cost() {
 fn batches_are_bounded_and_lose_nothing() {
     let data = vec![0; 3000];
     let mut saved = backup(&["/p", "/p/a", "/p/big", "/p/c"]);
-    (saved[1].next_sequence, saved[3].data) = (1003, Some(&data));
+    (saved[1].next_sequence, saved[3].data) = (1003, Some(&data[..]));
     let diff = Diff::new(&saved, live(&[]), Options::default());
     let plan = Plan::new(&diff, &all_rights(&diff));
     let batches: Vec<_> = plan.batches(&diff, 2000).collect();
