@@ -70,14 +70,14 @@ fn credentials(text: &str) -> Result<Credentials, Infallible> {
 }
 
 impl IntoArgs {
+    /// Returns the TLS and SASL settings alone, which `--bootstrap` uses for its peers.
+    pub fn access(&self) -> Result<Access, Failure> {
+        self.access.access()
+    }
+
     /// Checks the flags, so that a mistake is reported before the backup is downloaded.
     pub fn check(&self) -> Result<(), Failure> {
         self.subtree(&self.servers()?.0.chroot).map(drop)
-    }
-
-    /// Returns the TLS settings and the SASL login of the flags, which `--peers` uses too.
-    pub fn access(&self) -> Result<Access, Failure> {
-        self.access.access()
     }
 
     /// Returns the full path of the subtree: `--path` below `chroot`, without a trailing slash.
