@@ -95,11 +95,7 @@ pub fn run(args: &HistoryArgs) -> Result<Verdict, Failure> {
     })?;
     let end = end.map_or("does not exist".to_owned(), |it| format!("has version {}", it.version));
     let (changes, span) = (count(changes, "change"), span(manifest, query));
-    errln!(
-        "{changes} of {} in timeline {}{span}. At the end it {end}.",
-        args.path,
-        manifest.timeline
-    );
+    errln!("{changes} of {} in timeline {}{span}. At the end it {end}.", args.path, manifest.timeline);
     Ok(Verdict::Fine)
 }
 
@@ -125,8 +121,7 @@ fn timeline<'a>(
                 let numbers = fitting.iter().map(|manifest| manifest.timeline).collect();
                 return Err(refuse(Refusal::Ambiguous(numbers)));
             }
-            let flags: Vec<_> =
-                older.iter().map(|it| format!("--timeline {}", it.timeline)).collect();
+            let flags: Vec<_> = older.iter().map(|it| format!("--timeline {}", it.timeline)).collect();
             errln!("For the changes before the last restore, pass {}.", flags.join(" or "));
             Ok(newest)
         }

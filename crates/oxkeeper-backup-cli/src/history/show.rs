@@ -33,8 +33,7 @@ pub(super) fn text(event: &Event) -> String {
     match event {
         Event::Change(change) => change_text(change),
         Event::Gap(Gap { from, to, before, after }) => {
-            let span =
-                format!("{} (zxid {}) to {} (zxid {})", iso(from.0), from.1, iso(to.0), to.1);
+            let span = format!("{} (zxid {}) to {} (zxid {})", iso(from.0), from.1, iso(to.0), to.1);
             let finding = match (before, after) {
                 (None, None) => "  The znode exists neither before nor after the gap.\n".to_owned(),
                 _ if before == after => "  The znode has not changed in the gap.\n".to_owned(),
@@ -56,9 +55,7 @@ fn change_text(change: &Change) -> String {
     };
     let values = match change.has_values {
         true => states(&change.before, &change.after),
-        false => {
-            "  The values are unknown, because a fuzzy snapshot overlaps this change.\n".into()
-        }
+        false => "  The values are unknown, because a fuzzy snapshot overlaps this change.\n".into(),
     };
     let (time, operation) = (iso(change.time_ms), operation_name(change.operation));
     format!("{time}  {}  {operation}  {by}\n{values}", change.zxid)
