@@ -89,6 +89,11 @@ def of_kind(name, kind):
     return [one for one in objects(name) if one["kind"] == kind]
 
 
+def policies(name):
+    """The NetworkPolicies of the members. test_backup.py checks that of the CronJob."""
+    return [one for one in of_kind(name, "NetworkPolicy") if not one["metadata"]["name"].endswith("-verify")]
+
+
 def pod(name):
     (stateful,) = of_kind(name, "StatefulSet")
     template = stateful["spec"]["template"]
@@ -147,7 +152,7 @@ def test_every_selector_finds_the_pods_and_nothing_else_is_selected_by(name):
     selectors = [stateful["spec"]["selector"]["matchLabels"]]
     selectors += [one["spec"]["selector"] for one in of_kind(name, "Service")]
     selectors += [one["spec"]["selector"]["matchLabels"] for one in of_kind(name, "PodDisruptionBudget")]
-    selectors += [one["spec"]["podSelector"]["matchLabels"] for one in of_kind(name, "NetworkPolicy")]
+    selectors += [one["spec"]["podSelector"]["matchLabels"] for one in policies(name)]
     selectors += [one["spec"]["selector"]["matchLabels"] for one in of_kind(name, "PodMonitor")]
     for monitor in of_kind(name, "ServiceMonitor"):
         wanted = monitor["spec"]["selector"]["matchLabels"]
@@ -180,7 +185,7 @@ def test_ports_of_services_policies_and_probes_are_ports_of_the_container(name):
     for service in of_kind(name, "Service"):
         for port in service["spec"]["ports"]:
             assert ports[port["name"]] == port["port"]
-    for policy in of_kind(name, "NetworkPolicy"):
+    for policy in policies(name):
         admitted = {port["port"] for rule in policy["spec"]["ingress"] for port in rule["ports"]}
         assert admitted == set(ports.values())
         own = pod(name)[0]["spec"]["selector"]["matchLabels"]
@@ -197,7 +202,7 @@ def test_members_reach_each_other_on_the_quorum_election_and_client_ports(name):
     stateful, _, spec = pod(name)
     ports = {one["name"]: one["containerPort"] for one in spec["containers"][0]["ports"]}
     members = [{"podSelector": stateful["spec"]["selector"]}]
-    (policy,) = of_kind(name, "NetworkPolicy")
+    (policy,) = policies(name)
     for direction, side in (("ingress", "from"), ("egress", "to")):
         (rule,) = [rule for rule in policy["spec"][direction] if rule.get(side) == members]
         assert {one["port"] for one in rule["ports"]} == {ports["server"], ports["leader-election"], ports["client"]}
@@ -225,8 +230,8 @@ def test_the_pod_is_restricted(name):
     assert context["runAsNonRoot"] is True and context["seccompProfile"] == {"type": "RuntimeDefault"}
     assert (context["runAsUser"], context["runAsGroup"], context["fsGroup"]) == (1000, 1000, 1000)
     assert context["fsGroupChangePolicy"] == "OnRootMismatch"
-    assert not spec.get("initContainers")
-    for container in spec["containers"]:
+    assert bool(spec.get("initContainers")) is (name == "helm:backup")
+    for container in spec["containers"] + spec.get("initContainers", []):
         security = container["securityContext"]
         assert security["allowPrivilegeEscalation"] is False
         assert security["capabilities"] == {"drop": ["ALL"]}
@@ -240,7 +245,8 @@ def test_every_mount_has_its_volume_and_what_is_written_is_mounted(name):
     volumes = {one["name"] for one in spec.get("volumes", [])}
     volumes |= {one["metadata"]["name"] for one in stateful["spec"]["volumeClaimTemplates"]}
     mounts = {one["name"]: one["mountPath"] for one in spec["containers"][0]["volumeMounts"]}
-    assert set(mounts) == volumes
+    of_init = {one["name"] for container in spec.get("initContainers", []) for one in container["volumeMounts"]}
+    assert set(mounts) | of_init == volumes
     given = flags(spec["containers"][0])
     written = [given["--data_dir"], given["--data_log_dir"]]
     if name != "tutorial":

@@ -67,6 +67,53 @@ sasl:
     configMap: ""        # ConfigMap with the key krb5.conf
     quorumPrincipal: ""  # quorum.auth.kerberos.servicePrincipal, such as zkquorum/_HOST
 
+# Continuous backup. The page "Backup and restore" of the manual explains it.
+backup:
+  # s3://bucket/prefix, gs://bucket/prefix, az://container/prefix, or a folder on `volume`. Empty turns backups off.
+  url: ""
+  endpoint: ""             # The address of an S3-compatible store, such as https://s3.storage.svc:9000.
+  region: ""
+  conditionalPut: true     # Set it to false only for a store that refuses conditional writes.
+  # A volume that all pods can write, such as {persistentVolumeClaim: {claimName: …}}. It is mounted at
+  # /var/lib/zookeeper-backup.
+  volume: {}
+
+  # A Secret whose keys are variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  credentialsSecret: ""
+  credentialsKey: ""       # If the Secret holds a credentials file instead, such as a GCS service account, its key.
+  instanceCredentials: false   # Use the identity of the pod or node, from the cloud's metadata service.
+  caSecret: ""             # A Secret with the CA certificate of the store.
+  caKey: ca.crt
+  # NetworkPolicy egress rules for the store. The default allows the port of the endpoint, or 443, at any address.
+  egress: []
+
+  interval: 5s             # The time between two uploads of transactions.
+  snapshotInterval: 6h
+  retention: 7d            # 0 keeps everything.
+  verifyInterval: 6h       # The time between two checks by the server itself, which build no tree. 0 turns them off.
+  maxPendingSize: 2GiB     # The logs that a member keeps from being purged while the store is down.
+
+  # Encryption with age. The servers need only the public keys.
+  age:
+    recipients: []         # Public keys: [age1…]
+    identitySecret: ""     # A Secret with the private key. It is mounted in the CronJob and in the init container.
+    identityKey: identity.txt
+    identityInServers: false   # Also mount it in the servers, so that commands in their pods can read the backup.
+
+  # The CronJob that restores the backup in memory, and compares it with what the servers recorded.
+  verify:
+    enabled: true
+    schedule: "17 */6 * * *"
+    activeDeadlineSeconds: 10800
+    resources: {}          # The default is that of a server, because the job holds the whole tree.
+
+  # Starts a new release from a backup. Pods that have data, and pods that join a running ensemble, restore nothing.
+  restore:
+    timeline: 0            # A timeline from `oxkeeper backup list`. 0 restores nothing.
+    time: ""               # A time with its offset, such as "2026-03-01T09:30:00Z". The default is the latest point.
+    zxid: ""               # Instead of time, a zxid in quotes, such as "0x200000a3c".
+    url: ""                # The backup to restore, if it is not the one in backup.url. It must be in the same store.
+
 # zoo.cfg
 server:
   tickTime: 2000     # ms

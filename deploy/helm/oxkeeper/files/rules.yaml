@@ -198,6 +198,61 @@ groups:
       summary: "{{ $labels.persistentvolumeclaim }} has {{ $value | humanizePercentage }} free."
       description: A server that cannot write its log exits, and cannot start until there is free space.
       runbook: docs/operations.md, "A disk is full"
+- name: zookeeper-backup
+  rules:
+  - alert: ZooKeeperBackupBehind
+    # Each member reports what it last read from the store, so the newest report counts. An idle
+    # ensemble renews the time every 12 upload intervals, and 0 means that nothing can be restored.
+    expr: time() - max by (namespace) (backup_last_upload_timestamp_seconds{job="zk"}) > 180
+    for: 2m
+    labels:
+      severity: critical
+    annotations:
+      summary: The backup of the ensemble in {{ $labels.namespace }} has not advanced for 5 minutes.
+      description: Writes since the last upload exist only on the disks of the members.
+      runbook: docs/operations.md, "The backup is behind"
+  - alert: ZooKeeperBackupFailing
+    expr: increase(backup_failures_total{job="zk"}[5m]) > 0
+    for: 15m
+    labels:
+      severity: warning
+    annotations:
+      summary: "Requests from {{ $labels.pod }} to the backup store keep failing."
+      description: Another member may still upload, but this one could not take over. Its log has the error.
+      runbook: docs/operations.md, "The backup is behind"
+  - alert: ZooKeeperBackupGap
+    expr: time() - max by (namespace) (backup_last_gap_timestamp_seconds{job="zk"} > 0) < 86400
+    labels:
+      severity: warning
+    annotations:
+      summary: The backup of the ensemble in {{ $labels.namespace }} has restarted with a snapshot.
+      description: Transactions were purged before they were uploaded, so a span of time cannot be restored. The alert ends after a day.
+      runbook: docs/operations.md, "The backup has a gap"
+  - alert: ZooKeeperBackupDamaged
+    expr: max by (namespace) (backup_damaged_chains{job="zk"}) > 0
+    labels:
+      severity: critical
+    annotations:
+      summary: A verification has found damage in the backup of the ensemble in {{ $labels.namespace }}.
+      description: Points in time that depend on the damaged object cannot be restored.
+      runbook: docs/operations.md, "The backup is damaged"
+  - alert: ZooKeeperBackupVerificationOld
+    # 26 hours leave room for a daily schedule.
+    expr: time() - max by (namespace) (backup_last_verification_timestamp_seconds{job="zk"} > 0) > 26 * 3600
+    for: 5m
+    labels:
+      severity: warning
+    annotations:
+      summary: The backup of the ensemble in {{ $labels.namespace }} has not been verified for more than a day.
+      runbook: docs/operations.md, "The backup is not verified"
+  - alert: ZooKeeperBackupNeverVerified
+    expr: max by (namespace) (backup_last_verification_timestamp_seconds{job="zk"}) == 0
+    for: 26h
+    labels:
+      severity: warning
+    annotations:
+      summary: The backup of the ensemble in {{ $labels.namespace }} has never been verified.
+      runbook: docs/operations.md, "The backup is not verified"
 # Customary thresholds. They show that an ensemble is large, not that it is unhealthy. Adjust them to your load.
 - name: zookeeper-size
   rules:

@@ -2,17 +2,18 @@
 extraEnv take precedence over what the chart derives from other values. */}}
 {{- define "oxkeeper.env" -}}
 {{- $sasl := include "oxkeeper.sasl" . | fromYaml -}}
-{{- $properties := include "oxkeeper.saslProperties" . | fromYaml -}}
+{{- $backup := include "oxkeeper.backupAccess" (list . "server") | fromYaml -}}
+{{- $properties := merge (include "oxkeeper.saslProperties" . | fromYaml) ($backup.properties | default dict) -}}
 {{- range $key, $value := .Values.server.properties -}}
 {{- $_ := set $properties $key $value -}}
 {{- end -}}
-{{- $variables := include "oxkeeper.saslVariables" . | fromYaml -}}
+{{- $variables := merge (include "oxkeeper.saslVariables" . | fromYaml) ($backup.variables | default dict) -}}
 {{- if and .Values.scaling.enabled (ne (int .Values.ports.client) 2181) (not $variables.OXKEEPER_CONNECT) -}}
 {{- $_ := set $variables "OXKEEPER_CONNECT" (printf "127.0.0.1:%d" (int .Values.ports.client)) -}}
 {{- end -}}
 {{- range .Values.extraEnv -}}
 {{- if and $properties (eq .name "SERVER_JVMFLAGS") -}}
-{{- fail "extraEnv: the chart sets SERVER_JVMFLAGS for server.properties and sasl. Put all properties into server.properties" -}}
+{{- fail "extraEnv: the chart sets SERVER_JVMFLAGS for server.properties, sasl and backup. Put all properties into server.properties" -}}
 {{- end -}}
 {{- $_ := unset $variables .name -}}
 {{- end -}}

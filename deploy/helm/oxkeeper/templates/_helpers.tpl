@@ -52,6 +52,7 @@ could get one name. */}}
 {{- end -}}
 {{- end -}}
 {{- include "oxkeeper.checkSasl" . -}}
+{{- include "oxkeeper.checkBackup" . -}}
 {{- include "oxkeeper.checkUpgrade" . -}}
 {{- end -}}
 
@@ -105,6 +106,25 @@ tlsConfig:
 {{- else -}}
 {{ default "default" .Values.serviceAccount.name }}
 {{- end -}}
+{{- end -}}
+
+{{/* The security contexts of every pod and container. They meet the Pod Security level `restricted`. */}}
+{{- define "oxkeeper.podSecurity" -}}
+runAsNonRoot: true
+runAsUser: 1000
+runAsGroup: 1000
+fsGroup: 1000
+fsGroupChangePolicy: OnRootMismatch
+seccompProfile:
+  type: RuntimeDefault
+{{- end -}}
+
+{{- define "oxkeeper.containerSecurity" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+runAsNonRoot: true
+capabilities:
+  drop: [ALL]
 {{- end -}}
 
 {{- define "oxkeeper.claim" -}}

@@ -69,7 +69,12 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- $.Files.Get "files/rules.yaml" | replace "job=\"zk\"" (printf "job=\"%s\"" $name) | replace "(datadir|logdir)-zk-" (printf "(datadir|logdir)-%s-" $name) | nindent 2 }}
+  {{- $rules := $.Files.Get "files/rules.yaml" }}
+  {{- if not (include "oxkeeper.backup" $ | fromYaml).url }}
+  {{- /* Leaves out the group of the backup, which is its first line and all indented lines after it. */}}
+  {{- $rules = regexReplaceAll "- name: zookeeper-backup\n( .*\n)*" $rules "" }}
+  {{- end }}
+  {{- $rules | replace "job=\"zk\"" (printf "job=\"%s\"" $name) | replace "(datadir|logdir)-zk-" (printf "(datadir|logdir)-%s-" $name) | nindent 2 }}
 {{- end }}
 {{- end }}
 ---

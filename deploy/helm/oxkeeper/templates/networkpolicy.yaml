@@ -67,6 +67,10 @@ spec:
     - port: 88
       protocol: TCP
   {{- end }}
+  {{- with include "oxkeeper.backupEgress" . }}
+  # The store for backups.
+  {{- . | nindent 2 }}
+  {{- end }}
   {{- with .Values.networkPolicy.extraEgress }}
   {{- toYaml . | nindent 2 }}
   {{- end }}

@@ -3,6 +3,8 @@
 {{- $server := .Values.server }}
 {{- $tls := ne .Values.tls.mode "plain" }}
 {{- $sasl := include "oxkeeper.sasl" . | fromYaml }}
+{{- $backup := include "oxkeeper.backupAccess" (list . "server") | fromYaml }}
+{{- $restore := include "oxkeeper.backupAccess" (list . "restore") | fromYaml }}
 {{- $probe := ternary "{port: admin, scheme: HTTPS" "{port: admin" (eq .Values.tls.mode "only") }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -57,13 +59,7 @@ spec:
       {{- end }}
       {{- end }}
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
+        {{- include "oxkeeper.podSecurity" . | nindent 8 }}
       affinity:
         podAntiAffinity:
           {{- if eq .Values.antiAffinity "hard" }}
@@ -97,6 +93,10 @@ spec:
       {{- with .Values.tolerations }}
       tolerations:
       {{- toYaml . | nindent 6 }}
+      {{- end }}
+      {{- if $restore }}
+      initContainers:
+      {{- include "oxkeeper.restoreContainer" . | nindent 6 }}
       {{- end }}
       containers:
       - name: kubernetes-zookeeper
@@ -151,6 +151,10 @@ spec:
         env:
         {{- . | nindent 8 }}
         {{- end }}
+        {{- with $backup.envFrom }}
+        envFrom:
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         ports:
         - name: client
           containerPort: {{ int .Values.ports.client }}
@@ -186,11 +190,7 @@ spec:
               seconds: {{ int .Values.preStopSleepSeconds }}
         {{- end }}
         securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          runAsNonRoot: true
-          capabilities:
-            drop: [ALL]
+          {{- include "oxkeeper.containerSecurity" . | nindent 10 }}
         volumeMounts:
         - name: datadir
           mountPath: /var/lib/zookeeper
@@ -211,6 +211,9 @@ spec:
         - name: sasl
           mountPath: /etc/zookeeper/sasl
           readOnly: true
+        {{- end }}
+        {{- with $backup.mounts }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
         {{- with .Values.extraVolumeMounts }}
         {{- toYaml . | nindent 8 }}
@@ -264,6 +267,10 @@ spec:
               items:
               - {key: krb5.conf, path: krb5.conf}
           {{- end }}
+      {{- end }}
+      {{- /* The init container has every volume of the store that the server has. */}}
+      {{- with ($restore | default $backup).volumes }}
+      {{- toYaml . | nindent 6 }}
       {{- end }}
       {{- with .Values.extraVolumes }}
       {{- toYaml . | nindent 6 }}
