@@ -67,7 +67,7 @@ sasl:
     configMap: ""        # ConfigMap with the key krb5.conf
     quorumPrincipal: ""  # quorum.auth.kerberos.servicePrincipal, such as zkquorum/_HOST
 
-# Continuous backup. The page "Backup and restore" of the manual explains it.
+# Continuous backup. The page "Backup on Kubernetes" of the manual explains it.
 backup:
   # s3://bucket/prefix, gs://bucket/prefix, az://container/prefix, or a folder on `volume`. Empty turns backups off.
   url: ""

@@ -39,7 +39,7 @@ them after `helm upgrade --reuse-values`. A test keeps the defaults equal to tho
 {{- if not (and $backup.volume (hasPrefix (printf "%s/" $folder) (printf "%s/" (clean $path)))) -}}
 {{- fail (printf "the backup folder %s is not on a volume that all pods share: set backup.volume, and name a folder below %s" . $folder) -}}
 {{- end -}}
-{{- else if not (or $backup.credentialsSecret $backup.instanceCredentials $.Values.extraEnv) -}}
+{{- else if not (or $backup.credentialsSecret $backup.instanceCredentials $.Values.serviceAccount.annotations $.Values.extraEnv) -}}
 {{- fail (printf "%s needs credentials: set backup.credentialsSecret, or backup.instanceCredentials for the identity of the pod or node" .) -}}
 {{- end -}}
 {{- end -}}
