@@ -65,7 +65,7 @@ def test_a_release_from_before_backups_gets_the_same_defaults():
 
 
 def test_every_value_reaches_its_setting():
-    given = {"endpoint": "http://s3:9000", "region": "r-1", "conditionalPut": "false", "instanceCredentials": "true"}
+    given = {"endpoint": "http://s3:9000", "region": "r-1", "instanceCredentials": "true"}
     given |= {"interval": "2s", "snapshotInterval": "1h", "retention": "0", "verifyInterval": "0"}
     given |= {"maxPendingSize": "512MiB"}
     release = render(",".join([S3, *(f"backup.{key}={value}" for key, value in given.items())]))

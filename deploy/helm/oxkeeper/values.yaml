@@ -73,7 +73,6 @@ backup:
   url: ""
   endpoint: ""             # The address of an S3-compatible store, such as https://s3.storage.svc:9000.
   region: ""
-  conditionalPut: true     # Set it to false only for a store that refuses conditional writes.
   # A volume that all pods can write, such as {persistentVolumeClaim: {claimName: …}}. It is mounted at
   # /var/lib/zookeeper-backup.
   volume: {}

@@ -8,11 +8,13 @@
 use std::path::Path;
 use std::{fs, io};
 
+use oxkeeper_backup::restore::EPOCH_MARGIN;
 use oxkeeper_config::properties::Property;
 use oxkeeper_config::read_my_id;
-use oxkeeper_proto::Acl;
 use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
+use oxkeeper_proto::{Acl, Epoch};
 use oxkeeper_storage::ReadOnlyDisk;
+use oxkeeper_storage::identity::ENSEMBLE;
 use oxkeeper_storage::snapshot_reader::{read_snapshot, snapshot_files};
 
 use super::variables::Variables;
@@ -100,7 +102,28 @@ fn epoch(data_dir: &Path, log_dir: &Path) -> Option<String> {
         Ok(epoch) => !(has_own_log && epoch.trim_ascii() == b"0"),
         Err(error) => error.kind() == io::ErrorKind::PermissionDenied,
     };
-    EPOCH_FILES.into_iter().find(shows_membership).map(|name| format!("it has version-2/{name}"))
+    let name = EPOCH_FILES.into_iter().find(shows_membership)?;
+    (!is_restored(data_dir)).then(|| format!("it has version-2/{name}"))
+}
+
+/// Did `oxkeeper backup restore` write the epoch files, and has no member run on them since?
+///
+/// An Oxkeeper member leaves the files `voters` and `ensemble`. A member of Apache ZooKeeper is
+/// either in a later epoch than its newest snapshot, or that snapshot names the members.
+fn is_restored(data_dir: &Path) -> bool {
+    let files = data_dir.join("version-2");
+    let [current, accepted] = EPOCH_FILES
+        .map(|name| fs::read_to_string(files.join(name)).ok()?.trim().parse::<Epoch>().ok());
+    let newest_snapshot = || {
+        let disk = ReadOnlyDisk::open(data_dir, data_dir).ok()?;
+        Some(snapshot_files(&disk).ok()?.first()?.0.epoch())
+    };
+    current >= Some(EPOCH_MARGIN)
+        && current == accepted
+        && !data_dir.join("voters").exists()
+        && !files.join(ENSEMBLE).exists()
+        && current == newest_snapshot()
+        && voters_in_snapshot(data_dir) == Some(0)
 }
 
 /// Describes the `myid` of a directory that was prepared for a member and has no data yet.

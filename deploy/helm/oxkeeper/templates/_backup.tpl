@@ -4,7 +4,7 @@ them after `helm upgrade --reuse-values`. A test keeps the defaults equal to tho
 {{- $age := dict "recipients" list "identitySecret" "" "identityKey" "identity.txt" "identityInServers" false -}}
 {{- $verify := dict "enabled" true "schedule" "17 */6 * * *" "activeDeadlineSeconds" 10800 "resources" dict -}}
 {{- $restore := dict "timeline" 0 "time" "" "zxid" "" "url" "" -}}
-{{- $defaults := dict "url" "" "endpoint" "" "region" "" "conditionalPut" true "volume" dict "egress" list -}}
+{{- $defaults := dict "url" "" "endpoint" "" "region" "" "volume" dict "egress" list -}}
 {{- $defaults = merge $defaults (dict "credentialsSecret" "" "credentialsKey" "" "instanceCredentials" false "caSecret" "" "caKey" "ca.crt") -}}
 {{- $defaults = merge $defaults (dict "interval" "5s" "snapshotInterval" "6h" "retention" "7d" "verifyInterval" "6h" "maxPendingSize" "2GiB") -}}
 {{- $defaults = merge $defaults (dict "age" $age "verify" $verify "restore" $restore) -}}
@@ -120,7 +120,6 @@ container does not use the store. */}}
 
 {{- $properties := dict -}}
 {{- $variables := dict -}}
-{{- $_ := set $settings "conditionalPut" (ternary "" "false" $backup.conditionalPut) -}}
 {{- range $key, $value := $settings -}}
 {{- if $value -}}
 {{- $_ := set $properties (printf "oxkeeper.backup.%s" $key) $value -}}
