@@ -50,6 +50,7 @@ def test_deleted_znodes_are_restored_and_cloned(site, backup, tmp_path):
         client.close()
     backup.wait_for(last_zxid(server))
     shell(site, server, *blocks(PAGE, "Checking the backup"))
+    shell(site, server, *blocks(PAGE, "Taking a snapshot now"))
     for heading in ("The backup is behind", "The backup is damaged", "The backup is not verified"):
         shell(site, server, *blocks("operations.md", heading))
 
@@ -85,8 +86,7 @@ def test_an_ensemble_is_restored_after_the_loss_of_all_disks(site, backup):
 
     dry_run, delete = blocks(PAGE, "Retention")
     shell(site, site[0], dry_run)
-    shell(site, site[0], f"{delete.strip()} --yes")
-    assert not backup.names(timeline=1)
+    assert "was written" in shell(site, site[0], f"{delete.strip()} --yes", code=1), "the timeline is too recent"
 
 
 @pytest.fixture(scope="module")
@@ -115,6 +115,22 @@ def test_apache_zookeeper_starts_from_files_that_were_unpacked_without_oxkeeper(
     variables = environment({"OUT": str(tmp_path / "out")})
     subprocess.run(["sh", "-ec", script], check=True, cwd=backup.folder / "timeline-1", env=variables, timeout=LIMIT_S)
     assert paths(start_from(tmp_path / "out", tmp_path / "server", apache)) == tree
+
+
+def test_apache_zookeeper_is_backed_up(apache, backup, tmp_path):
+    server = harness.standalone(apache, tmp_path / "apache")
+    (run,) = blocks(PAGE, "Backing up Apache ZooKeeper")
+    script = run.replace("oxkeeper", f"exec {harness.binary()}", 1)
+    with subprocess.Popen(
+        ["sh", "-c", script], env=environment({"CONF": str(server.config), "URL": backup.url})
+    ) as process:
+        try:
+            write(server, "/precious")
+            backup.wait_for(last_zxid(server))
+        finally:
+            process.terminate()
+    backup.run("restore", "--to", tmp_path / "restored").ok()
+    assert "/precious" in paths(start_from(tmp_path / "restored", tmp_path / "copy"))
 
 
 def test_a_container_serves_a_restore_alone_unless_a_member_has_run_on_it(finished, tmp_path):

@@ -49,12 +49,10 @@ them after `helm upgrade --reuse-values`. A test keeps the defaults equal to tho
 {{- if and $backup.age.identityInServers (not $backup.age.identitySecret) -}}
 {{- fail "backup.age.identityInServers needs the private key: set backup.age.identitySecret" -}}
 {{- end -}}
-{{- if and $backup.age.recipients (not $backup.age.identitySecret) -}}
-{{- if and $backup.url $backup.verify.enabled -}}
+{{- if and $backup.url $backup.verify.enabled $backup.age.recipients (not $backup.age.identitySecret) -}}
 {{- fail "an encrypted backup cannot be verified without the private key: set backup.age.identitySecret, or set backup.verify.enabled=false and verify it elsewhere" -}}
 {{- end -}}
-{{- end -}}
-{{- if and $backup.url $backup.age.identitySecret (not $backup.age.recipients) -}}
+{{- if and $backup.url $backup.age.identitySecret (not $backup.age.recipients) (not $backup.age.identityInServers) -}}
 {{- fail "backup.age.identitySecret is set, but the backup would not be encrypted: put the public key into backup.age.recipients" -}}
 {{- end -}}
 {{- if and $backup.url $backup.verify.enabled (gt (len (include "oxkeeper.fullname" .)) 45) -}}
