@@ -1,12 +1,15 @@
 """All disks are lost, and the ensemble is restored from S3 with the commands of the manual."""
 
 import shutil
+import subprocess
 
+import harness
 import pytest
+from lost_disks.runbook import blocks
 
 from . import trees
 from .load import Load
-from .site import oxkeeper, start_from
+from .site import Result, environment, start_from
 
 
 def write(group, root):
@@ -33,9 +36,13 @@ def lost(s3_backup, tmp_path):
     return group, history
 
 
-def restore(backup, server, *flags):
-    words = ["backup", "restore", "--config", server.config, "--to", server.data, *flags]
-    return oxkeeper(*words, variables=backup.variables)
+def restore(server):
+    """Runs the manual's commands, which list the backup and restore timeline 1, on a member's machine."""
+    script = "".join(blocks("backup.md", "Restoring an ensemble")[:2])
+    variables = {"PROGRAM": str(harness.binary()), "CONF": str(server.config), "DATA": str(server.data)}
+    command = ["sh", "-ec", f'oxkeeper() {{ "$PROGRAM" "$@"; }}\n{script}']
+    done = subprocess.run(command, capture_output=True, text=True, env=environment(server.variables | variables))
+    return Result(done.returncode, done.stdout, done.stderr)
 
 
 def assert_continues(backup, group, history, timeline, directory):
@@ -62,7 +69,7 @@ def assert_continues(backup, group, history, timeline, directory):
 def test_the_restored_ensemble_begins_a_new_timeline_and_apache_starts_too(lost, s3_backup, apache, tmp_path):
     group, history = lost
     for server in group:
-        restore(s3_backup, server).ok()
+        restore(server).ok()
     shutil.copytree(group[0].data, tmp_path / "restored")
     assert_continues(s3_backup, group, history, 2, tmp_path)
 
@@ -80,12 +87,12 @@ def test_empty_servers_that_have_begun_a_timeline_do_not_hide_the_backup(lost, s
     assert s3_backup.objects(1) == first
 
     files = sorted(group[0].data.rglob("*"))
-    assert restore(s3_backup, group[0], "--timeline", 1).code == 1
+    assert restore(group[0]).code == 1
     assert sorted(group[0].data.rglob("*")) == files
 
     lose_disks(group)
-    ambiguous = restore(s3_backup, group[0])
+    ambiguous = s3_backup.run("restore", "--to", group[0].data)
     assert ambiguous.code != 0 and "--timeline" in ambiguous.errors, ambiguous
     for server in group:
-        restore(s3_backup, server, "--timeline", 1).ok()
+        restore(server).ok()
     assert_continues(s3_backup, group, history, 3, tmp_path)

@@ -34,9 +34,10 @@ def oldest(server, kind):
 
 
 def status(server):
-    """The lines of `oxkeeper status` about the backup."""
-    shown = oxkeeper("status", "--connect", server.address, "--admin", harness.free_port())
-    return "\n".join(line for line in shown.text.splitlines() if "backup" in line.lower())
+    """The output of `oxkeeper status`, on one line."""
+    with harness.borrowed_ports():
+        # An unused port keeps the command from looking for an AdminServer at port 8080.
+        return " ".join(oxkeeper("status", "--connect", server.address, "--admin", harness.free_port()).text.split())
 
 
 def test_writes_go_on_and_purge_keeps_the_logs_until_the_store_returns(remote, proxy, tmp_path):
@@ -54,14 +55,15 @@ def test_writes_go_on_and_purge_keeps_the_logs_until_the_store_returns(remote, p
         assert oldest(server, "log") <= end + 1
         assert remote.end() == end
         assert 0 < server.backup_metric("last_upload_timestamp_seconds") <= cut_off
-        assert "refused" in status(server).lower()
+        harness.until(lambda: "backup is failing" in status(server), LIMIT_S, lambda: f"a warning in {status(server)}")
 
         proxy.switch("forward")
         remote.wait_for(later)
         harness.until(lambda: oldest(server, "log") > later, LIMIT_S, "a purge removes the uploaded logs")
     remote.wait_for(load.history.zxids[-1])
     harness.until(lambda: server.backup_metric("last_upload_timestamp_seconds") > cut_off, LIMIT_S, "the metric moves")
-    assert "refused" not in status(server).lower()
+    harness.until(lambda: "failing" not in status(server), LIMIT_S, "the warning goes away")
+    assert "timeline 1" in status(server)
     assert server.backup_metric("last_gap_timestamp_seconds") == 0
     assert len(remote.manifest()["ranges"]) == 1
     points.assert_exact(remote, load.history, points.draw(load.history, 4, random.Random(1)), tmp_path / "to")
@@ -101,6 +103,7 @@ def test_past_the_pending_limit_the_chain_restarts_and_the_gap_is_reported(remot
     remote.wait_for(history.zxids[-1])
     harness.until(lambda: server.backup_metric("last_gap_timestamp_seconds") >= int(cut_off), LIMIT_S, "the gap metric")
     assert "maxPendingSize" in server.log_text()
+    assert "after a gap" in status(server)
     assert remote.names(timeline=2) == []
 
     refused = remote.run("restore", "--to", tmp_path / "gap", "--zxid", hex(missing))
