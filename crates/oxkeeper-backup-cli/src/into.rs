@@ -212,8 +212,10 @@ impl Restore<'_> {
             return self.end(Status::Planned, Ok(text.to_owned()));
         }
         if asks && !io::stdin().is_terminal() {
-            let failure = Failure::usage("nothing was changed, because there is no terminal to ask")
-                .hint("Pass --yes to restore without confirmation, or --dry-run to only compare.");
+            let failure = Failure::usage(
+                "nothing was changed, because there is no terminal to ask",
+            )
+            .hint("Pass --yes to restore without confirmation, or --dry-run to only compare.");
             return self.end(Status::Planned, Err(failure));
         }
         if asks && !self.is_confirmed() {
@@ -227,7 +229,7 @@ impl Restore<'_> {
     /// Prints the difference and the warnings. A user who is asked always sees the difference.
     fn show_plan(&mut self, can_write: bool, asks: bool) {
         let report = &mut self.report;
-                let mut text = text::difference(report);
+        let mut text = text::difference(report);
         if can_write {
             text += &text::consequences(report);
         }

@@ -213,7 +213,9 @@ impl<F: Fn(u64)> Read for Counted<F> {
 
 fn print(report: &Report) {
     match (&report.file, &report.store, report.timeline) {
-        (_, Some(store), Some(number)) => outln!("Added a snapshot to timeline {number} of {store}."),
+        (_, Some(store), Some(number)) => {
+            outln!("Added a snapshot to timeline {number} of {store}.")
+        }
         (file, ..) => outln!("Wrote a snapshot to {}.", file.as_deref().unwrap_or_default()),
     }
     let stored = report.stored_bytes.map(|bytes| format!(", {} in the store", size(bytes)));

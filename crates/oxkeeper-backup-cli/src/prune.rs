@@ -161,7 +161,9 @@ fn decisions(before: &Manifest, after: &Manifest, keep_from_ms: i64) -> Vec<Deci
 
 fn text(report: &Report) -> String {
     let mut text = match report.keep_from {
-        Some(time) => format!("Timeline {}: keeping every point from {time} on.\n", report.timeline),
+        Some(time) => {
+            format!("Timeline {}: keeping every point from {time} on.\n", report.timeline)
+        }
         None => format!("Timeline {}: the retention 0 keeps everything.\n", report.timeline),
     };
     let row = |chain: &Decision| {

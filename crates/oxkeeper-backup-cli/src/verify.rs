@@ -126,7 +126,8 @@ impl Verifier<'_> {
         let name = format!("chain {} of timeline {}", chain.snapshot.zxid, manifest.timeline);
         let activity = Activity::start(format!("Verifying {name}"));
         let progress = progress::counter(&activity, Path::new(&name), chain.stored_bytes());
-        let checked = chain.check(Reader::new(store, manifest).with_progress(&progress), self.method);
+        let checked =
+            chain.check(Reader::new(store, manifest).with_progress(&progress), self.method);
         drop(progress);
         let (figures, damage): (Option<Checked>, _) = match checked {
             Ok(figures) => (Some(figures), Vec::new()),
@@ -142,7 +143,8 @@ impl Verifier<'_> {
             }
         };
         let record = self.records.then(|| {
-            let record = chain.record(store, manifest.timeline, (self.method, began.0), damage.first());
+            let record =
+                chain.record(store, manifest.timeline, (self.method, began.0), damage.first());
             pollster::block_on(record)
         });
         drop(activity);
@@ -171,8 +173,9 @@ impl Verifier<'_> {
     /// Whether a prune has removed the chain, or its end, since the manifest was read.
     fn is_pruned(&self, manifest: &Manifest, chain: &Chain<'_>) -> Result<bool, Error> {
         let catalog = Catalog::read(&*self.backup.store)?;
-        let is_same =
-            |it: &Chain<'_>| it.snapshot.index == chain.snapshot.index && chain.end <= it.range.end.through;
+        let is_same = |it: &Chain<'_>| {
+            it.snapshot.index == chain.snapshot.index && chain.end <= it.range.end.through
+        };
         let newest = catalog.timeline(manifest.timeline);
         Ok(newest.is_some_and(|newest| !verify::chains(newest).iter().any(is_same)))
     }

@@ -68,7 +68,9 @@ impl<'a> Job<'a> {
         let activity = Activity::start(format!("Restoring {}", self.top));
         let (mut applied, mut granted) = (Applied::default(), Granted::new());
         match self.write(session, (shown, plan), &mut granted, &mut applied, &activity).await {
-            Ok(problems) => (applied.is_complete, applied.problems) = (problems.is_empty(), problems),
+            Ok(problems) => {
+                (applied.is_complete, applied.problems) = (problems.is_empty(), problems)
+            }
             Err(error) => applied.error = Some(error),
         }
         if !granted.is_empty() {

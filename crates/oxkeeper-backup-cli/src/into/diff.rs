@@ -218,7 +218,8 @@ impl<'a> Diff<'a> {
                 ) => next_sequence(&content.stat),
                 _ => continue,
             };
-            entry.counter_gap = saved.next_sequence.saturating_sub(next.saturating_add(created[at]));
+            entry.counter_gap =
+                saved.next_sequence.saturating_sub(next.saturating_add(created[at]));
         }
     }
 }

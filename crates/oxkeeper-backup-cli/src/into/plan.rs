@@ -231,7 +231,8 @@ pub fn counter_step_bytes(entry: &Entry<'_>) -> usize {
 impl Step {
     /// The index of the entry that the step is about.
     pub fn entry(self) -> usize {
-        let (Step::Create(at, _) | Step::SetData(at) | Step::Delete(at) | Step::Raise(at, _)) = self;
+        let (Step::Create(at, _) | Step::SetData(at) | Step::Delete(at) | Step::Raise(at, _)) =
+            self;
         at
     }
 }

@@ -99,7 +99,9 @@ pub fn confirm(now: &Diff<'_>, shown: &Diff<'_>) -> (Vec<Problem>, usize) {
             // The servers remove empty containers and expired znodes, as they should.
             Action::Create => !entry.can_expire() || lacks_child[at],
             Action::Change { .. } | Action::Delete => true,
-            Action::Skip(_) if shown.get(&*entry.path).map(|it| it.action) != Some(entry.action) => {
+            Action::Skip(_)
+                if shown.get(&*entry.path).map(|it| it.action) != Some(entry.action) =>
+            {
                 true
             }
             Action::Unreadable | Action::Unknown => {

@@ -133,7 +133,8 @@ fn check(
     };
     if let Some(compression) = compression {
         // The open file stays readable after its name is reused.
-        let mut plain = std::fs::remove_file(path).and_then(|()| File::create(path)).map_err(local)?;
+        let mut plain =
+            std::fs::remove_file(path).and_then(|()| File::create(path)).map_err(local)?;
         io::copy(&mut Unpacker::new(compression, file), &mut plain).map_err(|error| {
             Failure::new(format!("cannot decompress the snapshot from {admin}: {error}"))
         })?;

@@ -92,7 +92,11 @@ impl Member {
         let activity = Activity::start("Writing the snapshot");
         let znodes = znode_count(&tree.state);
         let progress = |written| {
-            activity.set_message(format!("Writing znode {} of {}", grouped(written), grouped(znodes)));
+            activity.set_message(format!(
+                "Writing znode {} of {}",
+                grouped(written),
+                grouped(znodes)
+            ));
         };
         let failed = |error: &dyn std::fmt::Display| write_failure(&scratch.files(), error);
         let temporary = scratch.disk().map_err(|error| failed(&error))?;
@@ -143,9 +147,9 @@ impl Member {
             _ => failure("its snapshots and logs do not have that transaction".to_owned()),
         })?;
         match (znodes, znode_count(&tree.state)) {
-            (Some(reported), found) if reported != found => {
-                Err(failure(format!("the server has {reported} znodes, but the files give {found}")))
-            }
+            (Some(reported), found) if reported != found => Err(failure(format!(
+                "the server has {reported} znodes, but the files give {found}"
+            ))),
             _ => Ok(tree),
         }
     }

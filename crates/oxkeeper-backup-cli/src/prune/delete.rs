@@ -18,7 +18,8 @@ pub fn run(args: &PruneArgs, backup: &Backup) -> Outcome {
     let number = backup.timeline.expect("--delete-timeline requires --timeline");
     let catalog = backup.catalog()?;
     let manifest = check(backup, &catalog, number)?;
-    let bytes = manifest.map(|it| it.ranges.iter().map(Range::stored_bytes).fold(0, u64::saturating_add));
+    let bytes =
+        manifest.map(|it| it.ranges.iter().map(Range::stored_bytes).fold(0, u64::saturating_add));
     let subject = format!("timeline {number} of {} ({})", backup.name, contents(manifest, bytes));
     let mut objects = None;
     if !args.dry_run {

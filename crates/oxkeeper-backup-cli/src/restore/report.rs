@@ -65,7 +65,9 @@ impl Restored {
         let transactions = count(self.transactions, "transaction");
         let counters = match self.counters_raised {
             0 => "unchanged; the backup shows no later sequence numbers".to_owned(),
-            raised => format!("{} raised above the numbers that were issued later", grouped(raised)),
+            raised => {
+                format!("{} raised above the numbers that were issued later", grouped(raised))
+            }
         };
         let sessions = format!(
             "{} and {} removed",

@@ -115,7 +115,9 @@ impl Obstacle {
     /// The directory in which a server has run before, if that is the obstacle.
     pub fn server_directory(&self) -> Option<&Path> {
         match self {
-            Obstacle::Locked(found) | Obstacle::Data(found, _) | Obstacle::Logs(found, _) => Some(found),
+            Obstacle::Locked(found) | Obstacle::Data(found, _) | Obstacle::Logs(found, _) => {
+                Some(found)
+            }
             Obstacle::Foreign(..) => None,
         }
     }

@@ -99,7 +99,10 @@ impl ChainResult {
             },
             error: error.to_string(),
         });
-        ChainResult { damage: damage.collect(), ..ChainResult::new(manifest, chain, Status::Damaged) }
+        ChainResult {
+            damage: damage.collect(),
+            ..ChainResult::new(manifest, chain, Status::Damaged)
+        }
     }
 
     /// The result for a chain whose manifest entry records `damage`.
