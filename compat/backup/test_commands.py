@@ -199,7 +199,7 @@ def test_a_standalone_server_starts_from_a_restore(store, history, tmp_path, req
     kind = request.getfixturevalue("apache") if kind_name == "apache" else kind_name
     restored = tmp_path / "missing/data"
     report = store.json("restore", "--to", restored, "--zxid", hex(history.point))
-    assert (report["zxid"], report["epoch"]) == (hex(history.point), 1000)
+    assert (report["zxid"], report["epoch"]) == (hex(history.point), 1000) and report["time"]
     assert [report[key] for key in ("sessions_removed", "ephemerals_removed", "counters_raised")] == [1, 1, 1]
     assert os.listdir(restored) == ["version-2"]
     files = sorted((restored / "version-2").iterdir())
@@ -244,6 +244,7 @@ def test_a_restore_never_writes_into_a_directory_that_holds_data(store, tmp_path
         (["--to", top / "new", "--log-dir", top / "logs"], "the log directory"),
         (["--to", top / "new", "--config", top / "zoo.cfg"], "the log directory"),
         (["--to", top / "logs", "--config", top / "zoo.cfg"], "is the dataLogDir"),
+        (["--to", top / "new", "--dry-run"], "cannot be used with"),
         (["--to", top / "new", "--epoch", 999], "at least 1000"),
     ]:
         result = store.run("restore", *words)
@@ -442,9 +443,17 @@ def test_now_explains_the_rate_limit(tmp_path):
 
 def test_now_reads_a_member_that_has_not_written_since_its_election(backup, tmp_path):
     group = Ensemble(["oxkeeper"] * 3, tmp_path).start(LIMIT_S)
-    for member in (group.leader(), group.followers()[0]):
+    assert backup.json("now", "--config", group.leader().config)["znodes"] == 5
+    with session(group.leader()) as client:
+        client.create("/a")
+    written = last_zxid(group.leader())
+    group.leader().kill()
+    harness.until(group.leader, LIMIT_S, "another member leads")
+    for member in group.wait_serving(LIMIT_S).running():
         report = backup.json("now", "--config", member.config)
-        assert (report["zxid"], report["ensemble_id"]) == (hex(last_zxid(member)), oxst(member).get("ensemble_id"))
+        assert int(report["zxid"], 16) >= written and report["znodes"] == 6
+        assert report["ensemble_id"] == oxst(member)["ensemble_id"]
+    assert backup.json("restore", "--to", tmp_path / "restored")["znodes"] == 6
     group.kill_all()
     result = backup.run("now", "--config", group[0].config)
     assert result.code == 1 and "connection refused" in result.errors, result
@@ -477,4 +486,4 @@ def test_now_saves_the_exact_state_of_apache_under_writes(apache, tmp_path):
             writer.join()
     records = map(json.loads, oxkeeper("snapshot", "export", tmp_path / "busy.snap").ok().text.splitlines())
     [znode] = (record for record in records if record.get("path") == "/a")
-    assert report["digest_compared"] and znode["stat"]["version"] == zxids[int(report["zxid"], 16)]
+    assert report["digest_compared"] and znode["version"] == zxids[int(report["zxid"], 16)]

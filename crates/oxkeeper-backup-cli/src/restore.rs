@@ -15,16 +15,17 @@ mod target;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
+use oxkeeper_backup::read::Reader;
 use oxkeeper_backup::replay::{Replayed, znode_count};
 use oxkeeper_backup::restore::{self, EPOCH_MARGIN};
-use oxkeeper_backup::{Catalog, Point};
+use oxkeeper_backup::{Catalog, Point, Store};
 use oxkeeper_cli::backup::{PointArgs, StoreArgs};
 use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, out, output, servers};
 use oxkeeper_config::BackupSettings;
 use oxkeeper_config::report::HexZxid;
 use oxkeeper_data::progress;
 use oxkeeper_data::text::grouped;
-use oxkeeper_proto::Epoch;
+use oxkeeper_proto::{Epoch, Zxid};
 
 use self::report::{Restored, Skipped};
 use self::staging::Staging;
@@ -73,7 +74,8 @@ pub struct RestoreArgs {
     ignore_mismatches: bool,
     /// The dataDir of the new server. It must be missing, or hold no data; it may contain myid
     #[arg(long, value_name = "DIR", help_heading = HEADING)]
-    #[arg(conflicts_with_all = ["path", "dry_run"])]
+    #[arg(conflicts_with_all = ["path", "dry_run", "delete_extra", "skip_counters"])]
+    #[arg(conflicts_with = "change_ephemeral_parents")]
     to: Option<PathBuf>,
     /// The dataLogDir of the new server, to check that it holds no old logs [default: that of
     /// --config, if DIR is its dataDir]
@@ -177,14 +179,16 @@ fn restore(args: &RestoreArgs, target: &Target) -> Result<Result<Restored, Skipp
     own.extend(timeline_warnings(args, &catalog, point));
     own.iter().for_each(|warning| errln!("warning: {warning}."));
     let earlier = catalog.warnings.iter().map(ToString::to_string).chain(tree.warnings.clone());
+    let snapshot = point.range.snapshots.iter().rfind(|snapshot| snapshot.zxid == tree.snapshot);
     let restored = Restored {
         restored: true,
         directory: target.data_dir.display().to_string(),
         store: backup.name.clone(),
         timeline: point.manifest.timeline,
         zxid: HexZxid(zxid),
-        time: tree.time_ms.map(Timestamp),
+        time: tree.time_ms.or_else(|| time_of(&*backup.store, point, zxid)).map(Timestamp),
         snapshot_zxid: HexZxid(tree.snapshot),
+        snapshot_time: snapshot.map(|snapshot| Timestamp(snapshot.taken_ms)),
         transactions: tree.transactions,
         digests_compared: tree.digests_compared,
         znode_count_compared: tree.count_compared,
@@ -249,6 +253,17 @@ fn epoch(args: &RestoreArgs, catalog: &Catalog, point: Point<'_>) -> Result<Epoc
         }
         epoch => Ok(epoch.unwrap_or(lowest)),
     }
+}
+
+/// Looks up the time of the transaction `zxid`, for a point that needed no log.
+fn time_of(store: &dyn Store, point: Point<'_>, zxid: Zxid) -> Option<i64> {
+    let mut time_ms = None;
+    let only = (Zxid(zxid.0 - 1), zxid);
+    let read = Reader::new(store, point.manifest).transactions(point.range, only, &mut |payload| {
+        time_ms = Some(payload.header.time_ms);
+        Ok(())
+    });
+    read.ok().and(time_ms)
 }
 
 /// The approximate number of stored bytes that [`restore::prepare`] reads.

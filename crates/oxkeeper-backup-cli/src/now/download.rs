@@ -175,8 +175,8 @@ fn refusal(admin: &Admin, error: &AdminError) -> Failure {
     let status = match error {
         AdminError::Status(status) => status.as_u16(),
         // These are the fixed messages of the AdminServer for the two statuses.
-        AdminError::Refused(text) if text == "Not authorized" => 403,
-        AdminError::Refused(text) if text == "Not authenticated" => 401,
+        AdminError::Refused(text) if text.starts_with("Not authorized") => 403,
+        AdminError::Refused(text) if text.starts_with("Not authenticated") => 401,
         AdminError::Refused(text) if text.starts_with("Auth info is missing") => 401,
         _ => 0,
     };

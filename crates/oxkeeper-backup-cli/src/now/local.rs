@@ -13,6 +13,7 @@ use oxkeeper_backup::{Until, restore, upload};
 use oxkeeper_cli::{Activity, Failure, block_on, errln};
 use oxkeeper_client::HostPort;
 use oxkeeper_config::BackupSettings;
+use oxkeeper_data::Error;
 use oxkeeper_data::point_in_time::{self, Files, ReadError, ReadOptions, Source, TreeAt};
 use oxkeeper_data::text::grouped;
 use oxkeeper_proto::Zxid;
@@ -36,6 +37,8 @@ pub struct Member {
     address: HostPort,
     data_dir: PathBuf,
     log_dir: PathBuf,
+    /// Whether a flag or the configuration has named `log_dir`.
+    is_log_dir_known: bool,
 }
 
 impl Member {
@@ -55,7 +58,9 @@ impl Member {
         })?)?;
         let is_named = |path| server_directory(path).is_ok_and(|path| path == data_dir);
         let own_logs = configured.filter(|data| is_named(&data.data_dir)).map(|data| &data.log_dir);
-        let log_dir = server_directory(args.log_dir.as_ref().or(own_logs).unwrap_or(&data_dir))?;
+        let log_dir = args.log_dir.as_ref().or(own_logs);
+        let is_log_dir_known = log_dir.is_some();
+        let log_dir = server_directory(log_dir.unwrap_or(&data_dir))?;
         let inspector = args.ask.inspector()?;
         let address = match (settings.filter(|_| !names_servers), &inspector.connect.servers[..]) {
             (Some(settings), _) => settings.client.map(reachable),
@@ -66,7 +71,7 @@ impl Member {
             Failure::usage(format!("it is not clear which server uses {}", data_dir.display()))
                 .hint("Add --data-dir, and name that one server with --connect HOST:PORT.")
         })?;
-        Ok(Some(Member { inspector, address, data_dir, log_dir }))
+        Ok(Some(Member { inspector, address, data_dir, log_dir, is_log_dir_known }))
     }
 
     /// Writes the member's committed state to a snapshot in `scratch`.
@@ -132,15 +137,29 @@ impl Member {
         let failure = |why: String| {
             let what = format!("{directory} does not give the state of {address} at {zxid}: {why}");
             Failure::new(what).hint(
-                "Check that the directory belongs to that server, and name a separate dataLogDir \
+                "Check that the directory belongs to that server, and name its dataLogDir \
                  with --log-dir. `oxkeeper log verify` finds damaged files.",
             )
         };
         let activity = Activity::start(format!("Reading {directory}"));
-        let files = Files::find(&self.data_dir, Some(&self.log_dir));
+        let files = match Files::find(&self.data_dir, Some(&self.log_dir)) {
+            // A new or restored member has no log until its first write.
+            Err(Error::NoFiles(..)) => Files::find(&self.data_dir, None),
+            files => files,
+        };
         let files = files.map_err(|error| failure(error.to_string()))?;
         let options = ReadOptions { progress: &activity, ..ReadOptions::default() };
-        let tree = point_in_time::read(Source::Files(&files), Until::Zxid(zxid), options);
+        let read = |zxid| point_in_time::read(Source::Files(&files), Until::Zxid(zxid), options);
+        let tree = match read(zxid) {
+            // After an election, `srvr` reports counter 0 of the new epoch, which no transaction
+            // has. The state is the one at the end of the log, if the right log was read.
+            Err(ReadError::Outside { before: Some(last), after: None })
+                if zxid.counter() == 0 && (files.has_logs() || self.is_log_dir_known) =>
+            {
+                read(last.zxid)
+            }
+            tree => tree,
+        };
         let tree = tree.map_err(|error| match error {
             ReadError::Damaged { problem, .. } => failure(problem),
             ReadError::Unreadable(error) => failure(error.to_string()),

@@ -27,6 +27,7 @@ pub struct Restored {
     /// The time of that transaction, if a log has it.
     pub time: Option<Timestamp>,
     pub snapshot_zxid: HexZxid,
+    pub snapshot_time: Option<Timestamp>,
     pub transactions: u64,
     pub digests_compared: u64,
     pub znode_count_compared: bool,
@@ -62,6 +63,8 @@ impl Restored {
     pub fn text(&self) -> String {
         let Restored { directory, store, timeline, epoch, .. } = self;
         let time = self.time.map(|time| format!(", written at {}", with_local_time(time.0)));
+        let taken = self.snapshot_time.map(|time| format!(" ({time})")).unwrap_or_default();
+        let snapshot = format!("{}{taken}", self.snapshot_zxid.0);
         let transactions = count(self.transactions, "transaction");
         let counters = match self.counters_raised {
             0 => "unchanged; the backup shows no later sequence numbers".to_owned(),
@@ -76,7 +79,7 @@ impl Restored {
         );
         let mut lines = vec![
             ("Point", format!("zxid {}{}", self.zxid.0, time.unwrap_or_default())),
-            ("Built from", format!("the snapshot at {} and {transactions}", self.snapshot_zxid.0)),
+            ("Built from", format!("{transactions} after the snapshot at {snapshot}")),
             ("Compared with", compared(self.digests_compared, self.znode_count_compared)),
             ("Znodes", format!("{}, with the versions that they had then", grouped(self.znodes))),
             ("Sessions", sessions),

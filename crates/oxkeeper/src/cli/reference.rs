@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::{Arg, Args, Command};
+use oxkeeper_cli::backup::StoreArgs;
 use oxkeeper_cli::help::{self, markdown};
 use oxkeeper_cli::{AskArgs, Failure, OutputArgs, ServersArgs};
 
@@ -48,7 +49,7 @@ pub fn render(root: &Command) -> Result<String, Failure> {
     Ok(parts.into_iter().fold(TEMPLATE.to_owned(), fill))
 }
 
-fn shared_flags() -> [Shared; 3] {
+fn shared_flags() -> [Shared; 4] {
     let args = |augment: fn(Command) -> Command| {
         let mut command = augment(Command::new("shared"));
         command.build();
@@ -62,6 +63,11 @@ fn shared_flags() -> [Shared; 3] {
         shared("{output flags}", "[`-o json`](#output)", args(OutputArgs::augment_args)),
         shared("{connection flags}", "the [connection flags](#connection-flags)", connection),
         shared("{inspection flags}", "the [inspection flags](#inspection-flags)", inspection),
+        shared(
+            "{backup flags}",
+            "the [backup flags](#backup-flags)",
+            args(StoreArgs::augment_args),
+        ),
     ]
 }
 
