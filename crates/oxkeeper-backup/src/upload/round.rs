@@ -396,7 +396,7 @@ fn has_news(old: &Manifest, new: &Manifest) -> bool {
         let range = manifest.ranges.last();
         range.map(|it| (it.id, it.end, it.snapshots.len(), it.recorded.is_some()))
     };
-    summary(old) != summary(new)
+    summary(old) != summary(new) || old.ensemble != new.ensemble
 }
 
 /// Whether `range` consists of a snapshot that has the same name and length as a local file.

@@ -264,7 +264,6 @@ impl Uploader {
                 Some(range) => (self.tail)
                     .read(&source.disk(), range.end, view.position.committed, 1)
                     .unwrap_or(Tail::Gap),
-                None if view.ensemble.is_some() != manifest.ensemble.is_some() => continue,
                 None => Tail::Gap,
             };
             match tail {
@@ -280,8 +279,9 @@ impl Uploader {
             }
         }
         if let Some(manifest) = possible {
-            let is_empty = manifest.ranges.is_empty();
-            return Ok(Timeline::new(manifest, is_empty));
+            // A new ensemble serves a moment before its members know its id.
+            let is_unclaimed = manifest.ranges.is_empty() && manifest.ensemble.is_none();
+            return Ok(Timeline::new(manifest, is_unclaimed));
         }
         for (number, error) in unreadable {
             tracing::warn!("The backup cannot continue timeline {number}, because {error}");
@@ -329,7 +329,8 @@ impl Uploader {
         if !is_fresh && !self.refresh(store, source, timeline, patience_ms).await? {
             return Ok(Next::Leave);
         }
-        if Kinship::of(view.ensemble.as_ref(), &timeline.manifest) == Kinship::Foreign {
+        let kinship = Kinship::of(view.ensemble.as_ref(), &timeline.manifest);
+        if kinship == Kinship::Foreign {
             return Ok(Next::Leave);
         }
         let end = timeline.manifest.ranges.last().map_or(Zxid::ZERO, |range| range.end.last);
@@ -337,7 +338,11 @@ impl Uploader {
         if committed < end {
             // A follower lags for a moment. A server whose data was replaced stays behind.
             let (_, since_ms) = *timeline.behind.get_or_insert((end, now_ms));
-            let is_lost = alone || now_ms >= since_ms + self.settings.stuck_ms();
+            // While another member uploads the same history, lag is by far the likelier cause.
+            let is_lagging = (timeline.is_own || kinship == Kinship::Same)
+                && timeline.standby.silence_ms(now_ms) < 2 * heartbeat_ms;
+            let limit_ms = if is_lagging { 10 * heartbeat_ms } else { self.settings.stuck_ms() };
+            let is_lost = alone || now_ms >= since_ms + limit_ms;
             // The position may be older than the manifest.
             let is_current = source.position().is_some_and(|now| now.committed < end);
             return Ok(if is_lost && is_current { Next::Leave } else { Next::Wait });

@@ -126,7 +126,7 @@ fn another_history_gets_a_timeline_of_its_own_and_does_not_hide_the_first() {
         let objects = store.objects.borrow().clone();
         let mut empty = Member::new(new, 2);
         empty.server.now_ms = member.server.now_ms;
-        empty.work(&store, 20, 1);
+        empty.work(&store, 40, 1);
         assert!(objects.iter().all(|(name, bytes)| store.objects.borrow()[name] == *bytes));
         assert_eq!(manifest(&store, 2).highest_zxid(), empty.server.last());
         let catalog = Catalog::read(&store).unwrap();
@@ -214,4 +214,34 @@ fn a_purge_keeps_what_is_not_uploaded_up_to_the_limit() {
         purge(&disk, 3).unwrap();
         assert!(log_files(&disk).unwrap().len() <= 4);
     }
+}
+
+/// A new ensemble serves a moment before its id is confirmed on each member's disk.
+#[test]
+fn members_that_learn_their_ensemble_id_late_share_one_timeline() {
+    for (first_id, second_id) in [(0, 1), (1, 0)] {
+        let store = MemoryStore::default();
+        let (mut first, mut second) = (Member::new(first_id, 1), Member::new(second_id, 2));
+        for Member { server, uploader } in [&mut first, &mut second] {
+            pollster::block_on(uploader.step(&store, server));
+        }
+        let id = Server::new(1).disk.bytes(Place::Snapshots, "ensemble").unwrap();
+        for member in [&first, &second] {
+            member.server.disk.put(Place::Snapshots, "ensemble", &id);
+        }
+        run_all(&mut [&mut first, &mut second], &store, 3_000);
+        assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
+        assert!(manifest(&store, 1).ensemble.is_some());
+    }
+}
+
+#[test]
+fn a_follower_that_lags_for_long_begins_no_timeline() {
+    let store = MemoryStore::default();
+    let (mut first, mut second) = (Member::new(1, 1), Member::new(1, 2));
+    for _ in 0..60 {
+        first.server.write(1);
+        run_all(&mut [&mut first, &mut second], &store, INTERVAL_MS);
+    }
+    assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
 }

@@ -54,7 +54,11 @@ impl World<'_> {
                 return Err(in_timeline(format!("it has gone back from {checked_end} to {end}")));
             }
             if before.is_none() && manifest.timeline > 1 {
-                self.summary.count_event("further backup timeline");
+                let is_expected = self.disaster.is_some() || self.plan.shape.is_standalone();
+                self.summary.count_event(match is_expected {
+                    true => "further backup timeline",
+                    false => "backup timeline split without a recovery",
+                });
             }
             for chain in chains(manifest) {
                 let reader = Reader::new(&uploads.objects, manifest);
