@@ -15,6 +15,7 @@ use oxkeeper_files::escape;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
+use tracing::instrument::WithSubscriber;
 
 use crate::credentials::Variables;
 use crate::encryption::Keys;
@@ -126,7 +127,8 @@ impl Remote {
         let (request, permits) = (request(self.backend.clone()), self.permits.clone());
         let mut task = Task(runtime.spawn(async move {
             let _permit = permits.acquire().await;
-            request.await
+            // The clients log each retry, and their lines may quote signed URLs.
+            request.with_subscriber(tracing::Dispatch::none()).await
         }));
         let store = self.clone();
         // A caller may block a task of another runtime on this answer. That task's cooperative
