@@ -133,7 +133,8 @@ fn check(
     };
     if let Some(compression) = compression {
         // The open file stays readable after its name is reused.
-        let mut plain = std::fs::remove_file(path).and_then(|()| File::create(path)).map_err(local)?;
+        let mut plain =
+            std::fs::remove_file(path).and_then(|()| File::create(path)).map_err(local)?;
         io::copy(&mut Unpacker::new(compression, file), &mut plain).map_err(|error| {
             Failure::new(format!("cannot decompress the snapshot from {admin}: {error}"))
         })?;
@@ -174,8 +175,8 @@ fn refusal(admin: &Admin, error: &AdminError) -> Failure {
     let status = match error {
         AdminError::Status(status) => status.as_u16(),
         // These are the fixed messages of the AdminServer for the two statuses.
-        AdminError::Refused(text) if text == "Not authorized" => 403,
-        AdminError::Refused(text) if text == "Not authenticated" => 401,
+        AdminError::Refused(text) if text.starts_with("Not authorized") => 403,
+        AdminError::Refused(text) if text.starts_with("Not authenticated") => 401,
         AdminError::Refused(text) if text.starts_with("Auth info is missing") => 401,
         _ => 0,
     };
