@@ -32,8 +32,8 @@ def test_gunzip_turns_the_objects_into_a_data_directory_for_apache(samples, apac
     files.mkdir(parents=True)
     objects = sorted(sample.backup.folder.glob("timeline-1/objects/*/*.gz"))
     newest = sample.backup.manifest()["ranges"][0]["snapshots"][-1]
-    name = newest["index"]["name"].rpartition("/")[2].removesuffix(".json.gz")
-    parts = [path for path in objects if path.name.startswith(f"{name}.") and ".json" not in path.suffixes]
+    name = newest["index"]["name"].rpartition("/")[2].partition(".index")[0]
+    parts = [path for path in objects if path.name.startswith(f"{name}.part")]
     (files / ".".join(name.split(".")[:2])).write_bytes(gunzip(parts))
     for path, _ in sample.objects["log"]:
         (files / ".".join(path.name.split(".")[:2])).write_bytes(gunzip([path]))
@@ -42,10 +42,10 @@ def test_gunzip_turns_the_objects_into_a_data_directory_for_apache(samples, apac
     trees.assert_equal(trees.served(server), sample.history.tree(), "the tree of Apache ZooKeeper")
 
 
-@pytest.mark.parametrize("kind", damage.OBJECTS)
-def test_a_damaged_object_is_named_and_never_restored_silently(samples, kind, tmp_path):
-    draws = random.Random(kind)
+@pytest.mark.parametrize("target", damage.OBJECTS)
+def test_a_damaged_object_is_named_and_never_restored_silently(samples, target, tmp_path):
+    draws = random.Random(target)
     for how in damage.DAMAGES:
-        outcome = damage.trial(samples, kind, how, draws, tmp_path / "restored")
+        outcome = damage.trial(samples, target, how, draws, tmp_path / "restored")
         assert not outcome.wrong, outcome.wrong
         assert not outcome.problems, "\n".join(outcome.problems)

@@ -112,5 +112,11 @@ def test_past_the_pending_limit_the_chain_restarts_and_the_gap_is_reported(remot
     assert len(ranges) >= 2
     nearest = [ranges[0]["end"]["last"], ranges[1]["snapshots"][0]["exact_from"]]
     assert all(zxid in refused.errors for zxid in nearest), refused
-    both_sides = [points.Point(history.count_until(zxid), ("--zxid", hex(zxid))) for zxid in (before, after)]
-    points.assert_exact(remote, history, both_sides, tmp_path / "to")
+    remote.run("restore", "--to", tmp_path / "after", "--zxid", hex(after)).ok()
+    trees.assert_equal(trees.restored(tmp_path / "after"), history.tree(after), "the restore after the gap")
+
+    # Any sequence number may have been issued in the gap, so the counters are raised to those after it.
+    remote.run("restore", "--to", tmp_path / "before", "--zxid", hex(before)).ok()
+    counters = {path: node.creations for path, node in history.tree(int(ranges[-1]["snapshots"][0]["zxid"], 16)).items()}
+    expected = {path: node._replace(creations=counters.get(path, 0)) for path, node in history.tree(before).items()}
+    trees.assert_equal(trees.restored(tmp_path / "before"), expected, "the restore before the gap")
