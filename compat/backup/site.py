@@ -27,6 +27,8 @@ from .s3 import CREDENTIALS, Bucket
 LIMIT_S = 60
 #: The upload interval of the tests. The timeouts of the uploader are multiples of it.
 INTERVAL = "200ms"
+#: The interval for tests in which members fail. On a busy machine, a shorter one makes them take over all the time.
+ENSEMBLE_INTERVAL = "500ms"
 PREFIX = "oxkeeper.backup."
 _NOT_INHERITED = ("AWS_", "GOOGLE_", "AZURE_", "IDENTITY_", "MSI_", "SERVICE_ACCOUNT", "OXKEEPER_", "ZOO")
 

@@ -6,11 +6,11 @@ import harness
 
 from . import points, trees
 from .load import Load
-from .site import LIMIT_S
+from .site import ENSEMBLE_INTERVAL, LIMIT_S
 
 
 def test_the_backup_has_no_gap_and_exact_points_after_the_uploader_and_the_leader_are_killed(s3_backup, tmp_path):
-    group = s3_backup.ensemble(tmp_path, snapshotInterval="1s")
+    group = s3_backup.ensemble(tmp_path, interval=ENSEMBLE_INTERVAL, snapshotInterval="1s")
     s3_backup.wait_for(0)
     with Load(group) as load:
         for victim in (group.uploader, lambda: harness.until(group.leader, LIMIT_S, "one server leads")):

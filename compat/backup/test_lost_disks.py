@@ -9,7 +9,7 @@ from lost_disks.runbook import blocks
 
 from . import trees
 from .load import Load
-from .site import Result, environment, start_from
+from .site import ENSEMBLE_INTERVAL, LIMIT_S, Result, environment, last_zxid, start_from
 
 
 def write(group, root):
@@ -29,10 +29,13 @@ def lose_disks(group):
 @pytest.fixture
 def lost(s3_backup, tmp_path):
     """An ensemble that has lost its disks, and the history that its backup has."""
-    group = s3_backup.ensemble(tmp_path)
+    group = s3_backup.ensemble(tmp_path, interval=ENSEMBLE_INTERVAL, verifyInterval=0)
+    s3_backup.wait_for(0)
     history = write(group, "/before")
-    s3_backup.wait_for(history.zxids[-1])
+    s3_backup.wait_for(max(map(last_zxid, group)))
     lose_disks(group)
+    # The store may still be working on a request of a killed member.
+    harness.until(lambda: s3_backup.objects() == s3_backup.objects(), LIMIT_S, "the store is idle")
     return group, history
 
 

@@ -24,7 +24,7 @@ def samples(tmp_path_factory):
 
 
 def gunzip(paths):
-    return subprocess.run(["gunzip", "-c", *paths], capture_output=True, check=True).stdout
+    return subprocess.run(["gunzip", "-c", *paths], input=b"", capture_output=True, check=True).stdout
 
 
 def test_gunzip_turns_the_objects_into_a_data_directory_for_apache(samples, apache, tmp_path):

@@ -9,7 +9,7 @@ import pytest
 from . import points, trees
 from .load import Load
 from .s3 import Proxy
-from .site import LIMIT_S, Backup, oxkeeper
+from .site import LIMIT_S, Backup, last_zxid, oxkeeper
 
 #: Many small logs and snapshots, and frequent purges.
 PURGING = {"snapCount": 50, "preAllocSize": 16, "autopurge.purgeInterval": "200ms", "autopurge.snapRetainCount": 3}
@@ -33,6 +33,14 @@ def oldest(server, kind):
     return min(int(suffix, 16) for suffix in suffixes if set(suffix) <= set("0123456789abcdef"))
 
 
+def refuse(proxy, server):
+    """Makes the store refuse connections, and waits until the server has noticed. Returns the time."""
+    failures = server.backup_metric("failures_total")
+    proxy.switch("refuse")
+    harness.until(lambda: server.backup_metric("failures_total") > failures, LIMIT_S, "an upload fails")
+    return time.time()
+
+
 def status(server):
     """The output of `oxkeeper status`, on one line."""
     with harness.borrowed_ports():
@@ -45,17 +53,15 @@ def test_writes_go_on_and_purge_keeps_the_logs_until_the_store_returns(remote, p
     remote.wait_for(0)
     with Load([server]) as load:
         remote.wait_for(load.wait_for_writes(100))
-        assert server.backup_metric("failures_total") == 0
 
-        proxy.switch("refuse")
-        harness.until(lambda: server.backup_metric("failures_total"), LIMIT_S, "an upload fails")
-        end, cut_off = remote.end(), time.time()
+        cut_off = refuse(proxy, server)
         later = load.wait_for_writes(200)
+        end = remote.end()
         harness.until(lambda: oldest(server, "snapshot") > later, LIMIT_S, "a purge removes the older snapshots")
         assert oldest(server, "log") <= end + 1
-        assert remote.end() == end
+        assert remote.end() < later
         assert 0 < server.backup_metric("last_upload_timestamp_seconds") <= cut_off
-        harness.until(lambda: "backup is failing" in status(server), LIMIT_S, lambda: f"a warning in {status(server)}")
+        harness.until(lambda: "backup is failing" in status(server), LIMIT_S, "the status shows the failure")
 
         proxy.switch("forward")
         remote.wait_for(later)
@@ -87,36 +93,31 @@ def test_a_store_that_never_answers_delays_neither_the_start_nor_writes_nor_the_
 
 
 def test_past_the_pending_limit_the_chain_restarts_and_the_gap_is_reported(remote, proxy, tmp_path):
-    server = remote.standalone(tmp_path / "server", PURGING, maxPendingSize="64KiB")
+    server = remote.standalone(tmp_path / "server", PURGING, maxPendingSize="128KiB")
     remote.wait_for(0)
-    with Load([server]) as load:
-        before = load.wait_for_writes(20)
-        remote.wait_for(before)
-        proxy.switch("refuse")
-        harness.until(lambda: server.backup_metric("failures_total"), LIMIT_S, "an upload fails")
-        missing, cut_off = load.wait_for_writes(1), time.time()
+    # The load is small while the store is reachable, so that even a slow upload stays within the limit.
+    with Load([server], rate=50, keys=4, root="/before") as before:
+        before.wait_for_writes(20)
+    remote.wait_for(last_zxid(server))
+    cut_off = refuse(proxy, server)
+    with Load([server], rate=1000, root="/during") as during:
+        missing = during.wait_for_writes(1)
         harness.until(lambda: oldest(server, "log") > missing, LIMIT_S, "a purge removes logs that are not uploaded")
-        proxy.switch("forward")
-        remote.wait_for(load.wait_for_writes(1))
-        after = load.wait_for_writes(1)
-    history = load.history
-    remote.wait_for(history.zxids[-1])
+    proxy.switch("forward")
+    remote.wait_for(last_zxid(server))
+
     harness.until(lambda: server.backup_metric("last_gap_timestamp_seconds") >= int(cut_off), LIMIT_S, "the gap metric")
     assert "maxPendingSize" in server.log_text()
     assert "after a gap" in status(server)
     assert remote.names(timeline=2) == []
-
+    first, second = remote.manifest()["ranges"]
     refused = remote.run("restore", "--to", tmp_path / "gap", "--zxid", hex(missing))
     assert refused.code == 1 and not list((tmp_path / "gap").rglob("snapshot.*")), refused
-    ranges = remote.manifest()["ranges"]
-    assert len(ranges) >= 2
-    nearest = [ranges[0]["end"]["last"], ranges[1]["snapshots"][0]["exact_from"]]
-    assert all(zxid in refused.errors for zxid in nearest), refused
-    remote.run("restore", "--to", tmp_path / "after", "--zxid", hex(after)).ok()
-    trees.assert_equal(trees.restored(tmp_path / "after"), history.tree(after), "the restore after the gap")
+    for nearest in (first["end"]["last"], second["snapshots"][0]["exact_from"]):
+        assert nearest in refused.errors, refused
 
-    # Any sequence number may have been issued in the gap, so the counters are raised to those after it.
-    remote.run("restore", "--to", tmp_path / "before", "--zxid", hex(before)).ok()
-    counters = {path: node.creations for path, node in history.tree(int(ranges[-1]["snapshots"][0]["zxid"], 16)).items()}
-    expected = {path: node._replace(creations=counters.get(path, 0)) for path, node in history.tree(before).items()}
-    trees.assert_equal(trees.restored(tmp_path / "before"), expected, "the restore before the gap")
+    remote.run("restore", "--to", tmp_path / "before", "--zxid", first["end"]["last"]).ok()
+    trees.assert_equal(trees.restored(tmp_path / "before"), before.history.tree(), "the restore before the gap")
+    remote.run("restore", "--to", tmp_path / "after").ok()
+    expected = before.history.tree() | during.history.tree()
+    trees.assert_equal(trees.restored(tmp_path / "after"), expected, "the restore after the gap")

@@ -78,8 +78,8 @@ def run(args: argparse.Namespace, directory: Path) -> None:
 
     forms = (",.0f", ".2f", ".0f", ".1f")
     table(
-        f"Three servers, {args.rounds} runs of twice {args.seconds:g} s, store: {args.store}. Each cell has the median "
-        "and the range.",
+        f"Three servers, store: {args.store}, rounds: {args.rounds}, {args.seconds:g} s for each measurement. Each "
+        "cell has the median and the range.",
         ["backup", "writes a second", f"p99 at {args.rate:,} a second, ms", "peak memory, MiB", "CPU per write, µs"],
         [[setup, *map(spread, zip(*runs[setup], strict=True), forms)] for setup in SETUPS],
     )

@@ -36,6 +36,7 @@ def kill_leaders(args: argparse.Namespace, group: Ensemble, backup: Backup, load
     while (elapsed := time.monotonic() - began) < args.seconds:
         load.check()
         if elapsed >= (kills + 0.5) * args.kill_every:
+            assert not backup.names(timeline=2), "the ensemble has begun a second timeline"
             leader = harness.until(group.leader, LIMIT_S, "one server leads")
             uploaders += leader.backup_metric("uploading") == 1
             leader.kill()

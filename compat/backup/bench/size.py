@@ -123,7 +123,7 @@ def run(args: argparse.Namespace, directory: Path) -> None:
         rows.append([f"{znodes:,}", sizes, *times, f"{ratio:.2f}", verdict("at most 3", ratio <= 3)])
     data = "random hex digits" if args.random_data else "equal bytes"
     table(
-        f"Znodes with 100 {data}, restored from a folder, {args.rounds} runs. Times are medians with their range.",
+        f"Znodes with 100 {data}, restored from a folder, rounds: {args.rounds}. Times are medians with their range.",
         ["znodes", "MiB on disk, stored", "restart, s", "restore, s", "restore per million, s", "ratio", "target"],
         rows,
     )
