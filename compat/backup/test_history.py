@@ -1,8 +1,11 @@
 """`oxkeeper backup history`, and the `snapshot` commands with a backup as their source."""
 
 import base64
+import contextlib
 import json
+import os
 import re
+import signal
 import subprocess
 
 import harness
@@ -37,6 +40,34 @@ def first_write(server, backup):
         backup.wait_for(client.call(*rawclient.create("/prod", b"")).zxid)
 
 
+@contextlib.contextmanager
+def uploader(server, config):
+    """Runs `backup run` next to `server`, with the settings in the file `config`."""
+    command = [harness.binary(), "backup", "run", "--config", config, "--connect", server.address]
+    with (
+        (server.directory / "run.log").open("w") as log,
+        subprocess.Popen(command, stdout=log, stderr=log, env=environment()) as process,
+    ):
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def write_until_rolled(client, files, zxid):
+    """Writes until a log begins after `zxid`, and a snapshot has all earlier logs. Returns those."""
+
+    def zxids(kind):
+        return sorted(int(path.name.split(".")[1], 16) for path in files.glob(f"{kind}.*"))
+
+    def is_rolled():
+        client.call(*rawclient.create("/filler-", b"", flags=rawclient.SEQUENTIAL)).ok()
+        return any(zxid < log <= zxids("snapshot")[-1] for log in zxids("log"))
+
+    harness.until(is_rolled, LIMIT_S, "a new log and a snapshot follow")
+    return [files / f"log.{log:x}" for log in zxids("log") if log <= zxid]
+
+
 @pytest.fixture(params=["oxkeeper", "apache"])
 def server(request, backup, tmp_path):
     """A server that is backed up: by itself, or by `backup run` next to Apache ZooKeeper."""
@@ -48,16 +79,9 @@ def server(request, backup, tmp_path):
         first_write(server, backup)
         yield server
         return
-    command = [harness.binary(), "backup", "run", "--config", server.config, "--connect", server.address]
-    with (
-        (tmp_path / "run.log").open("w") as log,
-        subprocess.Popen(command, stdout=log, stderr=log, env=environment()) as run,
-    ):
-        try:
-            first_write(server, backup)
-            yield server
-        finally:
-            run.kill()
+    with uploader(server, server.config):
+        first_write(server, backup)
+        yield server
 
 
 @pytest.mark.limit(180)
@@ -115,36 +139,26 @@ def test_every_change_is_listed_with_its_session_and_values(server, backup):
 
 @pytest.mark.limit(180)
 def test_a_gap_is_reported_with_the_difference_across_it(backup, tmp_path):
-    server = backup.standalone(tmp_path / "server")
-    first_write(server, backup)
-    with connect(server) as client:
+    server = Server("oxkeeper", tmp_path / "server", settings={"snapCount": 10}).start().wait_serving(LIMIT_S)
+    config, files = tmp_path / "backup.cfg", server.data / "version-2"
+    config.write_text(server.config_text() + "".join(f"{key}={text}\n" for key, text in backup.settings().items()))
+    with uploader(server, config) as process, connect(server) as client:
+        first_write(server, backup)
         client.call(*rawclient.create("/same", b"")).ok()
         before = client.call(*rawclient.set_data("/prod", b"before")).zxid
         backup.wait_for(before)
-    server.kill()
-    # Without the backup settings, the server writes transactions whose log is then deleted.
-    settings, server.settings = server.settings, harness.SETTINGS | {"snapCount": 10}
-    with connect(server.start().wait_serving(LIMIT_S)) as client:
+        process.send_signal(signal.SIGSTOP)
+        os.waitpid(process.pid, os.WUNTRACED)
+        # The stopped uploader may have the present log open, so the write goes into a later one.
+        write_until_rolled(client, files, before)
         hidden = client.call(*rawclient.set_data("/prod", b"hidden")).zxid
-        files = server.data / "version-2"
-
-        def zxids(kind):
-            return sorted(int(path.name.split(".")[1], 16) for path in files.glob(f"{kind}.*"))
-
-        def is_covered():
-            client.call(*rawclient.create("/filler-", b"", flags=rawclient.SEQUENTIAL)).ok()
-            return any(hidden < log <= zxids("snapshot")[-1] for log in zxids("log"))
-
-        harness.until(is_covered, LIMIT_S, "a snapshot and a new log follow the write")
-    server.kill()
-    for zxid in zxids("log"):
-        if zxid <= hidden:
-            (files / f"log.{zxid:x}").unlink()
-    server.settings = settings
-    with connect(server.start().wait_serving(LIMIT_S)) as client:
+        for log in write_until_rolled(client, files, hidden):
+            log.unlink()
+        process.send_signal(signal.SIGCONT)
         backup.wait_for(last_zxid(server))
+        # This keeps the next change apart from the start of the range.
+        client.call(*rawclient.create("/later", b"")).ok()
         backup.wait_for(client.call(*rawclient.set_data("/prod", b"after")).zxid)
-    server.kill()
 
     *_, gap, last = history(backup, "/prod")
     assert (gap["event"], gap["changed"]) == ("gap", True)

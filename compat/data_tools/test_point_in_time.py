@@ -48,6 +48,22 @@ def write_round(client, number, states):
     assert reply.zxid == max(states)
 
 
+def wait_for_snapshots(server, client, logs):
+    """Waits until the server writes no snapshot. Apache ZooKeeper's are visible while they are unfinished."""
+    # A failed request is logged too. Early in a log it cannot have caused the next snapshot.
+    while client.call(*rawclient.delete("/missing")).zxid - zxid_of(by_zxid(logs, "log")[-1]) > 40:
+        pass
+
+    def is_complete():
+        begun = len(by_zxid(server.data / "version-2", "snapshot"))
+        if server.kind == "oxkeeper":
+            return begun > 1
+        skipped = server.log_text().count("Too busy to snap")
+        return begun + skipped >= len(by_zxid(logs, "log")) and oxkeeper("snapshot", "verify", server.data)[0] == 0
+
+    harness.until(is_complete, 60, "the snapshots are complete")
+
+
 @pytest.fixture(scope="module", params=["oxkeeper", "apache-3.9.5"])
 def site(request, tmp_path_factory):
     """A running server with compressed snapshots and a dataLogDir, and the tree of /app after each zxid."""
@@ -66,7 +82,7 @@ def site(request, tmp_path_factory):
             for number in range(ROUNDS):
                 times[max(states)] = instant()
                 write_round(client, number, states)
-            harness.until(lambda: oxkeeper("snapshot", "verify", server.data)[0] == 0, 60, "the snapshots are complete")
+            wait_for_snapshots(server, client, directory / "logs" / "version-2")
             source = [server.data, "--log-dir", directory / "logs"]
             yield SimpleNamespace(server=server, source=source, states=states, times=times, logs=directory / "logs")
     finally:
