@@ -114,8 +114,11 @@ fn locate(
         (_, Some(next)) => Ok((Zxid(next.saturating_sub(1)), before.map(|it| it.zxid))),
         // The files cannot tell whether they were the ensemble's latest at that time.
         _ => {
-            let snapshot = files.snapshots.last().map(|(zxid, _)| Position::untimed(*zxid));
-            Err(ReadError::Outside { before: before.or(snapshot), after: None })
+            let snapshot = || {
+                let (zxid, path) = files.snapshots.last()?;
+                (SnapshotEnd::of_file(*zxid, path)? == *zxid).then(|| Position::untimed(*zxid))
+            };
+            Err(ReadError::Outside { before: before.or_else(snapshot), after: None })
         }
     }
 }
@@ -145,7 +148,9 @@ impl Search<'_> {
         let is_reached =
             last.zxid == self.bound || next.is_some_and(|next| next.zxid.0 - 1 == self.bound.0);
         if self.until != Until::End && !is_reached {
-            return Err(ReadError::Outside { before: Some(self.timed(last)), after: next });
+            let is_exact = replay.snapshot_end.is_some_and(|end| end <= last.zxid);
+            let after = if next.is_some() { next } else { self.next_readable()? };
+            return Err(ReadError::Outside { before: is_exact.then(|| self.timed(last)), after });
         }
         if replay.overshot > 0 {
             drop(replay);

@@ -265,6 +265,9 @@ fn logs_may_be_in_another_directory_of_any_name() {
         fs::rename(site.path(name), logs.path().join(name)).unwrap();
     }
     assert!(!Files::find(site.dir.path(), None).unwrap().log_after().has_more);
+    assert_eq!(site.nearest(Until::Zxid(Zxid(3))), [Some(0), Some(5)]);
+    assert_eq!(site.nearest(Until::Zxid(Zxid(12))), [None, None]);
+    assert_eq!(site.nearest(Until::Time(site.time(12))), [None, None]);
     assert!(site.read(Until::End).unwrap().warnings[0].contains("is fuzzy up to 0xa"));
     let files = Files::find(&site.path("snapshot.5.gz"), Some(logs.path())).unwrap();
     assert!(files.log_after().has_more);
