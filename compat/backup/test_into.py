@@ -1,5 +1,6 @@
 """`backup restore --into`: a subtree goes back into running servers."""
 
+import json
 import os
 import pty
 import select
@@ -15,15 +16,13 @@ import pytest
 from rawclient import ops
 
 from . import trees
-from .site import LIMIT_S, Backup, Ensemble, Server, environment, last_zxid
+from .site import LIMIT_S, Backup, Ensemble, Server, environment, last_zxid, oxkeeper
 
 SUPER = {"DigestAuthenticationProvider.superDigest": ops.SUPER_DIGEST}
 AS_SUPER = ("--auth", "digest:super:test")
 AS_ANN = ("--auth", "digest:ann:secret")
 ANN = ops.ACL(ops.ALL, "digest", ops.digest_id(b"ann:secret"))
 READ_ONLY = [ops.ACL(ops.READ, "world", "anyone")]
-#: The owner field of a container in a snapshot.
-CONTAINER_OWNER = -(1 << 63)
 
 
 def as_super(server):
@@ -59,7 +58,7 @@ class Case:
         self.zxid = None
 
     def do(self, *requests):
-        return [reply.ok() for reply in self.client.call_all(requests)]
+        return [self.client.call(*request).ok() for request in requests]
 
     def fill(self, count, data=b"x"):
         """Creates `top` with this many children."""
@@ -419,7 +418,7 @@ def test_the_whole_tree_goes_into_another_ensemble_with_a_warning(backup, tmp_pa
     case = Case(backup, old.leader())
     case.do(ops.create(case.top, b"data"), ops.create("/zookeeper/quota/old"))
     saved = case.mark()
-    words = case.words("unused", "/")[3:]
+    words = [*case.words("unused", "/")[3:], "--timeline", 1]
     old.kill_all()
 
     new = Ensemble(["oxkeeper"] * 3, tmp_path / "new", SUPER).start()
@@ -455,9 +454,9 @@ def test_kinds_acls_and_counters_survive(case, server_kind, request, tmp_path):
         assert contents(client, top) == saved
         assert next_number(client, f"{top}/container") == 8
 
-    # Clients cannot see the kind of a znode, but a snapshot has it.
+    # Clients cannot see the kind of a znode, but the server's files have it.
     other.stop()
-    other.start().wait_serving(LIMIT_S).stop()
-    newest = max(other.data.glob("version-2/snapshot.*"), key=lambda file: int(file.suffix[1:], 16))
-    tree = trees.parse_snapshot(newest.read_bytes())
-    assert (tree[f"{top}/container"].owner, tree[f"{top}/ttl"].owner % (1 << 40)) == (CONTAINER_OWNER, 3_600_000)
+    exported = {
+        it["path"]: it for it in map(json.loads, oxkeeper("snapshot", "export", other.data).ok().text.splitlines())
+    }
+    assert (exported[f"{top}/container"]["kind"], exported[f"{top}/ttl"]["ttl_ms"]) == ("container", 3_600_000)
