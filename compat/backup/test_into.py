@@ -105,7 +105,7 @@ def source(tmp_path_factory):
 def case(source):
     case = Case(*source)
     yield case
-    case.client.close()
+    case.client.drop()
 
 
 def target(directory, kind="oxkeeper", flags=(), **settings):
