@@ -12,8 +12,9 @@ use super::live::MAX_SHOWN_BYTES;
 use super::plan::{MAX_BATCH_BYTES, Plan, counter_step_bytes};
 use super::problem::Problem;
 
-/// The rate that the estimate for raising counters assumes, in sequence numbers per second.
-pub const COUNTER_RATE: u64 = 100_000;
+/// The rate that the estimate for raising counters assumes, in sequence numbers per second. It is
+/// about that of Apache ZooKeeper on a busy machine, so that the estimate is rarely too low.
+pub const COUNTER_RATE: u64 = 15_000;
 
 /// How far a restore has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]

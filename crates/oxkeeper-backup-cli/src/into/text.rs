@@ -90,9 +90,10 @@ pub fn counter_warning(report: &Report) -> Option<String> {
         seconds => count(seconds / 3600, "hour"),
     };
     Some(format!(
-        "raising the sequence counters creates and deletes {}. At {} a second that takes {time}, \
-         and it adds about {} to each server's transaction log. The data is restored first. Pass \
-         --skip-counters if your applications can accept sequence numbers that were used before.",
+        "raising the sequence counters creates and deletes {}. At a cautious {} a second that \
+         takes {time}, and it adds about {} to each server's transaction log. The data is restored \
+         first. Pass --skip-counters if your applications can accept sequence numbers that were \
+         used before.",
         count(report.counter_steps, "temporary znode"),
         grouped(COUNTER_RATE),
         size(report.counter_log_bytes),
