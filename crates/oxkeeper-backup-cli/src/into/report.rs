@@ -247,7 +247,7 @@ fn kind_name(kind: OwnerKind) -> &'static str {
 }
 
 fn acl_text(list: &[Acl]) -> Vec<String> {
-    let redacted = acl::redacted(list).map(|(perms, scheme, id)| Acl::new(perms, scheme, &*id));
+    let redacted = acl::redacted(list).map(|(perms, scheme, id)| Acl::new(perms, scheme, &id));
     text::acls(&redacted.collect::<Vec<_>>())
 }
 
