@@ -150,7 +150,11 @@ class Careless(http.server.BaseHTTPRequestHandler):
         self.send_header("ETag", '"1"')
         self.send_header("Last-Modified", self.date_time_string())
         self.end_headers()
-        self.wfile.write(body)
+        if self.command != "HEAD":
+            self.wfile.write(body)
+
+    def do_HEAD(self):
+        self.do_GET()
 
     def do_PUT(self):
         self.server.objects[self.path] = self.rfile.read(int(self.headers["Content-Length"]))

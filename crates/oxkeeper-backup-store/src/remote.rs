@@ -117,6 +117,11 @@ impl Remote {
         Remote { permits: Arc::new(Semaphore::new(requests)), ..self.clone() }
     }
 
+    /// A conditional put that leaves the check to the store alone, to test the store.
+    pub(crate) fn create_unchecked(&self, name: &str, bytes: Vec<u8>) -> Pending<()> {
+        self.start(|backend| backend.write(name.to_owned(), bytes, Write::CreateUnchecked))
+    }
+
     /// Starts a request. It gets only the backend, because a task must not own its runtime.
     fn start<T, F>(&self, request: impl FnOnce(Arc<Backend>) -> F) -> Pending<T>
     where
@@ -155,11 +160,11 @@ impl fmt::Debug for Remote {
 
 impl Store for Remote {
     fn put(&self, name: &str, bytes: Vec<u8>) -> Pending<()> {
-        self.start(|backend| backend.write(name.to_owned(), bytes, false))
+        self.start(|backend| backend.write(name.to_owned(), bytes, Write::Replace))
     }
 
     fn create(&self, name: &str, bytes: Vec<u8>) -> Pending<()> {
-        self.start(|backend| backend.write(name.to_owned(), bytes, true))
+        self.start(|backend| backend.write(name.to_owned(), bytes, Write::Create))
     }
 
     fn get(&self, name: &str) -> Pending<Vec<u8>> {
@@ -204,6 +209,14 @@ impl<T> Drop for Task<T> {
     fn drop(&mut self) {
         self.0.abort();
     }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Write {
+    Replace,
+    /// Asks a bucket whether the object exists, and then sends a conditional put.
+    Create,
+    CreateUnchecked,
 }
 
 /// The client of a store, and what its error messages need.
@@ -268,19 +281,24 @@ impl Backend {
         self: Arc<Self>,
         name: String,
         bytes: Vec<u8>,
-        is_new: bool,
+        write: Write,
     ) -> Result<(), StoreError> {
         let path = self.path(&name)?;
         self.check_folder(name.split_once('/').map(|(first, _)| first)).await?;
+        let is_new = write != Write::Replace;
+        let is_bucket = matches!(self.location, BackupLocation::Bucket { .. });
         let (verb, mode) = match is_new && self.conditional_put {
             true => ("create", PutMode::Create),
             false => ("write", PutMode::Overwrite),
         };
-        if is_new && !self.conditional_put {
-            // This leaves only the time between two requests for a race.
+        if write == Write::Create && (is_bucket || !self.conditional_put) {
+            // Some stores silently ignore the condition. This leaves only the time between two
+            // requests for a race there.
             match self.objects.head(&path).await {
                 Ok(_) => return Err(StoreError::AlreadyExists(name)),
                 Err(Error::NotFound { .. }) => {}
+                // The answer to HEAD has no error code, so the put explains a refusal better.
+                Err(error) if self.conditional_put && Answer::of(&error).is_some() => {}
                 Err(error) => return Err(self.explain(verb, &name, &error)),
             }
         }

@@ -231,6 +231,14 @@ fn each_cloud_uses_the_endpoint_and_no_error_shows_a_signature() {
 }
 
 #[test]
+fn an_object_that_exists_is_not_sent_to_a_store_that_might_overwrite_it() {
+    let (config, requests) = mock("s3://b", 200, "");
+    let created = block_on(connect(&config, &KEYS).unwrap().create("a", vec![1]));
+    assert_eq!(created, Err(StoreError::AlreadyExists("a".into())));
+    assert_eq!(requests.try_iter().collect::<Vec<_>>(), ["HEAD /b/a HTTP/1.1"]);
+}
+
+#[test]
 fn s3_objects_are_deleted_without_bulk_requests() {
     let (config, requests) = mock("s3://b", 204, "");
     block_on(connect(&config, &KEYS).unwrap().delete(vec!["a".into(), "b".into()])).unwrap();

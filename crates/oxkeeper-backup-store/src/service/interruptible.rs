@@ -15,7 +15,7 @@ pub(super) struct Interruptible {
 }
 
 impl Interruptible {
-    fn send<T: 'static>(&self, request: impl FnOnce(&Remote) -> Pending<T>) -> Pending<T> {
+    pub fn send<T: 'static>(&self, request: impl FnOnce(&Remote) -> Pending<T>) -> Pending<T> {
         let stopped = || Err(StoreError::Failed("the backup is stopping".to_owned()));
         let mut stop = self.stop.clone();
         if *stop.borrow() {

@@ -73,7 +73,7 @@ pub(super) fn run(shared: &Shared) {
 
 impl Maintenance<'_> {
     /// Does what is due, and returns the time until more may be.
-    fn look(&mut self, store: &dyn Store, timeline: u32) -> Duration {
+    fn look(&mut self, store: &Interruptible, timeline: u32) -> Duration {
         let (shared, config) = (self.shared, &self.shared.config);
         if !self.is_probed {
             self.is_probed = probe_conditional_put(store).is_ok();
@@ -175,9 +175,10 @@ fn read_manifest(store: &dyn Store, timeline: u32) -> Result<Manifest, Error> {
 }
 
 /// Warns if the store accepts a conditional put of an object that exists.
-fn probe_conditional_put(store: &dyn Store) -> Result<(), StoreError> {
+fn probe_conditional_put(store: &Interruptible) -> Result<(), StoreError> {
     let name = format!("conditional-put-probe-{:016x}", random_token());
-    let create = || block_on(store.create(&name, b"This object can be deleted.\n".to_vec()));
+    let text = b"This object can be deleted.\n";
+    let create = || block_on(store.send(|store| store.create_unchecked(&name, text.to_vec())));
     create()?;
     let second = create();
     // Without the permission to delete, one small object stays.
