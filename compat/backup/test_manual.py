@@ -118,7 +118,7 @@ def test_apache_zookeeper_starts_from_files_that_were_unpacked_without_oxkeeper(
 
 
 def test_apache_zookeeper_is_backed_up(apache, backup, tmp_path):
-    server = harness.standalone(apache, tmp_path / "apache")
+    server = harness.standalone(apache, tmp_path / "apache").start().wait_serving(LIMIT_S)
     (run,) = blocks(PAGE, "Backing up Apache ZooKeeper")
     script = run.replace("oxkeeper", f"exec {harness.binary()}", 1)
     with subprocess.Popen(
