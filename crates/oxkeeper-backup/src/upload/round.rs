@@ -2,7 +2,7 @@
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::snapshot_reader::{looks_valid, snapshot_files};
-use oxkeeper_storage::{Disk, DiskFile, Place};
+use oxkeeper_storage::{Compression, Disk, DiskFile, Place, names};
 
 use super::log_tail::{Batch, Tail};
 use super::snapshot_file::{self, SnapshotUpload};
@@ -55,7 +55,7 @@ impl Uploader {
         let mut manifest = timeline.manifest.clone();
         self.job.take_if(|job| !job.fits(view, &manifest));
         let is_due = self.round_ms <= now_ms;
-        let mut next = Next::Wait;
+        let (mut next, mut snapshot) = (Next::Wait, Ok(()));
         if is_due {
             self.round_ms = now_ms + self.settings.interval_ms;
             let restarts = self.job.as_ref().is_some_and(|job| job.begins_range);
@@ -76,7 +76,8 @@ impl Uploader {
             }
             let continues = matches!(logs, Logs::Complete | Logs::More);
             if continues && self.job.is_none() && self.is_snapshot_due(view, &manifest) {
-                self.begin_snapshot(source, view, &manifest, false)?;
+                // The logs must reach the manifest even if no snapshot can be opened.
+                snapshot = self.begin_snapshot(source, view, &manifest, false);
             }
         }
         // A part is uploaded only between rounds, so that it never delays a manifest.
@@ -105,7 +106,7 @@ impl Uploader {
                 (self.round_ms, next) = (0, Next::Continue);
             }
         }
-        Ok(next)
+        snapshot.map(|()| next)
     }
 
     /// Uploads the transactions up to the position in `view`, and adds them to `manifest`.
@@ -128,25 +129,25 @@ impl Uploader {
             if view.renewed(source)?.is_none() {
                 return Ok(Logs::Waiting);
             }
+            // Equal zxids prove nothing unless the history is known to be the same.
+            let is_trusted = match kinship {
+                Kinship::Same => true,
+                Kinship::Unknown => timeline.is_own || has_base_file(&source.disk(), range),
+                Kinship::Recovered | Kinship::Foreign => false,
+            };
             let batch = match tail {
-                Ok(Tail::Continues(batch)) if batch.matched || kinship != Kinship::Recovered => {
-                    batch
-                }
+                Ok(Tail::Continues(batch)) if batch.matched || is_trusted => batch,
+                Ok(Tail::Continues(_) | Tail::Gap) => return Ok(Logs::Gap),
                 Ok(Tail::Behind) => return Ok(Logs::Waiting),
-                Ok(Tail::Gap) if kinship != Kinship::Recovered => return Ok(Logs::Gap),
-                Ok(_) => return Ok(Logs::Foreign),
+                Ok(Tail::Diverged) => return Ok(Logs::Foreign),
                 Err(error) if self.is_stuck(began_ms) => {
                     tracing::warn!("The backup cannot read the transaction log: {error}");
-                    return Ok(if kinship == Kinship::Recovered {
-                        Logs::Foreign
-                    } else {
-                        Logs::Gap
-                    });
+                    return Ok(Logs::Gap);
                 }
                 Err(error) => return Err(error),
             };
             let is_complete = committed <= batch.end.through;
-            if batch.end == before && !is_complete {
+            if batch.end.through == before.through && !is_complete {
                 return Ok(if self.is_stuck(began_ms) { Logs::Gap } else { Logs::Waiting });
             }
             (self.stuck_since_ms, timeline.is_own) = (None, true);
@@ -235,8 +236,10 @@ impl Uploader {
             (timeline.gap_since_ms, timeline.is_active) = (Some(source.mono_ms()), false);
             return Ok(Some(Next::Wait));
         }
-        if !timeline.is_own {
-            return Ok(Some(Next::Leave));
+        match Kinship::of(view.ensemble.as_ref(), manifest) {
+            Kinship::Same => {}
+            Kinship::Unknown if timeline.is_own => {}
+            _ => return Ok(Some(Next::Leave)),
         }
         self.job = None;
         self.begin_snapshot(source, view, manifest, true)?;
@@ -278,11 +281,11 @@ impl Uploader {
         let lowest = match manifest.ranges.last() {
             None => Zxid::ZERO,
             Some(range) if begins_range => Zxid(range.end.through.0 + 1),
-            // Damage may be in the logs, which only a snapshot after them bypasses.
-            Some(range) if range.newest().damage.is_some() => range.newest().zxid,
+            Some(range) if range.newest().damage.is_some() => {
+                range.newest().zxid.max(*self.repair_from.get_or_insert(range.end.last))
+            }
             Some(range) => Zxid(range.newest().exact_from.0 + 1),
         };
-        let is_repair = manifest.ranges.last().is_some_and(|it| it.newest().damage.is_some());
         let mut found = None;
         for (zxid, name) in snapshot_files(&disk)? {
             if (lowest..=view.position.committed).contains(&zxid) && looks_valid(&disk, &name)? {
@@ -292,7 +295,7 @@ impl Uploader {
             }
         }
         let asked_ms = self.requested_ms.filter(|at| now_ms < at + self.settings.heartbeat_ms());
-        if asked_ms.is_none() && (found.is_none() || is_repair && !begins_range) {
+        if asked_ms.is_none() && found.is_none() {
             self.requested_ms = Some(now_ms);
             source.request_snapshot();
             return Ok(());
@@ -309,7 +312,7 @@ impl Uploader {
             range: manifest.ranges.last().map(|range| range.id),
             ensemble: view.ensemble.clone(),
         });
-        self.requested_ms = None;
+        (self.requested_ms, self.repair_from) = (None, None);
         Ok(())
     }
 
@@ -394,4 +397,11 @@ fn has_news(old: &Manifest, new: &Manifest) -> bool {
         range.map(|it| (it.id, it.end, it.snapshots.len(), it.recorded.is_some()))
     };
     summary(old) != summary(new)
+}
+
+/// Whether `range` consists of a snapshot that has the same name and length as a local file.
+fn has_base_file<D: Disk>(disk: &D, range: &Range) -> bool {
+    let base = range.first();
+    let file = disk.open(Place::Snapshots, &names::snapshot(base.zxid, Compression::None));
+    range.logs.is_empty() && file.and_then(|file| file.len()).is_ok_and(|it| it == base.file_bytes)
 }
