@@ -292,6 +292,8 @@ def known(metric):
     # With oxkeeper.compat=3.10, the names of counters end in _total.
     if metric.endswith("_total") and known(metric.removesuffix("_total")):
         return True
+    if metric.startswith("backup_"):
+        return f"| `{metric}` |" in (ROOT / "docs/metrics.md").read_text()
     if metric in FOREIGN:
         return True
     if metric in ("jvm_memory_bytes_used", "jvm_memory_bytes_max"):
