@@ -49,5 +49,5 @@ def test_the_reference_has_the_type_labels_and_text_of_every_metric(tmp_path):
                 assert set(re.findall(r'quantile="([^"]+)"', lines)) == quantiles, name
             if "Always 0" in help_text:
                 assert {line.split()[-1] for line in samples} <= {"0.0", "NaN"}, name
-    # These servers have no TLS.
-    assert {name for name in page.keys() - seen if not name.startswith("tls_")} == set()
+    # These servers have no TLS and no backup.
+    assert {name for name in page.keys() - seen if not name.startswith(("tls_", "backup_"))} == set()

@@ -28,6 +28,10 @@ pub fn is_secret(key: &str) -> bool {
     }
     let letters = key.chars().filter(char::is_ascii_alphanumeric);
     let name: String = letters.map(|letter| letter.to_ascii_lowercase()).collect();
+    // This is a switch, whose name would count as that of a password.
+    if name.ends_with("oxkeeperbackupinstancecredentials") {
+        return false;
+    }
     let names_a_file = name.ends_with("path") || name.ends_with("file");
     !names_a_file
         && (name.ends_with("token") || SECRET_PARTS.iter().any(|part| name.contains(part)))
