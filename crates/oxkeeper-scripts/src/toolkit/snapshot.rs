@@ -2,7 +2,6 @@
 
 use std::fs::{self, File};
 use std::path::{Path, absolute};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::display::Base64Display;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -10,7 +9,6 @@ use oxkeeper_cli::Out;
 use oxkeeper_data::files::Kind;
 use oxkeeper_data::java::{long_hash, sort_as_hash_set};
 use oxkeeper_data::snapshot::tree::{Id, Tree};
-use oxkeeper_files::escape;
 use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_shell::date;
 
@@ -23,8 +21,6 @@ USAGE: SnapshotFormatter [-d|-json] snapshot_file
 
 /// Buckets of a new hash map.
 const SESSIONS: usize = 16;
-/// The numbers of files in the JSON follow this one.
-const FIRST_INODE: u64 = 1000;
 
 /// Does what `words` say.
 pub fn run(words: &[String]) -> Result<(), End> {
@@ -106,57 +102,7 @@ fn print_stat(stat: &StatPersisted, out: &mut Out) {
     out.line(format_args!("  ephemeralOwner = {:#016x}", stat.ephemeral_owner));
 }
 
-/// What comes next in the document.
-enum Next {
-    Znode(Id),
-    End,
-}
-
-/// One document; `ncdu -f` shows it.
+/// Prints the JSON document that `ncdu -f` browses.
 pub fn print_json(tree: &Tree, out: &mut Out) {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis());
-    out.text(format_args!(
-        "[1,0,{{\"progname\":\"SnapshotFormatter.java\",\"progver\":\"0.01\",\"timestamp\":{now}}}"
-    ));
-    let mut open = if tree.nodes.is_empty() { vec![] } else { vec![Next::Znode(0)] };
-    let mut inode = FIRST_INODE;
-    while let Some(next) = open.pop() {
-        let Next::Znode(id) = next else {
-            out.text("]");
-            continue;
-        };
-        inode += 1;
-        let (len, children) = (tree.nodes[id as usize].data_len, tree.children(id));
-        let bracket = if children.is_empty() { "" } else { "[" };
-        let name = if id == 0 { "/" } else { tree.name(id) };
-        out.text(format_args!(
-            ",{bracket}{{\"name\":\"{}\",\"asize\":{len},\"dsize\":{len},\"dev\":0,\"ino\":{inode}}}",
-            quoted(name)
-        ));
-        if !children.is_empty() {
-            open.push(Next::End);
-            open.extend(children.into_iter().rev().map(Next::Znode));
-        }
-    }
-    out.text("]");
-}
-
-/// As Jackson quotes a string of JSON: control characters as `\uXXXX`, if they have no shorter form.
-fn quoted(name: &str) -> String {
-    let mut text = String::with_capacity(name.len());
-    for letter in name.chars() {
-        match letter {
-            '"' | '\\' => text.extend(['\\', letter]),
-            '\u{8}' => text.push_str("\\b"),
-            '\t' => text.push_str("\\t"),
-            '\n' => text.push_str("\\n"),
-            '\u{c}' => text.push_str("\\f"),
-            '\r' => text.push_str("\\r"),
-            letter if escape::is_unsafe(letter) => {
-                text.push_str(&format!("\\u{:04X}", letter as u32))
-            }
-            letter => text.push(letter),
-        }
-    }
-    text
+    oxkeeper_data::snapshot::ncdu(tree, "/", &mut |text| out.text(text));
 }
