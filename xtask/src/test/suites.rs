@@ -83,7 +83,8 @@ impl Suites<'_> {
                 jobs.extend(self.file(stage, file));
             }
         }
-        let alerts = command("promtool", &["test", "rules", "deploy/tests/alerts.yaml"]);
+        let files = ["deploy/tests/alerts.yaml", "deploy/tests/backup_alerts.yaml"];
+        let alerts = command("promtool", &["test", "rules", files[0], files[1]]);
         jobs.push(Job::new(Stage::Deploy, "alerts", alerts));
         let folder = "deploy/kubernetes";
         let steps = python(&["unittest", "discover", "-q", "-s", folder, "-t", folder]);
