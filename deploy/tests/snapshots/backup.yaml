@@ -246,6 +246,8 @@ spec:
         app: zk
         app.kubernetes.io/name: oxkeeper
         app.kubernetes.io/instance: zk
+      annotations:
+        kubectl.kubernetes.io/default-container: kubernetes-zookeeper
     spec:
       serviceAccountName: zk
       automountServiceAccountToken: false

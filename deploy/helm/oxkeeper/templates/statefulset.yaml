@@ -40,7 +40,12 @@ spec:
         {{- with .Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-      {{- with .Values.podAnnotations }}
+      {{- $annotations := deepCopy (.Values.podAnnotations | default dict) }}
+      {{- if $restore }}
+      {{- /* Otherwise every `kubectl exec` reports which of the two containers it has chosen. */}}
+      {{- $annotations = merge $annotations (dict "kubectl.kubernetes.io/default-container" "kubernetes-zookeeper") }}
+      {{- end }}
+      {{- with $annotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
       {{- end }}
