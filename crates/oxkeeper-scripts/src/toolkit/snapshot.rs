@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use oxkeeper_cli::Out;
 use oxkeeper_data::files::Kind;
 use oxkeeper_data::java::{long_hash, sort_as_hash_set};
-use oxkeeper_data::snapshot::tree::{Id, Tree};
+use oxkeeper_data::snapshot::tree::Tree;
 use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_shell::date;
 
