@@ -82,6 +82,27 @@ def test_the_restored_ensemble_begins_a_new_timeline_and_apache_starts_too(lost,
     assert "digest mismatch" not in server.log_text().lower()
 
 
+def test_a_member_is_restored_beside_its_renamed_data_but_not_after_the_others_have_started(s3_backup, tmp_path):
+    group = s3_backup.ensemble(tmp_path, interval=ENSEMBLE_INTERVAL, verifyInterval=0)
+    s3_backup.wait_for(write(group, "/before").zxids[-1])
+    group.kill_all()
+    harness.until(lambda: s3_backup.objects() == s3_backup.objects(), LIMIT_S, "the store is idle")
+    for server in group:
+        (server.data / "version-2").rename(server.data / "version-2.old")
+    *early, late = group
+    for server in early:
+        restore(server).ok()
+    for server in early:
+        server.start()
+    for server in early:
+        server.wait_serving()
+    s3_backup.wait_for(write(early, "/after").zxids[-1], timeline=2)
+
+    refused = restore(late)
+    assert refused.code == 1 and "start it with an empty dataDir" in refused.errors, refused
+    assert not (late.data / "version-2").exists()
+
+
 def test_empty_servers_that_have_begun_a_timeline_do_not_hide_the_backup(lost, s3_backup, tmp_path):
     group, history = lost
     first = s3_backup.objects(1)

@@ -35,7 +35,7 @@ use std::process::ExitCode;
 use oxkeeper_admin::text::quote;
 use oxkeeper_backup::replay::Replayed;
 use oxkeeper_backup::restore::later_sequence_numbers;
-use oxkeeper_backup::{Point, Store};
+use oxkeeper_backup::{Manifest, Point, Store};
 use oxkeeper_cli::{Activity, Failure, Format, block_on, output, time};
 use oxkeeper_client::{Access, ConnectString, Error, perms};
 use oxkeeper_files::escape::field;
@@ -52,11 +52,13 @@ use self::session::Session;
 /// Shows how the servers differ from `replayed`, the tree at `point`, and restores the subtree.
 ///
 /// Call it outside of a Tokio runtime. It prints the whole result, including the point. Call
-/// [`IntoArgs::check`] before the backup is read.
+/// [`IntoArgs::check`] before the backup is read. `restored` has the timelines that were restored
+/// from that of the point.
 pub fn run(
     args: &IntoArgs,
     store: &dyn Store,
     point: Point<'_>,
+    restored: &[&Manifest],
     replayed: &Replayed,
     format: Format,
 ) -> Result<ExitCode, Failure> {
@@ -75,7 +77,7 @@ pub fn run(
     };
     let mut saved = saved::collect(state, find(&state.tree, &report, &connect)?);
     if !args.skip_counters {
-        let later = later_counters(store, point, &state.tree, &mut report)?;
+        let later = later_counters(store, point, restored, &state.tree, &mut report)?;
         saved::raise_counters(&mut saved, &later);
     }
     let options = Options {
@@ -125,12 +127,13 @@ fn find(tree: &Tree, report: &Report, connect: &ConnectString) -> Result<NodeId,
 fn later_counters(
     store: &dyn Store,
     point: Point<'_>,
+    restored: &[&Manifest],
     tree: &Tree,
     report: &mut Report,
 ) -> Result<HashMap<String, i32>, Failure> {
     let activity = Activity::start("Reading the sequence numbers that were issued later");
     let mut later = HashMap::<String, i32>::new();
-    let read = later_sequence_numbers(store, point, &|_| {}, &mut |parent, next| {
+    let read = later_sequence_numbers(store, point, restored, &|_| {}, &mut |parent, next| {
         if let Some(known) = later.get_mut(parent) {
             *known = next.max(*known);
         } else if tree.lookup(parent).is_some_and(|node| tree.persisted(node).cversion < next) {

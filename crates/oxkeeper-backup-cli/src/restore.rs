@@ -18,7 +18,7 @@ use clap::{ArgGroup, Args};
 use oxkeeper_backup::read::Reader;
 use oxkeeper_backup::replay::{Replayed, znode_count};
 use oxkeeper_backup::restore::{self, EPOCH_MARGIN};
-use oxkeeper_backup::{Catalog, Point, Store};
+use oxkeeper_backup::{Catalog, Manifest, Point, Store};
 use oxkeeper_cli::backup::{PointArgs, StoreArgs};
 use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, out, output, servers};
 use oxkeeper_config::BackupSettings;
@@ -41,8 +41,9 @@ const MAX_EPOCH: Epoch = i32::MAX as Epoch - 3 * EPOCH_MARGIN;
 
 const AFTER_HELP: &str = "\
 With --to, the command writes the data directory of a new ensemble, from which Oxkeeper and Apache \
-ZooKeeper can start. Restore once, and copy the result to every member. The command never writes \
-into a directory that holds data, and a failure leaves nothing behind. Sessions and ephemeral \
+ZooKeeper can start. Run it on every member before you start any of them, or copy one result to \
+all. A member that joins later starts with an empty dataDir. The command never writes into a \
+directory that holds data, and a failure leaves nothing behind. Sessions and ephemeral \
 znodes are removed. Znodes keep the versions that they had at the point. Sequence counters are \
 raised above every number that the backup shows as issued later. The new ensemble begins 1000 \
 epochs above the backup's highest, so zxids never go back.
@@ -138,7 +139,9 @@ fn restore_into(args: &RestoreArgs) -> Outcome {
         count_compared: tree.count_compared,
         warnings: Vec::new(),
     };
-    let code = into::run(&args.into, &*backup.store, point, &replayed, args.output.format())?;
+    let (restored, format) =
+        (restore::restored_later(&catalog.timelines, point), args.output.format());
+    let code = into::run(&args.into, &*backup.store, point, &restored, &replayed, format)?;
     Ok(Verdict::of(code == std::process::ExitCode::SUCCESS))
 }
 
@@ -153,14 +156,21 @@ fn restore(args: &RestoreArgs, target: &Target) -> Result<Result<Restored, Skipp
     let catalog = backup.catalog()?;
     let point = backup.select(&catalog, until)?;
     let epoch = epoch(args, &catalog, point)?;
+    // With `--bootstrap`, all members must get the same tree, however late they are restored.
+    let later = match args.bootstrap {
+        true => Vec::new(),
+        false => restore::restored_later(&catalog.timelines, point),
+    };
+    refuse_late_member(args, target, &later)?;
     let staging = Staging::begin(target)?;
     let mut tree = backup.read(&catalog, until, args.ignore_mismatches)?;
     let (zxid, znodes_at_point) = (tree.state.last_zxid(), znode_count(&tree.state));
 
     let activity = Activity::start("Reading the later transactions");
     let name = Path::new("the later transactions");
-    let progress = progress::counter(&activity, name, later_bytes(point));
-    let prepared = restore::prepare(&*backup.store, point, &mut tree.state, epoch, &progress);
+    let progress = progress::counter(&activity, name, later_bytes(point, &later));
+    let prepared =
+        restore::prepare(&*backup.store, point, &later, &mut tree.state, epoch, &progress);
     drop(progress);
     let prepared = prepared.map_err(|error| backup.failure(error))?;
     let znodes = znode_count(&tree.state);
@@ -234,6 +244,30 @@ fn check(args: &RestoreArgs, target: &Target) -> Result<Option<Skipped>, Failure
     obstacle.map_or(Ok(None), |obstacle| Err(obstacle.into()))
 }
 
+/// Refuses to restore a member while an ensemble from an earlier restore may be running. The member
+/// would have the highest epoch, win the next election, and replace that ensemble's writes.
+fn refuse_late_member(
+    args: &RestoreArgs,
+    target: &Target,
+    restored: &[&Manifest],
+) -> Result<(), Failure> {
+    let active = restored.iter().rfind(|it| Timestamp(it.written_ms).age_ms() < ACTIVE_MS);
+    let Some(active) = active.filter(|_| args.epoch.is_none() && target.is_member()) else {
+        return Ok(());
+    };
+    let epoch = restore::next_epoch(restored.iter().copied()).unwrap_or(MAX_EPOCH);
+    Err(Failure::new(format!(
+        "a restored ensemble may be running: it wrote timeline {} {}",
+        active.timeline,
+        Timestamp(active.written_ms).ago()
+    ))
+    .hint(format!(
+        "To add this member to that ensemble, start it with an empty dataDir. A restore would make \
+         it replace the ensemble's newer data. To restore the whole ensemble again, stop all \
+         members and add --epoch {epoch}."
+    )))
+}
+
 /// Chooses the epoch of the new ensemble.
 fn epoch(args: &RestoreArgs, catalog: &Catalog, point: Point<'_>) -> Result<Epoch, Failure> {
     // With `--bootstrap`, a later timeline may be that of the living ensemble, against which a
@@ -267,9 +301,10 @@ fn time_of(store: &dyn Store, point: Point<'_>, zxid: Zxid) -> Option<i64> {
 }
 
 /// The approximate number of stored bytes that [`restore::prepare`] reads.
-fn later_bytes(point: Point<'_>) -> u64 {
+fn later_bytes(point: Point<'_>, restored: &[&Manifest]) -> u64 {
     let ranges = &point.manifest.ranges;
-    let logs = ranges.iter().flat_map(|range| &range.logs).filter(|log| point.zxid < log.last);
+    let all = ranges.iter().chain(restored.iter().flat_map(|manifest| &manifest.ranges));
+    let logs = all.flat_map(|range| &range.logs).filter(|log| point.zxid < log.last);
     let snapshots = ranges.iter().map(|range| range.first()).filter(|it| point.zxid < it.zxid);
     let sizes = logs.map(|log| log.stored_bytes).chain(snapshots.map(|it| it.stored_bytes));
     sizes.fold(0, u64::saturating_add)

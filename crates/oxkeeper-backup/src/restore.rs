@@ -10,6 +10,7 @@ use oxkeeper_state::state::CONFIG_NODE;
 use oxkeeper_state::{State, Walk};
 use oxkeeper_storage::{Compression, Disk, EpochFiles, Sections, SnapshotWriter};
 
+use crate::object::generation_of;
 use crate::read::Reader;
 use crate::{Error, Manifest, Point, Store};
 
@@ -18,6 +19,9 @@ use crate::{Error, Manifest, Point, Store};
 pub const EPOCH_MARGIN: Epoch = 1000;
 /// The number of digits that a sequential create appends to a name.
 const SEQUENCE_DIGITS: usize = 10;
+/// Each raise of a sequence counter adds this to the counter of the new zxid. It is a large prime,
+/// so that a later point with fewer raises does not arrive at the same sum.
+const RAISE_WEIGHT: u32 = 1_000_003;
 
 /// The epoch of an ensemble that is restored from a backup with these timelines. Returns `None`
 /// if the epochs are used up.
@@ -27,7 +31,18 @@ pub fn next_epoch<'a>(timelines: impl IntoIterator<Item = &'a Manifest>) -> Opti
     (epoch < i32::MAX as Epoch - EPOCH_MARGIN).then_some(epoch)
 }
 
-/// Reports the sequence numbers that were issued after `point`, as far as its timeline shows them.
+/// The timelines among `timelines` whose ensembles may have been restored from that of `point`.
+pub fn restored_later<'a>(timelines: &'a [Manifest], point: Point<'_>) -> Vec<&'a Manifest> {
+    let lowest = point.zxid.epoch().saturating_add(EPOCH_MARGIN);
+    let is_restored = |manifest: &&Manifest| {
+        manifest.timeline != point.manifest.timeline
+            && manifest.ranges.first().is_some_and(|range| range.first().zxid.epoch() >= lowest)
+    };
+    timelines.iter().filter(is_restored).collect()
+}
+
+/// Reports the sequence numbers that were issued after `point`, as far as its timeline and the
+/// timelines `restored` show them.
 ///
 /// `raise` is called with the path of a parent (`/` for the root) and a number from which its next
 /// sequence numbers are unused. It may be called many times for one parent. After an error, the
@@ -35,16 +50,38 @@ pub fn next_epoch<'a>(timelines: impl IntoIterator<Item = &'a Manifest>) -> Opti
 pub fn later_sequence_numbers(
     store: &dyn Store,
     point: Point<'_>,
+    restored: &[&Manifest],
     progress: &dyn Fn(u64),
     raise: &mut dyn FnMut(&str, i32),
 ) -> Result<(), Error> {
-    let reader = Reader::new(store, point.manifest).with_progress(progress);
-    for range in point.manifest.ranges.iter().filter(|range| point.zxid < range.end.through) {
-        if point.zxid < range.first().zxid {
-            // The transactions before this range are missing, so only its counters tell.
-            reader.snapshot(range.first(), &mut Counters(raise))?;
+    let mut result = Ok(());
+    for manifest in [point.manifest].into_iter().chain(restored.iter().copied()) {
+        match sequence_numbers_after(store, manifest, point.zxid, progress, raise) {
+            Err(error) if error.is_damage() => result = result.and(Err(error)),
+            read => read?,
         }
-        reader.transactions(range, (point.zxid, range.end.last), &mut |payload| {
+    }
+    result
+}
+
+fn sequence_numbers_after(
+    store: &dyn Store,
+    manifest: &Manifest,
+    zxid: Zxid,
+    progress: &dyn Fn(u64),
+    raise: &mut dyn FnMut(&str, i32),
+) -> Result<(), Error> {
+    let reader = Reader::new(store, manifest).with_progress(progress);
+    for range in manifest.ranges.iter().filter(|range| zxid < range.end.through) {
+        let first = range.first();
+        // The first snapshot of a restored ensemble is the restored tree, which has issued nothing.
+        let is_restored_tree = generation_of(&first.index.name).is_some_and(|it| it <= 1)
+            && first.zxid.epoch() >= zxid.epoch().saturating_add(EPOCH_MARGIN);
+        if zxid < first.zxid && !is_restored_tree {
+            // The transactions before this range are missing, so only its counters tell.
+            reader.snapshot(first, &mut Counters(raise))?;
+        }
+        reader.transactions(range, (zxid.max(first.zxid), range.end.last), &mut |payload| {
             let parts = match &payload.txn {
                 Txn::Multi(parts) if parts.iter().any(|it| matches!(it, Txn::Error(_))) => &[][..],
                 Txn::Multi(parts) => parts,
@@ -105,17 +142,23 @@ pub struct Prepared {
 /// Makes `state`, the tree at `point`, fit for a new ensemble that begins in `epoch`.
 ///
 /// Sessions and ephemeral znodes are removed, because their clients have seen a later state.
+/// Sequence counters are raised as [`later_sequence_numbers`] reports them.
 pub fn prepare(
     store: &dyn Store,
     point: Point<'_>,
+    restored: &[&Manifest],
     state: &mut State,
     epoch: Epoch,
     progress: &dyn Fn(u64),
 ) -> Result<Prepared, Error> {
     let mut raised = std::collections::BTreeSet::new();
-    let read = later_sequence_numbers(store, point, progress, &mut |parent, next| {
-        if state.raise_sequence_counter(parent, next) && !raised.contains(parent) {
-            raised.insert(parent.to_owned());
+    let mut raises = 0u32;
+    let read = later_sequence_numbers(store, point, restored, progress, &mut |parent, next| {
+        if state.raise_sequence_counter(parent, next) {
+            raises = raises.wrapping_add(1);
+            if !raised.contains(parent) {
+                raised.insert(parent.to_owned());
+            }
         }
     });
     let unread = match read {
@@ -129,9 +172,11 @@ pub fn prepare(
     }
     let sessions = state.forget_sessions();
     let repairs = state.prepare_for_restore();
-    // Members that were restored to different points by mistake must not claim the same zxid. The
-    // highest counters are left out, since they would use up the epoch at once.
-    let zxid = Zxid::new(epoch, state.last_zxid().counter() % (1 << 31));
+    // Members with different trees must not claim the same zxid. They differ if they were restored
+    // to different points by mistake, or while the backup grew. The highest counters are left out,
+    // since they would use up the epoch at once.
+    let counter = state.last_zxid().counter().wrapping_add(raises.wrapping_mul(RAISE_WEIGHT));
+    let zxid = Zxid::new(epoch, counter % (1 << 31));
     state.set_last_zxid(zxid);
     let (ephemerals, lost_acls) = (repairs.orphaned_ephemerals, repairs.lost_acls);
     Ok(Prepared { zxid, sessions, ephemerals, counters: raised.len(), lost_acls, unread })

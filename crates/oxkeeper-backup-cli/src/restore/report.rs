@@ -150,8 +150,8 @@ pub fn warnings_of(prepared: &Prepared) -> Vec<String> {
 pub fn next_steps(target: &Target, belongs_to_root: bool) -> Vec<String> {
     let mut steps = vec![
         format!(
-            "For an ensemble, copy {} into the dataDir of every member before you start any of \
-             them. Do not restore each member separately.",
+            "For an ensemble, run the same restore on every member, or copy {} into their \
+             dataDir, before you start any of them. Start a late member with an empty dataDir.",
             shell_word(&target.files())
         ),
         "Give each member its own myid file. If a server has a separate dataLogDir, that must hold \

@@ -18,8 +18,10 @@ pub const STAGING: &str = ".oxkeeper-restore";
 const LOCK: &str = ".oxkeeper.lock";
 /// Names in any directory that say nothing about its contents.
 const IGNORED: [&str; 3] = ["lost+found", STAGING, LOCK];
-/// Files that a dataDir may have before the first start of its server.
-const SETUP_FILES: [&str; 3] = ["myid", "initialize", "zookeeper_server.pid"];
+/// Entries that a dataDir may have before the first start of its server, or after its `version-2`
+/// was renamed. The manual suggests `extracted` for history that was set aside.
+const SETUP_FILES: [&str; 5] =
+    ["myid", "initialize", "zookeeper_server.pid", "voters", "extracted"];
 
 /// The directories of the server that will start from the restore.
 #[derive(Debug)]
@@ -72,6 +74,11 @@ impl Target {
         self.data_dir.join(VERSION)
     }
 
+    /// Whether the directory belongs to a member of an ensemble, and not to a copy for inspection.
+    pub fn is_member(&self) -> bool {
+        self.data_dir.join("myid").exists()
+    }
+
     /// Returns the first reason not to restore, in the order of [`Obstacle`].
     pub fn obstacle(&self) -> Result<Option<Obstacle>, Failure> {
         let files = self.files();
@@ -106,6 +113,7 @@ impl Target {
         name.starts_with(VERSION)
             || SETUP_FILES.contains(&name)
             || name.starts_with("zoo.cfg")
+            || name.starts_with("recover-copy-")
             || self.log_dir.as_ref().is_some_and(|logs| is_same(logs, &path))
             || is_empty_layout(&path)
     }

@@ -8,7 +8,7 @@ use oxkeeper_backup::upload::{SingleSnapshot, Source, add_snapshot};
 use oxkeeper_backup::{Catalog, Until, restore};
 use oxkeeper_proto::txn::{CreateMode, Txn};
 use oxkeeper_proto::{OpCode, Zxid};
-use oxkeeper_state::{Options, StateDatabase};
+use oxkeeper_state::{Options, State, StateDatabase};
 use oxkeeper_storage::{LoadOptions, MemDisk, Place, load, names};
 
 use crate::member::*;
@@ -78,7 +78,7 @@ fn a_restored_directory_repeats_no_zxid_and_no_sequence_number() {
     let point = catalog.select(&store, None, Until::Zxid(point)).unwrap();
     let mut state = tree_at(&store, point, ReplayOptions::default()).unwrap().state;
     let epoch = restore::next_epoch(&catalog.timelines).unwrap();
-    let prepared = restore::prepare(&store, point, &mut state, epoch, &|_| {}).unwrap();
+    let prepared = restore::prepare(&store, point, &[], &mut state, epoch, &|_| {}).unwrap();
     assert_eq!((prepared.sessions, prepared.ephemerals, prepared.counters), (1, 1, 1));
     let disk = MemDisk::new("restored");
     restore::write_directory(&disk, &state, &|_| {}).unwrap();
@@ -92,6 +92,54 @@ fn a_restored_directory_repeats_no_zxid_and_no_sequence_number() {
     assert_eq!((counter("/queue"), counter("/plain")), (4, 0));
     assert!(state.tree.lookup("/lock").is_none() && state.sessions().len() == 0);
     assert!(state.is_verified() && state.digest_mismatches() == 0);
+}
+
+/// Restores timeline 1 at `zxid` for a new ensemble.
+fn prepared(store: &MemoryStore, zxid: Zxid) -> State {
+    let catalog = Catalog::read(store).unwrap();
+    let point = catalog.select(store, Some(1), Until::Zxid(zxid)).unwrap();
+    let mut state = tree_at(store, point, ReplayOptions::default()).unwrap().state;
+    let epoch = restore::next_epoch(&catalog.timelines).unwrap();
+    let restored = restore::restored_later(&catalog.timelines, point);
+    restore::prepare(store, point, &restored, &mut state, epoch, &|_| {}).unwrap();
+    state
+}
+
+#[test]
+fn a_second_restore_skips_the_sequence_numbers_of_the_first() {
+    let (store, mut member) = (MemoryStore::default(), Member::new(1, 1));
+    let point = member.server.create("/queue");
+    member.work(&store, 3, 1);
+
+    let mut restored = Member::new(2, 2);
+    restored.server.state = prepared(&store, point);
+    restored.server.snapshot();
+    restored.server.enter_epoch(restored.server.last().epoch() + 1);
+    for number in 0..3 {
+        restored.server.create(&format!("/queue/item-{number:010}"));
+    }
+    restored.work(&store, 5, 1);
+
+    let state = prepared(&store, point);
+    assert_eq!(state.tree.persisted(state.tree.lookup("/queue").unwrap()).cversion, 3);
+    assert!(state.last_zxid() > restored.server.last());
+}
+
+#[test]
+fn restores_from_a_growing_backup_have_the_same_zxid_only_with_the_same_tree() {
+    let (store, mut member) = (MemoryStore::default(), Member::new(1, 1));
+    let point = member.server.create("/queue");
+    member.work(&store, 3, 1);
+    let early = prepared(&store, point);
+    member.work(&store, 3, 1);
+    assert_eq!(prepared(&store, point).last_zxid(), early.last_zxid());
+
+    let next = member.server.create("/queue/item-0000000000");
+    member.work(&store, 3, 1);
+    let late = prepared(&store, point);
+    assert_ne!(late.digest(), early.digest());
+    assert_ne!(late.last_zxid(), early.last_zxid());
+    assert_ne!(late.last_zxid(), prepared(&store, next).last_zxid());
 }
 
 fn add(store: &MemoryStore, server: &mut Server, token: u64) -> u32 {
