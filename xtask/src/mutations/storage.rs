@@ -41,8 +41,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A purge keeps the log that has the records after the oldest snapshot it keeps.",
         edits: &[edit(
             PURGE,
-            ".take_while(|(first, _)| *first <= oldest).count().saturating_sub(1);",
-            ".take_while(|(first, _)| *first <= oldest).count();",
+            ".take_while(|(first, _)| *first <= zxid).count().saturating_sub(1)",
+            ".take_while(|(first, _)| *first <= zxid).count()",
         )],
         blind: &[],
         test: rules("zookeeper_2574_purge_keeps_the_log_that_the_oldest_kept_snapshot_needs"),
