@@ -104,8 +104,16 @@ pub fn build(kind: Kind, target: Target, profile: &str) -> Outcome<PathBuf> {
         cargo.env(variable, target.tool("gcc"));
     }
     if kind == Kind::Static {
-        // `cargo rustc` passes this flag to the last crate only.
+        if profile == "dist" {
+            cargo.args(["--config", "profile.dist.package.oxkeeper.opt-level='z'"]);
+        }
+        // `cargo rustc` passes these flags to the last crate only.
         cargo.args(["--", "-Ctarget-feature=+crt-static"]);
+        if profile == "dist" {
+            // The commands are optimized for size above, and the whole program for speed here. This
+            // keeps the executable below its size limit, and takes several minutes.
+            cargo.args(["-Copt-level=2", "-Clto=fat", "-Ccodegen-units=1"]);
+        }
         if target == Target::Amd64 {
             // Rust links this target with LLD, which can merge identical functions. Packed
             // relocations need glibc 2.36. Both make the executable smaller.

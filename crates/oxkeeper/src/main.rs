@@ -1,45 +1,6 @@
-//! The `oxkeeper` program: the command line ([`cli`]) and one module for each command.
-//!
-//! A command's module declares its flags and help, calls a library, and prints the result.
-//!
-//! | library | commands |
-//! |---|---|
-//! | `oxkeeper-server` | `server` |
-//! | `oxkeeper-testkit` | `test-server` |
-//! | `oxkeeper-admin` | `status`, `top`, `sessions`, `members`, `check`, `migrate`, `recover` |
-//! | `oxkeeper-data` | `log`, `snapshot` |
-//! | `oxkeeper-shell` | `shell` |
-//! | `oxkeeper-backup-cli` | `backup` |
-//! | `oxkeeper-bench` | `bench`, `journal` |
-//! | `oxkeeper-scripts` | `start`, `control`, `ready`, and the names of Apache ZooKeeper's scripts |
-//!
-//! The last three bring their own flags. `oxkeeper-cli` has the flags and the output that all share.
-
-// `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
-#![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
-
-mod bundle;
-mod certs;
-mod check;
-mod cli;
-mod context;
-mod digest;
-mod ensemble;
-mod errors;
-mod log;
-mod members;
-mod migrate;
-mod recover;
-mod server_cmd;
-mod sessions;
-mod settings;
-mod shell;
-mod snapshot;
-mod status;
-mod test_server;
-mod top;
-mod version;
+//! The `oxkeeper` executable. The commands are in the library of the same package, so that a build
+//! can optimize them for size and still optimize the whole program for speed when it links.
 
 fn main() -> std::process::ExitCode {
-    cli::main()
+    oxkeeper::main()
 }
