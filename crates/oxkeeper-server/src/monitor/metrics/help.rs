@@ -137,6 +137,8 @@ pub(super) const MEASURED: &[Section] = &[
         entry("uptime", Gauge, "milliseconds", "Time since this server began to serve in its current role, in milliseconds."),
         entry("leader_uptime", Gauge, "milliseconds", "Time since this server began to serve as leader, in milliseconds."),
         entry("looking_count", Counter, "elections", "Number of leader elections that this member has completed."),
+        entry("election_holds_total", Counter, "elections", "Number of leader elections through which this member kept its clients connected.").own(),
+        entry("election_hold_disconnects_total", Counter, "connections", "Number of client connections that this member closed because an election outlasted oxkeeper.electionHoldTime, or because the outcome of a write was unknown afterwards.").own(),
         entry("election_time", Basic, "milliseconds", "Time that this member spent in an election, in milliseconds."),
         entry("unavailable_time", Basic, "milliseconds", "Time for which this member did not serve before it began to serve in a new role, in milliseconds."),
         entry("leader_unavailable_time", Basic, "milliseconds", "Time for which this member did not serve before it began to serve as leader, in milliseconds."),
