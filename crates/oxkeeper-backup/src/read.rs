@@ -8,9 +8,10 @@ use std::ops::ControlFlow;
 use oxkeeper_proto::snapshot::SnapshotSink;
 use oxkeeper_proto::txn::{Payload, TxnHeader};
 use oxkeeper_proto::{Decode, DecodeError, Zxid};
-use oxkeeper_storage::SnapshotInfo;
 use oxkeeper_storage::log_file::{HEADER, RECORD_OVERHEAD};
 use oxkeeper_storage::snapshot_reader::read_stream;
+use oxkeeper_storage::snapshot_threads::read_chunks;
+use oxkeeper_storage::{SnapshotInfo, StorageError};
 use pollster::block_on;
 
 use crate::manifest::{Range, Segment, Snapshot};
@@ -22,6 +23,9 @@ use crate::{Error, MAX_RECORD_BYTES, Manifest, Store};
 const MAX_AHEAD: usize = 16;
 /// No further download is begun while those in flight have this many bytes.
 const MAX_AHEAD_BYTES: u64 = 12 << 20;
+
+/// A snapshot of at least this many bytes is worth further threads.
+const LARGE_SNAPSHOT_BYTES: u64 = 8 << 20;
 
 /// Reads one timeline.
 #[derive(Clone, Copy)]
@@ -48,12 +52,41 @@ impl<'a> Reader<'a> {
         snapshot: &Snapshot,
         sink: &mut impl SnapshotSink,
     ) -> Result<SnapshotInfo, Error> {
-        let parts: Vec<Object> = block_on(snapshot.index.read_index(self.store, self.manifest))?;
-        let downloads = Downloads::new(*self, parts);
+        let downloads = self.parts(snapshot)?;
         let mut stream = Parts { downloads, part: io::Cursor::default(), error: None };
-        let name = snapshot.index.path(self.manifest);
         let result = read_stream(&mut stream, "the snapshot", sink, MAX_RECORD_BYTES);
-        match (stream.error, result) {
+        self.outcome(snapshot, stream.error, result)
+    }
+
+    /// As [`Self::snapshot`], but a large snapshot is decoded and passed on by other threads.
+    pub fn load_snapshot(
+        &self,
+        snapshot: &Snapshot,
+        sink: &mut (impl SnapshotSink + Send),
+    ) -> Result<SnapshotInfo, Error> {
+        if snapshot.file_bytes < LARGE_SNAPSHOT_BYTES {
+            return self.snapshot(snapshot, sink);
+        }
+        let mut error = None;
+        let parts =
+            self.parts(snapshot)?.map_while(|part| part.map_err(|it| error = Some(it)).ok());
+        let result = read_chunks(parts, "the snapshot", sink, MAX_RECORD_BYTES);
+        self.outcome(snapshot, error, result)
+    }
+
+    fn parts(&self, snapshot: &Snapshot) -> Result<Downloads<'a>, Error> {
+        Ok(Downloads::new(*self, block_on(snapshot.index.read_index(self.store, self.manifest))?))
+    }
+
+    /// The result of reading `snapshot`. The error of a download explains that of the decoder.
+    fn outcome(
+        &self,
+        snapshot: &Snapshot,
+        download: Option<Error>,
+        decoded: Result<SnapshotInfo, StorageError>,
+    ) -> Result<SnapshotInfo, Error> {
+        let name = snapshot.index.path(self.manifest);
+        match (download, decoded) {
             (Some(error), _) => Err(error),
             (None, Ok(info)) => Ok(SnapshotInfo { zxid: snapshot.zxid, ..info }),
             (None, Err(error)) => Err(Error::object(&name, format!("lists invalid data: {error}"))),

@@ -114,7 +114,7 @@ impl<'a> Replay<'a> {
         options: ReplayOptions<'_>,
     ) -> Result<Replay<'a>, Error> {
         let mut database = StateDatabase::new(0, Options::default());
-        let info = reader.snapshot(snapshot, &mut database)?;
+        let info = reader.load_snapshot(snapshot, &mut database)?;
         // The digest section is left out, because this module compares digests itself.
         database.snapshot_loaded(snapshot.zxid, None).map_err(|reason| {
             Error::object(&snapshot.index.name, format!("lists an invalid snapshot: {reason}"))

@@ -8,6 +8,7 @@ use oxkeeper_proto::txn::{DIGEST_VERSION, Txn};
 use oxkeeper_proto::{Acl, Epoch, Zxid};
 use oxkeeper_state::state::CONFIG_NODE;
 use oxkeeper_state::{State, Walk};
+use oxkeeper_storage::snapshot_threads::write_chunks;
 use oxkeeper_storage::{Compression, Disk, EpochFiles, Sections, SnapshotWriter};
 
 use crate::object::generation_of;
@@ -189,17 +190,22 @@ pub fn write_snapshot<D: Disk>(
     state: &State,
     progress: &dyn Fn(u64),
 ) -> Result<String, Error> {
-    const STEP_BYTES: usize = 1 << 20;
+    /// Small enough for one write that bypasses the page cache.
+    const STEP_BYTES: usize = 768 << 10;
     let zxid = state.last_zxid();
     let mut writer = SnapshotWriter::create(disk.clone(), zxid, Compression::None)?;
     let (mut walk, mut chunk) = (Walk::begin(state), Vec::new());
     walk.put_tables(&mut chunk);
-    let mut done = false;
-    while !done {
-        done = walk.step(state, u32::MAX, STEP_BYTES, &mut chunk);
-        writer.write(&chunk)?;
-        chunk.clear();
-        progress(walk.nodes());
+    let mut done = walk.step(state, u32::MAX, STEP_BYTES, &mut chunk);
+    writer.write(&chunk)?;
+    if !done {
+        let chunks = std::iter::from_fn(|| {
+            let mut chunk = (!done).then(|| Vec::with_capacity(STEP_BYTES + STEP_BYTES / 4))?;
+            done = walk.step(state, u32::MAX, STEP_BYTES, &mut chunk);
+            progress(walk.nodes());
+            Some(chunk)
+        });
+        write_chunks(chunks, &mut writer)?;
     }
     let digest = SnapshotDigest { zxid, version: DIGEST_VERSION, tree: state.digest() as i64 };
     let digest = state.digests_enabled().then_some(digest);

@@ -35,7 +35,7 @@ enum Item {
 pub(crate) struct Refused {
     /// Nodes before it.
     nodes: u64,
-    reason: String,
+    pub reason: String,
 }
 
 /// Lets `read` decode on another thread, and gives `sink` what it decodes.

@@ -56,6 +56,7 @@ pub mod roll;
 pub mod seams;
 pub mod set_aside;
 pub mod snapshot_reader;
+pub mod snapshot_threads;
 pub mod snapshot_writer;
 mod tail;
 

@@ -1,0 +1,74 @@
+//! Reads or writes a large snapshot on other threads, while the caller produces its bytes.
+//!
+//! A restore uses this to decompress, decode and insert at the same time, and then to serialize the
+//! tree while the disk writes it.
+
+use std::io::{self, Cursor, Read};
+use std::sync::mpsc::{Receiver, sync_channel};
+
+use oxkeeper_proto::snapshot::SnapshotSink;
+
+use crate::decoded_ahead::decode_ahead;
+use crate::disk::Disk;
+use crate::error::{SnapshotProblem, StorageError};
+use crate::snapshot_reader::{SnapshotInfo, read_stream};
+use crate::snapshot_writer::SnapshotWriter;
+
+/// Maximum number of chunks that wait for the other thread.
+const MAX_WAITING: usize = 2;
+
+/// As [`read_stream`], for the stream that consists of `chunks`. Only `chunks` runs on this thread.
+pub fn read_chunks(
+    chunks: impl Iterator<Item = Vec<u8>>,
+    label: &str,
+    sink: &mut (impl SnapshotSink + Send),
+    max_len: usize,
+) -> Result<SnapshotInfo, StorageError> {
+    consume(chunks, |received| {
+        let source = Chunks { received, current: Cursor::default() };
+        decode_ahead(sink, |packer| read_stream(source, label, packer, max_len)).unwrap_or_else(
+            |refused| {
+                let problem = SnapshotProblem::Node(refused.reason);
+                Err(StorageError::Snapshot { file: label.to_owned(), offset: 0, problem })
+            },
+        )
+    })
+}
+
+/// Adds `chunks` to the body of a snapshot. Only `chunks` runs on this thread.
+pub fn write_chunks<D: Disk>(
+    chunks: impl Iterator<Item = Vec<u8>>,
+    writer: &mut SnapshotWriter<D>,
+) -> Result<(), StorageError> {
+    consume(chunks, |received| received.into_iter().try_for_each(|chunk| writer.write(&chunk)))
+}
+
+/// Passes `chunks` to `consumer` on another thread, until either of them ends.
+fn consume<T: Send>(
+    mut chunks: impl Iterator<Item = Vec<u8>>,
+    consumer: impl FnOnce(Receiver<Vec<u8>>) -> T + Send,
+) -> T {
+    let (sender, received) = sync_channel(MAX_WAITING);
+    std::thread::scope(|threads| {
+        let consumer = threads.spawn(|| consumer(received));
+        // A consumer that has ended early returns the reason.
+        let _ = chunks.try_for_each(|chunk| sender.send(chunk));
+        drop(sender);
+        consumer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+struct Chunks {
+    received: Receiver<Vec<u8>>,
+    current: Cursor<Vec<u8>>,
+}
+
+impl Read for Chunks {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.current.position() == self.current.get_ref().len() as u64 {
+            let Ok(chunk) = self.received.recv() else { return Ok(0) };
+            self.current = Cursor::new(chunk);
+        }
+        self.current.read(buffer)
+    }
+}
