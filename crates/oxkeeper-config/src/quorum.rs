@@ -4,7 +4,7 @@
 
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::{EnsembleConfig, Role};
-use oxkeeper_zab::{Membership, Voted};
+use oxkeeper_zab::{Failover, Membership, Voted};
 
 use super::settings::Settings;
 use super::{LoadError, ServerConfig, Warning, membership, properties};
@@ -47,6 +47,10 @@ pub struct QuorumConfig {
     pub election_bind_retries: u32,
     /// TCP keepalive on the election port.
     pub election_keepalive: bool,
+    /// `oxkeeper.electionHoldTime` and `oxkeeper.leaderTimeout`.
+    pub failover: Failover,
+    /// `oxkeeper.testingonly.lastZxidCounter`, if it is set.
+    pub last_zxid_counter: Option<u32>,
 }
 
 /// How observers reach the ensemble.
@@ -131,8 +135,24 @@ pub(super) fn read(
         },
         election_bind_retries: settings.integer("electionPortBindRetry"),
         election_keepalive: settings.flag("tcpKeepAlive"),
+        failover: failover(settings),
+        last_zxid_counter: Some(settings.decimal("oxkeeper.testingonly.lastZxidCounter"))
+            .filter(|counter| *counter > 0),
     });
     Ok(())
+}
+
+fn failover(settings: &Settings) -> Failover {
+    /// A shorter timeout would be exceeded by ordinary scheduling delays.
+    const MIN_LEADER_TIMEOUT_MS: u32 = 100;
+    let leader_timeout_ms = match settings.decimal("oxkeeper.leaderTimeout") {
+        0 => 0,
+        ms => MIN_LEADER_TIMEOUT_MS.max(ms),
+    };
+    Failover {
+        hold_ms: settings.decimal::<u32>("oxkeeper.electionHoldTime").into(),
+        leader_timeout_ms,
+    }
 }
 
 /// The members in force, and the change of them that was under way when the server ended, if there was one.

@@ -19,6 +19,7 @@
 
 pub mod client;
 pub mod ensemble;
+pub mod failover;
 pub mod identity;
 pub mod ids;
 pub mod jute;

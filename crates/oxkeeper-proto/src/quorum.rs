@@ -77,6 +77,8 @@ packet_kinds! {
     Turned = 101,
     /// Both ways: the sender's [`Identity`]. Only Oxkeeper servers that have sent one get it.
     Identity = 102,
+    /// Both ways: the sender is running. See [`crate::failover::Heartbeat`].
+    Heartbeat = 103,
 }
 
 /// One packet of the quorum port.

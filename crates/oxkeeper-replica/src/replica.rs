@@ -8,9 +8,11 @@ mod acks;
 mod apply;
 mod backlog;
 mod clients;
+mod hold;
 mod in_flight;
 mod lag;
 mod local;
+mod move_records;
 mod moves;
 mod pause;
 mod restore;
@@ -42,6 +44,7 @@ use crate::shared::{Service, Shared, StateId};
 use crate::solo::Solo;
 
 use backlog::Backlog;
+use hold::Hold;
 use in_flight::{InFlight, PendingSync};
 use lag::FollowerLag;
 pub use local::NewSessions;
@@ -291,6 +294,8 @@ pub struct Replica {
     pause: Option<Pause>,
     /// which has begun to serve.
     resumes: bool,
+    /// Set while the pause is one through an election. Nothing is applied meanwhile.
+    hold: Option<Hold>,
 }
 
 impl Replica {
@@ -377,6 +382,7 @@ impl Replica {
             elected_ms: now.mono_ms,
             pause: None,
             resumes: false,
+            hold: None,
         }
     }
 
@@ -433,6 +439,7 @@ impl Replica {
     /// Applies what was committed and wakes the connections that have output. Call after a batch of
     /// inputs.
     pub fn finish(&mut self, now: Now, out: &mut Vec<Output>) {
+        self.check_hold(now);
         self.resume(now, out);
         self.release_backlog(now, out);
         self.apply_committed(now);
@@ -456,7 +463,11 @@ impl Replica {
         let reap = (self.next_reap_ms != u64::MAX).then_some(self.next_reap_ms);
         let local = self.local.next_deadline();
         let pause = self.pause_timeout_ms();
-        [zab, expiry, reap, local, self.read_only_from_ms(), pause].into_iter().flatten().min()
+        let hold = self.hold.as_ref().and_then(Hold::next_timeout);
+        [zab, expiry, reap, local, self.read_only_from_ms(), pause, hold]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// When clients that only read are to be served, if no leader is found until then. Never while
@@ -584,9 +595,9 @@ impl Replica {
         self.service == Service::Full && !self.is_between_roles()
     }
 
-    /// Whom it serves.
+    /// Whom it serves. Clients that are only held through an election do not count.
     pub fn service(&self) -> Service {
-        self.service
+        if self.holds_clients() { Service::None } else { self.service }
     }
 
     /// Sessions that only this server knows.

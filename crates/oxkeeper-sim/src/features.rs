@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use oxkeeper_replica::limits::LimitSettings;
 use oxkeeper_replica::{EnsembleRules, FlowLimits, NewSessions};
-use oxkeeper_zab::ObserverRules;
+use oxkeeper_zab::{Failover, ObserverRules};
 
 use crate::dice::Dice;
 use crate::plan::Wishes;
@@ -43,6 +43,10 @@ pub enum Feature {
     HugeMultis,
     /// The members upload a continuous backup.
     Uploads,
+    /// `oxkeeper.electionHoldTime`.
+    ElectionHold,
+    /// `oxkeeper.leaderTimeout`.
+    LeaderTimeout,
 }
 
 impl Feature {
@@ -62,6 +66,8 @@ impl Feature {
         (Feature::Recover, "recover", 30),
         (Feature::HugeMultis, "huge-multis", 15),
         (Feature::Uploads, "uploads", 35),
+        (Feature::ElectionHold, "election-hold", 80),
+        (Feature::LeaderTimeout, "leader-timeout", 70),
     ];
 
     /// The feature with this name, or an error that lists the names.
@@ -81,7 +87,10 @@ impl Feature {
 
     fn is_possible(self, shape: &Shape) -> bool {
         match self {
-            Feature::LocalSessions | Feature::ReadOnly => !shape.is_standalone(),
+            Feature::LocalSessions
+            | Feature::ReadOnly
+            | Feature::ElectionHold
+            | Feature::LeaderTimeout => !shape.is_standalone(),
             Feature::InMemoryObservers | Feature::ObserverMasters => shape.may_have_observers(),
             Feature::Recover => !shape.is_standalone() && shape.joiners.is_none(),
             // The simulated links between servers are too narrow for them.
@@ -105,6 +114,12 @@ pub struct Features {
     pub flow_limits: FlowLimits,
     /// Upper bound of the two observer delays, in ms.
     observer_delay_ms: u64,
+    /// `oxkeeper.electionHoldTime` in ms, if the run uses it.
+    hold_ms: u64,
+    /// `oxkeeper.leaderTimeout` in ticks, if the run uses it.
+    leader_timeout_ticks: u64,
+    /// The server that has both settings at 0 and so behaves as an earlier release, if any.
+    without_failover: Option<usize>,
 }
 
 impl Features {
@@ -115,12 +130,14 @@ impl Features {
         let observer_delay_ms = dice.pick(&[0, 0, 50]);
         let small_limit = if shape.large_values { 150_000 } else { dice.between(600, 1_500) };
         let mut used = BTreeSet::new();
+        let mut failover_dice = Dice::new(seed.rotate_left(17) ^ STREAM);
         for (feature, _, percent) in Feature::ALL {
             // Few runs are standalone, and a standalone server restores in its own way.
             let favored = *feature == Feature::Restores && shape.is_standalone();
             // A stream of its own leaves the other draws of a seed as they are.
             let number = match feature {
                 Feature::Uploads => Dice::new(!seed ^ STREAM).below(100),
+                Feature::ElectionHold | Feature::LeaderTimeout => failover_dice.below(100),
                 _ => dice.below(100),
             };
             let drawn = number < if favored { 80 } else { *percent };
@@ -156,7 +173,17 @@ impl Features {
         if used.contains(&Feature::BackPressure) {
             limits.unsent_output_bytes = bytes(1, 150_000);
         }
-        Features { used, new_sessions, max_txn_bytes, limits, flow_limits, observer_delay_ms }
+        Features {
+            used,
+            new_sessions,
+            max_txn_bytes,
+            limits,
+            flow_limits,
+            observer_delay_ms,
+            hold_ms: failover_dice.pick(&[100, 400, 2_000, 2_000]),
+            leader_timeout_ticks: failover_dice.between(1, 3),
+            without_failover: failover_dice.one_in(8).then(|| failover_dice.below(3) as usize),
+        }
     }
 
     /// Whether the run uses `feature`.
@@ -181,6 +208,20 @@ impl Features {
             new_sessions: self.new_sessions,
             read_only_mode: self.has(Feature::ReadOnly),
             ..EnsembleRules::default()
+        }
+    }
+
+    /// The failover settings of one server.
+    pub fn failover(&self, server: usize, tick_ms: u64) -> Failover {
+        let value =
+            |feature, value| match self.has(feature) && self.without_failover != Some(server) {
+                true => value,
+                false => 0,
+            };
+        let leader_timeout_ms = value(Feature::LeaderTimeout, self.leader_timeout_ticks * tick_ms);
+        Failover {
+            hold_ms: value(Feature::ElectionHold, self.hold_ms),
+            leader_timeout_ms: leader_timeout_ms as u32,
         }
     }
 

@@ -106,6 +106,8 @@ impl Plan {
     /// An observer master and then its observer may each need syncLimit to notice a dead leader.
     pub fn answer_within_us(&self) -> u64 {
         let hops = if self.features.has(Feature::ObserverMasters) { 2 } else { 1 };
+        // A member may then hold its clients for up to syncLimit.
+        let hops = hops + u64::from(self.features.has(Feature::ElectionHold));
         hops * self.sync_limit_us() * 11 / 10 + 2 * self.tick_ms * 1000 + 500_000
     }
 

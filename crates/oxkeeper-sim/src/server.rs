@@ -54,6 +54,8 @@ pub struct Process {
     pub changed_at: u64,
     /// The current step has asked the disk to save a tree that replaces the history.
     pub installs: bool,
+    /// Whether it held its clients through an election after its last step.
+    pub holds_clients: bool,
 }
 
 /// How a process ends.
@@ -272,8 +274,9 @@ impl World<'_> {
             watch_seed: 11,
             random: Box::new(move || dice.any()),
         };
-        let Started { shared, node, store, epochs } =
+        let Started { shared, mut node, store, epochs } =
             oxkeeper_node::start(disk, loaded, settings, self.clocks_of_next(server))?;
+        node.set_failover(self.plan.features.failover(server, self.plan.tick_ms));
         shared.set_flow_limits(self.plan.features.flow_limits);
         let queue = Queue::new(store)?;
         self.servers[server].incarnation += 1;
@@ -291,6 +294,7 @@ impl World<'_> {
             stopping: false,
             changed_at: self.now,
             installs: false,
+            holds_clients: false,
             queue,
             port: QuorumPort::default(),
             clients: BTreeMap::new(),

@@ -10,6 +10,7 @@ use oxkeeper_proto::quorum::{NO_VOTE, Notification, ServerState};
 use oxkeeper_proto::{Epoch, Epochs, ServerId, Zxid};
 
 use crate::error::Lost;
+use crate::failover::Failover;
 use crate::history::{CommittedLog, HistorySummary};
 use crate::identity::{Identities, Lineage};
 use crate::queue::Unflushed;
@@ -94,6 +95,12 @@ pub struct Core {
     /// The log could not be cut where a leader said: only a snapshot can bring this server in line, so
     /// it tells leaders that it has nothing. (It still votes with what it has.)
     pub needs_snapshot: bool,
+    /// How this server behaves when a leader fails.
+    pub failover: Failover,
+    /// Whether the leader of the current or last role logs move records.
+    pub logs_moves: bool,
+    /// The epoch of the last role, if its clients may still be waiting for the next.
+    pub held_epoch: Option<Epoch>,
     /// The last load of the tree that was asked for is the end of a cut.
     cutting: bool,
     /// Disk requests (other than appends) without an answer.
@@ -114,7 +121,8 @@ impl Hash for Core {
             ..
         } = self;
         let Core { config: _, changed: _, refused_newer: _, said_newer: _, now_ms: _, .. } = self;
-        (&self.members, &self.identities, self.fuzzy).hash(hasher);
+        (&self.members, &self.identities, self.fuzzy, self.logs_moves, self.held_epoch)
+            .hash(hasher);
         (accepted, current, seen_epoch, histories, marks, unflushed, log).hash(hasher);
         (lost_tail, in_memory, adopted_unsaved, needs_snapshot, cutting, disk_pending).hash(hasher);
     }
@@ -154,6 +162,9 @@ impl Core {
             adopted_unsaved: false,
             fuzzy: false,
             needs_snapshot: false,
+            failover: Failover::default(),
+            logs_moves: false,
+            held_epoch: None,
             cutting: false,
             disk_pending: 0,
         };
@@ -293,6 +304,11 @@ impl Core {
     pub fn serve(&mut self, epoch: Epoch, leading: bool, out: &mut Vec<Output>) {
         self.note_voters(out);
         self.fuzzy = false;
+        // In the same epoch, writes of the old link may still be committed. A leader in between, or
+        // one without move records, may have given the sessions to other servers unnoticed.
+        if self.held_epoch.take().is_some_and(|held| held + 1 != epoch || !self.logs_moves) {
+            out.push(Output::Replica(Effect::StopServing));
+        }
         out.push(Output::Replica(Effect::StartServing { epoch, leading }));
     }
 

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::failover::SUSPECTING;
 use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{NO_VOTE, NOTIFICATION_VERSION, Notification, ServerState};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
@@ -111,6 +112,8 @@ pub struct Election {
     settled_at_ms: Option<u64>,
     /// Peers with an election connection.
     links: BTreeSet<ServerId>,
+    /// The last leader, if it has gone silent. Its connection looks open, but no vote will come.
+    silent: Option<ServerId>,
     /// LOOKING notifications that arrived while this server was not, with their time.
     early: BTreeMap<ServerId, (u64, Notification)>,
     /// Members that look for a leader, as this one does, and do not count votes: they are told whom it has found.
@@ -152,6 +155,7 @@ impl Election {
             told_at_ms: 0,
             settled_at_ms: None,
             links: BTreeSet::new(),
+            silent: None,
             early: BTreeMap::new(),
             askers: BTreeSet::new(),
             told_of: Vec::new(),
@@ -162,8 +166,8 @@ impl Election {
 
     /// Hashes what matters while this server has a leader: the rest is cleared by [`Self::start`].
     pub fn hash_between<H: Hasher>(&self, hasher: &mut H) {
-        let Election { abstains, clock, links, early, askers, .. } = self;
-        (abstains, clock, links, early, askers).hash(hasher);
+        let Election { abstains, clock, links, early, askers, silent, .. } = self;
+        (abstains, clock, links, early, askers, silent).hash(hasher);
     }
 
     /// Notes whether `peer` has an election connection. A new one is a reason to ask soon again: it
@@ -176,6 +180,16 @@ impl Election {
         } else {
             self.links.remove(&peer);
         }
+    }
+
+    /// Whether `peer` has an election connection.
+    pub fn is_connected(&self, peer: ServerId) -> bool {
+        self.links.contains(&peer)
+    }
+
+    /// Names a member whose vote the election does not wait for, until that member sends one.
+    pub fn set_silent(&mut self, silent: Option<ServerId>) {
+        self.silent = silent;
     }
 
     /// While this server's history lacks what it has acknowledged, its vote must not count, nor what it
@@ -218,9 +232,29 @@ impl Election {
         (state, current): (ServerState, Vote),
         out: &mut Vec<Output>,
     ) {
-        let vote = if state == ServerState::Looking { self.proposal } else { current };
         for voter in members.voters().filter(|id| *id != self.me) {
-            self.send(members, voter, state, vote, out);
+            self.tell(members, voter, (state, current), out);
+        }
+    }
+
+    /// Sends this server's state and current vote to one member.
+    pub fn tell(
+        &self,
+        members: &Membership,
+        to: ServerId,
+        (state, current): (ServerState, Vote),
+        out: &mut Vec<Output>,
+    ) {
+        let vote = if state == ServerState::Looking { self.proposal } else { current };
+        self.send(members, to, state, vote, out);
+    }
+
+    /// Tells all other voters that the leader of `vote` is silent.
+    pub fn suspect(&self, members: &Membership, vote: Vote, out: &mut Vec<Output>) {
+        for to in members.voters().filter(|id| *id != self.me) {
+            let following = self.notification(members, ServerState::Following, vote);
+            let notification = Notification { state: SUSPECTING, ..following };
+            out.push(Output::Election(ElectionRequest::Notify { to, notification }));
         }
     }
 
@@ -312,6 +346,7 @@ impl Election {
     ) -> Option<Elected> {
         let At { members, now_ms } = at;
         let sender = ServerState::from_code(n.state);
+        self.silent.take_if(|silent| *silent == from);
         // Members only: a stranger may come under any number of ids.
         let member = members.contains(from);
         // One that is to have a vote by a change under way may not know of it, and does not count votes.
@@ -536,7 +571,8 @@ impl Election {
             return None;
         }
         let mut others = members.voters().filter(|id| *id != self.me);
-        if self.fast && others.all(|id| agrees(id) || !self.links.contains(&id)) {
+        let is_absent = |id| !self.links.contains(&id) || self.silent == Some(id);
+        if self.fast && others.all(|id| agrees(id) || is_absent(id)) {
             // Nobody is left who could know better.
             return Some(self.elected());
         }
@@ -594,7 +630,12 @@ impl Election {
         vote: Vote,
         out: &mut Vec<Output>,
     ) {
-        let notification = Notification {
+        let notification = self.notification(members, state, vote);
+        out.push(Output::Election(ElectionRequest::Notify { to, notification }));
+    }
+
+    fn notification(&self, members: &Membership, state: ServerState, vote: Vote) -> Notification {
+        Notification {
             state: state as i32,
             leader: vote.leader,
             zxid: vote.zxid,
@@ -604,7 +645,6 @@ impl Election {
             version: NOTIFICATION_VERSION,
             config: Some(members.text().clone()),
             identity: self.identity.clone().map(Box::new),
-        };
-        out.push(Output::Election(ElectionRequest::Notify { to, notification }));
+        }
     }
 }

@@ -145,6 +145,11 @@ pub enum Lost {
     TooMuchQueued { leader: ServerId, bytes: usize },
     #[error("the connection to leader {0} was closed or could not be opened")]
     LeaderClosed(ServerId),
+    #[error(
+        "leader {leader} has been silent for {ms} ms, and a majority of the members has lost it. \
+         Check that server and the network, or raise oxkeeper.leaderTimeout"
+    )]
+    LeaderSilent { leader: ServerId, ms: u64 },
     #[error("leader {leader}: {error}")]
     Leader { leader: ServerId, error: Misbehaved },
     #[error(

@@ -4,6 +4,7 @@
 
 mod discovery;
 mod handover;
+mod heartbeats;
 mod identity;
 mod members;
 mod requests;
@@ -12,6 +13,7 @@ mod synchronization;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use oxkeeper_proto::failover::Heartbeat;
 use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
@@ -23,6 +25,7 @@ use crate::links::{self, Link, Links, Stage, SyncFor};
 use crate::queue::ProposalQueue;
 use crate::{Effect, LinkId, Output, PortRequest, Proposal};
 use handover::Handover;
+use heartbeats::Heartbeats;
 use restore::Restore;
 
 /// What the leader is waiting for; it comes to each of these once, in this order.
@@ -60,8 +63,8 @@ impl Wait {
 struct Sync {
     /// For the commit of this zxid,
     after: Zxid,
-    /// and for a quorum that followed this leader at or after this time.
-    since_ms: u64,
+    /// and for a quorum that still followed this leader after the sync with this number arrived.
+    number: u64,
     who: SyncFor,
 }
 
@@ -88,8 +91,9 @@ pub struct Leader {
     acked: BTreeMap<ServerId, Zxid>,
     /// Syncs that wait, in the order in which they were asked for.
     syncs: VecDeque<Sync>,
-    /// When a quorum was last asked for the sake of one.
-    asked_ms: Option<u64>,
+    /// The number of the newest sync that had no quorum when it arrived.
+    unconfirmed_sync: u64,
+    heartbeats: Heartbeats,
     /// Another server leads from now on: nothing more is committed here, and this is
     /// when the role ends if the others have not left before.
     retires_ms: Option<u64>,
@@ -127,7 +131,8 @@ impl Leader {
             outstanding: ProposalQueue::default(),
             acked: BTreeMap::new(),
             syncs: VecDeque::new(),
-            asked_ms: None,
+            unconfirmed_sync: 0,
+            heartbeats: Heartbeats::default(),
             retires_ms: None,
             handover: None,
             restore: None,
@@ -193,8 +198,8 @@ impl Leader {
     /// The next deadline of any kind.
     pub fn next_timeout(&self, core: &Core) -> u64 {
         let mut next = self.next_ping_ms.min(core.disk_deadline_ms().unwrap_or(u64::MAX));
-        let gives_way = [self.retires_ms, self.handover_timeout_ms()];
-        next = gives_way.into_iter().flatten().fold(next, u64::min);
+        let others = [self.retires_ms, self.handover_timeout_ms(), self.heartbeats.next_ms];
+        next = others.into_iter().flatten().fold(next, u64::min);
         if !self.serving() {
             next = next.min(self.wait_deadline_ms(core));
         }
@@ -227,6 +232,7 @@ impl Leader {
             self.next_ping_ms = core.now_ms + (core.config.tick_ms / 2).max(1);
             self.links.ping(self.proposed, core.now_ms, out);
         }
+        self.check_heartbeats(core, out)?;
         self.check_quorum(core)
     }
 
@@ -319,6 +325,11 @@ impl Leader {
         out: &mut Vec<Output>,
     ) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
+        if packet.kind == PacketKind::Heartbeat as i32 && link.stage == Stage::UpToDate {
+            // It does not extend syncLimit, because a learner that hangs still sends it.
+            self.on_heartbeat(core, id, Heartbeat::of(&packet));
+            return Ok(());
+        }
         link.heard(core.now_ms);
         match (link.stage, packet.known_kind()) {
             (Stage::New, Some(PacketKind::FollowerInfo | PacketKind::ObserverInfo)) => {
@@ -338,7 +349,7 @@ impl Leader {
             (Stage::UpToDate, Some(PacketKind::Ping)) => {
                 link.answered_ping();
                 self.answer_syncs(core, out);
-                self.ask_again(core, out);
+                self.confirm_leadership(core, out);
                 let touches = packet.data.unwrap_or_default();
                 if !touches.is_empty() {
                     out.push(Output::Replica(Effect::Touched { link: id, touches }));
@@ -457,6 +468,8 @@ impl Leader {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         if zxid.counter() == 0 {
             link.acknowledged_up_to_date();
+            self.note_heartbeat_support(core, id, out);
+            self.confirm_leadership(core, out);
             return Ok(());
         }
         link.acked(zxid, core.now_ms);

@@ -8,10 +8,11 @@
 mod identity;
 mod synchronization;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::failover::{CONFIRMATION, Heartbeat};
 use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{LearnerInfo, PROTOCOL_VERSION, Packet, PacketKind, ack_epoch_data};
 use oxkeeper_proto::{Encode, Epoch, ServerId, Zxid};
@@ -19,6 +20,7 @@ use oxkeeper_proto::{Encode, Epoch, ServerId, Zxid};
 use crate::core::{Core, DiskAnswer};
 use crate::election::Vote;
 use crate::error::{Lost, Misbehaved};
+use crate::failover::Silence;
 use crate::links::{MAX_EPOCH, SyncFor, TOGETHER};
 use crate::observer_master::ObserverMaster;
 use crate::queue::ProposalQueue;
@@ -101,6 +103,10 @@ pub struct Learner {
     held_bytes: usize,
     heard_ms: u64,
     limit_ms: u64,
+    /// The leader's silence, measured against its own timeout.
+    pub silence: Silence,
+    /// Voters that have lost this leader, and until when each report counts, in ms.
+    pub lost_by: BTreeMap<ServerId, u64>,
 }
 
 impl Learner {
@@ -138,6 +144,8 @@ impl Learner {
             held_bytes: 0,
             heard_ms: core.now_ms,
             limit_ms: core.ticks_ms(core.config.init_limit),
+            silence: Silence::default(),
+            lost_by: BTreeMap::new(),
         }
     }
 
@@ -173,14 +181,14 @@ impl Learner {
     }
 
     /// When silence becomes too long.
-    fn deadline_ms(&self) -> u64 {
+    pub fn deadline_ms(&self) -> u64 {
         self.heard_ms + self.limit_ms
     }
 
     /// The next deadline of any kind.
     pub fn next_timeout(&self) -> u64 {
         let observers = self.observers.as_ref().map(|observers| observers.next_timeout());
-        self.deadline_ms().min(observers.unwrap_or(u64::MAX))
+        observers.into_iter().chain(self.silence.next_check_ms()).fold(self.deadline_ms(), u64::min)
     }
 
     /// A deadline has passed.
@@ -195,6 +203,20 @@ impl Learner {
     /// A sign of life.
     fn heard(&mut self, core: &Core) {
         self.heard_ms = core.now_ms;
+        self.silence.end(core.now_ms);
+    }
+
+    /// A heartbeat shows that the leader's process runs. It does not extend `syncLimit`.
+    fn on_heartbeat(&mut self, core: &mut Core, packet: &Packet, out: &mut Vec<Output>) {
+        let is_due = matches!(self.step, Step::Acknowledged { .. } | Step::Broadcast);
+        if let Some(heartbeat) = Heartbeat::of(packet).filter(|_| is_due) {
+            core.logs_moves = heartbeat.logs_moves;
+            if core.failover.leader_timeout_ms > 0 {
+                self.silence.timeout_ms = heartbeat.timeout_ms.into();
+                out.push(Output::to_leader(heartbeat.packet()));
+            }
+        }
+        self.silence.end(core.now_ms);
     }
 
     /// Is the deadline over?
@@ -226,6 +248,9 @@ impl Learner {
             Input::LeaderClosed => return Err(Lost::LeaderClosed(self.serving_server())),
             Input::FromLeader(packet) if self.is_handover(&packet) => {
                 return Err(self.on_handover(core, &packet));
+            }
+            Input::FromLeader(packet) if packet.kind == PacketKind::Heartbeat as i32 => {
+                self.on_heartbeat(core, &packet, out);
             }
             Input::FromLeader(packet) => {
                 self.on_packet(core, packet, out).map_err(|error| self.lost(error))?;
@@ -595,6 +620,9 @@ impl Learner {
                 Self::activate(core, &packet, Some(&proposal), out)?;
                 self.log(core, proposal, out);
                 self.commit(core, zxid, None, out)?;
+            }
+            Some(PacketKind::Ping) if packet.data.as_deref() == Some(CONFIRMATION) => {
+                out.push(Output::to_leader(Packet::bare(PacketKind::Ping, packet.zxid)));
             }
             Some(PacketKind::Ping) => out.push(Output::Replica(Effect::Pinged(packet.zxid))),
             Some(PacketKind::Revalidate) => {

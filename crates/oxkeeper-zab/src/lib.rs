@@ -21,6 +21,7 @@
 mod core;
 mod election;
 mod error;
+mod failover;
 mod history;
 mod identity;
 mod leader;
@@ -37,6 +38,7 @@ mod zab;
 
 pub use election::Vote;
 pub use error::{CloseReason, Lost, Misbehaved};
+pub use failover::Failover;
 pub use history::HistorySummary;
 pub use identity::{IdentityAtStart, Lineage, RECOVERY_EPOCH_GAP};
 pub use learner::SyncKind;

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
+use oxkeeper_proto::failover::CONFIRMATION;
 use oxkeeper_proto::quorum::{LearnerInfo, PROTOCOL_VERSION, Packet, PacketKind};
 use oxkeeper_proto::{Decode, Epoch, ServerId, Zxid};
 
@@ -83,6 +84,8 @@ pub struct Links {
     links: BTreeMap<LinkId, Link>,
     /// How learners were synchronized.
     pub sync_counts: SyncCounts,
+    /// The number of sync requests that the leader has taken. It dates each ping.
+    pub syncs: u64,
 }
 
 impl Deref for Links {
@@ -227,7 +230,7 @@ impl Links {
     /// The learner may serve.
     pub fn up_to_date(&mut self, core: &Core, id: LinkId, out: &mut Vec<Output>) {
         let Some(link) = self.links.get_mut(&id) else { return };
-        link.up_to_date(core.now_ms, core.ticks_ms(core.config.sync_limit));
+        link.up_to_date(core.now_ms, core.ticks_ms(core.config.sync_limit), self.syncs);
         let up_to_date = Packet::with(PacketKind::UpToDate, Zxid(-1), Bytes::from_static(TOGETHER));
         out.push(Output::to_learner(id, up_to_date));
         // Old followers cannot take a commit between NEWLEADER and UPTODATE.
@@ -241,8 +244,23 @@ impl Links {
         let ping = Packet::bare(PacketKind::Ping, proposed);
         for (id, link) in self.links.iter_mut().filter(|(_, link)| link.forwards()) {
             assert!(link.server.is_some(), "who is synchronized has introduced itself");
-            link.pinged(proposed, now_ms);
+            link.pinged(proposed, self.syncs, now_ms);
             out.push(Output::to_learner(*id, ping.clone()));
+        }
+    }
+
+    /// Pings each voter that has no ping to answer, and is not known to have followed this leader
+    /// after the sync with this number arrived.
+    pub fn confirm(&mut self, core: &Core, sync: u64, proposed: Zxid, out: &mut Vec<Output>) {
+        for (id, link) in &mut self.links {
+            let votes = link.server.is_some_and(|server| core.members.is_voter(server));
+            if votes && link.has_answered_all() && !link.followed_since(sync) {
+                link.pinged(proposed, self.syncs, core.now_ms);
+                // Reporting its sessions would cost an Oxkeeper learner a walk over all of them.
+                let data = link.together.then_some(Bytes::from_static(CONFIRMATION));
+                let ping = Packet { data, ..Packet::bare(PacketKind::Ping, proposed) };
+                out.push(Output::to_learner(*id, ping));
+            }
         }
     }
 

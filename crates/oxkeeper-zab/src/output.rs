@@ -202,6 +202,13 @@ pub enum Effect {
     /// it has not proposed: clients may stay, and be served by the next role. If that comes to nothing,
     /// [`Effect::StopServing`] follows.
     Pause,
+    /// The role has ended, and clients may stay connected. The [`Effect::Apply`] that follow are not
+    /// known to be committed before the next [`Effect::StartServing`]. A write that they do not
+    /// answer by then was never committed. [`Effect::StopServing`] ends the hold early.
+    Hold {
+        /// When the replica must disconnect the clients, if it does not serve again by then.
+        until_ms: u64,
+    },
     /// The oldest unanswered [`Input::Sync`](crate::Input::Sync) is done: everything it must see has been
     /// given to `Apply`.
     SyncDone,

@@ -3,11 +3,13 @@
 //! LOOKING, then FOLLOWING, OBSERVING or LEADING, then, when that ends for whatever reason, a stop in
 //! which the disk catches up, and LOOKING again. Source: `docs/spec/quorum-protocol.md` 4.
 
+mod failover;
 mod identity;
 
 use std::hash::{Hash, Hasher};
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::failover::SUSPECTING;
 use oxkeeper_proto::quorum::{Notification, ServerState};
 use oxkeeper_proto::{Epoch, Epochs, ServerId, Zxid};
 
@@ -375,6 +377,7 @@ impl Zab {
             Role::Learning(learner) => {
                 let result = learner.on_timeout(&self.core, out);
                 self.end_if_lost(result, out);
+                self.check_leader_silence(out);
             }
             Role::Leading(leader) => {
                 let result = leader.on_timeout(&mut self.core, out);
@@ -398,14 +401,18 @@ impl Zab {
                 self.core.note_history(from, &notification);
                 self.learn_members(&notification, out);
                 let at = At { members: &self.core.members, now_ms };
-                if matches!(self.role, Role::Stopping) {
+                if notification.state == SUSPECTING {
+                    self.answer_suspicion(from, &notification, out);
+                } else if matches!(self.role, Role::Stopping) {
                     self.election.keep_early(at, from, notification);
                     return;
+                } else {
+                    let (state, vote) = (self.state(), self.vote);
+                    let elected =
+                        self.election.on_notification(at, from, &notification, state, vote, out);
+                    self.elected(elected, out);
                 }
-                let state = self.state();
-                let elected =
-                    self.election.on_notification(at, from, &notification, state, self.vote, out);
-                self.elected(elected, out);
+                self.note_suspicion(from, &notification, out);
             }
             Input::ElectionLink { peer, up } => {
                 self.election.set_link(now_ms, peer, up);
@@ -663,6 +670,8 @@ impl Zab {
         }
         self.elections += 1;
         self.vote = vote;
+        self.election.set_silent(None);
+        self.core.logs_moves = vote.leader == self.core.config.me && self.core.failover.hold_ms > 0;
         let config = &self.core.config;
         tracing::info!(
             server = config.me,
@@ -727,6 +736,11 @@ impl Zab {
     /// agree when the server votes next; whether it survives is decided by the next leader.
     fn end_role(&mut self, lost: Lost, out: &mut Vec<Output>) {
         let serving = self.serving();
+        let hold_until_ms = self.hold_until_ms(&lost);
+        let history_is_in_doubt = matches!(lost, Lost::Recovering | Lost::Overruled);
+        if let (Role::Leading(leader), Lost::NoQuorum) = (&self.role, &lost) {
+            leader.forbid_hold(&self.core, out);
+        }
         let mut heir = None;
         let mut pause_ms = (PAUSE_MS * self.failures).min(LONGEST_PAUSE_MS);
         if let Some(links) = self.role.links() {
@@ -771,7 +785,12 @@ impl Zab {
             let zxid = self.core.marks.applied();
             self.next_vote = Some(Vote { leader, zxid, ..self.vote });
         }
-        if serving || self.clients_wait {
+        if let Some(until_ms) = hold_until_ms {
+            self.core.held_epoch = Some(self.core.current);
+            out.push(Output::Replica(Effect::Hold { until_ms }));
+        } else if self.core.held_epoch.take_if(|_| history_is_in_doubt).is_some() {
+            out.push(Output::Replica(Effect::StopServing));
+        } else if serving || self.clients_wait {
             // What is not committed would reach the tree, and be seen.
             self.clients_wait = serving && heir.is_some() && pending.is_empty();
             let effect = if self.clients_wait { Effect::Pause } else { Effect::StopServing };

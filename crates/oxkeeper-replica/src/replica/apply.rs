@@ -3,8 +3,9 @@
 use std::sync::atomic::Ordering;
 
 use oxkeeper_proto::client::EventKind;
+use oxkeeper_proto::failover::is_move_record;
 use oxkeeper_proto::txn::{Payload, TxnHeader};
-use oxkeeper_proto::{OpCode, SessionId};
+use oxkeeper_proto::{OpCode, SessionId, Zxid};
 use oxkeeper_state::watch::Notifier;
 use oxkeeper_state::{Outcome, State};
 
@@ -52,7 +53,7 @@ impl Latencies<'_> {
 impl Replica {
     /// Applies everything committed so far, answers the clients concerned and notifies watchers.
     pub(super) fn apply_committed(&mut self, now: Now) {
-        if self.to_apply.is_empty() {
+        if self.to_apply.is_empty() || self.holds_clients() {
             return;
         }
         let mut proposals = std::mem::take(&mut self.to_apply);
@@ -110,6 +111,8 @@ impl Replica {
         }
         if header.kind == OpCode::CloseSession.code() {
             self.session_closed(&header);
+        } else if is_move_record(payload) {
+            self.on_move_record(header.client_id, Zxid(header.zxid));
         }
         self.finish_solo_syncs(now, state);
         header.time_ms
@@ -154,15 +157,13 @@ impl Replica {
         &self,
         session: SessionId,
         client: &Client,
-        asked: Option<Asked>,
+        Asked { op, body, ids }: Asked,
         outcome: Outcome,
     ) {
         let Some(audit) = &self.config.audit else { return };
-        if let Some(Asked { op, body, ids }) = asked {
-            let peer = client.peer.ip();
-            let event = AuditEvent::Write { session, peer, ids, op, body, outcome };
-            audit::tell(&**audit, &self.shared.meters, event);
-        }
+        let peer = client.peer.ip();
+        let event = AuditEvent::Write { session, peer, ids, op, body, outcome };
+        audit::tell(&**audit, &self.shared.meters, event);
     }
 
     /// The state's part: its watches fire while it is locked, so that nobody sees a change untold.

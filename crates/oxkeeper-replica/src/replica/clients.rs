@@ -17,7 +17,7 @@ use super::acks::Timed;
 use super::in_flight::{Answer, Asked, InFlight, InFlightKind, PendingSync, Write};
 use super::local::NO_EPHEMERALS;
 use super::work::Work;
-use super::{Mode, Now, Output, Replica, Revalidating};
+use super::{Input, Mode, Now, Output, Replica, Revalidating};
 use crate::client::Client;
 use crate::session::Owner;
 use crate::shared::Service;
@@ -78,11 +78,17 @@ impl Replica {
         } else if alone {
             self.refuse(&client);
         } else if self.leading() {
-            if self.tracker.touch(session, Some(timeout_ms), now.mono_ms) {
-                self.move_session(now, session, Owner::Local, out);
-                self.establish(now, &client, session, timeout_ms);
-            } else {
+            if !self.tracker.touch(session, Some(timeout_ms), now.mono_ms) {
                 self.refuse(&client);
+            } else if self.log_move(now, session, Owner::Local, out) {
+                self.move_session(now, session, Owner::Local, out);
+                self.moves.records.resumed(session, self.moves.records.proposed);
+                self.establish(now, &client, session, timeout_ms);
+            } else if self.is_paused() {
+                let connect = Input::Connect { client, session, password, timeout_ms };
+                self.admit(now, Work::Input(connect), out);
+            } else {
+                self.close_client(&client);
             }
         } else {
             client.revalidates.store(session, Ordering::Relaxed);
@@ -262,7 +268,7 @@ impl Replica {
         let own = refused && op != OpCode::Multi.code();
         let instead = own.then_some(ErrorCode::EphemeralOnLocalSession);
         let packet = request_packet(request, Some(ids.clone()));
-        let asked = Some(Asked { op, body, ids });
+        let asked = Asked { op, body, ids };
         let kind = InFlightKind::Write(Write { closes, not_before: Zxid::ZERO, instead, asked });
         if !closes && self.moves.left.contains(&client.id) {
             // The leader fails the write with `SessionMoved`, which would close the connection too.
@@ -295,30 +301,31 @@ impl Replica {
             // The session is closing, and the connection is closed when that is applied. Until
             // then the write stays queued, so that no later request is answered before it.
             Err(ErrorCode::SessionExpired) if self.tracker.contains(session) => {
-                return self.remember(session, write(Zxid(i64::MAX), Some(asked)));
+                return self.remember(session, write(Zxid(i64::MAX), asked));
             }
             Err(_) => return self.close_client(&client),
         }
         let Some(zxid) = self.next_zxid(now, out) else {
-            // This leader proposes nothing more. It closes all connections when its role ends.
+            // This leader proposes nothing more. The write waits for the next one, or ends with its
+            // connection.
             if self.serves(&client) {
-                self.remember(session, write(Zxid(i64::MAX), Some(asked)));
+                self.remember(session, write(Zxid(i64::MAX), asked));
             }
             return;
         };
         if closes {
             self.tracker.set_closing(session);
         }
-        let Asked { op, body, ids } = asked;
-        let audited = self.config.audit.is_some();
-        let asked = audited.then(|| Asked { op, body: body.clone(), ids: ids.clone() });
-        self.remember(session, write(zxid, asked));
         let check = if local { NO_EPHEMERALS } else { SessionCheck::LIVE };
-        let from = Requester { session, cxid: xid, ids: &ids, check };
-        if let Err(code) = self.propose(now, from, op, &body, out) {
-            let queue = self.in_flight.get_mut(&session);
-            queue.and_then(VecDeque::pop_back).expect("the write was queued above");
-            self.decide(now, client, xid, Answer::Code(code));
+        let from = Requester { session, cxid: xid, ids: &asked.ids, check };
+        match self.prepare_request(now, from, asked.op, &asked.body, zxid) {
+            Ok(proposal) => {
+                // First, because the proposal may end the role.
+                self.remember(session, write(zxid, asked));
+                self.submit(now, proposal, out);
+                self.propose_repeated_deletes(now, out);
+            }
+            Err(code) => self.decide(now, client, xid, Answer::Code(code)),
         }
     }
 
@@ -378,8 +385,23 @@ impl Replica {
         body: &[u8],
         out: &mut Vec<Output>,
     ) -> Result<(), ErrorCode> {
-        self.shared.meters.prep_processor_request_queued.fetch_add(1, Ordering::Relaxed);
         let Some(zxid) = self.next_zxid(now, out) else { return Ok(()) };
+        let proposal = self.prepare_request(now, from, op, body, zxid)?;
+        self.submit(now, proposal, out);
+        self.propose_repeated_deletes(now, out);
+        Ok(())
+    }
+
+    /// Turns a request into the transaction `zxid`, which the caller must submit.
+    fn prepare_request(
+        &mut self,
+        now: Now,
+        from: Requester<'_>,
+        op: i32,
+        body: &[u8],
+        zxid: Zxid,
+    ) -> Result<Proposal, ErrorCode> {
+        self.shared.meters.prep_processor_request_queued.fetch_add(1, Ordering::Relaxed);
         let prepared = {
             let state = self.shared.state.read();
             let Requester { session, cxid, ids, check } = from;
@@ -405,11 +427,7 @@ impl Replica {
             self.shared.activity.over_quota(&path);
         }
         match prepared {
-            Prepared::Txn(payload) => {
-                self.submit(now, Proposal { zxid, payload }, out);
-                self.propose_repeated_deletes(now, out);
-                Ok(())
-            }
+            Prepared::Txn(payload) => Ok(Proposal { zxid, payload }),
             Prepared::Refused(code) => Err(code),
         }
     }
@@ -443,9 +461,8 @@ impl Replica {
         self.submit(now, Proposal { zxid, payload }, out);
     }
 
-    /// The next zxid, or `None` when this epoch's are used up: the leader then steps down, and the
-    /// request is lost with its connection.
-    fn next_zxid(&mut self, now: Now, out: &mut Vec<Output>) -> Option<Zxid> {
+    /// The next zxid, or `None` when this epoch's are used up: the leader then steps down.
+    pub(super) fn next_zxid(&mut self, now: Now, out: &mut Vec<Output>) -> Option<Zxid> {
         let next = match &self.mode {
             Mode::Solo(solo) => Some(solo.next_zxid()),
             Mode::Ensemble(zab) => zab.next_zxid(),

@@ -53,7 +53,7 @@ pub(super) struct Write {
     /// The error to report in place of any error in the transaction.
     pub instead: Option<ErrorCode>,
     /// The request itself, kept for the audit log or to send it to the next leader.
-    pub asked: Option<Asked>,
+    pub asked: Asked,
 }
 
 /// A write as the client sent it, with the connection's identities at that time.

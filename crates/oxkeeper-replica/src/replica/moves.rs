@@ -14,6 +14,7 @@ use oxkeeper_proto::{Encode, OpCode, SessionId, Zxid};
 use oxkeeper_state::watch::WatcherId;
 use oxkeeper_zab::LinkId;
 
+use super::move_records::MoveRecords;
 use super::{Mode, Now, Output, Replica};
 use crate::Map;
 use crate::session::Owner;
@@ -26,6 +27,8 @@ pub(super) struct Moves {
     /// Observer master: where the sessions are served that were resumed through it. The leader
     /// cannot tell a master and its observers apart, because they share one link.
     pub owners: Map<SessionId, Owner>,
+    /// The moves that the leader has logged.
+    pub records: MoveRecords,
     /// The links of the learners that are Oxkeeper servers and understand TURNED.
     oxkeeper_links: BTreeSet<LinkId>,
 }
@@ -108,27 +111,33 @@ impl Replica {
 
     /// Handles the data of a TURNED packet: these sessions have moved away from this learner.
     pub(super) fn on_turned(&mut self, now: Now, sessions: &Bytes, out: &mut Vec<Output>) {
-        for session in decode_turned(sessions) {
-            self.moves.left.extend(self.sessions.get(&session).map(|client| client.id));
-            if self.config.audit.is_none() {
-                self.abandon_in_flight(session);
-                continue;
-            }
-            // A write that the leader took before the move must still reach the audit log.
-            for request in self.in_flight.get(&session).into_iter().flatten() {
-                request.client.close();
-                Self::queue_wake(&mut self.woken, &request.client);
-            }
-        }
+        decode_turned(sessions).for_each(|session| self.on_session_left(session));
         for link in self.moves.oxkeeper_links.clone() {
             self.send_turned(now, link, sessions.clone(), out);
+        }
+    }
+
+    /// A session has moved away from this server. Its connection here may only read from now on.
+    pub(super) fn on_session_left(&mut self, session: SessionId) {
+        self.moves.left.extend(self.sessions.get(&session).map(|client| client.id));
+        if self.config.audit.is_none() {
+            return self.abandon_in_flight(session);
+        }
+        // A write that the leader took before the move must still reach the audit log.
+        for request in self.in_flight.get(&session).into_iter().flatten() {
+            request.client.close();
+            Self::queue_wake(&mut self.woken, &request.client);
         }
     }
 
     /// Closes the connections whose sessions have moved away, and forgets all moves. Call it when a
     /// role ends and clients stay: the next leader does not know who owns a session.
     pub(super) fn close_left_connections(&mut self) {
-        for connection in std::mem::take(&mut self.moves).left {
+        let Moves { left, records, .. } = std::mem::take(&mut self.moves);
+        let last_applied = self.shared.state.read().last_zxid();
+        // Without its move record, the session's earlier connection may look like the current one.
+        records.unconfirmed(last_applied).for_each(|session| self.let_go(session));
+        for connection in left {
             let session = self.clients.get(&connection).map(|client| client.session());
             let serves = |session: &SessionId| {
                 self.sessions.get(session).is_some_and(|current| current.id == connection)

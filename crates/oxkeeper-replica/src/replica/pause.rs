@@ -89,13 +89,23 @@ impl Replica {
     /// The same, and the role has ended.
     pub(super) fn pause_between_roles(&mut self, now: Now) {
         self.apply_committed(now);
+        self.pause_until(now, now.mono_ms + self.shared.settings.tick_ms);
+        // These leave the queues now, so that no transaction of the next role can answer them.
+        self.requeue_unanswered(now);
+    }
+
+    /// Lets requests wait for the next role, which must serve by `until_ms`.
+    pub(super) fn pause_until(&mut self, now: Now, until_ms: u64) {
         self.pause(now);
         self.close_left_connections();
-        // These leave the queues now, so that no transaction of the next role can answer them.
+        self.pause.as_mut().expect("the pause began above").until_ms = Some(until_ms);
+    }
+
+    /// Puts the requests that the last leader has not committed before those that are waiting.
+    pub(super) fn requeue_unanswered(&mut self, now: Now) {
         let unanswered = self.unanswered(now);
-        let pause = self.pause.as_mut().expect("the pause began above");
+        let pause = self.pause.as_mut().expect("requests are queued again only in a pause");
         pause.waiting.splice(..0, unanswered);
-        pause.until_ms = Some(now.mono_ms + self.shared.settings.tick_ms);
     }
 
     pub(super) fn is_between_roles(&self) -> bool {
@@ -195,8 +205,7 @@ impl InFlight {
                 Input::Connect { client, session: 0, password: None, timeout_ms }
             }
             InFlightKind::Write(write) => {
-                let Asked { op, body, ids } =
-                    write.asked.expect("a leader commits its proposals before it hands over");
+                let Asked { op, body, ids } = write.asked;
                 Input::Request { client, xid, op, body, ids }
             }
             // The connection has kept the path for the reply, and the leader ignores it.

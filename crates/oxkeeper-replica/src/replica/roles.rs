@@ -6,10 +6,11 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use oxkeeper_proto::client::Id;
+use oxkeeper_proto::failover::{last_move_of, revalidate_reply};
 use oxkeeper_proto::quorum::{
     Packet, PacketKind, Request, RevalidateReply, RevalidateRequest, decode_touches, put_touch,
 };
-use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, SessionId, Zxid};
+use oxkeeper_proto::{Decode, ErrorCode, OpCode, SessionId, Zxid};
 use oxkeeper_state::State;
 use oxkeeper_state::prepare::{Prepare, SessionCheck};
 use oxkeeper_zab::{DiskRequest, Effect, Lineage, LinkId, PortRequest};
@@ -90,7 +91,7 @@ impl Replica {
                 Z::Port(request) => {
                     if let PortRequest::SnapshotToLearner(_) = request {
                         // It reads the tree: what was committed before must be in it.
-                        self.apply_committed(now);
+                        self.apply_all(now);
                         self.stream_state = self.shared.state_id();
                     }
                     out.push(Output::Port(request));
@@ -98,7 +99,11 @@ impl Replica {
                 Z::Disk(mut request) => {
                     match &mut request {
                         // It reads the tree: what was committed before must be in it.
-                        DiskRequest::SaveSnapshot => self.apply_committed(now),
+                        DiskRequest::SaveSnapshot => self.apply_all(now),
+                        // Clients would wait in vain, because the tree is about to be replaced.
+                        DiskRequest::Truncate(_) | DiskRequest::Reload if self.holds_clients() => {
+                            self.stop_serving(now);
+                        }
                         // Whatever the ids say, this tree holds something that the leader's lacks.
                         DiskRequest::Replacing(lineage)
                             if self.shared.state.read().first_digest_mismatch().is_some() =>
@@ -129,7 +134,7 @@ impl Replica {
                 self.replace_state(*state);
             }
             Effect::StartServing { epoch, leading } => {
-                self.apply_committed(now);
+                self.end_hold(now);
                 self.start_serving(now, Some(epoch), leading);
             }
             Effect::StopServing => {
@@ -142,6 +147,7 @@ impl Replica {
             }
             Effect::Turned(sessions) => self.on_turned(now, &sessions, out),
             Effect::Pause => self.pause_between_roles(now),
+            Effect::Hold { until_ms } => self.begin_hold(now, until_ms),
             Effect::SyncDone => {
                 self.apply_committed(now);
                 self.on_sync_done(now, out);
@@ -267,6 +273,7 @@ impl Replica {
 
     /// Closes all connections, and forgets what they have asked for.
     pub(super) fn close_clients(&mut self) {
+        self.abandon_hold();
         self.drop_waiting_work();
         self.local.reset(std::iter::empty(), 0);
         for (_, client) in std::mem::take(&mut self.clients) {
@@ -340,11 +347,16 @@ impl Replica {
         }
         let valid = self.tracker.touch(session, Some(request.timeout_ms), now.mono_ms);
         if valid {
+            if !self.log_move(now, session, Owner::Learner(link), out) {
+                // The role ends, and the learner asks the next leader or closes the connection.
+                return;
+            }
             self.move_session(now, session, Owner::Learner(link), out);
             // The client has left this server, if it was here.
             self.let_go(session);
         }
-        let reply = RevalidateReply { session, valid }.to_bytes();
+        let reply =
+            revalidate_reply(RevalidateReply { session, valid }, self.moves.records.proposed);
         let packet = Packet::with(PacketKind::Revalidate, Zxid(-1), reply);
         self.zab_input(now, oxkeeper_zab::Input::ToLearner(link, packet), out);
     }
@@ -373,6 +385,7 @@ impl Replica {
         match first {
             Revalidating::Client { client, timeout_ms } if reply.valid => {
                 self.move_session(now, reply.session, Owner::Local, out);
+                self.moves.records.resumed(reply.session, last_move_of(data));
                 self.resume_at_learner(now, &client, reply.session, timeout_ms);
             }
             Revalidating::Client { client, .. } => self.refuse(&client),

@@ -18,7 +18,8 @@ fn number<T: std::str::FromStr>(word: &str) -> T {
 }
 
 /// The first line of a script: `solo`, or `ensemble n [leader-does-not-serve] [snapshots] [local-sessions]
-/// [observers n] [masters] [queue-limit bytes] [max-buffer bytes] [read-only] [reconfig]`.
+/// [observers n] [masters] [queue-limit bytes] [max-buffer bytes] [read-only] [reconfig]
+/// [failover [except id]] [last-counter n]`.
 pub fn rules(line: &str) -> Rules {
     let words: Vec<&str> = line.split(' ').collect();
     let after = |word| words.iter().position(|it| *it == word).map(|at| words[at + 1]);
@@ -33,12 +34,16 @@ pub fn rules(line: &str) -> Rules {
         max_buffer: after("max-buffer").map(number),
         read_only_mode: words.contains(&"read-only"),
         reconfig: words.contains(&"reconfig"),
+        failover: words.contains(&"failover"),
+        without_failover: after("except").map(number),
+        last_counter: after("last-counter").map(number),
     }
 }
 
 /// Runs one line of a script.
 ///
-/// For servers: `start|crash|isolate|hold|release|stall|flow|mute|unmute [ids]`, `heal`, `settle`,
+/// For servers: `start|crash|isolate|hold|release|stall|flow|mute|unmute|freeze|thaw [ids]`, `heal`,
+/// `settle`,
 /// `pass ms`, `handover from to`, `syncs late|arrive`. For a client: `name connects|resumes id
 /// [timeout]`, `name resumes id as other`, `name guesses id as other` (with a wrong password),
 /// `name counts from xid`, `name vanishes`, `name dawdles`, or `name: requests` (see
@@ -64,6 +69,8 @@ pub fn command(world: &mut World, line: &str) {
         ["flow", ..] => ids(world).into_iter().for_each(|id| world.stall(id, false)),
         ["mute", ..] => ids(world).into_iter().for_each(|id| world.mute(id, true)),
         ["unmute", ..] => ids(world).into_iter().for_each(|id| world.mute(id, false)),
+        ["freeze", ..] => ids(world).into_iter().for_each(|id| world.freeze(id, true)),
+        ["thaw", ..] => ids(world).into_iter().for_each(|id| world.freeze(id, false)),
         ["handover", from, to] => world.hand_over(number(from), number(to)),
         ["syncs", how @ ("late" | "arrive")] => world.delay_syncs(how == "late"),
         ["heal"] => world.heal(),

@@ -19,6 +19,7 @@ use crate::auth::peer_access::PeerAccess;
 use crate::base::random::random;
 use crate::config::{QuorumConfig, ServerConfig};
 use crate::quorum::election_links::ElectionConfig;
+use crate::quorum::heartbeats::Heartbeats;
 use crate::quorum::peers::PeerConfig;
 
 /// Pause after each 256 KiB of a periodic snapshot.
@@ -56,6 +57,7 @@ pub fn node_settings(
 }
 
 fn zab_config(config: &ServerConfig, quorum: &QuorumConfig) -> oxkeeper_zab::Config {
+    let last_counter = oxkeeper_zab::Limits::default().last_counter;
     oxkeeper_zab::Config {
         me: quorum.me,
         members: quorum.members.clone(),
@@ -74,7 +76,7 @@ fn zab_config(config: &ServerConfig, quorum: &QuorumConfig) -> oxkeeper_zab::Con
         fast_election: true,
         limits: oxkeeper_zab::Limits {
             queued_bytes: max_queued_bytes(config.max_record()),
-            ..oxkeeper_zab::Limits::default()
+            last_counter: quorum.last_zxid_counter.map_or(last_counter, |it| it.min(last_counter)),
         },
     }
 }
@@ -211,6 +213,7 @@ pub fn peer_config(
     quorum: &QuorumConfig,
     access: PeerAccess,
     load: &LoadSettings,
+    heartbeats: Heartbeats,
 ) -> PeerConfig {
     let ticks = |ticks: u64| Duration::from_millis(ticks.saturating_mul(config.tick_ms));
     PeerConfig {
@@ -222,6 +225,7 @@ pub fn peer_config(
         max_len: config.max_record(),
         init_limit: ticks(quorum.init_limit),
         connect_limit: ticks(quorum.connect_limit),
+        heartbeats,
         state_seed: load.seed,
         state_options: load.state,
     }

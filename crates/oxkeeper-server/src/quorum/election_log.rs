@@ -7,6 +7,7 @@
 use std::time::Instant;
 
 use oxkeeper_proto::ServerId;
+use oxkeeper_proto::failover::SUSPECTING;
 use oxkeeper_proto::quorum::{Notification, ServerState};
 use parking_lot::Mutex;
 
@@ -30,6 +31,9 @@ impl Default for ElectionLog {
 impl ElectionLog {
     /// This server sends `notification`, perhaps one of several alike.
     pub(crate) fn sent(&self, me: ServerId, notification: &Notification) {
+        if notification.state == SUSPECTING {
+            return;
+        }
         let mut own = self.0.lock();
         let looking = notification.state == ServerState::Looking as i32;
         let news = own.state != notification.state || own.round != notification.election_epoch;
@@ -46,6 +50,10 @@ impl ElectionLog {
 
     /// A notification has come from server `from`.
     pub(crate) fn received(&self, from: ServerId, notification: &Notification) {
+        // A suspicion is no vote, and is repeated ten times a second.
+        if notification.state == SUSPECTING {
+            return;
+        }
         let own = self.0.lock().state;
         tracing::info!(
             "Notification: my state:{}; n.sid:{from}, n.state:{}, n.leader:{}, n.round:{:#x}, \

@@ -15,6 +15,7 @@ use tokio::runtime::Handle;
 use crate::auth::peer_access::PeerAccess;
 use crate::config::ObserverConfig;
 use crate::quorum::election_log::ElectionLog;
+use crate::quorum::heartbeats::Heartbeats;
 use crate::quorum::quorum_links::{
     DEFAULT_QUEUE_LIMIT, LeaderEvent, LeaderLink, LeaderLinkConfig, LearnerEvent, LearnerListener,
     LinkLimits, ListenerConfig,
@@ -39,6 +40,8 @@ pub struct PeerConfig {
     pub init_limit: Duration,
     /// `connectToLearnerMasterLimit` as a duration.
     pub connect_limit: Duration,
+    /// The thread that sends heartbeats for a busy replica task.
+    pub heartbeats: Heartbeats,
     /// Makes the receiver of a snapshot stream.
     pub state_seed: u64,
     /// Options of a state built from a stream.
@@ -119,6 +122,7 @@ impl Peers {
             met_at,
             connect_timeout: self.config.connect_limit,
             limits: self.limits(),
+            heartbeats: self.config.heartbeats.clone(),
         };
         let (seed, options) = (self.config.state_seed, self.config.state_options);
         let sink = move || Box::new(StateLoader::new(seed, options));
@@ -148,6 +152,7 @@ impl Peers {
             listen_on_all: self.config.listen_on_all,
             first_packet_timeout: self.config.init_limit,
             limits: LinkLimits { queue, ..self.limits() },
+            heartbeats: self.config.heartbeats.clone(),
             next_link: self.next_link.clone(),
         };
         let report = self.events.clone();

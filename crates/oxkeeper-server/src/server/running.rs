@@ -28,6 +28,7 @@ use crate::monitor::http::{Http, HttpAddresses};
 use crate::monitor::view::Inspector;
 use crate::net::listen::{self, BindError, Purpose};
 use crate::quorum::election_links::{ElectionEvent, ElectionLinks};
+use crate::quorum::heartbeats::Heartbeats;
 use crate::quorum::peers::Peers;
 
 /// A server that has started. Dropping it closes its clients and peers without the orderly steps of
@@ -179,8 +180,11 @@ impl Prepared {
         let load = store.load;
         let audit = resources.audit.clone().map(|audit| audit as Arc<dyn Audit>);
         let node_settings = settings::node_settings(&config, store, audit);
-        let Started { shared, node, store, .. } =
+        let Started { shared, mut node, store, .. } =
             oxkeeper_node::start(disk, loaded, node_settings, clock.now())?;
+        if let Some(quorum) = &config.quorum {
+            node.set_failover(quorum.failover);
+        }
         let mailbox = Arc::new(Mailbox::default());
         let (election, peers) =
             join_ensemble(resources, &config, &transports, &load, &mailbox)?.unzip();
@@ -286,8 +290,9 @@ fn join_ensemble(
     };
     let election_config = settings::election_config(quorum, transports.peers.clone());
     let election = runtime.block_on(ElectionLinks::start(election_config, election_events))?;
+    let heartbeats = Heartbeats::start(quorum.failover.leader_timeout_ms)?;
     let peers = Peers::new(
-        settings::peer_config(config, quorum, transports.peers.clone(), load),
+        settings::peer_config(config, quorum, transports.peers.clone(), load, heartbeats),
         runtime.handle().clone(),
         election.log(),
         Arc::new(move |role, event| for_peers.push(Event::port(role, event))),

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use bytes::Bytes;
+use oxkeeper_proto::failover::is_move_record;
 use oxkeeper_proto::txn::{Payload, Txn, TxnHeader};
 use oxkeeper_proto::{Epoch, ErrorCode, OpCode, Zxid};
 use oxkeeper_replica::NewSessions;
@@ -219,6 +220,7 @@ impl ClientChecks {
             (Txn::Multi(parts), _) if repeats => self.deleted_again(zxid.0, parts)?,
             // A leader that gives way must have proposed something.
             (Txn::Error(_), TxnHeader { client_id: 0, .. }) if zxid.counter() == 1 => Vec::new(),
+            _ if is_move_record(&payload) => self.session_moved(&header)?,
             (txn, _) => self.asked_for(&header, txn, members)?,
         };
         if matches!(payload.txn, Txn::CloseSession { .. })
@@ -251,6 +253,15 @@ impl ClientChecks {
             None => Ok(Vec::new()),
             Some(_) => Err(Rule::Sessions
                 .broken(format!("session id {:#x} was given out twice", header.client_id))),
+        }
+    }
+
+    /// The leader logs that a session was resumed on another server.
+    fn session_moved(&self, header: &TxnHeader) -> Result<Vec<Change>, Violation> {
+        let session = header.client_id;
+        match self.presented.get(&session).copied().unwrap_or(0) {
+            0 | 1 => Err(Rule::Sessions.broken(format!("{session:#x} has never moved"))),
+            _ => Ok(Vec::new()),
         }
     }
 
@@ -344,6 +355,15 @@ impl ClientChecks {
         if header.zxid <= asked.acked_before {
             return Err(Rule::Linearizability
                 .broken(format!("{:#x} was acknowledged before it was sent", asked.acked_before)));
+        }
+        if let Some(synced) = self.writes.replaced_at(conn).filter(|synced| *synced < header.zxid)
+            && !has_failed(txn)
+            && !matches!(*asked.op, Op::Close)
+        {
+            return Err(Rule::Fifo.broken(format!(
+                "the write of an abandoned connection succeeds after a later connection has synced \
+                 at {synced:#x}"
+            )));
         }
         let (standing, other) = self.standings(header.client_id, conn, &asked.op, txn)?;
         let expired = Standing::refused(ErrorCode::SessionExpired);
@@ -521,6 +541,7 @@ fn says_moved(txn: &Txn<'_>) -> bool {
 /// What a transaction is counted as.
 fn name_of(payload: &Payload<'_>) -> String {
     match (&payload.txn, payload.header.cxid) {
+        _ if is_move_record(payload) => "move record".to_owned(),
         (Txn::Error(code), _) => match ErrorCode::from_code(*code) {
             Some(code) => format!("{code:?}"),
             None => format!("error {code}"),

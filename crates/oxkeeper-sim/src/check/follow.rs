@@ -2,6 +2,7 @@
 //! connections.
 
 use oxkeeper_node::PortEvent;
+use oxkeeper_proto::failover::CONFIRMATION;
 use oxkeeper_proto::ids::session_password;
 use oxkeeper_proto::quorum::{Packet, PacketKind, RevalidateRequest};
 use oxkeeper_proto::txn::Payload;
@@ -188,7 +189,7 @@ impl World<'_> {
     pub fn follow_packet(&mut self, server: usize, packet: &Packet) {
         let (incarnation, now) = (self.servers[server].incarnation, self.clocks(server));
         match packet.known_kind() {
-            Some(PacketKind::Ping) => {}
+            _ if is_report(packet) => {}
             Some(PacketKind::Revalidate | PacketKind::Request) => {
                 let lives = &mut self.checks.clients.lives;
                 if let Some(session) = session_of(packet).or_else(|| new_session_of(packet)) {
@@ -225,14 +226,14 @@ impl World<'_> {
                     let state = process.shared.state.read();
                     let known =
                         |session| process.port.is_master() && state.session(session).is_some();
-                    for _ in packets.iter().filter(|packet| is_ping(packet)) {
+                    for _ in packets.iter().filter(|packet| is_report(packet)) {
                         lives.report_arrives_at_master(*link, server, pings, known);
                     }
                 }
                 Mail::Port { event: PortEvent::FromLearner(link, packets), .. } => {
                     for packet in packets {
                         match packet.known_kind() {
-                            Some(PacketKind::Ping) => lives.report_arrives(*link, server, now_ms),
+                            _ if is_report(packet) => lives.report_arrives(*link, server, now_ms),
                             Some(PacketKind::Revalidate) => {
                                 if let Some(session) = session_of(packet) {
                                     lives.touched(server, now_ms, session);
@@ -262,8 +263,14 @@ impl World<'_> {
     }
 }
 
+/// Whether a leader's packet asks for the sessions that the learner has heard.
 fn is_ping(packet: &Packet) -> bool {
-    packet.known_kind() == Some(PacketKind::Ping)
+    packet.known_kind() == Some(PacketKind::Ping) && packet.data.as_deref() != Some(CONFIRMATION)
+}
+
+/// Whether a learner's packet answers such a ping.
+fn is_report(packet: &Packet) -> bool {
+    packet.known_kind() == Some(PacketKind::Ping) && packet.data.is_some()
 }
 
 /// Which session a learner asks about.

@@ -149,6 +149,7 @@ pub(super) fn name_of(lost: &Lost) -> &'static str {
         Lost::TooMuchQueued { .. } => TOO_MUCH_QUEUED,
         Lost::LeaderClosed(_) => "leader closed",
         Lost::Leader { error: Misbehaved::Silent(_), .. } => "leader silent",
+        Lost::LeaderSilent { .. } => "leader given up by a majority",
         Lost::Leader { .. } => "leader refused",
         Lost::CannotCut(_) => "cannot cut",
     }

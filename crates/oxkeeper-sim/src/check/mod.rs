@@ -313,12 +313,17 @@ impl World<'_> {
         let seen = Seen { state: zab.state(), serving };
         let (epoch, applied) = (zab.epoch(), zab.applied());
         let loss = zab.last_loss().map(health::name_of);
+        let holds_clients = process.replica().holds_clients();
         let is_me = |id: ServerId| id == server as ServerId + 1;
         let commits_alone =
             zab.members().proposed().is_none() && zab.members().committed().is_quorum(is_me);
         let before = std::mem::replace(&mut process.seen, seen);
-        if before != seen {
+        let held_clients = std::mem::replace(&mut process.holds_clients, holds_clients);
+        if before != seen || held_clients {
             process.changed_at = self.now;
+        }
+        if held_clients && serving && process.clients.values().any(|it| !it.client.is_closing()) {
+            self.summary.count_event("clients held through an election");
         }
         if before.state != ServerState::Looking
             && seen.state == ServerState::Looking

@@ -54,6 +54,10 @@ struct Flow {
     writes: Vec<Write>,
     /// Number of writes that are known to be committed.
     committed: usize,
+    /// The newest connection of any client when this one was established.
+    established_after: Option<ConnId>,
+    /// The zxid at which a sync on a later connection of the session was first answered.
+    replaced_at: Option<i64>,
 }
 
 /// All writes of a run.
@@ -62,6 +66,8 @@ pub struct Writes {
     flows: BTreeMap<ConnId, Flow>,
     /// The connections on which each session has sent writes, oldest first.
     conns: BTreeMap<i64, Vec<ConnId>>,
+    /// The newest connection of any client.
+    newest: ConnId,
 }
 
 impl Writes {
@@ -73,6 +79,32 @@ impl Writes {
         }
         writes.push(Write { asked, answers: Vec::new() });
         WriteId { conn, nth: writes.len() - 1 }
+    }
+
+    /// Records that a client has opened a connection.
+    pub fn dialed(&mut self, conn: ConnId) {
+        self.newest = conn;
+    }
+
+    /// Records that a client has got its session on a connection.
+    pub fn established(&mut self, conn: ConnId) {
+        self.flows.entry(conn).or_default().established_after = Some(self.newest);
+    }
+
+    /// Records that a sync was answered. The client now knows the fate of all writes on connections
+    /// that had the session before this one was opened.
+    pub fn synced(&mut self, session: i64, conn: ConnId, zxid: i64) {
+        for earlier in self.conns.get(&session).into_iter().flatten() {
+            let flow = self.flows.get_mut(earlier).expect("`sent` has made the flow");
+            if flow.established_after.is_some_and(|newest| newest < conn) {
+                flow.replaced_at.get_or_insert(zxid);
+            }
+        }
+    }
+
+    /// The zxid after which no write of this connection may succeed, if there is one.
+    pub fn replaced_at(&self, conn: ConnId) -> Option<i64> {
+        self.flows.get(&conn)?.replaced_at
     }
 
     fn flows_of(&self, session: i64) -> impl Iterator<Item = (ConnId, &Flow)> {
@@ -128,7 +160,7 @@ impl Writes {
     /// Forgets which writes were committed, and what had been acknowledged when they were sent.
     pub fn forget_commits(&mut self) {
         for flow in self.flows.values_mut() {
-            flow.committed = 0;
+            (flow.committed, flow.replaced_at) = (0, None);
             for write in &mut flow.writes {
                 write.answers.clear();
                 write.asked.acked_before = 0;

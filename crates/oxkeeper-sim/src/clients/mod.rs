@@ -236,6 +236,7 @@ impl World<'_> {
         let incarnation = self.servers[server].incarnation;
         let conn =
             self.connect(Kind::Client, [node, server], [0, incarnation], [RoleId::default(); 2]);
+        self.checks.clients.writes.dialed(conn);
         let session = self.clients[client].session.id;
         self.note(|| format!("client {client} dials s{}: {purpose:?}, {session:#x}", server + 1));
         let me = &mut self.clients[client];

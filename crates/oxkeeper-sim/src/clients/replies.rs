@@ -20,8 +20,6 @@ use crate::world::World;
 
 /// Nodes under chosen names that a client remembers.
 const MADE: usize = 8;
-/// Clocks count in whole ms.
-const ROUNDING_MS: u64 = 3;
 
 fn unreadable(error: DecodeError) -> Violation {
     Rule::Semantics.broken(format!("a reply cannot be read: {error}"))
@@ -133,6 +131,7 @@ impl World<'_> {
                 .broken(format!("a timeout of {} ms, not of {wanted} ms", response.timeout_ms)));
         }
         link.established = true;
+        self.checks.clients.writes.established(conn);
         link.read_only = response.read_only == Some(true);
         if link.read_only {
             self.summary.count_event("read-only connection");
@@ -357,7 +356,10 @@ impl World<'_> {
                 session.made.push_back(path.into_owned());
                 session.made.truncate(MADE);
             }
-            Op::Sync => return self.sync_is_fresh(zxid, sent.at),
+            Op::Sync => {
+                checks.writes.synced(session.id, conn, zxid);
+                return self.sync_is_fresh(zxid, sent.at);
+            }
             Op::Close => self.lose_session(client),
             _ => {}
         }
@@ -371,20 +373,15 @@ impl World<'_> {
         Ok(())
     }
 
-    /// A sync shows all that was acknowledged before it was sent. A leader that was replaced without noticing
-    /// may miss what others have acknowledged in the last tick of its clock (`CHANGELOG.md`): that is, of
-    /// later epochs.
+    /// A sync shows all that was acknowledged before it was sent, even at a leader that was replaced
+    /// without noticing.
     fn sync_is_fresh(&self, zxid: i64, sent_at: u64) -> Result<(), Violation> {
-        let acked = self.checks.clients.acked_before(sent_at, zxid);
-        let Some((at, acked)) = acked else { return Ok(()) };
-        let missed =
-            (0..self.servers.len()).map(|server| self.passed_for(server, at, sent_at)).min();
-        let excused = acked >> 32 != zxid >> 32
-            && missed.is_some_and(|missed_ms| missed_ms <= self.plan.tick_ms + ROUNDING_MS);
-        match excused {
-            true => Ok(()),
-            false => Err(Rule::Linearizability
-                .broken(format!("{acked:#x} was acknowledged {missed:?} ms before it was sent"))),
+        match self.checks.clients.acked_before(sent_at, zxid) {
+            None => Ok(()),
+            Some((at, acked)) => Err(Rule::Linearizability.broken(format!(
+                "{acked:#x} was acknowledged {} µs before it was sent",
+                sent_at - at
+            ))),
         }
     }
 }

@@ -44,42 +44,31 @@ impl Leader {
         self.sync(core, SyncFor::Local, out);
     }
 
-    /// Done once everything proposed so far is committed and on its way to whoever asks, and a quorum is
-    /// known to have followed this leader not longer than a tick ago: until then nobody else can have
-    /// committed anything that this leader does not know. Else the quorum is asked; if it answers no more,
-    /// the role ends.
+    /// Queues a sync. It is done once everything proposed so far is committed, and a quorum is known
+    /// to have followed this leader after the sync arrived. No other leader can have committed
+    /// anything before then, so a read after the sync is linearizable.
     pub(super) fn sync(&mut self, core: &Core, who: SyncFor, out: &mut Vec<Output>) {
-        let fresh_ms = core.now_ms.saturating_sub(core.config.tick_ms);
-        let fresh = self.followed_by_quorum(core, fresh_ms, who);
-        let since_ms = if fresh { fresh_ms } else { core.now_ms };
+        self.links.syncs += 1;
         let after = self.outstanding.back().map_or(self.committed, |last| last.zxid);
-        self.syncs.push_back(Sync { after, since_ms, who });
-        let pause_ms = core.config.tick_ms / 4;
-        if !fresh && self.asked_ms.is_none_or(|asked_ms| asked_ms + pause_ms < core.now_ms) {
-            self.ask(core, out);
+        self.syncs.push_back(Sync { after, number: self.links.syncs, who });
+        if !self.followed_by_quorum(core, self.links.syncs, who) {
+            self.unconfirmed_sync = self.links.syncs;
         }
         self.answer_syncs(core, out);
+        self.confirm_leadership(core, out);
     }
 
-    fn ask(&mut self, core: &Core, out: &mut Vec<Output>) {
-        self.asked_ms = Some(core.now_ms);
-        self.links.ping(self.proposed, core.now_ms, out);
-    }
-
-    /// An answer has come: those who asked since the question need another one, all of them the same.
-    pub(super) fn ask_again(&mut self, core: &Core, out: &mut Vec<Output>) {
-        let waits = |sync: &Sync| {
-            self.asked_ms < Some(sync.since_ms)
-                && !self.followed_by_quorum(core, sync.since_ms, sync.who)
-        };
-        if self.syncs.front().is_some_and(waits) {
-            self.ask(core, out);
+    /// Pings the voters whose answer a waiting sync may need. Each voter has at most one such ping
+    /// to answer, so all syncs that arrive meanwhile share the next one.
+    pub(super) fn confirm_leadership(&mut self, core: &Core, out: &mut Vec<Output>) {
+        if self.syncs.front().is_some_and(|sync| sync.number <= self.unconfirmed_sync) {
+            self.links.confirm(core, self.unconfirmed_sync, self.proposed, out);
         }
     }
 
     pub(super) fn answer_syncs(&mut self, core: &Core, out: &mut Vec<Output>) {
-        while let Some(Sync { after, since_ms, who }) = self.syncs.front().copied() {
-            if self.committed < after || !self.followed_by_quorum(core, since_ms, who) {
+        while let Some(Sync { after, number, who }) = self.syncs.front().copied() {
+            if self.committed < after || !self.followed_by_quorum(core, number, who) {
                 return;
             }
             self.syncs.pop_front();
@@ -98,14 +87,14 @@ impl Leader {
         }
     }
 
-    /// Is a quorum, this server included, known to have followed it at or after that time? Whoever asks did
-    /// when it sent its question, which is later than what its client wants to see.
-    fn followed_by_quorum(&self, core: &Core, ms: u64, who: SyncFor) -> bool {
+    /// Whether a quorum is known to have followed this leader after the client sent the sync with
+    /// this number. The learner that forwards a sync did so when it sent the request.
+    fn followed_by_quorum(&self, core: &Core, number: u64, who: SyncFor) -> bool {
         let me = core.config.me;
         core.members.is_quorum(|id| {
             let followed = |(link, learner): (&LinkId, &Link)| {
                 let asks = matches!(who, SyncFor::Link(asking) if asking == *link);
-                learner.server == Some(id) && (asks || learner.followed_since(ms))
+                learner.server == Some(id) && (asks || learner.followed_since(number))
             };
             id == me || self.links.iter().any(followed)
         })

@@ -127,6 +127,7 @@ impl Leader {
     /// The learner may serve: a quorum, it among others or not, has made the epoch's history durable.
     pub(super) fn up_to_date(&mut self, core: &Core, id: LinkId, out: &mut Vec<Output>) {
         assert!(self.serving(), "nobody serves an epoch before its leader");
+        self.offer_heartbeats(core, id, out);
         self.links.up_to_date(core, id, out);
     }
 }

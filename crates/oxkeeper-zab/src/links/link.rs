@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use oxkeeper_proto::failover::Heartbeat;
 use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
@@ -99,44 +100,53 @@ struct Streamed {
     at_ms: u64,
 }
 
-/// Since when a learner must still have followed this leader. That a packet has arrived does not show it: it
-/// may have been under way, or have waited in a socket, for any time. That it answers what was sent does.
+/// Shows after which sync a learner still followed this leader. The arrival of a packet does not show
+/// that, because it may have waited in a socket for any time. The answer to a later packet does.
 ///
-/// Answers come in the order of the pings, one for each that was sent behind UPTODATE; those to earlier
-/// ones, which not all learners answer, come before the ACK of UPTODATE.
+/// Answers come in the order of the pings, one for each ping that was sent after UPTODATE. Answers to
+/// earlier pings, which not all learners send, come before the ACK of UPTODATE.
 #[derive(Clone, Debug, Default, Hash)]
 struct Proof {
-    /// The time in question, once its ACK of UPTODATE has come.
-    at_ms: Option<u64>,
-    /// When UPTODATE was sent.
-    up_to_date_ms: u64,
-    /// Pings since, not answered: the last proposal before each, and when it was sent.
-    pings: VecDeque<(Zxid, u64)>,
+    /// The number of that sync, once the ACK of UPTODATE has come.
+    sync: Option<u64>,
+    /// The number of syncs before UPTODATE was sent.
+    syncs_before_up_to_date: u64,
+    /// The unanswered pings since UPTODATE.
+    pings: VecDeque<Ping>,
+}
+
+#[derive(Clone, Copy, Debug, Hash)]
+struct Ping {
+    /// The last proposal before it.
+    proposed: Zxid,
+    /// The number of syncs before it.
+    syncs: u64,
+    sent_ms: u64,
 }
 
 impl Proof {
     fn begin(&mut self) {
-        self.shows(self.up_to_date_ms);
+        self.shows(self.syncs_before_up_to_date);
     }
 
     fn answered(&mut self) {
-        if self.at_ms.is_some()
-            && let Some((_, sent_ms)) = self.pings.pop_front()
+        if self.sync.is_some()
+            && let Some(ping) = self.pings.pop_front()
         {
-            self.shows(sent_ms);
+            self.shows(ping.syncs);
         }
     }
 
-    /// It has logged a proposal: it has read the pings before that, too.
+    /// The learner has logged a proposal, so it has read the pings before that too.
     fn acked(&mut self, zxid: Zxid) {
-        let before = self.pings.iter().take_while(|(proposed, _)| *proposed < zxid).last();
-        if let Some((_, sent_ms)) = before.filter(|_| self.at_ms.is_some()) {
-            self.shows(*sent_ms);
+        let before = self.pings.iter().take_while(|ping| ping.proposed < zxid).last();
+        if let Some(ping) = before.filter(|_| self.sync.is_some()) {
+            self.shows(ping.syncs);
         }
     }
 
-    fn shows(&mut self, ms: u64) {
-        self.at_ms = self.at_ms.max(Some(ms));
+    fn shows(&mut self, sync: u64) {
+        self.sync = self.sync.max(Some(sync));
     }
 }
 
@@ -155,6 +165,10 @@ pub struct Link {
     pub committed: Option<Zxid>,
     /// The identity that it has reported. `None` if it ignores ensemble ids.
     pub identity: Option<Identity>,
+    /// The last heartbeat that it has echoed. `None` if it answers none.
+    pub heartbeat: Option<Heartbeat>,
+    /// The number of heartbeat intervals that have ended since its last packet.
+    pub missed_heartbeats: u64,
     /// Its acceptedEpoch: it follows no older leader.
     pub promised: Epoch,
     /// How it is being synchronized.
@@ -190,6 +204,8 @@ impl Link {
             together: false,
             committed: None,
             identity: None,
+            heartbeat: None,
+            missed_heartbeats: 0,
             promised: 0,
             sync: None,
             last_zxid: Zxid::ZERO,
@@ -209,17 +225,23 @@ impl Link {
     pub fn heard(&mut self, now_ms: u64) {
         self.heard_ms = now_ms;
         self.limit_ms = self.next_limit_ms;
+        self.missed_heartbeats = 0;
     }
 
-    /// Is it known to have followed this leader at or after that time?
-    pub fn followed_since(&self, ms: u64) -> bool {
-        self.forwards() && self.proof.at_ms.is_some_and(|at_ms| ms <= at_ms)
+    /// Whether it is known to have followed this leader after the sync with this number arrived.
+    pub fn followed_since(&self, sync: u64) -> bool {
+        self.forwards() && Some(sync) <= self.proof.sync
     }
 
-    /// A ping is sent, `proposed` being the last proposal before it.
-    pub fn pinged(&mut self, proposed: Zxid, now_ms: u64) {
+    /// Whether it has acknowledged UPTODATE and answered every ping since.
+    pub fn has_answered_all(&self) -> bool {
+        self.proof.sync.is_some() && self.proof.pings.is_empty()
+    }
+
+    /// A ping is sent after the proposal `proposed`, and after this many syncs.
+    pub fn pinged(&mut self, proposed: Zxid, syncs: u64, now_ms: u64) {
         if self.stage == Stage::UpToDate {
-            self.proof.pings.push_back((proposed, now_ms));
+            self.proof.pings.push_back(Ping { proposed, syncs, sent_ms: now_ms });
         }
     }
 
@@ -237,10 +259,10 @@ impl Link {
 
     /// It may serve. It has had no reason to speak since its ACK: it has its time to answer, and the
     /// shorter limit starts with its next words.
-    pub fn up_to_date(&mut self, now_ms: u64, limit_ms: u64) {
+    pub fn up_to_date(&mut self, now_ms: u64, limit_ms: u64, syncs: u64) {
         assert_eq!(self.stage, Stage::Acknowledged, "who serves has the leader's history durably");
         self.stage = Stage::UpToDate;
-        self.proof.up_to_date_ms = now_ms;
+        self.proof.syncs_before_up_to_date = syncs;
         self.heard_ms = now_ms;
         self.next_limit_ms = limit_ms;
     }
@@ -302,7 +324,7 @@ impl Link {
 
     pub fn check_deadline(&self, now_ms: u64) -> Result<(), Misbehaved> {
         if MAX_PINGS < self.proof.pings.len() {
-            Err(Misbehaved::Silent(now_ms - self.proof.pings[0].1))
+            Err(Misbehaved::Silent(now_ms - self.proof.pings[0].sent_ms))
         } else if now_ms < self.deadline_ms() {
             Ok(())
         } else if self.silent_ms() <= now_ms {

@@ -30,17 +30,17 @@ fn serving() -> Alone {
 }
 
 #[test]
-fn with_a_quorum_heard_within_a_tick_it_is_done_at_once() {
+fn an_answer_from_before_the_sync_proves_nothing_however_recent() {
     let mut server = serving();
-    server.now += TICK_MS;
-    let out = server.input(Input::Sync(sync()));
-    assert_eq!(done(&out), 1);
-    assert_eq!(out.len(), 1, "and nobody is asked");
+    server.timeout();
+    pong(&mut server);
+    assert_eq!(done(&server.input(Input::Sync(sync()))), 0);
+    assert_eq!(done(&pong(&mut server)), 1);
 }
 
 /// A leader that had been replaced answered from its own memory for up to syncLimit.
 #[test]
-fn otherwise_the_quorum_is_asked_first() {
+fn the_quorum_is_asked_first() {
     let mut server = serving();
     server.now += TICK_MS + 1;
     let out = server.input(Input::Sync(sync()));
@@ -49,7 +49,8 @@ fn otherwise_the_quorum_is_asked_first() {
     let out = server.input(Input::Sync(sync()));
     assert!(out.is_empty(), "one question is enough");
     server.now += 30;
-    assert_eq!(done(&pong(&mut server)), 2);
+    assert_eq!(done(&pong(&mut server)), 1);
+    assert_eq!(done(&pong(&mut server)), 1);
 }
 
 /// Of nobody it hears nothing more, so the role ends, and with it the wait.
@@ -102,12 +103,9 @@ fn an_answer_that_was_long_under_way_proves_nothing_about_now() {
 #[test]
 fn an_ack_of_a_proposal_that_follows_a_ping_proves_as_much_as_an_answer() {
     let mut server = serving();
-    server.now += 2 * TICK_MS;
-    server.timeout();
+    assert_eq!(done(&server.input(Input::Sync(sync()))), 0);
     server.input(Input::Propose(proposal(2, 1)));
-    server.ack(1, Zxid::new(2, 1));
-    server.input(Input::Flushed(Zxid::new(2, 1)));
-    assert_eq!(done(&server.input(Input::Sync(sync()))), 1);
+    assert_eq!(done(&server.ack(1, Zxid::new(2, 1))), 1);
 }
 
 /// Who asks while a question is under way waits for the next one, which is asked when the answer comes.

@@ -16,6 +16,7 @@ pub enum DiskOp {
     SaveSnapshot(Vec<Proposal>),
     Truncate(Zxid),
     Reload,
+    SaveIdentity,
 }
 
 #[derive(Default)]
@@ -68,6 +69,7 @@ impl Disk {
                 self.log.push(proposal);
                 Input::Zab(Z::Flushed(zxid))
             }
+            DiskOp::SaveIdentity => Input::Zab(Z::IdentitySaved),
             DiskOp::SaveAccepted(epoch) => {
                 self.accepted = epoch;
                 Input::Zab(Z::AcceptedEpochSaved(epoch))

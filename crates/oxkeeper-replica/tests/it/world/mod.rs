@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::identity::EnsembleId;
 use oxkeeper_proto::quorum::{Notification, Packet, PacketKind};
 use oxkeeper_proto::{Epochs, ServerId, SessionId, Zxid};
 use oxkeeper_replica::{
@@ -17,7 +18,8 @@ use oxkeeper_replica::{
     ReplicaConfig, Service, Shared,
 };
 use oxkeeper_zab::{
-    DiskRequest, ElectionRequest, Input as Z, LinkId, LogRead, Membership, PortRequest, Proposal,
+    DiskRequest, ElectionRequest, Failover, IdentityAtStart, Input as Z, LinkId, LogRead,
+    Membership, PortRequest, Proposal,
 };
 
 use client::{Open, Scheduled, Someone};
@@ -47,6 +49,12 @@ pub struct Rules {
     pub read_only_mode: bool,
     /// Any client may change the members.
     pub reconfig: bool,
+    /// The members hold their clients through elections, and exchange heartbeats.
+    pub failover: bool,
+    /// A member that does neither.
+    pub without_failover: Option<ServerId>,
+    /// Replaces the default of `Limits::last_counter`.
+    pub last_counter: Option<u32>,
 }
 
 /// What travels on a quorum link.
@@ -95,6 +103,8 @@ pub struct World {
     stalled: BTreeSet<ServerId>,
     /// Learners whose packets do not reach their leader for now.
     muted: BTreeSet<ServerId>,
+    /// Servers whose process does not run for now. Their connections stay open.
+    frozen: BTreeSet<ServerId>,
     /// While set, SYNC packets are kept here instead of being delivered.
     late_syncs: Option<Vec<(LinkId, Packet)>>,
     clients: BTreeMap<String, Someone>,
@@ -130,6 +140,7 @@ impl World {
             cut: BTreeSet::new(),
             stalled: BTreeSet::new(),
             muted: BTreeSet::new(),
+            frozen: BTreeSet::new(),
             late_syncs: None,
             clients: BTreeMap::new(),
             dawdling: None,
@@ -200,6 +211,8 @@ impl World {
         config.prepare.auth.skip_acl = reconfig;
         let mut limits = oxkeeper_zab::Limits::default();
         limits.queued_bytes = queue_limit.unwrap_or(limits.queued_bytes);
+        limits.last_counter = self.rules.last_counter.unwrap_or(limits.last_counter);
+        let has_failover = self.rules.failover && self.rules.without_failover != Some(id);
         let server = self.server(id);
         let history = server.disk.history();
         let mut state = disk::tree(&server.disk.log);
@@ -209,10 +222,14 @@ impl World {
         server.replica = Some(if voters == 0 {
             Replica::solo(shared, config, now, &mut out)
         } else {
-            let members = match reconfig {
+            let mut members = match reconfig {
                 true => Membership::dynamic(ensemble(voters, observers), None),
                 false => Membership::fixed(ensemble(voters, observers)),
             };
+            // A leader offers heartbeats only to learners that report an identity.
+            let fresh = EnsembleId(id as u64);
+            let identity = IdentityAtStart { stored: Default::default(), fresh, recover: false };
+            members.identity = has_failover.then_some(identity);
             let zab = oxkeeper_zab::Config {
                 me: id,
                 members,
@@ -232,6 +249,9 @@ impl World {
             let epochs = Epochs { accepted: server.disk.accepted, current: server.disk.current };
             Replica::member(shared, config, zab, epochs, history, now, &mut out)
         });
+        if let Some(replica) = server.replica.as_mut().filter(|_| has_failover) {
+            replica.set_failover(Failover { hold_ms: 2_000, leader_timeout_ms: 300 });
+        }
         self.perform(id, out);
         self.meet();
     }
@@ -281,6 +301,14 @@ impl World {
             self.muted.insert(id);
         } else {
             self.muted.remove(&id);
+        }
+    }
+
+    pub fn freeze(&mut self, id: ServerId, frozen: bool) {
+        if frozen {
+            self.frozen.insert(id);
+        } else {
+            self.frozen.remove(&id);
         }
     }
 
@@ -481,6 +509,7 @@ impl World {
             }
             Output::Disk(DiskRequest::Truncate(zxid)) => queue.push_back(DiskOp::Truncate(zxid)),
             Output::Disk(DiskRequest::Reload) => queue.push_back(DiskOp::Reload),
+            Output::Disk(DiskRequest::SaveIdentity(_)) => queue.push_back(DiskOp::SaveIdentity),
             _ => {}
         }
     }
@@ -616,7 +645,9 @@ impl World {
             return true;
         }
         if let Some(((from, to), notification)) = self.votes.pop_first() {
-            self.zab(to, Z::Notified { from, notification });
+            if !self.frozen.contains(&to) {
+                self.zab(to, Z::Notified { from, notification });
+            }
             return true;
         }
         self.deliver_to_leader()
@@ -628,7 +659,10 @@ impl World {
 
     fn deliver_to_leader(&mut self) -> bool {
         for (&id, link) in &mut self.links {
-            if !link.leader_open || self.muted.contains(&link.learner) {
+            if !link.leader_open
+                || self.muted.contains(&link.learner)
+                || self.frozen.contains(&link.leader)
+            {
                 continue;
             }
             let Some(message) = link.to_leader.pop_front() else { continue };
@@ -646,7 +680,10 @@ impl World {
 
     fn deliver_to_learner(&mut self) -> bool {
         for link in self.links.values_mut() {
-            if !link.learner_open || self.stalled.contains(&link.learner) {
+            if !link.learner_open
+                || self.stalled.contains(&link.learner)
+                || self.frozen.contains(&link.learner)
+            {
                 continue;
             }
             let Some(message) = link.to_learner.pop_front() else { continue };
@@ -693,7 +730,8 @@ impl World {
     }
 
     fn due_ms(&self, id: ServerId) -> Option<u64> {
-        self.servers[&id].replica.as_ref().and_then(Replica::next_timeout)
+        let running = self.servers[&id].replica.as_ref().filter(|_| !self.frozen.contains(&id));
+        running.and_then(Replica::next_timeout)
     }
 
     fn timeouts(&mut self) -> bool {

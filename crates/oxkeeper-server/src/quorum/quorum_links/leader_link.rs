@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use oxkeeper_proto::Zxid;
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::snapshot::SnapshotSink;
@@ -19,11 +20,14 @@ use super::{LinkLimits, REFUSED_FOR};
 use crate::auth::peer_access::PeerAccess;
 use crate::net::stream::Stream;
 use crate::quorum::election_log;
+use crate::quorum::heartbeats::Heartbeats;
 use crate::quorum::outbox::Outbox;
 use oxkeeper_names as names;
 
-/// Pauses between attempts, in ms; the last one repeats.
-const PAUSES_MS: [u64; 6] = [5, 10, 20, 40, 80, 100];
+/// The pause between two attempts is a quarter of the time spent so far, within these bounds. A new
+/// leader opens its port within moments, and every client waits meanwhile.
+const MIN_PAUSE: Duration = Duration::from_millis(1);
+const MAX_PAUSE: Duration = Duration::from_millis(100);
 
 /// Where the leader is, and how long to try.
 #[derive(Clone, Debug)]
@@ -40,6 +44,8 @@ pub struct LeaderLinkConfig {
     pub connect_timeout: Duration,
     /// Bounds of the connection.
     pub limits: LinkLimits,
+    /// Watches the connection if the leader sends heartbeats.
+    pub heartbeats: Heartbeats,
 }
 
 /// What happened on the connection to the leader.
@@ -142,15 +148,13 @@ async fn attempt(config: &LeaderLinkConfig, limit: Duration) -> io::Result<Strea
 /// Connects; a refusal is tried again for [`REFUSED_FOR`].
 async fn connect(config: &LeaderLinkConfig) -> io::Result<Stream> {
     let start = Instant::now();
-    let mut tries = 0;
     loop {
         let left = config.connect_timeout.saturating_sub(start.elapsed());
         let error = match attempt(config, left).await {
             Ok(stream) => return Ok(stream),
             Err(error) => error,
         };
-        let pause = Duration::from_millis(PAUSES_MS[tries.min(PAUSES_MS.len() - 1)]);
-        tries += 1;
+        let pause = (start.elapsed() / 4).clamp(MIN_PAUSE, MAX_PAUSE);
         let patience = REFUSED_FOR.min(config.connect_timeout);
         if start.elapsed() + pause > patience {
             return Err(error);
@@ -180,7 +184,8 @@ async fn serve<S: SnapshotSink + Send + 'static>(
     events(LeaderEvent::Connected { address });
     let mut reader = PacketReader::new(read_half, config.limits.max_len);
     let mut synced = false;
-    let reason = read(&mut reader, &outbox, &mut synced, new_sink, events).await;
+    let reason =
+        read(&mut reader, &outbox, &config.heartbeats, &mut synced, new_sink, events).await;
     warn!(
         "Disconnected from leader (with address: {address}). Was connected for {}ms. Sync state: \
          {synced}",
@@ -226,11 +231,13 @@ fn tell_of_sync(packets: &[Packet]) -> bool {
 
 async fn read<S: SnapshotSink + Send + 'static>(
     reader: &mut PacketReader,
-    outbox: &Outbox,
+    outbox: &Arc<Outbox>,
+    heartbeats: &Heartbeats,
     synced: &mut bool,
     new_sink: &(impl Fn() -> S + Send + Sync),
     events: &(impl Fn(LeaderEvent<S>) + Send + Sync),
 ) -> String {
+    let mut is_watched = false;
     loop {
         let packets = match reader.batch(Some(PacketKind::Snap)) {
             Ok(packets) => packets,
@@ -243,8 +250,12 @@ async fn read<S: SnapshotSink + Send + 'static>(
             *synced = tell_of_sync(&packets);
         }
         let snapshot = packets.last().is_some_and(|last| last.kind == PacketKind::Snap as i32);
+        is_watched = is_watched || heartbeats.watch_if_supported(outbox, &packets);
         if !packets.is_empty() {
             events(LeaderEvent::Packets(packets));
+        } else if is_watched {
+            // Part of a packet has arrived. On a slow link, the whole may outlast the leader timeout.
+            events(LeaderEvent::Packets(vec![Packet::bare(PacketKind::Heartbeat, Zxid::ZERO)]));
         }
         let next = if snapshot {
             let progress = || events(LeaderEvent::SnapshotProgress);

@@ -24,6 +24,7 @@ use crate::auth::peer_access::PeerAccess;
 use crate::net::listen::{BindError, Opening, Purpose, RetryPolicy};
 use crate::net::stream::WriteHalf;
 use crate::net::transport::{self, PendingHandshakes};
+use crate::quorum::heartbeats::Heartbeats;
 use crate::quorum::outbox::{Outbox, Traffic};
 use crate::quorum::peers::Port;
 
@@ -53,6 +54,8 @@ pub struct ListenerConfig {
     pub first_packet_timeout: Duration,
     /// Bounds of each connection.
     pub limits: LinkLimits,
+    /// Watches the connections whose learners answer heartbeats.
+    pub heartbeats: Heartbeats,
     /// The id of the next link. All listeners of a server share it, so that no id is used twice.
     pub next_link: Arc<AtomicU64>,
 }
@@ -409,14 +412,17 @@ async fn read(
     listening: &Listening,
     link: LinkId,
     reader: &mut PacketReader,
-    outbox: &Outbox,
+    outbox: &Arc<Outbox>,
     mut packets: Vec<Packet>,
 ) -> String {
+    let mut is_watched = false;
     loop {
         if outbox.is_closed() {
             return "this server closed the connection".to_owned();
         }
         if !packets.is_empty() {
+            is_watched =
+                is_watched || listening.config.heartbeats.watch_if_supported(outbox, &packets);
             outbox.received(packets.len());
             (listening.events)(LearnerEvent::Packets { link, packets });
         }

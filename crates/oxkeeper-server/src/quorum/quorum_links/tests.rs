@@ -27,6 +27,7 @@ fn at(port: u16) -> HostPort {
 
 fn listener_config(port: u16) -> ListenerConfig {
     ListenerConfig {
+        heartbeats: Default::default(),
         access: Default::default(),
         members: Arc::default(),
         port: Port::Quorum,
@@ -90,6 +91,7 @@ fn link_to_any(
     met_at: Option<IpAddr>,
 ) -> (LeaderLink, UnboundedReceiver<LeaderEvent<Counts>>) {
     let config = LeaderLinkConfig {
+        heartbeats: Default::default(),
         access: Default::default(),
         addresses,
         met_at,

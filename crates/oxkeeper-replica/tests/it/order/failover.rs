@@ -1,0 +1,178 @@
+//! Clients stay connected through an election, and a majority replaces a silent leader.
+//!
+//! The hold is longer than `syncLimit`, which is 1,000 ms. The leader timeout is 300 ms.
+
+use oxkeeper_proto::failover::is_move_record;
+use oxkeeper_proto::txn::Payload;
+
+use super::{heard, run, start, with_client};
+use crate::world::World;
+
+const THREE: &str = "ensemble 3 failover";
+const NOTHING: [&str; 0] = [];
+
+/// The number of move records in the log of a server.
+fn move_records(world: &World, server: i64) -> usize {
+    let payloads = world.log(server).iter().map(|it| Payload::decode(&it.payload).unwrap());
+    payloads.filter(is_move_record).count()
+}
+
+/// The number of transactions in the log of a server.
+fn logged(world: &World, server: i64) -> usize {
+    world.log(server).len()
+}
+
+#[test]
+fn a_write_that_the_leader_never_got_is_sent_to_the_next_one() {
+    for server in [1, 2] {
+        let mut world = with_client(THREE, server);
+        run(&mut world, &format!("mute {server} | A: set /a one; get /a | crash 3"));
+        run(&mut world, &format!("unmute {server} | A: set /a two | settle"));
+        assert_eq!(
+            heard(&mut world, "A"),
+            ["set /a one -> ok", "get /a -> \"one\"", "set /a two -> ok"]
+        );
+    }
+}
+
+#[test]
+fn a_write_that_survives_is_answered_once_and_only_when_it_is_committed() {
+    for server in [1, 2] {
+        let mut world = with_client(THREE, server);
+        run(&mut world, &format!("B connects {server} | B: get /a watch"));
+        heard(&mut world, "B");
+        // Only server 1 logs the proposal, and its ACK is lost.
+        run(&mut world, "hold 1 3 | stall 2 | A: set /a new | mute 1 | release 1");
+        let before = logged(&world, 1);
+        run(&mut world, "crash 3 | flow 2 | unmute 1 | B: get /a");
+        assert_eq!(heard(&mut world, "A"), NOTHING);
+        assert_eq!(heard(&mut world, "B"), ["get /a -> \"old\""]);
+
+        run(&mut world, "settle | B: get /a");
+        assert_eq!(heard(&mut world, "A"), ["set /a new -> ok"]);
+        let heard = heard(&mut world, "B");
+        assert!(heard.len() == 2 && heard[1] == "get /a -> \"new\"", "{heard:?}");
+        assert_eq!(logged(&world, 1), before);
+    }
+}
+
+#[test]
+fn a_member_that_cannot_reach_a_quorum_disconnects_its_clients_soon() {
+    let mut world = with_client(THREE, 1);
+    run(&mut world, "crash 3 2 | pass 200");
+    assert_eq!(heard(&mut world, "A"), ["is closed"]);
+}
+
+#[test]
+fn a_hold_ends_at_sync_limit_and_at_a_third_of_the_session_timeout() {
+    let mut world = with_client(THREE, 1);
+    run(&mut world, "B connects 1 1500 | freeze 2 | crash 3 | pass 499");
+    assert_eq!(heard(&mut world, "B").len(), 1);
+    run(&mut world, "pass 1");
+    assert_eq!(heard(&mut world, "B"), ["is closed"]);
+    assert_eq!(heard(&mut world, "A"), NOTHING);
+    run(&mut world, "pass 500");
+    assert_eq!(heard(&mut world, "A"), ["is closed"]);
+}
+
+#[test]
+fn clients_are_disconnected_after_a_snapshot_and_by_the_same_leader() {
+    let mut world = with_client("ensemble 3 failover snapshots", 1);
+    run(&mut world, "crash 3 | settle");
+    assert_eq!(heard(&mut world, "A"), ["is closed"]);
+
+    let mut world = with_client(THREE, 1);
+    run(&mut world, "isolate 1 | heal | settle");
+    assert_eq!(heard(&mut world, "A"), ["is closed"]);
+}
+
+#[test]
+fn the_write_of_a_connection_that_its_session_has_left_is_not_sent_again() {
+    let mut world = with_client(THREE, 1);
+    // Server 1 hears nothing of the move. B finds that the write has had no effect.
+    run(&mut world, "mute 1 | stall 1 | A: set /a stale | B resumes 2 as A | B: sync /; get /a");
+    assert_eq!(heard(&mut world, "B").last().unwrap(), "get /a -> \"old\"");
+    run(&mut world, "crash 3 | unmute 1 | flow 1 | settle | B: set /b x; get /a");
+    assert_eq!(heard(&mut world, "A"), ["is closed"]);
+    assert_eq!(heard(&mut world, "B").last().unwrap(), "get /a -> \"old\"");
+}
+
+#[test]
+fn a_connection_whose_move_record_may_be_lost_is_closed() {
+    let mut world = with_client(THREE, 1);
+    run(&mut world, "hold 2 3 | stall 1 | B resumes 2 as A");
+    assert_eq!(heard(&mut world, "B").len(), 1);
+    run(&mut world, "crash 3");
+    assert_eq!(heard(&mut world, "B"), ["is closed"]);
+}
+
+#[test]
+fn only_a_move_away_from_a_learner_is_logged() {
+    let mut world = with_client(THREE, 3);
+    run(&mut world, "A resumes 1 | A resumes 1");
+    assert_eq!(move_records(&world, 3), 0);
+    run(&mut world, "A resumes 2 | A resumes 3");
+    assert_eq!(move_records(&world, 3), 2);
+    heard(&mut world, "A");
+    run(&mut world, "A: set /a new");
+    assert_eq!(heard(&mut world, "A"), ["set /a new -> ok"]);
+
+    let mut world = with_client("ensemble 3", 1);
+    run(&mut world, "A resumes 2");
+    assert_eq!(move_records(&world, 3), 0);
+}
+
+#[test]
+fn nobody_is_disconnected_at_the_end_of_the_zxid_counter() {
+    for server in [1, 2, 3] {
+        let mut world = with_client("ensemble 3 failover last-counter 5", server);
+        let writes: Vec<_> = (0..12).map(|number| format!("set /a {number}")).collect();
+        run(&mut world, &format!("A: {} | pass 2000", writes.join("; ")));
+        let answers: Vec<_> = writes.iter().map(|write| format!("{write} -> ok")).collect();
+        assert_eq!(heard(&mut world, "A"), answers);
+        assert_eq!(logged(&world, 3), 14);
+        assert_eq!(world.log(3).last().unwrap().zxid.epoch(), 3);
+    }
+}
+
+#[test]
+fn a_majority_replaces_a_silent_leader_and_observers_follow() {
+    for server in [1, 4] {
+        let mut world = with_client("ensemble 3 failover observers 1", server);
+        run(&mut world, "freeze 3 | A: set /a new | pass 290");
+        assert_eq!(world.replica(1).leader(), Some(3));
+        run(&mut world, "pass 400");
+        assert_eq!(world.replica(server).leader(), Some(2));
+        assert_eq!(heard(&mut world, "A"), ["set /a new -> ok"]);
+    }
+}
+
+#[test]
+fn one_member_that_hears_nothing_disturbs_nobody() {
+    let mut world = with_client(THREE, 1);
+    run(&mut world, "stall 1 | pass 800 | flow 1 | pass 2000 | A: set /a new");
+    assert_eq!(heard(&mut world, "A"), ["set /a new -> ok"]);
+    assert_eq!(world.log(3).last().unwrap().zxid.epoch(), 1);
+}
+
+#[test]
+fn followers_that_were_stopped_themselves_keep_their_leader() {
+    let mut world = start(THREE);
+    run(&mut world, "freeze | pass 700 | thaw 1 2 | pass 50 | thaw 3 | pass 2000");
+    assert_eq!(world.replica(3).zab().unwrap().epoch(), 1);
+}
+
+#[test]
+fn a_leader_that_is_cut_off_disconnects_its_clients_before_their_sessions_can_expire() {
+    let mut world = with_client(THREE, 3);
+    // The next leader is elected after 300 ms at the earliest, and no timeout is below 400 ms.
+    run(&mut world, "mute 1 2 | stall 1 2 | pass 600");
+    assert_eq!(heard(&mut world, "A"), ["is closed"]);
+}
+
+#[test]
+fn a_member_without_heartbeats_restores_the_timing_of_sync_limit() {
+    let mut world = start("ensemble 5 failover except 1");
+    run(&mut world, "freeze 5 | pass 800");
+    assert!((1..=4).all(|server| world.replica(server).leader() == Some(5)));
+}

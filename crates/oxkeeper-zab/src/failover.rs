@@ -1,0 +1,59 @@
+//! The settings of a quick change of leader, and a learner's view of its leader's heartbeats.
+//!
+//! Source: `docs/spec/failover.md`.
+
+/// A learner suspects its leader at this check in a row without a packet. The first check comes
+/// after half the timeout, and each later one after a tenth.
+const CHECKS: u32 = 6;
+
+/// How a member behaves when its leader fails. The default is Apache ZooKeeper's behavior.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Failover {
+    /// `oxkeeper.electionHoldTime`: how long clients stay connected without a leader, in ms. With 0
+    /// they are disconnected at once.
+    pub hold_ms: u64,
+    /// `oxkeeper.leaderTimeout`: the silence after which a majority replaces this server as its
+    /// leader, in ms. With 0 only `syncLimit` applies.
+    pub leader_timeout_ms: u32,
+}
+
+/// Measures the silence of a leader.
+///
+/// It counts checks instead of comparing two times. A learner that was stopped or starved itself
+/// thus loses only one check, and reads what is waiting in its socket before the next.
+#[derive(Clone, Copy, Debug, Default, Hash)]
+pub struct Silence {
+    /// The leader's timeout in ms, or 0 if the leader must not be suspected.
+    pub timeout_ms: u64,
+    next_check_ms: u64,
+    missed_checks: u32,
+}
+
+impl Silence {
+    /// Something has arrived from the leader.
+    pub fn end(&mut self, now_ms: u64) {
+        if self.timeout_ms > 0 {
+            (self.next_check_ms, self.missed_checks) = (now_ms + self.timeout_ms.div_ceil(2), 0);
+        }
+    }
+
+    /// When [`Self::check`] is due.
+    pub fn next_check_ms(&self) -> Option<u64> {
+        (self.timeout_ms > 0).then_some(self.next_check_ms)
+    }
+
+    /// Makes a check if one is due. Returns whether it did, and the leader is suspected.
+    pub fn check(&mut self, now_ms: u64) -> bool {
+        if self.next_check_ms().is_none_or(|due_ms| now_ms < due_ms) {
+            return false;
+        }
+        self.next_check_ms = now_ms + self.timeout_ms.div_ceil(10);
+        self.missed_checks = CHECKS.min(self.missed_checks + 1);
+        self.is_too_long()
+    }
+
+    /// Whether the leader is suspected.
+    pub fn is_too_long(&self) -> bool {
+        self.timeout_ms > 0 && self.missed_checks == CHECKS
+    }
+}

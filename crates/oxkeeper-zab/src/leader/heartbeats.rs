@@ -1,0 +1,118 @@
+//! The leader sends frequent heartbeats, so that a majority can replace it soon after it fails.
+//!
+//! Source: `docs/spec/failover.md` 2.
+
+use std::collections::BTreeSet;
+
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::failover::{HEARTBEATS_PER_TIMEOUT, Heartbeat};
+
+use super::Leader;
+use crate::core::Core;
+use crate::error::Lost;
+use crate::links::Link;
+use crate::{Failover, LinkId, Output};
+
+/// The leader's part of the heartbeats.
+#[derive(Clone, Debug, Default, Hash)]
+pub(super) struct Heartbeats {
+    /// When the next ones are sent. `None` until a learner has answered the first.
+    pub next_ms: Option<u64>,
+    /// Members that answered no heartbeat when they last joined. They would stay with a replaced
+    /// leader for `syncLimit`, while their clients' sessions expire at the next one.
+    members_without: BTreeSet<ServerId>,
+}
+
+fn interval_ms(core: &Core) -> u64 {
+    u64::from(core.failover.leader_timeout_ms).div_ceil(HEARTBEATS_PER_TIMEOUT)
+}
+
+impl Leader {
+    fn heartbeat(&self, core: &Core) -> Heartbeat {
+        let all_have = !self.heartbeats.members_without.iter().any(|id| core.members.contains(*id));
+        let timeout_ms = if all_have { core.failover.leader_timeout_ms } else { 0 };
+        Heartbeat { timeout_ms, logs_moves: core.logs_moves }
+    }
+
+    /// Sends a learner its first heartbeat. Call it directly before UPTODATE, so that the answer
+    /// arrives before the ACK of UPTODATE.
+    pub(super) fn offer_heartbeats(&mut self, core: &Core, id: LinkId, out: &mut Vec<Output>) {
+        // Only Oxkeeper reports an identity. Apache ZooKeeper would log a warning for the packet.
+        let is_oxkeeper = self.links.get(&id).is_some_and(|link| link.identity.is_some());
+        if is_oxkeeper && core.failover != Failover::default() {
+            out.push(Output::to_learner(id, self.heartbeat(core).packet()));
+        }
+    }
+
+    /// A learner has acknowledged UPTODATE, so it is known whether it answers heartbeats.
+    pub(super) fn note_heartbeat_support(
+        &mut self,
+        core: &Core,
+        id: LinkId,
+        out: &mut Vec<Output>,
+    ) {
+        let Some(link) = self.links.get(&id).filter(|_| interval_ms(core) > 0) else { return };
+        let Some(server) = link.server.filter(|server| core.members.contains(*server)) else {
+            return;
+        };
+        let changed = match link.heartbeat {
+            Some(_) => self.heartbeats.members_without.remove(&server),
+            None => self.heartbeats.members_without.insert(server),
+        };
+        if changed {
+            self.send_heartbeats(self.heartbeat(core), out);
+        }
+    }
+
+    /// A learner's HEARTBEAT has arrived. `echo` is its data.
+    pub(super) fn on_heartbeat(&mut self, core: &Core, id: LinkId, echo: Option<Heartbeat>) {
+        let Some(link) = self.links.get_mut(&id).filter(|_| interval_ms(core) > 0) else { return };
+        link.missed_heartbeats = 0;
+        link.heartbeat = echo.or(link.heartbeat);
+        self.heartbeats.next_ms.get_or_insert(core.now_ms + interval_ms(core));
+    }
+
+    fn send_heartbeats(&self, heartbeat: Heartbeat, out: &mut Vec<Output>) {
+        let answering = self.links.iter().filter(|(_, link)| link.heartbeat.is_some());
+        out.extend(answering.map(|(id, _)| Output::to_learner(*id, heartbeat.packet())));
+    }
+
+    /// Sends the heartbeats that are due.
+    ///
+    /// # Errors
+    /// So many followers are silent that they may have elected another leader. That one expires
+    /// sessions after two ticks at the earliest, and this one must disconnect its clients before.
+    pub(super) fn check_heartbeats(
+        &mut self,
+        core: &Core,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Lost> {
+        if self.heartbeats.next_ms.is_none_or(|due_ms| core.now_ms < due_ms) {
+            return Ok(());
+        }
+        self.heartbeats.next_ms = Some(core.now_ms + interval_ms(core));
+        self.send_heartbeats(self.heartbeat(core), out);
+        for link in self.links.values_mut() {
+            link.missed_heartbeats += 1;
+        }
+        let limit_ms = u64::from(core.failover.leader_timeout_ms) + core.config.tick_ms;
+        let may_have_left = |link: &Link| {
+            link.heartbeat.is_some_and(|echo| echo.timeout_ms > 0)
+                && limit_ms <= link.missed_heartbeats * interval_ms(core)
+        };
+        let stays = |id| {
+            self.is_with(core, id)
+                && !self.links.values().any(|link| link.server == Some(id) && may_have_left(link))
+        };
+        let is_leaving = self.retires() || self.restores();
+        if is_leaving || core.members.is_quorum(stays) { Ok(()) } else { Err(Lost::NoQuorum) }
+    }
+
+    /// Tells the remaining learners that they have no quorum, so that they keep no clients.
+    pub fn forbid_hold(&self, core: &Core, out: &mut Vec<Output>) {
+        let learners = self.links.iter().filter(|(_, link)| link.identity.is_some());
+        for (id, _) in learners.filter(|_| core.logs_moves) {
+            self.links.send(*id, Heartbeat::default().packet(), out);
+        }
+    }
+}

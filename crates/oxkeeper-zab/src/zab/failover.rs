@@ -1,0 +1,123 @@
+//! Learners agree that their leader is silent, and decide whether clients may stay meanwhile.
+//!
+//! Source: `docs/spec/failover.md`.
+
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::failover::SUSPECTING;
+use oxkeeper_proto::quorum::{Notification, ServerState};
+
+use super::{Role, Zab};
+use crate::election::Vote;
+use crate::error::{Lost, Misbehaved};
+use crate::{Failover, Output};
+
+impl Zab {
+    /// Replaces the default [`Failover`]. Call it before the first input.
+    pub fn set_failover(&mut self, failover: Failover) {
+        self.core.failover = failover;
+        // A single voter has elected itself already.
+        self.core.logs_moves = matches!(self.role, Role::Leading(_)) && failover.hold_ms > 0;
+    }
+
+    /// Whether the current leader logs a move record when a session changes its server.
+    pub fn logs_moves(&self) -> bool {
+        self.core.logs_moves
+    }
+
+    /// Whether this server has election connections to enough voters to form a quorum.
+    pub fn reaches_quorum(&self) -> bool {
+        let reaches = |id| id == self.core.config.me || self.election.is_connected(id);
+        self.core.members.is_quorum_of_either(reaches)
+    }
+
+    /// Tells the voters, again and again, while the leader is silent.
+    pub(super) fn check_leader_silence(&mut self, out: &mut Vec<Output>) {
+        let Role::Learning(learner) = &mut self.role else { return };
+        let suspected = learner.silence.is_too_long();
+        if !learner.silence.check(self.core.now_ms) {
+            return;
+        }
+        if !suspected {
+            tracing::info!(
+                "Leader {} has been silent for {} ms (oxkeeper.leaderTimeout). It will be replaced \
+                 if a majority of the members confirms that",
+                learner.leader,
+                learner.silence.timeout_ms
+            );
+        }
+        let vote =
+            Vote { leader: learner.leader, peer_epoch: self.core.current.into(), ..self.vote };
+        self.election.suspect(&self.core.members, vote, out);
+        self.leave_silent_leader(out);
+    }
+
+    /// Answers a learner's suspicion, if this server does not have that leader any more.
+    pub(super) fn answer_suspicion(&self, from: ServerId, n: &Notification, out: &mut Vec<Output>) {
+        let has_left = match self.role {
+            // It has no vote to tell yet, and the learner asks again.
+            Role::Stopping => false,
+            _ => self.leader() != Some(n.leader) || n.peer_epoch < self.vote.peer_epoch,
+        };
+        if has_left && self.core.members.contains(from) && !self.abstains() {
+            self.election.tell(&self.core.members, from, (self.state(), self.vote), out);
+        }
+    }
+
+    /// Notes whether a voter's notification shows that it has lost this learner's leader.
+    pub(super) fn note_suspicion(
+        &mut self,
+        from: ServerId,
+        n: &Notification,
+        out: &mut Vec<Output>,
+    ) {
+        let Role::Learning(learner) = &mut self.role else { return };
+        if learner.silence.timeout_ms == 0 || !self.core.members.is_voter(from) {
+            return;
+        }
+        let epoch = i64::from(self.core.current);
+        let has_lost = match ServerState::from_code(n.state) {
+            Some(ServerState::Looking) => true,
+            Some(_) => n.leader != learner.leader || epoch < n.peer_epoch,
+            None => n.state == SUSPECTING && epoch <= n.peer_epoch,
+        };
+        if has_lost {
+            // A suspicion is repeated five times within this time.
+            learner.lost_by.insert(from, self.core.now_ms + learner.silence.timeout_ms / 2);
+            self.leave_silent_leader(out);
+        } else {
+            learner.lost_by.remove(&from);
+        }
+    }
+
+    /// Ends the role if this server and a quorum have lost the leader.
+    fn leave_silent_leader(&mut self, out: &mut Vec<Output>) {
+        let (Role::Learning(learner), core) = (&self.role, &self.core) else { return };
+        let has_lost = |id| {
+            id == core.config.me || learner.lost_by.get(&id).is_some_and(|ms| core.now_ms <= *ms)
+        };
+        if learner.silence.is_too_long() && core.members.is_quorum(has_lost) {
+            let (leader, ms) = (learner.leader, learner.silence.timeout_ms);
+            self.election.set_silent(Some(leader));
+            self.end_role(Lost::LeaderSilent { leader, ms }, out);
+        }
+    }
+
+    /// Until when the clients of a role that ends for this reason may stay connected, if at all.
+    pub(super) fn hold_until_ms(&self, lost: &Lost) -> Option<u64> {
+        let core = &self.core;
+        let limit_ms = match (&self.role, lost) {
+            (
+                Role::Learning(learner),
+                Lost::LeaderClosed(_)
+                | Lost::LeaderSilent { .. }
+                | Lost::Leader { error: Misbehaved::Silent(_), .. },
+            ) => learner.deadline_ms(),
+            (Role::Leading(_), Lost::ZxidsUsedUp | Lost::PromisedNewer { .. }) => {
+                core.now_ms + core.ticks_ms(core.config.sync_limit)
+            }
+            _ => return None,
+        };
+        let until_ms = limit_ms.min(core.now_ms + core.failover.hold_ms);
+        (self.serving() && core.logs_moves && core.now_ms < until_ms).then_some(until_ms)
+    }
+}
