@@ -49,6 +49,7 @@
 //! | `tickTime` | 200 (ms) | Sessions can be as short as 400 ms. |
 //! | `maxSessionTimeout` | 60000 (ms) | Usual session timeouts are granted despite the short tick. |
 //! | `initLimit`, `syncLimit` | 100, 50 (ticks) | A busy test machine does not cause elections. |
+//! | `oxkeeper.leaderTimeout` | 10000 (ms) | The same. |
 //! | `maxClientCnxns` | 0 (no limit) | All clients come from one address. |
 //! | `4lw.commands.whitelist` | `*` | Tests can use every four-letter command. |
 //! | `forceSync` | `no` | The data need not survive a loss of power. |

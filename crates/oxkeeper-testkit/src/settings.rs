@@ -5,11 +5,12 @@ use oxkeeper_config::{catalog, properties};
 use crate::Error;
 
 /// The defaults. The crate's documentation gives their reasons.
-const DEFAULTS: [(&str, &str); 8] = [
+const DEFAULTS: [(&str, &str); 9] = [
     ("tickTime", "200"),
     ("maxSessionTimeout", "60000"),
     ("initLimit", "100"),
     ("syncLimit", "50"),
+    ("oxkeeper.leaderTimeout", "10000"),
     ("maxClientCnxns", "0"),
     ("4lw.commands.whitelist", "*"),
     ("forceSync", "no"),

@@ -9,6 +9,7 @@ mod backup;
 mod build;
 mod checkers;
 mod copy;
+mod failover;
 mod limits;
 mod node;
 mod order;
@@ -99,6 +100,7 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
         limits::MUTATIONS,
         snapshots::MUTATIONS,
         backup::MUTATIONS,
+        failover::MUTATIONS,
     ];
     zab::TABLES.into_iter().chain(others).flatten()
 }

@@ -588,6 +588,7 @@ impl World {
                 }
             }
             Output::Replica(Effect::Drain) => server.giving = true,
+            Output::Replica(Effect::Hold { .. }) => unreachable!("no server here holds clients"),
             Output::Replica(Effect::Pause) => {
                 server.serving = false;
                 server.leading = false;

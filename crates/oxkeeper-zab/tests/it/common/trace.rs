@@ -115,6 +115,7 @@ impl Trace {
             Output::Replica(Effect::Turned(_)) => "lets sessions go".to_owned(),
             Output::Replica(Effect::Drain) => "takes no more requests".to_owned(),
             Output::Replica(Effect::Pause) => "pauses".to_owned(),
+            Output::Replica(Effect::Hold { .. }) => "holds its clients".to_owned(),
             Output::Replica(Effect::SyncDone) => "sync done".to_owned(),
             Output::Replica(Effect::Forwarded { link, .. }) => {
                 format!("gets a request from link {link}")

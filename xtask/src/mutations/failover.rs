@@ -1,0 +1,104 @@
+//! Rules of a quick change of leader.
+
+use super::{Mutation, Test, edit};
+
+const APPLY: &str = "crates/oxkeeper-replica/src/replica/apply.rs";
+const HOLD: &str = "crates/oxkeeper-replica/src/replica/hold.rs";
+const MOVES: &str = "crates/oxkeeper-replica/src/replica/moves.rs";
+const CORE: &str = "crates/oxkeeper-zab/src/core.rs";
+const FAILOVER: &str = "crates/oxkeeper-zab/src/zab/failover.rs";
+const HEARTBEATS: &str = "crates/oxkeeper-zab/src/leader/heartbeats.rs";
+
+const fn test(path: &'static str) -> Test {
+    Test("replica", "order", path)
+}
+
+pub const MUTATIONS: &[Mutation] = &[
+    Mutation {
+        name: "held-clients-see-uncommitted-writes",
+        bugs: &[],
+        rule: "While clients are held through an election, nothing uncommitted reaches the tree.",
+        edits: &[edit(APPLY, "is_empty() || self.holds_clients() {", "is_empty() {")],
+        blind: &[],
+        test: test(
+            "failover::a_write_that_survives_is_answered_once_and_only_when_it_is_committed",
+        ),
+        expected: "Durability",
+    },
+    Mutation {
+        name: "committed-write-is-sent-again",
+        bugs: &[],
+        rule: "After an election, only the writes that were not committed are sent again.",
+        edits: &[edit(
+            HOLD,
+            "let held = self.hold.take().is_some();\n",
+            "let held = self.hold.take().is_some();\nif held { self.requeue_unanswered(now); }\n",
+        )],
+        blind: &[],
+        test: test(
+            "failover::a_write_that_survives_is_answered_once_and_only_when_it_is_committed",
+        ),
+        expected: "Fifo",
+    },
+    Mutation {
+        name: "hold-resumes-in-the-same-epoch",
+        bugs: &[],
+        rule: "Held clients are served again only in the next epoch.",
+        edits: &[edit(CORE, "held + 1 != epoch ||", "held + 1 < epoch ||")],
+        blind: &[],
+        test: test("failover::clients_are_disconnected_after_a_snapshot_and_by_the_same_leader"),
+        expected: "",
+    },
+    Mutation {
+        name: "move-record-is-ignored",
+        bugs: &[],
+        rule: "The write of a connection that its session has left is not sent to the next leader.",
+        edits: &[edit(
+            APPLY,
+            "} else if is_move_record(payload) {",
+            "} else if is_move_record(payload) && false {",
+        )],
+        blind: &[],
+        test: test(
+            "failover::the_write_of_a_connection_that_its_session_has_left_is_not_sent_again",
+        ),
+        expected: "Fifo",
+    },
+    Mutation {
+        name: "unconfirmed-move-is-held",
+        bugs: &[],
+        rule: "A connection whose move record may be lost is not held.",
+        edits: &[edit(
+            MOVES,
+            "records.unconfirmed(last_applied).for",
+            "records.unconfirmed(last_applied).take(0).for",
+        )],
+        blind: &[],
+        test: test("failover::a_connection_whose_move_record_may_be_lost_is_closed"),
+        expected: "",
+    },
+    Mutation {
+        name: "one-learner-gives-up-the-leader",
+        bugs: &[],
+        rule: "A learner leaves a silent leader early only if a quorum has lost it.",
+        edits: &[edit(
+            FAILOVER,
+            "core.members.is_quorum(has_lost) {",
+            "has_lost(core.config.me) {",
+        )],
+        blind: &[],
+        test: test("failover::one_member_that_hears_nothing_disturbs_nobody"),
+        expected: "",
+    },
+    Mutation {
+        name: "cut-off-leader-keeps-its-clients",
+        bugs: &[],
+        rule: "A leader that may have been replaced steps down before its sessions can expire.",
+        edits: &[edit(HEARTBEATS, "link.missed_heartbeats += 1;", "link.missed_heartbeats = 0;")],
+        blind: &[],
+        test: test(
+            "failover::a_leader_that_is_cut_off_disconnects_its_clients_before_their_sessions_can_expire",
+        ),
+        expected: "",
+    },
+];
