@@ -74,10 +74,12 @@ fn of_crate(package: &Package) -> Outcome<Component> {
         }
     }
     if texts.is_empty() {
-        let standard = read_text(&rust_documents()?.join(format!("licenses/{license}.txt")))
-            .map_err(|why| Failure(format!("the crate {name} has no license file: {why}")))?;
         let authors = package.authors.join(", ");
-        texts.push(format!("Authors: {authors}\nThe crate names this license:\n\n{standard}"));
+        for license in license.split('/').flat_map(|part| part.split(" OR ")).map(str::trim) {
+            let standard = read_text(&rust_documents()?.join(format!("licenses/{license}.txt")))
+                .map_err(|why| Failure(format!("the crate {name} has no license file: {why}")))?;
+            texts.push(format!("Authors: {authors}\nThe crate names this license:\n\n{standard}"));
+        }
     }
     Ok(Component {
         name: name.clone(),
