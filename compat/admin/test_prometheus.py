@@ -11,19 +11,25 @@ import harness
 import pytest
 import yaml
 from kazoo.client import KazooClient
-from servers import ensemble
+from servers import open_ports
 
 FILES = Path(__file__).resolve().parents[2] / "deploy/helm/oxkeeper/files"
 #: What others tell, and what is there only with TLS.
 ELSEWHERE = ("kubelet_", "tls_")
 #: There was an election, and a machine that runs tests may be as slow as an alert says.
-MAY_FIRE = "election_time_count|_seconds_bucket|outstanding_requests|snapshottime"
+#: A new backup has not been verified yet, and its first uploads may compete.
+MAY_FIRE = "election_time_count|_seconds_bucket|outstanding_requests|snapshottime|backup_last_verif|backup_failures"
 
 
 @pytest.fixture
 def query(tmp_path):
     """Asks a Prometheus that has seen an ensemble at work."""
-    group = ensemble("oxkeeper", tmp_path / "group", prometheus=True)
+    backup = {"oxkeeper.backup.url": str(tmp_path / "backup"), "oxkeeper.backup.interval": "500ms"}
+    (tmp_path / "backup").mkdir()
+    group = harness.Ensemble(["oxkeeper"] * 3, tmp_path / "group", backup)
+    for server in group:
+        open_ports(server, prometheus=True)
+    group.start()
     targets = [
         {
             "targets": [f"127.0.0.1:{server.settings['metricsProvider.httpPort']}"],
@@ -46,7 +52,8 @@ def query(tmp_path):
 
     def seen():
         try:
-            return len(ask("rate(write_latency_seconds_count[1m]) > 0")) == 3
+            has_uploaded = ask("backup_last_upload_timestamp_seconds > 0")
+            return has_uploaded and len(ask("rate(write_latency_seconds_count[1m]) > 0")) == 3
         except OSError:
             return False
 
@@ -85,7 +92,8 @@ def test_every_alert_looks_at_series_that_exist_and_none_fires(query):
     groups = yaml.safe_load((FILES / "rules.yaml").read_text())["groups"]
     for expression in (rule["expr"] for group in groups for rule in group["rules"]):
         for selector in re.findall(r'\w+\{job="zk"[^}]*\}', expression):
-            # Only with oxkeeper.compat=3.10 do the names of counters end in _total.
-            assert selector.startswith(ELSEWHERE) or query(selector.replace("_total{", "{")), selector
+            # Only with oxkeeper.compat=3.10 do the names of all counters end in _total.
+            names = (selector, selector.replace("_total{", "{"))
+            assert selector.startswith(ELSEWHERE) or any(map(query, names)), selector
         if not re.search(MAY_FIRE, expression):
             assert query(expression) == [], expression
