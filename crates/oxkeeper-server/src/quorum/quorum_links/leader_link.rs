@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_proto::ensemble::HostPort;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::snapshot::SnapshotSink;
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
@@ -75,8 +76,28 @@ pub enum LeaderEvent<S> {
 /// The connection to the leader, or the attempt at it. Closed by [`LeaderLink::close`] or when
 /// dropped.
 pub struct LeaderLink {
-    outbox: Arc<OnceLock<Arc<Outbox>>>,
+    slot: Arc<Mutex<Slot>>,
     task: AbortHandle,
+}
+
+/// The sending side of the current attempt.
+#[derive(Default)]
+struct Slot {
+    outbox: Option<Arc<Outbox>>,
+    /// The first packets that were sent: FOLLOWERINFO or OBSERVERINFO. A learner sends nothing more
+    /// before the leader has answered.
+    introduction: Option<Bytes>,
+    closed_by_owner: bool,
+}
+
+impl Slot {
+    /// Switches to a new connection, and repeats the introduction. Returns whether it is the first.
+    fn replace(&mut self, outbox: Arc<Outbox>) -> bool {
+        if let Some(introduction) = &self.introduction {
+            outbox.send(introduction.clone());
+        }
+        self.outbox.replace(outbox).is_none()
+    }
 }
 
 impl LeaderLink {
@@ -88,27 +109,27 @@ impl LeaderLink {
         new_sink: impl Fn() -> S + Send + Sync + 'static,
         events: impl Fn(LeaderEvent<S>) + Send + Sync + 'static,
     ) -> LeaderLink {
-        let outbox = Arc::new(OnceLock::new());
-        let slot = outbox.clone();
+        let slot = Arc::<Mutex<Slot>>::default();
+        let own = slot.clone();
         let task = runtime.spawn(async move {
-            let reason = match connect(&config).await {
-                Err(error) => format!("cannot connect to the leader: {error}"),
-                Ok(stream) => serve(stream, &config, &slot, &new_sink, &events).await,
-            };
+            let reason = run(&config, &slot, &new_sink, &events).await;
             // `close` has aborted this task, unless the end and the close met.
-            if !slot.get().is_some_and(|outbox: &Arc<Outbox>| closed_by_owner(outbox)) {
+            if !slot.lock().closed_by_owner {
                 // Log alerts match this line of Apache ZooKeeper, and "Disconnected from leader".
                 warn!("Exception when following the leader: {reason}");
                 events(LeaderEvent::Closed { reason });
             }
         });
-        LeaderLink { outbox, task: task.abort_handle() }
+        LeaderLink { slot: own, task: task.abort_handle() }
     }
 
     /// Sends encoded packets. Without connection they are dropped.
     pub fn send(&self, packets: impl Into<Bytes>) {
-        if let Some(outbox) = self.outbox.get() {
-            outbox.send(packets.into());
+        let Slot { outbox, introduction, .. } = &mut *self.slot.lock();
+        if let Some(outbox) = outbox {
+            let packets = packets.into();
+            introduction.get_or_insert_with(|| packets.clone());
+            outbox.send(packets);
         }
     }
 
@@ -116,7 +137,9 @@ impl LeaderLink {
     /// delivered right now.
     pub fn close(&self) {
         self.task.abort();
-        if let Some(outbox) = self.outbox.get() {
+        let mut slot = self.slot.lock();
+        slot.closed_by_owner = true;
+        if let Some(outbox) = &slot.outbox {
             outbox.close(None);
         }
     }
@@ -126,10 +149,6 @@ impl Drop for LeaderLink {
     fn drop(&mut self) {
         self.close();
     }
-}
-
-fn closed_by_owner(outbox: &Outbox) -> bool {
-    outbox.is_closed() && outbox.failure().is_none()
 }
 
 /// One attempt: by name, and if that fails or takes long, where the leader was met.
@@ -145,44 +164,68 @@ async fn attempt(config: &LeaderLinkConfig, limit: Duration) -> io::Result<Strea
     Ok(stream)
 }
 
-/// Connects; a refusal is tried again for [`REFUSED_FOR`].
-async fn connect(config: &LeaderLinkConfig) -> io::Result<Stream> {
+/// Connects, and reads until the connection ends. Returns the reason.
+///
+/// A leader may be about to open its port, so a refused connection is tried again for
+/// [`REFUSED_FOR`]. So is one that ends before the first packet, which is how a proxy refuses.
+async fn run<S: SnapshotSink + Send + 'static>(
+    config: &LeaderLinkConfig,
+    slot: &Mutex<Slot>,
+    new_sink: &(impl Fn() -> S + Send + Sync),
+    events: &(impl Fn(LeaderEvent<S>) + Send + Sync),
+) -> String {
     let start = Instant::now();
     loop {
         let left = config.connect_timeout.saturating_sub(start.elapsed());
-        let error = match attempt(config, left).await {
-            Ok(stream) => return Ok(stream),
-            Err(error) => error,
+        let reason = match attempt(config, left).await {
+            Err(error) => format!("cannot connect to the leader: {error}"),
+            Ok(stream) => match serve(stream, config, slot, new_sink, events).await {
+                Ended::Refused(reason) => reason,
+                Ended::Lost(reason) => return reason,
+            },
         };
         let pause = (start.elapsed() / 4).clamp(MIN_PAUSE, MAX_PAUSE);
-        let patience = REFUSED_FOR.min(config.connect_timeout);
-        if start.elapsed() + pause > patience {
-            return Err(error);
+        if start.elapsed() + pause > REFUSED_FOR.min(config.connect_timeout) {
+            return reason;
         }
         sleep(pause).await;
     }
 }
 
-/// Reads until the connection ends; returns why.
+/// How a connection has ended, with the reason.
+enum Ended {
+    /// Before anything was received.
+    Refused(String),
+    /// Later.
+    Lost(String),
+}
+
+/// Reads until the connection ends.
 async fn serve<S: SnapshotSink + Send + 'static>(
     stream: Stream,
     config: &LeaderLinkConfig,
-    slot: &OnceLock<Arc<Outbox>>,
+    slot: &Mutex<Slot>,
     new_sink: &(impl Fn() -> S + Send + Sync),
     events: &(impl Fn(LeaderEvent<S>) + Send + Sync),
-) -> String {
+) -> Ended {
     let address = match stream.peer_addr() {
         Ok(address) => address,
-        Err(error) => return error.to_string(),
+        Err(error) => return Ended::Refused(error.to_string()),
     };
     let (read_half, write_half) = stream.into_split();
-    let outbox = slot.get_or_init(|| Outbox::start(write_half, config.limits.queue)).clone();
+    let outbox = Outbox::start(write_half, config.limits.queue);
     let _end = CloseOnDrop(outbox.clone());
-    info!("Connected to the leader at {address}");
-    election_log::stage("following", "discovery");
+    let is_first = slot.lock().replace(outbox.clone());
     let since = Instant::now();
-    events(LeaderEvent::Connected { address });
+    if is_first {
+        info!("Connected to the leader at {address}");
+        election_log::stage("following", "discovery");
+        events(LeaderEvent::Connected { address });
+    }
     let mut reader = PacketReader::new(read_half, config.limits.max_len);
+    if let Err(reason) = reader.fill().await {
+        return Ended::Refused(format!("the leader at {address} did not answer: {reason}"));
+    }
     let mut synced = false;
     let reason =
         read(&mut reader, &outbox, &config.heartbeats, &mut synced, new_sink, events).await;
@@ -191,7 +234,7 @@ async fn serve<S: SnapshotSink + Send + 'static>(
          {synced}",
         since.elapsed().as_millis()
     );
-    outbox.failure().unwrap_or(reason)
+    Ended::Lost(outbox.failure().unwrap_or(reason))
 }
 
 /// An aborted or ended reader takes the connection with it.

@@ -250,6 +250,25 @@ async fn a_leader_that_opens_its_port_late_is_reached() {
     assert!(matches!(next(&mut learner).await, LeaderEvent::Connected { .. }));
 }
 
+/// A proxy accepts every connection, and closes it if the leader's port is not open yet.
+#[tokio::test]
+async fn a_connection_that_ends_before_the_first_packet_is_tried_again() {
+    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (learner_link, mut learner) = link(proxy.local_addr().unwrap().port());
+    let (refused, _) = proxy.accept().await.unwrap();
+    assert!(matches!(next(&mut learner).await, LeaderEvent::Connected { .. }));
+    learner_link.send(introduction());
+    drop(refused);
+
+    let accepted = timeout(Duration::from_secs(10), proxy.accept()).await;
+    let (mut stream, _) = accepted.expect("a second attempt").unwrap();
+    let mut received = vec![0; introduction().len()];
+    stream.read_exact(&mut received).await.unwrap();
+    assert_eq!(received, introduction());
+    stream.write_all(&ping(7)).await.unwrap();
+    assert_eq!(zxids(&mut learner, 1).await, [7]);
+}
+
 #[tokio::test]
 async fn the_end_of_a_link_is_noticed_at_once_on_both_sides() {
     let (listener, mut leader) = listen(listener_config(21306)).await;
