@@ -1,4 +1,4 @@
-//! The `oxkeeper` program: the command line ([`cli`]) and one module for each command.
+//! The `oxkeeper` program: the command line (`cli`) and one module for each command.
 //!
 //! A command's module declares its flags and help, calls a library, and prints the result.
 //!
