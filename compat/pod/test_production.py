@@ -143,9 +143,13 @@ def test_the_dockerfile_would_lay_out_the_same_files(name, images, tmp_path):
 
 
 def test_the_image_is_small(image, summary):
-    size = len(zlib.compress(image.archive.read_bytes()))
-    summary(f"production image: {size / 1e6:.1f} MB compressed")
-    assert size < 20_000_000
+    """The executable may be an unoptimized one here. `cargo xtask dist` limits the size of the released one."""
+    files = [path for path in image.root.rglob("*") if path.is_file() and not path.is_symlink()]
+    executable = max(files, key=lambda path: path.stat().st_size)
+    assert executable.name == "oxkeeper"
+    size, own = (len(zlib.compress(path.read_bytes())) for path in (image.archive, executable))
+    summary(f"production image: {size / 1e6:.1f} MB compressed, of which the executable has {own / 1e6:.1f} MB")
+    assert size - own < 5_000_000
 
 
 def listing(root):
