@@ -43,6 +43,9 @@ pub struct Report {
     pub throughput: f64,
     /// By kind of operation.
     pub latency: BTreeMap<String, Latency>,
+    /// The latencies of all counted operations together; `None` if none succeeded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub overall_latency: Option<Latency>,
     /// By name.
     pub errors: BTreeMap<String, u64>,
     /// Connections lost and opened again.
@@ -118,11 +121,12 @@ impl Report {
             Some(main) => kind == main,
             None => true,
         };
-        let operations = results
+        let overall = results
             .latencies()
             .filter(|(kind, _)| counted(*kind))
-            .map(|(_, histogram)| histogram.len())
-            .sum();
+            .map(|(_, histogram)| histogram.clone())
+            .reduce(|sum, histogram| sum + &histogram);
+        let operations = overall.as_ref().map_or(0, Histogram::len);
         let from_ms = window.from_ns / 1_000_000;
         let (gap, gap_at) = results.longest_gap(from_ms, window.end_ns / 1_000_000);
         Report {
@@ -143,6 +147,7 @@ impl Report {
             operations,
             throughput: operations as f64 / seconds,
             latency,
+            overall_latency: overall.map(|histogram| Latency::new(&histogram, seconds)),
             errors: results.errors.clone(),
             reconnects: results.reconnects,
             longest_gap_ms: gap,
@@ -304,6 +309,8 @@ client CPU      2.00 us per operation
         assert_eq!(value["operations"], 1001);
         assert_eq!(value["longest_gap_ms"], 1500);
         assert_eq!(value["longest_gap_at_ms"], 500);
+        assert_eq!(value["overall_latency"]["count"], 1001);
+        assert_eq!(value["overall_latency"]["max_us"], value["latency"]["write"]["max_us"]);
         assert_eq!(value["errors"]["ConnectionLoss"], 8);
         assert_eq!(value["latency"]["read"]["count"], 1000);
         assert_eq!(value["interrupted"], false);
