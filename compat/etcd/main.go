@@ -2,7 +2,8 @@
 //
 //	go run . --mix production --connections 32 --duration 10s
 //
-// Prints one line of JSON: operations per second, p99.9 in ms, processor time of all servers for one operation in us.
+// Prints one line of JSON: operations per second, p50, p99 and p99.9 in ms, and the processor time of all servers for
+// one operation in us.
 // A getData is a serializable read, as it is answered by one server alone; a getChildren reads the keys below a
 // prefix; a create is a transaction that puts a key which is not there; a multi is a transaction.
 package main
@@ -30,7 +31,6 @@ import (
 
 const (
 	servers    = 3
-	firstPort  = 24100
 	pool       = 64
 	remembered = 1000
 )
@@ -57,6 +57,12 @@ var mixes = map[string]shares{
 		data: [2]int{1024, 4096}},
 }
 
+var (
+	ports  = flag.String("ports", "24101,24102,24103,24111,24112,24113", "three client ports, then three peer ports")
+	rate   = flag.Int("rate", 0, "requests per second in total, or 0 for as many as possible")
+	warmup = flag.Duration("warmup", 3*time.Second, "how long to run before measuring")
+)
+
 func main() {
 	mix := flag.String("mix", "production", "which mix")
 	connections := flag.Int("connections", 32, "clients, each with one request at a time")
@@ -64,6 +70,9 @@ func main() {
 	serving := flag.Int("serve", 0, "be the server with this number, in the directory --data")
 	data := flag.String("data", "", "directory of all servers")
 	flag.Parse()
+	if strings.Count(*ports, ",") != 2*servers-1 {
+		log.Fatalf("--ports needs %d ports", 2*servers)
+	}
 	if *serving > 0 {
 		serve(*serving, *data)
 		return
@@ -81,7 +90,7 @@ func main() {
 }
 
 func address(server, kind int) url.URL {
-	return url.URL{Scheme: "http", Host: fmt.Sprintf("127.0.0.1:%d", firstPort+10*kind+server)}
+	return url.URL{Scheme: "http", Host: "127.0.0.1:" + strings.Split(*ports, ",")[servers*kind+server-1]}
 }
 
 // serve runs one server until it is killed.
@@ -119,7 +128,7 @@ func run(mix string, chosen shares, connections int, duration time.Duration) err
 	var endpoints []string
 	var processes []*os.Process
 	for number := 1; number <= servers; number++ {
-		server := exec.Command(program, "--serve", strconv.Itoa(number), "--data", data)
+		server := exec.Command(program, "--serve", strconv.Itoa(number), "--data", data, "--ports", *ports)
 		server.Stderr = os.Stderr
 		if err := server.Start(); err != nil {
 			return err
@@ -143,7 +152,7 @@ func run(mix string, chosen shares, connections int, duration time.Duration) err
 	if err := prepare(clients[0].etcd); err != nil {
 		return err
 	}
-	if _, err := load(clients, 3*time.Second); err != nil {
+	if _, err := load(clients, *warmup); err != nil {
 		return err
 	}
 	before, err := cpuTime(processes)
@@ -162,6 +171,8 @@ func run(mix string, chosen shares, connections int, duration time.Duration) err
 	count := len(latencies)
 	return json.NewEncoder(os.Stdout).Encode(map[string]float64{
 		"throughput": float64(count) / duration.Seconds(),
+		"p50_ms":     float64(latencies[count/2].Microseconds()) / 1000,
+		"p99_ms":     float64(latencies[count*99/100].Microseconds()) / 1000,
 		"p999_ms":    float64(latencies[count*999/1000].Microseconds()) / 1000,
 		"cpu_us":     float64((after - before).Microseconds()) / float64(count),
 	})
@@ -186,10 +197,15 @@ func load(clients []*client, duration time.Duration) ([]time.Duration, error) {
 	var failed error
 	var lock sync.Mutex
 	var group sync.WaitGroup
-	end := time.Now().Add(duration)
-	for _, client := range clients {
+	var interval time.Duration
+	if *rate > 0 {
+		interval = time.Second * time.Duration(len(clients)) / time.Duration(*rate)
+	}
+	start := time.Now()
+	for index, client := range clients {
+		first := start.Add(interval * time.Duration(index) / time.Duration(len(clients)))
 		group.Go(func() {
-			latencies, err := client.ask(end)
+			latencies, err := client.ask(first, start.Add(duration), interval)
 			lock.Lock()
 			defer lock.Unlock()
 			all = append(all, latencies...)
@@ -241,16 +257,20 @@ func between(bounds [2]int) int {
 	return bounds[0] + rand.IntN(bounds[1]-bounds[0]+1)
 }
 
-func (c *client) ask(end time.Time) ([]time.Duration, error) {
+// ask sends one request at a time until end: the first at due, and the others at this interval, or at once if it is 0.
+// As in `oxkeeper bench --rate`, a request that waited for an earlier reply counts from when it was due.
+func (c *client) ask(due, end time.Time, interval time.Duration) ([]time.Duration, error) {
 	var latencies []time.Duration
-	for now := time.Now(); now.Before(end); {
-		err := c.request(context.Background())
-		done := time.Now()
-		if err != nil {
+	for ; due.Before(end) && time.Now().Before(end); due = due.Add(interval) {
+		from := due
+		if wait := time.Until(due); wait > 0 || interval == 0 {
+			time.Sleep(wait)
+			from = time.Now()
+		}
+		if err := c.request(context.Background()); err != nil {
 			return latencies, err
 		}
-		latencies = append(latencies, done.Sub(now))
-		now = done
+		latencies = append(latencies, time.Since(from))
 	}
 	return latencies, nil
 }
