@@ -23,7 +23,8 @@ def connect(server, **fields):
 
 
 def test_a_burst_of_large_writes_waits_and_keeps_its_sessions(kind, tmp_path):
-    ensemble = Ensemble([kind] * 3, tmp_path, {"syncLimit": 120}).start()
+    # The leader must stay while both followers are stopped.
+    ensemble = Ensemble([kind] * 3, tmp_path, {"syncLimit": 120, "oxkeeper.leaderTimeout": 0}).start()
     leader, followers = ensemble.leader(), ensemble.followers()
     light = connect(leader)
     light.call(*rawclient.create("/x")).ok()

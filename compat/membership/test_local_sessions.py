@@ -12,8 +12,10 @@ ROLES = ("follower", "leader", "observer")
 class Sessions(Group):
     """A follower, an observer and the leader; sessions are local, and may become global if `upgrading`."""
 
-    def __init__(self, kinds, directory, upgrading):
-        super().__init__(kinds, directory, localSessionsEnabled="true", localSessionsUpgradingEnabled=upgrading)
+    def __init__(self, kinds, directory, upgrading, **settings):
+        super().__init__(
+            kinds, directory, localSessionsEnabled="true", localSessionsUpgradingEnabled=upgrading, **settings
+        )
         self[1].role = "observer"
         self.joiner()  # a third voter, so that a leader may go
         for server in self:
@@ -204,7 +206,7 @@ def test_the_log_knows_only_sessions_that_were_upgraded(kinds, tmp_path):
 
 def test_local_sessions_end_with_the_role_of_their_server(kinds, tmp_path):
     """Another leader, and all of them are gone on all servers; upgraded ones go on."""
-    group = Sessions(kinds, tmp_path, "true").start()
+    group = Sessions(kinds, tmp_path, "true", **{"oxkeeper.electionHoldTime": 0}).start()
     staying = group.of_role("follower")
     local, upgraded = connect(staying), connect(staying)
     upgraded.call(*wire.create("/ephemeral", flags=wire.EPHEMERAL)).ok()

@@ -12,6 +12,7 @@ from harness import free_port, standalone, until
 FOLLOWER, LEADER, OBSERVER = "follower", "leader", "observer"
 RECONFIG_IN_PROGRESS, NEW_CONFIG_NO_QUORUM = -14, -13
 SAME = {"leaving": "99"}  # nobody has this id: the same members under a new version
+PATIENT_LEADER = {"oxkeeper.leaderTimeout": 0}  # it stays while its followers are stopped
 
 
 @pytest.fixture
@@ -236,8 +237,9 @@ def shared(kinds, tmp_path_factory):
     group.kill_all()
 
 
-def test_one_change_at_a_time(group):
+def test_one_change_at_a_time(kinds, tmp_path):
     """A second one that arrives while the first waits for its acknowledgements is refused, whatever else it lacks."""
+    group = Group(kinds, tmp_path, **PATIENT_LEADER).start()
     leader, followers = group.leader(), group.followers()
     with connect(leader) as client:
         client.call(*wire.auth("digest", wire.SUPER_PASSWORD)).ok()
@@ -253,8 +255,9 @@ def test_one_change_at_a_time(group):
 
 
 @pytest.mark.parametrize("seen", ["by the others", "by nobody else"])
-def test_a_leader_that_dies_amid_a_change_leaves_one_configuration(group, seen):
+def test_a_leader_that_dies_amid_a_change_leaves_one_configuration(kinds, tmp_path, seen):
     """Who leads next completes the change if its log has it; either way all agree, and the next one goes through."""
+    group = Group(kinds, tmp_path, **PATIENT_LEADER).start()
     leader, followers = group.leader(), group.followers()
     before = version_of(group.config())
     with connect(leader) as client:
