@@ -167,6 +167,7 @@ class Server:
         self.members = []
         self.role = "participant"
         self.jvm_flags = []
+        self.wrapper = []  # words before the command line; that program must exec the server
         self.process = None
         self.starts = 0
         self.data.mkdir(parents=True, exist_ok=True)
@@ -215,7 +216,7 @@ class Server:
             log.write(f"=== start {self.starts} of {self.kind}\n".encode())
             log.flush()
             self.process = subprocess.Popen(
-                command(self.kind, self.config, self.jvm_flags),
+                [*self.wrapper, *command(self.kind, self.config, self.jvm_flags)],
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=subprocess.STDOUT,

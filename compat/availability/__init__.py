@@ -1,0 +1,13 @@
+"""The process tests and the benchmarks of failover, stalls and tail latency.
+
+    compat/.cache/venv/bin/python -m pytest compat/availability     the tests
+    compat/.cache/venv/bin/python -m compat.availability --help     the benchmarks
+
+`history` has writers whose lost, repeated or reordered writes can be counted exactly. `links` delays or cuts the
+connections between members, `slow_fsync` delays their disks, and `cpu_limit` throttles them.
+"""
+
+import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent))

@@ -1,0 +1,53 @@
+"""Kills the leader under pipelined writes, and counts disconnects, wrong writes and the gaps in acknowledgements.
+
+Each of three members has its own writers, which resume their session on the same member at once after a disconnect.
+They rest while the killed server restarts. At the end, every member's tree is compared with the acknowledged writes.
+"""
+
+import argparse
+import random
+import time
+from pathlib import Path
+
+from ..history import Defects, History
+from ..servers import LIMIT_S, leader_of, production
+from .failover import Failovers, audit_cells, disconnects
+from .output import progress, table_by_kind
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--rounds", type=int, default=100, help="number of kills")
+    parser.add_argument("--writers", type=int, default=1, help="writers on each member")
+    parser.add_argument("--depth", type=int, default=8, help="most writes that each writer has in flight")
+
+
+def measure(args: argparse.Namespace, kind: str, directory: Path) -> tuple[dict[str, object], Defects]:
+    group = production(kind, directory).start(LIMIT_S)
+    failovers = Failovers()
+    with History(group.servers * args.writers, args.depth) as history:
+        for number in range(1, args.rounds + 1):
+            leader = leader_of(group)
+            survivors = history.without(leader)
+            time.sleep(random.uniform(0.02, 0.1))
+            earlier, since = disconnects(survivors), time.monotonic()
+            leader.kill()
+            history.wait_for_progress(survivors)
+            failovers.add(survivors, since, earlier)
+            progress(f"{kind}, kill {number}: {failovers.gaps_ms[-1]:.0f} ms, {failovers.disconnects} disconnects")
+            history.pause()
+            leader.start().wait_serving(LIMIT_S)
+            history.resume()
+    defects = history.defects(group)
+    group.kill_all()
+    return failovers.cells() | audit_cells(history.writers, defects), defects
+
+
+def run(args: argparse.Namespace, directory: Path) -> None:
+    results = {kind: measure(args, kind, directory / kind) for kind in args.kinds}
+    table_by_kind(
+        f"The leader of three servers is killed {args.rounds} times. Writers on each member: {args.writers}, with up "
+        f"to {args.depth} writes in flight each.",
+        {kind: cells for kind, (cells, _) in results.items()},
+    )
+    if "oxkeeper" in results:
+        assert results["oxkeeper"][1] == Defects(), "writes were lost, repeated, reordered or answered wrongly"

@@ -1,0 +1,44 @@
+"""Line charts with a logarithmic vertical axis, as SVG."""
+
+import math
+from collections.abc import Mapping, Sequence
+
+WIDTH, HEIGHT = 320, 320
+LEFT, RIGHT, TOP, BOTTOM = 60, 290, 35, 240
+COLOURS = ("#c85028", "#145aaa", "#3c8c3c", "#787878")
+
+
+def _text(x: float, y: float, text: str, anchor: str = "middle", colour: str = "black") -> str:
+    return f'<text x="{x:.0f}" y="{y:.0f}" text-anchor="{anchor}" fill="{colour}">{text}</text>'
+
+
+def line_charts(charts: Mapping[str, Mapping[str, Sequence[float]]], ticks: Sequence[str], axis: str) -> str:
+    """Draws charts side by side with the same axes. Each has named lines, with one positive value for each tick."""
+    values = [value for lines in charts.values() for line in lines.values() for value in line]
+    lowest, highest = math.floor(math.log10(min(values))), math.floor(math.log10(max(values))) + 1
+    xs = [LEFT + (RIGHT - LEFT) * (index + 0.5) / len(ticks) for index in range(len(ticks))]
+
+    def y(value: float) -> float:
+        return BOTTOM - (BOTTOM - TOP) * (math.log10(value) - lowest) / (highest - lowest)
+
+    parts = [
+        f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH * len(charts)}" height="{HEIGHT}" '
+        'font-family="sans-serif" font-size="13">',
+        '<rect width="100%" height="100%" fill="white"/>',
+    ]
+    for index, (heading, lines) in enumerate(charts.items()):
+        parts += [f'<g transform="translate({WIDTH * index})">', _text((LEFT + RIGHT) / 2, TOP - 15, heading)]
+        for value in (10.0**power for power in range(lowest, highest + 1)):
+            parts.append(f'<path d="M{LEFT} {y(value):.0f}H{RIGHT}" stroke="#ddd"/>')
+            parts.append(_text(LEFT - 6, y(value) + 4, f"{value:,g}", "end"))
+        parts += [_text(x, BOTTOM + 18, tick) for x, tick in zip(xs, ticks, strict=True)]
+        parts.append(_text((LEFT + RIGHT) / 2, BOTTOM + 38, axis))
+        for line, colour in zip(lines.values(), COLOURS, strict=False):
+            points = [(round(x), round(y(value))) for x, value in zip(xs, line, strict=True)]
+            listed = " ".join(f"{across},{down}" for across, down in points)
+            parts.append(f'<polyline points="{listed}" fill="none" stroke="{colour}" stroke-width="2"/>')
+            parts += [f'<circle cx="{across}" cy="{down}" r="3" fill="{colour}"/>' for across, down in points]
+        parts.append("</g>")
+    for index, (name, colour) in enumerate(zip(next(iter(charts.values())), COLOURS, strict=False)):
+        parts.append(_text(LEFT + 150 * index, HEIGHT - 12, f"&#9679; {name}", "start", colour))
+    return "\n".join([*parts, "</svg>", ""])

@@ -1,0 +1,76 @@
+"""Counts the elections under a saturating write load with snapshots, without and with a CPU limit. There must be none.
+
+The servers take a snapshot after at most 100,000 writes, which is the default. The CPU limit applies to each server.
+"""
+
+import argparse
+import contextlib
+import shutil
+import time
+from pathlib import Path
+
+import harness
+import rawclient
+
+from .. import cpu_limit
+from ..bulk import create_many
+from ..servers import LIMIT_S, bench, connect, epoch, is_apache, leader_of, production, title
+from .output import progress, table
+
+#: The load runs in parts of this length, between which the progress is shown.
+PART_S = 30
+LOAD = ["--workload", "write", "--connections", 64, "--outstanding", 8, "--root", "/load", "--keep"]
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--minutes", type=float, default=30, help="duration of the load for each limit")
+    parser.add_argument("--cores", type=float, nargs="+", default=[0, 0.5], help="CPU limits, where 0 is none")
+    parser.add_argument("--znodes", type=int, default=1_000_000, help="znodes that each snapshot has to write")
+    parser.add_argument("--signals", action="store_true", help="limit the CPU with signals even if cgroups work")
+
+
+def purge(server: harness.Server) -> None:
+    """Deletes all but the newest files of an Apache ZooKeeper server, whose shortest purge interval is one hour."""
+    for pattern in ("log.*", "snapshot.*"):
+        files = sorted((server.data / "version-2").glob(pattern), key=lambda path: int(path.suffix[1:], 16))
+        for path in files[:-4]:
+            path.unlink()
+
+
+def snapshots(group: harness.Ensemble) -> int:
+    return sum(int(harness.until(it.metrics, LIMIT_S, f"{it} serves")["zk_cnt_snapshottime"]) for it in group)
+
+
+def measure(args: argparse.Namespace, kind: str, cores: float, directory: Path) -> list[object]:
+    group = production(kind, directory, {} if is_apache(kind) else {"autopurge.purgeInterval": "5s"})
+    for server in group:
+        server.jvm_flags.append("-Xmx2000m")
+    with connect(leader_of(group.start(LIMIT_S))) as client:
+        create_many(client, args.znodes, rawclient.create("/znode-########", bytes(100)))
+        client.close()
+    first_epoch, earlier_snapshots = epoch(leader_of(group)), snapshots(group)
+    reports = []
+    end = time.monotonic() + 60 * args.minutes
+    with cpu_limit.limited(group, cores, args.signals) if cores else contextlib.nullcontext(lambda: "none") as describe:
+        while (left_s := end - time.monotonic()) > 0:
+            reports.append(bench(group.hosts, min(PART_S, max(1, left_s)), *LOAD))
+            elections = epoch(leader_of(group)) - first_epoch
+            progress(f"{kind}, limit {cores:g}: {reports[-1]['throughput']:,.0f} a second, {elections} elections")
+            for server in group if is_apache(kind) else []:
+                purge(server)
+        limit = describe()
+    taken = snapshots(group) - earlier_snapshots
+    group.kill_all()
+    shutil.rmtree(directory)
+    rate = sum(report["operations"] for report in reports) / sum(report["duration_s"] for report in reports)
+    gap_ms = max(report["longest_gap_ms"] for report in reports)
+    reconnects = sum(report["reconnects"] for report in reports)
+    return [title(kind), limit, elections, reconnects, taken, f"{rate:,.0f}", f"{gap_ms:,} ms"]
+
+
+def run(args: argparse.Namespace, directory: Path) -> None:
+    table(
+        f"Three servers with {args.znodes:,} znodes under a saturating write load, for {args.minutes:g} minutes each.",
+        ["server", "CPU limit", "elections", "client reconnects", "snapshots", "writes a second", "longest gap"],
+        [measure(args, kind, cores, directory / f"{kind}-{cores:g}") for cores in args.cores for kind in args.kinds],
+    )

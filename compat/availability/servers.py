@@ -1,0 +1,80 @@
+"""Servers with the settings of a production system, and the clients and loads that go with them."""
+
+import json
+import subprocess
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import harness
+import rawclient
+
+#: The time limit for anything that should happen soon.
+LIMIT_S = 60
+SESSION_TIMEOUT_MS = 60_000
+APACHE = "apache-3.9.7"
+#: The timing of Apache ZooKeeper's sample configuration, and its default preallocation.
+PRODUCTION = {"tickTime": 2000, "initLimit": 10, "syncLimit": 5, "preAllocSize": 65536}
+#: Undoes the harness's JVM flags, which favour a quick start. The heap is that of `zkServer.sh`.
+PRODUCTION_JVM = ["-Xmx1000m", "-XX:-UseSerialGC", "-XX:+UseG1GC", "-XX:TieredStopAtLevel=4"]
+
+
+def production(
+    kind: str, directory: Path, settings: Mapping[str, object] | None = None, members: int = 3
+) -> harness.Ensemble:
+    """Returns an ensemble that is not started yet. A single member is a standalone server."""
+    group = harness.Ensemble([kind] * members, directory, {**PRODUCTION, **(settings or {})})
+    for server in group:
+        server.jvm_flags = list(PRODUCTION_JVM)
+    if members == 1:
+        group[0].members = []
+    return group
+
+
+def start_led_by_last(group: harness.Ensemble) -> harness.Ensemble:
+    """Starts three members so that the last one leads: with equal histories, the highest id wins."""
+    for batch in (group[1:], group[:1]):
+        for server in reversed(batch):
+            server.start()
+        group.wait_serving(LIMIT_S)
+    assert group.leader() is group[2]
+    return group
+
+
+def title(kind: str) -> str:
+    """The name of a kind of server in a table."""
+    names = {"oxkeeper": "Oxkeeper", harness.PREVIOUS: "Oxkeeper, previous"}
+    return names.get(kind, kind.replace("apache-", "Apache "))
+
+
+def is_apache(kind: str) -> bool:
+    return kind.startswith("apache")
+
+
+def connect(server: harness.Server, wait_s: float = LIMIT_S, timeout_ms: int = SESSION_TIMEOUT_MS) -> rawclient.Client:
+    return rawclient.Client.connect(("127.0.0.1", server.client_port), wait_s, timeout_ms=timeout_ms)
+
+
+def leader_of(servers: Sequence[harness.Server] | harness.Ensemble) -> harness.Server:
+    """Waits until one of `servers` leads, and returns it."""
+    return harness.until(
+        lambda: next((server for server in servers if server.mode() == "leader"), None), LIMIT_S, "one server leads"
+    )
+
+
+def epoch(server: harness.Server) -> int:
+    """The epoch of the server's last transaction. It waits until the server serves."""
+    return int(harness.until(server.srvr, LIMIT_S, f"{server} serves")["Zxid"], 16) >> 32
+
+
+def bench(hosts: str, seconds: float, *words: object, warmup_s: float = 0) -> Any:
+    """Runs `oxkeeper bench` and returns its report."""
+    times = ["--duration", f"{round(seconds * 1000)}ms", "--warmup", f"{round(warmup_s * 1000)}ms"]
+    command = [str(harness.binary()), "bench", "--connect", hosts, "-o", "json", *times, *map(str, words)]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=seconds + 10 * LIMIT_S, check=False)
+    assert done.returncode == 0, f"`{' '.join(command)}` has failed: {done.stderr}"
+    return json.loads(done.stdout)
+
+
+def percentile(values: Sequence[float], fraction: float) -> float:
+    return sorted(values)[int(len(values) * fraction)]

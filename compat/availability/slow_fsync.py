@@ -1,0 +1,108 @@
+"""Delays every fsync of a program. It works on Linux 5.5 or later, also for static programs and without root.
+
+    python slow_fsync.py SECONDS PROGRAM ARGUMENT...
+
+A seccomp filter suspends fsync, fdatasync and pwrite, and a helper process lets each call continue after the delay. A
+pwrite is delayed only if its file was opened with O_DSYNC or O_SYNC, because it then includes a flush. Calls of
+different threads are delayed in parallel. The program keeps this process's id, and the helper ends with it.
+"""
+
+import ctypes
+import fcntl
+import os
+import platform
+import select
+import struct
+import sys
+import time
+from collections import deque
+from pathlib import Path
+from typing import NamedTuple
+
+
+class _Calls(NamedTuple):
+    """The audit number of an architecture, and its system call numbers."""
+
+    architecture: int
+    seccomp: int
+    fsync: int
+    fdatasync: int
+    pwrite: int
+
+
+_CALLS = {"x86_64": _Calls(0xC000003E, 317, 74, 75, 18), "aarch64": _Calls(0xC00000B7, 277, 82, 83, 68)}
+# Constants of linux/prctl.h, linux/filter.h and linux/seccomp.h.
+_SET_NO_NEW_PRIVS, _SET_TIMERSLACK = 38, 29
+_LOAD, _JUMP_IF_EQUAL, _RETURN = 0x20, 0x15, 0x06
+_ALLOW, _USER_NOTIF = 0x7FFF0000, 0x7FC00000
+_SET_MODE_FILTER, _NEW_LISTENER, _CONTINUE = 1, 8, 1
+_NOTIF_RECV, _NOTIF_SEND, _NOTIF_SIZE = 0xC0502100, 0xC0182101, 80
+_LIBC = ctypes.CDLL(None, use_errno=True)
+
+
+def command(delay_s: float) -> list[str]:
+    """The words to put before a command line."""
+    return [sys.executable, __file__, str(delay_s)]
+
+
+def _install_filter(calls: _Calls) -> int:
+    """Returns the descriptor on which the suspended calls are announced."""
+    program = [
+        (_LOAD, 0, 0, 4),
+        (_JUMP_IF_EQUAL, 0, 4, calls.architecture),
+        (_LOAD, 0, 0, 0),
+        (_JUMP_IF_EQUAL, 3, 0, calls.fsync),
+        (_JUMP_IF_EQUAL, 2, 0, calls.fdatasync),
+        (_JUMP_IF_EQUAL, 1, 0, calls.pwrite),
+        (_RETURN, 0, 0, _ALLOW),
+        (_RETURN, 0, 0, _USER_NOTIF),
+    ]
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *instruction) for instruction in program))
+    header = struct.pack("HP", len(program), ctypes.addressof(code))
+    _LIBC.prctl(_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+    listener = int(_LIBC.syscall(calls.seccomp, _SET_MODE_FILTER, _NEW_LISTENER, header))
+    if listener < 0:
+        sys.exit(f"cannot install the seccomp filter that delays fsync: {os.strerror(ctypes.get_errno())}")
+    return listener
+
+
+def _flushes(thread: int, descriptor: int) -> bool:
+    info = Path(f"/proc/{thread}/fdinfo/{descriptor}").read_text()
+    return bool(int(info.partition("flags:")[2].split()[0], 8) & os.O_DSYNC)
+
+
+def _delay_calls(listener: int, program: int, calls: _Calls, delay_s: float) -> None:
+    """Lets suspended calls continue until the descriptor `program` shows that the program has ended."""
+    _LIBC.prctl(_SET_TIMERSLACK, 1, 0, 0, 0)
+    waiting: deque[tuple[float, int]] = deque()
+    while True:
+        timeout = max(0, waiting[0][0] - time.monotonic()) if waiting else None
+        readable = select.select([listener, program], [], [], timeout)[0]
+        if program in readable:
+            return
+        try:
+            if readable:
+                arrived, notification = time.monotonic(), bytearray(_NOTIF_SIZE)
+                fcntl.ioctl(listener, _NOTIF_RECV, notification)
+                call, thread, _, number, _, _, descriptor = struct.unpack_from("QIIiIQQ", notification)
+                if number != calls.pwrite or _flushes(thread, descriptor):
+                    waiting.append((arrived + delay_s, call))
+                else:
+                    waiting.appendleft((arrived, call))
+            while waiting and waiting[0][0] <= time.monotonic():
+                fcntl.ioctl(listener, _NOTIF_SEND, struct.pack("QqiI", waiting.popleft()[1], 0, 0, _CONTINUE))
+        except FileNotFoundError:
+            pass  # The call was interrupted by a signal, or its thread has ended.
+
+
+def main() -> None:
+    calls = _CALLS.get(platform.machine()) or sys.exit(f"fsync cannot be delayed on {platform.machine()}")
+    listener, program = _install_filter(calls), os.pidfd_open(os.getpid())
+    if os.fork():
+        os.execvp(sys.argv[2], sys.argv[2:])
+    # The filter applies to this helper too, but it makes none of those calls.
+    _delay_calls(listener, program, calls, float(sys.argv[1]))
+
+
+if __name__ == "__main__":
+    main()
