@@ -39,6 +39,8 @@ pub enum Stage {
     Pod,
     /// Clients, faults, damaged directories and mixed ensembles
     Blackbox,
+    /// Clients through elections, and silent leaders
+    Availability,
     /// Details of the client protocol
     Traps,
     /// Reconfiguration, read-only mode and local sessions
@@ -65,7 +67,7 @@ pub enum Stage {
     Kerberos,
     /// Data directories and ensembles of earlier releases (second tier)
     Upgrade,
-    /// Long runs of the storage-fault, lost-disk and backup campaigns (second tier)
+    /// Long runs of the storage-fault, lost-disk, backup and failover campaigns (second tier)
     Campaigns,
     /// Build the release, and install it on clean machines with systemd (second tier)
     Packages,

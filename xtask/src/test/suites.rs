@@ -19,11 +19,12 @@ use crate::{earlier, image, install};
 
 /// The folders of pytest files. Those with the longest files come first, so that the run does not
 /// end with one long job.
-const FOLDERS: [(Stage, &str); 14] = [
+const FOLDERS: [(Stage, &str); 15] = [
     (Stage::Blackbox, "compat/blackbox"),
     (Stage::Migration, "compat/migration"),
     (Stage::Pod, "compat/pod"),
     (Stage::Backup, "compat/backup"),
+    (Stage::Availability, "compat/availability"),
     (Stage::DataTools, "compat/data_tools"),
     (Stage::Membership, "compat/membership"),
     (Stage::Admin, "compat/admin"),
@@ -48,12 +49,14 @@ const WHOLE_DIFFERENTIAL: [&str; 2] =
     ["--scenario all --seeds 0..5", "--ensemble all --ops 60 --seeds 0..49"];
 
 /// The long campaigns. Their seeds are fixed, so that a failure belongs to the change under test.
-const CAMPAIGNS: [&str; 5] = [
+const CAMPAIGNS: [&str; 7] = [
     "compat.storage_faults --seed 1 --trials 100 --jobs 1",
     "compat.lost_disks --seed 1 --runs 8 --jobs 1",
     "compat.backup points --seed 1 --seconds 40 --rate 1000 --kill-every 8 --points 30 --jobs 1",
     "compat.backup lost-disks --seed 1 --rounds 2 --jobs 1",
     "compat.backup damage --seed 1",
+    "compat.availability kills --rounds 30",
+    "compat.availability silent --rounds 10",
 ];
 
 /// The profile in which earlier releases are built; see `.cargo/config.toml`.
@@ -170,7 +173,7 @@ impl Suites<'_> {
 }
 
 /// The jobs of the stage `campaigns`.
-pub fn campaigns() -> [Job; 5] {
+pub fn campaigns() -> [Job; 7] {
     CAMPAIGNS
         .map(|line| Job::new(Stage::Campaigns, line, python(&line.split(' ').collect::<Vec<_>>())))
 }

@@ -1,0 +1,69 @@
+"""A leader that goes silent is replaced long before `syncLimit`, and a silent follower disturbs nobody."""
+
+import time
+
+import pytest
+from harness import Ensemble
+from rawclient import ops
+
+from . import links
+from .checks import LEADER_TIMEOUT, PATIENT, check_a_stopped_leader_stays
+from .history import Defects, History, StaleReadCheck
+from .servers import LIMIT_S, connect, epoch, leader_of
+
+either_fault = pytest.mark.parametrize("fault", ["stopped", "cut off"])
+
+
+@either_fault
+def test_a_silent_leader_is_replaced_and_gives_no_stale_answer_after_a_sync(fault, tmp_path):
+    """ZOOKEEPER-1675"""
+    group = Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT)
+    with links.between(group) as proxies, History(group.start(LIMIT_S)) as history:
+        leader = leader_of(group)
+        survivors, check = history.without(leader), StaleReadCheck(leader)
+        leader.pause() if fault == "stopped" else proxies.cut_off(leader)
+        history.wait_for_progress(survivors)
+        assert [writer.disconnects for writer in survivors] == [0, 0]
+        history.pause()
+        check.send(survivors[0].server)
+        leader.resume() if fault == "stopped" else proxies.restore()
+        assert check.outcome() != "stale"
+        history.resume()
+        assert history.defects(group) == Defects()
+
+
+@either_fault
+def test_one_silent_follower_causes_no_election(fault, tmp_path):
+    timeout_s = 2
+    group = Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT | {LEADER_TIMEOUT: 1000 * timeout_s})
+    with links.between(group) as proxies, History(group.start(LIMIT_S)) as history:
+        leader, follower = leader_of(group), group.followers()[-1]
+        before, others = epoch(leader), history.without(follower)
+        follower.pause() if fault == "stopped" else proxies.cut_off(follower)
+        history.wait_for_progress(others)
+        # An idle ensemble depends on its heartbeats alone.
+        history.pause()
+        time.sleep(2 * timeout_s)
+        follower.resume() if fault == "stopped" else proxies.restore()
+        history.resume()
+        assert [epoch(server) for server in group] == [before] * 3
+        assert [writer.disconnects for writer in others] == [0, 0]
+        assert history.defects(group) == Defects()
+
+
+def test_with_a_leader_timeout_of_0_a_stopped_leader_stays(tmp_path):
+    check_a_stopped_leader_stays(Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT | {LEADER_TIMEOUT: 0}).start(LIMIT_S))
+
+
+def test_a_sync_waits_for_a_quorum_even_right_after_a_write(tmp_path):
+    group = Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT | {LEADER_TIMEOUT: 0})
+    with links.between(group) as proxies:
+        leader = leader_of(group.start(LIMIT_S))
+        with connect(leader) as client:
+            client.call(*ops.create("/x")).ok()
+            proxies.cut_off(leader)
+            xid = client.send(*ops.sync())
+            with pytest.raises(TimeoutError):
+                client.recv(1)
+            proxies.restore()
+            client.reply(xid, LIMIT_S).ok()

@@ -1,0 +1,21 @@
+"""An ensemble with a member of the previous release keeps that release's timing, and its elections lose nothing."""
+
+import pytest
+from availability.checks import PATIENT, check_a_killed_leader_loses_nothing, check_a_stopped_leader_stays
+from availability.servers import start_led_by_last
+from harness import PREVIOUS, Ensemble
+
+
+@pytest.fixture(params=["previous follows", "previous leads"])
+def group(request, tmp_path):
+    kinds = ["oxkeeper"] * 3
+    kinds[2 if request.param == "previous leads" else 0] = PREVIOUS
+    return start_led_by_last(Ensemble(kinds, tmp_path, PATIENT))
+
+
+def test_a_leader_that_is_stopped_for_less_than_the_sync_limit_stays(group):
+    check_a_stopped_leader_stays(group)
+
+
+def test_no_write_is_lost_or_repeated_when_the_leader_is_killed(group):
+    check_a_killed_leader_loses_nothing(group)
