@@ -51,8 +51,16 @@ def is_apache(kind: str) -> bool:
     return kind.startswith("apache")
 
 
-def connect(server: harness.Server, wait_s: float = LIMIT_S, timeout_ms: int = SESSION_TIMEOUT_MS) -> rawclient.Client:
-    return rawclient.Client.connect(("127.0.0.1", server.client_port), wait_s, timeout_ms=timeout_ms)
+def connect(server: harness.Server, wait_s: float = LIMIT_S) -> rawclient.Client:
+    """Opens a new session. It tries again while the server refuses new clients, as it does during an election."""
+
+    def attempt() -> rawclient.Client | None:
+        try:
+            return rawclient.Client.connect(("127.0.0.1", server.client_port), wait_s, timeout_ms=SESSION_TIMEOUT_MS)
+        except rawclient.Closed:
+            return None
+
+    return harness.until(attempt, LIMIT_S, f"{server} accepts a client")
 
 
 def leader_of(servers: Sequence[harness.Server] | harness.Ensemble) -> harness.Server:
