@@ -219,7 +219,7 @@ def reconnects(setup: Setup) -> Rows:
     count = setup.connections(10_000)
     group = production(setup.kind, setup.directory, {**NO_SNAPSHOTS, "clientPortListenBacklog": 16384}).start(LIMIT_S)
     with bystanders(group.followers()[0]) as waits:
-        report = bench(group.hosts, 4, "--workload", "reconnect", "--connections", count, "--timeout", "120s", "--keep")
+        report = bench(group.hosts, 8, "--workload", "reconnect", "--connections", count, "--timeout", "120s", "--keep")
     assert report["operations"], "no client has reconnected"
     yield f"{count:,} clients of three servers connect, reconnect and close", waits
 
