@@ -32,7 +32,11 @@ pub const MUTATIONS: &[Mutation] = &[
                 "self.snapshots.iter().any(|zxid| after < *zxid && *zxid <= until)",
                 "self.snapshots.iter().any(|zxid| after < *zxid && *zxid <= until) && false",
             ),
-            edit(LOG_TAIL, "Seam::Unknown => has_end &&", "Seam::Unknown => (has_end || true) &&"),
+            edit(
+                LOG_TAIL,
+                "has_end && evidence.never_had",
+                "(has_end || true) && evidence.never_had",
+            ),
         ],
         blind: &[],
         test: Test("backup", "upload", "transactions_that_only_a_snapshot_has_brought_are_a_gap"),

@@ -69,6 +69,13 @@ impl Evidence {
     fn has_snapshot(&self, after: Zxid, until: Zxid) -> bool {
         self.snapshots.iter().any(|zxid| after < *zxid && *zxid <= until)
     }
+
+    /// Whether there never was such a snapshot. A purge removes the oldest snapshots first, and may
+    /// keep their logs for the backup, so only an older snapshot proves that none was removed.
+    fn never_had_snapshot(&self, after: Zxid, until: Zxid) -> bool {
+        let none_removed = self.snapshots.iter().min().is_none_or(|oldest| *oldest <= after);
+        none_removed && !self.has_snapshot(after, until)
+    }
 }
 
 impl LogTail {
@@ -154,7 +161,9 @@ impl LogTail {
                         && match evidence.seams.seam(end.last, zxid, record.begins, record.before) {
                             Seam::Proven => true,
                             Seam::Torn(_) => false,
-                            Seam::Unknown => has_end && !evidence.has_snapshot(end.through, zxid),
+                            Seam::Unknown => {
+                                has_end && evidence.never_had_snapshot(end.through, zxid)
+                            }
                         });
             if !follows {
                 return Ok(stop(batch));
@@ -224,7 +233,7 @@ impl LogTail {
             }
             last = record.zxid;
         }
-        let is_intact = !evidence.has_snapshot(last, Zxid(next.0 - 1));
+        let is_intact = evidence.never_had_snapshot(last, Zxid(next.0 - 1));
         self.intact_epoch = is_intact.then_some(zxid.epoch());
         Ok(is_intact)
     }

@@ -8,7 +8,8 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::CreateMode;
 use oxkeeper_storage::log_hold::LogHold;
 use oxkeeper_storage::log_reader::log_files;
-use oxkeeper_storage::{Place, names, purge};
+use oxkeeper_storage::snapshot_reader::snapshot_files;
+use oxkeeper_storage::{Disk, Place, names, purge};
 
 use crate::member::*;
 
@@ -115,6 +116,28 @@ fn transactions_that_only_a_snapshot_has_brought_are_a_gap() {
         panic!("the transaction is in no range");
     };
     assert_eq!(before.map(|bound| bound.zxid), Some(Zxid::new(1, 6)));
+    assert_restores_all(&store, &member.server, after.unwrap().zxid);
+}
+
+#[test]
+fn a_snap_is_a_gap_even_after_a_purge_has_removed_its_snapshot() {
+    let (store, mut member) = (MemoryStore::default(), Member::new(1, 1));
+    member.work(&store, 3, 2);
+    let server = &mut member.server;
+    let missed = server.commit(server.create_txn("/missed", CreateMode::Persistent), false);
+    server.enter_epoch(2);
+    server.snapshot();
+    server.write(2);
+    server.snapshot();
+    for (_, name) in snapshot_files(&server.disk).unwrap().iter().skip(1) {
+        server.disk.remove(Place::Snapshots, name).unwrap();
+    }
+    member.work(&store, 8, 1);
+    let catalog = Catalog::read(&store).unwrap();
+    let Err(Refusal::Outside { after, .. }) = catalog.select(&store, None, Until::Zxid(missed))
+    else {
+        panic!("the transaction is in no range");
+    };
     assert_restores_all(&store, &member.server, after.unwrap().zxid);
 }
 
