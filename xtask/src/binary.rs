@@ -99,6 +99,8 @@ pub fn build(kind: Kind, target: Target, profile: &str) -> Outcome<PathBuf> {
         .arg(&directory)
         .env_remove("RUSTFLAGS")
         .env("CARGO_ENCODED_RUSTFLAGS", flags.join(UNIT));
+    // The AVX-512 code of the TLS library has 0.7 MB, and AVX2 is fast enough for this traffic.
+    cargo.env("AWS_LC_SYS_CFLAGS", "-DMY_ASSEMBLER_IS_TOO_OLD_FOR_512AVX");
     if target != Target::host()? {
         let variable = format!("CARGO_TARGET_{}_LINKER", triple.to_uppercase().replace('-', "_"));
         cargo.env(variable, target.tool("gcc"));
