@@ -17,6 +17,8 @@ use crate::world::World;
 #[derive(Debug, Default)]
 pub struct Attic {
     files: Vec<(Place, String, Vec<u8>)>,
+    /// The zxid of the leader's snapshot.
+    replaced_by: Zxid,
 }
 
 impl Attic {
@@ -34,12 +36,17 @@ impl Attic {
                 }
             }
         }
-        Attic { files }
+        Attic { files, replaced_by: zxid }
     }
 
     /// Puts all that is gone back.
     fn restore(&mut self, disk: &MemDisk) -> bool {
         let mut restored = false;
+        // A purge that has removed the leader's snapshot would have removed the older ones first.
+        // Their logs may have stayed for a backup.
+        if !files(disk, Place::Snapshots).iter().any(|(zxid, _)| *zxid <= self.replaced_by) {
+            self.files.retain(|(place, ..)| *place == Place::Logs);
+        }
         for (place, name, bytes) in self.files.drain(..) {
             if disk.bytes(place, &name).is_none() {
                 disk.put(place, &name, &bytes);
