@@ -13,7 +13,8 @@ const NOTHING: [&str; 0] = [];
 
 /// The number of move records in the log of a server.
 fn move_records(world: &World, server: i64) -> usize {
-    let payloads = world.log(server).iter().map(|it| Payload::decode(&it.payload).unwrap());
+    let log = world.log(server).iter();
+    let payloads = log.map(|it| Payload::decode(&it.payload).expect("a valid transaction"));
     payloads.filter(is_move_record).count()
 }
 
