@@ -18,6 +18,7 @@
 //! | [`serve`] | reads |
 //! | [`reply`] | bodies of replies to writes |
 //! | [`quota`] | usage and limits |
+//! | [`page`] | long listings, in bounded steps |
 //! | [`path`] | which paths are legal |
 
 pub mod acl;
@@ -29,6 +30,7 @@ pub mod digest;
 mod exactness;
 pub mod load;
 pub mod owner;
+pub mod page;
 pub mod path;
 pub mod prepare;
 pub mod quota;

@@ -3,8 +3,11 @@
 //! The quota of path P lies at `/zookeeper/quota` P `/zookeeper_limits` and `/zookeeper_stats`.
 //! Source: `docs/spec/client-protocol.md` 14, `docs/spec/storage-formats.md` 8.4.
 
-use std::collections::BTreeMap;
+mod usage;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 use foldhash::quality::FixedState;
 use hashbrown::HashSet;
@@ -140,20 +143,25 @@ impl fmt::Display for Track {
 /// The paths under quota.
 #[derive(Debug)]
 pub(crate) struct Quotas {
-    paths: HashSet<Box<str>, FixedState>,
+    paths: HashSet<Arc<str>, FixedState>,
+    /// The same paths in order, so that a listing can resume after any of them.
+    sorted: BTreeSet<Arc<str>>,
 }
 
 impl Quotas {
     pub(crate) fn new(seed: u64) -> Quotas {
-        Quotas { paths: HashSet::with_hasher(FixedState::with_seed(seed)) }
+        Quotas { paths: HashSet::with_hasher(FixedState::with_seed(seed)), sorted: BTreeSet::new() }
     }
 
     pub(crate) fn insert(&mut self, path: &str) {
-        self.paths.insert(path.into());
+        let path = Arc::<str>::from(path);
+        self.paths.insert(path.clone());
+        self.sorted.insert(path);
     }
 
     pub(crate) fn remove(&mut self, path: &str) {
         self.paths.remove(path);
+        self.sorted.remove(path);
     }
 
     /// The longest path under quota that is `path` or above it; never the root.
@@ -183,36 +191,6 @@ pub struct QuotaTotals {
     pub count: i64,
     /// Bytes there are.
     pub bytes: i64,
-}
-
-/// For operators.
-impl State {
-    /// Limits and usage by namespace.
-    pub fn quota_totals(&self) -> BTreeMap<&str, QuotaTotals> {
-        let mut totals = BTreeMap::<_, QuotaTotals>::new();
-        // Clients choose these numbers, so a sum may overflow.
-        let add = |total: &mut i64, more: i64| *total = total.wrapping_add(more);
-        let track = |path: &str| {
-            let node = self.tree.lookup(path)?;
-            Some(Track::parse(self.tree.data(node)?))
-        };
-        for path in &self.quotas.paths {
-            let Some(name) = path.split('/').nth(1).filter(|name| !name.is_empty()) else {
-                continue;
-            };
-            let total = totals.entry(name).or_default();
-            if let Some(limits) = track(&limits_path(path)) {
-                let limit = |hard: i64, soft: i64| if hard > -1 { hard } else { soft };
-                add(&mut total.count_limit, limit(limits.count_hard(), limits.count));
-                add(&mut total.bytes_limit, limit(limits.bytes_hard(), limits.bytes));
-            }
-            if let Some(used) = track(&stats_path(path)) {
-                add(&mut total.count, used.count);
-                add(&mut total.bytes, used.bytes);
-            }
-        }
-        totals
-    }
 }
 
 /// Counting.

@@ -60,6 +60,8 @@ pub struct State {
     pub(crate) sessions: BTreeMap<SessionId, i32>,
     /// Slots of the ephemerals of each session, also of sessions not in the table.
     pub(crate) ephemerals: BTreeMap<SessionId, BTreeSet<u32>>,
+    /// The number of slots in `ephemerals`.
+    pub(crate) ephemerals_count: usize,
     pub(crate) containers: BTreeSet<u32>,
     pub(crate) ttls: BTreeSet<u32>,
     pub(crate) quotas: Quotas,
@@ -109,6 +111,7 @@ impl State {
             acls: AclTable::new(seed),
             sessions: BTreeMap::new(),
             ephemerals: BTreeMap::new(),
+            ephemerals_count: 0,
             containers: BTreeSet::new(),
             ttls: BTreeSet::new(),
             quotas: Quotas::new(seed),
@@ -260,7 +263,12 @@ impl State {
 
     /// Number of all ephemeral nodes.
     pub fn ephemerals_count(&self) -> usize {
-        self.ephemerals.values().map(BTreeSet::len).sum()
+        self.ephemerals_count
+    }
+
+    /// Number of the ephemeral nodes of one session.
+    pub fn ephemerals_count_of(&self, session: SessionId) -> usize {
+        self.ephemerals.get(&session).map_or(0, BTreeSet::len)
     }
 
     /// The sessions that have ephemerals, and how many, by id.
@@ -352,7 +360,8 @@ impl State {
                 self.ttls.insert(node.slot());
             }
             OwnerKind::Ephemeral(session) => {
-                self.ephemerals.entry(session).or_default().insert(node.slot());
+                let added = self.ephemerals.entry(session).or_default().insert(node.slot());
+                self.ephemerals_count += usize::from(added);
             }
         }
     }
@@ -369,7 +378,7 @@ impl State {
             }
             OwnerKind::Ephemeral(session) => {
                 let Some(slots) = self.ephemerals.get_mut(&session) else { return };
-                slots.remove(&node.slot());
+                self.ephemerals_count -= usize::from(slots.remove(&node.slot()));
                 if slots.is_empty() {
                     self.ephemerals.remove(&session);
                 }
