@@ -11,7 +11,7 @@ use oxkeeper_proto::{Acl, ErrorCode, OpCode, SessionId, Stat, Zxid};
 
 use crate::digest::node_digest;
 use crate::state::State;
-use crate::tree::{NewNode, NodeId};
+use crate::tree::{NewNode, NodeId, PathBuffer};
 
 /// One change of a znode, as watches need it.
 #[derive(Clone, Copy, Debug)]
@@ -95,6 +95,9 @@ pub enum Outcome {
 /// More are deleted as they lie in memory, because sorting them and looking each one up would
 /// stall the server several times as long.
 const MAX_SORTED_EPHEMERALS: usize = 10_000;
+
+/// Number of ephemerals whose index entries are prefetched together when a large session ends.
+const PREFETCHED_EPHEMERALS: usize = 64;
 
 const NO_NODE: Outcome = Outcome::Failed(ErrorCode::NoNode as i32);
 const NODE_EXISTS: Outcome = Outcome::Failed(ErrorCode::NodeExists as i32);
@@ -396,21 +399,21 @@ impl State {
             }
             return;
         }
-        let (mut path, mut last_parent, mut prefix_len) = (String::new(), None, 0);
-        for slot in self.ephemerals.remove(&session).unwrap_or_default() {
-            // In a replay it may have gone together with an ancestor.
-            let Some(node) = self.tree.at_slot(slot) else { continue };
-            let parent = self.tree.parent(node);
-            if parent == last_parent {
-                path.truncate(prefix_len);
-                path.push_str(self.tree.name(node));
-                self.remove(zxid, node, &path, &path[prefix_len..], changes);
-            } else {
-                // The first of a run of siblings also raises the parent's pzxid.
-                path.clear();
-                self.tree.push_path(node, &mut path);
-                (last_parent, prefix_len) = (parent, path.len() - self.tree.name(node).len());
-                self.delete(zxid, &path, changes);
+        let slots = Vec::from_iter(self.ephemerals.remove(&session).unwrap_or_default());
+        self.ephemerals_count -= slots.len();
+        let mut paths = PathBuffer::default();
+        for batch in slots.chunks(PREFETCHED_EPHEMERALS) {
+            self.tree.prefetch_index(batch);
+            for slot in batch {
+                // In a replay it may have gone together with an ancestor.
+                let Some(node) = self.tree.at_slot(*slot) else { continue };
+                let Some(parent) = self.tree.parent(node) else { continue };
+                let path = paths.path(&self.tree, node);
+                let Some((parent_path, name)) = split_path(path) else { continue };
+                if self.tree.persisted(parent).pzxid < zxid.0 {
+                    self.change_stat(parent, parent_path, |stat| stat.pzxid = zxid.0);
+                }
+                self.remove(zxid, node, path, name, changes);
             }
         }
     }

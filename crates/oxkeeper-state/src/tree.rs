@@ -14,6 +14,7 @@ mod blobs;
 mod frozen;
 mod index;
 mod node;
+mod paths;
 mod segment;
 mod slab;
 
@@ -31,6 +32,7 @@ pub(crate) use frozen::FrozenView;
 use frozen::{Mutation, Views};
 use index::{Index, KeyHash};
 use node::{Digests, NONE, Node, Origins, Record, Stamp};
+pub(crate) use paths::PathBuffer;
 use slab::Slab;
 
 /// A znode of a [`Tree`]. Valid until the next mutation of the tree; afterwards it may name another

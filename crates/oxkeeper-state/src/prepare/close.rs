@@ -17,10 +17,11 @@
 //! Source: `docs/spec/storage-formats.md` 3.4, 8.
 
 use std::borrow::Cow;
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
 use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_proto::txn::Txn;
 use oxkeeper_proto::{OpCode, Zxid};
@@ -28,7 +29,8 @@ use oxkeeper_proto::{OpCode, Zxid};
 use super::attempt::Attempt;
 use super::size::{self, Size};
 use super::{Prepare, WriteRequest};
-use crate::{State, path};
+use crate::tree::PathBuffer;
+use crate::{NodeId, State, Tree, path};
 
 /// Maximum bytes of repeated deletes after one close. They are proposed at once, so they must
 /// stay well below what a leader queues for a learner.
@@ -38,62 +40,133 @@ const MAX_REPEATED_BYTES: usize = 128 << 20;
 /// being written.
 const MAX_OPTIONAL_BYTES: usize = 16 << 20;
 
+/// Where the path of an ephemeral is found. Most paths of a large session are never needed, so
+/// they are built only on demand.
+#[derive(Debug)]
+enum Source {
+    /// In the tree.
+    Stored(NodeId),
+    /// At this index of [`Deleted::proposed`].
+    Proposed(u32),
+}
+
 /// An ephemeral that a close deletes.
 #[derive(Debug)]
-pub(super) struct Ephemeral {
-    path: String,
+struct Ephemeral {
+    source: Source,
     czxid: i64,
+    /// Bytes of its delete inside a multi.
+    delete_bytes: u32,
     /// A replay may need this delete however old the znode is: it is the one that raises its
     /// parent's pzxid, or the log may hold a setData or setACL of the znode.
     essential: bool,
 }
 
-impl Ephemeral {
-    pub(super) fn new(path: String, stat: &StatPersisted) -> Ephemeral {
-        let essential = stat.mzxid != stat.czxid || stat.version != 0 || stat.aversion != 0;
-        Ephemeral { path, czxid: stat.czxid, essential }
+/// All ephemerals that a close deletes.
+#[derive(Debug)]
+pub(super) struct Deleted {
+    ephemerals: Vec<Ephemeral>,
+    /// The paths of those that a pending proposal creates or changes.
+    proposed: Vec<String>,
+    /// The number of deleted children, by the path of their parent.
+    parents: HashMap<String, u32, FixedState>,
+    /// Bytes of all paths in the list of a closeSession.
+    list_bytes: usize,
+}
+
+impl Deleted {
+    pub(super) fn with_capacity(ephemerals: usize) -> Deleted {
+        Deleted {
+            ephemerals: Vec::with_capacity(ephemerals),
+            proposed: Vec::new(),
+            parents: HashMap::default(),
+            list_bytes: 0,
+        }
+    }
+
+    /// Adds the ephemeral at `path`. `stored` is its znode, unless a proposal has changed it.
+    pub(super) fn add(&mut self, stored: Option<NodeId>, path: &str, stat: &StatPersisted) {
+        let mut essential = stat.mzxid != stat.czxid || stat.version != 0 || stat.aversion != 0;
+        let parent = parent_of(path);
+        match self.parents.get_mut(parent) {
+            Some(children) => *children += 1,
+            None => {
+                self.parents.insert(parent.to_owned(), 1);
+                essential = true;
+            }
+        }
+        let source = stored.map(Source::Stored).unwrap_or_else(|| {
+            self.proposed.push(path.to_owned());
+            Source::Proposed(self.proposed.len() as u32 - 1)
+        });
+        let delete_bytes = delete_bytes(path).try_into().unwrap_or(u32::MAX);
+        self.ephemerals.push(Ephemeral { source, czxid: stat.czxid, delete_bytes, essential });
+        self.list_bytes += size::string(path);
+    }
+
+    /// Returns the paths of `ephemerals`, in their order.
+    fn into_paths(mut self, tree: &Tree) -> impl Iterator<Item = String> {
+        let mut paths = PathBuffer::default();
+        self.ephemerals.into_iter().map(move |node| match node.source {
+            Source::Stored(node) => paths.path(tree, node).to_owned(),
+            Source::Proposed(index) => std::mem::take(&mut self.proposed[index as usize]),
+        })
+    }
+
+    /// Chooses the paths whose deletes are repeated: essential ones up to `max_bytes`, then the
+    /// newest of the others while the total is within `max_optional_bytes`.
+    pub(super) fn into_repeated(
+        mut self,
+        tree: &Tree,
+        max_bytes: usize,
+        max_optional_bytes: usize,
+    ) -> VecDeque<String> {
+        // Slots are mostly in the order of creation, and a stable sort is linear for sorted input.
+        self.ephemerals.sort_by_key(|node| (node.essential, node.czxid));
+        self.ephemerals.reverse();
+        let mut bytes = 0;
+        let fits = |node: &&Ephemeral| {
+            bytes += node.delete_bytes as usize;
+            bytes <= if node.essential { max_bytes } else { max_optional_bytes }
+        };
+        let count = self.ephemerals.iter().take_while(fits).count();
+        self.ephemerals.truncate(count);
+        self.into_paths(tree).collect()
     }
 }
 
 impl Attempt<'_> {
     /// Ends the requester's session, and its ephemerals with it.
     pub(super) fn close_session<'b>(&mut self) -> Txn<'b> {
-        let (zxid, session) = (self.zxid(), self.request.session);
-        let mut ephemerals = self.overlay.close(self.state, zxid, session);
-        self.shrink_parents(&mut ephemerals);
+        let (zxid, session, tree) = (self.zxid(), self.request.session, &self.state.tree);
+        let mut deleted = self.overlay.close(self.state, zxid, session);
+        self.shrink_parents(&deleted);
         if !self.settings.close_session_lists_paths {
             return Txn::CloseSession { paths: None };
         }
-        let list_bytes: usize = ephemerals.iter().map(|node| size::string(&node.path)).sum();
-        if self.size.try_reserve(size::INT + list_bytes) {
-            let mut paths: Vec<_> = ephemerals.into_iter().map(|node| node.path.into()).collect();
+        if self.size.try_reserve(size::INT + deleted.list_bytes) {
+            let mut paths: Vec<_> = deleted.into_paths(tree).map(Cow::Owned).collect();
             paths.sort_unstable();
             return Txn::CloseSession { paths: Some(paths) };
         }
         tracing::info!(
             session = format_args!("{session:#x}"),
-            ephemerals = ephemerals.len(),
+            ephemerals = deleted.ephemerals.len(),
             "Closing a session in several transactions, because its ephemeral znodes do not fit \
              into one"
         );
         self.size.try_reserve(size::INT);
         let longest = Size::new(self.settings.max_txn_bytes).left() - size::INT;
         // A path from a time with a higher limit may not fit even alone.
-        ephemerals.retain(|node| delete_bytes(&node.path) <= longest);
-        self.unlisted = Some(to_repeat(ephemerals, MAX_REPEATED_BYTES, MAX_OPTIONAL_BYTES));
+        deleted.ephemerals.retain(|node| node.delete_bytes as usize <= longest);
+        self.unlisted = Some(deleted.into_repeated(tree, MAX_REPEATED_BYTES, MAX_OPTIONAL_BYTES));
         Txn::CloseSession { paths: Some(Vec::new()) }
     }
 
-    /// Takes the ephemerals out of their parents, and marks one of each parent as essential.
-    fn shrink_parents(&mut self, ephemerals: &mut [Ephemeral]) {
+    /// Takes the ephemerals out of their parents. The order of the parents has no effect.
+    fn shrink_parents(&mut self, deleted: &Deleted) {
         let zxid = self.zxid();
-        let mut deleted = BTreeMap::<&str, u32>::new();
-        for Ephemeral { path, essential, .. } in ephemerals {
-            let count = deleted.entry(parent_of(path)).or_default();
-            *essential |= *count == 0;
-            *count += 1;
-        }
-        for (parent_path, count) in deleted {
+        for (parent_path, count) in &deleted.parents {
             // A parent is missing only if it is an ephemeral that is gone itself. No server
             // creates children of ephemerals, but data written by other tools may have some.
             let Ok(parent) = self.get(parent_path) else { continue };
@@ -162,22 +235,6 @@ pub(super) fn with_null_list(payload: &[u8]) -> Bytes {
     let mut payload = payload.to_vec();
     payload[COUNT].copy_from_slice(&(-1_i32).to_be_bytes());
     payload.into()
-}
-
-/// Chooses the paths whose deletes are repeated: essential ones up to `max_bytes`, then the newest
-/// of the others while the total is within `max_optional_bytes`.
-pub(super) fn to_repeat(
-    mut ephemerals: Vec<Ephemeral>,
-    max_bytes: usize,
-    max_optional_bytes: usize,
-) -> VecDeque<String> {
-    ephemerals.sort_by_key(|node| Reverse((node.essential, node.czxid)));
-    let mut bytes = 0;
-    let fits = |node: &Ephemeral| {
-        bytes += delete_bytes(&node.path);
-        bytes <= if node.essential { max_bytes } else { max_optional_bytes }
-    };
-    ephemerals.into_iter().take_while(fits).map(|node| node.path).collect()
 }
 
 /// Bytes of a delete inside a multi.

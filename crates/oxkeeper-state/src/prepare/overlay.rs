@@ -15,7 +15,8 @@ use hashbrown::{HashMap, HashSet};
 use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_proto::{Acl, SessionId, Zxid};
 
-use super::close::Ephemeral;
+use super::close::Deleted;
+use crate::tree::PathBuffer;
 use crate::{AclId, NodeId, OwnerKind, State, digest};
 
 /// Number of entries for which each collection keeps its memory. A larger one shrinks when it is
@@ -231,31 +232,27 @@ impl Overlay {
 
     /// Closes a session: its requests fail from here on, and its ephemerals are deleted. Returns
     /// the ephemerals; the caller must update their parents.
-    pub(super) fn close(
-        &mut self,
-        state: &State,
-        zxid: Zxid,
-        session: SessionId,
-    ) -> Vec<Ephemeral> {
+    pub(super) fn close(&mut self, state: &State, zxid: Zxid, session: SessionId) -> Deleted {
         assert!(self.undo.is_none(), "a multi does not close a session");
         self.traces.push_back((zxid, Trace::Closing(session)));
         if !self.closing.insert(session) {
             // An earlier close that is not applied yet has deleted them.
-            return Vec::new();
+            return Deleted::with_capacity(0);
         }
-        let mut deleted = Vec::new();
+        let mut deleted = Deleted::with_capacity(state.ephemerals_count_of(session));
+        let mut paths = PathBuffer::default();
         // Paths for which a record, not the state, says whose they will be.
         let mut changed: Vec<String> = Vec::new();
         for node in state.ephemeral_nodes(session) {
-            let path = state.tree.path(node);
-            if self.nodes.contains_key(&*path) {
-                changed.push(path);
+            let path = paths.path(&state.tree, node);
+            if self.nodes.contains_key(path) {
+                changed.push(path.to_owned());
                 continue;
             }
             if self.digests {
-                self.digest = self.digest.wrapping_sub(state.tree.digest(node, &path));
+                self.digest = self.digest.wrapping_sub(state.tree.digest(node, path));
             }
-            deleted.push(Ephemeral::new(path, &state.tree.persisted(node)));
+            deleted.add(Some(node), path, &state.tree.persisted(node));
         }
         let proposed = self.ephemerals.get(&session).into_iter().flatten();
         changed.extend(proposed.map(|path| path.to_string()));
@@ -266,7 +263,7 @@ impl Overlay {
                     == OwnerKind::Ephemeral(session)
             {
                 self.put(zxid, &path, Some(&node), None);
-                deleted.push(Ephemeral::new(path, &node.stat));
+                deleted.add(None, &path, &node.stat);
             }
         }
         deleted

@@ -6,7 +6,7 @@ use oxkeeper_proto::txn::{Payload, Txn};
 use oxkeeper_proto::{OpCode, Zxid};
 
 use super::world::*;
-use crate::prepare::close::{Ephemeral, to_repeat};
+use crate::prepare::close::Deleted;
 use crate::prepare::{PrepareSettings, Prepared};
 use crate::{Change, Changes, Options, Outcome, State, StateLoader, Walk};
 
@@ -169,17 +169,18 @@ fn a_replay_restores_a_znode_that_another_session_created_after_a_large_close() 
 
 #[test]
 fn changed_and_new_ephemerals_are_repeated_first() {
-    let ephemerals = || {
-        let node = |czxid, version| {
+    let repeated = |max_bytes, max_optional_bytes| {
+        let mut deleted = Deleted::with_capacity(0);
+        for (czxid, version) in [(1, 0), (2, 1), (3, 0), (4, 0)] {
             let stat = StatPersisted { czxid, mzxid: czxid, version, ..Default::default() };
-            Ephemeral::new(format!("/e{czxid}"), &stat)
-        };
-        vec![node(1, 1), node(2, 1), node(3, 0), node(4, 0)]
+            deleted.add(None, &format!("/e{czxid}"), &stat);
+        }
+        deleted.into_repeated(&State::new(1).tree, max_bytes, max_optional_bytes)
     };
-    // Each delete takes 15 bytes.
-    assert_eq!(to_repeat(ephemerals(), 60, 45), ["/e2", "/e1", "/e4"]);
-    assert_eq!(to_repeat(ephemerals(), 60, 0), ["/e2", "/e1"]);
-    assert_eq!(to_repeat(ephemerals(), 15, 0), ["/e2"]);
+    // Each delete takes 15 bytes. That of `/e1` is the one that raises the parent's pzxid.
+    assert_eq!(repeated(60, 45), ["/e2", "/e1", "/e4"]);
+    assert_eq!(repeated(60, 0), ["/e2", "/e1"]);
+    assert_eq!(repeated(15, 0), ["/e2"]);
 }
 
 #[test]
@@ -196,8 +197,8 @@ fn without_close_session_txn_the_digest_follows_the_header() {
 /// Above 10,000 ephemerals, applying the close takes another route.
 #[test]
 fn a_very_large_close_reports_each_deletion_once_and_updates_each_parent() {
-    struct Deleted(Vec<String>);
-    impl Changes for Deleted {
+    struct Reported(Vec<String>);
+    impl Changes for Reported {
         fn changed(&mut self, change: &Change<'_>) {
             self.0.push(change.path.to_owned());
         }
@@ -211,7 +212,7 @@ fn a_very_large_close_reports_each_deletion_once_and_updates_each_parent() {
     world.run(OpCode::Multi, &multi(&creates));
     world.prepare.settings_mut().max_txn_bytes = LIMIT;
     let log = propose(&mut world, SESSION, OpCode::CloseSession, &[]);
-    let (close, mut deleted) = (Payload::decode(&log[0]).unwrap(), Deleted(Vec::new()));
+    let (close, mut deleted) = (Payload::decode(&log[0]).unwrap(), Reported(Vec::new()));
     world.state.apply(&close, &mut deleted, false);
     for parent in ["/", "/a", "/b", "/c"] {
         assert_eq!(world.stat(parent).pzxid, close.header.zxid, "{parent}");
