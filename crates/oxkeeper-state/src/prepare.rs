@@ -31,7 +31,7 @@ pub use deeds::{Deed, deeds};
 use overlay::Overlay;
 use parse::{Operation, parse};
 pub use parse::{makes_ephemeral, parses};
-pub use reap::containers_to_reap;
+pub use reap::{ReapSearch, containers_to_reap};
 pub use reconfig::{Members, may_change_members};
 use size::Size;
 
@@ -53,7 +53,7 @@ pub struct PrepareSettings {
     /// where others say that it is disabled.
     pub nothing_to_reconfigure: bool,
     /// `znode.container.maxNeverUsedIntervalMs`: a container that never had a child may be reaped when
-    /// it is older than this, in ms; 0: never. Must be what [`containers_to_reap`] is given.
+    /// it is older than this, in ms; 0: never.
     pub reap_never_used_ms: i64,
     /// A version of data or of an ACL that would become -1, which stands for "any" in requests, becomes 0
     /// (ZOOKEEPER-4743).

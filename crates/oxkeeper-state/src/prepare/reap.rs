@@ -2,8 +2,11 @@
 //!
 //! Source: `docs/spec/client-protocol.md` 7.4.
 
+use oxkeeper_proto::Zxid;
 use oxkeeper_proto::snapshot::StatPersisted;
 
+use super::PrepareSettings;
+use crate::page::Page;
 use crate::{NodeId, OwnerKind, State};
 
 /// Is a childless node to be reaped? A container that never had a child is, when it is older than
@@ -22,23 +25,77 @@ pub(super) fn is_due(
     }
 }
 
-/// Paths that the leader should delete by deleteContainer, sorted. `now_ms` is its wall clock;
-/// `never_used_ms` as in [`super::PrepareSettings::reap_never_used_ms`]; nodes with a time to live are
-/// looked at only with `extended_types`.
+/// A search for the znodes to reap, which visits containers and then TTL znodes, a page at a time.
+///
+/// It finds only znodes that were due when it began. A container whose last child is reaped during
+/// the search is therefore left for the next one, as in Apache ZooKeeper.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReapSearch {
+    /// The leader's wall clock when the search began, in ms since 1970.
+    began_ms: i64,
+    /// No stat had a larger zxid when the search began.
+    began_zxid: Zxid,
+    never_used_ms: i64,
+    extended_types: bool,
+    /// Whether all containers have been visited.
+    in_ttl_nodes: bool,
+    /// The first slot that has not been visited.
+    slot: u32,
+}
+
+impl ReapSearch {
+    /// Begins a search. `now_ms` is the leader's wall clock.
+    pub fn begin(state: &State, now_ms: i64, settings: &PrepareSettings) -> ReapSearch {
+        ReapSearch {
+            began_ms: now_ms,
+            began_zxid: state.highest_zxid(),
+            never_used_ms: settings.reap_never_used_ms,
+            extended_types: settings.extended_types,
+            in_ttl_nodes: false,
+            slot: 0,
+        }
+    }
+
+    /// Visits the next znodes, and returns the sorted paths of those that the leader should delete
+    /// by deleteContainer. See [`crate::page`] for `budget`.
+    pub fn page(self, state: &State, budget: usize) -> Page<String, ReapSearch> {
+        let containers = (!self.in_ttl_nodes).then(|| state.containers.range(self.slot..));
+        let first_ttl = if self.in_ttl_nodes { self.slot } else { 0 };
+        let ttls = self.extended_types.then(|| state.ttls.range(first_ttl..));
+        let containers = containers.into_iter().flatten().map(|slot| (false, *slot));
+        let entries = containers.chain(ttls.into_iter().flatten().map(|slot| (true, *slot)));
+        let cursor = |(in_ttl_nodes, slot)| ReapSearch { in_ttl_nodes, slot, ..self };
+        let mut page = Page::fill(entries, budget, cursor, |(_, slot), paths| {
+            let node = NodeId::from_slot(slot);
+            if !self.finds(state, node) {
+                return 0;
+            }
+            let path = state.tree.path(node);
+            let bytes = path.len();
+            paths.push(path);
+            bytes
+        });
+        page.items.sort_unstable();
+        page
+    }
+
+    fn finds(&self, state: &State, node: NodeId) -> bool {
+        let stat = state.tree.persisted(node);
+        state.tree.child_count(node) == 0
+            && stat.pzxid <= self.began_zxid.0
+            && is_due(state.tree.owner_kind(node), &stat, self.began_ms, self.never_used_ms)
+    }
+}
+
+/// Returns the sorted paths that a whole [`ReapSearch`] finds. `now_ms` is the leader's wall clock,
+/// and the other arguments are as in [`PrepareSettings`].
 pub fn containers_to_reap(
     state: &State,
     now_ms: i64,
     never_used_ms: i64,
     extended_types: bool,
 ) -> Vec<String> {
-    let tree = &state.tree;
-    let due = |node: &NodeId| {
-        tree.child_count(*node) == 0
-            && is_due(tree.owner_kind(*node), &tree.persisted(*node), now_ms, never_used_ms)
-    };
-    let ttl_nodes = extended_types.then(|| state.ttl_nodes()).into_iter().flatten();
-    let mut paths: Vec<String> =
-        state.containers().chain(ttl_nodes).filter(due).map(|node| tree.path(node)).collect();
-    paths.sort_unstable();
-    paths
+    let settings =
+        PrepareSettings { reap_never_used_ms: never_used_ms, extended_types, ..Default::default() };
+    ReapSearch::begin(state, now_ms, &settings).page(state, usize::MAX).items
 }

@@ -3,6 +3,7 @@
 
 mod close;
 mod model;
+mod pages;
 mod random;
 mod sizes;
 mod traps;
