@@ -13,6 +13,7 @@
 mod entries;
 mod modes;
 mod notify;
+mod pages;
 mod stats;
 
 use std::hash::BuildHasher;

@@ -216,6 +216,11 @@ impl<T> Slab<T> {
         self.slots[slot as usize].as_mut().expect("the slot is in use")
     }
 
+    /// The slots from `first` on with their numbers, including the free ones.
+    pub(super) fn slots_from(&self, first: usize) -> impl Iterator<Item = (usize, Option<&T>)> {
+        (first..self.slots.len()).map(|slot| (slot, self.slots[slot].as_ref()))
+    }
+
     pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
         self.slots.iter().flatten()
     }
