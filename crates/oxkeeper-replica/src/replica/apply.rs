@@ -7,6 +7,7 @@ use oxkeeper_proto::txn::{Payload, TxnHeader};
 use oxkeeper_proto::{OpCode, SessionId};
 use oxkeeper_state::watch::Notifier;
 use oxkeeper_state::{Outcome, State};
+use oxkeeper_zab::Proposal;
 
 use super::in_flight::{Asked, InFlight, InFlightKind, Write};
 use super::{Mode, Now, Replica};
@@ -17,6 +18,8 @@ use crate::meters::Meters;
 
 /// Transactions applied before readers get a turn: bounds how long a read can wait.
 const SLICE: usize = 64;
+/// A slice also ends once it has this many bytes, because one multi can change thousands of znodes.
+const SLICE_BYTES: usize = 256 << 10;
 /// So many are applied at once: what they need of the tree would hardly be read side by side.
 const FEW: usize = 4;
 
@@ -49,6 +52,20 @@ impl Latencies<'_> {
     }
 }
 
+/// Splits `proposals` into the slices that are each applied under one hold of the state's lock.
+fn slices(mut proposals: &[Proposal]) -> impl Iterator<Item = &[Proposal]> {
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let has_room = |proposal: &&Proposal| {
+            let before = bytes;
+            bytes += proposal.payload.len();
+            before < SLICE_BYTES
+        };
+        let len = proposals.iter().take(SLICE).take_while(has_room).count();
+        proposals.split_off(..len).filter(|slice| !slice.is_empty())
+    })
+}
+
 impl Replica {
     /// Applies everything committed so far, answers the clients concerned and notifies watchers.
     pub(super) fn apply_committed(&mut self, now: Now) {
@@ -66,7 +83,7 @@ impl Replica {
             commits.fetch_add(proposals.len() as u64, Ordering::Relaxed);
         }
         let mut latencies = Latencies { meters: &shared.meters, leading, took_ms: 0, times: 0 };
-        for slice in proposals.chunks(SLICE) {
+        for slice in slices(&proposals) {
             let payloads = slice.iter().map(|proposal| {
                 Payload::decode(&proposal.payload)
                     .expect("payloads are read before they are logged or proposed")
@@ -221,5 +238,20 @@ impl Replica {
         }
         // Later requests cannot succeed, and a leader proposes nothing for those of its own clients.
         self.abandon_in_flight(session);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use oxkeeper_proto::Zxid;
+
+    use super::*;
+
+    #[test]
+    fn a_slice_ends_after_64_transactions_or_after_a_large_one() {
+        let sizes = [vec![100; 70], vec![SLICE_BYTES; 2], vec![100]].concat();
+        let proposal = |size| Proposal { zxid: Zxid(1), payload: vec![0; size].into() };
+        let proposals: Vec<_> = sizes.into_iter().map(proposal).collect();
+        assert_eq!(slices(&proposals).map(<[_]>::len).collect::<Vec<_>>(), [64, 7, 1, 1]);
     }
 }
