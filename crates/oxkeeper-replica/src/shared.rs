@@ -34,6 +34,25 @@ pub struct ClientPortSettings {
     pub activity: bool,
 }
 
+/// Bounds on the work that the replica does on its own account in one step. What is left continues
+/// a millisecond later, so that clients are served in between.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MaintenanceLimits {
+    /// Maximum number of container and TTL znodes that are checked for reaping.
+    pub reap_search: usize,
+    /// Maximum number of container and TTL znodes whose deletion is proposed.
+    pub reap_deletions: usize,
+    /// Maximum number of sessions that are checked for expiry. A session that has expired counts
+    /// as several, and each of its ephemerals as one more.
+    pub expiry_checks: usize,
+}
+
+impl MaintenanceLimits {
+    /// The limits of a real server. Each allows about a millisecond of work.
+    pub const DEFAULT: MaintenanceLimits =
+        MaintenanceLimits { reap_search: 2048, reap_deletions: 512, expiry_checks: 2048 };
+}
+
 /// Counters of the client port since the last reset.
 #[derive(Debug, Default)]
 pub struct Stats {
@@ -168,6 +187,7 @@ pub struct Shared {
     /// Bounds the bytes of writes and syncs in flight.
     pub(crate) admission: Arc<Admission>,
     flow_limits: OnceLock<FlowLimits>,
+    maintenance_limits: OnceLock<MaintenanceLimits>,
     /// Bounds the unsent output of all connections.
     pub output_budget: Arc<OutputBudget>,
     /// Bytes of large requests in flight.
@@ -197,6 +217,7 @@ impl Shared {
             outstanding: AtomicI64::new(0),
             admission: Arc::default(),
             flow_limits: OnceLock::new(),
+            maintenance_limits: OnceLock::new(),
             large_bytes: AtomicI64::new(0),
             unread: AtomicUsize::new(0),
         }
@@ -216,6 +237,23 @@ impl Shared {
     pub fn set_flow_limits(&self, limits: FlowLimits) {
         assert!(limits.server_bytes > 0, "a limit of 0 bytes would admit no request");
         self.flow_limits.set(limits).expect("the flow limits are set once");
+    }
+
+    /// The bounds on one step of reaping and of session expiry.
+    pub fn maintenance_limits(&self) -> &MaintenanceLimits {
+        self.maintenance_limits.get().unwrap_or(&MaintenanceLimits::DEFAULT)
+    }
+
+    /// Replaces [`MaintenanceLimits::DEFAULT`], so that tests reach the limits with little data.
+    ///
+    /// # Panics
+    ///
+    /// If it is called twice, or if a limit is 0.
+    pub fn set_maintenance_limits(&self, limits: MaintenanceLimits) {
+        let MaintenanceLimits { reap_search, reap_deletions, expiry_checks } = limits;
+        let least = reap_search.min(reap_deletions).min(expiry_checks);
+        assert!(least > 0, "a limit of 0 would allow no progress");
+        self.maintenance_limits.set(limits).expect("the maintenance limits are set once");
     }
 
     /// Bytes of the writes and syncs that this server has admitted and not finished.

@@ -481,7 +481,9 @@ impl Replica {
         }
         let sessions = &self.sessions;
         let heard = |session| sessions.get(&session).map(|client| client.heard_ms());
-        for session in self.tracker.expired(now.mono_ms, heard) {
+        let budget = self.shared.maintenance_limits().expiry_checks;
+        let ephemerals = |session| self.shared.state.read().ephemerals_count_of(session);
+        for session in self.tracker.expired_within(now.mono_ms, budget, heard, ephemerals) {
             tracing::info!(
                 session = format_args!("{session:#x}"),
                 "A session expired, because its client sent nothing within the session timeout"
@@ -497,39 +499,6 @@ impl Replica {
         let from = Requester { session, ..Requester::SERVER };
         let closed = self.propose(now, from, op, &[], out);
         assert!(closed.is_ok(), "a closeSession without a body always prepares");
-    }
-
-    pub(super) fn reap_containers(&mut self, now: Now, out: &mut Vec<Output>) {
-        if now.mono_ms < self.next_reap_ms {
-            return;
-        }
-        if self.is_congested() {
-            self.next_reap_ms = now.mono_ms + self.shared.settings.tick_ms;
-            return;
-        }
-        if self.reaping.is_empty() {
-            let state = self.shared.state.read();
-            self.reaping = oxkeeper_state::prepare::containers_to_reap(
-                &state,
-                now.wall_ms,
-                self.config.prepare.reap_never_used_ms,
-                self.config.prepare.extended_types,
-            )
-            .into();
-        }
-        // Spread evenly: at most so many a minute.
-        if let Some(path) = self.reaping.pop_front() {
-            let op = OpCode::DeleteContainer.code();
-            // Refused if it got children meanwhile; then it stays, and no transaction is made.
-            let _ = self.propose(now, Requester::SERVER, op, &path.to_bytes(), out);
-        }
-        if self.reaping.is_empty() {
-            self.reaping = VecDeque::new();
-        }
-        let spacing_ms = 60_000 / u64::from(self.config.reap_per_minute.max(1));
-        let wait_ms =
-            if self.reaping.is_empty() { self.config.reap_interval_ms } else { spacing_ms };
-        self.next_reap_ms = now.mono_ms + wait_ms.max(1);
     }
 }
 

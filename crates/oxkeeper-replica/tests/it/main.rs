@@ -2,6 +2,7 @@
 //!
 //! They are modules of one test binary, so that the crate is linked once. The loom tests are apart.
 
+mod maintenance;
 mod order;
 mod scenarios;
 mod world;
