@@ -13,6 +13,7 @@ mod lag;
 mod local;
 mod moves;
 mod pause;
+mod reap;
 mod restore;
 mod resumed;
 mod roles;
@@ -273,8 +274,8 @@ pub struct Replica {
     stream_state: StateId,
     /// When to look for containers next; only while leading.
     next_reap_ms: u64,
-    /// Containers found, to be deleted one by one.
-    reaping: VecDeque<String>,
+    /// The search for containers and TTL znodes to delete, and what it has found.
+    reaping: reap::Reaper,
     /// Since when touches were last reported to the leader, in ms.
     touched_ms: u64,
     /// Of the proposals made here.
@@ -368,7 +369,7 @@ impl Replica {
             zab_out: Vec::new(),
             stream_state: StateId::default(),
             next_reap_ms: u64::MAX,
-            reaping: VecDeque::new(),
+            reaping: reap::Reaper::default(),
             touched_ms: now.mono_ms,
             proposal_sizes: Lengths::default(),
             service: Service::None,

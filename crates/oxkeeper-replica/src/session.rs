@@ -11,6 +11,9 @@ use oxkeeper_zab::LinkId;
 
 use crate::Map;
 
+/// Ending a session, with its log line and its proposal, costs as much as checking this many.
+const EXPIRY_COST: usize = 8;
+
 /// The server that a session's client is connected to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
@@ -41,6 +44,8 @@ pub struct SessionTracker {
     buckets: BTreeMap<u64, BTreeSet<SessionId>>,
     /// Those that have turned to another server since the start: where they were before may not know it.
     turned: BTreeSet<SessionId>,
+    /// When to continue a check for expiry that has used up its budget.
+    resume_ms: u64,
 }
 
 impl SessionTracker {
@@ -52,6 +57,7 @@ impl SessionTracker {
             sessions: Map::default(),
             buckets: BTreeMap::new(),
             turned: BTreeSet::new(),
+            resume_ms: 0,
         }
     }
 
@@ -179,7 +185,7 @@ impl SessionTracker {
 
     /// When [`Self::expired`] must be asked next.
     pub fn next_deadline(&self) -> Option<u64> {
-        self.buckets.first_key_value().map(|(deadline, _)| *deadline)
+        self.buckets.first_key_value().map(|(deadline, _)| self.resume_ms.max(*deadline))
     }
 
     /// Sessions whose time is up at `now_ms`; they are closing from here on. `heard_ms` tells when a
@@ -190,10 +196,27 @@ impl SessionTracker {
         now_ms: u64,
         heard_ms: impl Fn(SessionId) -> Option<u64>,
     ) -> Vec<SessionId> {
+        self.expired_within(now_ms, usize::MAX, heard_ms, |_| 0)
+    }
+
+    /// As [`Self::expired`], but stops when `budget` is used up; the rest is due a millisecond
+    /// later. Checking a session costs 1. One that has expired costs more, and 1 for each of its
+    /// `ephemerals`.
+    pub fn expired_within(
+        &mut self,
+        now_ms: u64,
+        mut budget: usize,
+        heard_ms: impl Fn(SessionId) -> Option<u64>,
+        ephemerals: impl Fn(SessionId) -> usize,
+    ) -> Vec<SessionId> {
         let mut expired = Vec::new();
         while let Some(bucket) = self.buckets.first_entry().filter(|b| *b.key() <= now_ms) {
             let deadline_ms = *bucket.key();
-            for id in bucket.remove() {
+            let mut due = bucket.remove();
+            while budget > 0
+                && let Some(id) = due.pop_first()
+            {
+                budget -= 1;
                 let session = self.sessions.get(&id).expect("buckets name only live sessions");
                 let heard = heard_ms(id).map(|heard| self.deadline(heard, session.timeout_ms));
                 let later = heard.filter(|later| *later > deadline_ms);
@@ -206,8 +229,14 @@ impl SessionTracker {
                     None => {
                         session.closing = true;
                         expired.push(id);
+                        budget = budget.saturating_sub(EXPIRY_COST + ephemerals(id));
                     }
                 }
+            }
+            if !due.is_empty() {
+                self.buckets.insert(deadline_ms, due);
+                self.resume_ms = now_ms + 1;
+                break;
             }
         }
         expired

@@ -263,7 +263,7 @@ impl World<'_> {
                     ..PrepareSettings::default()
                 },
                 reap_interval_ms: self.plan.work.reap_interval_ms,
-                reap_per_minute: 10_000,
+                reap_per_minute: self.plan.work.reap_per_minute,
                 leader_serves: shape.leader_serves,
                 ensemble: self.plan.features.ensemble_rules(),
                 audit: None,
@@ -275,6 +275,7 @@ impl World<'_> {
         let Started { shared, node, store, epochs } =
             oxkeeper_node::start(disk, loaded, settings, self.clocks_of_next(server))?;
         shared.set_flow_limits(self.plan.features.flow_limits);
+        shared.set_maintenance_limits(self.plan.work.maintenance);
         let queue = Queue::new(store)?;
         self.servers[server].incarnation += 1;
         self.servers[server].durable = last.max(Zxid::ZERO);

@@ -83,7 +83,8 @@ impl Replica {
     pub(super) fn expire_local_sessions(&mut self, now: Now) {
         let sessions = &self.sessions;
         let heard = |session| sessions.get(&session).map(|client| client.heard_ms());
-        for session in self.local.expired(now.mono_ms, heard) {
+        let budget = self.shared.maintenance_limits().expiry_checks;
+        for session in self.local.expired_within(now.mono_ms, budget, heard, |_| 0) {
             tracing::info!(
                 session = format_args!("{session:#x}"),
                 "A local session expired, because its client sent nothing within the session \

@@ -4,7 +4,6 @@
 //! are have kept: they send it again, to the next leader, and in front of what has come since. Source:
 //! `docs/spec/quorum-protocol.md` 15.8.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
 use oxkeeper_proto::client::Id;
@@ -83,7 +82,7 @@ impl Replica {
         pause.until_ms = None;
         pause.waiting.extend(self.backlog.take_local());
         self.next_reap_ms = u64::MAX;
-        self.reaping = VecDeque::new();
+        self.reaping = Default::default();
     }
 
     /// The same, and the role has ended.

@@ -1,6 +1,5 @@
 //! What the Zab state machine tells the replica: roles begin and end, learners forward requests.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -260,7 +259,7 @@ impl Replica {
         self.service = Service::None;
         self.shared.set_service(Service::None);
         self.close_clients();
-        self.reaping = VecDeque::new();
+        self.reaping = Default::default();
         self.next_reap_ms = u64::MAX;
         self.tracker.reset(std::iter::empty(), 0);
     }

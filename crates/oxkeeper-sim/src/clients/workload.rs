@@ -1,5 +1,7 @@
 //! What clients do: chosen so that the rules have something to say.
 
+use oxkeeper_replica::shared::MaintenanceLimits;
+
 use crate::check::attempt::Rules;
 use crate::clients::SimClient;
 use crate::clients::ops::{AclChoice, Create, Mode, Op};
@@ -15,6 +17,10 @@ pub struct WorkPlan {
     pub rules: Rules,
     /// `znode.container.checkIntervalMs`.
     pub reap_interval_ms: u64,
+    /// `znode.container.maxPerMinute`.
+    pub reap_per_minute: u32,
+    /// The bounds on one step of reaping and of session expiry.
+    pub maintenance: MaintenanceLimits,
     /// Seed of the clients' choices.
     pub seed: u64,
 }
@@ -27,7 +33,10 @@ impl WorkPlan {
         // The run's features decide the other rules.
         let rules = Rules { extended_types, enforce_quota, ..Rules::default() };
         let reap_interval_ms = dice.pick(&[200, 200, 700, 60_000]);
-        WorkPlan { rules, reap_interval_ms, seed: seed ^ STREAM }
+        let reap_per_minute = dice.pick(&[10_000, 6_000_000]);
+        let tiny = MaintenanceLimits { reap_search: 2, reap_deletions: 1, expiry_checks: 1 };
+        let maintenance = dice.pick(&[tiny, MaintenanceLimits::DEFAULT]);
+        WorkPlan { rules, reap_interval_ms, reap_per_minute, maintenance, seed: seed ^ STREAM }
     }
 }
 
