@@ -135,6 +135,9 @@ impl<'a> Task<'a> {
         if progress.reads > 0 {
             let took_us = self.port.clock.mono_us() - since_us;
             self.port.shared.meters.read_latency.record(took_us, progress.reads);
+            if progress.login.is_none() {
+                self.port.shared.meters.state_lock_hold.record(since_us + took_us, took_us);
+            }
         }
         if !complete {
             return Box::pin(self.write_slowly()).await;
@@ -374,10 +377,17 @@ impl<'a> Task<'a> {
         let half = self.socket.writer.lock().half.take();
         let mut half = half.expect("nobody else takes it");
         let write = async {
-            half.write_all(answer).await?;
+            // The answer to `wchp` can have many megabytes, and other tasks need the thread.
+            for (index, part) in answer.chunks(LONG_WRITE).enumerate() {
+                if index > 0 {
+                    yield_now().await;
+                }
+                half.write_all(part).await?;
+            }
             half.shutdown().await
         };
-        let written = timeout(CLOSE_GRACE, write).await;
+        // Each 16 MiB get the grace period again, so that a busy server cuts no long answer short.
+        let written = timeout(CLOSE_GRACE * (1 + (answer.len() >> 24) as u32), write).await;
         self.port.unregister(self.client);
         if matches!(written, Ok(Ok(())))
             && let Ok(_lingering) = self.port.lingering.try_acquire()

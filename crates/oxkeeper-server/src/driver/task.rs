@@ -248,6 +248,8 @@ impl Driver {
             }
         }
         self.node.finish(now, &mut self.io);
+        let took_us = self.clock.mono_us() - now.mono_us;
+        self.node.replica().shared().meters.state_lock_hold.record(now.mono_us + took_us, took_us);
         self.log_read_only_mode();
         // Nobody stands in for a task that is about to end.
         let calm = self.node.is_calm() && self.ends_by.is_none();
