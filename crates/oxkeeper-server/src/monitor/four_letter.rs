@@ -12,7 +12,7 @@ mod view;
 pub(crate) use format::absolute;
 pub use view::{
     Bucket, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Mode, Observer, Place,
-    ServerView, Sessions, Summary, WatchSummary, Watches,
+    ServerView, Sessions, Summary, WatchSummary,
 };
 pub(crate) use view::{Environment, MemoryLimit};
 
@@ -163,8 +163,8 @@ fn answer_serving(word: Word, view: &dyn ServerView) -> String {
         }
         Word::Srvr => format::summary(&view.summary(), None),
         Word::Stat => format::summary(&view.summary(), Some(&view.connections())),
-        Word::Wchc => format::watches_by_session(&view.watches()),
-        Word::Wchp => format::watches_by_path(&view.watches()),
+        Word::Wchc => format::watches_by_session(&view.watches_by_session()),
+        Word::Wchp => format::watches_by_path(&view.watches_by_path()),
         Word::Wchs => format::watch_summary(&view.watch_summary()),
         Word::Ruok | Word::Oxst | Word::Envi | Word::Gtmk | Word::Stmk | Word::TelnetClose => {
             unreachable!("answered whether serving or not")

@@ -14,10 +14,10 @@ use oxkeeper_proto::{OpCode, ServerId, SessionId, Zxid};
 use oxkeeper_replica::activity::Activity;
 use oxkeeper_replica::client::statistics::Lengths;
 use oxkeeper_replica::replica::{LearnerCounts, Restored};
-use oxkeeper_replica::session::SessionTracker;
 use oxkeeper_replica::{Client, NewSessions, Replica, Service};
 use oxkeeper_storage::names;
 use oxkeeper_zab::{LearnerStatus, Phase, SyncCounts, SyncKind, Zab};
+use parking_lot::Mutex;
 
 use self::identity::Identity;
 use crate::auth::security::Followed;
@@ -34,12 +34,13 @@ use crate::monitor::admin_stats::AdminStats;
 use crate::monitor::four_letter::report::Report;
 use crate::monitor::four_letter::{
     self, Bucket, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Environment, Mode,
-    Observer, Place, ServerView, Sessions, Summary, WatchSummary, Watches, Word,
+    Observer, Place, ServerView, Sessions, Summary, WatchSummary, Word,
 };
 use crate::monitor::metrics::Metric;
 use crate::quorum::peers::Peers;
 
 mod identity;
+mod listings;
 mod metrics;
 
 /// How long a busy replica may take to answer before the server counts as not serving.
@@ -64,6 +65,9 @@ pub struct Inspector {
     backup: Option<Monitor>,
     /// Told and set by operators; there is nothing here that it would trace.
     trace_mask: AtomicI64,
+    /// Held while `dump`, `wchc` or `wchp` is answered. One at a time bounds the memory and the
+    /// processor time that these commands take from clients.
+    listing: Mutex<()>,
 }
 
 /// What only the replica knows.
@@ -76,10 +80,6 @@ struct Role {
     peer_state: Option<String>,
     observer_master: Option<ServerId>,
     proposal_sizes: Lengths,
-    /// Monotonic deadlines and sessions.
-    buckets: Vec<(u64, Vec<SessionId>)>,
-    /// The same of sessions that only this server knows.
-    local_buckets: Vec<(u64, Vec<SessionId>)>,
     local_sessions: usize,
     learners: LearnerCounts,
     pending_syncs: usize,
@@ -132,17 +132,13 @@ impl Inspector {
             lifecycle,
             backup: None,
             trace_mask,
+            listing: Mutex::new(()),
         }
     }
 
     /// Also shows the state of this backup.
     pub fn with_backup(self, backup: Option<Monitor>) -> Inspector {
         Inspector { backup, ..self }
-    }
-
-    /// Asks the replica task. It is busy at worst; without an answer the server is not serving.
-    fn role(&self) -> Role {
-        tokio::task::block_in_place(|| self.ask(REPLICA_TIMEOUT, look).unwrap_or_default())
     }
 
     /// Returns the role in which this server works, or `None` if it has none or is busy. Blocks.
@@ -200,7 +196,7 @@ impl Inspector {
 
     /// Every metric of the registry; without those of the role if the replica is busy. Blocks.
     pub fn gather(&self, port: &ClientPort, timeout: Duration) -> Vec<Metric> {
-        let role = self.ask(timeout, look_without_sessions);
+        let role = self.ask(timeout, look);
         View { inspector: self, port, role: role.unwrap_or_default() }.metrics()
     }
 
@@ -257,9 +253,20 @@ impl FourLetterCommands for Inspector {
         }
         // What has nothing to do with the role is answered even if the replica is stuck.
         let asks = allowed && !matches!(word, Word::Ruok | Word::Envi | Word::Gtmk | Word::Stmk);
-        let role = if asks { self.role() } else { Role::default() };
-        let view = View { inspector: self, port, role };
-        let text = four_letter::answer(word, mask, &self.config.words, &view).unwrap_or_default();
+        let answer = |role| {
+            let view = View { inspector: self, port, role };
+            four_letter::answer(word, mask, &self.config.words, &view).unwrap_or_default()
+        };
+        let text = match asks {
+            // Another thread takes over this one's clients while it gathers and formats.
+            true => tokio::task::block_in_place(|| {
+                let is_long = matches!(word, Word::Dump | Word::Wchc | Word::Wchp);
+                let _turn = is_long.then(|| self.listing.lock());
+                // A replica that does not answer counts as not serving.
+                answer(self.ask(REPLICA_TIMEOUT, look).unwrap_or_default())
+            }),
+            false => answer(Role::default()),
+        };
         // The reference sends, and counts, a text in pieces.
         let pieces = text.len().div_ceil(PIECE) as u64;
         port.shared.stats.sent.fetch_add(pieces, Ordering::Relaxed);
@@ -307,18 +314,6 @@ fn phase_name(phase: Phase) -> &'static str {
 }
 
 fn look(replica: &Replica, io: &IoHandles) -> Role {
-    let buckets = |tracker: &SessionTracker| {
-        let buckets = tracker.buckets();
-        buckets.map(|(at_ms, sessions)| (at_ms, sessions.iter().copied().collect())).collect()
-    };
-    Role {
-        buckets: buckets(replica.tracker()),
-        local_buckets: buckets(replica.local_sessions()),
-        ..look_without_sessions(replica, io)
-    }
-}
-
-fn look_without_sessions(replica: &Replica, io: &IoHandles) -> Role {
     let zab = replica.zab();
     let listener = io.peers.as_ref().and_then(Peers::listener);
     let learners = zab
@@ -341,8 +336,6 @@ fn look_without_sessions(replica: &Replica, io: &IoHandles) -> Role {
         peer_state: peer_state(replica),
         observer_master: zab.and_then(|zab| zab.observer_master()),
         proposal_sizes: replica.proposal_sizes(),
-        buckets: Vec::new(),
-        local_buckets: Vec::new(),
         local_sessions: replica.local_sessions().len(),
         learners: replica.learner_counts(),
         pending_syncs: replica.pending_syncs(),
@@ -416,10 +409,6 @@ impl View<'_> {
         let at_start = || at_start.map(|quorum| quorum.members.committed().clone());
         self.role.members.clone().or_else(at_start)
     }
-
-    fn sessions_of_connections(&self) -> std::collections::BTreeMap<u64, SessionId> {
-        self.port.clients().iter().map(|client| (client.id, client.session())).collect()
-    }
 }
 
 impl ServerView for View<'_> {
@@ -433,6 +422,7 @@ impl ServerView for View<'_> {
         let (answered, sum) = (load(&stats.answered), load(&stats.latency_sum_ms));
         let min = load(&stats.latency_min_ms);
         let mode = self.mode();
+        let connections = self.port.len();
         let state = shared.state.read();
         Summary {
             version: self.inspector.config().compat.version,
@@ -441,7 +431,7 @@ impl ServerView for View<'_> {
             latency_max_ms: load(&stats.latency_max_ms),
             received: load(&stats.received),
             sent: load(&stats.sent),
-            connections: self.port.len(),
+            connections,
             outstanding: shared.outstanding() as u64,
             zxid: state.last_zxid(),
             mode,
@@ -460,16 +450,16 @@ impl ServerView for View<'_> {
     fn connections(&self) -> Vec<Connection> {
         let now = self.inspector.clock.now();
         let offset_ms = now.wall_ms - now.mono_ms as i64;
-        let (secure, watches) = (self.port.secure(), self.port.shared.watches.lock().counts());
-        let connection = |client: &Arc<Client>| {
+        let (secure, clients) = (self.port.secure(), self.port.clients());
+        let connection = |(client, watches): (&Arc<Client>, usize)| {
             let mut connection = self.connection(client, offset_ms);
             connection.secure = secure.contains(&client.id);
             if let Some(session) = &mut connection.session {
-                session.watches = watches.get(&client.id).copied().unwrap_or_default();
+                session.watches = watches;
             }
             connection
         };
-        self.port.clients().iter().map(connection).collect()
+        clients.iter().zip(self.watch_counts(&clients)).map(connection).collect()
     }
 
     fn conf(&self) -> Conf<'_> {
@@ -482,7 +472,7 @@ impl ServerView for View<'_> {
     }
 
     fn report(&self) -> Option<Report> {
-        tokio::task::block_in_place(|| self.gather_report())
+        self.gather_report()
     }
 
     fn place(&self) -> Option<Place> {
@@ -530,27 +520,21 @@ impl ServerView for View<'_> {
     }
 
     fn dump(&self) -> Dump {
-        let state = self.port.shared.state.read();
         let now = self.inspector.clock.now();
         let wall_ms = |at_ms: u64| now.wall_ms + at_ms as i64 - now.mono_ms as i64;
-        let expiring = |buckets: &[(u64, Vec<SessionId>)]| {
-            let bucket = |(at_ms, entries): &(u64, Vec<SessionId>)| Bucket {
-                expires_ms: wall_ms(*at_ms),
-                entries: entries.clone(),
-            };
-            buckets.iter().map(bucket).collect()
+        let expiring = |buckets: Vec<(u64, Vec<SessionId>)>| {
+            let bucket = |(at_ms, entries)| Bucket { expires_ms: wall_ms(at_ms), entries };
+            buckets.into_iter().map(bucket).collect()
         };
         let makes_local = new_sessions(&self.inspector.config) != NewSessions::Global;
-        let local = makes_local.then(|| expiring(&self.role.local_buckets));
+        let local = makes_local.then(|| expiring(self.expiry_buckets(Replica::local_sessions)));
         let sessions = match self.mode() {
-            Mode::Leader | Mode::Standalone => Sessions::Expiring(expiring(&self.role.buckets)),
-            _ => Sessions::Known(state.sessions().collect()),
+            Mode::Leader | Mode::Standalone => {
+                Sessions::Expiring(expiring(self.expiry_buckets(Replica::tracker)))
+            }
+            _ => Sessions::Known(self.known_sessions()),
         };
-        let owners: Vec<_> = state.sessions_with_ephemerals().map(|(session, _)| session).collect();
-        let ephemerals = owners
-            .into_iter()
-            .map(|session| (session, state.ephemerals(session).collect()))
-            .collect();
+        let ephemerals = self.ephemerals();
         let connections = self
             .port
             .clients()
@@ -563,23 +547,12 @@ impl ServerView for View<'_> {
         Dump { local, sessions, ephemerals, connections }
     }
 
-    fn watches(&self) -> Watches {
-        let sessions = self.sessions_of_connections();
-        let session = |watcher: &u64| sessions.get(watcher).copied().unwrap_or_default();
-        let watches = self.port.shared.watches.lock();
-        let owned = |paths: Vec<&str>| paths.into_iter().map(str::to_owned).collect();
-        Watches {
-            by_session: watches
-                .by_watcher()
-                .into_iter()
-                .map(|(watcher, paths)| (session(&watcher), owned(paths)))
-                .collect(),
-            by_path: watches
-                .by_path()
-                .into_iter()
-                .map(|(path, watchers)| (path.to_owned(), watchers.iter().map(session).collect()))
-                .collect(),
-        }
+    fn watches_by_session(&self) -> Vec<(SessionId, Vec<String>)> {
+        self.list_watches_by_session()
+    }
+
+    fn watches_by_path(&self) -> Vec<(String, Vec<SessionId>)> {
+        self.list_watches_by_path()
     }
 
     fn watch_summary(&self) -> WatchSummary {

@@ -11,7 +11,7 @@ use oxkeeper_proto::ensemble::Role;
 use oxkeeper_replica::client::statistics::Lengths;
 
 use super::view::{
-    Bucket, Conf, Connection, Dump, Environment, Mode, Sessions, Summary, WatchSummary, Watches,
+    Bucket, Conf, Connection, Dump, Environment, Mode, Sessions, Summary, WatchSummary,
 };
 use crate::monitor::metrics::{self, Metric, real};
 
@@ -224,9 +224,9 @@ pub(super) fn watch_summary(summary: &WatchSummary) -> String {
     format!("{connections} connections watching {paths} paths\nTotal watches:{total}\n")
 }
 
-pub(super) fn watches_by_session(watches: &Watches) -> String {
+pub(super) fn watches_by_session(watches: &[(SessionId, Vec<String>)]) -> String {
     let mut out = String::new();
-    for (session, paths) in &watches.by_session {
+    for (session, paths) in watches {
         line!(out, "{session:#x}");
         for path in paths {
             line!(out, "\t{}", listed(path));
@@ -236,12 +236,11 @@ pub(super) fn watches_by_session(watches: &Watches) -> String {
     out
 }
 
-pub(super) fn watches_by_path(watches: &Watches) -> String {
+pub(super) fn watches_by_path(watches: &[(String, Vec<SessionId>)]) -> String {
     let mut out = String::new();
-    for (path, sessions) in &watches.by_path {
+    for (path, sessions) in watches {
         line!(out, "{}", listed(path));
         for session in sessions {
-            let session: &SessionId = session;
             line!(out, "\t{session:#x}");
         }
     }

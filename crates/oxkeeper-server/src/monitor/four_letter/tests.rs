@@ -129,12 +129,12 @@ impl ServerView for Sample {
         }
     }
 
-    fn watches(&self) -> Watches {
-        let session = 0x0100_000e_557a_0002;
-        Watches {
-            by_session: vec![(session, vec!["/hello".to_owned(), "/nope".to_owned()])],
-            by_path: vec![("/hello".to_owned(), vec![session])],
-        }
+    fn watches_by_session(&self) -> Vec<(i64, Vec<String>)> {
+        vec![(0x0100_000e_557a_0002, vec!["/hello".to_owned(), "/nope".to_owned()])]
+    }
+
+    fn watches_by_path(&self) -> Vec<(String, Vec<i64>)> {
+        vec![("/hello".to_owned(), vec![0x0100_000e_557a_0002])]
     }
 
     fn watch_summary(&self) -> WatchSummary {

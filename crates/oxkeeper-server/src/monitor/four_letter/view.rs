@@ -34,8 +34,8 @@ pub struct Observer {
     pub connection: LearnerConnection,
 }
 
-/// A running server, as operators see it. Methods are called on a connection's task and may take
-/// locks for a short time.
+/// A running server, as operators see it. Methods may block, so they are not called on a thread
+/// that serves clients. They hold each lock only for a short time.
 pub trait ServerView {
     /// Are clients served (a leader is known, the tree is loaded)?
     fn serving(&self) -> bool;
@@ -79,8 +79,10 @@ pub trait ServerView {
     }
     /// For `dump`.
     fn dump(&self) -> Dump;
-    /// Data and exist watches; for `wchc` and `wchp`.
-    fn watches(&self) -> Watches;
+    /// The sorted paths of the data and exists watches of each connection's session; for `wchc`.
+    fn watches_by_session(&self) -> Vec<(SessionId, Vec<String>)>;
+    /// The sessions with a data or exists watch, sorted by path; for `wchp`.
+    fn watches_by_path(&self) -> Vec<(String, Vec<SessionId>)>;
     /// For `wchs`.
     fn watch_summary(&self) -> WatchSummary;
     /// For `dirs`.
@@ -253,15 +255,6 @@ pub struct Bucket<T> {
     pub expires_ms: i64,
     /// What expires.
     pub entries: Vec<T>,
-}
-
-/// Data and exist watches, both ways round, sorted.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Watches {
-    /// Paths by session.
-    pub by_session: Vec<(SessionId, Vec<String>)>,
-    /// Sessions by path.
-    pub by_path: Vec<(String, Vec<SessionId>)>,
 }
 
 /// Data and exist watches, summed up.

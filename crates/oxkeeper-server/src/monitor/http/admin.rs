@@ -208,7 +208,11 @@ pub(super) async fn command(
     };
     let request =
         Request { headers, query: parse(query.as_deref().unwrap_or_default()), caller, body };
-    let mut response = answer(&http, &name, posted, request).await.into_response();
+    let answer = answer(&http, &name, posted, request).await;
+    // Formatting a million watches here would delay the health checks, which share this thread.
+    let formatted = tokio::task::spawn_blocking(|| answer.into_response()).await;
+    let mut response =
+        formatted.unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response());
     if secure {
         let value = HeaderValue::from_static("max-age=86400; includeSubDomains");
         response.headers_mut().insert(STRICT_TRANSPORT_SECURITY, value);

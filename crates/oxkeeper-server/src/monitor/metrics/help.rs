@@ -45,6 +45,7 @@ pub(super) const MEASURED: &[Section] = &[
         entry("outstanding_requests", Gauge, "requests", "Number of client requests that this server has accepted and not yet answered."),
         entry("read_latency", Histogram, "seconds", "Time from a read request to its reply on this server, in seconds.").own(),
         entry("write_latency", Histogram, "seconds", "Time from a write request to its reply on this server, in seconds.").own(),
+        entry("state_lock_hold_seconds_max", Gauge, "seconds", "Longest time in the last minute that one batch of writes or reads used the lock on the znode tree, in seconds. It includes waiting for the lock and sending the replies.").own(),
         entry("readlatency", Advanced, "milliseconds", "Time from a read request to its reply on this server, in milliseconds."),
         entry("updatelatency", Advanced, "milliseconds", "Time from a write request to its reply on this server, in milliseconds."),
         entry("avg_latency", Gauge, "milliseconds", "Mean time from a request to its reply since the start or the last srst command, in milliseconds."),
@@ -159,6 +160,7 @@ pub(super) const MEASURED: &[Section] = &[
     ] },
     Section { title: "Transaction log and snapshots", note: "The server loads the database when it starts, and again after it has truncated its log.", entries: &[
         entry("fsync", Histogram, "seconds", "Time of one flush of the transaction log to disk, in seconds.").own(),
+        entry("log_thread_hold_seconds_max", Gauge, "seconds", "Longest time in the last minute that the log thread spent on one job, during which new writes could not be logged, in seconds.").own(),
         entry("fsynctime", Basic, "milliseconds", "Time of one flush of the transaction log to disk, in milliseconds."),
         entry("sync_processor_queue_flush_time_ms", Advanced, "milliseconds", "Time of one flush of the transaction log to disk, in milliseconds. It equals fsynctime."),
         entry("fsync_threshold_exceed_count", Counter, "flushes", "Number of log flushes that took longer than fsync.warningthresholdms."),

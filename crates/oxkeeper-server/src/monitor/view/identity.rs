@@ -72,6 +72,7 @@ impl View<'_> {
         let set_aside = self.set_aside();
         let me = self.inspector.config.quorum.as_ref().map(|quorum| quorum.me);
         let identity = &self.role.identity;
+        let backup = self.inspector.backup.as_ref().map(crate::monitor::backup::report);
         let state = self.port.shared.state.read();
         let mismatches = state.first_digest_mismatch().zip(state.last_digest_mismatch());
         Some(Report {
@@ -94,7 +95,7 @@ impl View<'_> {
                 last_zxid: HexZxid(last.zxid),
             }),
             set_aside,
-            backup: self.inspector.backup.as_ref().map(crate::monitor::backup::report),
+            backup,
         })
     }
 

@@ -31,6 +31,7 @@ impl View<'_> {
         self.summaries(&mut metrics);
         self.by_namespace(&mut metrics);
         self.histograms(&mut metrics);
+        self.holds(&mut metrics);
         if let Some(backup) = &self.inspector.backup {
             metrics.extend(backup_metrics(&backup.status()));
         }
@@ -40,7 +41,11 @@ impl View<'_> {
 
     /// Gauges that every server has.
     fn common(&self, summary: &Summary, metrics: &mut Vec<Metric>) {
-        let state = self.port.shared.state.read();
+        // Nothing else runs under the lock: counting file descriptors takes long if there are many.
+        let (ephemerals, data_size, sessions) = {
+            let state = self.port.shared.state.read();
+            (state.ephemerals_count(), state.approximate_data_size(), state.sessions().len())
+        };
         let stats = &self.port.shared.stats;
         let size = |size: &AtomicI64| size.load(Ordering::Relaxed);
         let entries = &self.port.entries;
@@ -62,9 +67,9 @@ impl View<'_> {
             ("outstanding_requests", summary.outstanding),
             ("znode_count", summary.node_count),
             ("watch_count", watches as u64),
-            ("ephemerals_count", state.ephemerals_count() as u64),
-            ("approximate_data_size", state.approximate_data_size()),
-            ("global_sessions", state.sessions().len() as u64),
+            ("ephemerals_count", ephemerals as u64),
+            ("approximate_data_size", data_size),
+            ("global_sessions", sessions as u64),
             ("local_sessions", self.role.local_sessions as u64),
             ("open_file_descriptor_count", open),
             ("max_file_descriptor_count", limit),
@@ -227,8 +232,7 @@ impl View<'_> {
 
     fn by_namespace(&self, metrics: &mut Vec<Metric>) {
         let shared = &self.port.shared;
-        let state = shared.state.read();
-        let totals = state.quota_totals();
+        let totals = self.quota_totals();
         let mut quotas = |name, of: fn(&oxkeeper_state::quota::QuotaTotals) -> i64| {
             let quota = |(namespace, total)| Metric::integer(name, of(total)).of(namespace);
             metrics.extend(totals.iter().map(quota));
@@ -255,6 +259,18 @@ impl View<'_> {
                 }
             }
         }
+    }
+
+    /// The longest times for which clients may have had to wait for the server itself.
+    fn holds(&self, metrics: &mut Vec<Metric>) {
+        let mut push = |name, us: u64| {
+            metrics.push(Metric::new(name, MetricValue::Real(us as f64 / 1e6)));
+        };
+        let now_us = self.inspector.clock.mono_us();
+        push(
+            "state_lock_hold_seconds_max",
+            self.port.shared.meters.state_lock_hold.read_us(now_us),
+        );
     }
 
     fn histograms(&self, metrics: &mut Vec<Metric>) {

@@ -349,14 +349,14 @@ static EMPTY: EnsembleConfig = EnsembleConfig {
 };
 
 pub(super) fn watches(view: &dyn ServerView, _: &Query) -> Fields {
-    let by_session = view.watches().by_session.into_iter();
+    let by_session = view.watches_by_session().into_iter();
     let shown: Fields =
         by_session.map(|(session, paths)| (session.to_string(), paths.into())).collect();
     fields(json!({ "session_id_to_watched_paths": shown }))
 }
 
 pub(super) fn watches_by_path(view: &dyn ServerView, _: &Query) -> Fields {
-    let by_path = view.watches().by_path.into_iter();
+    let by_path = view.watches_by_path().into_iter();
     let shown: Fields = by_path.map(|(path, sessions)| (path, sessions.into())).collect();
     fields(json!({ "path_to_session_ids": shown }))
 }
