@@ -258,6 +258,7 @@ impl<D: Disk> TxnLog<D> {
         match log_cut::truncate(&self.disk, zxid, limit, self.lineage, &mut self.mark) {
             Ok(cut) => {
                 self.begin_at(cut.last);
+                self.seams.prune(&self.disk).map_err(|error| self.poison(error))?;
                 Ok(cut)
             }
             Err(error @ StorageError::CannotTruncate { .. }) => Err(error),

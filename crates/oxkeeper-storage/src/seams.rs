@@ -1,4 +1,4 @@
-//! `seams`: which zxid precedes the first record of each log that this server began.
+//! `seams`: which zxid precedes the first record of the logs that this server began last.
 //!
 //! Inside an epoch the numbers say whether a record is missing; a new epoch counts from 1 again and
 //! says nothing. A log named here was written by [`TxnLog`](crate::TxnLog) alone, which never skips
@@ -19,6 +19,11 @@ use crate::{StorageError, names};
 /// Name of the file, beside the logs.
 pub const SEAMS: &str = "seams";
 const TITLE: &str = "oxkeeper seams 1";
+/// Maximum number of logs that the file describes. Every log roll rewrites the file, so its length
+/// must not grow with the number of logs. An older log is treated like one of Apache ZooKeeper.
+const MAX_ENTRIES: usize = 4096;
+/// Maximum number of entries of purged logs that one log roll drops. Each costs a system call.
+const MAX_DROPPED_PER_ROLL: usize = 64;
 
 /// What is known about how a record of a later epoch follows the one before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,27 +77,42 @@ impl Seams {
         }
     }
 
-    /// Notes that `first` follows `previous`, forgets the logs that are gone, and writes the file.
-    /// Durable after the next sync of the directory.
+    /// Notes that `first` follows `previous`, forgets some purged logs, and writes the file. It is
+    /// durable after the next sync of the directory. The work does not depend on the number of logs.
     pub fn begin_file<D: Disk>(
         &mut self,
         disk: &D,
         first: Zxid,
         previous: Zxid,
     ) -> Result<(), DiskError> {
-        let names = disk.list(Place::Logs)?;
-        let there: Vec<Zxid> = names.iter().filter_map(|name| names::log_zxid(name)).collect();
-        self.0.retain(|zxid, _| there.contains(zxid));
+        self.forget_purged(disk);
         self.0.insert(first, previous);
+        while self.0.len() > MAX_ENTRIES {
+            self.0.pop_first();
+        }
         let line = |(first, previous): (&Zxid, &Zxid)| format!("{:x} {:x}", first.0, previous.0);
         let lines: Vec<String> = self.0.iter().map(line).collect();
         own_file::write(disk, Place::Logs, SEAMS, TITLE, &lines)
     }
 
-    /// Forgets the logs that are gone, in memory.
+    /// Forgets the oldest logs if they are gone. A purge removes logs oldest first, so the directory
+    /// need not be listed.
+    fn forget_purged<D: Disk>(&mut self, disk: &D) {
+        let is_gone = |first: Zxid| {
+            disk.open(Place::Logs, &names::log(first)).is_err_and(|error| error.is_not_found())
+        };
+        for _ in 0..MAX_DROPPED_PER_ROLL {
+            match self.0.first_entry() {
+                Some(oldest) if is_gone(*oldest.key()) => oldest.remove(),
+                _ => break,
+            };
+        }
+    }
+
+    /// Forgets all logs that are gone, in memory. It lists the directory.
     pub fn prune<D: Disk>(&mut self, disk: &D) -> Result<(), StorageError> {
         let there = log_files(disk)?;
-        self.0.retain(|zxid, _| there.iter().any(|(first, _)| first == zxid));
+        self.0.retain(|zxid, _| there.binary_search_by_key(zxid, |(first, _)| *first).is_ok());
         Ok(())
     }
 
