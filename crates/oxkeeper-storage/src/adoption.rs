@@ -10,6 +10,8 @@
 //! finishes the removal or, if anybody else has used the directory since, forgets it and removes
 //! nothing. Source: `docs/spec/storage-formats.md` 10.6.
 
+use std::collections::BTreeSet;
+
 use oxkeeper_proto::Zxid;
 
 use crate::disk::{Disk, DiskError, Place};
@@ -56,11 +58,21 @@ impl Adoption {
     pub fn finish<D: Disk>(&self, disk: &D) -> Result<(), StorageError> {
         // The name may be one that a crash left visible but not durable.
         disk.sync_dir(Place::Snapshots)?;
+        let mut order_matters = true;
+        let mut unsynced = BTreeSet::new();
         for name in &self.removes {
             let place = place_of(name);
             remove(disk, place, name)?;
-            disk.sync_dir(place)?;
+            if order_matters {
+                disk.sync_dir(place)?;
+            } else {
+                unsynced.insert(place);
+            }
+            // The files after this log end before the snapshot, so no start replays them. There
+            // may be many thousands, and they share one sync.
+            order_matters &= names::log_zxid(name).is_none_or(|first| self.zxid < first);
         }
+        unsynced.into_iter().try_for_each(|place| disk.sync_dir(place))?;
         remove(disk, Place::Logs, SEAMS)?;
         disk.sync_dir(Place::Logs)?;
         forget(disk)?;
@@ -95,6 +107,7 @@ impl Adoption {
             _ => return Ok(None),
         }
         let there = all_but(disk, snapshot, zxid)?;
+        let removes: BTreeSet<&String> = removes.iter().collect();
         let known = there.iter().all(|name| removes.contains(name));
         let snapshot = snapshot.to_owned();
         Ok(known.then_some(Adoption { snapshot, zxid, removes: there }))
