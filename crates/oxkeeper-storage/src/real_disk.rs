@@ -28,7 +28,7 @@ struct Directories {
     log_parent: PathBuf,
     one_directory: bool,
     locks: Vec<File>,
-    /// The threads that close large files which were removed.
+    /// The threads that close large files which were removed or replaced.
     unlinking: Mutex<Vec<JoinHandle<()>>>,
 }
 
@@ -94,6 +94,25 @@ impl RealDisk {
             Place::Snapshots => &self.0.snapshots,
             Place::Logs => &self.0.logs,
         }
+    }
+
+    /// Runs `unlink`, which takes the name `path` from its file. The file system frees the blocks
+    /// when the last handle is closed, which takes long for a large file. Another thread then
+    /// closes that handle, or this one if no thread can be started.
+    fn free_in_background(
+        &self,
+        path: &Path,
+        unlink: impl FnOnce() -> io::Result<()>,
+    ) -> io::Result<()> {
+        let large = fs::File::open(path).ok().filter(is_large);
+        unlink()?;
+        if let Some(file) = large {
+            let closing = thread::Builder::new().name("unlink".to_owned()).spawn(|| drop(file));
+            let mut unlinking = self.0.unlinking.lock().unwrap_or_else(PoisonError::into_inner);
+            unlinking.retain(|thread| !thread.is_finished());
+            unlinking.extend(closing);
+        }
+        Ok(())
     }
 
     fn open_with(
@@ -242,24 +261,15 @@ impl Disk for RealDisk {
 
     fn rename(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
         let directory = self.directory(place);
-        fs::rename(directory.join(from), directory.join(to))
+        let target = directory.join(to);
+        self.free_in_background(&target, || fs::rename(directory.join(from), &target))
             .map_err(|error| DiskError::new("rename", self.path(place, from), error))
     }
 
     fn remove(&self, place: Place, name: &str) -> Result<(), DiskError> {
         let path = self.directory(place).join(name);
-        // The file system gives the blocks of a large file back when its last handle is closed, which takes
-        // a while: elsewhere. Without a thread for it, here.
-        let large = fs::File::open(&path).ok().filter(is_large);
-        fs::remove_file(&path)
-            .map_err(|error| DiskError::new("remove", self.path(place, name), error))?;
-        if let Some(file) = large {
-            let closing = thread::Builder::new().name("unlink".to_owned()).spawn(|| drop(file));
-            let mut unlinking = self.0.unlinking.lock().unwrap_or_else(PoisonError::into_inner);
-            unlinking.retain(|thread| !thread.is_finished());
-            unlinking.extend(closing);
-        }
-        Ok(())
+        self.free_in_background(&path, || fs::remove_file(&path))
+            .map_err(|error| DiskError::new("remove", self.path(place, name), error))
     }
 
     fn sync_dir(&self, place: Place) -> Result<(), DiskError> {
@@ -408,6 +418,17 @@ mod tests {
         assert!(error.to_string().contains("in use by another"), "{error}");
         drop(first);
         RealDisk::open(dir.path(), dir.path(), true).unwrap();
+    }
+
+    #[test]
+    fn a_large_file_that_is_replaced_is_freed_by_another_thread() {
+        let dir = tempfile::tempdir().unwrap();
+        let disk = RealDisk::open(dir.path(), dir.path(), true).unwrap();
+        disk.create(Place::Snapshots, "old").unwrap().set_len(LARGE + 1).unwrap();
+        disk.create(Place::Snapshots, "new").unwrap().set_len(1).unwrap();
+        disk.rename(Place::Snapshots, "new", "old").unwrap();
+        assert_eq!(disk.0.unlinking.lock().unwrap().len(), 1);
+        assert_eq!(disk.open(Place::Snapshots, "old").unwrap().len().unwrap(), 1);
     }
 
     #[test]
