@@ -1,7 +1,12 @@
 //! Removing what no start would need. Source: `docs/spec/storage-formats.md` 11.
 
+mod background;
+
+use std::collections::VecDeque;
+
 use oxkeeper_proto::Zxid;
 
+pub use self::background::{PurgeJob, PurgeStep, Purger};
 use crate::disk::{Disk, DiskFile, Place};
 use crate::error::StorageError;
 use crate::log_hold::LogHold;
@@ -24,15 +29,14 @@ pub struct Purged {
 /// oldest of them; removes the rest. Removes nothing if there is no valid snapshot. Logs that a
 /// backup has not uploaded yet stay, within the limit of its [`LogHold`].
 ///
-/// Takes no lock. In a running server it belongs into the queue of the thread that owns the log, so that
-/// neither a cut nor an adoption is under way. What [`seams`](crate::seams) says of the logs that go is
-/// dropped when the next log begins.
+/// Takes no lock, so neither a TRUNC nor the installation of a snapshot may run meanwhile. A server
+/// uses a [`Purger`] instead.
 pub fn purge<D: Disk>(disk: &D, retain: usize) -> Result<Purged, StorageError> {
     purge_if(disk, retain, |_| true)
 }
 
 /// As [`purge`], but also keeps the newest snapshot whose checksums are right, and removes nothing
-/// if there is none. It reads a whole snapshot, which takes too long for the log thread.
+/// if there is none. It reads a whole snapshot, which a running server does not do.
 /// `max_len` is the longest string or buffer accepted.
 pub fn purge_verified<D: Disk>(
     disk: &D,
@@ -48,32 +52,100 @@ fn purge_if<D: Disk>(
     is_intact: impl Fn(&str) -> bool,
 ) -> Result<Purged, StorageError> {
     let mut purged = Purged::default();
-    let snapshots = snapshot_files(disk)?;
-    let (mut oldest, mut kept) = (None, 0);
-    let mut has_intact = false;
-    for (zxid, name) in &snapshots {
-        if (kept < retain.max(MIN_RETAIN) || !has_intact) && looks_valid(disk, name)? {
-            (oldest, kept) = (Some(*zxid), kept + 1);
-            has_intact = has_intact || is_intact(name);
-        }
+    let mut plan = Plan::new(disk, retain, is_intact)?;
+    while !plan.is_done() {
+        plan.remove_some(disk, usize::MAX, u64::MAX, &mut purged)?;
     }
-    let Some(oldest) = oldest.filter(|_| has_intact) else { return Ok(purged) };
-    for (_, name) in snapshots.into_iter().filter(|(zxid, _)| *zxid < oldest).rev() {
-        disk.remove(Place::Snapshots, &name)?;
-        purged.snapshots.push(name);
-    }
-    // Durable before the logs go: an old snapshot must not outlive the records after it.
-    disk.sync_dir(Place::Snapshots)?;
-    let logs = log_files(disk)?;
-    // The last log that begins at or below the oldest snapshot has the records after it.
-    let needed = first_needed(&logs, oldest);
-    let held = held_logs(disk, &logs[..(needed + 1).min(logs.len())])?;
-    for (_, name) in logs.into_iter().take(needed - held) {
-        disk.remove(Place::Logs, &name)?;
-        purged.logs.push(name);
-    }
-    disk.sync_dir(Place::Logs)?;
     Ok(purged)
+}
+
+/// The files that a purge has yet to remove, oldest first.
+#[derive(Debug, Default)]
+struct Plan {
+    snapshots: VecDeque<String>,
+    logs: VecDeque<String>,
+    /// The hold with which `logs` was chosen.
+    hold: Option<LogHold>,
+}
+
+impl Plan {
+    /// Lists the directories and chooses the files. Changes nothing.
+    fn new<D: Disk>(
+        disk: &D,
+        retain: usize,
+        is_intact: impl Fn(&str) -> bool,
+    ) -> Result<Plan, StorageError> {
+        let snapshots = snapshot_files(disk)?;
+        let (mut oldest, mut kept) = (None, 0);
+        let mut has_intact = false;
+        for (zxid, name) in &snapshots {
+            if (kept < retain.max(MIN_RETAIN) || !has_intact) && looks_valid(disk, name)? {
+                (oldest, kept) = (Some(*zxid), kept + 1);
+                has_intact = has_intact || is_intact(name);
+            }
+        }
+        let Some(oldest) = oldest.filter(|_| has_intact) else { return Ok(Plan::default()) };
+        let older = snapshots.into_iter().filter(|(zxid, _)| *zxid < oldest).rev();
+        let logs = log_files(disk)?;
+        // The last log that begins at or below the oldest snapshot has the records after it.
+        let needed = first_needed(&logs, oldest);
+        let hold = LogHold::read(disk)?;
+        let held = held_logs(disk, hold, &logs[..(needed + 1).min(logs.len())])?;
+        Ok(Plan {
+            snapshots: older.map(|(_, name)| name).collect(),
+            logs: logs.into_iter().take(needed - held).map(|(_, name)| name).collect(),
+            hold,
+        })
+    }
+
+    fn is_done(&self) -> bool {
+        self.snapshots.is_empty() && self.logs.is_empty()
+    }
+
+    /// Whether a backup now holds logs that it did not hold when the plan was made.
+    fn has_outdated_hold<D: Disk>(&self, disk: &D) -> Result<bool, StorageError> {
+        let holds_more = |now: LogHold| self.hold.is_none_or(|then| now.from < then.from);
+        Ok(LogHold::read(disk)?.is_some_and(holds_more))
+    }
+
+    /// Durably removes snapshots, or logs if no snapshot is left to remove. It stops after
+    /// `max_files`, or after the file with which their lengths reach `max_bytes`.
+    fn remove_some<D: Disk>(
+        &mut self,
+        disk: &D,
+        max_files: usize,
+        max_bytes: u64,
+        purged: &mut Purged,
+    ) -> Result<(), StorageError> {
+        // Snapshots go first: an old snapshot must not outlive the records after it. That includes
+        // one that an interrupted purge has removed without a sync.
+        if self.snapshots.is_empty() && !self.logs.is_empty() && purged.logs.is_empty() {
+            disk.sync_dir(Place::Snapshots)?;
+        }
+        let (place, planned, removed) = match self.snapshots.is_empty() {
+            false => (Place::Snapshots, &mut self.snapshots, &mut purged.snapshots),
+            true => (Place::Logs, &mut self.logs, &mut purged.logs),
+        };
+        let (mut files, mut bytes, mut result) = (0, 0_u64, Ok(()));
+        while let Some(name) = planned.front() {
+            let len = disk.open(place, name).and_then(|file| file.len()).unwrap_or(0);
+            result = disk.remove(place, name);
+            if result.is_err() {
+                break;
+            }
+            removed.extend(planned.pop_front());
+            (files, bytes) = (files + 1, bytes.saturating_add(len));
+            if max_files <= files || max_bytes <= bytes {
+                break;
+            }
+        }
+        // Also after an error. The installation of a snapshot may follow, and a loss of power must
+        // not bring back a file that it has not seen.
+        if files > 0 {
+            disk.sync_dir(place)?;
+        }
+        Ok(result?)
+    }
 }
 
 /// The index of the last log that begins at or below `zxid`.
@@ -82,8 +154,12 @@ fn first_needed(logs: &[(Zxid, String)], zxid: Zxid) -> usize {
 }
 
 /// The number of logs that a backup still needs before the last one of `logs`.
-fn held_logs<D: Disk>(disk: &D, logs: &[(Zxid, String)]) -> Result<usize, StorageError> {
-    let Some(hold) = LogHold::read(disk)? else { return Ok(0) };
+fn held_logs<D: Disk>(
+    disk: &D,
+    hold: Option<LogHold>,
+    logs: &[(Zxid, String)],
+) -> Result<usize, StorageError> {
+    let Some(hold) = hold else { return Ok(0) };
     let held = &logs[first_needed(logs, hold.from)..logs.len().saturating_sub(1)];
     let mut bytes = 0;
     for (_, name) in held {

@@ -1,0 +1,116 @@
+//! A purge that runs in parallel with the log thread, in small steps.
+//!
+//! Appends, log rolls and periodic snapshots only add files, so they never invalidate the choice of
+//! a purge and never wait for it. A TRUNC or the installation of a leader's snapshot may remove the
+//! snapshots that the purge relies on. The log thread therefore suspends the purge around them, and
+//! the purge chooses its files again afterwards.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::{Plan, Purged};
+use crate::disk::Disk;
+use crate::error::StorageError;
+
+/// A step ends once it has removed this many bytes, because freeing blocks occupies the disk.
+const MAX_STEP_BYTES: u64 = 4 << 20;
+
+/// Starts the purges of a running server, and keeps them apart from changes of its history. Clones
+/// share their state.
+#[derive(Clone, Debug)]
+pub struct Purger<D> {
+    disk: D,
+    /// Locked while a purge removes files.
+    suspensions: Arc<Mutex<Suspensions>>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Suspensions {
+    /// Number of calls of [`Purger::suspend`] so far.
+    count: u64,
+    active: bool,
+}
+
+impl<D: Disk> Purger<D> {
+    /// A purger for `disk`. Touches nothing.
+    pub fn new(disk: D) -> Self {
+        Purger { disk, suspensions: Arc::default() }
+    }
+
+    /// A purge that keeps the same files as [`purge`](super::purge). Nothing is touched before its
+    /// first step.
+    pub fn job(&self, retain: usize) -> PurgeJob<D> {
+        PurgeJob { purger: self.clone(), retain, plan: None, purged: Purged::default() }
+    }
+
+    /// Stops all removals until [`Purger::resume`]. It waits for one step at most, and all earlier
+    /// removals are durable when it returns. Call it before the history is truncated, replaced or
+    /// loaded.
+    pub fn suspend(&self) {
+        let mut suspensions = self.lock();
+        *suspensions = Suspensions { count: suspensions.count + 1, active: true };
+    }
+
+    /// Lets purges continue. Do not call it if the change of the history has failed halfway.
+    pub fn resume(&self) {
+        self.lock().active = false;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Suspensions> {
+        self.suspensions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The result of [`PurgeJob::step`].
+#[derive(Debug, PartialEq, Eq)]
+pub enum PurgeStep {
+    /// The purge needs another step.
+    More,
+    /// The purge has ended, and has removed these files.
+    Done(Purged),
+}
+
+/// A purge in progress. It may be dropped between any two steps.
+#[derive(Debug)]
+pub struct PurgeJob<D> {
+    purger: Purger<D>,
+    retain: usize,
+    /// The files to remove, and the suspensions before they were chosen.
+    plan: Option<(Plan, Suspensions)>,
+    purged: Purged,
+}
+
+impl<D: Disk> PurgeJob<D> {
+    /// Chooses the files to remove, or removes up to `max_files` of them, or does nothing while
+    /// purges are suspended.
+    ///
+    /// # Errors
+    ///
+    /// Any error ends the job. After a failed sync, the server must stop.
+    pub fn step(&mut self, max_files: usize) -> Result<PurgeStep, StorageError> {
+        let disk = &self.purger.disk;
+        let suspensions = self.purger.lock();
+        let now = *suspensions;
+        if now.active {
+            return Ok(PurgeStep::More);
+        }
+        if let Some((plan, planned_at)) = &mut self.plan
+            && *planned_at == now
+            && !plan.has_outdated_hold(disk)?
+        {
+            plan.remove_some(disk, max_files, MAX_STEP_BYTES, &mut self.purged)?;
+            return Ok(match plan.is_done() {
+                true => PurgeStep::Done(std::mem::take(&mut self.purged)),
+                false => PurgeStep::More,
+            });
+        }
+        // Listing a large directory takes long, and the log thread must not wait for it.
+        drop(suspensions);
+        self.plan = match Plan::new(disk, self.retain, |_| true) {
+            Ok(plan) => Some((plan, now)),
+            // A change of the history has removed a file that was listed.
+            Err(_) if *self.purger.lock() != now => None,
+            Err(error) => return Err(error),
+        };
+        Ok(PurgeStep::More)
+    }
+}
