@@ -1,7 +1,10 @@
 //! acceptedEpoch and currentEpoch. Source: `docs/spec/storage-formats.md` 10.1.
 
+mod prepared;
+
 use oxkeeper_proto::{Epoch, Epochs, Zxid};
 
+pub use self::prepared::EpochPreparer;
 use crate::acknowledged;
 use crate::disk::{Disk, DiskFile, Place, read_small, write_atomically};
 use crate::error::{EpochProblem, StorageError};
@@ -78,6 +81,9 @@ impl<D: Disk> EpochFiles<D> {
 
     /// Before ACKEPOCH is sent, and at a leader when its quorum has reported.
     pub fn save_accepted(&self, epoch: Epoch) -> Result<(), StorageError> {
+        if prepared::install(&self.disk, ACCEPTED, epoch)? {
+            return Ok(self.disk.sync_dir(Place::Snapshots)?);
+        }
         Ok(write_atomically(&self.disk, Place::Snapshots, ACCEPTED, &text(epoch))?)
     }
 
@@ -99,10 +105,12 @@ impl<D: Disk> EpochFiles<D> {
     }
 
     fn write(&self, epoch: Epoch) -> Result<(), StorageError> {
-        let file = self.disk.create(Place::Snapshots, CURRENT_NEW)?;
-        file.write_at(&text(epoch), 0)?;
-        file.sync()?;
-        self.disk.rename(Place::Snapshots, CURRENT_NEW, CURRENT)?;
+        if !prepared::install(&self.disk, CURRENT, epoch)? {
+            let file = self.disk.create(Place::Snapshots, CURRENT_NEW)?;
+            file.write_at(&text(epoch), 0)?;
+            file.sync()?;
+            self.disk.rename(Place::Snapshots, CURRENT_NEW, CURRENT)?;
+        }
         self.disk.sync_dir(Place::Snapshots)?;
         // The announcement has served.
         match self.disk.remove(Place::Snapshots, CURRENT_TMP) {

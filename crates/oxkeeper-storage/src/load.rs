@@ -221,7 +221,11 @@ fn remove_temporary<D: Disk>(disk: &D) -> Result<(), StorageError> {
     for place in [Place::Snapshots, Place::Logs] {
         for name in disk.list(place)? {
             if name.starts_with(names::TEMPORARY) {
-                disk.remove(place, &name)?;
+                match disk.remove(place, &name) {
+                    // In a running server, the thread that wrote it has renamed or removed it.
+                    Err(error) if error.is_not_found() => {}
+                    removed => removed?,
+                }
             }
         }
     }

@@ -119,7 +119,8 @@ impl Inner {
         bytes: &[u8],
     ) -> bool {
         let name = path.rsplit('/').next().unwrap_or_default();
-        if !name.starts_with("log.") && !name.starts_with("tmp-") || name.ends_with("seams") {
+        let is_small = name.ends_with("seams") || name == "tmp-next-epoch";
+        if !name.starts_with("log.") && !name.starts_with("tmp-") || is_small {
             return false;
         }
         let Some(misdirection) = &mut self.faults.misdirection else { return false };

@@ -1,0 +1,91 @@
+//! Epoch files that are written before the election that needs them.
+//!
+//! Saving an epoch takes two fsyncs: one of the new file, and one of the directory after the rename.
+//! The next epoch is almost always the present one plus one, so its files are written and synced in
+//! advance, as `tmp-acceptedEpoch.<epoch>` and `tmp-currentEpoch.<epoch>`. A file gets such a name
+//! only when its content is durable, and never changes afterwards. No server takes it for an epoch
+//! file, and a start removes it. Source: `docs/spec/storage-formats.md` 10.1.
+
+use oxkeeper_proto::Epoch;
+
+use super::{ACCEPTED, CURRENT, EpochFiles, LIMIT, text};
+use crate::disk::{Disk, DiskError, DiskFile, Place, read_small};
+use crate::error::StorageError;
+use crate::names::TEMPORARY;
+
+/// Name of a prepared file until its content is durable.
+const UNSYNCED: &str = "tmp-next-epoch";
+
+fn prepared_name(name: &str, epoch: Epoch) -> String {
+    format!("{TEMPORARY}{name}.{epoch}")
+}
+
+/// Renames the file that was prepared for `epoch` to `name`. The caller must sync the directory.
+/// Returns false, and changes nothing, if that file is missing or damaged.
+pub(super) fn install<D: Disk>(disk: &D, name: &str, epoch: Epoch) -> Result<bool, DiskError> {
+    let prepared = prepared_name(name, epoch);
+    if !read_small(disk, Place::Snapshots, &prepared, LIMIT).is_ok_and(|it| it == text(epoch)) {
+        return Ok(false);
+    }
+    match disk.rename(Place::Snapshots, &prepared, name) {
+        Err(error) if error.is_not_found() => Ok(false),
+        renamed => renamed.map(|()| true),
+    }
+}
+
+/// Prepares the files of the next epoch, in parallel with the log thread. A directory has only one.
+#[derive(Debug)]
+pub struct EpochPreparer<D: Disk> {
+    files: EpochFiles<D>,
+    /// The epoch for which files were prepared last.
+    prepared: Option<Epoch>,
+}
+
+impl<D: Disk> EpochPreparer<D> {
+    /// A preparer for `disk`. Touches nothing.
+    pub fn new(disk: D) -> Self {
+        EpochPreparer { files: EpochFiles::new(disk), prepared: None }
+    }
+
+    /// Writes the files of the next epoch unless they exist. Call it about once a second. It does
+    /// nothing without epoch files, or while the server is between two epochs.
+    ///
+    /// # Errors
+    ///
+    /// A failed write or sync, after which the server must stop.
+    pub fn prepare(&mut self) -> Result<(), StorageError> {
+        let Some(next) = self.next_epoch() else { return Ok(()) };
+        let earlier = self.prepared.replace(next).filter(|earlier| *earlier != next);
+        for name in [ACCEPTED, CURRENT] {
+            if let Some(earlier) = earlier {
+                // The file is left if its epoch was skipped. If this fails, a start removes it.
+                let _ = self.files.disk.remove(Place::Snapshots, &prepared_name(name, earlier));
+            }
+            match self.write(&prepared_name(name, next), next) {
+                // The log thread removes temporary files when it loads the history again.
+                Err(error) if error.is_not_found() => {}
+                written => written?,
+            }
+        }
+        Ok(())
+    }
+
+    fn next_epoch(&self) -> Option<Epoch> {
+        let (current, accepted) =
+            (self.files.read(CURRENT).ok()??, self.files.read(ACCEPTED).ok()??);
+        current.checked_add(1).filter(|_| current == accepted)
+    }
+
+    fn write(&self, name: &str, epoch: Epoch) -> Result<(), DiskError> {
+        let disk = &self.files.disk;
+        if !disk.open(Place::Snapshots, name).is_err_and(|error| error.is_not_found()) {
+            return Ok(());
+        }
+        // Without a free file descriptor or permission, nothing was written, and an election can
+        // do without the file.
+        let Ok(file) = disk.create(Place::Snapshots, UNSYNCED) else { return Ok(()) };
+        file.write_at(&text(epoch), 0)?;
+        file.sync()?;
+        disk.rename(Place::Snapshots, UNSYNCED, name)
+    }
+}
