@@ -3,13 +3,16 @@
 //! Source: `docs/spec/storage-formats.md` 6.2. An id is never given to another list, so a snapshot
 //! that is being written may name ids of lists that are gone or new.
 
+mod sharded;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use foldhash::quality::FixedState;
-use hashbrown::HashMap;
 use oxkeeper_proto::Acl;
 use oxkeeper_proto::snapshot::OPEN_ACL_ID;
+
+use self::sharded::ShardedMap;
+use crate::cow_map::CowMap;
 
 /// Id of an ACL: -1 is `world:anyone` with all permissions, others are ids of an [`AclTable`].
 pub type AclId = i64;
@@ -20,8 +23,10 @@ pub const OPEN_ACL: AclId = OPEN_ACL_ID;
 /// Lists by id, with the number of nodes that have them.
 #[derive(Debug)]
 pub struct AclTable {
-    lists: HashMap<AclId, Entry, FixedState>,
-    ids: HashMap<Arc<[Acl]>, AclId, FixedState>,
+    lists: ShardedMap<AclId, Entry>,
+    ids: ShardedMap<Arc<[Acl]>, AclId>,
+    /// The same lists as in `lists`, in the form that a snapshot can copy cheaply.
+    sorted: CowMap<Arc<[Acl]>>,
     open: Arc<[Acl]>,
     /// Given out last.
     last_id: AclId,
@@ -38,10 +43,10 @@ struct Entry {
 impl AclTable {
     /// An empty table. `seed` only decides where entries lie in memory.
     pub fn new(seed: u64) -> AclTable {
-        let hasher = FixedState::with_seed(seed);
         AclTable {
-            lists: HashMap::with_hasher(hasher.clone()),
-            ids: HashMap::with_hasher(hasher),
+            lists: ShardedMap::new(seed),
+            ids: ShardedMap::new(seed),
+            sorted: CowMap::default(),
             open: Acl::open_unsafe().into(),
             last_id: 0,
             recent: 0,
@@ -100,7 +105,10 @@ impl AclTable {
     /// Adds an entry of a snapshot, not used by any node yet.
     pub fn restore(&mut self, id: AclId, list: Arc<[Acl]>) {
         self.reserve(id);
-        self.ids.entry(list.clone()).or_insert(id);
+        if self.ids.get(&list).is_none() {
+            self.ids.insert(list.clone(), id);
+        }
+        self.sorted.insert(id, list.clone());
         self.lists.insert(id, Entry { list, nodes: 0 });
     }
 
@@ -120,21 +128,27 @@ impl AclTable {
 
     /// Number of entries.
     pub fn len(&self) -> usize {
-        self.lists.len()
+        self.sorted.len()
     }
 
     /// Whether there are no entries.
     pub fn is_empty(&self) -> bool {
-        self.lists.is_empty()
+        self.len() == 0
     }
 
     /// All entries, by id.
     pub fn entries(&self) -> BTreeMap<AclId, Arc<[Acl]>> {
-        self.lists.iter().map(|(id, entry)| (*id, entry.list.clone())).collect()
+        self.sorted.iter().map(|(id, list)| (*id, list.clone())).collect()
+    }
+
+    /// A copy-on-write copy of all entries, which later changes do not affect.
+    pub(crate) fn freeze(&self) -> CowMap<Arc<[Acl]>> {
+        self.sorted.clone()
     }
 
     fn drop_entry(&mut self, id: AclId) {
         let Some(entry) = self.lists.remove(&id) else { return };
+        self.sorted.remove(&id);
         // A damaged snapshot may have the list under two ids.
         if self.ids.get(&entry.list) == Some(&id) {
             self.ids.remove(&entry.list);
@@ -145,7 +159,7 @@ impl AclTable {
         loop {
             // A snapshot may have brought the highest number: then start over at 1.
             self.last_id = self.last_id.checked_add(1).unwrap_or(1).max(1);
-            if !self.lists.contains_key(&self.last_id) {
+            if self.lists.get(&self.last_id).is_none() {
                 return self.last_id;
             }
         }

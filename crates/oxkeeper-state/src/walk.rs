@@ -1,19 +1,21 @@
 //! State to snapshot, in small steps, while transactions go on.
 //!
 //! Each step needs the state for a moment only, so neither readers nor the writer wait. The result
-//! is nevertheless exactly the state at [`Walk::begin`]: sessions and the ACL table are copied
-//! then, and the writer saves the pre-image of each node that it changes before the walk has
+//! is nevertheless exactly the state at [`Walk::begin`]: sessions and the ACL table are shared
+//! copy-on-write, and the writer saves the pre-image of each node that it changes before the walk has
 //! written it. Nodes are written by slot, unwritten ancestors first, so every parent precedes its
 //! children. Which nodes belong to the snapshot does not depend on the zxids in their stats.
 
+mod tables;
+
 use std::sync::Arc;
 
-use oxkeeper_proto::snapshot::{put_node, put_nodes_end, put_tables};
-use oxkeeper_proto::{Acl, SessionId, Zxid};
+use oxkeeper_proto::Zxid;
+use oxkeeper_proto::snapshot::{put_node, put_nodes_end};
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 
-use crate::AclId;
+use self::tables::Tables;
 use crate::exactness::Trust;
 use crate::state::State;
 use crate::tree::{FrozenView, NodeId, Tree};
@@ -32,9 +34,7 @@ const MIN_MEMORY_LIMIT: usize = 64 << 20;
 #[derive(Debug)]
 pub struct Walk {
     zxid: Zxid,
-    sessions: Vec<(SessionId, i32)>,
-    /// By id.
-    acls: Vec<(AclId, Arc<[Acl]>)>,
+    tables: Box<Tables>,
     /// The nodes that are not written yet; shared with the tree's writer.
     view: Arc<Mutex<FrozenView>>,
     /// Slots at the beginning; later ones hold later nodes.
@@ -82,8 +82,7 @@ impl Walk {
     pub fn begin(state: &State) -> Walk {
         Walk {
             zxid: state.last_zxid(),
-            sessions: state.sessions().collect(),
-            acls: state.acls.entries().into_iter().collect(),
+            tables: Box::new(Tables::of(state)),
             view: state.tree.freeze(),
             slots: state.tree.slots(),
             next: 0,
@@ -140,9 +139,19 @@ impl Walk {
     }
 
     /// Appends sessions and ACL table, which come before the nodes.
+    ///
+    /// # Panics
+    ///
+    /// If [`Walk::step_tables`] was called before.
     pub fn put_tables(&self, out: &mut Vec<u8>) {
-        let acls = self.acls.iter().map(|(id, list)| (*id, &**list));
-        put_tables(out, self.sessions.iter().copied(), acls);
+        self.tables.put_all(out);
+    }
+
+    /// Appends the next part of what [`Walk::put_tables`] appends: at most `max_entries` entries and
+    /// about `max_bytes`. It does not need the state. Returns true once the tables are complete;
+    /// later calls append nothing.
+    pub fn step_tables(&mut self, max_entries: u32, max_bytes: usize, out: &mut Vec<u8>) -> bool {
+        self.tables.put_some(max_entries, max_bytes, out)
     }
 
     /// Appends nodes until about `max_nodes` are looked at or `max_bytes` appended (exceeded by the

@@ -455,3 +455,32 @@ fn a_snapshot_begun_amid_a_multi_is_named_by_the_zxid_before_it() {
     let loaded = reloaded(&mut walk, &live, &[multi]);
     assert!(["/a", "/b", "/c"].iter().all(|path| loaded.tree.lookup(path).is_some()));
 }
+
+#[test]
+fn tables_written_in_steps_are_those_of_the_beginning_while_sessions_and_acls_change() {
+    let mut live = State::new(3);
+    let add = |live: &mut State, number: i64| {
+        let txn = Txn::CreateSession { timeout_ms: number as i32 };
+        live.apply(&payload(number, live.last_zxid().0 + 1, txn), &mut (), false);
+        let path = format!("/{number}");
+        apply_next(live, create(OpCode::Create, &path, -1));
+        let acl = vec![oxkeeper_proto::Acl::new(1, "digest", &path)];
+        apply_next(live, Txn::SetAcl { path: path.as_str().into(), acl, version: 1 });
+    };
+    (1..=1000).for_each(|number| add(&mut live, 2 * number));
+    let expected = rest_of(&mut Walk::begin(&live), &live);
+    let (mut walk, mut body, mut steps) = (Walk::begin(&live), Vec::new(), 0);
+    while !walk.step_tables(7, 200, &mut body) {
+        steps += 1;
+        // Some of these entries are written already, and some are not.
+        let number = 2 * (steps * 37 % 1000 + 1);
+        let close = payload(number, live.last_zxid().0 + 1, Txn::CloseSession { paths: None });
+        live.apply(&close, &mut (), false);
+        apply_next(&mut live, delete(&format!("/{number}")));
+        add(&mut live, number + 1);
+    }
+    assert!(steps >= 2000 / 7, "{steps}");
+    assert!(walk.step_tables(7, 200, &mut body));
+    assert!(walk.step(&live, u32::MAX, usize::MAX, &mut body));
+    assert!(body == expected);
+}
