@@ -24,6 +24,7 @@ pub mod acl;
 pub mod acl_table;
 pub mod apply;
 pub mod auth;
+mod cow_map;
 pub mod database;
 pub mod digest;
 mod exactness;

@@ -8,6 +8,7 @@ use oxkeeper_proto::{Acl, SessionId, Zxid};
 
 use crate::acl_table::{AclTable, OPEN_ACL};
 use crate::apply::{Change, Changes};
+use crate::cow_map::CowMap;
 use crate::exactness::Trust;
 use crate::owner::{OwnerKind, OwnerRules};
 use crate::quota::Quotas;
@@ -57,7 +58,7 @@ pub struct State {
     pub tree: Tree,
     /// The ACLs that nodes have.
     pub acls: AclTable,
-    pub(crate) sessions: BTreeMap<SessionId, i32>,
+    pub(crate) sessions: CowMap<i32>,
     /// Slots of the ephemerals of each session, also of sessions not in the table.
     pub(crate) ephemerals: BTreeMap<SessionId, BTreeSet<u32>>,
     pub(crate) containers: BTreeSet<u32>,
@@ -107,7 +108,7 @@ impl State {
         State {
             tree: Tree::with_owners(seed, options.owners),
             acls: AclTable::new(seed),
-            sessions: BTreeMap::new(),
+            sessions: CowMap::default(),
             ephemerals: BTreeMap::new(),
             containers: BTreeSet::new(),
             ttls: BTreeSet::new(),
