@@ -120,6 +120,7 @@ impl<D: Disk> SnapshotJob<D> {
         loop {
             let mut done = false;
             while !done && begun.chunk.len() < size.chunk {
+                let has_tables = begun.walk.step_tables(size.nodes, size.bytes, &mut begun.chunk);
                 let state = self.shared.state.read();
                 if self.shared.state_id() != begun.state {
                     return Ok(SnapshotStep::Outdated);
@@ -133,7 +134,8 @@ impl<D: Disk> SnapshotJob<D> {
                     );
                     return Ok(SnapshotStep::Outdated);
                 }
-                done = begun.walk.step(&state, size.nodes, size.bytes, &mut begun.chunk);
+                done =
+                    has_tables && begun.walk.step(&state, size.nodes, size.bytes, &mut begun.chunk);
             }
             begun.writer.write(&begun.chunk)?;
             begun.chunk.clear();
@@ -167,8 +169,7 @@ impl<D: Disk> SnapshotJob<D> {
             Purpose::Adoption => SnapshotWriter::create_adopted,
         };
         let writer = create(self.disk.clone(), walk.zxid(), self.settings.compression)?;
-        let mut chunk = Vec::with_capacity(size.chunk + size.bytes);
-        walk.put_tables(&mut chunk);
+        let chunk = Vec::with_capacity(size.chunk + 2 * size.bytes);
         Ok(Begun { walk, writer, state, chunk })
     }
 

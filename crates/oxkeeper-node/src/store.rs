@@ -9,8 +9,8 @@ use std::sync::Arc;
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Input, Shared};
 use oxkeeper_storage::{
-    CompleteSnapshot, Disk, DiskError, EpochFiles, LogOptions, MarkSync, Purged, Roll, RollPolicy,
-    StorageError, Synced, TxnLog, identity,
+    CompleteSnapshot, Disk, DiskError, EpochFiles, LogOptions, MarkSync, Purged, Purger, Roll,
+    RollPolicy, StorageError, Synced, TxnLog, identity,
 };
 use oxkeeper_zab::{DiskRequest, Input as Z, Lineage};
 
@@ -32,7 +32,7 @@ pub enum Op<D: Disk> {
     },
     /// Take a snapshot that has everything up to here, soon.
     Snapshot,
-    /// Remove what no start would need.
+    /// Remove what no start would need. Later appends wait for it, which [`Store::purger`] avoids.
     Purge {
         /// `autopurge.snapRetainCount`.
         retain: usize,
@@ -107,6 +107,7 @@ pub struct Store<D: Disk> {
     settings: StoreSettings,
     shared: Arc<Shared>,
     old_proposals: OldProposals<D>,
+    purger: Purger<D>,
     snapshot_running: bool,
     /// Another one is to follow it.
     snapshot_wanted: bool,
@@ -150,6 +151,7 @@ impl<D: Disk> Store<D> {
         Ok(Store {
             log: TxnLog::open(disk.clone(), settings.log.clone(), last)?,
             epochs: EpochFiles::new(disk.clone()),
+            purger: Purger::new(disk.clone()),
             disk,
             roll,
             settings,
@@ -167,6 +169,11 @@ impl<D: Disk> Store<D> {
     /// Reads old proposals, beside the queue.
     pub fn old_proposals(&self) -> OldProposals<D> {
         self.old_proposals.clone()
+    }
+
+    /// Removes old snapshots and logs in parallel with the queue.
+    pub fn purger(&self) -> Purger<D> {
+        self.purger.clone()
     }
 
     /// Makes the log's mark durable, beside the queue; to be called once a second.
@@ -233,6 +240,17 @@ impl<D: Disk> Store<D> {
 
     fn other(&mut self, op: Op<D>, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
         match op {
+            Op::Request(
+                request @ (DiskRequest::Truncate(_)
+                | DiskRequest::SaveSnapshot
+                | DiskRequest::Reload),
+            ) => {
+                self.purger.suspend();
+                // After a failure the history may be half replaced, so purges stay suspended.
+                self.request(request, done)?;
+                self.purger.resume();
+                Ok(())
+            }
             Op::Request(request) => self.request(request, done),
             Op::Publish { history, complete } => {
                 self.snapshot_running = false;

@@ -67,17 +67,13 @@ impl TreeStream {
         StreamStep::More
     }
 
-    /// Appends what `nodes` nodes make, or about `bytes`.
+    /// Appends what `nodes` nodes or table entries make, or about `bytes`.
     pub fn step(&mut self, nodes: u32, bytes: usize, out: &mut Vec<u8>) -> StreamStep {
         let state = self.shared.state.read();
         if self.shared.state_id() != self.of {
             return StreamStep::Outdated;
         }
-        let walk = self.walk.get_or_insert_with(|| {
-            let walk = begin_walk(&state, self.fuzzy);
-            walk.put_tables(out);
-            walk
-        });
+        let walk = self.walk.get_or_insert_with(|| begin_walk(&state, self.fuzzy));
         if walk.is_abandoned() {
             tracing::warn!(
                 "Abandoned sending a snapshot to a learner, because znodes change faster than the \
@@ -86,7 +82,7 @@ impl TreeStream {
             );
             return StreamStep::Outdated;
         }
-        match walk.step(&state, nodes, bytes, out) {
+        match walk.step_tables(nodes, bytes, out) && walk.step(&state, nodes, bytes, out) {
             true => StreamStep::End,
             false => StreamStep::More,
         }

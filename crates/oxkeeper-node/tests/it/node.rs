@@ -5,7 +5,7 @@ use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn, TxnHeader};
 use oxkeeper_proto::{Acl, OpCode, Zxid};
 use oxkeeper_replica::Input;
 use oxkeeper_state::State;
-use oxkeeper_storage::{MemDisk, StorageError};
+use oxkeeper_storage::{MemDisk, PurgeStep, StorageError};
 use oxkeeper_zab::{DiskRequest, History, Input as Z, Proposal};
 
 use crate::common::{NOW, names, solo, store_settings};
@@ -150,7 +150,10 @@ fn a_snapshot_does_not_pause_while_it_has_a_backlog() {
     create_large_znodes(&server, 6);
     let mut job = run(&mut server, vec![Op::Snapshot]).unwrap().1.pop().unwrap();
     let one_znode = StepSize { nodes: 1, bytes: 1, chunk: 1 };
-    assert!(matches!(job.step(one_znode).unwrap(), SnapshotStep::More));
+    // The two entries of the ACL table, and the root.
+    for _ in 0..3 {
+        assert!(matches!(job.step(one_znode).unwrap(), SnapshotStep::More));
+    }
     delete_large_znodes(&server, 6);
     let mut pauses = 0;
     while matches!(job.step(one_znode).unwrap(), SnapshotStep::More) {
@@ -201,6 +204,61 @@ fn a_purge_decides_by_what_is_there_when_its_turn_comes() {
     // The cut would have needed an older snapshot, which is gone: it was refused.
     let loaded = load_state(&disk, &store_settings().load, &|_| {}).unwrap();
     assert_eq!(loaded.history.last_zxid, Zxid::new(0, 24));
+}
+
+#[test]
+fn a_purge_in_progress_does_not_remove_the_snapshot_that_a_truncation_has_left() {
+    let disk = MemDisk::new("d");
+    let mut server = with_snapshots(&disk);
+    let mut purge = server.store.purger().job(3);
+    assert_eq!(purge.step(1).unwrap(), PurgeStep::More);
+    let cut = Op::Request(DiskRequest::Truncate(Zxid::new(0, 13)));
+    assert_eq!(run(&mut server, vec![cut]).unwrap().0, ["reloaded 0xd"]);
+    assert!((0..100).any(|_| purge.step(1).unwrap() != PurgeStep::More));
+    assert_eq!(names(&disk, "snapshot."), ["snapshot.4", "snapshot.8", "snapshot.c"]);
+}
+
+#[test]
+fn a_purge_removes_nothing_after_a_truncation_has_failed_halfway() {
+    let disk = MemDisk::new("d");
+    let mut server = with_snapshots(&disk);
+    let mut purge = server.store.purger().job(3);
+    disk.fail_sync(1);
+    let cut = Op::Request(DiskRequest::Truncate(Zxid::new(0, 13)));
+    assert!(run(&mut server, vec![cut]).is_err());
+    let before = names(&disk, "snapshot.");
+    assert!((0..100).all(|_| purge.step(1).unwrap() == PurgeStep::More));
+    assert_eq!(names(&disk, "snapshot."), before);
+}
+
+#[test]
+fn large_tables_are_written_in_bounded_steps() {
+    let disk = MemDisk::new("d");
+    let mut server = solo(&disk);
+    for session in 1..=5_000 {
+        let txn = Txn::CreateSession { timeout_ms: 4000 };
+        let header =
+            TxnHeader { client_id: session, cxid: 0, zxid: session, time_ms: 1, kind: txn.kind() };
+        server.shared.state.write().apply(&Payload { header, txn, digest: None }, &mut (), false);
+    }
+    let mut stream =
+        oxkeeper_node::TreeStream::new(server.shared.clone(), server.shared.state_id());
+    let mut bytes = Vec::new();
+    assert_eq!(stream.step(100, usize::MAX, &mut bytes), StreamStep::More);
+    assert_eq!(bytes.len(), 4 + 100 * 12);
+
+    let mut job = run(&mut server, vec![Op::Snapshot]).unwrap().1.pop().unwrap();
+    let mut steps = 0;
+    let complete = loop {
+        match job.step(StepSize { nodes: 100, bytes: 1 << 20, chunk: 1 }).unwrap() {
+            SnapshotStep::Complete(complete) => break complete,
+            _ => steps += 1,
+        }
+    };
+    assert!(steps >= 50, "{steps}");
+    complete.publish().unwrap();
+    let loaded = load_state(&disk, &store_settings().load, &|_| {}).unwrap();
+    assert_eq!(loaded.state.sessions().len(), 5_000);
 }
 
 fn replace_tree(server: &mut Started<MemDisk>) {
