@@ -11,7 +11,9 @@ use oxkeeper_node::{
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Input, Shared, StateId};
 use oxkeeper_state::Options;
-use oxkeeper_storage::{LoadOptions, LogOptions, MarkSync, OnLostTail, StorageError};
+use oxkeeper_storage::{
+    EpochPreparer, LoadOptions, LogOptions, MarkSync, OnLostTail, PurgeJob, PurgeStep, StorageError,
+};
 use oxkeeper_zab::DiskRequest;
 use oxkeeper_zab::Input as Z;
 use oxkeeper_zab::{LogRead, Membership};
@@ -37,6 +39,7 @@ enum Job {
 pub struct Queue {
     store: Store<FuseDisk>,
     mark: MarkSync<FuseDisk>,
+    epochs: EpochPreparer<FuseDisk>,
     waiting: VecDeque<Job>,
     /// Being carried out.
     busy: Vec<Op<FuseDisk>>,
@@ -44,6 +47,8 @@ pub struct Queue {
     busy_since: u64,
     /// A periodic snapshot being written while transactions go on.
     snapshot: Option<SnapshotJob<FuseDisk>>,
+    /// A purge that removes files in parallel with the queue.
+    purge: Option<PurgeJob<FuseDisk>>,
     /// Backups that an operator has asked for.
     pub backup: BackupProgress,
     /// A backup whose file has just been published and is not checked yet.
@@ -55,12 +60,14 @@ impl Queue {
     pub fn new(store: Store<FuseDisk>) -> Result<Queue, StorageError> {
         let mark = store.mark_sync()?;
         Ok(Queue {
+            epochs: EpochPreparer::new(store.disk()),
             store,
             mark,
             waiting: VecDeque::new(),
             busy: Vec::new(),
             busy_since: 0,
             snapshot: None,
+            purge: None,
             backup: BackupProgress::default(),
             published: None,
         })
@@ -341,11 +348,11 @@ impl World<'_> {
                 let committed = self.checks.clients.history.is_state(zxid.0);
                 self.servers[server].trust.misleading |= !committed;
             }
-            Done::Purged(Ok(purged)) => {
-                self.summary.purged += (purged.snapshots.len() + purged.logs.len()) as u64;
-            }
-            Done::Purged(Err(error)) => self.note(|| format!("s{} purge: {error}", server + 1)),
-            Done::Synced(_) | Done::SnapshotBegun | Done::Outdated | Done::Reached(_) => {}
+            Done::Synced(_)
+            | Done::SnapshotBegun
+            | Done::Outdated
+            | Done::Reached(_)
+            | Done::Purged(_) => {}
         }
     }
 
@@ -422,7 +429,7 @@ impl World<'_> {
         Ok(())
     }
 
-    /// The mark of the log becomes durable.
+    /// Syncs the log's durable watermark, and prepares the files of the next epoch.
     pub fn sync_mark(&mut self, server: usize) -> Result<(), Violation> {
         if self.hangs(server, Due::SyncMark) {
             return Ok(());
@@ -430,15 +437,40 @@ impl World<'_> {
         self.after_for(server, 1_000_000, Due::SyncMark);
         self.servers[server].disk.enter(Phase::Mark);
         let Some(queue) = self.queue(server) else { return Ok(()) };
-        let result = queue.mark.sync().map(|_| ());
+        let result = queue.mark.sync().and_then(|_| queue.epochs.prepare());
         self.survives(server, result, "sync of the mark").map(|_| ())
     }
 
-    /// Old snapshots and logs go, whatever else the disk is doing.
-    pub fn purge(&mut self, server: usize) {
+    /// Takes one step of a purge, whatever else the disk is doing.
+    pub fn purge(&mut self, server: usize) -> Result<(), Violation> {
+        if self.hangs(server, Due::Purge) {
+            return Ok(());
+        }
+        let max_files = self.dice.between(1, 3) as usize;
+        self.servers[server].disk.enter(Phase::Purge);
+        let Some(queue) = self.queue(server) else { return Ok(()) };
+        let mut job = queue.purge.take().unwrap_or_else(|| queue.store.purger().job(3));
+        let mut result = Ok(());
+        match job.step(max_files) {
+            Ok(PurgeStep::More) => {
+                queue.purge = Some(job);
+                // Some pauses are long enough for an election and a synchronization.
+                let longest = if self.dice.one_in(4) { 1_000_000 } else { 5_000 };
+                let delay = self.dice.between(100, longest);
+                self.after_for(server, delay, Due::Purge);
+                return self.survives(server, result, "purge").map(|_| ());
+            }
+            Ok(PurgeStep::Done(purged)) => {
+                self.summary.purged += (purged.snapshots.len() + purged.logs.len()) as u64;
+            }
+            Err(StorageError::Disk(error)) if !error.op.starts_with("sync") => {
+                self.note(|| format!("s{} purge: {error}", server + 1));
+            }
+            Err(error) => result = Err(error),
+        }
         let delay = self.dice.between(100_000, 3_000_000);
         self.after_for(server, delay, Due::Purge);
-        self.queue_disk(server, [Op::Purge { retain: 3 }]);
+        self.survives(server, result, "purge").map(|_| ())
     }
 
     /// Old proposals for a learner.

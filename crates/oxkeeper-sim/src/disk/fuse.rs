@@ -35,7 +35,7 @@ impl Phase {
         (Phase::Cut, 14),
         (Phase::Snapshot, 6),
         (Phase::Publication, 4),
-        (Phase::Purge, 8),
+        (Phase::Purge, 4),
     ];
 
     /// For the counters.
