@@ -369,7 +369,7 @@ impl<'t> World<'t> {
             Due::Dial { role, target, begun } => self.dial(server, role, target, begun),
             Due::ReapIdle => self.reap_idle(server),
             Due::Stop => self.crash(server, Death::Stop),
-            Due::Purge => self.purge(server),
+            Due::Purge => self.purge(server)?,
             Due::Verify => return self.verify(server),
         }
         Ok(())
