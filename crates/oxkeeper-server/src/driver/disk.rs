@@ -1,23 +1,27 @@
-//! The disk's threads: the log thread runs the node's disk queue; periodic snapshots and old proposals
-//! for learners have threads of their own.
+//! The disk's threads: the log thread runs the node's disk queue; periodic snapshots, purges and
+//! old proposals for learners have threads of their own.
 //!
 //! A failed write or sync makes the server fail ([`Lifecycle::fail`]): what the disk holds after it
 //! is unknown, and only a restart reads it back. Source: `docs/spec/operations.md` 9.3.
+
+mod hold;
+mod pacing;
+mod purge;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use oxkeeper_node::{
-    Done, Milestone, OldProposals, Op, SnapshotJob, SnapshotStep, StepSize, Store,
-};
+use oxkeeper_node::{Done, Milestone, OldProposals, Op, SnapshotJob, Store};
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Histogram, Input, Summary};
 use oxkeeper_storage::identity::{RecoveryRequest, read_request};
-use oxkeeper_storage::{CompleteSnapshot, RealDisk, StorageError, Synced};
+use oxkeeper_storage::{EpochPreparer, RealDisk, StorageError, Synced};
 use oxkeeper_zab::{DiskRequest, LogRead, Membership};
 use parking_lot::Mutex;
 
+use self::hold::LongestHold;
+use self::pacing::Pacer;
 use crate::base::clock::Clock;
 use crate::base::lifecycle::Lifecycle;
 use crate::base::mailbox::{ForThread, Mailbox};
@@ -28,8 +32,8 @@ use crate::driver::task::Event;
 pub struct DiskSettings {
     /// `fsync.warningthresholdms`.
     pub slow_sync: Duration,
-    /// Least pause after each piece of a snapshot that nobody waits for: leaves disk and processor to the
-    /// writes that go on.
+    /// Shortest pause after each piece of a small periodic snapshot, which leaves the disk and the CPU
+    /// to clients.
     pub snapshot_pace: Duration,
     /// `autopurge.snapRetainCount`.
     pub purge_retain: usize,
@@ -46,6 +50,8 @@ pub struct DiskStats {
     pub fsynctime: Summary,
     /// Time of each sync, more exactly.
     pub fsync: Histogram,
+    /// The longest time for which the log thread could not take new work.
+    pub log_thread_hold: LongestHold,
     /// Time to write a snapshot, in ms.
     pub snapshottime: Summary,
     /// Transactions made durable by one sync.
@@ -83,6 +89,7 @@ impl DiskStats {
     pub fn reset(&self) {
         self.summaries().iter().for_each(|(_, summary)| summary.reset());
         self.sync_processor_request_queued.store(0, Ordering::Relaxed);
+        self.log_thread_hold.reset();
     }
 }
 
@@ -162,7 +169,7 @@ impl DiskThread {
         lifecycle: Arc<Lifecycle>,
     ) -> std::io::Result<DiskThread> {
         let queue = Arc::new(JobQueue::default());
-        let old_proposals = store.old_proposals();
+        let (old_proposals, purger) = (store.old_proposals(), store.purger());
         sync_mark(&store, &lifecycle)?;
         watch_recovery(store.disk(), mailbox.clone(), &lifecycle)?;
         let worker = LogThread {
@@ -172,6 +179,7 @@ impl DiskThread {
                 mailbox: mailbox.clone(),
                 queue: queue.clone(),
                 settings,
+                pacer: Pacer::new(settings.snapshot_pace, stats.clone(), lifecycle.clone()),
                 timer: LoadTimer::new(stats.clone()),
                 stats,
                 snapshot_begun: None,
@@ -187,7 +195,7 @@ impl DiskThread {
             drop(running);
         })?;
         let disk = DiskThread { queue, mailbox, old_proposals, lifecycle, ended };
-        schedule_purge(disk.queue(), settings, &disk.lifecycle)?;
+        purge::schedule(purger, settings, &disk.lifecycle)?;
         Ok(disk)
     }
 
@@ -240,7 +248,7 @@ impl Drop for DiskThread {
     }
 }
 
-/// Makes the log's durable watermark durable once a second.
+/// Once a second, syncs the log's durable watermark and prepares the files of the next epoch.
 fn sync_mark(store: &Store<RealDisk>, lifecycle: &Arc<Lifecycle>) -> std::io::Result<()> {
     let mark = match store.mark_sync() {
         Ok(mark) => mark,
@@ -250,6 +258,7 @@ fn sync_mark(store: &Store<RealDisk>, lifecycle: &Arc<Lifecycle>) -> std::io::Re
         }
     };
     let server = lifecycle.clone();
+    let mut epochs = EpochPreparer::new(store.disk());
     lifecycle.spawn("mark", move || {
         loop {
             if let Err(error) = mark.sync() {
@@ -258,31 +267,8 @@ fn sync_mark(store: &Store<RealDisk>, lifecycle: &Arc<Lifecycle>) -> std::io::Re
             if !server.sleep(Duration::from_secs(1)) {
                 return;
             }
-        }
-    })
-}
-
-/// Removes old snapshots and logs at the configured interval. The log thread does the removal,
-/// because nothing else may change the directory meanwhile.
-fn schedule_purge(
-    queue: Arc<JobQueue>,
-    settings: DiskSettings,
-    lifecycle: &Arc<Lifecycle>,
-) -> std::io::Result<()> {
-    if settings.purge_interval.is_zero() {
-        tracing::info!(
-            target: "oxkeeper_server::server",
-            "Purge task is not scheduled. Old snapshots and transaction logs accumulate unless \
-             you set autopurge.purgeInterval or run `oxkeeper purge`"
-        );
-        return Ok(());
-    }
-    let server = lifecycle.clone();
-    lifecycle.spawn("purge", move || {
-        loop {
-            queue.push(Job::Op(Op::Purge { retain: settings.purge_retain }));
-            if !server.sleep(settings.purge_interval) {
-                return;
+            if let Err(error) = epochs.prepare() {
+                return server.fail(error);
             }
         }
     })
@@ -338,7 +324,7 @@ impl LogThread {
     }
 
     fn work(&mut self) -> Result<(), StorageError> {
-        let queue = self.out.queue.clone();
+        let (queue, stats) = (self.out.queue.clone(), self.out.stats.clone());
         let mut jobs = Vec::new();
         let mut preparing = true;
         let mut going = true;
@@ -348,6 +334,7 @@ impl LogThread {
             if self.out.lifecycle.failure().is_some() {
                 break;
             }
+            let _hold = stats.log_thread_hold.begin();
             if jobs.is_empty() {
                 preparing = self.store.prepare()?;
                 continue;
@@ -385,6 +372,7 @@ struct Answers {
     queue: Arc<JobQueue>,
     settings: DiskSettings,
     stats: Arc<DiskStats>,
+    pacer: Pacer,
     timer: LoadTimer,
     snapshot_begun: Option<Instant>,
     /// Time of syncs that is not yet in the statistics, below 1000.
@@ -402,6 +390,12 @@ struct AskedSnapshots {
     running: Vec<SnapshotAnswer>,
     /// For the next: that one may lack what they want to have in it.
     next: Vec<SnapshotAnswer>,
+}
+
+impl AskedSnapshots {
+    fn has_any(&self) -> bool {
+        !self.running.is_empty() || !self.next.is_empty()
+    }
 }
 
 impl Answers {
@@ -425,20 +419,7 @@ impl Answers {
                 }
             }
             Done::Reached(milestone) => self.timer.reached(milestone),
-            Done::Purged(Ok(purged)) => {
-                tracing::info!(
-                    snapshots = purged.snapshots.len(),
-                    logs = purged.logs.len(),
-                    "Finished purging old snapshots and transaction logs"
-                )
-            }
-            Done::Purged(Err(error)) => {
-                tracing::warn!(
-                    %error,
-                    "Cannot purge old snapshots and transaction logs. The server will try again \
-                     after autopurge.purgeInterval; watch the free disk space"
-                );
-            }
+            Done::Purged(result) => purge::log_result(result),
         }
     }
 
@@ -474,13 +455,15 @@ impl Answers {
     /// that it may contain.
     fn take_snapshot(&self, job: SnapshotJob<RealDisk>) {
         let history = job.history();
-        let (queue, stats, pace) =
-            (self.queue.clone(), self.stats.clone(), self.settings.snapshot_pace);
-        let lifecycle = self.lifecycle.clone();
+        let (queue, stats, pacer) = (self.queue.clone(), self.stats.clone(), self.pacer.clone());
+        let (lifecycle, asked) = (self.lifecycle.clone(), self.asked.clone());
         let publish = move |complete| Job::Op(Op::Publish { history, complete });
         let work = move || {
+            if !pacer.wait_for_turn(|| asked.lock().has_any()) {
+                return queue.push(publish(None));
+            }
             let begun = Instant::now();
-            let complete = match write_paced(job, pace, &stats, &lifecycle) {
+            let complete = match pacer.write(job) {
                 Ok(complete) => complete,
                 Err(error) => return lifecycle.fail(error),
             };
@@ -496,36 +479,6 @@ impl Answers {
                  next snapshot is due"
             );
             self.queue.push(publish(None));
-        }
-    }
-}
-
-/// While the log is written, a snapshot pauses so many times as long as its last piece took: they share a disk, as a
-/// rule, and under many writes one snapshot follows the other.
-const YIELDS: u32 = 4;
-/// But no longer than this.
-const LONGEST_PAUSE: Duration = Duration::from_millis(10);
-
-fn write_paced(
-    mut job: SnapshotJob<RealDisk>,
-    pace: Duration,
-    stats: &DiskStats,
-    lifecycle: &Lifecycle,
-) -> Result<Option<Box<CompleteSnapshot<RealDisk>>>, StorageError> {
-    let logged = || stats.sync_processor_request_queued.load(Ordering::Relaxed);
-    let mut before = logged();
-    loop {
-        let begun = Instant::now();
-        match job.step(StepSize::USUAL)? {
-            SnapshotStep::More => {
-                let busy = std::mem::replace(&mut before, logged()) != before;
-                let yielded = if busy { begun.elapsed() * YIELDS } else { Duration::ZERO };
-                if !lifecycle.sleep(yielded.min(LONGEST_PAUSE).max(pace)) {
-                    return Ok(None);
-                }
-            }
-            SnapshotStep::Complete(complete) => return Ok(Some(complete)),
-            SnapshotStep::Outdated => return Ok(None),
         }
     }
 }
