@@ -7,6 +7,9 @@ use crate::page::Page;
 use crate::prepare::{Prepared, ReapSearch};
 use crate::quota::{QUOTA_ROOT, QuotaTotals, limits_path, stats_path};
 
+/// A session of a server whose id is above 127.
+const NEGATIVE: i64 = -5 << 56;
+
 /// Returns the items of each page.
 fn pages<T, C>(mut page: impl FnMut(Option<C>) -> Page<T, C>) -> Vec<Vec<T>> {
     let (mut pages, mut from) = (Vec::new(), None);
@@ -28,16 +31,16 @@ fn run_as(world: &mut World, session: i64, op: OpCode, body: &[u8]) {
 #[test]
 fn lasting_ephemerals_and_sessions_are_listed_once_while_another_session_ends() {
     let mut world = World::new();
-    for session in [-5, 1, 2] {
+    for session in [NEGATIVE, 1, 2] {
         run_as(&mut world, session, OpCode::CreateSession, &4000.to_bytes());
     }
     for n in 0..12 {
-        let session = [2, 1, -5][n % 3];
+        let session = [2, 1, NEGATIVE][n % 3];
         run_as(&mut world, session, OpCode::Create, &create(&format!("/e{n}"), None, 1));
     }
     assert_eq!((world.state.ephemerals_count(), world.state.ephemerals_count_of(1)), (12, 4));
     let sessions = pages(|from| world.state.sessions_page(from, 2));
-    assert_eq!(sessions, [vec![(-5, 4000), (1, 4000)], vec![(2, 4000)]]);
+    assert_eq!(sessions, [vec![(NEGATIVE, 4000), (1, 4000)], vec![(2, 4000)]]);
 
     let listed = pages(|from| {
         let page = world.state.ephemerals_page(from, 3);
