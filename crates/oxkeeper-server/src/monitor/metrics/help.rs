@@ -160,7 +160,7 @@ pub(super) const MEASURED: &[Section] = &[
     ] },
     Section { title: "Transaction log and snapshots", note: "The server loads the database when it starts, and again after it has truncated its log.", entries: &[
         entry("fsync", Histogram, "seconds", "Time of one flush of the transaction log to disk, in seconds.").own(),
-        entry("log_thread_hold_seconds_max", Gauge, "seconds", "Longest time in the last minute that the log thread spent on one job, during which new writes could not be logged, in seconds.").own(),
+        entry("log_thread_hold_seconds_max", Gauge, "seconds", "Longest time in the last minute that the log thread spent on one batch of work, during which new writes could not be logged, in seconds.").own(),
         entry("fsynctime", Basic, "milliseconds", "Time of one flush of the transaction log to disk, in milliseconds."),
         entry("sync_processor_queue_flush_time_ms", Advanced, "milliseconds", "Time of one flush of the transaction log to disk, in milliseconds. It equals fsynctime."),
         entry("fsync_threshold_exceed_count", Counter, "flushes", "Number of log flushes that took longer than fsync.warningthresholdms."),

@@ -271,6 +271,7 @@ impl View<'_> {
             "state_lock_hold_seconds_max",
             self.port.shared.meters.state_lock_hold.read_us(now_us),
         );
+        push("log_thread_hold_seconds_max", self.inspector.disk.log_thread_hold.read_us());
     }
 
     fn histograms(&self, metrics: &mut Vec<Metric>) {
