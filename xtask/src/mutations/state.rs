@@ -235,8 +235,8 @@ pub const MUTATIONS: &[Mutation] = &[
             ),
             edit(
                 CLOSE,
-                "ephemerals.into_iter().map(|node| node.path.into())",
-                "ephemerals.into_iter().take(0).map(|node| node.path.into())",
+                "deleted.into_paths(tree).map(Cow::Owned)",
+                "deleted.into_paths(tree).take(0).map(Cow::Owned)",
             ),
         ],
         blind: &[],
