@@ -15,6 +15,7 @@ mod local;
 mod move_records;
 mod moves;
 mod pause;
+mod reap;
 mod restore;
 mod resumed;
 mod roles;
@@ -276,8 +277,8 @@ pub struct Replica {
     stream_state: StateId,
     /// When to look for containers next; only while leading.
     next_reap_ms: u64,
-    /// Containers found, to be deleted one by one.
-    reaping: VecDeque<String>,
+    /// The search for containers and TTL znodes to delete, and what it has found.
+    reaping: reap::Reaper,
     /// Since when touches were last reported to the leader, in ms.
     touched_ms: u64,
     /// Of the proposals made here.
@@ -373,7 +374,7 @@ impl Replica {
             zab_out: Vec::new(),
             stream_state: StateId::default(),
             next_reap_ms: u64::MAX,
-            reaping: VecDeque::new(),
+            reaping: reap::Reaper::default(),
             touched_ms: now.mono_ms,
             proposal_sizes: Lengths::default(),
             service: Service::None,

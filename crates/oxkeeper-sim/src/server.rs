@@ -265,7 +265,7 @@ impl World<'_> {
                     ..PrepareSettings::default()
                 },
                 reap_interval_ms: self.plan.work.reap_interval_ms,
-                reap_per_minute: 10_000,
+                reap_per_minute: self.plan.work.reap_per_minute,
                 leader_serves: shape.leader_serves,
                 ensemble: self.plan.features.ensemble_rules(),
                 audit: None,
@@ -278,6 +278,7 @@ impl World<'_> {
             oxkeeper_node::start(disk, loaded, settings, self.clocks_of_next(server))?;
         node.set_failover(self.plan.features.failover(server, self.plan.tick_ms));
         shared.set_flow_limits(self.plan.features.flow_limits);
+        shared.set_maintenance_limits(self.plan.work.maintenance);
         let queue = Queue::new(store)?;
         self.servers[server].incarnation += 1;
         self.servers[server].durable = last.max(Zxid::ZERO);

@@ -18,17 +18,20 @@
 //! | [`serve`] | reads |
 //! | [`reply`] | bodies of replies to writes |
 //! | [`quota`] | usage and limits |
+//! | [`page`] | long listings, in bounded steps |
 //! | [`path`] | which paths are legal |
 
 pub mod acl;
 pub mod acl_table;
 pub mod apply;
 pub mod auth;
+mod cow_map;
 pub mod database;
 pub mod digest;
 mod exactness;
 pub mod load;
 pub mod owner;
+pub mod page;
 pub mod path;
 pub mod prepare;
 pub mod quota;

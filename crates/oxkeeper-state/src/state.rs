@@ -8,6 +8,7 @@ use oxkeeper_proto::{Acl, SessionId, Zxid};
 
 use crate::acl_table::{AclTable, OPEN_ACL};
 use crate::apply::{Change, Changes};
+use crate::cow_map::CowMap;
 use crate::exactness::Trust;
 use crate::owner::{OwnerKind, OwnerRules};
 use crate::quota::Quotas;
@@ -57,9 +58,11 @@ pub struct State {
     pub tree: Tree,
     /// The ACLs that nodes have.
     pub acls: AclTable,
-    pub(crate) sessions: BTreeMap<SessionId, i32>,
+    pub(crate) sessions: CowMap<i32>,
     /// Slots of the ephemerals of each session, also of sessions not in the table.
     pub(crate) ephemerals: BTreeMap<SessionId, BTreeSet<u32>>,
+    /// The number of slots in `ephemerals`.
+    pub(crate) ephemerals_count: usize,
     pub(crate) containers: BTreeSet<u32>,
     pub(crate) ttls: BTreeSet<u32>,
     pub(crate) quotas: Quotas,
@@ -107,8 +110,9 @@ impl State {
         State {
             tree: Tree::with_owners(seed, options.owners),
             acls: AclTable::new(seed),
-            sessions: BTreeMap::new(),
+            sessions: CowMap::default(),
             ephemerals: BTreeMap::new(),
+            ephemerals_count: 0,
             containers: BTreeSet::new(),
             ttls: BTreeSet::new(),
             quotas: Quotas::new(seed),
@@ -260,7 +264,12 @@ impl State {
 
     /// Number of all ephemeral nodes.
     pub fn ephemerals_count(&self) -> usize {
-        self.ephemerals.values().map(BTreeSet::len).sum()
+        self.ephemerals_count
+    }
+
+    /// Number of the ephemeral nodes of one session.
+    pub fn ephemerals_count_of(&self, session: SessionId) -> usize {
+        self.ephemerals.get(&session).map_or(0, BTreeSet::len)
     }
 
     /// The sessions that have ephemerals, and how many, by id.
@@ -352,7 +361,8 @@ impl State {
                 self.ttls.insert(node.slot());
             }
             OwnerKind::Ephemeral(session) => {
-                self.ephemerals.entry(session).or_default().insert(node.slot());
+                let added = self.ephemerals.entry(session).or_default().insert(node.slot());
+                self.ephemerals_count += usize::from(added);
             }
         }
     }
@@ -369,7 +379,7 @@ impl State {
             }
             OwnerKind::Ephemeral(session) => {
                 let Some(slots) = self.ephemerals.get_mut(&session) else { return };
-                slots.remove(&node.slot());
+                self.ephemerals_count -= usize::from(slots.remove(&node.slot()));
                 if slots.is_empty() {
                     self.ephemerals.remove(&session);
                 }
