@@ -122,8 +122,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A snapshot has the sessions of all transactions up to the zxid in its name.",
         edits: &[edit(
             WALK,
-            "            zxid: state.last_zxid(),\n            sessions: state.sessions().collect(),\n",
-            "            zxid: Zxid(state.last_zxid().0 + 1),\n            sessions: state.sessions().collect(),\n",
+            "            zxid: state.last_zxid(),\n            tables: Box::new(Tables::of(state)),\n",
+            "            zxid: Zxid(state.last_zxid().0 + 1),\n            tables: Box::new(Tables::of(state)),\n",
         )],
         blind: &[],
         test: walk("a_session_that_opens_while_a_snapshot_is_taken_is_there_after_the_replay"),

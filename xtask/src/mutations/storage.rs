@@ -54,8 +54,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A purge counts only snapshots that can be read.",
         edits: &[edit(
             PURGE,
-            "        if (kept < retain.max(MIN_RETAIN) || !has_intact) && looks_valid(disk, name)? {\n",
-            "        if kept < retain.max(MIN_RETAIN) || !has_intact {\n",
+            "if (kept < retain.max(MIN_RETAIN) || !has_intact) && looks_valid(disk, name)? {\n",
+            "if kept < retain.max(MIN_RETAIN) || !has_intact {\n",
         )],
         blind: &[],
         test: rules("zookeeper_3231_purge_counts_only_valid_snapshots"),
@@ -132,6 +132,23 @@ pub const MUTATIONS: &[Mutation] = &[
         blind: &[],
         test: Test("storage", "crash", "a_saved_epoch_survives_and_never_mixes"),
         expected: "Storage, Leadership",
+    },
+    Mutation {
+        name: "prepared-epoch-is-not-durable",
+        bugs: &[],
+        rule: "An epoch file that is written in advance is durable before an election can use it.",
+        edits: &[edit(
+            "crates/oxkeeper-storage/src/epochs/prepared.rs",
+            "        file.sync()?;\n",
+            "",
+        )],
+        blind: &[],
+        test: Test(
+            "storage",
+            "prepared_epochs",
+            "a_loss_of_power_leaves_the_old_epoch_or_the_new_one",
+        ),
+        expected: "Storage",
     },
     Mutation {
         name: "failed-write-is-passed-over",
