@@ -13,18 +13,20 @@
 mod entries;
 mod modes;
 mod notify;
+mod slots;
 mod stats;
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use foldhash::quality::FixedState;
-use hashbrown::{HashMap, HashSet, HashTable};
+use hashbrown::HashMap;
 use oxkeeper_proto::client::Id;
 
 use entries::{Counts, PathEntry, Slab, WatcherEntry, Watches};
 pub use modes::{Modes, WatchKind};
 pub use notify::Notifier;
+use slots::SlotSet;
 pub use stats::WatchSummary;
 
 /// Stands for null among watched paths; no path has a NUL.
@@ -42,7 +44,7 @@ pub struct WatchTable {
     paths: Slab<PathEntry>,
     watchers: Slab<WatcherEntry>,
     /// Slots of `paths`.
-    by_path: HashTable<u32>,
+    by_path: SlotSet,
     /// Slots of `watchers`.
     by_id: HashMap<WatcherId, u32, FixedState>,
     hasher: FixedState,
@@ -69,7 +71,7 @@ impl WatchTable {
         WatchTable {
             paths: Slab::default(),
             watchers: Slab::default(),
-            by_path: HashTable::new(),
+            by_path: SlotSet::default(),
             by_id: HashMap::with_hasher(hasher.clone()),
             hasher,
             counts: Counts::default(),
@@ -95,8 +97,7 @@ impl WatchTable {
         match self.by_id.get(&watcher) {
             Some(&slot) => self.watchers.get_mut(slot).ids = ids,
             None => {
-                let (paths, counts) =
-                    (HashSet::with_hasher(self.hasher.clone()), Counts::default());
+                let (paths, counts) = (SlotSet::default(), Counts::default());
                 let entry = WatcherEntry { id: watcher, ids, paths, counts, notified: 0 };
                 let slot = self.watchers.insert(entry);
                 self.by_id.insert(watcher, slot);
@@ -106,13 +107,25 @@ impl WatchTable {
 
     /// Forgets a connection and all its watches.
     pub fn unregister(&mut self, watcher: WatcherId) {
-        let Some(slot) = self.by_id.remove(&watcher) else { return };
-        let paths = std::mem::take(&mut self.watchers.get_mut(slot).paths);
-        self.bytes -= paths.allocation_size();
+        self.unregister_some(watcher, usize::MAX);
+    }
+
+    /// Removes the watches of a connection at up to `max_paths` paths. Returns true when it has
+    /// none left, and then forgets the connection. The remaining watches still fire meanwhile.
+    pub fn unregister_some(&mut self, watcher: WatcherId, max_paths: usize) -> bool {
+        let Some(&slot) = self.by_id.get(&watcher) else { return true };
+        let paths: Vec<u32> = self.watchers.get(slot).paths.iter().take(max_paths).collect();
         for path in paths {
             self.change(path, slot, |_| Modes::NONE);
         }
+        let paths = &self.watchers.get(slot).paths;
+        if !paths.is_empty() {
+            return false;
+        }
+        self.bytes -= paths.allocation_size();
+        self.by_id.remove(&watcher);
         self.watchers.remove(slot);
+        true
     }
 
     /// Adds modes to what `watcher` watches at `path`. Modes already there have no further effect.
@@ -154,8 +167,7 @@ impl WatchTable {
     }
 
     fn path_slot(&self, path: &str) -> Option<u32> {
-        let is = |&slot: &u32| *self.paths.get(slot).path == *path;
-        self.by_path.find(self.hasher.hash_one(path), is).copied()
+        self.by_path.find(self.hasher.hash_one(path), |slot| *self.paths.get(slot).path == *path)
     }
 
     fn intern(&mut self, path: &str) -> u32 {
@@ -166,9 +178,8 @@ impl WatchTable {
             PathEntry { path: path.into(), watches: Watches::None, counts: Counts::default() };
         let slot = self.paths.insert(entry);
         self.bytes += path.len();
-        let (paths, hasher) = (&self.paths, &self.hasher);
-        let rehash = |&slot: &u32| hasher.hash_one(&*paths.get(slot).path);
-        self.by_path.insert_unique(hasher.hash_one(path), slot, rehash);
+        let hash_of = |slot| self.hasher.hash_one(&*self.paths.get(slot).path);
+        self.by_path.insert(hash_of(slot), slot, hash_of);
         slot
     }
 
@@ -181,12 +192,15 @@ impl WatchTable {
         if before != after {
             self.bytes -= at.watches.memory() + who.paths.allocation_size();
             self.data_paths -= usize::from(at.counts.data > 0);
+            let hash_of = |path: u32| self.hasher.hash_one(path);
             if after == Modes::NONE {
                 at.watches.remove(watcher);
-                who.forget(path);
+                who.paths.remove(hash_of(path), path, hash_of);
             } else {
                 at.watches.put(watcher, after);
-                who.paths.insert(path);
+            }
+            if before == Modes::NONE {
+                who.paths.insert(hash_of(path), path, hash_of);
             }
             for counts in [&mut at.counts, &mut who.counts, &mut self.counts] {
                 counts.change(before, after);
@@ -195,10 +209,9 @@ impl WatchTable {
             self.bytes += at.watches.memory() + who.paths.allocation_size();
         }
         if matches!(at.watches, Watches::None) {
-            let found =
-                self.by_path.find_entry(self.hasher.hash_one(&*at.path), |&slot| slot == path);
-            found.expect("every path is in the table").remove();
             self.bytes -= at.path.len();
+            let hash_of = |slot| self.hasher.hash_one(&*self.paths.get(slot).path);
+            self.by_path.remove(hash_of(path), path, hash_of);
             self.paths.remove(path);
         }
         before

@@ -4,16 +4,17 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use foldhash::quality::FixedState;
-use hashbrown::{HashSet, HashTable};
+use hashbrown::HashTable;
 use oxkeeper_proto::client::Id;
 
+use super::slots::SlotSet;
 use super::{Modes, WatcherId};
 
 /// A table with room for so few is not made smaller.
 const SMALL: usize = 14;
 
 /// Is it time to give room back?
-fn is_sparse(len: usize, capacity: usize) -> bool {
+pub(super) fn is_sparse(len: usize, capacity: usize) -> bool {
     SMALL < capacity && len < capacity / 4
 }
 
@@ -154,20 +155,10 @@ pub(super) struct WatcherEntry {
     pub(super) id: WatcherId,
     pub(super) ids: Arc<Vec<Id>>,
     /// Slots of the paths that it watches.
-    pub(super) paths: HashSet<u32, FixedState>,
+    pub(super) paths: SlotSet,
     pub(super) counts: Counts,
     /// The last step in which it was notified.
     pub(super) notified: u64,
-}
-
-impl WatcherEntry {
-    /// It watches this path no more.
-    pub(super) fn forget(&mut self, path: u32) {
-        self.paths.remove(&path);
-        if is_sparse(self.paths.len(), self.paths.capacity()) {
-            self.paths.shrink_to_fit();
-        }
-    }
 }
 
 /// Values in reused slots.

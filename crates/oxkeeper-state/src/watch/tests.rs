@@ -151,6 +151,25 @@ fn the_end_of_a_connection_takes_its_watches_along() {
 }
 
 #[test]
+fn watches_are_removed_in_steps_while_they_fire_and_their_slots_are_reused() {
+    let mut table = WatchTable::default();
+    (0..10_000).for_each(|n| table.add(1, &[], &format!("/{n}"), Modes::DATA));
+    let mut steps = 0;
+    loop {
+        let before = table.watch_count();
+        if table.unregister_some(1, 100) {
+            break;
+        }
+        assert_eq!(table.watch_count(), before - 100);
+        fire(&mut table, NodeDataChanged, &format!("/{steps}"));
+        table.add(2, &[], &format!("/other{steps}"), Modes::DATA);
+        steps += 1;
+    }
+    assert_eq!(table.counts(), BTreeMap::from([(2, steps)]));
+    assert_eq!((table.paths.len(), table.watchers.len()), (steps, 1));
+}
+
+#[test]
 fn a_watch_on_a_path_that_many_watch_takes_less_than_24_bytes_and_gives_them_back() {
     let mut table = WatchTable::default();
     let paths: Vec<String> = (0..100).map(|n| format!("/{n}")).collect();
