@@ -14,6 +14,7 @@ mod blobs;
 mod frozen;
 mod index;
 mod node;
+mod read_view;
 mod segment;
 mod slab;
 
@@ -31,6 +32,8 @@ pub(crate) use frozen::FrozenView;
 use frozen::{Mutation, Views};
 use index::{Index, KeyHash};
 use node::{Digests, NONE, Node, Origins, Record, Stamp};
+use read_view::ReadViews;
+pub(crate) use read_view::{ReadView, Source};
 use slab::Slab;
 
 /// A znode of a [`Tree`]. Valid until the next mutation of the tree; afterwards it may name another
@@ -81,6 +84,8 @@ pub struct Tree {
     last_parent: (String, NodeId),
     /// The views of the snapshots in progress. Every change of a node is reported to them first.
     views: Views,
+    /// The views of the long reads in progress.
+    read_views: ReadViews,
 }
 
 impl Tree {
@@ -106,6 +111,7 @@ impl Tree {
             data_bytes: 0,
             last_parent: (String::new(), Tree::ROOT),
             views: Views::default(),
+            read_views: ReadViews::default(),
         };
         let root = NewNode {
             name: "",
@@ -286,7 +292,7 @@ impl Tree {
         self.child_ids(node).map(|child| self.blobs.name(self.node(child).blob))
     }
 
-    fn child_ids(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn child_ids(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         let id = |slot| (slot != NONE).then_some(NodeId(slot));
         let first = self.record(self.node(node)).and_then(|record| id(record.first_child));
         std::iter::successors(first, move |child| id(self.node(*child).next))
@@ -421,6 +427,7 @@ impl Tree {
         }
         let node = self.add(parent, new);
         self.preserve(node, Mutation::Added);
+        self.note_added(node);
         let (nodes, blobs) = (&self.nodes, &self.blobs);
         self.index.insert(hash, node.0, |index, others| {
             let keys =
@@ -444,6 +451,7 @@ impl Tree {
     /// Removes a node and all below it. The parent's stat is not touched.
     pub(crate) fn remove(&mut self, node: NodeId) {
         assert!(node != Tree::ROOT, "the root is never removed");
+        self.note_delete(node);
         let mut below = Vec::new();
         if self.child_count(node) > 0 {
             self.visit_below(node, |child| below.push(child));
@@ -477,6 +485,7 @@ impl Tree {
     /// Replaces the data; the stat is not touched.
     pub(crate) fn set_data(&mut self, node: NodeId, data: Option<&[u8]>) {
         self.preserve(node, Mutation::Data);
+        self.note_set_data(node);
         self.data_bytes -= self.data(node).map_or(0, <[u8]>::len) as u64;
         self.data_bytes += data.map_or(0, <[u8]>::len) as u64;
         let blob = self.blobs.replace(self.node(node).blob, data);
