@@ -3,12 +3,18 @@
 //! A reply is written behind its header's place; if the read fails, what was written is cut off and
 //! only the header stays. A watch is set while the state cannot change (the caller holds `&State`), so
 //! its notification can neither be missed nor precede the reply.
+//!
+//! [`ReadCall::serve`] bounds the [`work`] of one call. A read that needs more is answered in steps,
+//! as a [`LongRead`], and a long setWatches continues in further calls.
 //! Source: `docs/spec/client-protocol.md` 3, 8 to 10.
 
+mod long_read;
 mod multi_read;
 mod set_watches;
+pub mod work;
 
 use std::borrow::Cow;
+use std::cell::{Cell, RefCell};
 
 use oxkeeper_proto::client::{Id, ReadRequest, ReplyHeader, RequestHeader, XID_PING, perms};
 use oxkeeper_proto::jute::{put_buffer, put_int, put_string};
@@ -16,9 +22,13 @@ use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Reader, SessionId, Stat,
 use parking_lot::Mutex;
 
 use crate::auth::{AuthSettings, user_name};
+use crate::tree::Source;
 use crate::watch::{Modes, NULL_PATH, WatchKind, WatchTable, WatcherId};
-use crate::{NodeId, State, acl, path};
+use crate::{NodeId, State, Tree, acl, path};
+use long_read::Gap;
+pub use long_read::{LongRead, Step, estimate_names};
 pub use multi_read::MultiReadLimits;
+pub use set_watches::WatchesPosition;
 
 /// Is told what was read.
 pub trait Reads {
@@ -75,18 +85,71 @@ pub fn serve_with_max_ops(
     max_ops: i64,
     out: &mut Vec<u8>,
 ) {
-    let read = Read { state, watches, context, max_ops };
-    let zxid = state.last_zxid();
-    let op = OpCode::from_code(request.op);
-    if let Some(op @ (OpCode::SetWatches | OpCode::SetWatches2)) = op {
-        let set = read.set_watches(op, body, out);
-        return put_reply(out, request.xid, zxid, |_| set);
+    ReadCall { state, watches, header: request, body, context, max_ops }.serve(usize::MAX, out);
+}
+
+/// One read, and everything that it is answered from.
+#[derive(Clone, Copy)]
+pub struct ReadCall<'a> {
+    /// The state, which the caller keeps locked during each call.
+    pub state: &'a State,
+    /// The watches of the server.
+    pub watches: &'a Mutex<WatchTable>,
+    /// The xid and the operation.
+    pub header: RequestHeader,
+    /// The request record.
+    pub body: &'a [u8],
+    /// The connection that reads.
+    pub context: &'a ReadContext<'a>,
+    /// [`MultiReadLimits::max_ops`].
+    pub max_ops: i64,
+}
+
+/// How far [`ReadCall::serve`] has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Served {
+    /// The reply was appended.
+    Done,
+    /// The read needs more work than was allowed, and has had no effect. See [`LongRead`].
+    TooCostly,
+    /// A setWatches has handled a part of its paths. See [`ReadCall::resume`].
+    Continues(WatchesPosition),
+}
+
+impl ReadCall<'_> {
+    /// Like [`serve`], but for about `limit` units of [`work`] at most. Also returns the work done.
+    pub fn serve(&self, limit: usize, out: &mut Vec<u8>) -> (Served, usize) {
+        let is = |op: OpCode| self.header.op == op.code();
+        if is(OpCode::SetWatches) || is(OpCode::SetWatches2) {
+            return self.resume(WatchesPosition::default(), limit, out);
+        }
+        let (read, start) = (Read::new(self, limit), out.len());
+        read.reply(self.header, self.body, out);
+        if read.too_costly.get() {
+            out.truncate(start);
+            return (Served::TooCostly, read.work.get());
+        }
+        let bytes = work::parse(self.body.len()) + work::copy(out.len() - start);
+        (Served::Done, read.work.get() + bytes)
     }
-    let xid = if op == Some(OpCode::Ping) { XID_PING } else { request.xid };
-    let mut r = Reader::new(body);
-    match op {
-        Some(op) if op.is_read() => put_reply(out, xid, zxid, |out| read.answer(op, &mut r, out)),
-        _ => put_reply(out, xid, Zxid(-1), |_| Err(ErrorCode::Unimplemented)),
+
+    /// Continues a setWatches, like [`Self::serve`]. Each path is compared with the state of the
+    /// call that handles it, as if the client had split the request.
+    pub fn resume(
+        &self,
+        from: WatchesPosition,
+        limit: usize,
+        out: &mut Vec<u8>,
+    ) -> (Served, usize) {
+        let read = Read::new(self, limit);
+        let served = match read.set_watches(self.header.op, self.body, from, out) {
+            Ok(Some(position)) => Served::Continues(position),
+            ended => {
+                put_reply(out, self.header.xid, self.state.last_zxid(), |_| ended.map(drop));
+                Served::Done
+            }
+        };
+        (served, read.work.get())
     }
 }
 
@@ -125,9 +188,55 @@ struct Read<'a> {
     watches: &'a Mutex<WatchTable>,
     context: &'a ReadContext<'a>,
     max_ops: i64,
+    /// The work done so far, and how much is allowed.
+    work: Cell<usize>,
+    limit: Cell<usize>,
+    /// The read has given up, and its output is to be dropped.
+    too_costly: Cell<bool>,
+    /// Present when a [`LongRead`] begins: data and lists are noted here instead of being copied.
+    gaps: Option<RefCell<Vec<Gap>>>,
 }
 
-impl Read<'_> {
+impl<'a> Read<'a> {
+    fn new(call: &ReadCall<'a>, limit: usize) -> Read<'a> {
+        let ReadCall { state, watches, context, max_ops, .. } = *call;
+        let (work, limit, too_costly) = (Cell::new(0), Cell::new(limit), Cell::new(false));
+        Read { state, watches, context, max_ops, work, limit, too_costly, gaps: None }
+    }
+
+    /// Appends the reply to any request but a setWatches.
+    fn reply(&self, header: RequestHeader, body: &[u8], out: &mut Vec<u8>) {
+        let op = OpCode::from_code(header.op);
+        let xid = if op == Some(OpCode::Ping) { XID_PING } else { header.xid };
+        let (zxid, mut r) = (self.state.last_zxid(), Reader::new(body));
+        match op {
+            Some(op) if op.is_read() => {
+                put_reply(out, xid, zxid, |out| self.answer(op, &mut r, out))
+            }
+            _ => put_reply(out, xid, Zxid(-1), |_| Err(ErrorCode::Unimplemented)),
+        }
+    }
+
+    fn spend(&self, work: usize) {
+        self.work.set(self.work.get() + work);
+    }
+
+    /// Gives up if `work` more would exceed the limit. No client sees the error.
+    fn afford(&self, work: usize) -> Result<(), ErrorCode> {
+        if self.work.get() + work <= self.limit.get() {
+            return Ok(());
+        }
+        self.too_costly.set(true);
+        Err(ErrorCode::BadArguments)
+    }
+
+    /// Leaves `source` and the number before it to the steps of a long read, if this is one.
+    fn leaves_gap(&self, source: Source, path: &str, out: &[u8]) -> bool {
+        let Some(gaps) = &self.gaps else { return false };
+        gaps.borrow_mut().push(Gap { at: out.len(), source, path: path.into() });
+        true
+    }
+
     fn answer(&self, op: OpCode, r: &mut Reader<'_>, out: &mut Vec<u8>) -> Result<(), ErrorCode> {
         match op {
             OpCode::Exists => self.exists(&decode(r)?, out),
@@ -147,14 +256,7 @@ impl Read<'_> {
                 Ok(())
             }
             OpCode::GetAcl => self.get_acl(&decode::<Cow<'_, str>>(r)?, out),
-            OpCode::GetAllChildrenNumber => {
-                let path = decode::<Cow<'_, str>>(r)?;
-                let node = self.readable(&path, perms::READ)?;
-                // Under its empty name the reference counts the root itself as well.
-                let root = i32::from(path.is_empty());
-                put_int(out, self.state.tree.descendants_count(node) as i32 + root);
-                Ok(())
-            }
+            OpCode::GetAllChildrenNumber => self.count_below(&decode::<Cow<'_, str>>(r)?, out),
             OpCode::GetEphemerals => self.get_ephemerals(decode(r)?, out),
             OpCode::MultiRead => self.multi_read(r, out),
             OpCode::AddWatch => self.add_watch(decode(r)?, decode(r)?, out),
@@ -176,6 +278,7 @@ impl Read<'_> {
 
     fn permits(&self, node: NodeId, wanted: i32) -> bool {
         let acl = self.state.acls.get(self.state.tree.acl(node));
+        self.spend(acl.map_or(0, <[_]>::len) * self.context.ids.len());
         acl::permits_node(self.context.settings, acl, wanted, self.context.ids)
     }
 
@@ -188,6 +291,7 @@ impl Read<'_> {
     fn watch_if(&self, wanted: bool, path: &str, modes: Modes) {
         if wanted {
             let ReadContext { watcher, ids, .. } = *self.context;
+            self.spend(work::WATCH);
             self.watches.lock().add(watcher, ids, path, modes);
         }
     }
@@ -210,7 +314,9 @@ impl Read<'_> {
     fn put_data(&self, path: &str, out: &mut Vec<u8>) -> Result<NodeId, ErrorCode> {
         let node = self.readable(path, perms::READ)?;
         let data = self.state.tree.data(node);
-        put_buffer(out, data);
+        if data.is_none() || !self.leaves_gap(Source::Data(node), "", out) {
+            put_buffer(out, data);
+        }
         self.stat(node).encode(out);
         self.context.reads.read(path, data.map_or(0, <[u8]>::len));
         Ok(node)
@@ -218,14 +324,44 @@ impl Read<'_> {
 
     fn put_children(&self, path: &str, out: &mut Vec<u8>) -> Result<NodeId, ErrorCode> {
         let node = self.readable(path, perms::READ)?;
-        put_int(out, self.state.tree.child_count(node) as i32);
+        if self.leaves_gap(Source::Children(node), path, out) {
+            return Ok(node);
+        }
+        let count = self.state.tree.child_count(node) as usize;
+        self.afford(count)?;
+        self.spend(count);
+        put_int(out, count as i32);
+        let max_bytes = work::copyable(self.limit.get() - self.work.get());
         let mut bytes = 0;
         for name in self.state.tree.child_names(node) {
-            put_buffer(out, Some(name));
             bytes += name.len();
+            if max_bytes < bytes {
+                self.afford(work::copy(bytes))?;
+            }
+            put_buffer(out, Some(name));
         }
         self.context.reads.read(path, bytes);
         Ok(node)
+    }
+
+    fn count_below(&self, path: &str, out: &mut Vec<u8>) -> Result<(), ErrorCode> {
+        let tree = &self.state.tree;
+        let top = self.readable(path, perms::READ)?;
+        if top == Tree::ROOT {
+            // Under its empty name the reference counts the root itself as well.
+            put_int(out, tree.descendants_count(top) as i32 + i32::from(path.is_empty()));
+        } else if !self.leaves_gap(Source::Descendants(top), "", out) {
+            let (mut count, mut parents) = (0, vec![top]);
+            while let Some(parent) = parents.pop() {
+                let children = tree.child_count(parent) as usize;
+                self.afford(children)?;
+                self.spend(children);
+                count += children;
+                parents.extend(tree.child_ids(parent).filter(|node| tree.child_count(*node) > 0));
+            }
+            put_int(out, count as i32);
+        }
+        Ok(())
     }
 
     fn get_acl(&self, path: &str, out: &mut Vec<u8>) -> Result<(), ErrorCode> {
@@ -245,16 +381,22 @@ impl Read<'_> {
         let prefix = prefix.as_deref().unwrap_or_default();
         // Blank is what Java trims: everything up to the space.
         let all = prefix == "/" || prefix.chars().all(|c| c <= ' ');
-        let count_at = out.len();
-        put_int(out, 0);
-        let mut count = 0;
-        for path in self.state.ephemerals(self.context.session) {
-            if all || path.starts_with(prefix) {
-                put_string(out, &path);
-                count += 1;
+        let (prefix, session) = (if all { "" } else { prefix }, self.context.session);
+        if self.leaves_gap(Source::Ephemerals(session), prefix, out) {
+            return Ok(());
+        }
+        let mut paths = Vec::new();
+        for node in self.state.ephemeral_nodes(session) {
+            let path = self.state.tree.path(node);
+            self.spend(work::EPHEMERAL + work::parse(path.len()));
+            self.afford(0)?;
+            if path.starts_with(prefix) {
+                paths.push(path);
             }
         }
-        out[count_at..count_at + 4].copy_from_slice(&i32::to_be_bytes(count));
+        paths.sort_unstable();
+        put_int(out, paths.len() as i32);
+        paths.iter().for_each(|path| put_string(out, path));
         Ok(())
     }
 
@@ -279,6 +421,7 @@ impl Read<'_> {
         let kind = WatchKind::from_code(kind).ok_or(ErrorCode::MarshallingError)?;
         let path = path.unwrap_or(Cow::Borrowed(NULL_PATH));
         let watcher = self.context.watcher;
+        self.spend(work::WATCH);
         let mut watches = self.watches.lock();
         let found = match op {
             OpCode::RemoveWatches => watches.remove(watcher, &path, kind),

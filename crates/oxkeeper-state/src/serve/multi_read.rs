@@ -8,14 +8,14 @@ use std::borrow::Cow;
 use oxkeeper_proto::client::MultiHeader;
 use oxkeeper_proto::{Encode, ErrorCode, OpCode, Reader};
 
-use super::{Read, decode};
+use super::{Read, decode, estimate_names, work};
 use crate::reply::put_error_part;
 use crate::{NodeId, State};
 
 /// Bytes of one result besides its data or names, at most: a header, a length and a stat.
 const RESULT_OVERHEAD: usize = 81;
 /// Longest reply whatever the limits are. The length of a frame is a signed 32-bit number.
-const MAX_REPLY_BYTES: usize = i32::MAX as usize - 1024;
+pub(super) const MAX_REPLY_BYTES: usize = i32::MAX as usize - 1024;
 
 /// Limits of one multiRead. A request that exceeds one fails as a whole with BadArguments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,14 +45,15 @@ impl MultiReadLimits {
     }
 
     /// Estimates how many bytes answering the multiRead in `body` appends to the output, including
-    /// the bytes that are dropped again when it exceeds a limit. ACLs are not considered.
+    /// the bytes that are dropped again when it exceeds a limit. ACLs are not considered, and the
+    /// size of a long list of children is extrapolated from its first names.
     pub fn estimate_reply(&self, state: &State, body: &[u8]) -> usize {
         let (mut bytes, mut payload) = (0, 0);
         for (op, path) in self.parse(&mut Reader::new(body)).unwrap_or_default() {
             let node = path.and_then(|path| state.tree.lookup(&path));
             let size = node.map_or(0, |node| match op {
                 OpCode::GetData => data_len(state, node),
-                _ => state.tree.child_names(node).map(|name| 4 + name.len()).sum(),
+                _ => estimate_names(state, node),
             });
             payload += size;
             bytes += RESULT_OVERHEAD + size;
@@ -90,14 +91,40 @@ fn data_len(state: &State, node: NodeId) -> usize {
     state.tree.data(node).map_or(0, <[u8]>::len)
 }
 
-/// The size of a node's child names as Apache ZooKeeper counts it: 4 for each name, and 1 for each
-/// of its characters.
-fn names_size(state: &State, node: NodeId) -> usize {
-    let characters = |name: &[u8]| name.iter().filter(|byte| *byte & 0xc0 != 0x80).count();
-    state.tree.child_names(node).map(|name| 4 + characters(name)).sum()
+/// The size of a child's name as Apache ZooKeeper counts it: 4, and 1 for each of its characters.
+pub(super) fn name_size(name: &[u8]) -> usize {
+    4 + name.iter().filter(|byte| *byte & 0xc0 != 0x80).count()
 }
 
 impl Read<'_> {
+    /// Gives up before the first part if all parts together exceed the limit of work, so that no
+    /// part is counted twice in the statistics. Otherwise lifts the limit.
+    fn afford_parts(&self, parts: &[Part<'_>]) -> Result<(), ErrorCode> {
+        let tree = &self.state.tree;
+        let mut needed = 0;
+        for (op, path) in parts {
+            let Some(node) = path.as_ref().and_then(|path| tree.lookup(path)) else { continue };
+            needed += match op {
+                OpCode::GetData => work::copy(data_len(self.state, node)),
+                _ => {
+                    self.afford(needed + tree.child_count(node) as usize)?;
+                    tree.child_names(node).map(|name| work::name(name.len())).sum()
+                }
+            };
+            self.afford(needed)?;
+        }
+        self.limit.set(usize::MAX);
+        Ok(())
+    }
+
+    /// The size of a node's child names. A long read adds it when it copies them.
+    fn names_size(&self, node: NodeId) -> usize {
+        match self.gaps {
+            Some(_) => 0,
+            None => self.state.tree.child_names(node).map(name_size).sum(),
+        }
+    }
+
     /// Only getData and getChildren may occur, else the whole request fails. No watch is set.
     pub(super) fn multi_read(
         &self,
@@ -107,13 +134,18 @@ impl Read<'_> {
         let max_response_bytes = i64::try_from(self.context.reply_limit).unwrap_or(i64::MAX);
         let limits = MultiReadLimits { max_ops: self.max_ops, max_response_bytes };
         let (before, mut payload) = (out.len(), 0);
-        for (op, path) in limits.parse(r)? {
+        let parts = limits.parse(r)?;
+        if self.limit.get() < usize::MAX {
+            self.afford_parts(&parts)?;
+        }
+        self.spend(parts.len() * work::REQUEST);
+        for (op, path) in parts {
             let path = path.ok_or(ErrorCode::MarshallingError)?;
             let start = out.len();
             MultiHeader { kind: op.code(), done: false, err: 0 }.encode(out);
             let size = match op {
                 OpCode::GetData => self.put_data(&path, out).map(|node| data_len(self.state, node)),
-                _ => self.put_children(&path, out).map(|node| names_size(self.state, node)),
+                _ => self.put_children(&path, out).map(|node| self.names_size(node)),
             };
             match size {
                 Ok(size) => payload += size,

@@ -5,13 +5,11 @@
 //! A null list, or a null path where something could be missed, ends the request with
 //! an error; what came before it has been done. Source: `docs/spec/client-protocol.md` 10.5.
 
-use std::borrow::Cow;
-
 use oxkeeper_proto::client::{EventKind, perms, put_notification};
 use oxkeeper_proto::snapshot::StatPersisted;
 use oxkeeper_proto::{DecodeError, ErrorCode, OpCode, Reader, Zxid};
 
-use super::Read;
+use super::{Read, work};
 use crate::watch::{Modes, NULL_PATH};
 
 /// The lists of a request, in their order, and the watch that each sets.
@@ -48,13 +46,22 @@ impl List {
     }
 }
 
-/// Calls `visit` for each path of a vector, which may be null as well as the paths.
-fn for_each<'a>(
-    r: &mut Reader<'a>,
-    mut visit: impl FnMut(Option<Cow<'a, str>>) -> Result<(), ErrorCode>,
-) -> Result<(), ErrorCode> {
-    let count = r.count(4).map_err(unparsable)?.ok_or(ErrorCode::MarshallingError)?;
-    (0..count).try_for_each(|_| visit(r.opt_string().map_err(unparsable)?))
+/// How far a setWatches has come. The default value is its beginning.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WatchesPosition {
+    /// Bytes of the request that are done with.
+    offset: usize,
+    /// Number of lists that were begun, and the paths that remain in the last of them.
+    lists: usize,
+    remaining: usize,
+    paths: usize,
+}
+
+impl WatchesPosition {
+    /// Number of paths that were handled, in all lists together.
+    pub fn paths(&self) -> usize {
+        self.paths
+    }
 }
 
 /// Passes over a vector of paths.
@@ -68,21 +75,43 @@ fn unparsable(_: DecodeError) -> ErrorCode {
 }
 
 impl Read<'_> {
-    /// Appends the notifications. A request that does not parse has no effect at all.
+    /// Handles paths from position `at` on, and appends their notifications. Returns the next
+    /// position if the limit of work is reached first. A request that does not parse has no effect
+    /// at all.
     pub(super) fn set_watches(
         &self,
-        op: OpCode,
+        op: i32,
         body: &[u8],
+        mut at: WatchesPosition,
         out: &mut Vec<u8>,
-    ) -> Result<(), ErrorCode> {
-        let lists = if op == OpCode::SetWatches { &LISTS[..3] } else { &LISTS[..] };
+    ) -> Result<Option<WatchesPosition>, ErrorCode> {
+        let lists = if op == OpCode::SetWatches.code() { &LISTS[..3] } else { &LISTS[..] };
         let mut r = Reader::new(body);
         let seen = r.long().map_err(unparsable)?;
-        let mut check = r.clone();
-        lists.iter().try_for_each(|_| skip(&mut check)).map_err(unparsable)?;
-        lists.iter().try_for_each(|list| {
-            for_each(&mut r, |path| self.set_watch(*list, path.as_deref(), seen, out))
-        })
+        if at.offset == 0 {
+            let mut check = r.clone();
+            lists.iter().try_for_each(|_| skip(&mut check)).map_err(unparsable)?;
+        } else {
+            r.take(at.offset - r.position()).map_err(unparsable)?;
+        }
+        loop {
+            while at.remaining == 0 {
+                if at.lists == lists.len() {
+                    return Ok(None);
+                }
+                let count = r.count(4).map_err(unparsable)?;
+                at.remaining = count.ok_or(ErrorCode::MarshallingError)?;
+                at.lists += 1;
+            }
+            if self.work.get() >= self.limit.get().max(1) {
+                return Ok(Some(WatchesPosition { offset: r.position(), ..at }));
+            }
+            let path = r.opt_string().map_err(unparsable)?;
+            self.spend(work::REQUEST + work::parse(path.as_deref().map_or(0, str::len)));
+            self.set_watch(lists[at.lists - 1], path.as_deref(), seen, out)?;
+            at.remaining -= 1;
+            at.paths += 1;
+        }
     }
 
     fn set_watch(

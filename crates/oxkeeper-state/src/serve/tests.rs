@@ -1,3 +1,5 @@
+mod steps;
+
 use std::sync::Arc;
 
 use oxkeeper_proto::client::{

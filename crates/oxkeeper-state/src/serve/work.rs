@@ -1,0 +1,34 @@
+//! The units in which the work of reads is counted.
+//!
+//! Cores have no clock, so a connection's turn is bounded by counted work. One unit is about the
+//! cost of visiting one znode.
+
+/// The work of any request: decoding it, one lookup, and the header of its reply.
+pub const REQUEST: usize = 8;
+/// The work of setting or removing one watch.
+pub const WATCH: usize = 16;
+/// The work of building the path of one ephemeral znode, and of its share of the sorting.
+pub(super) const EPHEMERAL: usize = 8;
+
+/// Bytes that one unit of work copies to memory that is new to the process.
+const COPIED_BYTES: usize = 128;
+
+/// The work of copying this many bytes.
+pub const fn copy(bytes: usize) -> usize {
+    bytes / COPIED_BYTES
+}
+
+/// The bytes that this much work copies.
+pub(super) const fn copyable(work: usize) -> usize {
+    work.saturating_mul(COPIED_BYTES)
+}
+
+/// The work of parsing this many bytes of paths, and of hashing and looking up their components.
+pub const fn parse(bytes: usize) -> usize {
+    bytes / 16
+}
+
+/// The work of one child name of this length.
+pub(super) const fn name(bytes: usize) -> usize {
+    1 + copy(bytes)
+}

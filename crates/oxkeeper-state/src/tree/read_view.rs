@@ -1,0 +1,282 @@
+//! Lets a long read see parts of the tree as they were when it began, while the tree changes.
+//!
+//! A read names its [`Source`]s when it opens a view, and then takes their items in steps. The
+//! writer records in every open view what the read could not find later:
+//!
+//! - the slots of new nodes, which the read skips;
+//! - the item of each node that is deleted or overwritten, if it belongs to one of the sources.
+//!
+//! A source yields its surviving nodes first, and then the saved items of the nodes that it has
+//! not yielded. Without an open view, a change of the tree costs one comparison more.
+
+use std::sync::{Arc, Weak};
+
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
+use oxkeeper_proto::SessionId;
+use parking_lot::Mutex;
+
+use super::node::NONE;
+use super::{NodeId, Tree};
+use crate::State;
+use crate::owner::OwnerKind;
+
+/// The open views of a tree. The lock lets readers add one; the writer does not need it.
+pub(super) type ReadViews = Mutex<Vec<Weak<Mutex<ReadView>>>>;
+
+/// A part of the tree that a read takes item by item.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Source {
+    /// One item: the data of the node.
+    Data(NodeId),
+    /// The name of each child.
+    Children(NodeId),
+    /// An empty item for each node below this one.
+    Descendants(NodeId),
+    /// The path of each ephemeral node of the session.
+    Ephemerals(SessionId),
+}
+
+/// How far a source has been read.
+#[derive(Clone, Copy, Debug)]
+enum Position {
+    /// This node of the tree is next. For ephemerals: the first one from this slot on.
+    Live(NodeId),
+    /// The saved item with this index is next.
+    Saved(usize),
+}
+
+/// A set of nodes, as a bitmap that has only its non-zero words.
+#[derive(Debug, Default)]
+struct NodeSet(HashMap<u32, u64, FixedState>);
+
+impl NodeSet {
+    fn insert(&mut self, node: NodeId) {
+        *self.0.entry(node.0 / 64).or_default() |= 1 << (node.0 % 64);
+    }
+
+    fn contains(&self, node: NodeId) -> bool {
+        self.0.get(&(node.0 / 64)).is_some_and(|word| word >> (node.0 % 64) & 1 != 0)
+    }
+}
+
+/// The item of a node that has changed, as it was when the view was opened.
+type SavedItem = (NodeId, Box<[u8]>);
+
+/// The sources of one read. A [`NodeId`] here names the node that had the slot when the view was
+/// opened.
+#[derive(Debug, Default)]
+pub(crate) struct ReadView {
+    /// Has a key for every source.
+    saved: HashMap<Source, Vec<SavedItem>, FixedState>,
+    /// Whether a source is [`Source::Descendants`], for which the writer must look at ancestors.
+    has_descendants: bool,
+    /// Slots that were given to new nodes.
+    added: NodeSet,
+    /// The source that is being read.
+    current: Option<(Source, Position)>,
+    /// The nodes that the current source has yielded.
+    yielded: NodeSet,
+    /// Reused for the paths of ephemerals.
+    path: String,
+}
+
+impl ReadView {
+    /// Passes the items of `source` to `take` until that returns false. Returns true if the source
+    /// has ended, and false if it must be read again before any other source.
+    pub(crate) fn read(
+        &mut self,
+        state: &State,
+        source: Source,
+        mut take: impl FnMut(&[u8]) -> bool,
+    ) -> bool {
+        let tree = &state.tree;
+        let mut position = match self.current.take() {
+            Some((_, position)) => position,
+            None => self.start(tree, source),
+        };
+        loop {
+            let wants_more = match position {
+                Position::Live(node) => {
+                    let Some((node, next)) = self.advance(state, source, node) else {
+                        position = Position::Saved(0);
+                        continue;
+                    };
+                    position = next;
+                    if self.added.contains(node) {
+                        continue;
+                    }
+                    self.yielded.insert(node);
+                    take(item(tree, source, node, &mut self.path))
+                }
+                Position::Saved(index) => {
+                    let Some((node, item)) = self.saved[&source].get(index) else {
+                        self.yielded = NodeSet::default();
+                        return true;
+                    };
+                    position = Position::Saved(index + 1);
+                    self.yielded.contains(*node) || take(item)
+                }
+            };
+            if !wants_more {
+                self.current = Some((source, position));
+                return false;
+            }
+        }
+    }
+
+    fn start(&self, tree: &Tree, source: Source) -> Position {
+        let first = match source {
+            Source::Data(node) => self.saved[&source].is_empty().then_some(node),
+            Source::Children(top) | Source::Descendants(top) => {
+                let survives = tree.at_slot(top.0).is_some() && !self.added.contains(top);
+                survives.then(|| self.first_child(tree, top)).flatten()
+            }
+            Source::Ephemerals(_) => Some(NodeId(0)),
+        };
+        first.map_or(Position::Saved(0), Position::Live)
+    }
+
+    /// Returns the node at `Position::Live(at)`, and the position after it.
+    fn advance(&self, state: &State, source: Source, at: NodeId) -> Option<(NodeId, Position)> {
+        let Source::Ephemerals(session) = source else {
+            return Some((at, self.after(&state.tree, source, at)));
+        };
+        let slot = *state.ephemerals.get(&session)?.range(at.0..).next()?;
+        Some((NodeId(slot), Position::Live(NodeId(slot + 1))))
+    }
+
+    /// The position after `node` in a walk that visits parents before their children.
+    fn after(&self, tree: &Tree, source: Source, mut node: NodeId) -> Position {
+        let (Source::Children(top) | Source::Descendants(top)) = source else {
+            return Position::Saved(0);
+        };
+        if let Source::Descendants(_) = source
+            && let Some(child) = self.first_child(tree, node)
+        {
+            return Position::Live(child);
+        }
+        while node != top {
+            // New nodes are appended, so no old sibling follows a new one.
+            if let Some(sibling) = self.old(tree.node(node).next) {
+                return Position::Live(sibling);
+            }
+            node = NodeId(tree.node(node).parent);
+        }
+        Position::Saved(0)
+    }
+
+    fn first_child(&self, tree: &Tree, node: NodeId) -> Option<NodeId> {
+        self.old(tree.record(tree.node(node))?.first_child)
+    }
+
+    /// The node that a link of the tree points to, unless it is newer than the view.
+    fn old(&self, slot: u32) -> Option<NodeId> {
+        (slot != NONE && !self.added.contains(NodeId(slot))).then_some(NodeId(slot))
+    }
+
+    /// Saves the item that `node` contributes to `source`, if the read has that source.
+    fn save(&mut self, tree: &Tree, source: Source, node: NodeId) {
+        if let Some(items) = self.saved.get_mut(&source)
+            && (items.is_empty() || source != Source::Data(node))
+        {
+            items.push((node, item(tree, source, node, &mut self.path).into()));
+        }
+    }
+
+    /// Saves the items of a childless node that is about to be deleted.
+    fn before_delete(&mut self, tree: &Tree, node: NodeId) {
+        let parent = NodeId(tree.node(node).parent);
+        self.save(tree, Source::Data(node), node);
+        self.save(tree, Source::Children(parent), node);
+        if let OwnerKind::Ephemeral(session) = tree.owner_kind(node) {
+            self.save(tree, Source::Ephemerals(session), node);
+        }
+        if self.has_descendants {
+            for ancestor in std::iter::successors(Some(parent), |above| tree.parent(*above)) {
+                self.save(tree, Source::Descendants(ancestor), node);
+            }
+        }
+        if let Some((source @ (Source::Children(_) | Source::Descendants(_)), Position::Live(next))) =
+            self.current
+            && next == node
+        {
+            self.current = Some((source, self.after(tree, source, node)));
+        }
+    }
+}
+
+/// The item that `node` contributes to `source`. `path` is a buffer.
+fn item<'a>(tree: &'a Tree, source: Source, node: NodeId, path: &'a mut String) -> &'a [u8] {
+    match source {
+        Source::Data(_) => tree.data(node).unwrap_or_default(),
+        Source::Children(_) => tree.blobs.name(tree.node(node).blob),
+        Source::Descendants(_) => &[],
+        Source::Ephemerals(_) => {
+            path.clear();
+            tree.push_path(node, path);
+            path.as_bytes()
+        }
+    }
+}
+
+impl Tree {
+    /// Opens a view of `sources` as they are now. Dropping it closes it.
+    pub(crate) fn open_read_view(
+        &self,
+        sources: impl Iterator<Item = Source>,
+    ) -> Arc<Mutex<ReadView>> {
+        let saved: HashMap<_, _, _> = sources.map(|source| (source, Vec::new())).collect();
+        let has_descendants = saved.keys().any(|source| matches!(source, Source::Descendants(_)));
+        let view = Arc::new(Mutex::new(ReadView { saved, has_descendants, ..ReadView::default() }));
+        let mut views = self.read_views.lock();
+        views.retain(|view| view.strong_count() > 0);
+        views.push(Arc::downgrade(&view));
+        view
+    }
+
+    /// Whether this tree has kept `view` up to date. If not, the view must not be read.
+    pub(crate) fn has_read_view(&self, view: &Arc<Mutex<ReadView>>) -> bool {
+        self.read_views.lock().iter().any(|open| open.as_ptr() == Arc::as_ptr(view))
+    }
+
+    /// Tells the open views that `node` was added.
+    #[inline]
+    pub(super) fn note_added(&mut self, node: NodeId) {
+        self.update_read_views(|view, _| view.added.insert(node));
+    }
+
+    /// Tells the open views that the data of `node` is about to change.
+    #[inline]
+    pub(super) fn note_set_data(&mut self, node: NodeId) {
+        self.update_read_views(|view, tree| {
+            if !view.added.contains(node) {
+                view.save(tree, Source::Data(node), node);
+            }
+        });
+    }
+
+    /// Tells the open views that `node` and everything below it is about to be deleted.
+    #[inline]
+    pub(super) fn note_delete(&mut self, node: NodeId) {
+        if !self.read_views.get_mut().is_empty() && self.child_count(node) > 0 {
+            // Only a replay over a fuzzy snapshot does this, and such a tree serves no reads.
+            self.read_views.get_mut().clear();
+        }
+        self.update_read_views(|view, tree| {
+            if !view.added.contains(node) {
+                view.before_delete(tree, node);
+            }
+        });
+    }
+
+    #[inline]
+    fn update_read_views(&mut self, update: impl Fn(&mut ReadView, &Tree)) {
+        if self.read_views.get_mut().is_empty() {
+            return;
+        }
+        let mut views = std::mem::take(self.read_views.get_mut());
+        views.retain(|view| view.upgrade().map(|view| update(&mut view.lock(), self)).is_some());
+        *self.read_views.get_mut() = views;
+    }
+}
