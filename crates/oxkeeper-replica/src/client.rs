@@ -8,16 +8,20 @@
 //! A request that cannot be answered at once (a write, a sync, or a read behind one) waits in a queue,
 //! whose front is a write or sync in flight. When that completes, the reads behind it are answered
 //! before any later write of the session is applied, and as fast as the client reads (`replies`).
+//! The work of one call is bounded (`turn`), and a costly read takes several calls (`reads`).
 //! Source: `docs/spec/client-protocol.md` 2, 3.
 
 mod backlog;
 pub mod budget;
 mod estimate;
+mod long_reads;
 pub(crate) mod output;
 mod queue;
+mod reads;
 mod replies;
 mod request;
 pub mod statistics;
+mod turn;
 pub mod wake;
 
 use std::fmt;
@@ -29,6 +33,7 @@ use oxkeeper_proto::client::{ConnectResponse, EventKind, Id, ReplyHeader};
 use oxkeeper_proto::ids::session_password;
 use oxkeeper_proto::{Encode, ErrorCode, SessionId, Zxid};
 use oxkeeper_state::auth;
+use oxkeeper_state::serve::work;
 use oxkeeper_state::watch::WatcherId;
 use parking_lot::Mutex;
 
@@ -38,8 +43,10 @@ use crate::replica::Input;
 use crate::shared::Shared;
 use output::Outgoing;
 use queue::RequestQueue;
+use reads::Unfinished;
 use request::Batch;
 use statistics::ClientStats;
+use turn::Turn;
 use wake::{Wake, Written};
 
 /// Most identities of a connection, and most bytes of them together.
@@ -51,7 +58,8 @@ pub struct Progress {
     /// Bytes of the input that are done with.
     pub consumed: usize,
     /// The connection takes no more input for now: a handshake, back-pressure or full output is in
-    /// the way. Call [`Client::on_input`] again after taking output, and when woken.
+    /// the way, or its turn is over. Call [`Client::on_input`] again after taking output, and when
+    /// woken.
     pub paused: bool,
     /// Close at once, in plain words why. Output already queued is not sent.
     pub close: Option<String>,
@@ -95,6 +103,10 @@ struct Inner {
     phase: ConnectionPhase,
     out: Outgoing,
     pending: RequestQueue,
+    /// Present while the read at the front of `pending` is answered over several turns.
+    unfinished: Option<Box<Unfinished>>,
+    /// The work of the task since it was last asked to yield.
+    worked: usize,
     /// The position in the admission queue, while the next request waits for capacity.
     ticket: Option<Arc<Ticket>>,
     /// Holds the bytes of unanswered requests after the connection has ended. The replica keeps the
@@ -134,6 +146,9 @@ pub trait Connection: Send + Sync {
     /// It is also called, from any thread and with locks held, when a request that waited for
     /// capacity is admitted. It must not call back into the client.
     fn wake(&self);
+    /// Asks the connection's task to let all other tasks run before it next calls
+    /// [`Client::on_input`]. It is called from within that function.
+    fn end_turn(&self) {}
     /// Takes the client's output and writes what the socket takes at once.
     fn write(&self, client: &Client) -> Written;
     /// Bytes of output that were taken and are not written, and room for more.
@@ -169,6 +184,8 @@ impl Client {
                 phase: ConnectionPhase::New,
                 out: Outgoing::default(),
                 pending: RequestQueue::default(),
+                unfinished: None,
+                worked: 0,
                 ticket: None,
                 abandoned: None,
                 ids: Arc::new(vec![auth::ip_identity(peer.ip())]),
@@ -211,7 +228,16 @@ impl Client {
     /// task must then call [`Self::on_input`] when woken, even if its socket is full, because other
     /// connections wait for the capacity that this one was granted.
     pub fn awaits_admission(&self) -> bool {
-        self.inner.lock().ticket.is_some()
+        let inner = self.inner.lock();
+        inner.ticket.is_some() || inner.unfinished.as_ref().is_some_and(|read| read.is_long_read())
+    }
+
+    /// How many paths of a setWatches are handled, if one has begun and is not answered yet.
+    pub fn watches_set_so_far(&self) -> Option<usize> {
+        match self.inner.lock().unfinished.as_deref()? {
+            Unfinished::SetWatches(position) => Some(position.paths()),
+            _ => None,
+        }
     }
 
     /// Numbers for operators.
@@ -237,7 +263,8 @@ impl Client {
     // ---- for the connection's task
 
     /// Takes whole frames from `buf`; answers what can be answered, and appends the rest to `inputs`
-    /// for the replica, in order.
+    /// for the replica, in order. If that is too much work for one turn, it pauses and wakes the
+    /// connection.
     pub fn on_input(
         self: &Arc<Self>,
         shared: &Shared,
@@ -245,15 +272,16 @@ impl Client {
         now_us: u64,
         inputs: &mut Vec<Input>,
     ) -> Progress {
-        // Lock order: state before client. Held for the whole batch of pipelined requests.
+        // Lock order: state before client. Held for the whole turn.
         let state = shared.state.read();
         let mut inner = self.inner.lock();
         let limit_ms = shared.settings.limits.throttled_op_wait_ms;
         let held_ms =
             inner.throttled_since_ms.take().map_or(0, |since_ms| now_us / 1000 - since_ms);
         let too_late = limit_ms > 0 && held_ms > limit_ms;
+        let turn = &mut Turn::of_task(shared.flow_limits());
         if inner.pending.is_deferred() {
-            inner.drain(self, shared, &state, now_us);
+            inner.drain_in_turn(self, shared, &state, now_us, turn);
         }
         let batch = Batch {
             client: self,
@@ -262,6 +290,7 @@ impl Client {
             now_us,
             too_late,
             inputs,
+            turn,
             reads: 0,
             operations: Operations::default(),
             login: None,
@@ -272,6 +301,16 @@ impl Client {
         inner.read.enter_reads();
         inner.out.measure(shared);
         inner.wake.looked(progress.paused);
+        inner.release_stalled_read(shared);
+        // Short turns add up, because a task whose input never ends would never wait otherwise.
+        inner.worked += turn.spent();
+        if turn.is_interrupted() || turn.limit() <= inner.worked {
+            inner.worked = 0;
+            self.connection.end_turn();
+        }
+        if turn.is_interrupted() {
+            self.connection.wake();
+        }
         progress
     }
 
@@ -335,8 +374,16 @@ impl Client {
 
     /// The connection task has ended: what was not answered never will be.
     pub fn disconnected(&self, shared: &Shared) {
+        self.disconnected_but_for_watches(shared);
+        shared.watches.lock().unregister(self.id);
+    }
+
+    /// Like [`Self::disconnected`], for a caller that goes on to call [`Self::remove_some_watches`]
+    /// until that returns true.
+    pub fn disconnected_but_for_watches(&self, shared: &Shared) {
         let mut inner = self.inner.lock();
         inner.phase = ConnectionPhase::Closing;
+        inner.unfinished = None;
         let limits = *shared.flow_limits();
         shared.admission.cancel(&limits, &mut inner.ticket);
         let reservation = inner.pending.abandon(shared);
@@ -347,7 +394,13 @@ impl Client {
         inner.out = Outgoing::default();
         drop(inner);
         shared.output_budget.forget(self.id);
-        shared.watches.lock().unregister(self.id);
+    }
+
+    /// Removes as many watches of a connection that has ended as fit into one turn. Returns true
+    /// when none are left.
+    pub fn remove_some_watches(&self, shared: &Shared) -> bool {
+        let max_paths = (shared.flow_limits().turn_work / work::WATCH).max(1);
+        shared.watches.lock().unregister_some(self.id, max_paths)
     }
 
     // ---- for everybody

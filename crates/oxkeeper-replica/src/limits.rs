@@ -61,7 +61,7 @@ impl Default for LimitSettings {
     }
 }
 
-/// Limits of the back-pressure by bytes. A connection that reaches one waits; it is not closed.
+/// Limits of the back-pressure by bytes and by work. A connection that reaches one waits; it is not closed.
 ///
 /// A server has at most `server_bytes + light_server_bytes` and one more request in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,6 +78,10 @@ pub struct FlowLimits {
     /// Bytes of unread output above which a connection's reads wait. A write also waits while the
     /// replies to the reads before it are expected to be larger than this.
     pub output_bytes: usize,
+    /// Units of [`work`](oxkeeper_state::serve::work) after which a connection lets the others have
+    /// a turn. A read that needs more is answered in steps, and a write waits while the reads before
+    /// it are expected to need more.
+    pub turn_work: usize,
 }
 
 impl FlowLimits {
@@ -88,6 +92,7 @@ impl FlowLimits {
         light_connection_bytes: 64 << 10,
         light_server_bytes: 16 << 20,
         output_bytes: 1 << 20,
+        turn_work: 16_384,
     };
 }
 

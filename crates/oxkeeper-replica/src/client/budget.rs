@@ -14,6 +14,7 @@ use oxkeeper_state::watch::WatcherId;
 use parking_lot::Mutex;
 
 use super::Connection;
+use super::long_reads::LongReadQueue;
 use crate::Map;
 
 /// Output of fewer bytes than this is not charged, which keeps ordinary requests away from a
@@ -26,6 +27,8 @@ pub struct OutputBudget {
     charged: AtomicUsize,
     /// Connections whose next read waits for the budget. Its lock is taken after all others.
     waiting: Mutex<Map<WatcherId, Arc<dyn Connection>>>,
+    /// The reads whose replies are built in steps.
+    pub(super) long_reads: Arc<LongReadQueue>,
 }
 
 impl fmt::Debug for OutputBudget {
@@ -36,7 +39,12 @@ impl fmt::Debug for OutputBudget {
 
 impl OutputBudget {
     pub(crate) fn new(limit: usize) -> Arc<OutputBudget> {
-        Arc::new(OutputBudget { limit, charged: AtomicUsize::new(0), waiting: Mutex::default() })
+        Arc::new(OutputBudget {
+            limit,
+            charged: AtomicUsize::new(0),
+            waiting: Mutex::default(),
+            long_reads: Arc::default(),
+        })
     }
 
     /// Bytes at which large replies begin to wait. The last one that is admitted may exceed it.

@@ -1,39 +1,55 @@
-//! Estimates the size of the reply to a read without answering it.
+//! Estimates the reply to a read, and the work of answering it, without answering it.
 
-use oxkeeper_proto::client::ReadRequest;
+use std::borrow::Cow;
+
 use oxkeeper_proto::{Decode, OpCode, Reader};
-use oxkeeper_state::State;
+use oxkeeper_state::serve::{estimate_names, work};
+use oxkeeper_state::{State, Tree};
 
 /// Bytes of a reply without data: the length prefix, the header and a stat, rounded up.
 const FIXED_BYTES: usize = 100;
 
-/// Returns about how many bytes the reply to a read takes, or `None` if that is not cheap to tell.
+/// What a read is expected to take.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Estimate {
+    /// Bytes of its reply.
+    pub bytes: usize,
+    /// Units of [`work`], not counting the copying of `bytes`. `None` if that is not cheap to tell.
+    pub work: Option<usize>,
+}
+
+/// Estimates a read in constant time, or returns `None` if that is not possible.
 ///
 /// `largest_write` is the size of the largest write that the read waits for. That write may be
 /// what the read returns.
-pub(super) fn reply_bytes(
+pub(super) fn of_read(
     state: &State,
     op: i32,
     body: &[u8],
     largest_write: usize,
-) -> Option<usize> {
-    let node = || state.tree.lookup(&ReadRequest::decode(&mut Reader::new(body)).ok()?.path);
-    let variable = match OpCode::from_code(op)? {
+) -> Option<Estimate> {
+    let tree = &state.tree;
+    let node = Cow::<str>::decode(&mut Reader::new(body)).ok().and_then(|path| tree.lookup(&path));
+    let children = node.map_or(0, |node| tree.child_count(node) as usize);
+    let (bytes, visited) = match OpCode::from_code(op)? {
         OpCode::GetData => {
-            let data = node().and_then(|node| state.tree.data(node));
-            data.map_or(0, <[u8]>::len).max(largest_write)
+            let data = node.and_then(|node| tree.data(node));
+            (data.map_or(0, <[u8]>::len).max(largest_write), Some(0))
         }
         OpCode::GetChildren | OpCode::GetChildren2 => {
-            let names = node().into_iter().flat_map(|node| state.tree.children(node));
-            names.map(|(_, name)| 4 + name.len()).sum::<usize>() + largest_write
+            (node.map_or(0, |node| estimate_names(state, node)) + largest_write, Some(children))
+        }
+        OpCode::GetAllChildrenNumber => {
+            (0, (children == 0 || node == Some(Tree::ROOT)).then_some(0))
         }
         OpCode::Ping
         | OpCode::Exists
         | OpCode::AddWatch
         | OpCode::CheckWatches
-        | OpCode::RemoveWatches
-        | OpCode::GetAllChildrenNumber => 0,
+        | OpCode::RemoveWatches => (0, Some(0)),
         _ => return None,
     };
-    Some(FIXED_BYTES + variable)
+    let acl = node.and_then(|node| state.acls.get(tree.acl(node))).map_or(0, <[_]>::len);
+    let work = visited.map(|visited| work::REQUEST + work::parse(body.len()) + acl + visited);
+    Some(Estimate { bytes: FIXED_BYTES + bytes, work })
 }

@@ -20,7 +20,7 @@ pub const MUCH: usize = 1 << 20;
 /// instead if that is more.
 const LIMIT: usize = 64 << 20;
 /// Bytes of a reply before its body: the length prefix, xid, zxid and error code.
-const REPLY_HEAD: usize = 20;
+pub(super) const REPLY_HEAD: usize = 20;
 
 /// Most room that is made before it is needed.
 const MOST_USUAL: usize = 16 << 10;
@@ -45,6 +45,16 @@ pub(super) struct Outgoing {
     /// The share of this output in the budget.
     charge: Charge,
     taken: Taken,
+    /// Present while a read is answered in steps.
+    held: Option<Box<Held>>,
+}
+
+/// Notifications that wait for a read to end. They are dropped if the connection closes first.
+#[derive(Debug, Default)]
+struct Held {
+    bytes: Vec<u8>,
+    /// How many of them [`Outgoing::measure`] has seen.
+    measured: usize,
 }
 
 /// Output that the connection's writer has taken and still holds in memory.
@@ -59,7 +69,7 @@ impl Outgoing {
     /// Bytes that back-pressure does not bound: notifications, replies to writes, and replies to
     /// reads that turned out larger than expected. Only these can get a client closed.
     pub fn unpaced_len(&self) -> usize {
-        self.bytes.len() - self.paced + self.backlog_bytes()
+        self.bytes.len() - self.paced + self.backlog_bytes() + self.held_bytes()
     }
 
     /// Like [`Self::unpaced_len`], including what the writer has taken and not yet written.
@@ -69,7 +79,7 @@ impl Outgoing {
 
     /// Bytes that nobody has taken yet, as the budget counts them.
     fn queued(&self) -> usize {
-        self.bytes.len() + self.dropped + self.backlog_bytes()
+        self.bytes.len() + self.dropped + self.backlog_bytes() + self.held_bytes()
     }
 
     /// Makes room in the budget for a reply of about `bytes`. Returns false if the reply must wait;
@@ -83,6 +93,11 @@ impl Outgoing {
         let granted = shared.output_budget.reserve(&mut self.charge, total, waiter);
         self.reserved = if granted { bytes } else { 0 };
         granted
+    }
+
+    /// The reply for which [`Self::reserve`] has made room is not built now.
+    pub fn cancel_reservation(&mut self) {
+        self.reserved = 0;
     }
 
     /// Charges for a reply of `bytes` that was just appended, in place of what was reserved for it.
@@ -128,7 +143,7 @@ impl Outgoing {
 
     /// Room that is kept for more.
     pub fn capacity(&self) -> usize {
-        self.bytes.capacity() + self.backlog_bytes()
+        self.bytes.capacity() + self.backlog_bytes() + self.held_bytes()
     }
 
     /// Gives back the room if nothing is in it.
@@ -199,7 +214,35 @@ impl Outgoing {
 
     /// A watch has fired. No room is made for more: thousands of connections may be told at once.
     pub fn put_notification(&mut self, zxid: Zxid, kind: EventKind, path: &str) {
-        put_notification(&mut self.bytes, zxid, kind, path);
+        let out = self.held.as_mut().map_or(&mut self.bytes, |held| &mut held.bytes);
+        put_notification(out, zxid, kind, path);
+    }
+
+    /// Keeps further notifications out of the output until [`Self::release_notifications`].
+    pub fn hold_notifications(&mut self) {
+        assert!(!self.has_backlog(), "no read begins while the output is full");
+        self.held.get_or_insert_default();
+    }
+
+    /// Puts the held notifications into the output, before its last `before_last` bytes. Those
+    /// must not have been measured yet.
+    pub fn release_notifications(&mut self, before_last: usize) {
+        if let Some(held) = self.held.take() {
+            let at = self.bytes.len() - before_last;
+            self.bytes.splice(at..at, held.bytes);
+        }
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.held.as_ref().map_or(0, |held| held.bytes.len())
+    }
+
+    /// Appends a reply frame that was built elsewhere, if possible without copying it.
+    pub fn put_long_reply(&mut self, reply: Vec<u8>) {
+        match self.bytes.is_empty() {
+            true => self.bytes = reply,
+            false => self.bytes.extend_from_slice(&reply),
+        }
     }
 
     /// For those who append whole frames themselves.
@@ -213,8 +256,12 @@ impl Outgoing {
     /// Tells the statistics of the frames that were appended since the last time: once per batch.
     pub fn measure(&mut self, shared: &Shared) {
         self.charge.set(&shared.output_budget, self.queued());
+        let mut new = self.bytes.len() - self.measured;
+        if let Some(held) = &mut self.held {
+            new += held.bytes.len() - std::mem::replace(&mut held.measured, held.bytes.len());
+        }
         if MUCH <= self.unread() {
-            shared.unread.fetch_add(self.bytes.len() - self.measured, Ordering::Relaxed);
+            shared.unread.fetch_add(new, Ordering::Relaxed);
         }
         self.record_sizes(shared);
     }

@@ -7,7 +7,7 @@ use oxkeeper_proto::ErrorCode;
 use oxkeeper_proto::client::RequestHeader;
 use oxkeeper_state::State;
 
-use super::estimate;
+use super::estimate::{self, Estimate};
 use crate::admission::Reservation;
 use crate::limits::FlowLimits;
 use crate::shared::Shared;
@@ -22,9 +22,9 @@ pub(super) enum Pending {
     Write { xid: i32, op: i32, large: i64, reservation: Reservation },
     /// In flight through the replica; its reply echoes the path.
     Sync { xid: i32, body: Box<[u8]>, reservation: Reservation },
-    /// Waits for what is before it. `expected` is the estimated size of its reply, or 0 until a
-    /// write or sync follows it.
-    Read { header: RequestHeader, body: Box<[u8]>, expected: usize },
+    /// Waits for what is before it. `expected` is the estimated size of its reply and `work` that
+    /// of its work. Both are 0 until a write or sync follows it.
+    Read { header: RequestHeader, body: Box<[u8]>, expected: usize, work: usize },
     /// Decided already; waits for what is before it.
     Failed { xid: i32, code: ErrorCode, close: bool },
     /// An auth reply; waits for what is before it.
@@ -78,14 +78,21 @@ struct Totals {
     bytes: usize,
     /// Estimated bytes of the replies to reads.
     expected: usize,
+    /// Estimated work of the reads.
+    work: usize,
 }
 
 impl Totals {
+    fn fit(&self, limits: &FlowLimits) -> bool {
+        self.expected <= limits.output_bytes && self.work <= limits.turn_work
+    }
+
     /// Takes a request out of the sums, and releases what it has reserved.
     fn remove(&mut self, shared: &Shared, request: &Pending) {
         self.bytes -= request.bytes();
-        if let Pending::Read { expected, .. } = request {
+        if let Pending::Read { expected, work, .. } = request {
             self.expected -= expected;
+            self.work -= work;
         } else if request.is_in_flight() {
             self.in_flight -= 1;
             request.release_large_bytes(shared);
@@ -172,21 +179,36 @@ impl RequestQueue {
         if self.front()?.request.is_in_flight() { None } else { self.pop(shared) }
     }
 
-    /// Whether the replies to all queued reads are expected to fit into `limit` bytes. Reads are
+    /// Returns a read that [`Self::pop_decided`] has removed, and that is not answered yet.
+    pub fn put_back(&mut self, waiting: Waiting) {
+        let Pending::Read { body, expected, work, .. } = &waiting.request else {
+            unreachable!("only a read can be left unanswered")
+        };
+        self.totals.bytes += body.len();
+        self.totals.expected += expected;
+        self.totals.work += work;
+        self.requests.push_front(waiting);
+    }
+
+    /// Whether all queued reads are expected to fit into the output and into one turn. Reads are
     /// estimated here, so that those which no write follows cost nothing.
-    pub fn replies_fit(&mut self, state: &State, limit: usize) -> bool {
+    pub fn replies_fit(&mut self, state: &State, limits: &FlowLimits) -> bool {
         let newest_first = self.requests.iter_mut().rev().map(|waiting| &mut waiting.request);
         for request in newest_first.take_while(|request| !request.is_in_flight()) {
-            if limit < self.totals.expected {
+            if !self.totals.fit(limits) {
                 break;
             }
-            if let Pending::Read { header, body, expected: expected @ 0 } = request {
-                let bytes = estimate::reply_bytes(state, header.op, body, self.largest_write);
-                *expected = bytes.unwrap_or(limit + 1);
+            if let Pending::Read { header, body, expected: expected @ 0, work } = request {
+                (*expected, *work) =
+                    match estimate::of_read(state, header.op, body, self.largest_write) {
+                        Some(Estimate { bytes, work: Some(work) }) => (bytes, work),
+                        _ => (limits.output_bytes + 1, 0),
+                    };
                 self.totals.expected += *expected;
+                self.totals.work += *work;
             }
         }
-        self.totals.expected <= limit
+        self.totals.fit(limits)
     }
 
     /// The write `xid` needs the replica no more: it is answered with this, in its turn. Returns
@@ -202,8 +224,9 @@ impl RequestQueue {
         true
     }
 
-    /// Notes that the remaining requests wait only for the client to read. They do not count
-    /// towards `globalOutstandingLimit` meanwhile, or a slow reader would throttle all clients.
+    /// Notes that the remaining requests wait only for the client to read, or for the connection's
+    /// next turn. They do not count towards `globalOutstandingLimit` meanwhile, or a slow reader
+    /// would throttle all clients.
     pub fn defer(&mut self, shared: &Shared) {
         if !std::mem::replace(&mut self.deferred, true) {
             shared.add_outstanding(-(self.len() as i64));

@@ -4,26 +4,27 @@
 //! answered in one of two ways:
 //!
 //! - If another write or sync follows them, they are answered at once, because they must not see
-//!   that write. It was admitted only because their replies were expected to be small.
-//! - Otherwise they are answered while the output and the server's budget for output have capacity.
-//!   The rest is deferred, and the connection's task answers it as clients read. The connection
-//!   takes no input meanwhile, so no later write of the session can be applied first.
+//!   that write. It was admitted only because they were expected to be small and cheap.
+//! - Otherwise they are answered while the output and the server's budget for output have capacity,
+//!   and the [turn](super::turn) lasts. The rest is deferred, and the connection's task answers it.
+//!   The connection takes no input meanwhile, so no later write of the session can be applied first.
 
 use std::sync::atomic::Ordering;
 
-use oxkeeper_proto::client::{ReplyHeader, RequestHeader};
+use oxkeeper_proto::client::ReplyHeader;
 use oxkeeper_proto::{ErrorCode, OpCode, Zxid};
 use oxkeeper_state::State;
 use oxkeeper_state::apply::Outcome;
 use oxkeeper_state::reply::put_reply;
-use oxkeeper_state::serve::{ReadContext, serve_with_max_ops};
+use oxkeeper_state::serve::work;
 
 use super::budget::LARGE_OUTPUT;
 use super::estimate;
 use super::output::Outgoing;
 use super::queue::{Pending, Waiting};
+use super::reads::ReadRequest;
+use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner};
-use crate::activity::CountReads;
 use crate::shared::Shared;
 
 impl Client {
@@ -140,9 +141,22 @@ impl Inner {
         debug_assert!(false, "{request} of {client:?} was completed out of order");
     }
 
-    /// Answers the requests at the front of the queue that are not in flight, or defers them until
-    /// the client has read. Nothing follows the reply that ends a connection.
+    /// Like [`Self::drain_in_turn`], in a short turn of its own.
     pub(super) fn drain(&mut self, client: &Client, shared: &Shared, state: &State, now_us: u64) {
+        let turn = &mut Turn::of_replica(shared.flow_limits());
+        self.drain_in_turn(client, shared, state, now_us, turn);
+    }
+
+    /// Answers the requests at the front of the queue that are not in flight, or defers them until
+    /// the client has read or the next turn. Nothing follows the reply that ends a connection.
+    pub(super) fn drain_in_turn(
+        &mut self,
+        client: &Client,
+        shared: &Shared,
+        state: &State,
+        now_us: u64,
+        turn: &mut Turn,
+    ) {
         let limits = shared.flow_limits();
         let mut together = Together::default();
         self.pending.resume(shared);
@@ -151,24 +165,22 @@ impl Inner {
                 self.pending.defer(shared);
                 break;
             }
-            if let Some(Waiting { request: Pending::Read { header, body, .. }, .. }) =
-                self.pending.front()
-                && !self.pending.has_in_flight()
-                && !self.out.admits_read(client, shared, state, header.op, body)
-            {
-                self.pending.defer(shared);
-                break;
-            }
             let Some(Waiting { since_us, request }) = self.pending.pop_decided(shared) else {
                 break;
             };
+            let is_read = matches!(request, Pending::Read { .. });
+            if let Err(request) = self.answer(client, shared, state, request, turn) {
+                self.pending.put_back(Waiting { since_us, request });
+                self.pending.defer(shared);
+                break;
+            }
+            turn.spend(work::REQUEST);
             if since_us != together.since_us {
                 together.enter(shared, now_us);
                 together = Together { since_us, ..Together::default() };
             }
             together.requests += 1;
-            together.reads += u64::from(matches!(request, Pending::Read { .. }));
-            self.answer(client, shared, state, request);
+            together.reads += u64::from(is_read);
             let latency_ms = ms_between(since_us, now_us);
             self.stats.answered(state.last_zxid(), now_us / 1000, latency_ms);
             if self.out.is_too_long(shared) {
@@ -183,12 +195,26 @@ impl Inner {
         self.out.measure(shared);
     }
 
-    /// Appends the reply to a request that needs nothing from the replica.
-    fn answer(&mut self, client: &Client, shared: &Shared, state: &State, request: Pending) {
+    /// Appends the reply to a request that needs nothing from the replica. Returns the request as
+    /// the error if it is a read that must wait.
+    fn answer(
+        &mut self,
+        client: &Client,
+        shared: &Shared,
+        state: &State,
+        request: Pending,
+        turn: &mut Turn,
+    ) -> Result<(), Pending> {
         match request {
-            Pending::Read { header, body, expected } => {
+            Pending::Read { header, ref body, .. } if !self.pending.has_in_flight() => {
+                if !self.try_read(ReadRequest { client, shared, state, header, body }, turn) {
+                    return Err(request);
+                }
+            }
+            Pending::Read { header, body, expected, .. } => {
                 let was_full = self.out.is_full(shared.flow_limits());
-                let bytes = self.read(client, shared, state, header, &body);
+                let read = ReadRequest { client, shared, state, header, body: &body };
+                let bytes = self.read_at_once(read, turn);
                 if !was_full || bytes <= expected {
                     self.out.note_paced(bytes);
                 } else {
@@ -216,35 +242,7 @@ impl Inner {
                 unreachable!("a request in flight is answered by the replica")
             }
         }
-    }
-
-    /// Appends the reply to a read. Returns the number of bytes appended.
-    pub(super) fn read(
-        &mut self,
-        client: &Client,
-        shared: &Shared,
-        state: &State,
-        header: RequestHeader,
-        body: &[u8],
-    ) -> usize {
-        let reads = &CountReads(&shared.activity, &self.read);
-        let context = ReadContext {
-            watcher: client.id,
-            session: client.session(),
-            ids: &self.ids,
-            settings: &shared.settings.auth,
-            reply_limit: shared.settings.limits.multi_read.reply_limit(),
-            reads,
-        };
-        let out = self.out.frames();
-        let before = out.len();
-        let max_ops = shared.settings.limits.multi_read.max_ops;
-        serve_with_max_ops(state, &shared.watches, header, body, &context, max_ops, out);
-        let bytes = out.len() - before;
-        self.out.settle(shared, bytes);
-        self.stats.reads += 1;
-        self.stats.read_bytes += bytes as u64;
-        bytes
+        Ok(())
     }
 
     fn answered(&mut self, shared: &Shared, zxid: Zxid, since_us: u64, now_us: u64) {
@@ -272,7 +270,7 @@ impl Outgoing {
             _ if !shared.output_budget.is_exhausted() => return true,
             // A client that reconnects must not wait. These replies are about as long as their requests.
             Some(OpCode::SetWatches | OpCode::SetWatches2 | OpCode::WhoAmI) => 0,
-            _ => estimate::reply_bytes(state, op, body, 0).unwrap_or(LARGE_OUTPUT),
+            _ => estimate::of_read(state, op, body, 0).map_or(LARGE_OUTPUT, |read| read.bytes),
         };
         self.reserve(shared, client, bytes)
     }

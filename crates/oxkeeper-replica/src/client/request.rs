@@ -9,8 +9,11 @@ use oxkeeper_proto::jute::put_java_string;
 use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Reader};
 use oxkeeper_state::State;
 use oxkeeper_state::auth::{AuthFailed, authenticate};
+use oxkeeper_state::serve::work;
 
 use super::queue::Pending;
+use super::reads::ReadRequest;
+use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner, Progress};
 use crate::activity::Operations;
 use crate::admission::Reservation;
@@ -30,6 +33,8 @@ pub(super) struct Batch<'a> {
     /// What is in the buffer has waited longer than `throttled_op_wait_time`.
     pub too_late: bool,
     pub inputs: &'a mut Vec<Input>,
+    /// Bounds the work of this call.
+    pub turn: &'a mut Turn,
     /// Reads answered on the spot.
     pub reads: u64,
     /// What was asked for.
@@ -59,10 +64,14 @@ impl Batch<'_> {
             }
             match next_frame(&buf[progress.consumed..], max_buffer) {
                 Ok(None) => break,
+                Ok(Some(_)) if !self.turn.admits_more() => {
+                    progress.paused = true;
+                    break;
+                }
                 Ok(Some(frame)) => {
                     if goes_to_replica(inner, frame) {
                         // The queued reads could not be deferred with this request behind them.
-                        if !inner.pending.replies_fit(self.state, flow.output_bytes) {
+                        if !inner.pending.replies_fit(self.state, flow) {
                             progress.paused = true;
                             break;
                         }
@@ -73,6 +82,7 @@ impl Batch<'_> {
                     }
                     progress.consumed += 4 + frame.len();
                     progress.close = self.frame(inner, frame).err();
+                    self.turn.spend(work::REQUEST);
                     if let Some(refused) = self.reservation.take() {
                         self.shared.admission.release(flow, refused);
                     }
@@ -295,16 +305,17 @@ impl Batch<'_> {
 
     fn read(&mut self, inner: &mut Inner, header: RequestHeader, body: &[u8]) {
         let is_next = inner.pending.is_empty();
-        if is_next && inner.out.admits_read(self.client, self.shared, self.state, header.op, body) {
+        let (client, shared, state) = (&**self.client, self.shared, self.state);
+        if is_next && inner.try_read(ReadRequest { client, shared, state, header, body }, self.turn)
+        {
             self.reads += 1;
-            let bytes = inner.read(self.client, self.shared, self.state, header, body);
-            inner.out.note_paced(bytes);
             inner.stats.answered(self.state.last_zxid(), self.now_ms(), 0);
         } else {
             self.shared.add_outstanding(1);
-            inner
-                .pending
-                .push(self.now_us, Pending::Read { header, body: body.into(), expected: 0 });
+            inner.pending.push(
+                self.now_us,
+                Pending::Read { header, body: body.into(), expected: 0, work: 0 },
+            );
             if is_next {
                 inner.pending.defer(self.shared);
             }
@@ -315,7 +326,7 @@ impl Batch<'_> {
     fn decided(&mut self, inner: &mut Inner, reply: Pending) {
         self.shared.add_outstanding(1);
         inner.pending.push(self.now_us, reply);
-        inner.drain(self.client, self.shared, self.state, self.now_us);
+        inner.drain_in_turn(self.client, self.shared, self.state, self.now_us, self.turn);
     }
 
     fn unknown(&mut self, inner: &mut Inner, header: RequestHeader) {

@@ -13,6 +13,7 @@ const SMALL: FlowLimits = FlowLimits {
     light_connection_bytes: 500,
     light_server_bytes: 1_000,
     output_bytes: 10_000,
+    ..FlowLimits::DEFAULT
 };
 
 #[derive(Default)]
@@ -68,7 +69,7 @@ impl Peer {
         inputs.len()
     }
 
-    fn complete(&self, shared: &Shared, xid: i32) {
+    pub fn complete(&self, shared: &Shared, xid: i32) {
         let outcome = Outcome::Failed(ErrorCode::BadVersion.code());
         self.client.complete(shared, &shared.state.read(), xid, &outcome, 0);
     }

@@ -1,0 +1,234 @@
+//! Answers one read: at once, or over several [turns](super::turn) if it is costly.
+//!
+//! An unfinished read stays at the front of the connection's queue, which is deferred, so no later
+//! request of the connection is taken. Notifications of changes are held back meanwhile:
+//!
+//! | read | takes effect | held notifications are sent |
+//! |---|---|---|
+//! | a [`LongRead`] | in its first step | after its reply, which shows the state before them |
+//! | setWatches | path by path | after all missed events, which are older, and before its reply |
+
+use oxkeeper_proto::OpCode;
+use oxkeeper_proto::client::RequestHeader;
+use oxkeeper_state::State;
+use oxkeeper_state::serve::{LongRead, ReadCall, ReadContext, Served, Step, WatchesPosition};
+
+use super::budget::{Charge, LARGE_OUTPUT};
+use super::long_reads::QueuePosition;
+use super::output::{Outgoing, REPLY_HEAD};
+use super::turn::Turn;
+use super::{Client, ConnectionPhase, Inner};
+use crate::activity::CountReads;
+use crate::shared::Shared;
+
+/// A read of a connection, and the server that answers it.
+#[derive(Clone, Copy)]
+pub(super) struct ReadRequest<'a> {
+    pub client: &'a Client,
+    pub shared: &'a Shared,
+    pub state: &'a State,
+    pub header: RequestHeader,
+    pub body: &'a [u8],
+}
+
+/// The progress of the read at the front of the queue.
+#[derive(Debug)]
+pub(super) enum Unfinished {
+    SetWatches(WatchesPosition),
+    /// A long read that has not begun.
+    Queued(QueuePosition),
+    /// A long read, and the share of its reply in the budget for output.
+    Running {
+        read: LongRead,
+        charge: Charge,
+        _position: QueuePosition,
+    },
+}
+
+impl Unfinished {
+    /// Whether other connections may be waiting for this read to end.
+    pub fn is_long_read(&self) -> bool {
+        !matches!(self, Unfinished::SetWatches(_))
+    }
+}
+
+impl Inner {
+    /// Appends the reply to a read, whatever it costs. Returns the number of bytes appended.
+    pub(super) fn read_at_once(&mut self, request: ReadRequest<'_>, turn: &mut Turn) -> usize {
+        let (_, bytes) = self.serve(request, None, usize::MAX, turn);
+        self.stats.reads += 1;
+        bytes
+    }
+
+    /// Works on a read as far as the turn and the budget for output allow. Returns whether its
+    /// reply was appended. If not, the read must be the next one that is passed here.
+    pub(super) fn try_read(&mut self, request: ReadRequest<'_>, turn: &mut Turn) -> bool {
+        let ReadRequest { client, shared, state, header, body } = request;
+        let sets_watches = [OpCode::SetWatches, OpCode::SetWatches2].map(OpCode::code);
+        if !turn.of_task && (self.unfinished.is_some() || sets_watches.contains(&header.op)) {
+            turn.interrupt();
+        }
+        if !turn.admits_more() {
+            return false;
+        }
+        let done = match self.unfinished.take().map(|unfinished| *unfinished) {
+            None if !self.out.admits_read(client, shared, state, header.op, body) => false,
+            None => self.read_within_turn(request, None, turn),
+            Some(Unfinished::SetWatches(at)) => self.read_within_turn(request, Some(at), turn),
+            Some(Unfinished::Queued(position)) => self.begin_long_read(request, position, turn),
+            Some(running) => self.continue_long_read(request, running, turn),
+        };
+        self.stats.reads += u64::from(done);
+        done
+    }
+
+    fn read_within_turn(
+        &mut self,
+        request: ReadRequest<'_>,
+        from: Option<WatchesPosition>,
+        turn: &mut Turn,
+    ) -> bool {
+        let (served, bytes) = self.serve(request, from, turn.limit(), turn);
+        self.out.note_paced(bytes);
+        let unfinished = match served {
+            Served::Done => {
+                if from.is_some() {
+                    self.out.release_notifications(REPLY_HEAD);
+                }
+                return true;
+            }
+            Served::Continues(position) => {
+                self.out.hold_notifications();
+                Some(Unfinished::SetWatches(position))
+            }
+            // The task may be able to answer at once what is too costly for the replica.
+            Served::TooCostly if !turn.of_task => None,
+            Served::TooCostly => {
+                let queue = &request.shared.output_budget.long_reads;
+                Some(Unfinished::Queued(queue.join(&request.client.connection)))
+            }
+        };
+        self.unfinished = unfinished.map(Box::new);
+        turn.interrupt();
+        false
+    }
+
+    /// Returns how far the read has come, and the number of bytes appended.
+    fn serve(
+        &mut self,
+        request: ReadRequest<'_>,
+        from: Option<WatchesPosition>,
+        limit: usize,
+        turn: &mut Turn,
+    ) -> (Served, usize) {
+        let (served, bytes) = self.with_call(request, |call, out| {
+            let out = out.frames();
+            let before = out.len();
+            let (served, work) = match from {
+                None => call.serve(limit, out),
+                Some(position) => call.resume(position, limit, out),
+            };
+            turn.spend(work);
+            (served, out.len() - before)
+        });
+        if served == Served::TooCostly {
+            self.out.cancel_reservation();
+        }
+        self.out.settle(request.shared, bytes);
+        self.stats.read_bytes += bytes as u64;
+        (served, bytes)
+    }
+
+    fn with_call<T>(
+        &mut self,
+        request: ReadRequest<'_>,
+        with: impl FnOnce(&ReadCall<'_>, &mut Outgoing) -> T,
+    ) -> T {
+        let ReadRequest { client, shared, state, header, body } = request;
+        let multi_read = &shared.settings.limits.multi_read;
+        let context = &ReadContext {
+            watcher: client.id,
+            session: client.session(),
+            ids: &self.ids,
+            settings: &shared.settings.auth,
+            reply_limit: multi_read.reply_limit(),
+            reads: &CountReads(&shared.activity, &self.read),
+        };
+        let (watches, max_ops) = (&shared.watches, multi_read.max_ops);
+        with(&ReadCall { state, watches, header, body, context, max_ops }, &mut self.out)
+    }
+
+    /// Begins a long read, unless it must wait for others or for the budget for output. Both wake
+    /// the connection.
+    fn begin_long_read(
+        &mut self,
+        request: ReadRequest<'_>,
+        position: QueuePosition,
+        turn: &mut Turn,
+    ) -> bool {
+        let ReadRequest { client, shared, header, .. } = request;
+        let mut charge = Charge::default();
+        let is_small = header.op == OpCode::GetAllChildrenNumber.code();
+        let waiter = (client.id, &client.connection);
+        if !position.may_run()
+            || !is_small && !shared.output_budget.reserve(&mut charge, LARGE_OUTPUT, waiter)
+        {
+            self.unfinished = Some(Box::new(Unfinished::Queued(position)));
+            return false;
+        }
+        let read = self.with_call(request, |call, _| LongRead::begin(call));
+        self.out.hold_notifications();
+        let running = Unfinished::Running { read, charge, _position: position };
+        self.continue_long_read(request, running, turn)
+    }
+
+    fn continue_long_read(
+        &mut self,
+        request: ReadRequest<'_>,
+        mut running: Unfinished,
+        turn: &mut Turn,
+    ) -> bool {
+        let ReadRequest { client, shared, state, .. } = request;
+        let Unfinished::Running { read, charge, .. } = &mut running else {
+            unreachable!("only a running read is continued")
+        };
+        let (step, work) =
+            read.step(state, &CountReads(&shared.activity, &self.read), turn.limit());
+        turn.spend(work);
+        match step {
+            Step::Continues => {
+                charge.set(&shared.output_budget, read.reply_bytes());
+                self.unfinished = Some(Box::new(running));
+                turn.interrupt();
+                false
+            }
+            Step::Done(reply) => {
+                let bytes = reply.len();
+                self.out.put_long_reply(reply);
+                self.out.note_paced(bytes);
+                self.out.release_notifications(0);
+                self.out.settle(shared, bytes);
+                self.stats.read_bytes += bytes as u64;
+                true
+            }
+            Step::Lost => {
+                tracing::info!(
+                    "Closing {client:?}: this server has replaced its tree while it was answering \
+                     a large read. The client can reconnect and read again"
+                );
+                self.phase = ConnectionPhase::Closing;
+                false
+            }
+        }
+    }
+
+    /// Gives up what other connections wait for, if this one cannot use it: it is closing, or its
+    /// long read cannot begin before the client has read its output.
+    pub(super) fn release_stalled_read(&mut self, shared: &Shared) {
+        let Some(unfinished) = self.unfinished.as_deref() else { return };
+        let is_queued = matches!(unfinished, Unfinished::Queued(_));
+        if self.is_closing() || is_queued && self.out.is_full(shared.flow_limits()) {
+            self.unfinished = None;
+        }
+    }
+}

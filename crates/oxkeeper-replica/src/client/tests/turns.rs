@@ -1,0 +1,219 @@
+//! The bound on the work of a turn, and reads that take several turns. The tests play the replica.
+
+use oxkeeper_proto::client::SetWatchesRequest;
+use oxkeeper_state::watch::Notifier;
+
+use super::back_pressure::Peer;
+use super::*;
+use crate::client::long_reads::MAX_RUNNING;
+use crate::limits::FlowLimits;
+
+const TURN_WORK: usize = 400;
+const NOTIFICATION: i32 = -1;
+
+/// A server on which `/a` has this many children.
+fn server(children: usize) -> Shared {
+    let (shared, _) = connected();
+    shared.set_flow_limits(FlowLimits { turn_work: TURN_WORK, ..FlowLimits::DEFAULT });
+    (0..children).for_each(|n| create(&shared, None, &format!("/a/{n:04}")));
+    shared
+}
+
+/// Creates a znode, and gives all notifications of that to `watcher`.
+fn create(shared: &Shared, watcher: Option<&Peer>, path: &str) {
+    let (mut state, mut watches) = (shared.state.write(), shared.watches.lock());
+    let txn = Txn::Create(CreateTxn {
+        op: OpCode::Create,
+        path: path.into(),
+        data: None,
+        acl: Acl::open_unsafe().into(),
+        mode: CreateMode::Persistent,
+        parent_cversion: -1,
+    });
+    let zxid = state.last_zxid().0 + 1;
+    let header = TxnHeader { client_id: 1, cxid: 0, zxid, time_ms: 0, kind: txn.kind() };
+    let notify = |_, zxid, kind, path: &str| {
+        watcher.inspect(|peer| peer.client.notify(shared, zxid, kind, path));
+    };
+    let mut notifier = Notifier::new(&mut watches, &shared.settings.auth, notify);
+    state.apply(&Payload { header, txn, digest: None }, &mut notifier, false);
+}
+
+/// Runs the task as long as it wakes itself. Returns the frames of each turn.
+fn turns(shared: &Shared, peer: &mut Peer) -> Vec<Vec<(i32, usize)>> {
+    let mut turns = Vec::new();
+    peer.woken();
+    loop {
+        peer.run(shared);
+        turns.push(peer.receive());
+        if !peer.woken() {
+            return turns;
+        }
+    }
+}
+
+fn xids(turns: &[Vec<(i32, usize)>]) -> Vec<i32> {
+    turns.iter().flatten().map(|(xid, _)| *xid).collect()
+}
+
+fn watch_children(peer: &mut Peer) {
+    request(&mut peer.input, 1, OpCode::GetChildren, |out| {
+        put_string(out, "/a");
+        out.push(1);
+    });
+}
+
+/// Asks for watches on `/w0000` and so on, which do not exist, and then on `/a`, which does.
+fn set_watches(peer: &mut Peer, count: usize) {
+    let exist = (0..count).map(|n| format!("/w{n:04}").into()).chain(["/a".into()]).collect();
+    let watches = SetWatchesRequest { relative_zxid: 0, data: vec![], exist, child: vec![] };
+    request(&mut peer.input, -8, OpCode::SetWatches, |out| watches.encode(out));
+}
+
+#[test]
+fn a_pipeline_of_costly_reads_is_answered_in_many_turns() {
+    let shared = server(150);
+    let mut peer = Peer::new(&shared, 2);
+    let turns = turns(&shared, peer.send(60, OpCode::GetAllChildrenNumber, 0));
+    assert!(turns.iter().all(|frames| frames.len() <= 3), "{turns:?}");
+    assert_eq!(xids(&turns), (1..=60).collect::<Vec<_>>());
+    assert_eq!(shared.outstanding(), 0);
+}
+
+#[test]
+fn short_turns_add_up_until_the_task_must_yield() {
+    #[derive(Default)]
+    struct CountYields(AtomicUsize);
+    impl Connection for CountYields {
+        fn wake(&self) {}
+        fn end_turn(&self) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+        fn write(&self, _: &Client) -> Written {
+            Written::NotAll
+        }
+    }
+    let (shared, yields) = (server(0), Arc::new(CountYields::default()));
+    let client = Arc::new(Client::new(2, ([127, 0, 0, 1], 1).into(), 0, yields.clone()));
+    client.on_input(&shared, &connect(), 0, &mut Vec::new());
+    client.establish(&shared, 2, 10_000, false, 0);
+    let mut ping = Vec::new();
+    request(&mut ping, -2, OpCode::Ping, |_| {});
+    for _ in 0..10 * TURN_WORK / work::REQUEST {
+        assert!(!client.on_input(&shared, &ping, 0, &mut Vec::new()).paused);
+    }
+    assert_eq!(yields.0.load(Ordering::Relaxed), 10);
+}
+
+#[test]
+fn the_replica_leaves_costly_reads_after_a_write_to_the_task() {
+    let shared = server(150);
+    let mut peer = Peer::new(&shared, 2);
+    peer.send(1, OpCode::SetData, 0).send(20, OpCode::GetChildren, 0).run(&shared);
+    peer.complete(&shared, 1);
+    assert_eq!(peer.receive().len(), 1);
+    assert!(peer.client.inner.lock().wake.written(Written::All, false), "the task is woken");
+    assert_eq!(xids(&turns(&shared, &mut peer)), (2..=21).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_write_waits_until_the_costly_reads_before_it_are_answered() {
+    for op in [OpCode::GetChildren, OpCode::GetAllChildrenNumber] {
+        let shared = server(1000);
+        let mut peer = Peer::new(&shared, 2);
+        peer.send(1, OpCode::SetData, 0).send(1, op, 0).send(1, OpCode::SetData, 0);
+        assert_eq!(peer.run(&shared), 1);
+        peer.complete(&shared, 1);
+        peer.receive();
+        while peer.run(&shared) == 0 {
+            assert!(peer.woken() && peer.receive().len() <= 1);
+        }
+        assert_eq!(peer.client.queued(), 1, "only the second write is unanswered");
+    }
+}
+
+#[test]
+fn a_long_reply_shows_the_state_at_its_beginning_and_precedes_the_notification_of_its_watch() {
+    let shared = server(2000);
+    let mut peer = Peer::new(&shared, 2);
+    watch_children(&mut peer);
+    while shared.watches.lock().is_empty() {
+        peer.run(&shared);
+    }
+    create(&shared, Some(&peer), "/a/late");
+    assert_eq!(peer.receive(), []);
+    let turns = turns(&shared, &mut peer);
+    assert!(turns.len() >= 4);
+    assert!(matches!(turns.concat()[..], [(1, 16_020), (NOTIFICATION, _)]), "{turns:?}");
+    assert_eq!((shared.outstanding(), peer.client.stats().reads), (0, 1));
+}
+
+#[test]
+fn long_reads_wait_for_each_other_in_order_and_others_do_not() {
+    let shared = server(2000);
+    let mut peers: Vec<_> =
+        (0..MAX_RUNNING as u64 + 2).map(|n| Peer::new(&shared, 2 + n)).collect();
+    for peer in &mut peers {
+        peer.send(1, OpCode::GetChildren, 0).run(&shared);
+    }
+    let [first, second, .., next, last] = &mut peers[..] else { unreachable!() };
+    assert_eq!((turns(&shared, next).concat(), turns(&shared, last).concat()), (vec![], vec![]));
+    assert_eq!(xids(&turns(&shared, Peer::new(&shared, 99).send(1, OpCode::Exists, 0))), [1]);
+    assert_eq!(xids(&turns(&shared, first)), [1]);
+    assert!(next.woken() && !last.woken());
+    second.client.disconnected(&shared);
+    assert!(last.woken());
+    assert_eq!(xids(&turns(&shared, last)), [1]);
+}
+
+#[test]
+fn a_long_reply_counts_as_unsent_output_from_its_first_step() {
+    let shared = server(9000);
+    let mut peer = Peer::new(&shared, 2);
+    peer.send(1, OpCode::GetChildren, 0).run(&shared);
+    peer.run(&shared);
+    assert!(shared.output_budget.charged() > 9000 * 8);
+    peer.client.disconnected(&shared);
+    assert_eq!((shared.output_budget.charged(), shared.outstanding()), (0, 0));
+}
+
+#[test]
+fn a_long_read_closes_its_connection_if_the_state_is_replaced() {
+    let shared = server(2000);
+    let mut peer = Peer::new(&shared, 2);
+    peer.send(1, OpCode::GetChildren, 0).run(&shared);
+    peer.run(&shared);
+    *shared.state.write() = State::new(2);
+    peer.run(&shared);
+    let mut output = Vec::new();
+    assert!(peer.client.take_output(&mut output) && output.is_empty());
+}
+
+#[test]
+fn set_watches_takes_turns_and_reports_missed_events_before_new_ones() {
+    let shared = server(0);
+    let mut peer = Peer::new(&shared, 2);
+    set_watches(&mut peer, 500);
+    peer.run(&shared);
+    assert!((1..=TURN_WORK / work::WATCH).contains(&shared.watches.lock().watch_count()));
+    // The first has its watch already, and the second has none yet.
+    create(&shared, Some(&peer), "/w0000");
+    create(&shared, Some(&peer), "/w0400");
+    assert_eq!(peer.receive(), []);
+    // A notification has 28 bytes and its path.
+    let (long_path, short_path) = ((NOTIFICATION, 34), (NOTIFICATION, 30));
+    assert_eq!(turns(&shared, &mut peer).concat(), [long_path, short_path, long_path, (-8, 16)]);
+    assert_eq!(shared.watches.lock().watch_count(), 498);
+}
+
+#[test]
+fn the_watches_of_a_closed_connection_are_removed_in_turns() {
+    let shared = server(0);
+    let mut peer = Peer::new(&shared, 2);
+    set_watches(&mut peer, 500);
+    turns(&shared, &mut peer);
+    peer.client.disconnected_but_for_watches(&shared);
+    let unfinished = (0..).take_while(|_| !peer.client.remove_some_watches(&shared)).count();
+    assert_eq!(unfinished + 1, 500 / (TURN_WORK / work::WATCH));
+    assert!(shared.watches.lock().is_empty());
+}
