@@ -139,10 +139,12 @@ impl<'a> Task<'a> {
         if !complete {
             return Box::pin(self.write_slowly()).await;
         }
-        if progress.paused && written > LONG_WRITE {
+        if self.socket.take_turn_ended() || progress.paused && written > LONG_WRITE {
             // A client that reads as fast as its replies are built never makes this task wait. Its
             // pings are not parsed meanwhile, and other tasks need the thread.
-            self.keep_alive();
+            if progress.paused {
+                self.keep_alive();
+            }
             yield_now().await;
         }
         match progress.paused {
@@ -243,7 +245,7 @@ impl<'a> Task<'a> {
         Ok((written, writer.output.is_empty()))
     }
 
-    /// Writes the output that a full socket has left. No input is taken meanwhile, so a client that
+    /// Writes the output that a full socket or a long write has left. No input is taken meanwhile, so a client that
     /// does not read holds up only itself. Once the server wants to close it, it gets
     /// [`CLOSE_GRACE`].
     async fn write_slowly(&mut self) -> Result<(), CloseReason> {
@@ -261,6 +263,9 @@ impl<'a> Task<'a> {
             if progressed || written > 0 {
                 blocked.progressed = Instant::now();
                 self.keep_alive();
+            }
+            if self.socket.take_turn_ended() || written > LONG_WRITE {
+                yield_now().await;
             }
             if complete {
                 return Ok(());

@@ -291,12 +291,22 @@ impl ClientPort {
     }
 
     /// Removes a connection from the registry and tells the replica. A second call does nothing.
+    /// If the connection has many watches, a new task removes them in turns.
     pub(super) fn unregister(&self, client: &Arc<Client>) {
         if !self.connections.lock().remove(client) {
             return;
         }
-        client.disconnected(&self.shared);
+        client.disconnected_but_for_watches(&self.shared);
         self.mailbox.push(Event::input(Input::Disconnected(client.clone())));
+        if !client.remove_some_watches(&self.shared) {
+            let (client, shared) = (client.clone(), self.shared.clone());
+            tokio::spawn(async move {
+                yield_now().await;
+                while !client.remove_some_watches(&shared) {
+                    yield_now().await;
+                }
+            });
+        }
     }
 
     /// Closes connections that never made a session, or were not heard for their session's timeout.

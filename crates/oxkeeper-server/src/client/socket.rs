@@ -5,6 +5,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use oxkeeper_replica::{Client, Connection, Written};
 use parking_lot::Mutex;
@@ -15,6 +16,9 @@ use crate::net::stream::WriteHalf;
 /// An output buffer with a larger capacity is freed as soon as it is empty, so that a burst on
 /// thousands of connections does not pin memory. Smaller ones are freed periodically.
 const MAX_KEPT_CAPACITY: usize = 256;
+/// Bytes that are offered to the socket at once, and after which a write ends although the socket
+/// might take more. A fast reader of a huge reply would otherwise keep the thread until its end.
+const MAX_WRITE: usize = 1 << 20;
 
 /// Closes the write half of a socket when the connection's task is cancelled. The replica may hold
 /// the client for longer, but must not keep its file descriptor open.
@@ -33,6 +37,15 @@ pub struct Socket {
     pub writer: Mutex<Writer>,
     /// Wakes the connection's task.
     pub notify: Notify,
+    /// Set by [`Connection::end_turn`]. Only the connection's task uses it.
+    turn_ended: AtomicBool,
+}
+
+impl Socket {
+    /// Whether the task was asked to yield since the last call.
+    pub fn take_turn_ended(&self) -> bool {
+        self.turn_ended.load(Ordering::Relaxed) && self.turn_ended.swap(false, Ordering::Relaxed)
+    }
 }
 
 /// Only its holder writes to the socket, so output leaves in the order in which it was taken.
@@ -51,6 +64,10 @@ pub struct Writer {
 impl Connection for Socket {
     fn wake(&self) {
         self.notify.notify_one();
+    }
+
+    fn end_turn(&self) {
+        self.turn_ended.store(true, Ordering::Relaxed);
     }
 
     fn write(&self, client: &Client) -> Written {
@@ -78,7 +95,8 @@ impl Connection for Socket {
 }
 
 impl Writer {
-    /// Writes as much of the client's output as the socket takes; says how many bytes that was.
+    /// Writes as much of the client's output as the socket takes, up to a few times
+    /// [`MAX_WRITE`]. Returns how many bytes that was.
     pub fn write(&mut self, client: &Client) -> io::Result<usize> {
         // What an earlier call has left goes first. Whoever left it was heard only once: what has come
         // since goes in the same call.
@@ -99,17 +117,25 @@ impl Writer {
         if self.output.is_empty() {
             return Ok(true);
         }
-        let written = half.probe_write(&self.output[self.written..])?;
+        let written = half.probe_write(self.next_part())?;
         self.written += written.unwrap_or(0);
         self.write_taken(client)?;
         Ok(written.is_some())
+    }
+
+    fn next_part(&self) -> &[u8] {
+        let rest = &self.output[self.written..];
+        &rest[..rest.len().min(MAX_WRITE)]
     }
 
     fn write_taken(&mut self, client: &Client) -> io::Result<usize> {
         let before = self.written;
         while self.written < self.output.len() {
             let Some(half) = &self.half else { return Err(io::ErrorKind::NotConnected.into()) };
-            match half.try_write(&self.output[self.written..]) {
+            if MAX_WRITE <= self.written - before {
+                return Ok(self.written - before);
+            }
+            match half.try_write(self.next_part()) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(n) => self.written += n,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
