@@ -143,18 +143,25 @@ impl Features {
             (limits.max_buffer, max_txn_bytes) = (4 << 20, 4 << 20);
         }
         let mut bytes = |least, most| dice.between(least, most) as usize;
-        let flow_limits = match used.contains(&Feature::BackPressure) {
+        let mut flow_limits = match used.contains(&Feature::BackPressure) {
             true => FlowLimits {
                 server_bytes: bytes(300, 5_000),
                 connection_bytes: bytes(200, 3_000),
                 light_connection_bytes: bytes(0, 400),
                 light_server_bytes: bytes(0, 1_000),
                 output_bytes: bytes(0, 500),
+                ..FlowLimits::DEFAULT
             },
             false => FlowLimits::DEFAULT,
         };
         if used.contains(&Feature::BackPressure) {
             limits.unsent_output_bytes = bytes(1, 150_000);
+        }
+        // Half of the runs answer even small reads in steps. A stream of its own leaves the other
+        // draws of a seed as they are.
+        let mut turns = Dice::new(seed.rotate_left(32) ^ STREAM);
+        if turns.one_in(2) {
+            flow_limits.turn_work = turns.pick(&[1, 2, 4, 30, 200]);
         }
         Features { used, new_sessions, max_txn_bytes, limits, flow_limits, observer_delay_ms }
     }

@@ -48,6 +48,8 @@ pub struct Process {
     pub port: QuorumPort,
     /// Its clients.
     pub clients: BTreeMap<ConnId, Accepted>,
+    /// Closed connections whose watches are not all removed yet.
+    pub unwatching: Vec<Arc<oxkeeper_replica::Client>>,
     /// For the checks.
     pub seen: Seen,
     /// When `seen` last changed, in µs.
@@ -294,6 +296,7 @@ impl World<'_> {
             queue,
             port: QuorumPort::default(),
             clients: BTreeMap::new(),
+            unwatching: Vec::new(),
             seen: Seen { state: ServerState::Looking, serving: false },
         });
         self.after_for(server, 1_000_000, Due::ReapIdle);

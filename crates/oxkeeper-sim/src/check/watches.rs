@@ -110,6 +110,12 @@ pub struct Watching {
     due: VecDeque<(i64, Told)>,
     /// Told by setWatches since the last reply.
     caught_up: Vec<Told>,
+    /// The steps of a setWatches that `table` does not show yet: the zxid of each, and how many
+    /// paths were handled by its end.
+    steps: VecDeque<(i64, usize)>,
+    /// The number of paths that the earlier steps have handled, and the events that they owe.
+    handled: usize,
+    missed: Vec<Told>,
 }
 
 impl Watching {
@@ -202,7 +208,20 @@ impl Watching {
         Ok(())
     }
 
-    /// setWatches is executed in the state `zxid`: what it must tell. The other watches are set.
+    /// A setWatches has handled its first `paths` paths in the state `zxid`, and continues.
+    pub fn note_step(&mut self, zxid: i64, paths: usize) {
+        self.steps.push_back((zxid, paths));
+    }
+
+    /// Executes the noted steps of a setWatches, which must precede any later change.
+    pub fn run_steps(&mut self, history: &History, model: &Model, seen: i64, list: &WatchList) {
+        while let Some((zxid, paths)) = self.steps.pop_front() {
+            self.advance(history, zxid);
+            self.set_paths(model, zxid, seen, list, paths);
+        }
+    }
+
+    /// setWatches ends in the state `zxid`: all that it must tell. The other watches are set.
     pub fn set_again(
         &mut self,
         model: &Model,
@@ -210,9 +229,20 @@ impl Watching {
         seen: i64,
         list: &WatchList,
     ) -> Vec<Told> {
-        let mut told = Vec::new();
+        self.set_paths(model, zxid, seen, list, usize::MAX);
+        self.handled = 0;
+        std::mem::take(&mut self.missed)
+    }
+
+    /// Handles the paths of a setWatches up to number `until`, in the state `zxid`.
+    fn set_paths(&mut self, model: &Model, zxid: i64, seen: i64, list: &WatchList, until: usize) {
+        let from = std::mem::replace(&mut self.handled, until);
+        let mut numbers = 0..;
         for bit in [DATA, EXIST, CHILD, PERSISTENT, RECURSIVE] {
             for (path, _) in list.iter().filter(|(_, bits)| bits & bit != 0) {
+                if !numbers.next().is_some_and(|number| (from..until).contains(&number)) {
+                    continue;
+                }
                 let node = model.at(path, zxid);
                 let readable = node.as_ref().is_none_or(|node| permits(&node.acl, 1, self.ben));
                 let missed = match (bit, node) {
@@ -226,12 +256,11 @@ impl Watching {
                 };
                 match missed {
                     Some(_) if !readable => {}
-                    Some(kind) => told.push((kind, Rc::from(path.as_str()))),
+                    Some(kind) => self.missed.push((kind, Rc::from(path.as_str()))),
                     None => self.table.add(path, bit),
                 }
             }
         }
-        told
     }
 }
 

@@ -138,6 +138,7 @@ impl World<'_> {
             self.summary.count_event("connection held back");
         }
         if served {
+            self.follow_set_watches(server, id, &client);
             self.follow_frames(server, id, client.session(), &taken);
         }
         self.check_admitted(server)?;
@@ -170,6 +171,19 @@ impl World<'_> {
             self.unregister(server, id);
         }
         Ok(())
+    }
+
+    /// Tells the check of the connection's watches how far an unfinished setWatches has come, and
+    /// in which state, because the wire does not show that.
+    fn follow_set_watches(&mut self, server: usize, id: ConnId, client: &Client) {
+        let Some(paths) = client.watches_set_so_far() else { return };
+        let Some(process) = &self.servers[server].process else { return };
+        let zxid = process.shared.state.read().last_zxid().0;
+        let Some(conn) = self.conns.get(&id) else { return };
+        if let Some(link) = self.clients[conn.nodes[0] - self.servers.len()].link_of(id) {
+            link.watching.note_step(zxid, paths);
+            self.summary.count_event("setWatches in steps");
+        }
     }
 
     /// Checks the bytes of the requests in flight on a server. The request that crosses a limit is
@@ -230,7 +244,10 @@ impl World<'_> {
             let client = &accepted.client;
             self.trace.line(self.now, || format!("s{} has closed {client:?}", server + 1));
             self.checks.clients.lives.ended(id);
-            accepted.client.disconnected(&process.shared);
+            client.disconnected_but_for_watches(&process.shared);
+            if !client.remove_some_watches(&process.shared) {
+                process.unwatching.push(client.clone());
+            }
             self.mail(server, Mail::Input(Input::Disconnected(accepted.client)));
         }
         self.close_end(id, 1);
@@ -240,7 +257,9 @@ impl World<'_> {
     pub fn reap_idle(&mut self, server: usize) {
         self.after_for(server, 1_000_000, Due::ReapIdle);
         let mono_ms = self.clocks(server).mono_ms;
-        let Some(process) = &self.servers[server].process else { return };
+        let Some(process) = &mut self.servers[server].process else { return };
+        // Much slower than a real server, so that the watches fire while they are being removed.
+        process.unwatching.retain(|client| !client.remove_some_watches(&process.shared));
         let mut late = Vec::new();
         for (id, accepted) in &process.clients {
             let limit_ms = match accepted.client.session() {

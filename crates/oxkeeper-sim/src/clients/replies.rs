@@ -108,6 +108,13 @@ impl World<'_> {
         let Some(link) = me.links.iter_mut().find(|link| link.conn == conn) else { return Ok(()) };
         let told = (kind, Rc::from(&*event.path));
         if !link.unchecked {
+            // Notifications of changes are held back until the last step of a setWatches.
+            if header.zxid != -1
+                && let Some(Op::SetWatches { seen, watches }) = link.sent.front().map(|it| &*it.op)
+            {
+                let checks = &self.checks.clients;
+                link.watching.run_steps(&checks.history, &checks.model, *seen, watches);
+            }
             link.watching.notified(&self.checks.clients.history, header.zxid, told)?;
         }
         if link.purpose == Purpose::Work {
@@ -275,6 +282,9 @@ impl World<'_> {
         }
         link.last_zxid = zxid;
         session.seen = session.seen.max(zxid);
+        if let Op::SetWatches { seen, watches } = &*sent.op {
+            link.watching.run_steps(&checks.history, &checks.model, *seen, watches);
+        }
         link.watching.replied(&checks.history, zxid)?;
         let told = match &*sent.op {
             Op::SetWatches { seen, watches } => {
