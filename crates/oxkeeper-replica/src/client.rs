@@ -378,7 +378,7 @@ impl Client {
         shared.watches.lock().unregister(self.id);
     }
 
-    /// Like [`Self::disconnected`], for a caller that goes on to call [`Self::remove_some_watches`]
+    /// Like [`Self::disconnected`], for a caller that goes on to call [`remove_some_watches`]
     /// until that returns true.
     pub fn disconnected_but_for_watches(&self, shared: &Shared) {
         let mut inner = self.inner.lock();
@@ -394,13 +394,6 @@ impl Client {
         inner.out = Outgoing::default();
         drop(inner);
         shared.output_budget.forget(self.id);
-    }
-
-    /// Removes as many watches of a connection that has ended as fit into one turn. Returns true
-    /// when none are left.
-    pub fn remove_some_watches(&self, shared: &Shared) -> bool {
-        let max_paths = (shared.flow_limits().turn_work / work::WATCH).max(1);
-        shared.watches.lock().unregister_some(self.id, max_paths)
     }
 
     // ---- for everybody
@@ -521,6 +514,15 @@ impl Client {
     pub(crate) fn cut_off(&self) {
         self.inner.lock().cut_off();
     }
+}
+
+/// Removes as many watches of a connection that has ended as fit into one turn. Returns true when
+/// none are left.
+///
+/// It takes the id because a [`Client`] that is kept also keeps the capacity of its last requests.
+pub fn remove_some_watches(shared: &Shared, connection: WatcherId) -> bool {
+    let max_paths = (shared.flow_limits().turn_work / work::WATCH).max(1);
+    shared.watches.lock().unregister_some(connection, max_paths)
 }
 
 impl Inner {

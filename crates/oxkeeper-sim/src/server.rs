@@ -49,7 +49,7 @@ pub struct Process {
     /// Its clients.
     pub clients: BTreeMap<ConnId, Accepted>,
     /// Closed connections whose watches are not all removed yet.
-    pub unwatching: Vec<Arc<oxkeeper_replica::Client>>,
+    pub unwatching: Vec<ConnId>,
     /// For the checks.
     pub seen: Seen,
     /// When `seen` last changed, in µs.

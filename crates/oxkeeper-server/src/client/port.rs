@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use oxkeeper_proto::client::Id;
+use oxkeeper_replica::client::remove_some_watches;
 use oxkeeper_replica::{Client, Input, Service, Shared};
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
@@ -298,11 +299,11 @@ impl ClientPort {
         }
         client.disconnected_but_for_watches(&self.shared);
         self.mailbox.push(Event::input(Input::Disconnected(client.clone())));
-        if !client.remove_some_watches(&self.shared) {
-            let (client, shared) = (client.clone(), self.shared.clone());
+        if !remove_some_watches(&self.shared, client.id) {
+            let (id, shared) = (client.id, self.shared.clone());
             tokio::spawn(async move {
                 yield_now().await;
-                while !client.remove_some_watches(&shared) {
+                while !remove_some_watches(&shared, id) {
                     yield_now().await;
                 }
             });

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use oxkeeper_replica::client::remove_some_watches;
 use oxkeeper_replica::{Client, Connection, Input, Service, Written};
 
 use crate::check::output::Replies;
@@ -245,8 +246,8 @@ impl World<'_> {
             self.trace.line(self.now, || format!("s{} has closed {client:?}", server + 1));
             self.checks.clients.lives.ended(id);
             client.disconnected_but_for_watches(&process.shared);
-            if !client.remove_some_watches(&process.shared) {
-                process.unwatching.push(client.clone());
+            if !remove_some_watches(&process.shared, id) {
+                process.unwatching.push(id);
             }
             self.mail(server, Mail::Input(Input::Disconnected(accepted.client)));
         }
@@ -259,7 +260,7 @@ impl World<'_> {
         let mono_ms = self.clocks(server).mono_ms;
         let Some(process) = &mut self.servers[server].process else { return };
         // Much slower than a real server, so that the watches fire while they are being removed.
-        process.unwatching.retain(|client| !client.remove_some_watches(&process.shared));
+        process.unwatching.retain(|id| !remove_some_watches(&process.shared, *id));
         let mut late = Vec::new();
         for (id, accepted) in &process.clients {
             let limit_ms = match accepted.client.session() {
