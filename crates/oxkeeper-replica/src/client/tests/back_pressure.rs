@@ -199,6 +199,8 @@ fn a_connection_with_full_output_passes_its_turn_on() {
 #[test]
 fn large_reads_behind_a_write_are_answered_as_the_client_reads() {
     let (shared, _) = connected();
+    // Only the output limits the reads here, and not the end of a turn.
+    shared.set_flow_limits(FlowLimits { turn_work: usize::MAX / 2, ..FlowLimits::DEFAULT });
     let mut peer = Peer::new(&shared, 2);
     peer.send(1, OpCode::SetData, 0).send(900, OpCode::GetData, 0).run(&shared);
     peer.complete(&shared, 1);
