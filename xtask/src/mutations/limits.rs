@@ -61,6 +61,40 @@ pub const MUTATIONS: &[Mutation] = &[
         expected: "Bounds",
     },
     Mutation {
+        name: "notification-overtakes-a-long-read",
+        bugs: &[],
+        rule: "The reply to a long read precedes the notifications of later changes.",
+        edits: &[edit(
+            "crates/oxkeeper-replica/src/client/reads.rs",
+            "LongRead::begin(call));\n        self.out.hold_notifications();\n",
+            "LongRead::begin(call));\n",
+        )],
+        blind: &[],
+        test: Test(
+            "replica",
+            "lib",
+            "client::tests::turns::a_long_reply_shows_the_state_at_its_beginning_and_precedes_the_notification_of_its_watch",
+        ),
+        expected: "",
+    },
+    Mutation {
+        name: "long-read-misses-a-deleted-child",
+        bugs: &[],
+        rule: "The reply to a long read is exact at one zxid.",
+        edits: &[edit(
+            "crates/oxkeeper-state/src/tree/read_view.rs",
+            "        self.save(tree, Source::Children(parent), node);\n",
+            "",
+        )],
+        blind: &[],
+        test: Test(
+            "state",
+            "lib",
+            "serve::tests::steps::a_reply_in_steps_shows_the_state_in_which_it_began_whatever_changes_meanwhile",
+        ),
+        expected: "",
+    },
+    Mutation {
         name: "transaction-size-is-not-checked",
         bugs: &[],
         rule: "No transaction is longer than the record limit.",
