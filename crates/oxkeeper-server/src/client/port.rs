@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use oxkeeper_proto::client::Id;
+use oxkeeper_replica::client::remove_some_watches;
 use oxkeeper_replica::{Client, Input, Service, Shared};
 use parking_lot::Mutex;
 use rustls::pki_types::CertificateDer;
@@ -291,12 +292,22 @@ impl ClientPort {
     }
 
     /// Removes a connection from the registry and tells the replica. A second call does nothing.
+    /// If the connection has many watches, a new task removes them in turns.
     pub(super) fn unregister(&self, client: &Arc<Client>) {
         if !self.connections.lock().remove(client) {
             return;
         }
-        client.disconnected(&self.shared);
+        client.disconnected_but_for_watches(&self.shared);
         self.mailbox.push(Event::input(Input::Disconnected(client.clone())));
+        if !remove_some_watches(&self.shared, client.id) {
+            let (id, shared) = (client.id, self.shared.clone());
+            tokio::spawn(async move {
+                yield_now().await;
+                while !remove_some_watches(&shared, id) {
+                    yield_now().await;
+                }
+            });
+        }
     }
 
     /// Closes connections that never made a session, or were not heard for their session's timeout.

@@ -13,6 +13,7 @@ const SMALL: FlowLimits = FlowLimits {
     light_connection_bytes: 500,
     light_server_bytes: 1_000,
     output_bytes: 10_000,
+    ..FlowLimits::DEFAULT
 };
 
 #[derive(Default)]
@@ -68,7 +69,7 @@ impl Peer {
         inputs.len()
     }
 
-    fn complete(&self, shared: &Shared, xid: i32) {
+    pub fn complete(&self, shared: &Shared, xid: i32) {
         let outcome = Outcome::Failed(ErrorCode::BadVersion.code());
         self.client.complete(shared, &shared.state.read(), xid, &outcome, 0);
     }
@@ -198,6 +199,8 @@ fn a_connection_with_full_output_passes_its_turn_on() {
 #[test]
 fn large_reads_behind_a_write_are_answered_as_the_client_reads() {
     let (shared, _) = connected();
+    // Only the output limits the reads here, and not the end of a turn.
+    shared.set_flow_limits(FlowLimits { turn_work: usize::MAX / 2, ..FlowLimits::DEFAULT });
     let mut peer = Peer::new(&shared, 2);
     peer.send(1, OpCode::SetData, 0).send(900, OpCode::GetData, 0).run(&shared);
     peer.complete(&shared, 1);
