@@ -2,6 +2,8 @@
 //!
 //! Updated once a batch where requests come in batches, else with relaxed atomics; nothing here locks.
 
+mod recent_max;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -10,6 +12,8 @@ use parking_lot::RwLock;
 
 use crate::histogram::Histogram;
 use crate::summary::Summary;
+
+pub use recent_max::RecentMax;
 
 macro_rules! meters {
     (
@@ -25,6 +29,9 @@ macro_rules! meters {
             $($(#[$histogram_doc])* pub $histogram: Histogram,)*
             /// From a proposal to its acknowledgement by a server, in ms; of one proposal at a time.
             pub ack_latency: RwLock<BTreeMap<ServerId, Summary>>,
+            /// The longest use of [`crate::Shared::state`]. The driver records it, because the
+            /// cores have no clock.
+            pub state_lock_hold: RecentMax,
         }
 
         impl Meters {
@@ -48,6 +55,7 @@ macro_rules! meters {
                 $(self.$counter.store(0, Ordering::Relaxed);)*
                 $(self.$summary.reset();)*
                 self.ack_latency.write().clear();
+                self.state_lock_hold.reset();
             }
 
             /// Moves the windows of all summaries on.
