@@ -107,7 +107,7 @@ pub(crate) async fn load(
     timeline: u32,
     warnings: &mut Vec<Error>,
 ) -> Result<Option<Manifest>, Error> {
-    let mut listed = None;
+    let (mut listed, mut looked_again) = (None, false);
     loop {
         // The copy is written last, so in this order it is never newer than an intact listing.
         let copy = get(store, timeline, &copy_name(timeline)).await?;
@@ -139,6 +139,10 @@ pub(crate) async fn load(
                 Ok(Some(original))
             }
             (Err(_), _) if newest.is_none() && is_empty(store, timeline).await? => Ok(None),
+            // Another writer may have begun the timeline after the listing.
+            (Err(_), _) if newest.is_none() && !std::mem::replace(&mut looked_again, true) => {
+                continue;
+            }
             (Err(error), _) => Err(error),
         };
     }

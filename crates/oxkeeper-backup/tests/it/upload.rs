@@ -1,5 +1,7 @@
 //! What is uploaded, by whom, and to which timeline.
 
+use std::cell::Cell;
+
 use oxkeeper_backup::select::Refusal;
 use oxkeeper_backup::store::{Listing, MemoryStore, Pending};
 use oxkeeper_backup::upload::Role;
@@ -213,6 +215,58 @@ impl Store for Gone {
 
     fn delete(&self, _: Vec<String>) -> Pending<()> {
         fail()
+    }
+}
+
+/// A store to which another uploader adds its first objects after a number of reads.
+struct Overtaken {
+    store: MemoryStore,
+    reads_left: Cell<usize>,
+    added: MemoryStore,
+}
+
+impl Overtaken {
+    fn read(&self) -> &MemoryStore {
+        if self.reads_left.replace(self.reads_left.get().saturating_sub(1)) == 0 {
+            self.store.objects.borrow_mut().extend(self.added.objects.borrow().clone());
+        }
+        &self.store
+    }
+}
+
+impl Store for Overtaken {
+    fn put(&self, _: &str, _: Vec<u8>) -> Pending<()> {
+        fail()
+    }
+
+    fn create(&self, _: &str, _: Vec<u8>) -> Pending<()> {
+        fail()
+    }
+
+    fn get(&self, name: &str) -> Pending<Vec<u8>> {
+        self.read().get(name)
+    }
+
+    fn list(&self, folder: &str) -> Pending<Listing> {
+        self.read().list(folder)
+    }
+
+    fn delete(&self, _: Vec<String>) -> Pending<()> {
+        fail()
+    }
+}
+
+#[test]
+fn a_timeline_that_begins_while_it_is_read_is_not_damaged() {
+    let added = MemoryStore::default();
+    Member::new(1, 1).work(&added, 2, 2);
+    for reads in 0..10 {
+        // The folder of a timeline appears before its first manifest.
+        let store = MemoryStore::default();
+        store.objects.borrow_mut().insert("timeline-1/manifests/.partial".to_owned(), Vec::new());
+        let store = Overtaken { store, reads_left: Cell::new(reads), added: added.clone() };
+        let catalog = Catalog::read(&store).unwrap();
+        assert!(catalog.unreadable.is_empty(), "after {reads} reads: {:?}", catalog.unreadable);
     }
 }
 
