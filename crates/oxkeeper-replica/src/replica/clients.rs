@@ -1,6 +1,5 @@
 //! What clients ask of the replica: sessions, writes, syncs.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

@@ -277,6 +277,9 @@ async fn the_end_of_a_link_is_noticed_at_once_on_both_sides() {
     first.send(introduction());
     let id = connected(&mut leader).await;
     next(&mut leader).await;
+    // A learner dials again if its link ends before the first packet.
+    listener.send(id, ping(1));
+    assert_eq!(zxids(&mut learner, 1).await, [1]);
     listener.close(id, "a test");
     assert!(matches!(next(&mut learner).await, LeaderEvent::Closed { .. }));
 
