@@ -72,10 +72,16 @@ impl Identity {
         (self.standing == Standing::Confirmed).then_some(self.id)
     }
 
-    /// Whether this history has gone through a recovery that the `leader`'s may lack. Two recoveries
-    /// from different survivors can use the same zxids for different transactions.
+    /// Whether this history and the `leader`'s differ in their last recovery. A recovery may drop
+    /// committed transactions, and two recoveries can use the same zxids for different ones.
     pub fn is_forked_from(&self, leader: &Identity) -> bool {
-        self.id == leader.id && ![0, leader.recovery].contains(&self.recovery)
+        self.id == leader.id && self.recovery != leader.recovery
+    }
+
+    /// Whether zxids prove nothing about how this history relates to the `leader`'s.
+    pub fn is_unrelated_to(&self, leader: &Identity) -> bool {
+        self.is_forked_from(leader)
+            || self.id != leader.id && (leader.founded || leader.recovery != 0)
     }
 
     /// Adds overruled ensembles. Above [`Identity::MAX_REPLACED`], the oldest are dropped.

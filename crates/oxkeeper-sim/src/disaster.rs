@@ -61,7 +61,7 @@ impl World<'_> {
     }
 
     /// The confirmed ensemble id on a server's disk.
-    fn stored_id(&self, server: usize) -> Option<EnsembleId> {
+    pub fn stored_id(&self, server: usize) -> Option<EnsembleId> {
         self.stored_identity(server)?.confirmed()
     }
 

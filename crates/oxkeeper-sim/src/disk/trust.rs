@@ -103,8 +103,8 @@ impl World<'_> {
         self.after_verification(server);
     }
 
-    /// Do a quorum of unharmed others have everything that this server may have acknowledged, and are they
-    /// bound by every epoch that it promised?
+    /// Whether a quorum of unharmed others has everything that this server may have acknowledged,
+    /// is bound by every epoch that it promised, and has not missed the ensemble id.
     pub fn vouched(&self, server: usize) -> bool {
         let me = &self.servers[server];
         let told = me.trust.harm.as_ref().map_or(me.durable, |harm| harm.told.max(me.durable));
@@ -118,9 +118,11 @@ impl World<'_> {
                 && history
                 && trust.accepted >= me.trust.accepted
         };
+        let ids: Vec<_> = (0..self.servers.len()).map(|at| self.stored_id(at)).collect();
+        let has_id = |at: usize| ids[at].is_some() || ids.iter().all(Option::is_none);
         self.can_agree(|id| {
             let at = (id - 1) as usize;
-            at != server && vouches(&self.servers[at])
+            at != server && vouches(&self.servers[at]) && has_id(at)
         })
     }
 

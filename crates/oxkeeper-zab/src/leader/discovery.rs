@@ -157,15 +157,7 @@ impl Leader {
             .as_ref()
             .is_some_and(|theirs| ![EnsembleId::NONE, self.identity.id].contains(&theirs.id));
         let has_history = current != 0 && !(other_id && packet.zxid <= Zxid::ZERO);
-        // Equal zxids prove nothing about a history that began before this ensemble was founded, or
-        // that went through another recovery. A learner that claims no history gets a SNAP, and sets
-        // its own aside.
-        let unrelated = link.identity.as_ref().is_some_and(|theirs| {
-            let ours = &self.identity;
-            ours.founded && theirs.id != ours.id || theirs.is_forked_from(ours)
-        });
-        let unrelated = unrelated && Zxid::ZERO < core.marks.applied();
-        link.last_zxid = if unrelated { packet.zxid.min(Zxid::ZERO) } else { packet.zxid };
+        link.last_zxid = packet.zxid;
         link.stage = Stage::WaitingForSync;
         // Once a quorum has acknowledged the epoch, a newer history is one that was never committed.
         let open = self.wait < Wait::NewLeaderAcks;

@@ -39,6 +39,7 @@ impl Leader {
             Wait::NewLeaderAcks <= self.wait,
             "the history is settled by a quorum of ACKEPOCHs"
         );
+        self.links.disregard_unrelated_history(core, id, &self.identity);
         if !self.links.send_history(core, id, logged, out) {
             return;
         }

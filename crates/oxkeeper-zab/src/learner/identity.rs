@@ -68,8 +68,7 @@ impl Learner {
         let ours = core.identities.own.confirmed();
         let theirs = self.leader_identity.as_ref().and_then(Identity::confirmed);
         // A recovery that this server has missed may lack writes that it has.
-        let own = &core.identities.own;
-        let forked = |theirs: &Identity| own.id == theirs.id && own.recovery != theirs.recovery;
+        let forked = |theirs: &Identity| core.identities.own.is_forked_from(theirs);
         match core.identities.is_abandoned() || self.leader_identity.as_ref().is_some_and(forked) {
             true => Lineage::Overruled,
             false if ours.is_some() && ours == theirs => Lineage::Same,

@@ -1,9 +1,11 @@
 //! The exchange of ensemble ids with learners, at a leader or an observer master.
 
+use oxkeeper_proto::Zxid;
 use oxkeeper_proto::identity::{EnsembleId, Identity};
 use oxkeeper_proto::quorum::Packet;
 
 use super::Links;
+use crate::core::Core;
 use crate::error::Misbehaved;
 use crate::{LinkId, Output, identity};
 
@@ -34,6 +36,17 @@ impl Links {
                 Err(Misbehaved::ForeignEnsemble { theirs, ours })
             }
             _ => Ok(()),
+        }
+    }
+
+    /// Treats a learner as empty if its zxid proves nothing about its history. It then gets a SNAP,
+    /// and sets that history aside.
+    pub fn disregard_unrelated_history(&mut self, core: &Core, id: LinkId, ours: &Identity) {
+        if let Some(link) = self.get_mut(&id)
+            && link.identity.as_ref().is_some_and(|theirs| theirs.is_unrelated_to(ours))
+            && Zxid::ZERO < core.marks.applied()
+        {
+            link.last_zxid = link.last_zxid.min(Zxid::ZERO);
         }
     }
 

@@ -75,6 +75,11 @@ fn form_another(world: &mut World, empty: &[ServerId], epochs: u32) {
     write(world, 5);
 }
 
+fn snapshots_sent(world: &World) -> u64 {
+    let up = world.ids().into_iter().filter(|id| world.is_up(*id));
+    up.map(|id| world.zab(id).sync_counts().snap).sum()
+}
+
 fn recover(world: &mut World, id: ServerId) {
     world.servers.get_mut(&id).unwrap().disk.recover = true;
     world.input(id, Input::Recovery(true));
@@ -506,6 +511,35 @@ fn a_member_that_has_missed_the_recovery_keeps_its_history() {
     world.start(2);
     assert_all_serve(&mut world, &history);
     assert_eq!(world.server(2).disk.replaced.last(), Some(&Lineage::Overruled));
+}
+
+/// Its snapshots may hold writes that the recovery has dropped, which a TRUNC would leave in its tree.
+#[test]
+fn a_member_that_has_missed_the_recovery_gets_a_snapshot() {
+    let mut world = serving(&Settings::default(), &[1, 2, 3]);
+    world.crash(1);
+    write(&mut world, 2);
+    world.start(1);
+    let history = lose(&mut world, &[3]);
+    recover(&mut world, 1);
+    [1, 3].into_iter().for_each(|id| world.start(id));
+    assert_all_serve(&mut world, &history);
+    let before = snapshots_sent(&world);
+    world.start(2);
+    assert_all_serve(&mut world, &history);
+    assert_eq!(snapshots_sent(&world), before + 1);
+}
+
+#[test]
+fn an_observer_master_sends_a_snapshot_to_an_observer_with_an_unrelated_history() {
+    let mut world = serving(&Settings { observers: 1, masters: true, ..Settings::default() }, &[]);
+    lose(&mut world, &[1, 2, 3]);
+    world.with_ids.extend([1, 2, 3, 4]);
+    form_another(&mut world, &[1, 2, 3], 1);
+    let (history, before) = (world.server(2).tree.clone(), snapshots_sent(&world));
+    world.start(4);
+    assert_all_serve(&mut world, &history);
+    assert_eq!(snapshots_sent(&world), before + 1);
 }
 
 /// Server 2 has the epoch of the overruled ensemble but none of its transactions. The survivor learns
