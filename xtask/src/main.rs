@@ -43,7 +43,7 @@ enum Chore {
     Explore(explore::ExploreArgs),
     /// Run every fuzz target for a while; needs a nightly toolchain
     Fuzz(fuzz::FuzzArgs),
-    /// Measure Apache ZooKeeper 3.9.5 and Oxkeeper side by side and write docs/performance.md
+    /// Measure Apache ZooKeeper 3.9.7 and Oxkeeper side by side and write docs/performance.md
     Compare(compare::CompareArgs),
     /// Break rules of the cores one at a time, in a copy, and tell who notices
     Mutations(mutations::MutationsArgs),

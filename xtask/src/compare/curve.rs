@@ -79,7 +79,7 @@ fn page(points: &BTreeMap<(usize, usize, Kind), Point>, effort: &Effort) -> Stri
          measured in alternating runs of 3 s, as described in [Performance](performance.md#method).\n\n\
          Measured on {} with `cargo xtask compare --curve --rounds {}`, which writes this page.\n\n\
          ![Throughput and latency for 1 to 1,024 clients](performance-curve.svg)\n\n\
-         Each cell shows Apache ZooKeeper 3.9.5 / Oxkeeper.\n",
+         Each cell shows Apache ZooKeeper 3.9.7 / Oxkeeper.\n",
         machine(),
         effort.rounds,
     );

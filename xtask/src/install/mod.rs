@@ -49,9 +49,9 @@ pub fn python() -> PathBuf {
     compat_cache().join("venv/bin/python")
 }
 
-/// The directory with the jars of Apache ZooKeeper 3.9.5, which the benchmarks measure.
+/// The directory with the jars of Apache ZooKeeper 3.9.7, which the benchmarks measure.
 pub fn apache_jars() -> PathBuf {
-    jars("3.9.5")
+    jars("3.9.7")
 }
 
 /// The `PATH` of this process, with the installed programs in front.
