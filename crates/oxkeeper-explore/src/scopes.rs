@@ -1,13 +1,16 @@
 //! Where runs begin, and how far they go.
 
+use oxkeeper_proto::failover::Heartbeat;
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
+use oxkeeper_zab::Input;
 
 use crate::disk::{Disk, Txn};
 use crate::driver::Driver;
 use crate::rules::Ghost;
-use crate::server::{SERVERS, Server};
+use crate::server::{Event, SERVERS, Server};
 use crate::step::{Bounds, Members, Step};
 use crate::stuck;
+use crate::turn::FAILOVER;
 use crate::world::{Held, Spent, World};
 
 /// Where the exploration begins.
@@ -41,7 +44,7 @@ pub struct Scope {
 
 fn bounds(depth: u32, crashes: u8, timeouts: u8, proposals: u8, elections: u8) -> Bounds {
     let most = Spent { crashes, timeouts, proposals, elections };
-    Bounds { depth, most, fine: false, recovers: true }
+    Bounds { depth, most, fine: false, failover: false, recovers: true }
 }
 
 const SAME: [Written; 3] = [(1, &[(1, 1)]); 3];
@@ -129,6 +132,14 @@ pub fn all() -> Vec<Scope> {
             bounds: Bounds { fine: true, ..bounds(14, 1, 1, 1, 0) },
             short_depth: 10,
         },
+        Scope {
+            name: "silent",
+            about: "all three serve, followers may suspect the leader, and every notification is a step",
+            disks: SAME,
+            begin: Begin::Serving(Members::ALL),
+            bounds: Bounds { fine: true, failover: true, ..bounds(12, 1, 2, 1, 0) },
+            short_depth: 7,
+        },
     ]
 }
 
@@ -184,6 +195,19 @@ impl Scope {
                     break;
                 }
                 go(&mut world, step)?;
+            }
+        }
+        if self.bounds.failover {
+            // A leader sends heartbeats only to servers with an ensemble id, which the model lacks.
+            let heartbeat = Heartbeat { timeout_ms: FAILOVER.leader_timeout_ms, logs_moves: true };
+            for id in 1..=SERVERS {
+                if world.server(id).serving == Some(false) {
+                    world.event(
+                        id,
+                        &Event::Input(Input::FromLeader(heartbeat.packet())),
+                        driver,
+                    )?;
+                }
             }
         }
         world.spent = Spent::default();

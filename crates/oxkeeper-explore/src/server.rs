@@ -35,6 +35,8 @@ pub enum Event {
     Start {
         /// Elections end after some time of quiet, not as soon as all who are connected agree.
         fine: bool,
+        /// Whether the server holds its clients, and suspects a silent leader.
+        failover: bool,
     },
     Crash,
     Input(Input),
@@ -44,6 +46,8 @@ pub enum Event {
     Disk,
     /// Nothing is heard for too long: the role's own deadline passes.
     GiveUp,
+    /// A learner misses its leader's heartbeats until it suspects the leader.
+    Suspect,
     /// The next timeout of an election.
     Wait,
 }

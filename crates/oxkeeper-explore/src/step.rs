@@ -6,6 +6,7 @@ use oxkeeper_zab::{Input, LinkId};
 
 use crate::driver::Driver;
 use crate::election;
+use crate::rules::{Broken, Rule};
 use crate::server::{Event, Message, SERVERS};
 use crate::world::{Held, Spent, World};
 
@@ -34,6 +35,8 @@ pub enum Step {
     Start(ServerId),
     /// A learner hears nothing of its leader for too long; a leader nothing of all its learners.
     GiveUp(ServerId),
+    /// A learner misses its leader's heartbeats, and tells the other voters.
+    Suspect(ServerId),
     /// A leader's end of a link breaks.
     Break(ServerId, LinkId),
 }
@@ -74,6 +77,7 @@ impl std::fmt::Display for Step {
             Step::Crash(id) => write!(f, "{id} CRASHES"),
             Step::Start(id) => write!(f, "{id} starts again"),
             Step::GiveUp(id) => write!(f, "{id} hears nothing for too long"),
+            Step::Suspect(id) => write!(f, "{id} suspects its leader"),
             Step::Break(id, link) => write!(f, "{id} loses its link to {}", link % 10),
         }
     }
@@ -88,6 +92,8 @@ pub struct Bounds {
     pub most: Spent,
     /// Is every notification a step?
     pub fine: bool,
+    /// Whether followers can suspect their first leader.
+    pub failover: bool,
     /// Must everyone come to serve in the end?
     pub recovers: bool,
 }
@@ -151,6 +157,9 @@ impl World {
             steps.push(Step::GiveUp(id));
         }
         if spent.timeouts < most.timeouts {
+            if server.serving == Some(false) && zab.logs_moves() {
+                steps.push(Step::Suspect(id));
+            }
             steps.extend(led.iter().map(|link| Step::Break(id, link.id)));
         }
     }
@@ -239,6 +248,10 @@ impl World {
                 world.spent.timeouts += u8::from(led || !leads);
                 world.event(id, &Event::GiveUp, driver)
             }
+            Step::Suspect(id) => {
+                world.spent.timeouts += 1;
+                world.event(id, &Event::Suspect, driver)
+            }
             Step::Break(id, link) => {
                 world.spent.timeouts += 1;
                 world.close_leader_ends(|other| other.is_led_by(id) && other.id == link);
@@ -249,7 +262,18 @@ impl World {
             // Who is not in an election hears nothing of it: its messages may come too late.
             world.votes.clear();
         }
-        Some(done.map(|()| world))
+        Some(done.and_then(|()| self.check_suspicion(step, &world)).map(|()| world))
+    }
+
+    /// Checks that no follower has left its leader over a single suspicion in `step`.
+    fn check_suspicion(&self, step: Step, after: &World) -> Held<()> {
+        let (Step::Suspect(id) | Step::Vote(_, id)) = step else { return Ok(()) };
+        let has_left = self.server(id).serving == Some(false) && !after.server(id).in_role();
+        if has_left && after.spent.timeouts + after.spent.crashes < 2 {
+            let what = format!("server {id} leaves a leader that only one member suspects");
+            return Err(Broken { rule: Rule::Peers, what });
+        }
+        Ok(())
     }
 
     fn start(&mut self, id: ServerId, bounds: &Bounds, driver: &mut Driver) -> Held<()> {
@@ -259,7 +283,7 @@ impl World {
                 self.vote(from, id, vote);
             }
         }
-        self.event(id, &Event::Start { fine: bounds.fine }, driver)
+        self.event(id, &Event::Start { fine: bounds.fine, failover: bounds.failover }, driver)
     }
 
     /// In the coarse grain a server starts again at once. One that is down differs from one that looks for

@@ -4,7 +4,8 @@ use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::quorum::{Packet, PacketKind, ServerState};
 use oxkeeper_proto::{Epochs, ServerId};
 use oxkeeper_zab::{
-    Config, DiskRequest, Effect, ElectionRequest, Input, Membership, Output, PortRequest, Zab,
+    Config, DiskRequest, Effect, ElectionRequest, Failover, Input, Membership, Output, PortRequest,
+    Zab,
 };
 
 use crate::disk::{COMMIT_LOG_COUNT, Done, Request, Txn, short};
@@ -19,6 +20,8 @@ const SYNC_LIMIT: u64 = 5;
 /// The time at which everything happens. Where a timeout fires the clock jumps, and is set back behind it:
 /// how long ago a role has ended decides nothing, so states that differ in it alone are the same.
 const NOW_MS: u64 = 1_000;
+/// The settings of the scopes with a silent leader.
+pub const FAILOVER: Failover = Failover { hold_ms: 400, leader_timeout_ms: 100 };
 
 /// An event under way.
 #[allow(missing_docs)]
@@ -45,7 +48,7 @@ impl Turn {
     /// The event, and all that the driver does at once.
     pub fn run(&mut self, event: &Event) {
         match event {
-            Event::Start { fine } => self.start(*fine),
+            Event::Start { fine, failover } => self.start(*fine, *failover),
             Event::Crash => {
                 let disk = std::mem::take(&mut self.server.disk);
                 self.server = Server::new(self.server.id, disk);
@@ -69,17 +72,23 @@ impl Turn {
             }
             Event::Disk => self.disk(),
             Event::GiveUp => {
-                // A leader hears of its links again only where all their limits have passed.
-                let leads =
-                    self.server.zab.as_ref().is_some_and(|zab| zab.state() == ServerState::Leading);
+                // These roles have earlier timeouts than the one that ends them.
+                let jumps = |zab: &Zab| zab.state() == ServerState::Leading || zab.logs_moves();
                 let all_ms = TICK_MS * (INIT_LIMIT + SYNC_LIMIT);
-                self.timeout(if leads { all_ms } else { 0 });
+                self.timeout(if self.server.zab.as_ref().is_some_and(jumps) { all_ms } else { 0 });
+            }
+            Event::Suspect => {
+                let end_ms = NOW_MS + u64::from(FAILOVER.leader_timeout_ms);
+                let is_due = |zab: &Zab| zab.next_timeout().is_some_and(|due_ms| due_ms <= end_ms);
+                while self.server.in_role() && self.server.zab.as_ref().is_some_and(is_due) {
+                    self.timeout(0);
+                }
             }
             Event::Wait => self.timeout(0),
         }
     }
 
-    fn start(&mut self, fine: bool) {
+    fn start(&mut self, fine: bool, failover: bool) {
         let server = &mut self.server;
         let (tree, history) = match server.disk.start() {
             Ok(loaded) => loaded,
@@ -91,7 +100,11 @@ impl Turn {
         server.tree = tree;
         let epochs = Epochs { accepted: server.disk.accepted, current: server.disk.current };
         let mut out = Vec::new();
-        server.zab = Some(Zab::new(config(server.id, fine), epochs, history, NOW_MS, &mut out));
+        let mut zab = Zab::new(config(server.id, fine), epochs, history, NOW_MS, &mut out);
+        if failover {
+            zab.set_failover(FAILOVER);
+        }
+        server.zab = Some(zab);
         self.perform(out);
     }
 
@@ -278,7 +291,7 @@ impl Turn {
                     self.seen.push(Seen::Leads { epoch, tree: server.tree.clone() });
                 }
             }
-            Effect::StopServing | Effect::Pause => server.serving = None,
+            Effect::StopServing | Effect::Pause | Effect::Hold { .. } => server.serving = None,
             // Clients, their syncs and sessions, and pings are not in the model.
             _ => {}
         }

@@ -63,7 +63,8 @@ const EARLY_ACK: Edit = edit(
 );
 
 /// Where the explorer comes upon a broken rule first; other scopes only take longer.
-pub const SCOPES: [(&str, &str); 9] = [
+pub const SCOPES: [(&str, &str); 10] = [
+    ("one-learner-gives-up-the-leader", "silent"),
     ("synchronized-history-is-not-in-the-tree", "sync"),
     ("history-of-a-diff-is-logged-at-up-to-date", "sync"),
     ("current-epoch-before-history", "sync"),
