@@ -99,7 +99,10 @@ impl World<'_> {
             // It proposes nothing any more, and no end of a session.
             return Ok(());
         }
-        checks.lives.none_is_late(server, now_ms, self.plan.tick_ms)
+        match self.plan.work.maintenance.expiry_checks {
+            1 => checks.lives.none_stays_late(server, now_ms, self.plan.tick_ms),
+            _ => checks.lives.none_is_late(server, now_ms, self.plan.tick_ms),
+        }
     }
 
     /// A server that begins to lead has the tree that the history makes.

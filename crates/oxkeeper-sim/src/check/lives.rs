@@ -18,6 +18,8 @@ const SLACK_MS: u64 = 3;
 const REPORTED_TWICE_MS: u64 = 2;
 /// The answer of a leader about a session, or the session itself, may come behind so many reports.
 const ANSWERED_AFTER: u32 = 6;
+/// The most steps that a leader may need for its overdue sessions if it checks one in each step.
+const MAX_EXPIRY_STEPS: usize = 64;
 
 #[derive(Clone, Copy, Debug)]
 struct Life {
@@ -76,6 +78,8 @@ pub struct Lives {
     pub ending: BTreeSet<i64>,
     /// Leaders that held proposals back after their last step.
     congested: BTreeSet<usize>,
+    /// For each leader, the milliseconds in a row in which it ran and had an overdue session.
+    late_at: BTreeMap<usize, BTreeSet<u64>>,
     /// Sessions whose creation was proposed. All others are local sessions.
     pub global: BTreeSet<i64>,
     /// Reports of observers that each observer master has yet to pass on, each with the number of
@@ -313,6 +317,24 @@ impl Lives {
         life.is_some_and(|life| life.overdue || self.congested.contains(&server) && ends_now(life))
     }
 
+    /// As [`Self::none_is_late`], for a leader that checks only one session in each millisecond.
+    /// After a pause of its process, it needs several steps to catch up.
+    pub fn none_stays_late(
+        &mut self,
+        server: usize,
+        now_ms: u64,
+        tick_ms: u64,
+    ) -> Result<(), Violation> {
+        let verdict = self.none_is_late(server, now_ms, tick_ms);
+        let late_at = self.late_at.entry(server).or_default();
+        if verdict.is_ok() {
+            late_at.clear();
+        } else {
+            late_at.insert(now_ms);
+        }
+        if late_at.len() > MAX_EXPIRY_STEPS { verdict } else { Ok(()) }
+    }
+
     /// A leader has looked at its clock: no session is overdue. Beside the tick that it may take to see it, a
     /// learner that lets a connection go may tell once more, at its next answer, what it has told of it.
     pub fn none_is_late(&self, server: usize, now_ms: u64, tick_ms: u64) -> Result<(), Violation> {
@@ -386,6 +408,13 @@ mod tests {
         assert!(lives.none_is_late(LEADER, 1_850, 100).is_ok());
         assert!(lives.none_is_late(LEADER, 2_000, 100).is_err());
         assert!(lives.ends(LEADER, 1_500, 7, true).is_ok(), "it is not known for sure");
+    }
+
+    #[test]
+    fn a_leader_that_expires_in_steps_has_a_bounded_number_of_them() {
+        let mut lives = led();
+        let first_late = (1_700..2_000).find(|ms| lives.none_stays_late(LEADER, *ms, 100).is_err());
+        assert_eq!(first_late, Some(1_700 + MAX_EXPIRY_STEPS as u64));
     }
 
     #[test]
