@@ -1,6 +1,7 @@
 //! The state of the shell between commands (session, working directory, history), and the
 //! dispatch of each command.
 
+use std::pin::Pin;
 use std::sync::Arc;
 
 use oxkeeper_client::{Client, ErrorCode};
@@ -85,6 +86,19 @@ impl Shell {
 
     /// Runs a command that is split into words already and gives its exit code.
     pub async fn words(&mut self, words: &[String]) -> u8 {
+        self.boxed_words(words).await
+    }
+
+    /// Without the box, each caller's unit of compilation gets its own copy of all commands.
+    #[inline(never)]
+    fn boxed_words<'a>(
+        &'a mut self,
+        words: &'a [String],
+    ) -> Pin<Box<dyn Future<Output = u8> + 'a>> {
+        Box::pin(self.run_words(words))
+    }
+
+    async fn run_words(&mut self, words: &[String]) -> u8 {
         let Some((name, rest)) = words.split_first() else { return 0 };
         self.show.select_json(command::asks_for_json(rest).then_some(true));
         let done = self.run(name, rest).await;
@@ -343,7 +357,7 @@ impl Shell {
         if let Some(last) = self.history.last_mut() {
             *last = line;
         }
-        match Box::pin(self.words(&words)).await {
+        match self.boxed_words(&words).await {
             0 => Ok(()),
             code => Err(Fail::Code(code)),
         }
