@@ -117,8 +117,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A session closes with a record that fits, however many ephemerals it has.",
         edits: &[edit(
             CLOSE,
-            "        if self.size.try_reserve(size::INT + list_bytes) {\n",
-            "        self.size = Size::new(usize::MAX);\n        if self.size.try_reserve(size::INT + list_bytes) {\n",
+            "        if self.size.try_reserve(size::INT + deleted.list_bytes) {\n",
+            "        self.size = Size::new(usize::MAX);\n        if self.size.try_reserve(size::INT + deleted.list_bytes) {\n",
         )],
         blind: &[],
         test: Test(

@@ -27,8 +27,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A replayed delete of a node that is gone still raises its parent's pzxid.",
         edits: &[edit(
             APPLY,
-            "        if self.tree.persisted(parent).pzxid < zxid.0 {\n",
-            "        if self.tree.child(parent, name).is_some() && self.tree.persisted(parent).pzxid < zxid.0 {\n",
+            "from before.\n        if self.tree.persisted(parent).pzxid < zxid.0 {\n",
+            "from before.\n        if self.tree.child(parent, name).is_some() && self.tree.persisted(parent).pzxid < zxid.0 {\n",
         )],
         blind: &[],
         test: replay("deleting_a_missing_node_raises_its_parents_pzxid"),
