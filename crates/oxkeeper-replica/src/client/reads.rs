@@ -170,10 +170,12 @@ impl Inner {
         let mut charge = Charge::default();
         let is_small = header.op == OpCode::GetAllChildrenNumber.code();
         let waiter = (client.id, &client.connection);
-        if !position.may_run()
-            || !is_small && !shared.output_budget.reserve(&mut charge, LARGE_OUTPUT, waiter)
-        {
+        if !position.may_run() {
             self.unfinished = Some(Box::new(Unfinished::Queued(position)));
+            return false;
+        }
+        if !is_small && !shared.output_budget.reserve(&mut charge, LARGE_OUTPUT, waiter) {
+            // It gives up its position, so that reads with small replies do not wait behind it.
             return false;
         }
         let read = self.with_call(request, |call, _| LongRead::begin(call));

@@ -5,6 +5,7 @@ use oxkeeper_state::watch::Notifier;
 
 use super::back_pressure::Peer;
 use super::*;
+use crate::client::budget::Charge;
 use crate::client::long_reads::MAX_RUNNING;
 use crate::limits::FlowLimits;
 
@@ -164,6 +165,26 @@ fn long_reads_wait_for_each_other_in_order_and_others_do_not() {
     second.client.disconnected(&shared);
     assert!(last.woken());
     assert_eq!(xids(&turns(&shared, last)), [1]);
+}
+
+#[test]
+fn long_reads_that_wait_for_the_output_budget_let_a_small_reply_pass() {
+    let shared = server(2000);
+    let mut peers: Vec<_> = (0..MAX_RUNNING as u64).map(|n| Peer::new(&shared, 2 + n)).collect();
+    for peer in &mut peers {
+        peer.send(1, OpCode::GetChildren, 0).run(&shared);
+    }
+    let mut unsent = Charge::default();
+    unsent.set(&shared.output_budget, shared.output_budget.limit());
+    assert!(peers.iter_mut().all(|peer| xids(&turns(&shared, peer)).is_empty()));
+    let mut counter = Peer::new(&shared, 99);
+    request(&mut counter.input, 1, OpCode::GetAllChildrenNumber, |out| put_string(out, "/a"));
+    assert_eq!(xids(&turns(&shared, &mut counter)), [1]);
+    drop(unsent);
+    for peer in &mut peers {
+        assert!(peer.woken());
+        assert_eq!(xids(&turns(&shared, peer)), [1]);
+    }
 }
 
 #[test]
