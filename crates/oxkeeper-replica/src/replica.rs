@@ -491,6 +491,11 @@ impl Replica {
         if let Mode::Ensemble(zab) = &mut self.mode
             && zab.next_timeout().is_some_and(|at| at <= now.mono_ms)
         {
+            if zab.misses_quorum() {
+                let state = self.shared.state.read();
+                let timeouts = state.sessions().map(|(_, ms)| u64::try_from(ms).unwrap_or(0));
+                zab.set_shortest_session_timeout(timeouts.min().unwrap_or(u64::MAX));
+            }
             let mut zab_out = std::mem::take(&mut self.zab_out);
             zab.on_timeout(now.mono_ms, &mut zab_out);
             self.note_election(now);

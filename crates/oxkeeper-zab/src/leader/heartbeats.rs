@@ -21,6 +21,8 @@ pub(super) struct Heartbeats {
     /// Members that answered no heartbeat when they last joined. They would stay with a replaced
     /// leader for `syncLimit`, while their clients' sessions expire at the next one.
     members_without: BTreeSet<ServerId>,
+    /// See [`crate::Zab::set_shortest_session_timeout`].
+    shortest_session_ms: u64,
 }
 
 fn interval_ms(core: &Core) -> u64 {
@@ -80,8 +82,8 @@ impl Leader {
     /// Sends the heartbeats that are due.
     ///
     /// # Errors
-    /// So many followers are silent that they may have elected another leader. That one expires
-    /// sessions after two ticks at the earliest, and this one must disconnect its clients before.
+    /// So many followers are silent that they may have elected another leader, which may soon expire
+    /// a session. This leader must disconnect its clients before that.
     pub(super) fn check_heartbeats(
         &mut self,
         core: &Core,
@@ -95,17 +97,32 @@ impl Leader {
         for link in self.links.values_mut() {
             link.missed_heartbeats += 1;
         }
-        let limit_ms = u64::from(core.failover.leader_timeout_ms) + core.config.tick_ms;
+        let grace_ms = self.heartbeats.shortest_session_ms / 3 * 2;
+        let limit_ms = grace_ms.saturating_add(core.failover.leader_timeout_ms.into());
+        let is_leaving = self.retires() || self.restores();
+        if is_leaving || self.hears_quorum(core, limit_ms) { Ok(()) } else { Err(Lost::NoQuorum) }
+    }
+
+    /// Whether so many followers have missed heartbeats that this leader may soon have to step down.
+    pub fn misses_quorum(&self, core: &Core) -> bool {
+        self.heartbeats.next_ms.is_some() && !self.hears_quorum(core, 2 * interval_ms(core))
+    }
+
+    /// Whether a quorum has answered a heartbeat within `limit_ms`, or cannot suspect this leader.
+    fn hears_quorum(&self, core: &Core, limit_ms: u64) -> bool {
         let may_have_left = |link: &Link| {
             link.heartbeat.is_some_and(|echo| echo.timeout_ms > 0)
                 && limit_ms <= link.missed_heartbeats * interval_ms(core)
         };
-        let stays = |id| {
+        core.members.is_quorum(|id| {
             self.is_with(core, id)
                 && !self.links.values().any(|link| link.server == Some(id) && may_have_left(link))
-        };
-        let is_leaving = self.retires() || self.restores();
-        if is_leaving || core.members.is_quorum(stays) { Ok(()) } else { Err(Lost::NoQuorum) }
+        })
+    }
+
+    /// See [`crate::Zab::set_shortest_session_timeout`].
+    pub fn set_shortest_session_timeout(&mut self, ms: u64) {
+        self.heartbeats.shortest_session_ms = ms;
     }
 
     /// Tells the remaining learners that they have no quorum, so that they keep no clients.

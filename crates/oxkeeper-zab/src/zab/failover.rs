@@ -24,6 +24,19 @@ impl Zab {
         self.core.logs_moves
     }
 
+    /// Whether this server leads, and has not heard from a quorum for two heartbeats.
+    pub fn misses_quorum(&self) -> bool {
+        matches!(&self.role, Role::Leading(leader) if leader.misses_quorum(&self.core))
+    }
+
+    /// Tells a leader the shortest timeout of any session, which decides how long it may stay
+    /// without a quorum. Call it before each timeout while [`Self::misses_quorum`] is true.
+    pub fn set_shortest_session_timeout(&mut self, ms: u64) {
+        if let Role::Leading(leader) = &mut self.role {
+            leader.set_shortest_session_timeout(ms);
+        }
+    }
+
     /// Whether this server has election connections to enough voters to form a quorum.
     pub fn reaches_quorum(&self) -> bool {
         let reaches = |id| id == self.core.config.me || self.election.is_connected(id);

@@ -166,8 +166,17 @@ fn followers_that_were_stopped_themselves_keep_their_leader() {
 #[test]
 fn a_leader_that_is_cut_off_disconnects_its_clients_before_their_sessions_can_expire() {
     let mut world = with_client(THREE, 3);
-    // The next leader is elected after 300 ms at the earliest, and no timeout is below 400 ms.
-    run(&mut world, "mute 1 2 | stall 1 2 | pass 600");
+    // The next leader is elected after 300 ms at the earliest, and expires B 400 ms later.
+    run(&mut world, "B connects 3 400 | mute 1 2 | stall 1 2 | pass 650");
+    assert_eq!(heard(&mut world, "A"), ["is closed"]);
+}
+
+#[test]
+fn a_leader_with_long_sessions_waits_for_paused_followers_until_sync_limit() {
+    let mut world = with_client(THREE, 3);
+    run(&mut world, "freeze 1 | freeze 2 | A: set /a new | pass 800");
+    assert_eq!(heard(&mut world, "A"), NOTHING);
+    run(&mut world, "pass 400");
     assert_eq!(heard(&mut world, "A"), ["is closed"]);
 }
 
