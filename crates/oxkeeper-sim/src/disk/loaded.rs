@@ -8,11 +8,13 @@ use std::collections::hash_map::DefaultHasher;
 use std::hash::{Hash, Hasher};
 
 use oxkeeper_node::{LoadedState, load_state};
+use oxkeeper_proto::txn::{Payload, Txn};
 use oxkeeper_proto::{Epochs, Zxid};
 use oxkeeper_state::State;
 use oxkeeper_storage::log_reader::log_files;
 use oxkeeper_storage::seams::Seams;
 use oxkeeper_storage::{StorageError, names};
+use oxkeeper_zab::Proposal;
 
 use crate::check::tree;
 use crate::disk::trust::{HarmKind, UnderWay};
@@ -96,14 +98,27 @@ impl World<'_> {
             self.summary.count_disk("session lost from a log of Apache's");
             return true;
         }
+        let is_mixed = loaded.state.last_digest_mismatch().is_some() || self.hides_gap(loaded);
         let trust = &mut self.servers[server].trust;
         let forgot = trust.harm.as_ref().is_some_and(|harm| harm.kind == HarmKind::Forgot);
-        if !forgot || loaded.state.last_digest_mismatch().is_none() {
+        if !forgot || !is_mixed {
             return false;
         }
         trust.given_up = true;
         self.summary.count_disk("files of two histories told");
         true
+    }
+
+    /// Whether the tree is wrong, and its last epoch has only failed transactions. These carry no
+    /// digest, so the server finds the mismatch only at the next transaction that succeeds.
+    fn hides_gap(&self, loaded: &LoadedState) -> bool {
+        let (last, recent) = (loaded.state.last_zxid(), &loaded.history.recent);
+        let has_failed = |it: &&Proposal| {
+            Payload::decode(&it.payload).is_ok_and(|payload| matches!(payload.txn, Txn::Error(_)))
+        };
+        let failed = recent.iter().rev().take_while(has_failed).count();
+        (1..=failed).contains(&(last.counter() as usize))
+            && self.checks.digest_at(last).is_some_and(|it| it != tree::digest(&loaded.state))
     }
 
     /// Whether a log is damaged whose end nothing proves, because Apache ZooKeeper wrote the next
