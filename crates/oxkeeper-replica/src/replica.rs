@@ -205,6 +205,9 @@ enum Revalidating {
     Client { client: Arc<Client>, timeout_ms: i32 },
     /// An observer that this follower serves.
     Observer(LinkId),
+    /// A connection that has ended. Its answer must not resume a later one, whose own REVALIDATE
+    /// could then take the session back after the client has moved on.
+    Gone,
 }
 
 /// The learners of a leader, or the observers of a follower.

@@ -179,11 +179,10 @@ impl Replica {
             self.keep_sign_of_life(client);
         }
         let asked = client.revalidates.load(Ordering::Relaxed);
-        if let Some(waiting) = self.revalidating.get_mut(&asked) {
-            waiting.retain(|asks| match asks {
-                Revalidating::Client { client: other, .. } => other.id != client.id,
-                Revalidating::Observer(_) => true,
-            });
+        for asks in self.revalidating.get_mut(&asked).into_iter().flatten() {
+            if matches!(asks, Revalidating::Client { client: other, .. } if other.id == client.id) {
+                *asks = Revalidating::Gone;
+            }
         }
     }
 

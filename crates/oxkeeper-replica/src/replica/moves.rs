@@ -79,7 +79,7 @@ impl Replica {
 
     /// Records the move at an observer master before it sends REVALIDATE. From that packet on the
     /// leader accepts every write of the session from this link, so a late write of an earlier
-    /// connection at one of the observers must not follow it.
+    /// connection, here or at one of the observers, must not follow it.
     pub(super) fn begin_move(
         &mut self,
         now: Now,
@@ -89,6 +89,7 @@ impl Replica {
     ) {
         // An attempt to resume a local session of another server fails, and leaves it where it is.
         if self.shared.state.read().session(session).is_some() {
+            self.let_go(session);
             self.move_session(now, session, to, out);
         }
     }

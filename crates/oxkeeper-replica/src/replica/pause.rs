@@ -183,8 +183,8 @@ impl Replica {
                 Revalidating::Client { client, timeout_ms } => {
                     Some(Work::Input(Input::Connect { client, session, password, timeout_ms }))
                 }
-                // Its link is closed.
-                Revalidating::Observer(_) => None,
+                // Its link or connection is closed.
+                Revalidating::Observer(_) | Revalidating::Gone => None,
             }));
         }
         work

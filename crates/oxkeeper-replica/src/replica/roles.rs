@@ -369,7 +369,6 @@ impl Replica {
             );
             return self.abandon_revalidations();
         };
-        // Nobody waits if the client has disconnected meanwhile.
         let Some(waiting) = self.revalidating.remove(&reply.session) else { return };
         let mut waiting = waiting.into_iter();
         let Some(first) = waiting.next() else { return };
@@ -382,6 +381,7 @@ impl Replica {
             self.let_go(reply.session);
         }
         match first {
+            Revalidating::Gone => {}
             Revalidating::Client { client, timeout_ms } if reply.valid => {
                 self.move_session(now, reply.session, Owner::Local, out);
                 self.moves.records.resumed(reply.session, last_move_of(data));

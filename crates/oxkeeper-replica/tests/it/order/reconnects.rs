@@ -136,3 +136,26 @@ fn a_removed_leader_does_not_report_a_living_session_as_expired() {
     }
     assert!(refusals > 0, "the longest silence expires the session");
 }
+
+/// The late REVALIDATE of the second connection makes server 1 the session's owner again.
+#[test]
+fn a_connection_is_not_resumed_by_the_answer_for_an_earlier_one() {
+    let mut world = with_client("ensemble 3", 2);
+    run(&mut world, "stall 1 | A vanishes | A resumes 1 | A vanishes");
+    run(&mut world, "mute 1 | A resumes 1 | flow 1");
+    assert_eq!(heard(&mut world, "A"), [""; 0]);
+    run(&mut world, "unmute 1");
+    assert_eq!(heard(&mut world, "A"), [RESUMED]);
+}
+
+#[test]
+fn an_observer_master_drops_its_waiting_write_when_the_session_tries_the_observer() {
+    for master in [1, 2] {
+        let mut world = with_client("ensemble 3 observers 1 masters", 3);
+        run(&mut world, &format!("A vanishes | A resumes {master} | mute {master}"));
+        run(&mut world, "A: set /a late | A vanishes | A resumes 4 | A vanishes");
+        run(&mut world, &format!("A resumes 3 | A: sync | unmute {master}"));
+        run(&mut world, "B connects 3 | B: sync; get /a");
+        assert_eq!(heard(&mut world, "B")[1..], ["sync -> ok", "get /a -> \"old\""]);
+    }
+}
