@@ -91,9 +91,11 @@ fn end(phase: &Mutex<Phase>, name: &str, code: i32) {
         Phase::Starting => {
             tracing::info!("{name} received while starting");
             termination::announce(code);
+            super::logging::flush();
             std::process::exit(code);
         }
         Phase::Running(tell, _) => {
+            tracing::info!("{name} received, stopping");
             let limit = move || {
                 std::thread::sleep(SHUTDOWN_LIMIT);
                 tracing::error!(
@@ -107,7 +109,6 @@ fn end(phase: &Mutex<Phase>, name: &str, code: i32) {
             if bounded.is_err() || told.is_err() {
                 std::process::exit(code);
             }
-            tracing::info!("{name} received, stopping");
         }
         // Once is enough; an impatient second signal does not end the flushing of the log.
         Phase::Stopping => {}

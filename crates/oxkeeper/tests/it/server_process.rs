@@ -132,7 +132,11 @@ fn signals_end_a_server_with_their_code() {
         let (found, took) = server.exit();
         assert_eq!(found, code);
         assert!(took < END_LIMIT, "{took:?}");
-        assert!(server.stdout().ends_with(&format!("Exiting with code {code}\n")));
+        let output = server.stdout();
+        // A server answers a moment before its start has ended, and the start may then log more.
+        let last = format!("Exiting with code {code}\n");
+        let was_starting = output.contains("received while starting") && output.contains(&last);
+        assert!(output.ends_with(&last) || was_starting, "{output}");
         assert!(server.termination_log().is_none(), "a signal is no failure");
     }
 }
