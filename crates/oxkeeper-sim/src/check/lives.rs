@@ -112,9 +112,13 @@ impl Lives {
         self.leaders.remove(&server);
     }
 
-    /// A server's clients are gone, and what it has heard of them with them.
+    /// A server's role has ended. It may tell its next leader what it has not reported yet, but
+    /// need not.
     pub fn serves_no_more(&mut self, server: usize) {
-        self.heard.retain(|_, heard| heard.server != server);
+        let ended: Vec<_> = self.heard.extract_if(.., |_, heard| heard.server == server).collect();
+        for (_, heard) in ended.into_iter().filter(|(_, heard)| heard.news) {
+            self.asks(server, heard.incarnation, heard.session);
+        }
         for (_, report) in self.relayed.get_mut(&server).into_iter().flatten() {
             report.repeated.append(&mut report.news);
         }
