@@ -9,6 +9,7 @@
 //! this leader lacks. It must have all that were on the disk on which `recover` ran.
 
 use oxkeeper_proto::identity::{EnsembleId, Identity};
+use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 use oxkeeper_storage::identity::{self, Stored};
 use oxkeeper_zab::{DiskRequest, Input as Z};
@@ -88,7 +89,13 @@ impl World<'_> {
         }
         let initialize = !self.dice.one_in(3);
         for (server, lost) in disaster.lost.iter().copied().enumerate() {
-            let stops = lost || self.dice.one_in(2);
+            // A new leader would count the acknowledgements of the lost disks, and look recovered.
+            let process = self.servers[server].process.as_ref();
+            let begins_to_lead = process.is_some_and(|process| {
+                let zab = process.replica().zab();
+                !process.seen.serving && zab.is_some_and(|zab| zab.state() == ServerState::Leading)
+            });
+            let stops = lost || self.dice.one_in(2) || begins_to_lead;
             if stops && self.servers[server].is_up() {
                 self.crash(server, Death::Kill);
             }
