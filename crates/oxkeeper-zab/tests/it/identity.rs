@@ -508,25 +508,11 @@ fn a_member_that_has_missed_the_recovery_keeps_its_history() {
     recover(&mut world, 1);
     [1, 3].into_iter().for_each(|id| world.start(id));
     assert_all_serve(&mut world, &history);
-    world.start(2);
-    assert_all_serve(&mut world, &history);
-    assert_eq!(world.server(2).disk.replaced.last(), Some(&Lineage::Overruled));
-}
-
-/// Its snapshots may hold writes that the recovery has dropped, which a TRUNC would leave in its tree.
-#[test]
-fn a_member_that_has_missed_the_recovery_gets_a_snapshot() {
-    let mut world = serving(&Settings::default(), &[1, 2, 3]);
-    world.crash(1);
-    write(&mut world, 2);
-    world.start(1);
-    let history = lose(&mut world, &[3]);
-    recover(&mut world, 1);
-    [1, 3].into_iter().for_each(|id| world.start(id));
-    assert_all_serve(&mut world, &history);
     let before = snapshots_sent(&world);
     world.start(2);
     assert_all_serve(&mut world, &history);
+    assert_eq!(world.server(2).disk.replaced.last(), Some(&Lineage::Overruled));
+    // A TRUNC would leave dropped writes in its tree if one of its snapshots held them.
     assert_eq!(snapshots_sent(&world), before + 1);
 }
 
