@@ -25,6 +25,7 @@ use crate::server::running::Running;
 pub fn main(args: Vec<String>, format: LogFormat) -> i32 {
     // This comes before the first thread, because it takes some milliseconds once there is one.
     let descriptors = system::provide_descriptors();
+    system::disable_fastbins();
     // Anything that is read from here on may hang, so signals must work already.
     let signals = Signals::take_over().map_err(StartError::from);
     let invocation = Invocation::parse(&args);

@@ -29,6 +29,17 @@ pub fn name_krb5_conf(path: &str) {
     unsafe { std::env::set_var("KRB5_CONFIG", path) }
 }
 
+/// Makes glibc merge each small block when it is freed. By default it collects them in its fastbins
+/// and merges all at once in some later call, which takes 25 ms after a million watches are removed.
+#[allow(unsafe_code)]
+pub fn disable_fastbins() {
+    // SAFETY: it has no preconditions, and takes the allocator's lock.
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    unsafe {
+        libc::mallopt(libc::M_MXFAST, 0);
+    }
+}
+
 /// Returns the memory that loading has freed to the system. It lies between znodes, where glibc
 /// would keep it. Other threads that allocate wait meanwhile, so do not call this while serving.
 #[allow(unsafe_code)]
