@@ -96,8 +96,8 @@ pub enum Outcome {
 /// stall the server several times as long.
 const MAX_SORTED_EPHEMERALS: usize = 10_000;
 
-/// Number of ephemerals whose index entries are prefetched together when a large session ends.
-const PREFETCHED_EPHEMERALS: usize = 64;
+/// Number of znodes whose index entries are prefetched together in a transaction that changes many.
+pub(crate) const PREFETCHED: usize = 64;
 
 const NO_NODE: Outcome = Outcome::Failed(ErrorCode::NoNode as i32);
 const NODE_EXISTS: Outcome = Outcome::Failed(ErrorCode::NodeExists as i32);
@@ -369,10 +369,15 @@ impl State {
             return Outcome::MultiFailed(codes);
         }
         let mut outcomes = Vec::new();
-        for txn in txns {
-            let outcome = self.apply_txn(txn, context);
-            if context.want_reply {
-                outcomes.push(outcome);
+        for batch in txns.chunks(PREFETCHED) {
+            if txns.len() > PREFETCHED {
+                self.tree.bring_near(batch.iter().filter_map(Txn::path));
+            }
+            for txn in batch {
+                let outcome = self.apply_txn(txn, context);
+                if context.want_reply {
+                    outcomes.push(outcome);
+                }
             }
         }
         Outcome::Multi(outcomes)
@@ -402,7 +407,7 @@ impl State {
         let slots = Vec::from_iter(self.ephemerals.remove(&session).unwrap_or_default());
         self.ephemerals_count -= slots.len();
         let mut paths = PathBuffer::default();
-        for batch in slots.chunks(PREFETCHED_EPHEMERALS) {
+        for batch in slots.chunks(PREFETCHED) {
             self.tree.prefetch_index(batch);
             for slot in batch {
                 // In a replay it may have gone together with an ancestor.

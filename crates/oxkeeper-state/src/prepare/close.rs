@@ -29,6 +29,7 @@ use oxkeeper_proto::{OpCode, Zxid};
 use super::attempt::Attempt;
 use super::size::{self, Size};
 use super::{Prepare, WriteRequest};
+use crate::apply::PREFETCHED;
 use crate::tree::PathBuffer;
 use crate::{NodeId, State, Tree, path};
 
@@ -202,10 +203,15 @@ impl Prepare {
         while let Some(path) =
             self.repeated.pop_front_if(|path| size.try_reserve(delete_bytes(path)))
         {
-            assert!(!self.overlay.exists(state, &path), "a repeated delete finds no znode");
             deletes.push(Txn::Delete { op: OpCode::Delete, path: Cow::Owned(path) });
         }
         assert!(!deletes.is_empty(), "a delete is waiting, and each one fits into a transaction");
+        for batch in deletes.chunks(PREFETCHED) {
+            let mut paths = batch.iter().filter_map(Txn::path);
+            state.tree.bring_near(paths.clone());
+            let found = paths.any(|path| self.overlay.exists(state, path));
+            assert!(!found, "a repeated delete finds no znode");
+        }
         if self.repeated.is_empty() {
             self.repeated = VecDeque::new();
         }
