@@ -3,6 +3,9 @@
 Apache ZooKeeper is always measured. The kind `etcd` is built from `compat/etcd` and needs Go. The servers take turns
 in each round, and a figure is the median of the rounds. Each client has one request in flight. If a reply is so late
 that the next request is overdue, that request's latency counts from when it was due.
+
+Each measurement waits until the machine is idle, because a JVM goes on compiling and collecting after its load. On a
+virtual machine the tail also follows the CPU time that the host withholds, so the table shows that steal time.
 """
 
 import argparse
@@ -10,6 +13,7 @@ import json
 import os
 import statistics
 import subprocess
+import time
 from collections import defaultdict
 from pathlib import Path
 from typing import NamedTuple
@@ -23,6 +27,10 @@ from .plot import line_charts
 ETCD = "etcd"
 #: The JVM is warm when a run is not this much faster than the best one before it.
 WARM_GAIN = 1.03
+#: The machine counts as idle when its CPUs do nothing for this share of `IDLE_S` seconds.
+IDLE_SHARE, IDLE_S = 0.9, 0.25
+#: A measurement begins after this many seconds even if the machine is not idle.
+IDLE_LIMIT_S = 10
 
 
 class Point(NamedTuple):
@@ -39,6 +47,28 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--rounds", type=int, default=3, help="measurements of each server at each rate")
     parser.add_argument("--warmups", type=int, default=10, help="most runs that warm the JVM and find its highest rate")
     parser.add_argument("--svg", type=Path, help="file for a plot of the latencies against the rate")
+
+
+class CpuTicks(NamedTuple):
+    """The time of all CPUs since the machine's start."""
+
+    total: int
+    idle: int
+    stolen: int
+
+
+def cpu_ticks() -> CpuTicks:
+    ticks = [int(word) for word in Path("/proc/stat").read_text().split()[1:9]]
+    return CpuTicks(sum(ticks), ticks[3], ticks[7])
+
+
+def wait_until_idle() -> None:
+    for _ in range(round(IDLE_LIMIT_S / IDLE_S)):
+        before = cpu_ticks()
+        time.sleep(IDLE_S)
+        after = cpu_ticks()
+        if after.idle - before.idle >= IDLE_SHARE * (after.total - before.total):
+            return
 
 
 def build_etcd() -> Path:
@@ -81,23 +111,30 @@ def run(args: argparse.Namespace, directory: Path) -> None:
     highest = highest_rate(args, groups[APACHE])
     rates = {percent: round(highest * percent / 100) for percent in args.percent}
     runs: dict[tuple[int, str], list[Point]] = defaultdict(list)
+    stolen: dict[tuple[int, str], list[float]] = defaultdict(list)
     for _ in range(args.rounds):
         for percent, rate in rates.items():
             for kind in kinds:
+                wait_until_idle()
+                before = cpu_ticks()
                 point = load_etcd(args, etcd, directory, rate) if kind == ETCD else load(args, groups[kind], rate)
+                after = cpu_ticks()
                 runs[percent, kind].append(point)
-                progress(f"{kind} at {percent} %: {point}")
+                stolen[percent, kind].append((after.stolen - before.stolen) / (after.total - before.total))
+                progress(f"{kind} at {percent} %: {point}, steal time {stolen[percent, kind][-1]:.1%}")
     medians = {key: Point(*map(statistics.median, zip(*points, strict=True))) for key, points in runs.items()}
     rows = []
     for (percent, kind), point in medians.items():
         apache = medians[percent, APACHE]
         figures = (*point[1:], point.p99_ms / apache.p99_ms, point.p999_ms / apache.p999_ms)
         offered = f"{rates[percent]:,} ({percent} %)"
-        rows.append([offered, title(kind), f"{point.per_second:,.0f}", *(f"{figure:,.2f}" for figure in figures)])
+        cells = [*(f"{figure:,.2f}" for figure in figures), f"{statistics.median(stolen[percent, kind]):.1%}"]
+        rows.append([offered, title(kind), f"{point.per_second:,.0f}", *cells])
+    ratios = ["p99 over Apache's", "p99.9 over Apache's"]
     table(
         f"The production mix on three servers, from {args.connections} clients. Apache ZooKeeper's highest rate is "
         f"{highest:,.0f} requests a second. Rounds: {args.rounds}, of {args.seconds:g} s. Times are in milliseconds.",
-        ["offered a second", "server", "answered", "p50", "p99", "p99.9", "p99 over Apache's", "p99.9 over Apache's"],
+        ["offered a second", "server", "answered", "p50", "p99", "p99.9", *ratios, "steal time"],
         rows,
     )
     if args.svg:
