@@ -15,7 +15,7 @@ from admin.servers import ask, open_ports
 from rawclient import ops
 from rawclient.client import connect_request, frame
 
-from ..bulk import call_all, count_of, create_many, name
+from ..bulk import BATCH, call_all, count_of, create_many, name
 from ..bystanders import Waits, bystanders
 from ..servers import LIMIT_S, SESSION_TIMEOUT_MS, bench, connect, is_apache, production
 
@@ -85,6 +85,13 @@ def batch(setup: Setup) -> Rows:
         replies = call_all(client, [ops.get_all_children_number("/many")] * 400)
     assert {count_of(reply) for reply in replies} == {count}
     yield f"400 pipelined getAllChildrenNumber of {count:,} znodes", waits
+
+
+def multis(setup: Setup) -> Rows:
+    server, client = setup.start()
+    with bystanders(server) as waits:
+        fill(client, count := setup.scaled(300_000))
+    yield f"{count:,} creates in pipelined multis of {BATCH:,}", waits
 
 
 def purge(setup: Setup) -> Rows:
@@ -238,6 +245,7 @@ def reaping(setup: Setup) -> Rows:
 CAUSES = {
     "idle": idle,
     "batch": batch,
+    "multis": multis,
     "purge": purge,
     "log-roll": log_roll,
     "ephemerals": ephemerals,

@@ -80,7 +80,7 @@ pub struct FlowLimits {
     pub output_bytes: usize,
     /// Units of [`work`](oxkeeper_state::serve::work) after which a connection lets the others have
     /// a turn. A read that needs more is answered in steps, and a write waits while the reads before
-    /// it are expected to need more.
+    /// it are expected to need more. A connection also waits while its multis in flight need more.
     pub turn_work: usize,
 }
 

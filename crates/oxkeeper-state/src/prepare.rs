@@ -30,7 +30,7 @@ use attempt::Attempt;
 pub use deeds::{Deed, deeds};
 use overlay::Overlay;
 use parse::{Operation, parse};
-pub use parse::{makes_ephemeral, parses};
+pub use parse::{makes_ephemeral, multi_operations, parses};
 pub use reap::{ReapSearch, containers_to_reap};
 pub use reconfig::{Members, may_change_members};
 use size::Size;

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use oxkeeper_proto::ErrorCode;
 use oxkeeper_proto::client::RequestHeader;
 use oxkeeper_state::State;
+use oxkeeper_state::serve::work;
 
 use super::estimate::{self, Estimate};
 use crate::admission::Reservation;
@@ -18,8 +19,8 @@ const LIMIT: usize = 4096;
 /// A request that is not answered yet.
 #[derive(Debug)]
 pub(super) enum Pending {
-    /// In flight through the replica.
-    Write { xid: i32, op: i32, large: i64, reservation: Reservation },
+    /// In flight through the replica. `parts` is the number of operations of a multi, else 0.
+    Write { xid: i32, op: i32, large: i64, parts: u32, reservation: Reservation },
     /// In flight through the replica; its reply echoes the path.
     Sync { xid: i32, body: Box<[u8]>, reservation: Reservation },
     /// Waits for what is before it. `expected` is the estimated size of its reply and `work` that
@@ -54,6 +55,11 @@ impl Pending {
         }
     }
 
+    /// The number of operations, if it is a multi.
+    fn parts(&self) -> usize {
+        if let Pending::Write { parts, .. } = self { *parts as usize } else { 0 }
+    }
+
     /// Stops counting the request towards `largeRequestMaxBytes`.
     fn release_large_bytes(&self, shared: &Shared) {
         if let Pending::Write { large: large @ 1.., .. } = self {
@@ -75,6 +81,8 @@ pub(super) struct Waiting {
 struct Totals {
     /// Number of writes and syncs.
     in_flight: usize,
+    /// Number of operations in multis.
+    parts: usize,
     bytes: usize,
     /// Estimated bytes of the replies to reads.
     expected: usize,
@@ -95,6 +103,7 @@ impl Totals {
             self.work -= work;
         } else if request.is_in_flight() {
             self.in_flight -= 1;
+            self.parts -= request.parts();
             request.release_large_bytes(shared);
             shared.admission.release(shared.flow_limits(), request.reservation());
         }
@@ -126,8 +135,12 @@ impl RequestQueue {
         self.totals.bytes
     }
 
+    /// Whether the connection must wait before it takes another request. The operations of its
+    /// multis are limited because the replica prepares, and later applies, all of them in one step.
     pub fn is_full(&self, limits: &FlowLimits) -> bool {
-        LIMIT <= self.requests.len() || limits.connection_bytes <= self.totals.bytes
+        LIMIT <= self.requests.len()
+            || limits.connection_bytes <= self.totals.bytes
+            || limits.turn_work < self.totals.parts * work::REQUEST
     }
 
     /// Whether the queue holds a write or a sync.
@@ -158,6 +171,7 @@ impl RequestQueue {
             let before = if self.has_in_flight() { self.largest_write } else { 0 };
             self.largest_write = before.max(request.bytes());
             self.totals.in_flight += 1;
+            self.totals.parts += request.parts();
         }
         self.totals.bytes += request.bytes();
         self.requests.push_back(Waiting { since_us, request });

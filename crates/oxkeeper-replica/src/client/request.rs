@@ -9,6 +9,7 @@ use oxkeeper_proto::jute::put_java_string;
 use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Reader};
 use oxkeeper_state::State;
 use oxkeeper_state::auth::{AuthFailed, authenticate};
+use oxkeeper_state::prepare::multi_operations;
 use oxkeeper_state::serve::work;
 
 use super::queue::Pending;
@@ -427,7 +428,9 @@ impl Batch<'_> {
         inner.stats.writes += 1;
         inner.stats.written_bytes += body.len() as u64;
         let reservation = self.take_reservation();
-        let write = Pending::Write { xid: header.xid, op: header.op, large, reservation };
+        let is_multi = header.op == OpCode::Multi.code();
+        let parts = if is_multi { multi_operations(body) as u32 } else { 0 };
+        let write = Pending::Write { xid: header.xid, op: header.op, large, parts, reservation };
         inner.pending.push(self.now_us, write);
         self.inputs.push(Input::Request {
             client: self.client.clone(),

@@ -77,6 +77,14 @@ pub fn parses(op: i32, body: &[u8]) -> bool {
     !matches!(parse(op, body), Err(ErrorCode::MarshallingError))
 }
 
+/// Returns the number of operations in the body of a multi, or 0 if it is malformed.
+pub fn multi_operations(body: &[u8]) -> usize {
+    match parse_multi(&mut Reader::new(body)) {
+        Ok(Operation::Multi(parts)) => parts.len(),
+        _ => 0,
+    }
+}
+
 /// Does the request create an ephemeral, alone or among others?
 pub fn makes_ephemeral(op: i32, body: &[u8]) -> bool {
     /// Of plain creates: ephemeral, and ephemeral with a number.

@@ -1,6 +1,6 @@
 //! The bound on the work of a turn, and reads that take several turns. The tests play the replica.
 
-use oxkeeper_proto::client::SetWatchesRequest;
+use oxkeeper_proto::client::{MultiHeader, SetWatchesRequest};
 use oxkeeper_state::watch::Notifier;
 
 use super::back_pressure::Peer;
@@ -79,6 +79,25 @@ fn a_pipeline_of_costly_reads_is_answered_in_many_turns() {
     assert!(turns.iter().all(|frames| frames.len() <= 3), "{turns:?}");
     assert_eq!(xids(&turns), (1..=60).collect::<Vec<_>>());
     assert_eq!(shared.outstanding(), 0);
+}
+
+#[test]
+fn a_pipeline_of_multis_waits_while_their_operations_exceed_a_turn() {
+    let shared = server(0);
+    let mut peer = Peer::new(&shared, 2);
+    for xid in 1..=5 {
+        request(&mut peer.input, xid, OpCode::Multi, |out| {
+            for _ in 0..TURN_WORK / work::REQUEST * 3 / 4 {
+                MultiHeader { kind: OpCode::Check.code(), done: false, err: -1 }.encode(out);
+                put_string(out, "/a");
+                0_i32.encode(out);
+            }
+            MultiHeader::END.encode(out);
+        });
+    }
+    assert_eq!((peer.run(&shared), peer.run(&shared)), (2, 0));
+    peer.complete(&shared, 1);
+    assert_eq!((peer.run(&shared), peer.run(&shared)), (1, 0));
 }
 
 #[test]
