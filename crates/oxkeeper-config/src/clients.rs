@@ -5,6 +5,7 @@
 use std::ops::{Deref, DerefMut};
 
 use oxkeeper_proto::ensemble::HostPort;
+use oxkeeper_replica::KeeperSettings;
 use oxkeeper_replica::limits::LimitSettings;
 use oxkeeper_state::serve::MultiReadLimits;
 
@@ -91,6 +92,19 @@ fn read_limits(settings: &Settings) -> LimitSettings {
         connection_weight_renewed: settings.integer("connection_throttle_renew_session_weight"),
         ..LimitSettings::DEFAULT
     }
+}
+
+pub(super) fn read_keeper(settings: &Settings) -> KeeperSettings {
+    let mut keeper = KeeperSettings::default();
+    let key = "oxkeeper.keeperExtensions";
+    keeper.enabled = settings.process(key).is_none_or(|setting| settings.is_on(setting, key));
+    if let Some(zone) = settings.process("oxkeeper.availabilityZone") {
+        keeper.availability_zone.clone_from(&zone.text);
+    }
+    if settings.property("multiRead.maxOps").is_some() {
+        keeper.max_read_ops = settings.integer("multiRead.maxOps");
+    }
+    keeper
 }
 
 pub(super) fn read_address(settings: &Settings) -> Result<Option<HostPort>, LoadError> {

@@ -31,6 +31,7 @@ use std::path::{Path, PathBuf};
 use oxkeeper_files::text;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
+use oxkeeper_replica::KeeperSettings;
 
 mod audit;
 mod backup;
@@ -103,6 +104,8 @@ pub struct ServerConfig {
     pub compat: &'static Compat,
     /// `oxkeeper.activity`: is the use of the tree counted by namespace?
     pub activity: bool,
+    /// ClickHouse Keeper's extensions.
+    pub keeper: KeeperSettings,
     /// Directories.
     pub data: DataConfig,
     /// The plain client port; without it the server serves nobody.
@@ -243,6 +246,7 @@ fn read_single(settings: &Settings) -> Result<ServerConfig, LoadError> {
         properties: settings.shown(),
         compat,
         activity: settings.process("oxkeeper.activity").is_none_or(Setting::is_true),
+        keeper: clients::read_keeper(settings),
         data: data::read(settings)?,
         client: clients::read_address(settings)?,
         secure_client: security::read_secure_client(settings)?,

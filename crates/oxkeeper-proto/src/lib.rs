@@ -10,6 +10,7 @@
 //! | [`jute`] | primitive encoding | `docs/spec/client-protocol.md` 1 |
 //! | [`client`] | client port | `docs/spec/client-protocol.md` |
 //! | [`opcode`] | the operations and their properties | `docs/spec/client-protocol.md` 4 |
+//! | [`keeper`] | ClickHouse Keeper's extensions | `docs/spec/keeper-extensions.md` |
 //! | [`txn`] | log payloads and proposals | `docs/spec/storage-formats.md` 3 |
 //! | [`snapshot`] | snapshot body, on disk and in a SNAP sync | `docs/spec/storage-formats.md` 6 |
 //! | [`quorum`] | election and quorum ports | `docs/spec/quorum-protocol.md` 5, 6, 8 |
@@ -23,6 +24,7 @@ pub mod failover;
 pub mod identity;
 pub mod ids;
 pub mod jute;
+pub mod keeper;
 pub mod opcode;
 pub mod quorum;
 pub mod recording;

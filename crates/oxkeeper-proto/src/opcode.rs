@@ -25,6 +25,8 @@ macro_rules! opcodes {
         /// The number of an operation on the wire and in the transaction log.
         ///
         /// Only Oxkeeper knows `Handover`. Its number is "oxk" in ASCII, far from those in use.
+        /// `KeeperMulti` is a multi with ClickHouse Keeper's writes on its way to the leader. Clients
+        /// send it as `Multi`.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
         #[repr(i32)]
         pub enum OpCode { $(#[doc = concat!("`", $name, "`")] $variant = $code,)* }
@@ -103,6 +105,16 @@ opcodes! {
     SetWatches2 = 105,          Read,     "setWatches2",     "STW2", Some("op_count_set_watches");
     AddWatch = 106,             Read,     "addWatch",        "ADDW", Some("op_count_add_watch");
     WhoAmI = 107,               Read,     "whoAmI",          "HOMI", Some("op_count_who_am_i");
+    FilteredList = 500,         Read,     "filteredList",    "GETC", Some("op_count_filtered_list");
+    CheckNotExists = 501,       Write,    "checkNotExists",  "CHEC", Some("op_count_check_not_exists");
+    CreateIfNotExists = 502,    Write,    "createIfNotExists", "CREA",
+                                                             Some("op_count_create_if_not_exists");
+    RemoveRecursive = 503,      Write,    "removeRecursive", "DELE", Some("op_count_remove_recursive");
+    CheckStat = 504,            Write,    "checkStat",       "CHEC", Some("op_count_check_stat");
+    TryRemove = 505,            Write,    "tryRemove",       "DELE", Some("op_count_try_remove");
+    ListWithData = 506,         Read,     "listWithData",    "GETC", Some("op_count_list_with_data");
+    ListRecursive = 507,        Read,     "listRecursive",   "GETC", Some("op_count_list_recursive");
+    KeeperMulti = 7_305_324,    Write,    "keeperMulti",     "MULT", Some("op_count_multi");
     Handover = 7_305_323,       Leader,   "handover",        "HAND", None;
     CreateSession = -10,        Internal, "createSession",   "SESS", Some("op_count_create_session");
     CloseSession = -11,         Close,    "closeSession",    "CLOS", Some("op_count_close_session");
@@ -131,6 +143,13 @@ impl OpCode {
     /// Whether the number is also the type of a transaction in the log.
     pub fn is_transaction(self) -> bool {
         matches!(self.class(), OpClass::Write | OpClass::Close | OpClass::Internal)
+            && !self.is_keeper_extension()
+    }
+
+    /// Whether the operation belongs to ClickHouse Keeper's extensions.
+    #[inline]
+    pub fn is_keeper_extension(self) -> bool {
+        matches!(self.code(), 500..=507) || self == OpCode::KeeperMulti
     }
 }
 

@@ -23,6 +23,7 @@ mod request;
 pub mod statistics;
 mod turn;
 pub mod wake;
+mod wide_xids;
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -31,9 +32,10 @@ use std::sync::atomic::{AtomicI32, AtomicI64, AtomicU64, Ordering};
 
 use oxkeeper_proto::client::{ConnectResponse, EventKind, Id, ReplyHeader};
 use oxkeeper_proto::ids::session_password;
+use oxkeeper_proto::keeper::Features;
 use oxkeeper_proto::{Encode, ErrorCode, SessionId, Zxid};
 use oxkeeper_state::auth;
-use oxkeeper_state::serve::work;
+use oxkeeper_state::serve::{Dialect, work};
 use oxkeeper_state::watch::WatcherId;
 use parking_lot::Mutex;
 
@@ -48,6 +50,7 @@ use request::Batch;
 use statistics::ClientStats;
 use turn::Turn;
 use wake::{Wake, Written};
+use wide_xids::WideXids;
 
 /// Most identities of a connection, and most bytes of them together.
 const MOST_IDS: (usize, usize) = (256, 64 << 10);
@@ -119,6 +122,11 @@ struct Inner {
     throttled_since_ms: Option<u64>,
     wake: Wake,
     read_only_byte: Option<bool>,
+    /// The features of ClickHouse Keeper that the connection was promised. They change only while
+    /// no request is queued.
+    features: Features,
+    /// Present if the handshake has asked for 64-bit xids.
+    wide_xids: Option<Box<WideXids>>,
     stats: ClientStats,
     /// What was read and is not entered into [`Shared::activity`] yet.
     read: Tally,
@@ -193,6 +201,8 @@ impl Client {
                 throttled_since_ms: None,
                 wake: Wake::default(),
                 read_only_byte: None,
+                features: Features::NONE,
+                wide_xids: None,
                 stats: ClientStats::default(),
                 read: Tally::default(),
             }),
@@ -258,6 +268,16 @@ impl Client {
     /// The identities of the connection.
     pub fn identities(&self) -> Arc<Vec<Id>> {
         self.inner.lock().ids.clone()
+    }
+
+    /// The features of ClickHouse Keeper that the connection was promised.
+    pub fn keeper_features(&self) -> Features {
+        self.inner.lock().features
+    }
+
+    /// Whether the connection's requests and replies have 64-bit xids.
+    pub fn has_wide_xids(&self) -> bool {
+        self.inner.lock().wide_xids.is_some()
     }
 
     // ---- for the connection's task
@@ -359,6 +379,9 @@ impl Client {
     pub fn take_output(&self, into: &mut Vec<u8>) -> bool {
         let mut inner = self.inner.lock();
         inner.out.take(into);
+        if let Some(xids) = &mut inner.wide_xids {
+            xids.widen(into);
+        }
         inner.is_closing() && !inner.out.has_backlog()
     }
 
@@ -528,6 +551,10 @@ pub fn remove_some_watches(shared: &Shared, connection: WatcherId) -> bool {
 impl Inner {
     fn is_closing(&self) -> bool {
         self.phase == ConnectionPhase::Closing
+    }
+
+    fn dialect(&self) -> Dialect {
+        if self.features == Features::NONE { Dialect::ZooKeeper } else { Dialect::Keeper }
     }
 
     fn cut_off(&mut self) {

@@ -77,6 +77,8 @@ meters! {
         cnxn_closed_without_zk_server_running,
         /// Commits of this leader.
         commit_count,
+        /// Connections that have detected ClickHouse Keeper's extensions.
+        keeper_connections_total,
         /// Elections through which this member kept its clients connected.
         election_holds_total,
         /// Connections closed because an election outlasted the hold, or because the outcome of a

@@ -10,6 +10,7 @@ mod backlog;
 mod clients;
 mod hold;
 mod in_flight;
+mod keeper;
 mod lag;
 mod local;
 mod move_records;
@@ -330,7 +331,8 @@ impl Replica {
     ) -> Replica {
         let mut zab_out = Vec::new();
         let lag = FollowerLag::new(zab.sync_limit * zab.tick_ms);
-        let zab = Zab::new(zab, epochs, history, now.mono_ms, &mut zab_out);
+        let mut zab = Zab::new(zab, epochs, history, now.mono_ms, &mut zab_out);
+        zab.set_keeper_writes(shared.keeper_settings().enabled);
         let mode = Mode::Ensemble(Box::new(zab));
         let mut replica = Replica::new(shared, config, mode, now);
         replica.lag = lag;

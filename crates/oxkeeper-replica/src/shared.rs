@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use oxkeeper_proto::keeper::Features;
 use oxkeeper_state::State;
 use oxkeeper_state::auth::AuthSettings;
 use oxkeeper_state::watch::WatchTable;
@@ -12,6 +13,7 @@ use crate::activity::Activity;
 use crate::admission::Admission;
 use crate::client::budget::OutputBudget;
 use crate::client::statistics::{FrameSizes, Lengths};
+use crate::keeper::{self, KeeperSettings};
 use crate::limits::{ConnectionThrottle, FlowLimits, LimitSettings};
 use crate::meters::Meters;
 
@@ -188,6 +190,10 @@ pub struct Shared {
     pub(crate) admission: Arc<Admission>,
     flow_limits: OnceLock<FlowLimits>,
     maintenance_limits: OnceLock<MaintenanceLimits>,
+    keeper_settings: OnceLock<KeeperSettings>,
+    /// Whether the leader is this server, or one that serves ClickHouse Keeper's writes. It changes
+    /// only under the write lock.
+    leader_serves_keeper_writes: AtomicBool,
     /// Bounds the unsent output of all connections.
     pub output_budget: Arc<OutputBudget>,
     /// Bytes of large requests in flight.
@@ -218,6 +224,8 @@ impl Shared {
             admission: Arc::default(),
             flow_limits: OnceLock::new(),
             maintenance_limits: OnceLock::new(),
+            keeper_settings: OnceLock::new(),
+            leader_serves_keeper_writes: AtomicBool::new(false),
             large_bytes: AtomicI64::new(0),
             unread: AtomicUsize::new(0),
         }
@@ -254,6 +262,30 @@ impl Shared {
         let least = reap_search.min(reap_deletions).min(expiry_checks);
         assert!(least > 0, "a limit of 0 would allow no progress");
         self.maintenance_limits.set(limits).expect("the maintenance limits are set once");
+    }
+
+    /// The settings of ClickHouse Keeper's extensions.
+    pub fn keeper_settings(&self) -> &KeeperSettings {
+        self.keeper_settings.get().unwrap_or(&keeper::DEFAULT)
+    }
+
+    pub(crate) fn set_keeper_settings(&self, settings: KeeperSettings) {
+        self.keeper_settings.set(settings).expect("the settings of the extensions are set once");
+    }
+
+    /// The features of ClickHouse Keeper that a new connection is offered now.
+    pub fn keeper_features(&self) -> Features {
+        match self.leader_serves_keeper_writes.load(Ordering::Relaxed) {
+            _ if !self.keeper_settings().enabled => Features::NONE,
+            true => Features::ALL,
+            false => Features::READS,
+        }
+    }
+
+    /// Returns the previous value. The lock ensures that no connection is still being promised that.
+    pub(crate) fn set_leader_serves_keeper_writes(&self, serves: bool) -> bool {
+        let _state = self.state.write();
+        self.leader_serves_keeper_writes.swap(serves, Ordering::Relaxed)
     }
 
     /// Bytes of the writes and syncs that this server has admitted and not finished.

@@ -75,6 +75,15 @@ pub enum Outcome {
     AclSet(Stat),
     /// A check inside a multi.
     Checked,
+    /// One of ClickHouse Keeper's writes has succeeded. See [`crate::prepare::keeper_outcome`].
+    Keeper {
+        /// Which one.
+        op: OpCode,
+        /// The path of the request.
+        path: String,
+        /// The znodes that it has created or deleted.
+        changed: Vec<String>,
+    },
     /// A multi that was applied, one outcome per operation.
     Multi(Vec<Outcome>),
     /// A multi that failed: one [`ErrorCode`] number per operation, 0 before the failed one.

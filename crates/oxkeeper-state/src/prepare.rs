@@ -8,8 +8,11 @@
 
 mod attempt;
 mod close;
+mod cost;
 mod create;
 mod deeds;
+mod keeper;
+mod keeper_results;
 mod overlay;
 mod parse;
 mod reap;
@@ -27,10 +30,12 @@ use oxkeeper_proto::{Decode, ErrorCode, OpCode, SessionId, Zxid};
 use crate::State;
 use crate::auth::AuthSettings;
 use attempt::Attempt;
+pub use cost::WriteCost;
 pub use deeds::{Deed, deeds};
+pub use keeper_results::keeper_outcome;
 use overlay::Overlay;
 use parse::{Operation, parse};
-pub use parse::{makes_ephemeral, multi_operations, parses};
+pub use parse::{makes_ephemeral, parses};
 pub use reap::{ReapSearch, containers_to_reap};
 pub use reconfig::{Members, may_change_members};
 use size::Size;

@@ -23,6 +23,7 @@ pub fn put_reply(out: &mut Vec<u8>, xid: i32, zxid: Zxid, op: i32, outcome: &Out
                 stat.encode(out);
             }
             Outcome::DataSet(stat) | Outcome::AclSet(stat) => stat.encode(out),
+            Outcome::Keeper { op: OpCode::CreateIfNotExists, path, .. } => put_string(out, path),
             Outcome::Multi(outcomes) => {
                 outcomes.iter().for_each(|outcome| put_part(out, outcome));
                 MultiHeader::END.encode(out);
@@ -33,6 +34,7 @@ pub fn put_reply(out: &mut Vec<u8>, xid: i32, zxid: Zxid, op: i32, outcome: &Out
             }
             Outcome::Deleted
             | Outcome::Checked
+            | Outcome::Keeper { .. }
             | Outcome::SessionCreated { .. }
             | Outcome::SessionClosed
             | Outcome::Failed(_) => {}
@@ -55,6 +57,7 @@ fn put_part(out: &mut Vec<u8>, outcome: &Outcome) {
         Outcome::Created { .. } => OpCode::Create2,
         Outcome::DataSet(_) => OpCode::SetData,
         Outcome::Checked => OpCode::Check,
+        Outcome::Keeper { op, .. } => *op,
         Outcome::Failed(code) => return put_error_part(out, *code),
         _ => OpCode::Delete,
     };
@@ -64,6 +67,7 @@ fn put_part(out: &mut Vec<u8>, outcome: &Outcome) {
             put_created(out, kind == OpCode::Create2, path, stat);
         }
         Outcome::DataSet(stat) => stat.encode(out),
+        Outcome::Keeper { op: OpCode::CreateIfNotExists, path, .. } => put_string(out, path),
         _ => {}
     }
 }

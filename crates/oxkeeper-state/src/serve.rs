@@ -8,6 +8,8 @@
 //! as a [`LongRead`], and a long setWatches continues in further calls.
 //! Source: `docs/spec/client-protocol.md` 3, 8 to 10.
 
+mod keeper;
+mod listing;
 mod long_read;
 mod multi_read;
 mod set_watches;
@@ -25,6 +27,7 @@ use crate::auth::{AuthSettings, user_name};
 use crate::tree::Source;
 use crate::watch::{Modes, NULL_PATH, WatchKind, WatchTable, WatcherId};
 use crate::{NodeId, State, Tree, acl, path};
+pub use keeper::Dialect;
 use long_read::Gap;
 pub use long_read::{LongRead, Step, estimate_names};
 pub use multi_read::MultiReadLimits;
@@ -119,11 +122,16 @@ pub enum Served {
 impl ReadCall<'_> {
     /// Like [`serve`], but for about `limit` units of [`work`] at most. Also returns the work done.
     pub fn serve(&self, limit: usize, out: &mut Vec<u8>) -> (Served, usize) {
+        self.serve_in(Dialect::ZooKeeper, limit, out)
+    }
+
+    /// Like [`Self::serve`], for a connection that speaks `dialect`.
+    pub fn serve_in(&self, dialect: Dialect, limit: usize, out: &mut Vec<u8>) -> (Served, usize) {
         let is = |op: OpCode| self.header.op == op.code();
         if is(OpCode::SetWatches) || is(OpCode::SetWatches2) {
             return self.resume(WatchesPosition::default(), limit, out);
         }
-        let (read, start) = (Read::new(self, limit), out.len());
+        let (read, start) = (Read { dialect, ..Read::new(self, limit) }, out.len());
         read.reply(self.header, self.body, out);
         if read.too_costly.get() {
             out.truncate(start);
@@ -195,13 +203,28 @@ struct Read<'a> {
     too_costly: Cell<bool>,
     /// Present when a [`LongRead`] begins: data and lists are noted here instead of being copied.
     gaps: Option<RefCell<Vec<Gap>>>,
+    dialect: Dialect,
+    /// If set, the size of a read is left in `deferred_bytes` instead of being counted.
+    defers_statistics: Cell<bool>,
+    deferred_bytes: Cell<Option<usize>>,
 }
 
 impl<'a> Read<'a> {
     fn new(call: &ReadCall<'a>, limit: usize) -> Read<'a> {
         let ReadCall { state, watches, context, max_ops, .. } = *call;
-        let (work, limit, too_costly) = (Cell::new(0), Cell::new(limit), Cell::new(false));
-        Read { state, watches, context, max_ops, work, limit, too_costly, gaps: None }
+        Read {
+            state,
+            watches,
+            context,
+            max_ops,
+            work: Cell::new(0),
+            limit: Cell::new(limit),
+            too_costly: Cell::new(false),
+            gaps: None,
+            dialect: Dialect::ZooKeeper,
+            defers_statistics: Cell::new(false),
+            deferred_bytes: Cell::new(None),
+        }
     }
 
     /// Appends the reply to any request but a setWatches.
@@ -210,10 +233,22 @@ impl<'a> Read<'a> {
         let xid = if op == Some(OpCode::Ping) { XID_PING } else { header.xid };
         let (zxid, mut r) = (self.state.last_zxid(), Reader::new(body));
         match op {
-            Some(op) if op.is_read() => {
+            Some(op) if op.is_read() && (self.speaks_keeper() || !op.is_keeper_extension()) => {
                 put_reply(out, xid, zxid, |out| self.answer(op, &mut r, out))
             }
             _ => put_reply(out, xid, Zxid(-1), |_| Err(ErrorCode::Unimplemented)),
+        }
+    }
+
+    fn speaks_keeper(&self) -> bool {
+        self.dialect == Dialect::Keeper
+    }
+
+    /// Counts a read of this many bytes in the statistics.
+    fn count_read(&self, path: &str, bytes: usize) {
+        match self.defers_statistics.get() {
+            true => self.deferred_bytes.set(Some(bytes)),
+            false => self.context.reads.read(path, bytes),
         }
     }
 
@@ -233,7 +268,7 @@ impl<'a> Read<'a> {
     /// Leaves `source` and the number before it to the steps of a long read, if this is one.
     fn leaves_gap(&self, source: Source, path: &str, out: &[u8]) -> bool {
         let Some(gaps) = &self.gaps else { return false };
-        gaps.borrow_mut().push(Gap { at: out.len(), source, path: path.into() });
+        gaps.borrow_mut().push(Gap { at: out.len(), source, path: path.into(), listing: None });
         true
     }
 
@@ -258,7 +293,11 @@ impl<'a> Read<'a> {
             OpCode::GetAcl => self.get_acl(&decode::<Cow<'_, str>>(r)?, out),
             OpCode::GetAllChildrenNumber => self.count_below(&decode::<Cow<'_, str>>(r)?, out),
             OpCode::GetEphemerals => self.get_ephemerals(decode(r)?, out),
+            OpCode::MultiRead if self.speaks_keeper() => self.keeper_multi_read(r, out),
             OpCode::MultiRead => self.multi_read(r, out),
+            OpCode::FilteredList | OpCode::ListWithData | OpCode::ListRecursive => {
+                self.keeper_list(op, r, out)
+            }
             OpCode::AddWatch => self.add_watch(decode(r)?, decode(r)?, out),
             OpCode::CheckWatches | OpCode::RemoveWatches => {
                 self.watches(op, decode(r)?, decode(r)?)
@@ -307,7 +346,7 @@ impl<'a> Read<'a> {
             self.watch_if(request.watch, path, Modes::DATA);
         }
         self.stat(found?).encode(out);
-        self.context.reads.read(path, 0);
+        self.count_read(path, 0);
         Ok(())
     }
 
@@ -318,7 +357,7 @@ impl<'a> Read<'a> {
             put_buffer(out, data);
         }
         self.stat(node).encode(out);
-        self.context.reads.read(path, data.map_or(0, <[u8]>::len));
+        self.count_read(path, data.map_or(0, <[u8]>::len));
         Ok(node)
     }
 
@@ -340,7 +379,7 @@ impl<'a> Read<'a> {
             }
             put_buffer(out, Some(name));
         }
-        self.context.reads.read(path, bytes);
+        self.count_read(path, bytes);
         Ok(node)
     }
 

@@ -427,6 +427,7 @@ impl Tree {
         if self.find(hash, parent.0, name).is_some() {
             return None;
         }
+        self.note_change(parent);
         let node = self.add(parent, new);
         self.preserve(node, Mutation::Added);
         self.note_added(node);
@@ -502,6 +503,7 @@ impl Tree {
     pub(crate) fn set_acl(&mut self, node: NodeId, acl: AclId) {
         if self.acl(node) != acl {
             self.preserve(node, Mutation::Acl);
+            self.note_change(node);
             self.record_mut(node).acl = acl;
         }
     }
@@ -509,6 +511,7 @@ impl Tree {
     /// Changes the stored stat.
     pub(crate) fn update_stat(&mut self, node: NodeId, change: impl FnOnce(&mut StatPersisted)) {
         self.preserve(node, Mutation::Stat);
+        self.note_change(node);
         let record = self.record_mut(node);
         change(&mut record.stat);
         record.digests = None;
@@ -526,6 +529,7 @@ impl Tree {
             return 0;
         }
         self.preserve(node, Mutation::Stat);
+        self.note_change(node);
         let prefix = self.digest_prefix(node, path);
         let record = self.record_mut(node);
         change(&mut record.stat);

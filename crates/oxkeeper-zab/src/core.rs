@@ -99,6 +99,10 @@ pub struct Core {
     pub failover: Failover,
     /// Whether the leader of the current or last role logs move records.
     pub logs_moves: bool,
+    /// Whether this server serves ClickHouse Keeper's writes when it leads.
+    pub keeper_writes: bool,
+    /// Whether the leader of the current or last role does.
+    pub leader_keeper_writes: bool,
     /// The epoch of the last role, if its clients may still be waiting for the next.
     pub held_epoch: Option<Epoch>,
     /// The last load of the tree that was asked for is the end of a cut.
@@ -164,6 +168,8 @@ impl Core {
             needs_snapshot: false,
             failover: Failover::default(),
             logs_moves: false,
+            keeper_writes: false,
+            leader_keeper_writes: false,
             held_epoch: None,
             cutting: false,
             disk_pending: 0,

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::failover::{CONFIRMATION, Heartbeat};
 use oxkeeper_proto::identity::Identity;
+use oxkeeper_proto::keeper::serves_writes_marker;
 use oxkeeper_proto::quorum::{LearnerInfo, PROTOCOL_VERSION, Packet, PacketKind, ack_epoch_data};
 use oxkeeper_proto::{Encode, Epoch, ServerId, Zxid};
 
@@ -390,6 +391,8 @@ impl Learner {
             Step::Acknowledged { epoch } => {
                 if packet.known_kind() == Some(PacketKind::UpToDate) {
                     self.together = packet.data.as_deref() == Some(TOGETHER);
+                    core.leader_keeper_writes =
+                        packet.auth.is_some_and(|ids| ids.contains(&serves_writes_marker()));
                     self.on_up_to_date(core, epoch, out)
                 } else {
                     self.on_log_mode(core, None, packet, out)

@@ -78,12 +78,20 @@ section! {
          limit.";
     "multiRead.maxOps" Property Number {multi_read.max_ops} "reads" Used
         "Limits the number of reads in one multiRead request. A request with more fails with \
-         BadArguments. With 0 or less, there is no limit. Apache ZooKeeper has this limit from \
+         BadArguments. With 0 or less, there is no limit. The default does not apply to \
+         connections that use ClickHouse Keeper's extensions. Apache ZooKeeper has this limit from \
          3.9.7 on.";
     "multiRead.maxResponseBytes" Property Number {multi_read.max_response_bytes} "bytes" Used
         "Limits the bytes of data and child names that one multiRead request returns. A request \
-         that would return more fails with BadArguments. With 0 or less, there is no limit. \
-         Apache ZooKeeper has this limit from 3.9.7 on.";
+         that would return more fails with BadArguments. With 0 or less, there is no limit. It \
+         also limits ClickHouse Keeper's recursive list and list with data. Apache ZooKeeper has \
+         this limit from 3.9.7 on.";
+    "oxkeeper.keeperExtensions" Process Switch "true" "" Used
+        "Offers ClickHouse Keeper's additional operations and 64-bit xids to clients that ask for \
+         them. Other clients are not affected. Use the same value on all members.";
+    "oxkeeper.availabilityZone" Process Text "" "" Used
+        "Names the availability zone of this server. ClickHouse reads it from \
+         `/keeper/availability_zone`, and can prefer the servers in its own zone.";
     "request_throttle_max_requests" Property Number {throttle_max_requests} "requests" Used
         "Throttles clients while this many requests are in progress on the server: a connection \
          that already has a request pending must wait. With 0, there is no throttling.";

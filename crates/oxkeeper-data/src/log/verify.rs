@@ -161,7 +161,7 @@ pub fn verify(
 /// Whether a server knows this type of transaction. What a right checksum covers is what was written, so
 /// no more of it is decoded.
 fn known(kind: i32) -> Result<(), LogProblem> {
-    match OpCode::from_code(kind) {
+    match OpCode::from_code(kind).filter(|op| op.is_transaction()) {
         // Whole, but it stops every server.
         Some(OpCode::Check) => Err(LogProblem::LoneCheck),
         Some(_) => Ok(()),

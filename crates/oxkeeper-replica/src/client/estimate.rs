@@ -36,7 +36,7 @@ pub(super) fn of_read(
             let data = node.and_then(|node| tree.data(node));
             (data.map_or(0, <[u8]>::len).max(largest_write), Some(0))
         }
-        OpCode::GetChildren | OpCode::GetChildren2 => {
+        OpCode::GetChildren | OpCode::GetChildren2 | OpCode::FilteredList => {
             (node.map_or(0, |node| estimate_names(state, node)) + largest_write, Some(children))
         }
         OpCode::GetAllChildrenNumber => {

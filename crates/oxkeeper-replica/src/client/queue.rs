@@ -19,7 +19,7 @@ const LIMIT: usize = 4096;
 /// A request that is not answered yet.
 #[derive(Debug)]
 pub(super) enum Pending {
-    /// In flight through the replica. `parts` is the number of operations of a multi, else 0.
+    /// In flight through the replica. `parts` is [`WriteCost::znodes`](oxkeeper_state::prepare::WriteCost).
     Write { xid: i32, op: i32, large: i64, parts: u32, reservation: Reservation },
     /// In flight through the replica; its reply echoes the path.
     Sync { xid: i32, body: Box<[u8]>, reservation: Reservation },
@@ -55,7 +55,7 @@ impl Pending {
         }
     }
 
-    /// The number of operations, if it is a multi.
+    /// The number of znodes, if it is a multi or a recursive removal.
     fn parts(&self) -> usize {
         if let Pending::Write { parts, .. } = self { *parts as usize } else { 0 }
     }
@@ -81,7 +81,7 @@ pub(super) struct Waiting {
 struct Totals {
     /// Number of writes and syncs.
     in_flight: usize,
-    /// Number of operations in multis.
+    /// Number of znodes in multis and recursive removals.
     parts: usize,
     bytes: usize,
     /// Estimated bytes of the replies to reads.

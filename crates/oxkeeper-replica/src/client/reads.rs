@@ -11,7 +11,9 @@
 use oxkeeper_proto::OpCode;
 use oxkeeper_proto::client::RequestHeader;
 use oxkeeper_state::State;
-use oxkeeper_state::serve::{LongRead, ReadCall, ReadContext, Served, Step, WatchesPosition};
+use oxkeeper_state::serve::{
+    Dialect, LongRead, ReadCall, ReadContext, Served, Step, WatchesPosition,
+};
 
 use super::budget::{Charge, LARGE_OUTPUT};
 use super::long_reads::QueuePosition;
@@ -63,7 +65,7 @@ impl Inner {
     /// Works on a read as far as the turn and the budget for output allow. Returns whether its
     /// reply was appended. If not, the read must be the next one that is passed here.
     pub(super) fn try_read(&mut self, request: ReadRequest<'_>, turn: &mut Turn) -> bool {
-        let ReadRequest { client, shared, state, header, body } = request;
+        let header = request.header;
         let sets_watches = [OpCode::SetWatches, OpCode::SetWatches2].map(OpCode::code);
         if !turn.of_task && (self.unfinished.is_some() || sets_watches.contains(&header.op)) {
             turn.interrupt();
@@ -72,7 +74,7 @@ impl Inner {
             return false;
         }
         let done = match self.unfinished.take().map(|unfinished| *unfinished) {
-            None if !self.out.admits_read(client, shared, state, header.op, body) => false,
+            None if !self.out.admits_read(request, self.dialect()) => false,
             None => self.read_within_turn(request, None, turn),
             Some(Unfinished::SetWatches(at)) => self.read_within_turn(request, Some(at), turn),
             Some(Unfinished::Queued(position)) => self.begin_long_read(request, position, turn),
@@ -121,11 +123,12 @@ impl Inner {
         limit: usize,
         turn: &mut Turn,
     ) -> (Served, usize) {
+        let dialect = self.dialect();
         let (served, bytes) = self.with_call(request, |call, out| {
             let out = out.frames();
             let before = out.len();
             let (served, work) = match from {
-                None => call.serve(limit, out),
+                None => call.serve_in(dialect, limit, out),
                 Some(position) => call.resume(position, limit, out),
             };
             turn.spend(work);
@@ -154,7 +157,11 @@ impl Inner {
             reply_limit: multi_read.reply_limit(),
             reads: &CountReads(&shared.activity, &self.read),
         };
-        let (watches, max_ops) = (&shared.watches, multi_read.max_ops);
+        let max_ops = match self.dialect() {
+            Dialect::ZooKeeper => multi_read.max_ops,
+            Dialect::Keeper => shared.keeper_settings().max_read_ops,
+        };
+        let watches = &shared.watches;
         with(&ReadCall { state, watches, header, body, context, max_ops }, &mut self.out)
     }
 
@@ -178,7 +185,8 @@ impl Inner {
             // It gives up its position, so that reads with small replies do not wait behind it.
             return false;
         }
-        let read = self.with_call(request, |call, _| LongRead::begin(call));
+        let dialect = self.dialect();
+        let read = self.with_call(request, |call, _| LongRead::begin_in(dialect, call));
         self.out.hold_notifications();
         let running = Unfinished::Running { read, charge, _position: position };
         self.continue_long_read(request, running, turn)

@@ -11,12 +11,12 @@
 
 use std::sync::atomic::Ordering;
 
-use oxkeeper_proto::client::ReplyHeader;
+use oxkeeper_proto::client::{ReplyHeader, RequestHeader};
 use oxkeeper_proto::{ErrorCode, OpCode, Zxid};
 use oxkeeper_state::State;
 use oxkeeper_state::apply::Outcome;
 use oxkeeper_state::reply::put_reply;
-use oxkeeper_state::serve::work;
+use oxkeeper_state::serve::{Dialect, work};
 
 use super::budget::LARGE_OUTPUT;
 use super::estimate;
@@ -253,18 +253,12 @@ impl Inner {
 
 impl Outgoing {
     /// Whether the budget lets a read be answered now; if not, `client` is woken when it does.
-    pub(super) fn admits_read(
-        &mut self,
-        client: &Client,
-        shared: &Shared,
-        state: &State,
-        op: i32,
-        body: &[u8],
-    ) -> bool {
+    pub(super) fn admits_read(&mut self, request: ReadRequest<'_>, dialect: Dialect) -> bool {
+        let ReadRequest { client, shared, state, header: RequestHeader { op, .. }, body } = request;
         let bytes = match OpCode::from_code(op) {
             // Its reply may be so large that it is reserved before it is built. Otherwise each
             // thread could build one at the moment when the budget has room.
-            Some(OpCode::MultiRead) => {
+            Some(OpCode::MultiRead) if dialect == Dialect::ZooKeeper => {
                 shared.settings.limits.multi_read.estimate_reply(state, body)
             }
             _ if !shared.output_budget.is_exhausted() => return true,

@@ -1,15 +1,17 @@
 //! One call of [`Client::on_input`](super::Client::on_input): frames to replies, queue and inputs.
 
+mod keeper;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use oxkeeper_proto::client::{AuthRequest, ConnectRequest, RequestHeader};
 use oxkeeper_proto::jute::put_java_string;
-use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Reader};
+use oxkeeper_proto::{Decode, DecodeError, Encode, ErrorCode, OpCode, Reader};
 use oxkeeper_state::State;
 use oxkeeper_state::auth::{AuthFailed, authenticate};
-use oxkeeper_state::prepare::multi_operations;
+use oxkeeper_state::prepare::WriteCost;
 use oxkeeper_state::serve::work;
 
 use super::queue::Pending;
@@ -18,6 +20,7 @@ use super::turn::Turn;
 use super::{Client, ConnectionPhase, Inner, Progress};
 use crate::activity::Operations;
 use crate::admission::Reservation;
+use crate::keeper::SystemPath;
 use crate::replica::Input;
 use crate::shared::{Service, Shared};
 
@@ -63,13 +66,18 @@ impl Batch<'_> {
                 progress.paused = paused;
                 break;
             }
-            match next_frame(&buf[progress.consumed..], max_buffer) {
+            match self.next_request(inner, &buf[progress.consumed..]) {
                 Ok(None) => break,
                 Ok(Some(_)) if !self.turn.admits_more() => {
                     progress.paused = true;
                     break;
                 }
                 Ok(Some(frame)) => {
+                    if !inner.pending.is_empty() && self.reads_system_path(inner, frame) {
+                        // The answer changes the meaning of later requests, but not of queued ones.
+                        progress.paused = true;
+                        break;
+                    }
                     if goes_to_replica(inner, frame) {
                         // The queued reads could not be deferred with this request behind them.
                         if !inner.pending.replies_fit(self.state, flow) {
@@ -172,10 +180,10 @@ impl Batch<'_> {
         if inner.phase == ConnectionPhase::New {
             return self.connect(inner, frame);
         }
-        let mut reader = Reader::new(frame);
-        let header = RequestHeader::decode(&mut reader)
+        let (xid, op, body) = split_request(inner, frame)
             .map_err(|error| format!("the request header is malformed: {error}"))?;
-        self.request(inner, header, reader.rest())
+        let xid = inner.wide_xids.as_mut().map_or(xid as i32, |xids| xids.narrow(xid, op));
+        self.request(inner, RequestHeader { xid, op }, body)
     }
 
     fn connect(&mut self, inner: &mut Inner, frame: &[u8]) -> Result<(), String> {
@@ -189,7 +197,8 @@ impl Batch<'_> {
                     .to_owned(),
             );
         }
-        let request = ConnectRequest::from_bytes(frame)
+        let frame = self.plain_handshake(inner, frame)?;
+        let request = ConnectRequest::from_bytes(&frame)
             .map_err(|error| format!("the connect request is malformed: {error}"))?;
         if service == Service::ReadOnly && request.read_only != Some(true) {
             return Err("this server has no quorum and is in read-only mode, and the client does \
@@ -243,7 +252,7 @@ impl Batch<'_> {
         header: RequestHeader,
         body: &[u8],
     ) -> Result<(), String> {
-        let Some(op) = OpCode::from_code(header.op) else {
+        let Some(op) = OpCode::from_code(header.op).filter(|op| inner.may_send(*op)) else {
             self.unknown(inner, header);
             return Ok(());
         };
@@ -288,8 +297,8 @@ impl Batch<'_> {
                 self.decided(inner, Pending::Failed { xid: header.xid, code, close: false });
             }
             OpCode::Sync => self.sync(inner, header, body),
-            OpCode::CloseSession => return self.write(inner, header, body),
-            op if op.needs_quorum() => return self.write(inner, header, body),
+            OpCode::CloseSession => return self.write(inner, header.xid, op, body),
+            op if op.needs_quorum() => return self.write(inner, header.xid, op, body),
             // Only the server may ask for it (CVE-2026-79993). Apache ZooKeeper sends no reply.
             OpCode::DeleteContainer => {
                 tracing::warn!(
@@ -305,6 +314,9 @@ impl Batch<'_> {
     }
 
     fn read(&mut self, inner: &mut Inner, header: RequestHeader, body: &[u8]) {
+        if let Some(path) = SystemPath::of(self.shared, self.state, header.op, body) {
+            return self.read_system_path(inner, header.xid, path);
+        }
         let is_next = inner.pending.is_empty();
         let (client, shared, state) = (&**self.client, self.shared, self.state);
         if is_next && inner.try_read(ReadRequest { client, shared, state, header, body }, self.turn)
@@ -405,7 +417,8 @@ impl Batch<'_> {
     fn write(
         &mut self,
         inner: &mut Inner,
-        header: RequestHeader,
+        xid: i32,
+        op: OpCode,
         body: &[u8],
     ) -> Result<(), String> {
         let limits = &self.shared.settings.limits;
@@ -428,14 +441,14 @@ impl Batch<'_> {
         inner.stats.writes += 1;
         inner.stats.written_bytes += body.len() as u64;
         let reservation = self.take_reservation();
-        let is_multi = header.op == OpCode::Multi.code();
-        let parts = if is_multi { multi_operations(body) as u32 } else { 0 };
-        let write = Pending::Write { xid: header.xid, op: header.op, large, parts, reservation };
+        let (op, WriteCost { znodes, .. }) = self.classify_write(inner, op, body);
+        let (op, parts) = (op.code(), u32::try_from(znodes).unwrap_or(u32::MAX));
+        let write = Pending::Write { xid, op, large, parts, reservation };
         inner.pending.push(self.now_us, write);
         self.inputs.push(Input::Request {
             client: self.client.clone(),
-            xid: header.xid,
-            op: header.op,
+            xid,
+            op,
             body: Bytes::copy_from_slice(body),
             ids: inner.ids.clone(),
         });
@@ -443,10 +456,17 @@ impl Batch<'_> {
     }
 }
 
+/// Returns the xid, the operation and the body of a request.
+#[inline]
+fn split_request<'a>(inner: &Inner, frame: &'a [u8]) -> Result<(i64, i32, &'a [u8]), DecodeError> {
+    let mut reader = Reader::new(frame);
+    let xid = if inner.wide_xids.is_some() { reader.long()? } else { reader.int()?.into() };
+    Ok((xid, reader.int()?, reader.rest()))
+}
+
 /// Whether `frame` is a write or a sync.
 fn goes_to_replica(inner: &Inner, frame: &[u8]) -> bool {
-    let header = RequestHeader::decode(&mut Reader::new(frame));
-    let op = header.ok().and_then(|header| OpCode::from_code(header.op));
+    let op = split_request(inner, frame).ok().and_then(|(_, op, _)| OpCode::from_code(op));
     inner.phase == ConnectionPhase::Established
         && op.is_some_and(|op| op.needs_quorum() || op == OpCode::CloseSession)
 }

@@ -5,7 +5,8 @@ use std::sync::atomic::Ordering;
 use oxkeeper_proto::client::EventKind;
 use oxkeeper_proto::failover::is_move_record;
 use oxkeeper_proto::txn::{Payload, TxnHeader};
-use oxkeeper_proto::{OpCode, SessionId, Zxid};
+use oxkeeper_proto::{ErrorCode, OpCode, SessionId, Zxid};
+use oxkeeper_state::prepare::keeper_outcome;
 use oxkeeper_state::watch::Notifier;
 use oxkeeper_state::{Outcome, State};
 use oxkeeper_zab::Proposal;
@@ -67,6 +68,10 @@ fn slices(mut proposals: &[Proposal]) -> impl Iterator<Item = &[Proposal]> {
     })
 }
 
+fn is_keeper_write(op: i32) -> bool {
+    OpCode::from_code(op).is_some_and(OpCode::is_keeper_extension)
+}
+
 impl Replica {
     /// Applies everything committed so far, answers the clients concerned and notifies watchers.
     pub(super) fn apply_committed(&mut self, now: Now) {
@@ -123,7 +128,7 @@ impl Replica {
         let request = self.take_in_flight(now, state, payload);
         let outcome = self.apply_to(state, payload, request.is_some());
         if let Some(request) = request {
-            self.complete(now, state, &header, request, outcome);
+            self.complete(now, state, payload, request, outcome);
             self.answer_in_turn(now, state, header.client_id);
         }
         if header.kind == OpCode::CloseSession.code() {
@@ -140,10 +145,11 @@ impl Replica {
         &mut self,
         now: Now,
         state: &State,
-        header: &TxnHeader,
+        payload: &Payload<'_>,
         request: InFlight,
         outcome: Outcome,
     ) {
+        let header = &payload.header;
         let InFlight { xid, client, kind } = request;
         match kind {
             InFlightKind::Connect { timeout_ms } if header.kind == OpCode::CreateSession.code() => {
@@ -154,6 +160,12 @@ impl Replica {
             InFlightKind::Write(Write { instead, asked, .. }) => {
                 let outcome = match (instead, outcome) {
                     (Some(code), Outcome::Failed(_)) => Outcome::Failed(code.code()),
+                    (_, outcome) if is_keeper_write(asked.op) => {
+                        // A transaction that does not fit is a late one of an earlier connection.
+                        let moved = Outcome::Failed(ErrorCode::SessionMoved.code());
+                        keeper_outcome(asked.op, &asked.body, &payload.txn, outcome)
+                            .unwrap_or(moved)
+                    }
                     (_, outcome) => outcome,
                 };
                 client.complete(&self.shared, state, xid, &outcome, now.mono_us);

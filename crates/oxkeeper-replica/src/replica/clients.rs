@@ -263,7 +263,7 @@ impl Replica {
             return self.decide(now, client, xid, Answer::Code(ErrorCode::MarshallingError));
         }
         // The leader does not know the session, and has another error; of a multi it tells each part's.
-        let own = refused && op != OpCode::Multi.code();
+        let own = refused && op != OpCode::Multi.code() && op != OpCode::KeeperMulti.code();
         let instead = own.then_some(ErrorCode::EphemeralOnLocalSession);
         let packet = request_packet(request, Some(ids.clone()));
         let asked = Asked { op, body, ids };

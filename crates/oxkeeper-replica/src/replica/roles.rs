@@ -217,6 +217,7 @@ impl Replica {
             }
             self.prepare = Prepare::new(&state, self.config.prepare.clone());
         }
+        self.update_keeper_offer(leading);
         // Clients that have waited through a handover were heard meanwhile, and a leader that serves already does
         // not know of it.
         self.touched_ms = if self.is_paused() { self.unavailable_since_ms } else { now.mono_ms };
@@ -240,6 +241,7 @@ impl Replica {
             "This server has no quorum. Until it has one, it serves only read-only clients, and \
              its data may be out of date"
         );
+        self.update_keeper_offer(false);
         self.service = Service::ReadOnly;
         self.shared.set_serving_since(now.mono_ms);
         self.shared.set_service(Service::ReadOnly);

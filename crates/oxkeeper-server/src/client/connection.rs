@@ -162,8 +162,12 @@ impl<'a> Task<'a> {
     async fn take_input(&mut self, now_us: u64) -> Result<Progress, CloseReason> {
         let mut progress =
             self.client.on_input(&self.port.shared, &self.input, now_us, &mut self.inputs);
-        if self.greeted {
-            self.port.recorder.note(self.client.id, now_us, &self.input[..progress.consumed]);
+        if self.greeted && self.port.recorder.is_on() {
+            let (recorder, frames) = (&self.port.recorder, &self.input[..progress.consumed]);
+            match self.client.has_wide_xids() {
+                true => recorder.note_wide(self.client.id, now_us, frames),
+                false => recorder.note(self.client.id, now_us, frames),
+            }
         }
         self.greeted |= progress.consumed > 0;
         match progress.consumed == self.input.len() {

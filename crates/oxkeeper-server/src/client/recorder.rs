@@ -29,17 +29,29 @@ struct Pages {
 }
 
 impl Recorder {
+    /// Whether a recording goes on.
+    pub fn is_on(&self) -> bool {
+        self.on.load(Ordering::Relaxed)
+    }
+
     /// Frames of a connection that has a session, as they came in.
     pub fn note(&self, connection: u64, now_us: u64, frames: &[u8]) {
-        if !self.on.load(Ordering::Relaxed) {
-            return;
-        }
+        self.note_skipping(0, connection, now_us, frames);
+    }
+
+    /// Like [`Self::note`], for frames with 64-bit xids.
+    pub fn note_wide(&self, connection: u64, now_us: u64, frames: &[u8]) {
+        self.note_skipping(4, connection, now_us, frames);
+    }
+
+    /// Ignores the first `skipped` bytes of each frame.
+    fn note_skipping(&self, skipped: usize, connection: u64, now_us: u64, frames: &[u8]) {
         let mut pages = self.pages.lock();
         let Some(pages) = pages.as_mut().filter(|pages| !pages.full) else { return };
         let at = (connection as i64, now_us.saturating_sub(pages.began_us) as i64);
         let mut frames = Reader::new(frames);
         while let Ok(Some(frame)) = frames.buffer() {
-            let mut request = Reader::new(frame);
+            let mut request = Reader::new(frame.get(skipped..).unwrap_or_default());
             if let Ok(header) = RequestHeader::decode(&mut request) {
                 let request = (header.op, request.rest());
                 recording::put(&mut pages.waiting, at, request, pages.data);

@@ -47,6 +47,7 @@ impl Attempt<'_> {
             Operation::Check { path, version } => {
                 self.check(path.ok_or(ErrorCode::MarshallingError)?, version)
             }
+            Operation::Keeper(write) => self.keeper_alone(write),
             Operation::Multi(parts) => self.multi(parts),
             Operation::BadMulti => Err(ErrorCode::MarshallingError),
             // Of an ensemble whose members can change: `Prepare::prepare_reconfig`.
@@ -99,7 +100,7 @@ impl Attempt<'_> {
         expanded.ok_or_else(|| self.size.refuse(Excess::Acl))
     }
 
-    fn delete<'b>(
+    pub(super) fn delete<'b>(
         &mut self,
         path: Option<Cow<'b, str>>,
         version: i32,
@@ -144,7 +145,7 @@ impl Attempt<'_> {
     }
 
     /// Deletes a node; the parent's create counter stays.
-    fn remove(&mut self, parent_path: &str, parent: Record, path: &str, node: &Record) {
+    pub(super) fn remove(&mut self, parent_path: &str, parent: Record, path: &str, node: &Record) {
         let zxid = self.zxid();
         let mut changed = parent.clone();
         changed.children -= 1;
@@ -254,15 +255,16 @@ impl Attempt<'_> {
         let mut failed = None;
         self.size.reserve(size::INT)?;
         self.overlay.begin();
-        for part in parts {
+        for (index, part) in parts.into_iter().enumerate() {
             let before = self.size.used();
-            match self.size.reserve(size::PART_HEADER).and_then(|()| self.operation(part)) {
-                Ok(txn) => txns.push(self.for_old_members(txn)),
-                Err(code) => {
-                    self.size.release_to(before);
-                    failed = Some(code);
-                    break;
+            if let Err(code) = self.part(part, &mut txns) {
+                self.size.release_to(before);
+                failed = Some(code);
+                // A failed multi has one record for each operation, also for a recursive removal.
+                if txns.len() != index {
+                    txns = vec![Txn::Error(0); index];
                 }
+                break;
             }
         }
         match failed {
@@ -274,6 +276,17 @@ impl Attempt<'_> {
             Some(ErrorCode::MarshallingError) => Err(ErrorCode::MarshallingError),
             Some(code) => self.failed_multi(txns, code, count),
         }
+    }
+
+    /// Appends the records of one operation of a multi.
+    fn part<'b>(&mut self, part: Operation<'b>, txns: &mut Vec<Txn<'b>>) -> Result<(), ErrorCode> {
+        self.size.reserve(size::PART_HEADER)?;
+        if let Operation::Keeper(write) = part {
+            return self.keeper(write, txns);
+        }
+        let txn = self.operation(part)?;
+        txns.push(self.for_old_members(txn));
+        Ok(())
     }
 
     /// Builds the record of a multi of `count` operations, of which the one after `txns` has failed.
@@ -342,6 +355,6 @@ impl Attempt<'_> {
 }
 
 /// -1 matches every version; other negative numbers are compared as they are.
-fn check_version(stored: i32, expected: i32) -> Result<(), ErrorCode> {
+pub(super) fn check_version(stored: i32, expected: i32) -> Result<(), ErrorCode> {
     if expected == -1 || expected == stored { Ok(()) } else { Err(ErrorCode::BadVersion) }
 }

@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 
 use oxkeeper_proto::client::{AclEntry, perms};
+use oxkeeper_proto::keeper::KeeperWrite;
 
 use super::parse::{Create, Operation, parse};
 use crate::Outcome;
@@ -29,10 +30,10 @@ pub struct Deed {
 pub fn deeds(op: i32, body: &[u8], outcome: &Outcome) -> Vec<Deed> {
     match (parse(op, body), outcome) {
         (Ok(Operation::Multi(parts)), Outcome::Multi(outcomes)) => {
-            parts.iter().zip(outcomes).filter_map(|(part, outcome)| deed(part, outcome)).collect()
+            parts.iter().zip(outcomes).flat_map(|(part, outcome)| deeds_of(part, outcome)).collect()
         }
         (Ok(Operation::Multi(_) | Operation::BadMulti), _) => vec![Deed::failed("multiOperation")],
-        (Ok(operation), outcome) => deed(&operation, outcome).into_iter().collect(),
+        (Ok(operation), outcome) => deeds_of(&operation, outcome),
         (Err(_), _) => Vec::new(),
     }
 }
@@ -40,6 +41,24 @@ pub fn deeds(op: i32, body: &[u8], outcome: &Outcome) -> Vec<Deed> {
 impl Deed {
     fn failed(operation: &'static str) -> Deed {
         Deed { operation, znode: None, znode_type: None, acl: None, done: false }
+    }
+}
+
+/// One of Keeper's writes has an entry for each znode that it has created or deleted, or a single
+/// one if it has failed.
+fn deeds_of(operation: &Operation<'_>, outcome: &Outcome) -> Vec<Deed> {
+    let Operation::Keeper(write) = operation else {
+        return deed(operation, outcome).into_iter().collect();
+    };
+    let (operation, znode_type) = match write {
+        KeeperWrite::CheckNotExists(_) | KeeperWrite::CheckStat(..) => return Vec::new(),
+        KeeperWrite::CreateIfNotExists(create) => ("create", znode_type(create.flags)),
+        KeeperWrite::RemoveRecursive { .. } | KeeperWrite::TryRemove(_) => ("delete", None),
+    };
+    let of = |znode, done| Deed { operation, znode: Some(znode), znode_type, acl: None, done };
+    match outcome {
+        Outcome::Keeper { changed, .. } => changed.iter().map(|it| of(it.clone(), true)).collect(),
+        _ => vec![of(write.path().to_string(), false)],
     }
 }
 

@@ -6,6 +6,8 @@
 //! changes back by the undo list. The ephemerals of a closing session get no record: they are hidden
 //! by their owner, so that a large session does not fill the overlay.
 
+mod children;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -18,6 +20,7 @@ use oxkeeper_proto::{Acl, SessionId, Zxid};
 use super::close::Deleted;
 use crate::tree::PathBuffer;
 use crate::{AclId, NodeId, OwnerKind, State, digest};
+use children::SiblingIndex;
 
 /// Number of entries for which each collection keeps its memory. A larger one shrinks when it is
 /// mostly empty, so that a burst does not pin memory.
@@ -80,6 +83,7 @@ pub(super) struct Overlay {
     digest: u64,
     digests: bool,
     undo: Option<Undo>,
+    siblings: Option<SiblingIndex>,
 }
 
 impl Overlay {
@@ -93,6 +97,7 @@ impl Overlay {
             digest: state.digest(),
             digests: state.digests_enabled(),
             undo: None,
+            siblings: None,
         }
     }
 
@@ -111,13 +116,15 @@ impl Overlay {
 
     /// Drops what transactions up to `zxid` changed.
     pub(super) fn applied(&mut self, zxid: Zxid) {
+        self.siblings.take_if(|index| index.used_by <= zxid);
         while let Some((_, trace)) = self.traces.pop_front_if(|(at, _)| *at <= zxid) {
             match trace {
                 Trace::Node(path) => {
                     if let hashbrown::hash_map::Entry::Occupied(entry) = self.nodes.entry(path)
                         && entry.get().zxid <= zxid
                     {
-                        entry.remove();
+                        let (path, _) = entry.remove_entry();
+                        self.siblings.iter_mut().for_each(|index| index.update(&path, false));
                     }
                 }
                 Trace::Ephemeral(session) => {
@@ -170,11 +177,13 @@ impl Overlay {
 
     /// The node at `path` in `state`, unless it is an ephemeral of a closing session.
     fn lookup(&self, state: &State, path: &str) -> Option<NodeId> {
-        let is_deleted = |node| match state.tree.owner_kind(node) {
-            OwnerKind::Ephemeral(session) => self.closing.contains(&session),
-            _ => false,
-        };
-        state.tree.lookup(path).filter(|node| self.closing.is_empty() || !is_deleted(*node))
+        state.tree.lookup(path).filter(|node| !self.is_hidden(state, *node))
+    }
+
+    /// Whether a node of `state` is an ephemeral of a closing session.
+    fn is_hidden(&self, state: &State, node: NodeId) -> bool {
+        let closes = |kind| matches!(kind, OwnerKind::Ephemeral(it) if self.closing.contains(&it));
+        !self.closing.is_empty() && closes(state.tree.owner_kind(node))
     }
 
     fn load(&self, state: &State, node: NodeId, path: &str) -> Record {
@@ -206,6 +215,7 @@ impl Overlay {
             let (old, new) = (old.map_or(0, part), new.as_ref().map_or(0, part));
             self.digest = self.digest.wrapping_sub(old).wrapping_add(new);
         }
+        let has_record = new.is_some();
         let entry = Entry { zxid, record: new };
         let (path, old) = match self.nodes.entry_ref(path) {
             EntryRef::Occupied(mut known) => {
@@ -218,6 +228,7 @@ impl Overlay {
                 (path, None)
             }
         };
+        self.siblings.iter_mut().for_each(|index| index.update(&path, has_record));
         if let Some(undo) = &mut self.undo {
             undo.entries.push((path.clone(), old));
         }
@@ -291,6 +302,8 @@ impl Overlay {
         let Some(undo) = self.undo.take() else { return };
         self.digest = undo.digest;
         for (path, entry) in undo.entries.into_iter().rev() {
+            let has_record = entry.as_ref().is_some_and(|entry| entry.record.is_some());
+            self.siblings.iter_mut().for_each(|index| index.update(&path, has_record));
             match entry {
                 Some(entry) => self.nodes.insert(path, entry),
                 None => self.nodes.remove(&path),

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use oxkeeper_proto::client::{AclEntry, DeleteContainerRequest, MultiHeader, ReconfigRequest};
+use oxkeeper_proto::keeper::KeeperWrite;
 use oxkeeper_proto::{Decode, DecodeError, ErrorCode, OpCode, Reader};
 
 /// A create of any kind, as asked for.
@@ -47,6 +48,7 @@ pub(super) enum Operation<'a> {
         path: Option<Cow<'a, str>>,
         version: i32,
     },
+    Keeper(KeeperWrite<'a>),
     Multi(Vec<Operation<'a>>),
     /// A multi that cannot be parsed or holds what it must not. Unlike other such requests it uses a
     /// zxid.
@@ -77,21 +79,17 @@ pub fn parses(op: i32, body: &[u8]) -> bool {
     !matches!(parse(op, body), Err(ErrorCode::MarshallingError))
 }
 
-/// Returns the number of operations in the body of a multi, or 0 if it is malformed.
-pub fn multi_operations(body: &[u8]) -> usize {
-    match parse_multi(&mut Reader::new(body)) {
-        Ok(Operation::Multi(parts)) => parts.len(),
-        _ => 0,
-    }
-}
-
 /// Does the request create an ephemeral, alone or among others?
 pub fn makes_ephemeral(op: i32, body: &[u8]) -> bool {
     /// Of plain creates: ephemeral, and ephemeral with a number.
     const FLAGS: [i32; 2] = [1, 3];
     let is_one = |operation: &Operation<'_>| {
         let plain = |op| matches!(op, OpCode::Create | OpCode::Create2);
-        matches!(operation, Operation::Create(create) if plain(create.op) && FLAGS.contains(&create.flags))
+        match operation {
+            Operation::Create(create) => plain(create.op) && FLAGS.contains(&create.flags),
+            Operation::Keeper(KeeperWrite::CreateIfNotExists(create)) => create.flags == 1,
+            _ => false,
+        }
     };
     match parse(op, body) {
         Ok(Operation::Multi(parts)) => parts.iter().any(is_one),
@@ -105,7 +103,7 @@ pub(super) fn parse(op: i32, body: &[u8]) -> Result<Operation<'_>, ErrorCode> {
     let op = OpCode::from_code(op).ok_or(ErrorCode::Unimplemented)?;
     let mut r = Reader::new(body);
     let operation = match op {
-        OpCode::Multi => match parse_multi(&mut r) {
+        OpCode::Multi | OpCode::KeeperMulti => match parse_multi(&mut r, op) {
             Err(Spoiled::NullAcl) => return Err(ErrorCode::MarshallingError),
             parsed => Ok(parsed.unwrap_or(Operation::BadMulti)),
         },
@@ -130,6 +128,9 @@ fn parse_part<'a>(r: &mut Reader<'a>, op: OpCode) -> Option<Result<Operation<'a>
         OpCode::Delete => parse_delete(r),
         OpCode::SetData => parse_set_data(r),
         OpCode::Check => parse_check(r),
+        _ if op.is_keeper_extension() && op.needs_quorum() => {
+            KeeperWrite::decode(op, r).map(Operation::Keeper)
+        }
         _ => return None,
     })
 }
@@ -174,7 +175,8 @@ enum Spoiled {
     NullAcl,
 }
 
-fn parse_multi<'a>(r: &mut Reader<'a>) -> Result<Operation<'a>, Spoiled> {
+/// Only a multi of the `kind` [`OpCode::KeeperMulti`] may contain Keeper's writes.
+fn parse_multi<'a>(r: &mut Reader<'a>, kind: OpCode) -> Result<Operation<'a>, Spoiled> {
     let mut parts = Vec::new();
     let (mut null_path, mut reads) = (false, false);
     loop {
@@ -184,7 +186,8 @@ fn parse_multi<'a>(r: &mut Reader<'a>) -> Result<Operation<'a>, Spoiled> {
             let spoiled = null_path || reads;
             return if spoiled { Err(Spoiled::Malformed) } else { Ok(Operation::Multi(parts)) };
         }
-        let op = OpCode::from_code(header.kind).ok_or(Spoiled::Malformed)?;
+        let is_known = |op: &OpCode| kind == OpCode::KeeperMulti || !op.is_keeper_extension();
+        let op = OpCode::from_code(header.kind).filter(is_known).ok_or(Spoiled::Malformed)?;
         // The reference's decoder takes reads as well; it is their mixture with writes that stops it, once
         // it has read the second kind.
         if parts.is_empty() && matches!(op, OpCode::GetData | OpCode::GetChildren) {

@@ -83,11 +83,11 @@ impl MultiReadLimits {
 
 type Part<'a> = (OpCode, Option<Cow<'a, str>>);
 
-fn exceeds(amount: usize, limit: i64) -> bool {
+pub(super) fn exceeds(amount: usize, limit: i64) -> bool {
     usize::try_from(limit).is_ok_and(|limit| 0 < limit && limit < amount)
 }
 
-fn data_len(state: &State, node: NodeId) -> usize {
+pub(super) fn data_len(state: &State, node: NodeId) -> usize {
     state.tree.data(node).map_or(0, <[u8]>::len)
 }
 
@@ -118,7 +118,7 @@ impl Read<'_> {
     }
 
     /// The size of a node's child names. A long read adds it when it copies them.
-    fn names_size(&self, node: NodeId) -> usize {
+    pub(super) fn names_size(&self, node: NodeId) -> usize {
         match self.gaps {
             Some(_) => 0,
             None => self.state.tree.child_names(node).map(name_size).sum(),

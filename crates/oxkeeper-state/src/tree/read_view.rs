@@ -9,6 +9,8 @@
 //! A source yields its surviving nodes first, and then the saved items of the nodes that it has
 //! not yielded. Without an open view, a change of the tree costs one comparison more.
 
+mod entries;
+
 use std::sync::{Arc, Weak};
 
 use foldhash::fast::FixedState;
@@ -20,6 +22,7 @@ use super::node::NONE;
 use super::{NodeId, Tree};
 use crate::State;
 use crate::owner::OwnerKind;
+use entries::PreImage;
 
 /// The open views of a tree. The lock lets readers add one; the writer does not need it.
 pub(super) type ReadViews = Mutex<Vec<Weak<Mutex<ReadView>>>>;
@@ -35,6 +38,10 @@ pub(crate) enum Source {
     Descendants(NodeId),
     /// The path of each ephemeral node of the session.
     Ephemerals(SessionId),
+    /// Each child as a whole. It is read with [`ReadView::next_child`].
+    Entries(NodeId),
+    /// Each node below this one, without its data. It is read with [`ReadView::next_child`].
+    Subtree(NodeId),
 }
 
 /// How far a source has been read.
@@ -71,6 +78,14 @@ pub(crate) struct ReadView {
     saved: HashMap<Source, Vec<SavedItem>, FixedState>,
     /// Whether a source is [`Source::Descendants`], for which the writer must look at ancestors.
     has_descendants: bool,
+    /// Whether a source is [`Source::Entries`].
+    has_entries: bool,
+    /// Whether a source is [`Source::Subtree`].
+    has_subtree: bool,
+    /// The nodes of those two kinds of source that have changed.
+    pre_images: HashMap<NodeId, PreImage, FixedState>,
+    /// Those of `pre_images` that were deleted, by their parent.
+    deleted: HashMap<NodeId, Vec<NodeId>, FixedState>,
     /// Slots that were given to new nodes.
     added: NodeSet,
     /// The source that is being read.
@@ -133,6 +148,7 @@ impl ReadView {
                 survives.then(|| self.first_child(tree, top)).flatten()
             }
             Source::Ephemerals(_) => Some(NodeId(0)),
+            Source::Entries(_) | Source::Subtree(_) => unreachable!("{source:?} has no items"),
         };
         first.map_or(Position::Saved(0), Position::Live)
     }
@@ -187,6 +203,10 @@ impl ReadView {
     /// Saves the items of a childless node that is about to be deleted.
     fn before_delete(&mut self, tree: &Tree, node: NodeId) {
         let parent = NodeId(tree.node(node).parent);
+        self.save_entry(tree, parent);
+        if self.save_entry(tree, node) {
+            self.deleted.entry(parent).or_default().push(node);
+        }
         self.save(tree, Source::Data(node), node);
         self.save(tree, Source::Children(parent), node);
         if let OwnerKind::Ephemeral(session) = tree.owner_kind(node) {
@@ -211,7 +231,7 @@ fn item<'a>(tree: &'a Tree, source: Source, node: NodeId, path: &'a mut String) 
     match source {
         Source::Data(_) => tree.data(node).unwrap_or_default(),
         Source::Children(_) => tree.blobs.name(tree.node(node).blob),
-        Source::Descendants(_) => &[],
+        Source::Descendants(_) | Source::Entries(_) | Source::Subtree(_) => &[],
         Source::Ephemerals(_) => {
             path.clear();
             tree.push_path(node, path);
@@ -227,8 +247,13 @@ impl Tree {
         sources: impl Iterator<Item = Source>,
     ) -> Arc<Mutex<ReadView>> {
         let saved: HashMap<_, _, _> = sources.map(|source| (source, Vec::new())).collect();
-        let has_descendants = saved.keys().any(|source| matches!(source, Source::Descendants(_)));
-        let view = Arc::new(Mutex::new(ReadView { saved, has_descendants, ..ReadView::default() }));
+        let view = Arc::new(Mutex::new(ReadView {
+            has_descendants: saved.keys().any(|source| matches!(source, Source::Descendants(_))),
+            has_entries: saved.keys().any(|source| matches!(source, Source::Entries(_))),
+            has_subtree: saved.keys().any(|source| matches!(source, Source::Subtree(_))),
+            saved,
+            ..ReadView::default()
+        }));
         let mut views = self.read_views.lock();
         views.retain(|view| view.strong_count() > 0);
         views.push(Arc::downgrade(&view));
@@ -251,6 +276,7 @@ impl Tree {
     pub(super) fn note_set_data(&mut self, node: NodeId) {
         self.update_read_views(|view, tree| {
             if !view.added.contains(node) {
+                view.save_entry(tree, node);
                 view.save(tree, Source::Data(node), node);
             }
         });

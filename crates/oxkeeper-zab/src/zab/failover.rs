@@ -24,6 +24,18 @@ impl Zab {
         self.core.logs_moves
     }
 
+    /// Sets whether this server, as the leader, tells its learners that it serves ClickHouse
+    /// Keeper's writes. By default it does not. Call it before the first input.
+    pub fn set_keeper_writes(&mut self, serves: bool) {
+        self.core.keeper_writes = serves;
+        self.core.leader_keeper_writes = matches!(self.role, Role::Leading(_)) && serves;
+    }
+
+    /// Whether the current leader has said that it serves ClickHouse Keeper's writes.
+    pub fn leader_serves_keeper_writes(&self) -> bool {
+        self.core.leader_keeper_writes
+    }
+
     /// Whether this server leads, and has not heard from a quorum for two heartbeats.
     pub fn misses_quorum(&self) -> bool {
         matches!(&self.role, Role::Leading(leader) if leader.misses_quorum(&self.core))

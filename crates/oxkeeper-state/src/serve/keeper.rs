@@ -1,0 +1,174 @@
+//! ClickHouse Keeper's reads: its three lists, and its form of multiRead.
+//!
+//! Source: `docs/spec/keeper-extensions.md` 2.
+
+use oxkeeper_proto::client::{MultiHeader, ReadRequest, perms};
+use oxkeeper_proto::keeper::{ChildFilter, KeeperRead};
+use oxkeeper_proto::{Encode, ErrorCode, OpCode, Reader};
+
+use super::listing::{ListStep, Listing};
+use super::long_read::Gap;
+use super::multi_read::{MAX_REPLY_BYTES, data_len, exceeds};
+use super::{Read, decode, work};
+use crate::tree::ReadView;
+use crate::watch::Modes;
+
+/// Selects the reads that a connection may send, and the form of their replies.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Dialect {
+    /// Exactly Apache ZooKeeper's.
+    #[default]
+    ZooKeeper,
+    /// With ClickHouse Keeper's extensions.
+    Keeper,
+}
+
+fn decode_read<'a>(op: i32, r: &mut Reader<'a>) -> Result<KeeperRead<'a>, ErrorCode> {
+    KeeperRead::decode(op, r).map_err(|_| ErrorCode::MarshallingError)
+}
+
+/// Whether `multiRead.maxResponseBytes` limits the reply to `op`. It does not limit a filtered
+/// list, which older clients send in place of every getChildren.
+pub(super) fn has_reply_limit(op: i32) -> bool {
+    [OpCode::MultiRead, OpCode::ListWithData, OpCode::ListRecursive].map(OpCode::code).contains(&op)
+}
+
+impl Read<'_> {
+    /// The bytes of names, stats and data that the reply to `op` may have.
+    fn max_payload(&self, op: OpCode) -> usize {
+        let limit = if has_reply_limit(op.code()) { self.context.reply_limit } else { usize::MAX };
+        limit.min(MAX_REPLY_BYTES)
+    }
+
+    /// Answers one of the lists outside a multiRead.
+    pub(super) fn keeper_list(
+        &self,
+        op: OpCode,
+        r: &mut Reader<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), ErrorCode> {
+        let (read, max_payload) = (decode_read(op.code(), r)?, self.max_payload(op));
+        if max_payload < self.put_result(&read, max_payload, out)? {
+            return Err(ErrorCode::BadArguments);
+        }
+        self.watch_if(read.watch, &read.path, Modes::CHILD);
+        Ok(())
+    }
+
+    /// Answers a multiRead. A failed read has its own type in the result's header, and no body.
+    pub(super) fn keeper_multi_read(
+        &self,
+        r: &mut Reader<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), ErrorCode> {
+        let mut reads = Vec::new();
+        while let MultiHeader { kind, done: false, .. } = decode(r)? {
+            self.spend(work::REQUEST);
+            self.afford(0)?;
+            reads.push(decode_read(kind, r)?);
+        }
+        if exceeds(reads.len(), self.max_ops) {
+            return Err(ErrorCode::BadArguments);
+        }
+        // Watches and statistics wait until the end, because the request may still fail as a whole
+        // or turn out to be too costly for one step.
+        self.defers_statistics.set(true);
+        let mut effects = Vec::with_capacity(reads.len());
+        let (before, mut left) = (out.len(), self.max_payload(OpCode::MultiRead));
+        for read in &reads {
+            MultiHeader { kind: read.op.code(), done: false, err: 0 }.encode(out);
+            let start = out.len();
+            let result = self.put_result(read, left, out);
+            if self.too_costly.get() {
+                return Err(ErrorCode::BadArguments);
+            }
+            if let Err(code) = result {
+                out.truncate(start - 4);
+                code.code().encode(out);
+            }
+            left = left.checked_sub(result.unwrap_or(0)).ok_or(ErrorCode::BadArguments)?;
+            if MAX_REPLY_BYTES < out.len() - before {
+                return Err(ErrorCode::BadArguments);
+            }
+            let is_absent = read.op == OpCode::Exists && result == Err(ErrorCode::NoNode);
+            let watches = read.watch && (result.is_ok() || is_absent);
+            self.spend(work::copy(out.len() - start) + usize::from(watches) * work::WATCH);
+            self.afford(0)?;
+            effects.push((watches, self.deferred_bytes.take()));
+        }
+        for (read, (watches, bytes)) in reads.iter().zip(effects) {
+            let is_data = matches!(read.op, OpCode::Exists | OpCode::GetData);
+            self.watch_if(watches, &read.path, if is_data { Modes::DATA } else { Modes::CHILD });
+            bytes.inspect(|bytes| self.context.reads.read(&read.path, *bytes));
+        }
+        MultiHeader::END.encode(out);
+        Ok(())
+    }
+
+    /// Appends the result of one read, without setting its watch. Returns the bytes of its names,
+    /// stats and data. If they exceed `max_payload`, the result may be incomplete.
+    fn put_result(
+        &self,
+        read: &KeeperRead<'_>,
+        max_payload: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<usize, ErrorCode> {
+        let path = &*read.path;
+        match read.op {
+            OpCode::Exists => {
+                self.exists(&ReadRequest { path: path.into(), watch: false }, out).map(|()| 0)
+            }
+            OpCode::GetData => self.put_data(path, out).map(|node| data_len(self.state, node)),
+            OpCode::ListWithData | OpCode::ListRecursive => self.put_list(read, max_payload, out),
+            _ if read.filter != ChildFilter::All => self.put_list(read, max_payload, out),
+            op => {
+                let node = self.put_children(path, out)?;
+                if op != OpCode::GetChildren {
+                    self.stat(node).encode(out);
+                }
+                Ok(self.names_size(node))
+            }
+        }
+    }
+
+    /// Like [`Self::put_result`], for a list that looks at each child.
+    fn put_list(
+        &self,
+        read: &KeeperRead<'_>,
+        max_payload: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<usize, ErrorCode> {
+        let top = self.readable(&read.path, perms::READ)?;
+        let mut listing = Listing::new(self.state, top, read);
+        if let Some(gaps) = &self.gaps {
+            let (source, path) = (listing.source(), (*read.path).into());
+            let listing = Some(Box::new(listing));
+            gaps.borrow_mut().push(Gap { at: out.len(), source, path, listing });
+            return Ok(0);
+        }
+        let children = self.state.tree.child_count(top) as usize;
+        self.afford(match read.op {
+            OpCode::ListRecursive => children.min(read.limit as usize),
+            _ => children * (1 + usize::from(read.with_stat) + usize::from(read.with_data)),
+        })?;
+        let mut step = ListStep {
+            state: self.state,
+            view: &mut ReadView::default(),
+            settings: self.context.settings,
+            ids: self.context.ids,
+            earlier_acls: None,
+            spent: self.work.get(),
+            limit: self.limit.get(),
+            payload: 0,
+            max_payload,
+        };
+        let is_complete = listing.step(&mut step, out);
+        self.work.set(step.spent);
+        if !is_complete? && step.payload <= max_payload {
+            // The step has ended at the limit of work.
+            self.afford(1)?;
+        }
+        self.count_read(&read.path, step.payload);
+        Ok(step.payload)
+    }
+}

@@ -1,0 +1,256 @@
+//! Builds the reply to one of ClickHouse Keeper's lists, in as many steps as it takes.
+//!
+//! A small list is built in one step from the tree itself. A large one is part of a
+//! [`LongRead`](super::LongRead), whose view shows the tree as it was when the read began.
+//! Source: `docs/spec/keeper-extensions.md` 2.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+
+use oxkeeper_proto::client::{Id, perms};
+use oxkeeper_proto::jute::{put_buffer, put_int};
+use oxkeeper_proto::keeper::{ChildFilter, KeeperRead};
+use oxkeeper_proto::{Acl, Encode, ErrorCode, OpCode, Stat};
+
+use super::work;
+use crate::auth::AuthSettings;
+use crate::cow_map::CowMap;
+use crate::tree::{ReadView, Source};
+use crate::{AclId, NodeId, State, acl};
+
+/// Bytes of an encoded stat.
+pub(super) const STAT_BYTES: usize = 68;
+
+/// Everything that one step of a [`Listing`] reads and counts.
+pub(super) struct ListStep<'a> {
+    pub state: &'a State,
+    pub view: &'a mut ReadView,
+    pub settings: &'a AuthSettings,
+    pub ids: &'a [Id],
+    /// The ACL table as it was when the view was opened, for lists that no znode has any more.
+    pub earlier_acls: Option<&'a CowMap<Arc<[Acl]>>>,
+    /// The units of [`work`] done so far, and the number at which the step ends.
+    pub spent: usize,
+    pub limit: usize,
+    /// The bytes of names, stats and data so far. The step ends when they exceed `max_payload`.
+    pub payload: usize,
+    pub max_payload: usize,
+}
+
+impl ListStep<'_> {
+    fn is_over(&self) -> bool {
+        self.limit <= self.spent || self.max_payload < self.payload
+    }
+
+    /// Counts an item of the reply.
+    fn count(&mut self, bytes: usize) {
+        self.spent += work::name(bytes);
+        self.payload += bytes;
+    }
+}
+
+/// The vector of the reply that is being written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Names,
+    Stats,
+    Data,
+    Paths,
+}
+
+/// A list in progress.
+#[derive(Debug)]
+pub(super) struct Listing {
+    top: NodeId,
+    request: KeeperRead<'static>,
+    /// The stat of `top` when the read began.
+    stat: Stat,
+    phase: Phase,
+    /// The offset in the reply at which the list begins, once the first step has run.
+    start: Option<usize>,
+    /// The number of items of the current vector so far.
+    count: usize,
+    /// The children whose names were returned, if their stats or data follow.
+    listed: Vec<NodeId>,
+    /// Znodes whose children are still to be listed, with the position of their path in the reply.
+    /// The top has an empty range.
+    parents: VecDeque<(NodeId, Range<usize>)>,
+    /// The last ACL that was checked and its result, because siblings mostly share one.
+    checked: Option<(AclId, bool)>,
+}
+
+impl Listing {
+    /// Begins a list of `top`, which the client may read.
+    pub fn new(state: &State, top: NodeId, read: &KeeperRead<'_>) -> Listing {
+        let is_recursive = read.op == OpCode::ListRecursive;
+        Listing {
+            top,
+            request: KeeperRead { path: read.path.to_string().into(), ..*read },
+            stat: state.tree.stat(top),
+            phase: if is_recursive { Phase::Paths } else { Phase::Names },
+            start: None,
+            count: 0,
+            listed: Vec::new(),
+            parents: is_recursive.then_some((top, 0..0)).into_iter().collect(),
+            checked: None,
+        }
+    }
+
+    /// The part of the tree that a view must keep for this list.
+    pub fn source(&self) -> Source {
+        match self.phase {
+            Phase::Paths => Source::Subtree(self.top),
+            _ => Source::Entries(self.top),
+        }
+    }
+
+    /// The offset in the reply at which the list begins.
+    pub fn start(&self) -> usize {
+        self.start.expect("the list has had a step")
+    }
+
+    /// Continues the list at the end of `out`. Returns whether it is complete.
+    ///
+    /// # Errors
+    /// `NoAuth`, if the list would reveal something about a child that the client may not read.
+    /// The caller must truncate `out` to [`Self::start`].
+    pub fn step(&mut self, step: &mut ListStep<'_>, out: &mut Vec<u8>) -> Result<bool, ErrorCode> {
+        if self.start.is_none() {
+            self.start = Some(out.len());
+            put_int(out, 0);
+        }
+        loop {
+            let is_complete = match self.phase {
+                Phase::Names => self.next_name(step, out)?,
+                Phase::Stats | Phase::Data => self.next_detail(step, out),
+                Phase::Paths => self.next_path(step, out),
+            };
+            if is_complete || step.is_over() {
+                return Ok(is_complete);
+            }
+        }
+    }
+
+    fn may_read(&mut self, step: &mut ListStep<'_>, id: AclId) -> bool {
+        if let Some((_, result)) = self.checked.filter(|(last, _)| *last == id) {
+            return result;
+        }
+        let earlier = || step.earlier_acls?.get(&id).map(|list| &**list);
+        let list = step.state.acls.get(id).or_else(earlier);
+        let result = acl::permits_node(step.settings, list, perms::READ, step.ids);
+        step.spent += list.map_or(0, <[_]>::len) * step.ids.len();
+        self.checked = Some((id, result));
+        result
+    }
+
+    /// Fills in the length of the first vector.
+    fn patch_count(&self, out: &mut [u8]) {
+        out[self.start()..][..4].copy_from_slice(&(self.count as i32).to_be_bytes());
+    }
+
+    /// Handles one child, or the end of the names. Returns whether the list is complete.
+    fn next_name(&mut self, step: &mut ListStep<'_>, out: &mut Vec<u8>) -> Result<bool, ErrorCode> {
+        let KeeperRead { op, filter, with_stat, with_data, .. } = self.request;
+        let tree = &step.state.tree;
+        let Some(child) = step.view.next_child(tree, self.top) else {
+            self.patch_count(out);
+            self.stat.encode(out);
+            if op == OpCode::ListWithData {
+                self.begin_details(Phase::Stats, out);
+            }
+            return Ok(op != OpCode::ListWithData);
+        };
+        let acl = step.view.entry(tree, child).acl();
+        if (filter != ChildFilter::All || with_stat || with_data) && !self.may_read(step, acl) {
+            step.view.end_children();
+            return Err(ErrorCode::NoAuth);
+        }
+        let entry = step.view.entry(tree, child);
+        let wants_ephemeral = filter == ChildFilter::Ephemeral;
+        if filter != ChildFilter::All && (entry.stat().ephemeral_owner != 0) != wants_ephemeral {
+            step.spent += 1;
+            return Ok(false);
+        }
+        let name = entry.name();
+        put_buffer(out, Some(name));
+        step.count(4 + name.len());
+        self.count += 1;
+        if with_stat || with_data {
+            self.listed.push(child);
+        }
+        Ok(false)
+    }
+
+    /// The number of items in the vector of stats or of data.
+    fn details(&self) -> usize {
+        let KeeperRead { with_stat, with_data, .. } = self.request;
+        let wanted = if self.phase == Phase::Stats { with_stat } else { with_data };
+        if wanted { self.listed.len() } else { 0 }
+    }
+
+    fn begin_details(&mut self, phase: Phase, out: &mut Vec<u8>) {
+        (self.phase, self.count) = (phase, 0);
+        put_int(out, self.details() as i32);
+    }
+
+    /// Appends one child's stat or data, or ends that vector. Returns whether the list is complete.
+    fn next_detail(&mut self, step: &mut ListStep<'_>, out: &mut Vec<u8>) -> bool {
+        if self.count == self.details() {
+            let is_complete = self.phase == Phase::Data;
+            if !is_complete {
+                self.begin_details(Phase::Data, out);
+            }
+            return is_complete;
+        }
+        let entry = step.view.entry(&step.state.tree, self.listed[self.count]);
+        self.count += 1;
+        let bytes = if self.phase == Phase::Stats {
+            entry.stat().encode(out);
+            STAT_BYTES
+        } else {
+            put_buffer(out, entry.data());
+            entry.data().map_or(0, <[u8]>::len)
+        };
+        step.count(bytes);
+        false
+    }
+
+    /// Handles one descendant, level by level. Returns whether the list is complete.
+    fn next_path(&mut self, step: &mut ListStep<'_>, out: &mut Vec<u8>) -> bool {
+        let tree = &step.state.tree;
+        let wants_more = self.count < self.request.limit as usize;
+        let Some((parent, parent_path)) = self.parents.front().filter(|_| wants_more).cloned()
+        else {
+            step.view.end_children();
+            self.patch_count(out);
+            return true;
+        };
+        step.spent += 1;
+        let Some(child) = step.view.next_child(tree, parent) else {
+            self.parents.pop_front();
+            return false;
+        };
+        let acl = step.view.entry(tree, child).acl();
+        if !self.may_read(step, acl) {
+            return false;
+        }
+        let entry = step.view.entry(tree, child);
+        put_int(out, 0);
+        let start = out.len();
+        match parent_path.is_empty() {
+            true => out.extend_from_slice(self.request.path.trim_end_matches('/').as_bytes()),
+            false => out.extend_from_within(parent_path),
+        }
+        out.push(b'/');
+        out.extend_from_slice(entry.name());
+        let len = out.len() - start;
+        out[start - 4..start].copy_from_slice(&(len as i32).to_be_bytes());
+        if entry.has_children() {
+            self.parents.push_back((child, start..out.len()));
+        }
+        step.count(4 + len);
+        self.count += 1;
+        false
+    }
+}
