@@ -89,7 +89,7 @@ section! {
     "oxkeeper.keeperExtensions" Process Switch "true" "" Used
         "Offers ClickHouse Keeper's additional operations and 64-bit xids to clients that ask for \
          them. Other clients are not affected. Use the same value on all members.";
-    "oxkeeper.availabilityZone" Process Text "" "" Used
+    "oxkeeper.availabilityZone" Process Word "" "" Used
         "Names the availability zone of this server. ClickHouse reads it from \
          `/keeper/availability_zone`, and can prefer the servers in its own zone.";
     "request_throttle_max_requests" Property Number {throttle_max_requests} "requests" Used

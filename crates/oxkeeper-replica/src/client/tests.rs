@@ -1,5 +1,6 @@
 mod back_pressure;
 mod budget;
+mod keeper;
 mod turns;
 
 use std::sync::atomic::AtomicUsize;

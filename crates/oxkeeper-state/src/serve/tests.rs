@@ -1,3 +1,4 @@
+mod keeper;
 mod steps;
 
 use std::sync::Arc;

@@ -153,6 +153,7 @@ fn done(outcome: Outcome) -> Done {
         Outcome::AclSet(stat) => Done::Acl(stat),
         Outcome::Reconfigured(..) => unreachable!("no ensemble here changes its members"),
         Outcome::Checked => Done::Checked,
+        Outcome::Keeper { .. } => unreachable!("applying a transaction never gives this outcome"),
         Outcome::Multi(parts) => Done::Multi(parts.into_iter().map(done).collect()),
         Outcome::MultiFailed(codes) => Done::MultiFailed(codes),
         Outcome::SessionCreated { .. } => Done::SessionOpened,

@@ -3,7 +3,12 @@
 use super::*;
 
 impl World {
-    fn with_call<T>(&self, op: OpCode, body: &[u8], with: impl FnOnce(&ReadCall<'_>) -> T) -> T {
+    pub(super) fn with_call<T>(
+        &self,
+        op: OpCode,
+        body: &[u8],
+        with: impl FnOnce(&ReadCall<'_>) -> T,
+    ) -> T {
         let context = ReadContext {
             watcher: WATCHER,
             session: SESSION,
@@ -17,11 +22,11 @@ impl World {
         with(&ReadCall { state, watches, header, body, context: &context, max_ops })
     }
 
-    fn delete(&mut self, path: &str) {
+    pub(super) fn delete(&mut self, path: &str) {
         self.apply(Txn::Delete { op: OpCode::Delete, path: path.into() });
     }
 
-    fn set(&mut self, path: &str, data: Option<&[u8]>) {
+    pub(super) fn set(&mut self, path: &str, data: Option<&[u8]>) {
         self.apply(Txn::SetData { op: OpCode::SetData, path: path.into(), data, version: 1 });
     }
 

@@ -1,0 +1,77 @@
+//! Detection of ClickHouse Keeper's extensions, and 64-bit xids. The tests play the replica.
+
+use oxkeeper_proto::Reader;
+use oxkeeper_proto::keeper::{self, KeeperRead};
+
+use super::back_pressure::Peer;
+use super::*;
+
+fn read_flags(peer: &mut Peer, xid: i32) {
+    let read = KeeperRead::new(OpCode::GetData, keeper::FEATURE_FLAGS);
+    request(&mut peer.input, xid, OpCode::GetData, |out| read.encode(out));
+}
+
+#[test]
+fn the_flags_are_answered_after_all_earlier_requests_and_before_any_later_one_is_taken() {
+    let (shared, _) = connected();
+    shared.set_leader_serves_keeper_writes(true);
+    let mut peer = Peer::new(&shared, 2);
+    read_flags(peer.send(1, OpCode::SetData, 0), 2);
+    peer.next_xid = 3;
+    assert_eq!(peer.send(1, OpCode::TryRemove, 3).run(&shared), 1);
+    assert_eq!(peer.client.keeper_features(), Features::NONE);
+    peer.complete(&shared, 1);
+    assert_eq!(peer.run(&shared), 1);
+    assert_eq!(peer.receive(), [(1, 16), (2, 16 + 6 + 68)]);
+    assert_eq!(peer.client.keeper_features(), Features::ALL);
+}
+
+#[test]
+fn a_write_that_was_not_offered_closes_the_connection_and_never_reaches_the_replica() {
+    for (served, op) in [(false, OpCode::TryRemove), (true, OpCode::KeeperMulti)] {
+        let (shared, _) = connected();
+        shared.set_leader_serves_keeper_writes(served);
+        let mut peer = Peer::new(&shared, 2);
+        read_flags(&mut peer, 7);
+        assert_eq!(peer.send(1, op, 3).run(&shared), 0);
+        assert!(peer.client.is_closing());
+    }
+}
+
+#[test]
+fn replies_and_notifications_have_64_bit_xids_after_such_a_handshake() {
+    let (shared, _) = connected();
+    let client = Arc::new(Client::new(2, ([127, 0, 0, 1], 1).into(), 0, Arc::new(Idle)));
+    // As ClickHouse sends it, with a length prefix that leaves out the byte after the version.
+    let plain = connect();
+    let handshake = [&[0, 0, 0, 45, 0, 0, 0, 11, 0], &plain[8..], &[1]].concat();
+    let consumed = |input: &[u8]| client.on_input(&shared, input, 0, &mut Vec::new()).consumed;
+    assert_eq!((consumed(&handshake[..49]), consumed(&handshake)), (0, 50));
+    client.establish(&shared, 2, 10_000, false, 0);
+    let mut input = Vec::new();
+    let requests = [
+        (1 << 40, OpCode::GetData),
+        (-2, OpCode::Ping),
+        (0, OpCode::Exists),
+        (i64::MAX, OpCode::Exists),
+    ];
+    for (xid, op) in requests {
+        put_frame(&mut input, |out| {
+            xid.encode(out);
+            op.code().encode(out);
+            KeeperRead::new(OpCode::GetData, "/a").encode(out);
+        });
+    }
+    assert_eq!(consumed(&input), input.len());
+    client.notify(&shared, Zxid(1), EventKind::NodeDeleted, "/a");
+    let mut output = Vec::new();
+    client.take_output(&mut output);
+    let mut frames = Reader::new(&output);
+    assert_eq!(frames.buffer().unwrap().unwrap()[..4], [0, 0, 0, 11]);
+    for (xid, len) in [(1 << 40, 600_072), (-2, 0), (0, 68), (i64::MAX, 68), (-1, 14)] {
+        let mut frame = Reader::new(frames.buffer().unwrap().unwrap());
+        assert_eq!((frame.long(), frame.long(), frame.int()), (Ok(xid), Ok(1), Ok(0)));
+        assert_eq!(frame.remaining(), len);
+    }
+    assert_eq!(frames.remaining(), 0);
+}
