@@ -1,0 +1,24 @@
+"""A short run of `python -m compat.keeper`."""
+
+import harness
+import pytest
+from availability.servers import APACHE
+
+from . import apache_follows
+from .workload import CHANGED, FAILED, UNCHANGED
+
+
+@pytest.mark.limit(280)
+def test_apache_follows_extension_writes_and_starts_from_the_resulting_directories(tmp_path):
+    if reason := harness.unavailable(APACHE):
+        pytest.fail(reason)
+    counts = apache_follows.run(tmp_path, writes=2000, seed=1).model.counts
+    outcomes = {
+        "CheckNotExists": (UNCHANGED, FAILED),
+        "CheckStat": (UNCHANGED, FAILED),
+        "CreateIfNotExists": (CHANGED, UNCHANGED, FAILED),
+        "RemoveRecursive": (CHANGED, UNCHANGED, FAILED),
+        "TryRemove": (CHANGED, UNCHANGED),
+    }
+    cases = {(name, it, in_multi) for name in outcomes for it in outcomes[name] for in_multi in (False, True)}
+    assert cases <= counts.keys()

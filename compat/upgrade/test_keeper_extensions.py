@@ -1,0 +1,23 @@
+"""The previous release can lead and follow members that serve ClickHouse Keeper's extensions."""
+
+from availability.checks import PATIENT
+from availability.servers import start_led_by_last
+from harness import PREVIOUS, Ensemble
+from keeper import workload
+from keeper.servers import connect
+from keeper.takeover import check_the_writes_follow_the_leader
+
+
+def test_a_leader_of_the_previous_release_takes_the_writes_away(tmp_path):
+    check_the_writes_follow_the_leader(tmp_path, PREVIOUS)
+
+
+def test_the_previous_release_follows_extension_writes(tmp_path):
+    group = start_led_by_last(Ensemble([PREVIOUS, "oxkeeper", "oxkeeper"], tmp_path, PATIENT))
+    model = workload.Model("/app", seed=4)
+    with connect(group[1]) as client:
+        client.create("/app")
+        workload.send_and_check(client, model.steps(2000))
+    with connect(group[0], detect=False) as client:
+        model.check_tree(client)
+    assert group[0].metrics()["zk_digest_mismatches_count"] == "0"
