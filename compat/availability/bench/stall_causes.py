@@ -12,6 +12,7 @@ from pathlib import Path
 import harness
 import rawclient
 from admin.servers import ask, open_ports
+from keeper import wire
 from rawclient import ops
 from rawclient.client import connect_request, frame
 
@@ -180,6 +181,43 @@ def children_and_watches(setup: Setup) -> Rows:
     yield f"closing a connection with {count:,} watches", waits
 
 
+def keeper_reads(setup: Setup) -> Rows:
+    if setup.kind != "oxkeeper":
+        return  # Other servers lack ClickHouse Keeper's extensions.
+    server, client = setup.start({"multiRead.maxResponseBytes": 2_000_000_000})
+    client.call(*ops.get_data(wire.FEATURE_FLAGS)).ok()
+    client.call(*ops.create("/many")).ok()
+    create_many(client, count := setup.scaled(1_000_000), ops.create("/many/########", bytes(32)))
+    with bystanders(server) as waits:
+        assert count_of(call_all(client, [wire.list_with_data("/many")])[0]) == count
+    yield f"a list of {count:,} children with stats and data", waits
+    with bystanders(server) as waits:
+        assert count_of(call_all(client, [wire.list_recursive("/many")])[0]) == count
+    yield f"a recursive list of {count:,} znodes", waits
+    # The request has a header of 8 bytes and a terminator of 9, and each read has a header of 9.
+    limit = int(client.call(*ops.get_data(wire.MAX_REQUEST_SIZE)).ok()[0])
+    reads = (limit - 17) // (9 + len(ops.get_data(f"/many/{name(0)}")[1]))
+    request = ops.multi_read(ops.get_data(f"/many/{name(number % count)}", watch=True) for number in range(reads))
+    with bystanders(server) as waits:
+        call_all(client, [request])
+    assert float(server.metrics()["zk_watch_count"]) == min(reads, count)
+    yield f"the largest multiRead, which has {reads:,} reads with watches", waits
+
+
+def remove_recursive(setup: Setup) -> Rows:
+    if setup.kind != "oxkeeper":
+        return  # Other servers lack ClickHouse Keeper's extensions.
+    server, client = setup.start()
+    client.call(*ops.get_data(wire.FEATURE_FLAGS)).ok()
+    # With the default jute.maxbuffer, a transaction holds few more than 80,000 such deletes.
+    count = min(setup.scaled(10_000), 80_000)
+    fill(client, count - 1)
+    with bystanders(server) as waits:
+        call_all(client, [wire.remove_recursive("/many")])
+    assert client.call(*ops.exists("/many")).err == ops.NO_NODE
+    yield f"RemoveRecursive of {count:,} znodes", waits
+
+
 def monitoring(server: harness.Server, what: str) -> Rows:
     with bystanders(server) as waits:
         assert four_letter_word(server, "mntr") > 10
@@ -250,6 +288,8 @@ CAUSES = {
     "log-roll": log_roll,
     "ephemerals": ephemerals,
     "watches": children_and_watches,
+    "keeper-reads": keeper_reads,
+    "remove-recursive": remove_recursive,
     "quotas": quotas,
     "connections": connections,
     "acls": acls,
