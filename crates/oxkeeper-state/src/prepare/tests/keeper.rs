@@ -134,7 +134,7 @@ fn a_multi_has_one_result_for_each_operation() {
 
 #[test]
 fn a_subtree_stays_whole_if_a_znode_forbids_its_removal_or_it_exceeds_a_transaction() {
-    let mut world = World::with_settings(PrepareSettings { max_txn_bytes: 300, ..<_>::default() });
+    let mut world = World::with_settings(PrepareSettings { max_txn_bytes: 299, ..<_>::default() });
     world.make("/a");
     (10..24).for_each(|n| world.make(&format!("/a/{n}")));
     let (op, body) = remove_recursive("/a", -1);
