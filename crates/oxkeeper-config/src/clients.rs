@@ -102,7 +102,7 @@ pub(super) fn read_keeper(settings: &Settings) -> KeeperSettings {
         keeper.availability_zone.clone_from(&zone.text);
     }
     if settings.property("multiRead.maxOps").is_some() {
-        keeper.max_read_ops = settings.integer("multiRead.maxOps");
+        keeper.max_read_ops = Some(settings.integer("multiRead.maxOps"));
     }
     keeper
 }

@@ -16,14 +16,26 @@ pub struct KeeperSettings {
     pub enabled: bool,
     /// `oxkeeper.availabilityZone`.
     pub availability_zone: String,
-    /// Maximum number of reads in Keeper's form of multiRead; 0 or less means no limit. ClickHouse
-    /// does not split its requests, so the default of `multiRead.maxOps` does not apply.
-    pub max_read_ops: i64,
+    /// `multiRead.maxOps`, if it is set. ClickHouse does not split its requests, so the default of
+    /// that setting does not apply to Keeper's form of multiRead.
+    pub max_read_ops: Option<i64>,
+}
+
+/// Keeper's form of multiRead may be this long even if `jute.maxbuffer` is lower. A ClickHouse that
+/// does not read `max_request_size` would otherwise lose its session over reads that work one by one.
+pub(crate) const MAX_MULTI_READ_BYTES: usize = 8 << 20;
+
+impl KeeperSettings {
+    /// The maximum number of reads in one multiRead; 0 or less means no limit. By default it is as
+    /// many of the shortest reads as fit into `max_buffer`, and at least one block of ClickHouse.
+    pub(crate) fn read_ops_limit(&self, max_buffer: usize) -> i64 {
+        self.max_read_ops.unwrap_or((max_buffer / 16).max(65_536) as i64)
+    }
 }
 
 /// The settings of a server that was given none.
 pub(crate) static DEFAULT: KeeperSettings =
-    KeeperSettings { enabled: true, availability_zone: String::new(), max_read_ops: 0 };
+    KeeperSettings { enabled: true, availability_zone: String::new(), max_read_ops: None };
 
 impl Default for KeeperSettings {
     fn default() -> KeeperSettings {

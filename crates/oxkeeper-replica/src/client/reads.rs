@@ -159,7 +159,9 @@ impl Inner {
         };
         let max_ops = match self.dialect() {
             Dialect::ZooKeeper => multi_read.max_ops,
-            Dialect::Keeper => shared.keeper_settings().max_read_ops,
+            Dialect::Keeper => {
+                shared.keeper_settings().read_ops_limit(shared.settings.limits.max_buffer)
+            }
         };
         let watches = &shared.watches;
         with(&ReadCall { state, watches, header, body, context, max_ops }, &mut self.out)

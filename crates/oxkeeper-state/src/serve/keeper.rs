@@ -66,9 +66,9 @@ impl Read<'_> {
             self.spend(work::REQUEST);
             self.afford(0)?;
             reads.push(decode_read(kind, r)?);
-        }
-        if exceeds(reads.len(), self.max_ops) {
-            return Err(ErrorCode::BadArguments);
+            if exceeds(reads.len(), self.max_ops) {
+                return Err(ErrorCode::BadArguments);
+            }
         }
         // Watches and statistics wait until the end, because the request may still fail as a whole
         // or turn out to be too costly for one step.

@@ -14,7 +14,7 @@ use oxkeeper_state::serve::work;
 use super::{Batch, count, next_frame, split_request};
 use crate::client::wide_xids::EXTRA_BYTES;
 use crate::client::{ConnectionPhase, Inner};
-use crate::keeper::SystemPath;
+use crate::keeper::{MAX_MULTI_READ_BYTES, SystemPath};
 
 impl Inner {
     /// Whether the connection may use `op`. If not, the operation is unknown to it.
@@ -29,8 +29,17 @@ impl Inner {
     }
 }
 
+/// Returns the frame at the start of `buf`, or `Some(None)` until it has arrived, unless it is
+/// longer than [`MAX_MULTI_READ_BYTES`] or turns out not to be a multiRead.
+#[cold]
+fn long_multi_read<'b>(inner: &Inner, buf: &'b [u8]) -> Option<Option<&'b [u8]>> {
+    let frame = next_frame(buf, MAX_MULTI_READ_BYTES).ok()?;
+    let op = split_request(inner, &buf[4..]).map(|(_, op, _)| op).ok();
+    op.is_none_or(|op| op == OpCode::MultiRead.code()).then_some(frame)
+}
+
 impl Batch<'_> {
-    /// Like [`next_frame`], but allows for the bytes that Keeper's handshake and xids add.
+    /// Like [`next_frame`], but allows for the bytes that Keeper's handshake, xids and multiRead add.
     #[inline]
     pub(super) fn next_request<'b>(
         &self,
@@ -38,7 +47,12 @@ impl Batch<'_> {
         buf: &'b [u8],
     ) -> Result<Option<&'b [u8]>, i32> {
         let extra = if inner.wide_xids.is_some() { EXTRA_BYTES } else { 0 };
-        let frame = next_frame(buf, self.shared.settings.limits.max_buffer + extra)?;
+        let frame = match next_frame(buf, self.shared.settings.limits.max_buffer + extra) {
+            Err(len) if inner.features != Features::NONE => {
+                return long_multi_read(inner, buf).ok_or(len);
+            }
+            other => other?,
+        };
         match frame.and_then(|frame| self.keeper_handshake(inner, frame)) {
             Some(Handshake::Xid64 { len, .. }) => Ok(buf.get(4..4 + len)),
             _ => Ok(frame),

@@ -1,6 +1,7 @@
 //! Detection of ClickHouse Keeper's extensions, and 64-bit xids. The tests play the replica.
 
 use oxkeeper_proto::Reader;
+use oxkeeper_proto::client::MultiHeader;
 use oxkeeper_proto::keeper::{self, KeeperRead};
 
 use super::back_pressure::Peer;
@@ -35,6 +36,38 @@ fn a_write_that_was_not_offered_closes_the_connection_and_never_reaches_the_repl
         read_flags(&mut peer, 7);
         assert_eq!(peer.send(1, op, 3).run(&shared), 0);
         assert!(peer.client.is_closing());
+    }
+}
+
+#[test]
+fn only_keepers_multi_read_may_be_longer_than_jute_maxbuffer() {
+    let (shared, _) = connected();
+    let read = KeeperRead::new(OpCode::GetData, format!("/{}", "n".repeat(100)));
+    for (id, detects, op, reads, served) in [
+        (2, true, OpCode::MultiRead, 20_000, true),
+        (3, true, OpCode::MultiRead, 80_000, false),
+        (4, true, OpCode::Multi, 20_000, false),
+        (5, false, OpCode::MultiRead, 20_000, false),
+    ] {
+        let mut peer = Peer::new(&shared, id);
+        if detects {
+            read_flags(&mut peer, 1);
+        }
+        request(&mut peer.input, 2, op, |out| {
+            for _ in 0..reads {
+                MultiHeader { kind: read.op.code(), done: false, err: -1 }.encode(out);
+                read.encode(out);
+            }
+            MultiHeader::END.encode(out);
+        });
+        if served {
+            peer.run(&shared);
+            (0..3).for_each(|_| assert_eq!(peer.run(&shared), 0));
+            assert_eq!(peer.receive()[1], (2, 16 + 9 * (reads + 1)));
+        } else {
+            let progress = peer.client.on_input(&shared, &peer.input[..100], 0, &mut Vec::new());
+            assert!(progress.close.unwrap().contains("jute.maxbuffer"));
+        }
     }
 }
 
