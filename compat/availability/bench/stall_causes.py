@@ -27,6 +27,8 @@ NO_SNAPSHOTS = {"snapCount": 2_000_000_000, "snapSizeLimitInKb": -1}
 STEP_LIMIT_S = 600
 #: File descriptors that are left for other uses than client connections.
 SPARE_DESCRIPTORS = 1500
+#: The most reads in ClickHouse Keeper's form of multiRead, with the default settings.
+MAX_KEEPER_READS = 65_536
 
 
 @dataclass
@@ -194,9 +196,7 @@ def keeper_reads(setup: Setup) -> Rows:
     with bystanders(server) as waits:
         assert count_of(call_all(client, [wire.list_recursive("/many")])[0]) == count
     yield f"a recursive list of {count:,} znodes", waits
-    # The request has a header of 8 bytes and a terminator of 9, and each read has a header of 9.
-    limit = int(client.call(*ops.get_data(wire.MAX_REQUEST_SIZE)).ok()[0])
-    reads = (limit - 17) // (9 + len(ops.get_data(f"/many/{name(0)}")[1]))
+    reads = MAX_KEEPER_READS
     request = ops.multi_read(ops.get_data(f"/many/{name(number % count)}", watch=True) for number in range(reads))
     with bystanders(server) as waits:
         call_all(client, [request])
