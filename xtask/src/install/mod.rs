@@ -6,6 +6,7 @@
 //! |---|---|---|
 //! | Debian | ZooKeeper 3.8.0, Prometheus, a KDC; unpacked, not installed | `debian-*`, `bin` |
 //! | PyPI | `compat/requirements.txt` | `venv` |
+//! | PyPI | chDB, for the stage `clickhouse` only | `chdb` |
 //! | Maven Central | Apache ZooKeeper 3.9.7, 3.9.5 and 3.8.6 | `zookeeper-<version>` |
 //! | conda-forge | cargo-deny, Helm, kubectl, MinIO, mdBook, lychee | `<package>-<version>`, `bin` |
 //!
@@ -26,6 +27,9 @@ use crate::tools::{self, Failure, Outcome, command, compat_cache, root};
 /// The versions of Apache ZooKeeper that come from Maven Central. The first is the reference of the
 /// differential, migration and mixed tests.
 const APACHE: [&str; 3] = ["3.9.7", "3.9.5", "3.8.6"];
+
+/// ClickHouse as a Python library. The tests expect the request counts of this version.
+const CHDB: &str = "chdb-core==26.9.0";
 
 /// Installs whatever is missing, from all registries in parallel.
 pub fn run() -> Outcome {
@@ -96,6 +100,16 @@ fn python_packages() -> Outcome {
         }
         let pip = ["-m", "pip", "install", "-q", "--disable-pip-version-check", "-r"];
         tools::run(command(python(), &pip).arg("compat/requirements.txt"))
+    })
+}
+
+/// Installs chDB into a directory of its own, without the data frame libraries that it can use.
+pub fn chdb() -> Outcome {
+    let directory = compat_cache().join("chdb");
+    once(&directory.join("installed.txt"), CHDB, || {
+        let install = ["-m", "pip", "install", "-q", "--disable-pip-version-check", CHDB];
+        let mut pip = command(python(), &install);
+        tools::run(pip.args(["--no-deps", "--upgrade", "--target"]).arg(&directory))
     })
 }
 

@@ -39,7 +39,7 @@ pub struct TestArgs {
     /// Run only these stages, whole, after the stages that they need
     #[arg(conflicts_with = "all")]
     stages: Vec<Stage>,
-    /// Run both tiers: whole suites, more seeds, Kerberos, upgrades and the long campaigns
+    /// Run both tiers: whole suites, more seeds, Kerberos, ClickHouse, upgrades and long campaigns
     #[arg(long)]
     all: bool,
     /// Number of tests that run at a time [default: one more than the number of cores]
@@ -124,6 +124,8 @@ fn run_second_tier(suites: &Suites<'_>, workers: usize) {
             {
                 job::run_all(vec![rust_test, suites.kerberos()], 1, report);
             }
+            let jobs = report.step(Stage::Clickhouse, "install chDB", || suites.clickhouse());
+            job::run_all(jobs.unwrap_or_default(), 1, report);
         });
         let jobs = report.step(Stage::Upgrade, "build earlier releases", || suites.upgrade());
         job::run_all(jobs.unwrap_or_default(), workers, report);

@@ -43,6 +43,8 @@ pub enum Stage {
     Availability,
     /// Details of the client protocol
     Traps,
+    /// ClickHouse Keeper's extensions of the client protocol
+    Keeper,
     /// Reconfiguration, read-only mode and local sessions
     Membership,
     /// TLS, SASL and audit logging
@@ -65,9 +67,11 @@ pub enum Stage {
     Migration,
     /// Kerberos, with a KDC on loopback (second tier)
     Kerberos,
+    /// ClickHouse as a client, embedded and as a server (second tier)
+    Clickhouse,
     /// Data directories and ensembles of earlier releases (second tier)
     Upgrade,
-    /// Long runs of the storage-fault, lost-disk, backup and failover campaigns (second tier)
+    /// Long runs of the storage-fault, lost-disk, backup, failover and Keeper campaigns (second tier)
     Campaigns,
     /// Build the release, and install it on clean machines with systemd (second tier)
     Packages,
@@ -82,10 +86,8 @@ impl Stage {
     }
 
     fn is_second_tier(self) -> bool {
-        matches!(
-            self,
-            Stage::Kerberos | Stage::Upgrade | Stage::Campaigns | Stage::Packages | Stage::Pairs
-        )
+        use Stage::*;
+        matches!(self, Kerberos | Clickhouse | Upgrade | Campaigns | Packages | Pairs)
     }
 
     /// Whether this stage cannot run without the stage `other`.

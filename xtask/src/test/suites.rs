@@ -19,7 +19,7 @@ use crate::{earlier, image, install};
 
 /// The folders of pytest files. Those with the longest files come first, so that the run does not
 /// end with one long job.
-const FOLDERS: [(Stage, &str); 15] = [
+const FOLDERS: [(Stage, &str); 16] = [
     (Stage::Blackbox, "compat/blackbox"),
     (Stage::Migration, "compat/migration"),
     (Stage::Pod, "compat/pod"),
@@ -28,6 +28,7 @@ const FOLDERS: [(Stage, &str); 15] = [
     (Stage::DataTools, "compat/data_tools"),
     (Stage::Membership, "compat/membership"),
     (Stage::Admin, "compat/admin"),
+    (Stage::Keeper, "compat/keeper"),
     (Stage::Zkcli, "compat/zkcli"),
     (Stage::Zkcli, "compat/shell"),
     (Stage::StorageFaults, "compat/storage_faults"),
@@ -40,6 +41,9 @@ const FOLDERS: [(Stage, &str); 15] = [
 /// This file needs another build of the server, so it belongs to a stage of its own.
 const KERBEROS_TESTS: &str = "compat/security/test_kerberos.py";
 
+/// This file needs a large download, so it belongs to a stage of its own.
+const CLICKHOUSE_TESTS: &str = "compat/keeper/test_clickhouse.py";
+
 /// The arguments of `compat.differential` in the first tier, and in the whole stage.
 const SHORT_DIFFERENTIAL: [&str; 2] = [
     "--scenario s9_multi --scenario s10_set_watches --scenario s2_sessions --seeds 0..5",
@@ -49,7 +53,7 @@ const WHOLE_DIFFERENTIAL: [&str; 2] =
     ["--scenario all --seeds 0..5", "--ensemble all --ops 60 --seeds 0..49"];
 
 /// The long campaigns. Their seeds are fixed, so that a failure belongs to the change under test.
-const CAMPAIGNS: [&str; 7] = [
+const CAMPAIGNS: [&str; 8] = [
     "compat.storage_faults --seed 1 --trials 100 --jobs 1",
     "compat.lost_disks --seed 1 --runs 8 --jobs 1",
     "compat.backup points --seed 1 --seconds 40 --rate 1000 --kill-every 8 --points 30 --jobs 1",
@@ -57,6 +61,7 @@ const CAMPAIGNS: [&str; 7] = [
     "compat.backup damage --seed 1",
     "compat.availability kills --rounds 30",
     "compat.availability silent --rounds 10",
+    "compat.keeper --seed 1 --writes 100000",
 ];
 
 /// The profile in which earlier releases are built; see `.cargo/config.toml`.
@@ -82,8 +87,10 @@ impl Suites<'_> {
             jobs.push(Job::new(Stage::Differential, args, run));
         }
         for (stage, folder) in FOLDERS {
-            for file in test_files(folder)?.iter().filter(|file| *file != KERBEROS_TESTS) {
-                jobs.extend(self.file(stage, file));
+            for file in test_files(folder)? {
+                if ![KERBEROS_TESTS, CLICKHOUSE_TESTS].contains(&file.as_str()) {
+                    jobs.extend(self.file(stage, &file));
+                }
             }
         }
         let files = ["deploy/tests/alerts.yaml", "deploy/tests/backup_alerts.yaml"];
@@ -140,6 +147,18 @@ impl Suites<'_> {
         Job::new(Stage::Kerberos, KERBEROS_TESTS, pytest)
     }
 
+    /// Installs chDB. The jobs run it, and two replicas of Debian's ClickHouse server.
+    pub fn clickhouse(&self) -> Outcome<Vec<Job>> {
+        install::chdb()?;
+        let mut pytest = self.pytest(Stage::Clickhouse);
+        pytest.arg(CLICKHOUSE_TESTS);
+        let replicas = ["compat.availability", "clients", "--only", "clickhouse", "--rounds", "3"];
+        Ok(vec![
+            Job::new(Stage::Clickhouse, CLICKHOUSE_TESTS, pytest),
+            Job::new(Stage::Clickhouse, replicas.join(" "), python(&replicas)),
+        ])
+    }
+
     /// Builds the release. The jobs install its files on clean machines.
     pub fn packages(&self) -> Outcome<Vec<Job>> {
         crate::dist::debian_packages(&["debootstrap", "lintian", "systemd-container"])?;
@@ -173,7 +192,7 @@ impl Suites<'_> {
 }
 
 /// The jobs of the stage `campaigns`.
-pub fn campaigns() -> [Job; 7] {
+pub fn campaigns() -> [Job; 8] {
     CAMPAIGNS
         .map(|line| Job::new(Stage::Campaigns, line, python(&line.split(' ').collect::<Vec<_>>())))
 }
