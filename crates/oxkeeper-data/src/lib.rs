@@ -17,6 +17,7 @@
 //! | [`directory`] | loads a whole data directory as a server would |
 //! | [`point_in_time`] | builds the exact tree at a zxid or a time, from files or from a backup |
 //! | [`znode_history`] | lists the changes of one znode in a backup |
+//! | [`keeper`] | converts a snapshot of ClickHouse Keeper |
 //! | [`compare`] | compares two trees, from files or from servers |
 //! | [`exactness`] | tells an exact snapshot from a fuzzy one |
 //! | [`progress`] | lets the caller follow how much of a file has been read |
@@ -35,6 +36,7 @@ mod error;
 pub mod exactness;
 pub mod files;
 pub mod java;
+pub mod keeper;
 pub mod log;
 pub mod point_in_time;
 pub mod progress;
