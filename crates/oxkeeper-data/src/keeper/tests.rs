@@ -145,6 +145,23 @@ fn every_version_and_compression_gives_the_same_state() {
 }
 
 #[test]
+fn a_block_that_clickhouse_has_compressed_is_read() {
+    // The column file of a TinyLog table in ClickHouse 18.16, whose only value is a test snapshot.
+    let hex = "\
+        11cdc29780fa1dbe36ea76761692318b820d0100007a0200005206320264000100120107000f02000f130323\
+        0023044d0900130908000402001305090033022f630a00063500043d00660368e5cf8b0108000f0200050430\
+        00000200f01d022f6228000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f2021\
+        2223242526273000000200100205000808000378000408000f020005043800000200b4022f61087265636f72\
+        64652d01052e010508000350000408000f02000504300000020080072f6b65657065720c000f0200362f012f\
+        4b001a08600100020017041400001c0004b00010081d005100000030750700050001f2020664696765737408\
+        616e6e3a68617368281f000f02000a500000000000";
+    let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+    let file: Vec<_> = (0..hex.len()).step_by(2).map(byte).collect();
+    let tree = convert(&file[..], MEMORY).unwrap().state.tree;
+    assert_eq!(tree.data(tree.lookup("/a").unwrap()), Some(&b"recorded"[..]));
+}
+
+#[test]
 fn a_truncated_file_is_refused() {
     for file in [zstd(&sample(8)), lz4_blocks(&sample(8)), sample(8)] {
         for len in 0..file.len() {
