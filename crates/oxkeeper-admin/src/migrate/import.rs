@@ -5,27 +5,24 @@
 //! watches. A changed znode is read and written again, so the order and the number of notifications
 //! do not matter.
 
+mod survey;
+mod write;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use oxkeeper_client::{
-    ANY_VERSION, Acl, Client, CreateMode, Error, ErrorCode, Event, EventKind, Operation, Stat,
-    State,
-};
+use oxkeeper_client::{Acl, Client, Error, ErrorCode, Event, EventKind, Stat, State};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use super::trees::{self, Depth, Printer, Side, is_system, next_sequence};
+pub use self::survey::Survey;
+use self::write::Sent;
+use super::keeper::{Quirks, is_ephemeral, normal_acl};
+use super::trees::{self, Depth, Printer, Side, is_system};
 
 /// Requests on their way at once.
 const WINDOW: usize = 1024;
 /// The time between two reports of [`Progress::Copying`].
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
-/// A znode that is made and deleted to count up the sequence numbers of its parent.
-const COUNTER: &str = "oxkeeper-import-counter";
-/// How often in one transaction.
-const COUNTS: i64 = 250;
-/// Most bytes in one such transaction, well below the default `jute.maxbuffer`.
-const MAX_COUNT_BYTES: usize = 256 << 10;
 /// The import fails when the same znodes still differ after being copied again this many times.
 const MAX_REPEATS: u32 = 3;
 
@@ -71,6 +68,8 @@ pub enum Outcome {
 
 /// Makes the tree of `target` equal to that of `source`. Znodes that only `target` has are deleted.
 ///
+/// It keeps all versions, however many writes that takes. Take a [`Survey`] first.
+///
 /// # Errors
 ///
 /// Fails if a connection or session is lost. Another call continues the copy.
@@ -80,13 +79,31 @@ pub async fn import(
     options: Options,
     progress: &mut impl FnMut(Progress),
 ) -> Result<Outcome, Error> {
-    let mut copy = Copy::begin(source, target, options.watch_each).await?;
+    import_versions_up_to(i32::MAX, source, target, options, progress).await
+}
+
+/// Like [`import`], but a version above `max_version` is neither kept nor compared.
+///
+/// # Errors
+///
+/// Fails if a connection or session is lost. Another call continues the copy.
+pub async fn import_versions_up_to(
+    max_version: i32,
+    source: &Client,
+    target: &Client,
+    options: Options,
+    progress: &mut impl FnMut(Progress),
+) -> Result<Outcome, Error> {
+    let mut copy = Copy::begin(source, target, options.watch_each, max_version).await?;
     let (mut differing, mut repeats) = (Vec::new(), 0);
     loop {
         copy.follow(options.quiet, progress).await?;
-        copy.count_up().await?;
+        copy.raise_counters().await?;
+        // The root comes last, because its ACL may forbid the other writes.
+        copy.changed.insert("/".to_owned());
+        copy.carry().await?;
         let sides = [Side::Live(source.clone()), Side::Live(target.clone())];
-        let printer = Printer::new(Depth::Copied);
+        let printer = Printer::new(Depth::Copied).with_max_version(max_version);
         let compared = trees::compare(&sides, &printer).await?;
         if !copy.refused.is_empty() {
             return Ok(Outcome::Refused(copy.refused));
@@ -110,15 +127,20 @@ pub async fn import(
 }
 
 /// A znode as it is copied.
-#[derive(PartialEq, Eq)]
 struct Content {
     data: Option<Vec<u8>>,
+    version: i32,
     acl: Vec<Acl>,
 }
 
 struct Copy<'a> {
     source: &'a Client,
     target: &'a Client,
+    /// The quirks of the source and of the target.
+    quirks: Quirks,
+    target_quirks: Quirks,
+    /// The highest version that is kept.
+    max_version: i32,
     events: UnboundedReceiver<Event>,
     /// Each read leaves a watch, as there is none on the whole tree.
     watches_each: bool,
@@ -130,6 +152,10 @@ struct Copy<'a> {
     refused: BTreeMap<String, Error>,
     /// Parents, whose sequence numbers count.
     parents: BTreeSet<String>,
+    /// The writes in flight, each with the znode that it is for.
+    sent: Vec<(String, Sent)>,
+    /// The number of operations in the multis among them.
+    repeated_in_flight: usize,
     copied: usize,
     last_progress: Instant,
 }
@@ -139,9 +165,15 @@ impl<'a> Copy<'a> {
         source: &'a Client,
         target: &'a Client,
         watches_each: bool,
+        max_version: i32,
     ) -> Result<Copy<'a>, Error> {
         let events = source.events();
+        let quirks = Quirks::of_server(source).await?;
+        let target_quirks = Quirks::of_server(target).await?.of_stored_znodes();
+        // An older Keeper ends the session at a recursive watch. A newer one may report the path of
+        // the watch in place of the changed znode.
         let watches_each = watches_each
+            || quirks.is_keeper
             || match source.add_watch("/", true).await {
                 Ok(()) => false,
                 Err(error) if is_lost(&error) => return Err(error),
@@ -151,12 +183,17 @@ impl<'a> Copy<'a> {
         Ok(Copy {
             source,
             target,
+            quirks,
+            target_quirks,
+            max_version,
             events,
             watches_each,
             changed: BTreeSet::new(),
             listed,
             refused: BTreeMap::new(),
             parents: BTreeSet::from(["/".to_owned()]),
+            sent: Vec::new(),
+            repeated_in_flight: 0,
             copied: 0,
             last_progress: Instant::now(),
         })
@@ -214,7 +251,12 @@ impl<'a> Copy<'a> {
 
     fn hear(&mut self, event: Event) -> Result<(), Error> {
         match event {
-            Event::Changed { kind, path, .. } if !is_system(&path) => {
+            // This may be the path of the recursive watch, which does not say what has changed.
+            Event::Changed { path, .. } if path == "/" && !self.watches_each => {
+                self.watches_each = true;
+                self.change([path]);
+            }
+            Event::Changed { kind, path, .. } if !is_system(&path) && !self.quirks.skips(&path) => {
                 // A child that is ephemeral, or gone again, is not copied but has used a number.
                 if kind == EventKind::NodeChildrenChanged {
                     self.parents.insert(path.clone());
@@ -262,11 +304,13 @@ impl<'a> Copy<'a> {
             let above = path.trim_end_matches('/').to_owned();
             for name in there.union(&here) {
                 let child = format!("{above}/{name}");
-                let is_new = !here.contains(name);
-                if is_system(&child) || !(deep || is_new || !there.contains(name)) {
+                let is_there = there.contains(name) && !self.quirks.skips(&child);
+                let is_here = here.contains(name);
+                let is_own = is_system(&child) || self.target_quirks.skips(&child);
+                if is_own || !(is_there != is_here || deep && is_there) {
                     continue;
                 }
-                if there.contains(name) && (deep || is_new) {
+                if is_there {
                     self.listed.insert(child.clone(), true);
                 }
                 self.changed.insert(child);
@@ -286,153 +330,23 @@ impl<'a> Copy<'a> {
             let (there, here) = (ask(self.source, self.watches_each), ask(self.target, false));
             asked.push((path, there, here));
         }
-        let mut writes = Vec::new();
         for (path, there, here) in asked {
             let there = content(there.0.await, there.1.await);
-            let here = content(here.0.await, here.1.await).map(|here| here.map(|(here, _)| here));
-            if let Ok(Some((_, stat))) = &there
-                && next_sequence(stat) > 0
-            {
-                self.parents.insert(path.clone());
-            }
-            let there = there.map(|there| there.map(|(there, _)| there));
-            match (there, here) {
-                (Ok(there), Ok(here)) if there == here => {}
-                (Ok(None), Ok(Some(_))) => self.remove(&path).await?,
-                (Ok(Some(there)), Ok(here)) => {
-                    let mut replies = Vec::new();
-                    match &here {
-                        None => {
-                            let (data, mode) = (there.data.as_deref(), CreateMode::Persistent);
-                            let made = self.target.create(&path, data, &there.acl, mode);
-                            writes.push((path, Ok(made)));
-                            continue;
-                        }
-                        Some(here) => {
-                            if here.data != there.data {
-                                replies.push(self.target.set_data(
-                                    &path,
-                                    there.data.as_deref(),
-                                    ANY_VERSION,
-                                ));
-                            }
-                            if here.acl != there.acl {
-                                replies.push(self.target.set_acl(&path, &there.acl, ANY_VERSION));
-                            }
-                        }
+            let there = if self.quirks.skips(&path) { Ok(None) } else { there };
+            match (there, content(here.0.await, here.1.await)) {
+                (Ok(Some((there, stat))), Ok(here)) => {
+                    if self.quirks.next_sequence(&stat) > 0 {
+                        self.parents.insert(path.clone());
                     }
-                    writes.push((path, Err(replies)));
+                    self.write(path, &there, here.as_ref().map(|(here, _)| here)).await?;
                 }
+                (Ok(None), Ok(Some(_))) => self.remove(&path).await?,
                 (Ok(None), Ok(None)) => {}
                 (Err(error), _) | (_, Err(error)) if is_lost(&error) => return Err(error),
                 (Err(error), _) | (_, Err(error)) => drop(self.refused.insert(path, error)),
             }
         }
-        for (path, replies) in writes {
-            let done = match replies {
-                Ok(made) => made.await.map(drop),
-                Err(replies) => {
-                    let mut done = Ok(());
-                    for reply in replies {
-                        done = done.and(reply.await.map(drop));
-                    }
-                    done
-                }
-            };
-            match done {
-                Ok(()) => self.copied += 1,
-                Err(error) if is_lost(&error) => return Err(error),
-                // Its parent came or went meanwhile: that is a change, too, and both are looked at again.
-                Err(Error::Refused(ErrorCode::NoNode | ErrorCode::NodeExists)) => {
-                    let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
-                    if !parent.is_empty() {
-                        self.changed.insert(parent.to_owned());
-                    }
-                    self.changed.insert(path);
-                }
-                Err(error) => drop(self.refused.insert(path, error)),
-            }
-        }
-        Ok(())
-    }
-
-    /// Deletes a znode of the target and all below it.
-    async fn remove(&mut self, top: &str) -> Result<(), Error> {
-        let (mut todo, mut paths) = (vec![top.to_owned()], Vec::new());
-        while let Some(path) = todo.pop() {
-            if let Ok(names) = self.target.get_children(&path, false).await {
-                todo.extend(names.iter().map(|name| format!("{path}/{name}")));
-            }
-            paths.push(path);
-        }
-        let replies: Vec<_> =
-            paths.iter().rev().map(|path| self.target.delete(path, ANY_VERSION)).collect();
-        for (path, reply) in paths.iter().rev().zip(replies) {
-            match reply.await {
-                Ok(()) | Err(Error::Refused(ErrorCode::NoNode)) => {}
-                Err(error) if is_lost(&error) => return Err(error),
-                Err(error) => drop(self.refused.insert(path.clone(), error)),
-            }
-        }
-        Ok(())
-    }
-
-    /// Makes the next sequence number of each parent that of the source, or a later one: it counts how many children it
-    /// has ever had.
-    async fn count_up(&mut self) -> Result<(), Error> {
-        let parents: Vec<_> =
-            self.parents.iter().filter(|path| !is_system(path)).cloned().collect();
-        for some in parents.chunks(WINDOW) {
-            let asked: Vec<_> = some
-                .iter()
-                .map(|path| {
-                    (path, self.source.exists(path, false), self.target.exists(path, false))
-                })
-                .collect();
-            for (path, there, here) in asked {
-                let (Some(there), Some(here)) = (there.await?, here.await?) else { continue };
-                let missing = i64::from(next_sequence(&there)) - i64::from(next_sequence(&here));
-                if missing > 0
-                    && let Err(error) = self.count(path, missing).await
-                {
-                    if is_lost(&error) {
-                        return Err(error);
-                    }
-                    self.refused.insert(path.clone(), error);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    async fn count(&self, parent: &str, mut missing: i64) -> Result<(), Error> {
-        let path = format!("{}/{COUNTER}", parent.trim_end_matches('/'));
-        let acl = Acl::open_unsafe();
-        // A create and a delete take the path twice and less than 100 other bytes.
-        let most = (MAX_COUNT_BYTES / (2 * path.len() + 100)).clamp(1, COUNTS as usize) as i64;
-        while missing > 0 {
-            let mut replies = Vec::new();
-            while missing > 0 && replies.len() < 16 {
-                let counts = missing.min(most);
-                missing -= counts;
-                let pair = [
-                    Operation::Create {
-                        path: &path,
-                        data: None,
-                        acl: &acl,
-                        mode: CreateMode::Persistent,
-                    },
-                    Operation::Delete { path: &path, version: ANY_VERSION },
-                ];
-                let operations: Vec<_> =
-                    pair.into_iter().cycle().take(2 * counts as usize).collect();
-                replies.push(self.target.multi(&operations));
-            }
-            for reply in replies {
-                reply.await?;
-            }
-        }
-        Ok(())
+        self.await_writes().await
     }
 }
 
@@ -445,10 +359,12 @@ fn content(
     match (data, acl) {
         (Err(error), _) | (_, Err(error)) if error == gone => Ok(None),
         (Err(error), _) | (_, Err(error)) => Err(error),
-        (Ok((_, stat)), Ok(_)) if stat.ephemeral_owner != 0 => Ok(None),
+        (Ok((_, stat)), Ok(_)) if is_ephemeral(&stat) => Ok(None),
         // A copy of such an ACL would look equal and lock its users out.
         (_, Ok((acl, _))) if acl.iter().any(hides_digest) => Err(Error::Refused(ErrorCode::NoAuth)),
-        (Ok((data, stat)), Ok((acl, _))) => Ok(Some((Content { data, acl }, stat))),
+        (Ok((data, stat)), Ok((acl, _))) => {
+            Ok(Some((Content { data, version: stat.version, acl: normal_acl(acl) }, stat)))
+        }
     }
 }
 

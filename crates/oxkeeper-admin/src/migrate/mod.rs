@@ -9,11 +9,14 @@
 //! | [`expectation`] | checks that a step has started the server that it should |
 //! | [`trees`] | compares trees that may be changing |
 //! | [`import`] | copies and follows the tree of servers that Oxkeeper cannot join |
+//! | [`memory`] | the memory that the conversion of a Keeper snapshot may use |
 //!
 //! Only [`import`] writes znodes, and only at its target.
 
 pub mod expectation;
 pub mod import;
+mod keeper;
+pub mod memory;
 pub mod plan;
 pub mod readiness;
 pub mod steps;

@@ -4,15 +4,18 @@
 //! Servers are read at different moments, so a znode that clients are writing seems to differ. Each
 //! such znode is read again after a `sync`, until it is equal or has stopped changing.
 
-use std::collections::{BTreeSet, VecDeque};
+mod read;
+
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use oxkeeper_client::{Acl, Client, Error, ErrorCode, Reply, Stat};
 use oxkeeper_data::compare::{Fingerprint, Fingerprinter, Part, differences, is_quota_usage};
 use oxkeeper_proto::Encode;
-use oxkeeper_state::{NodeId, State, Tree};
+use oxkeeper_state::{NodeId, State};
 
+use super::keeper::{Quirks, is_ephemeral, normal_acl};
 use crate::tasks::join_all;
 
 /// Requests on their way at once, to each server.
@@ -27,7 +30,8 @@ pub enum Depth {
     /// Data, ACL, and whether it is ephemeral: two ensembles can be equal in that.
     Content,
     /// The same without ephemeral znodes, and without the servers' own below `/zookeeper`: what can be copied.
-    /// In addition, no side's next sequence number may be below that of the first.
+    /// In addition, the versions must be equal except for the root's, and no side's next sequence
+    /// number may be below that of the first.
     Copied,
     /// Data, versions, zxids, times and owners: servers of one ensemble have them in common. Of the ACL only its version,
     /// which saves a request.
@@ -43,18 +47,33 @@ struct Print {
     moved: (i64, i64),
     /// Its data may not be read.
     hidden: bool,
-    /// The number that its next sequential child gets; 0 unless the depth is [`Depth::Copied`].
-    next_sequence: u32,
+    /// Both are 0 unless the depth is [`Depth::Copied`].
+    counters: Counters,
+    /// Whether a copy may have any version.
+    any_version: bool,
+}
+
+/// The numbers of a znode that an import raises by repeated writes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Counters {
+    /// The version of its data.
+    pub version: i32,
+    /// The number that its next sequential child gets.
+    pub next_sequence: u32,
 }
 
 impl Print {
     /// Whether `other` agrees with this znode of the first side.
     fn is_matched_by(&self, other: &Print) -> bool {
-        // A copy may be ahead in its sequence numbers, which are all that counts of its stat.
-        let is_ahead = self.next_sequence < other.next_sequence && self.hidden == other.hidden;
+        // Of a copy's stat, only the counters are compared, and some differences are allowed.
+        let (first, copy) = (self.counters, other.counters);
+        let is_allowed = first != copy
+            && first.next_sequence <= copy.next_sequence
+            && (self.any_version || first.version == copy.version)
+            && self.hidden == other.hidden;
         self.fingerprint
             .differing_parts(other.fingerprint)
-            .all(|part| part == Part::Stat && is_ahead)
+            .all(|part| part == Part::Stat && is_allowed)
     }
 }
 
@@ -81,6 +100,10 @@ pub enum Side {
 pub struct Printer {
     fingerprinter: Fingerprinter,
     depth: Depth,
+    /// With [`Depth::Copied`], a higher version is not compared.
+    max_version: i32,
+    /// The quirks of the side that is read.
+    quirks: Quirks,
 }
 
 /// A znode that differs.
@@ -112,12 +135,8 @@ pub fn is_system(path: &str) -> bool {
 
 /// Compares trees with the first one.
 pub async fn compare(sides: &[Side], printer: &Printer) -> Result<Compared, Error> {
-    let read = |side: &Side| {
-        let (side, printer) = (side.clone(), printer.clone());
-        async move { side.read(&printer).await }
-    };
-    let trees =
-        join_all(sides.iter().map(read)).await.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let sides = &with_printers(sides, printer).await?;
+    let trees = read_all(sides).await?;
     let (znodes, hidden) =
         (trees[0].len(), trees[0].iter().filter(|(_, print)| print.hidden).count());
     let mut open: Vec<Open> = unequal(&trees).into_iter().map(Open::new).collect();
@@ -129,7 +148,7 @@ pub async fn compare(sides: &[Side], printer: &Printer) -> Result<Compared, Erro
         }
         tokio::time::sleep(PAUSE).await;
         let paths = open.iter().map(|open| open.path.clone()).collect();
-        let rows = look_at(sides, printer, paths).await?;
+        let rows = look_at(sides, paths).await?;
         open = open.into_iter().zip(rows).filter_map(|(open, row)| open.seen(row)).collect();
     }
     open.sort_by(|one, other| one.path.cmp(&other.path));
@@ -144,6 +163,41 @@ pub async fn compare(sides: &[Side], printer: &Printer) -> Result<Compared, Erro
         busy: busy.into_iter().map(|open| open.path).collect(),
         hidden,
     })
+}
+
+/// Reads the versions and sequence counters of each side. `printer` must have [`Depth::Copied`].
+pub(super) async fn counters(
+    sides: &[Side],
+    printer: &Printer,
+) -> Result<Vec<Vec<(Box<str>, Counters)>>, Error> {
+    let trees = read_all(&with_printers(sides, printer).await?).await?;
+    let counters = |tree: Prints| tree.into_iter().map(|(path, it)| (path, it.counters)).collect();
+    Ok(trees.into_iter().map(counters).collect())
+}
+
+/// Gives each side a printer that knows its quirks.
+async fn with_printers(sides: &[Side], printer: &Printer) -> Result<Vec<(Side, Printer)>, Error> {
+    let mut all = Vec::new();
+    for side in sides {
+        let quirks = match side {
+            Side::Live(client) => Quirks::of_server(client).await?,
+            Side::Still(state) => Quirks::of_state(state),
+        };
+        let is_copy = printer.depth == Depth::Copied && !all.is_empty();
+        let counts_all = is_copy || printer.depth == Depth::Exact;
+        let quirks = if counts_all { quirks.of_stored_znodes() } else { quirks };
+        all.push((side.clone(), Printer { quirks, ..printer.clone() }));
+    }
+    // Keeper lacks ZooKeeper's own znodes, just as ZooKeeper lacks Keeper's.
+    if all.iter().any(|(_, printer)| printer.quirks.has_built_in) {
+        all.iter_mut().for_each(|(_, printer)| printer.quirks.skipped.push("/zookeeper"));
+    }
+    Ok(all)
+}
+
+async fn read_all(sides: &[(Side, Printer)]) -> Result<Vec<Prints>, Error> {
+    let read = |(side, printer): (Side, Printer)| async move { side.read(&printer).await };
+    join_all(sides.iter().cloned().map(read)).await.into_iter().collect()
 }
 
 /// A znode that seemed to differ.
@@ -187,9 +241,9 @@ fn unequal(trees: &[Prints]) -> Vec<String> {
 }
 
 /// Reads some znodes on all sides.
-async fn look_at(sides: &[Side], printer: &Printer, paths: Vec<String>) -> Result<Vec<Row>, Error> {
+async fn look_at(sides: &[(Side, Printer)], paths: Vec<String>) -> Result<Vec<Row>, Error> {
     let paths: Arc<[String]> = paths.into();
-    let look = |side: &Side| {
+    let look = |(side, printer): &(Side, Printer)| {
         let (side, printer, paths) = (side.clone(), printer.clone(), paths.clone());
         async move { side.look(&printer, &paths).await }
     };
@@ -208,23 +262,38 @@ struct Asked {
 impl Printer {
     /// Returns a printer with a random hash key.
     pub fn new(depth: Depth) -> Printer {
-        Printer { fingerprinter: Fingerprinter::default(), depth }
+        let (fingerprinter, quirks) = (Fingerprinter::default(), Quirks::default());
+        Printer { fingerprinter, depth, max_version: i32::MAX, quirks }
+    }
+
+    /// Returns a printer that does not compare a version above `max_version`.
+    pub(super) fn with_max_version(self, max_version: i32) -> Printer {
+        Printer { max_version, ..self }
     }
 
     /// `data` is `None` if it may not be read.
-    fn print(&self, data: Option<Option<&[u8]>>, stat: &Stat, acl: &[Acl]) -> Print {
-        let next_sequence = if self.depth == Depth::Copied { next_sequence(stat) } else { 0 };
+    fn print(&self, path: &str, data: Option<Option<&[u8]>>, stat: &Stat, acl: &[Acl]) -> Print {
+        let counters = match self.depth {
+            Depth::Copied => {
+                Counters { version: stat.version, next_sequence: self.quirks.next_sequence(stat) }
+            }
+            _ => Counters::default(),
+        };
+        // The root of a copy cannot be created again, so its version cannot be lowered.
+        let any_version = path == "/" || !(0..=self.max_version).contains(&stat.version);
         let mut stat_part = match self.depth {
             Depth::Exact => stat.to_bytes(),
             // Session ids have no meaning in another ensemble.
-            Depth::Content => vec![u8::from(stat.ephemeral_owner != 0)],
-            Depth::Copied => next_sequence.to_be_bytes().to_vec(),
+            Depth::Content => vec![u8::from(is_ephemeral(stat))],
+            Depth::Copied => {
+                [counters.version.to_be_bytes(), counters.next_sequence.to_be_bytes()].concat()
+            }
         };
         let hidden = data.is_none();
         stat_part.push(u8::from(hidden));
         let acl = self.fingerprinter.acl(acl);
         let fingerprint = self.fingerprinter.znode(data.flatten(), acl, &stat_part);
-        Print { fingerprint, moved: (stat.mzxid, stat.pzxid), hidden, next_sequence }
+        Print { fingerprint, moved: (stat.mzxid, stat.pzxid), hidden, counters, any_version }
     }
 
     fn wants_acl(&self) -> bool {
@@ -238,7 +307,7 @@ impl Printer {
     }
 
     fn wants_it(&self, stat: &Stat) -> bool {
-        self.depth != Depth::Copied || stat.ephemeral_owner == 0
+        self.depth != Depth::Copied || !is_ephemeral(stat)
     }
 
     fn ask(&self, client: &Client, path: &str) -> Asked {
@@ -253,11 +322,14 @@ impl Printer {
         path: &str,
         asked: Asked,
     ) -> Result<Option<(Print, i32)>, Error> {
+        if self.quirks.skips(path) {
+            return Ok(None);
+        }
         let acl = match asked.acl {
             Some(acl) => match acl.await {
                 Err(Error::Refused(ErrorCode::NoNode)) => return Ok(None),
                 Err(Error::Refused(ErrorCode::NoAuth)) => Vec::new(),
-                acl => acl?.0,
+                acl => normal_acl(acl?.0),
             },
             None => Vec::new(),
         };
@@ -275,107 +347,16 @@ impl Printer {
             return Ok(None);
         }
         let data = data.as_ref().map(Option::as_deref);
-        Ok(Some((self.print(data, &stat, &acl), stat.num_children)))
+        Ok(Some((self.print(path, data, &stat, &acl), stat.num_children)))
     }
 
-    fn still(&self, state: &State, node: NodeId) -> Option<Print> {
+    fn still(&self, state: &State, path: &str, node: NodeId) -> Option<Print> {
         let stat = state.tree.stat(node);
-        let acl = match self.wants_acl() {
-            true => state.acls.get(state.tree.acl(node)).unwrap_or_default(),
-            false => &[],
-        };
-        self.wants_it(&stat).then(|| self.print(Some(state.tree.data(node)), &stat, acl))
+        let acl = state.acls.get(state.tree.acl(node)).filter(|_| self.wants_acl());
+        let acl = acl.map(|acl| normal_acl(acl.to_vec())).unwrap_or_default();
+        let is_wanted = self.wants_it(&stat) && !self.quirks.skips(path);
+        is_wanted.then(|| self.print(path, Some(state.tree.data(node)), &stat, &acl))
     }
-}
-
-impl Side {
-    async fn read(&self, printer: &Printer) -> Result<Prints, Error> {
-        match self {
-            Side::Live(client) => read_live(client, printer).await,
-            Side::Still(state) => Ok(read_still(state, printer)),
-        }
-    }
-
-    /// None: it is not there.
-    async fn look(&self, printer: &Printer, paths: &[String]) -> Result<Vec<Option<Print>>, Error> {
-        let client = match self {
-            Side::Live(client) => client,
-            Side::Still(state) => {
-                let look = |path: &String| printer.still(state, state.tree.lookup(path)?);
-                return Ok(paths.iter().map(look).collect());
-            }
-        };
-        client.sync("/").await?;
-        let mut prints = Vec::with_capacity(paths.len());
-        for some in paths.chunks(WINDOW) {
-            // All are sent before the first is waited for.
-            let asked: Vec<_> = some.iter().map(|path| printer.ask(client, path)).collect();
-            for (path, asked) in some.iter().zip(asked) {
-                let found = printer.take(client, path, asked).await?;
-                prints.push(found.map(|(print, _)| print));
-            }
-        }
-        Ok(prints)
-    }
-}
-
-enum Pending {
-    Znode(String, Asked),
-    Children(String, Reply<Vec<String>>),
-}
-
-async fn read_live(client: &Client, printer: &Printer) -> Result<Prints, Error> {
-    client.sync("/").await?;
-    let mut prints = Prints::new();
-    let (mut todo, mut pending) = (vec!["/".to_owned()], VecDeque::new());
-    loop {
-        while pending.len() < WINDOW
-            && let Some(path) = todo.pop()
-        {
-            let asked = printer.ask(client, &path);
-            pending.push_back(Pending::Znode(path, asked));
-        }
-        match pending.pop_front() {
-            None => return Ok(prints),
-            Some(Pending::Znode(path, asked)) => {
-                let Some((print, children)) = printer.take(client, &path, asked).await? else {
-                    continue;
-                };
-                if printer.wants(&path) {
-                    prints.push((path.as_str().into(), print));
-                }
-                if children > 0 {
-                    let names = client.get_children(&path, false);
-                    pending.push_back(Pending::Children(path, names));
-                }
-            }
-            Some(Pending::Children(path, names)) => {
-                let names = match names.await {
-                    // Nothing below it can be compared.
-                    Err(Error::Refused(ErrorCode::NoNode | ErrorCode::NoAuth)) => continue,
-                    names => names?,
-                };
-                let above = path.trim_end_matches('/');
-                todo.extend(names.iter().map(|name| format!("{above}/{name}")));
-            }
-        }
-    }
-}
-
-fn read_still(state: &State, printer: &Printer) -> Prints {
-    let mut prints = Prints::with_capacity(state.tree.len());
-    let mut todo = vec![(Tree::ROOT, "/".to_owned())];
-    while let Some((node, path)) = todo.pop() {
-        let above = path.trim_end_matches('/');
-        let children = state.tree.children(node);
-        todo.extend(children.map(|(child, name)| (child, format!("{above}/{name}"))));
-        if printer.wants(&path)
-            && let Some(print) = printer.still(state, node)
-        {
-            prints.push((path.into(), print));
-        }
-    }
-    prints
 }
 
 #[cfg(test)]
@@ -386,7 +367,8 @@ mod tests {
     fn a_copy_differs_if_its_next_sequence_number_is_lower() {
         let printer = Printer::new(Depth::Copied);
         let tree = |cversion| {
-            let print = printer.print(Some(None), &Stat { cversion, ..Stat::default() }, &[]);
+            let print =
+                printer.print("/queue", Some(None), &Stat { cversion, ..Stat::default() }, &[]);
             Prints::from([("/queue".into(), print)])
         };
         for (copy, differs) in [(6, true), (206, false), (300, false)] {
@@ -395,5 +377,17 @@ mod tests {
             let row = trees.iter().map(|tree| Some(tree[0].1)).collect();
             assert_eq!(Open::new("/queue".to_owned()).seen(row).is_some(), differs);
         }
+    }
+
+    #[test]
+    fn a_copy_differs_if_a_version_that_is_kept_is_another() {
+        let printer = Printer::new(Depth::Copied).with_max_version(100);
+        let print = |path, version, cversion| {
+            printer.print(path, Some(None), &Stat { version, cversion, ..Stat::default() }, &[])
+        };
+        let matches =
+            |path, first, copy| print(path, first, 0).is_matched_by(&print(path, copy, 8));
+        assert!(matches("/a", 3, 3) && matches("/a", 101, 0) && matches("/", 0, 1));
+        assert!(!matches("/a", 3, 0) && !matches("/a", 3, 4) && !matches("/a", 100, 0));
     }
 }

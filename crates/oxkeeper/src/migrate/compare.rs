@@ -16,7 +16,8 @@ use serde_json::json;
 const AFTER_HELP: &str = "\
 A and B are each a connect string, the name of a context, or a data directory. For a server with \
 a separate log directory, write DATADIR:DATALOGDIR. The command compares data, ACLs, and whether \
-a znode is ephemeral. It changes nothing, and clients may keep writing.
+a znode is ephemeral. It changes nothing, and clients may keep writing. ClickHouse Keeper's own \
+/keeper is not compared, and its empty ACL counts as the open ACL.
 
 A line that starts with - is a znode that only A has, + one that only B has, and ~ one that \
 differs. The credentials and TLS flags apply to both sides.

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use oxkeeper_admin::migrate::import::{self, Options, Outcome, Progress};
+use oxkeeper_admin::migrate::import::{self, Options, Outcome, Progress, Survey};
 use oxkeeper_cli::output::{self, counted};
 use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, block_on, errln, outln, time};
 use oxkeeper_client::{Client, Error};
@@ -15,18 +15,23 @@ use super::compare::connect;
 const AFTER_HELP: &str = "\
 Use this for servers that speak ZooKeeper's client protocol but cannot share an ensemble with \
 Oxkeeper, such as ClickHouse Keeper and RaftKeeper. For Apache ZooKeeper, use `oxkeeper migrate \
-plan`, which keeps everything.
+plan`, which keeps everything. For ClickHouse Keeper, prefer `oxkeeper migrate convert`, which is \
+exact and faster.
 
 The command copies all znodes, prints `caught up`, and then copies each change. Stop the clients \
 of the source at that point. When nothing has changed for the --quiet time, it compares the data, \
-the ACL and the next sequence number of every znode, and exits. Then start the clients with the \
+the ACL, the version and the next sequence number of every znode, and exits. Then start the clients with the \
 new connect string. The source is only read. The credentials and TLS flags apply to both sides.
 
-Not copied: sessions and their ephemeral znodes; zxids, versions and timestamps; the container or \
-TTL type of a znode; and everything below /zookeeper, such as quotas.
+Versions and sequence counters are reached by repeating writes at the target. The command reads \
+the source first, and does not start if the versions need more than 10 million writes; see \
+--max-version. Keeper does not show its sequence counters, so they continue at an upper bound.
 
-Exit codes: 0 the trees are equal; 1 the copy is incomplete; 2 wrong arguments, or the target is \
-not empty.
+Not copied: sessions and their ephemeral znodes; zxids, timestamps and ACL versions; the container \
+or TTL type of a znode; Keeper's own /keeper; and everything below /zookeeper, such as quotas.
+
+Exit codes: 0 the trees are equal; 1 the copy is incomplete or cannot be made; 2 wrong arguments, \
+or the target is not empty.
 
 Example:
   oxkeeper migrate import keeper1:9181,keeper2:9181 zk1:2181,zk2:2181";
@@ -46,9 +51,14 @@ pub struct ImportArgs {
     /// and deletes those that the source does not have
     #[arg(long)]
     over: bool,
-    /// Set a watch on each znode. This is automatic if the source has no recursive watches
+    /// Set a watch on each znode. This is automatic if the source is a Keeper or has no
+    /// recursive watches
     #[arg(long)]
     watch_each: bool,
+    /// Keep the versions up to N, however many writes that takes, and reset higher ones [default:
+    /// keep all versions, or do not start]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
+    max_version: Option<i32>,
     #[command(flatten)]
     output: OutputArgs,
     #[command(flatten)]
@@ -81,20 +91,38 @@ async fn import(args: &ImportArgs, source: &Client, target: &Client) -> Result<E
              does not have are deleted.",
         ));
     }
+    let survey = survey(args, source, target).await?;
+    let max_version = args.max_version.unwrap_or(i32::MAX);
     let options = Options { quiet: args.quiet, watch_each: args.watch_each };
     let mut activity = Some(Activity::start("Copying znodes"));
     let mut progress = |progress| show_progress(progress, &mut activity, args.quiet);
-    let outcome = import::import(source, target, options, &mut progress).await;
+    let outcome =
+        import::import_versions_up_to(max_version, source, target, options, &mut progress).await;
     drop(activity);
     let outcome = outcome.map_err(|error: Error| {
         Failure::new(format!("the import was interrupted, and the copy is incomplete: {error}"))
             .hint("Do not switch the clients. Run the command again with --over to resume.")
     })?;
     match args.output.is_json() {
-        true => print_json(&outcome),
-        false => print_text(&outcome, &args.to),
+        true => print_json(&outcome, &survey),
+        false => print_text(&outcome, args),
     }
     Ok(u8::from(!matches!(outcome, Outcome::Equal { .. })).into())
+}
+
+/// Says what the import will not keep, and fails if it must not start.
+async fn survey(args: &ImportArgs, source: &Client, target: &Client) -> Result<Survey, Failure> {
+    let activity = Activity::start("Reading the versions and sequence counters");
+    let survey = Survey::take(source, target, args.max_version).await.map_err(|error| {
+        Failure::new(format!("cannot read the source and the target: {error}"))
+            .hint("Nothing was copied. Check that both are serving, and run the command again.")
+    })?;
+    drop(activity);
+    if let Some(obstacle) = survey.obstacle() {
+        return Err(obstacle.into());
+    }
+    survey.warnings().iter().for_each(|warning| errln!("warning: {warning}"));
+    Ok(survey)
 }
 
 fn show_progress(progress: Progress, activity: &mut Option<Activity>, quiet: Duration) {
@@ -118,8 +146,8 @@ fn show_progress(progress: Progress, activity: &mut Option<Activity>, quiet: Dur
     }
 }
 
-fn print_json(outcome: &Outcome) {
-    let document = match outcome {
+fn print_json(outcome: &Outcome, survey: &Survey) {
+    let mut document = match outcome {
         Outcome::Equal { znodes } => json!({"outcome": "equal", "znodes": znodes}),
         Outcome::Refused(refused) => {
             let errors = refused
@@ -129,14 +157,20 @@ fn print_json(outcome: &Outcome) {
         }
         Outcome::Unequal(paths) => json!({"outcome": "unequal", "not_equal": paths}),
     };
+    document["versions_reset"] = json!(survey.reset_versions());
+    document["warnings"] = json!(survey.warnings());
     output::print(&output::json(&document));
 }
 
-fn print_text(outcome: &Outcome, target: &str) {
+fn print_text(outcome: &Outcome, args: &ImportArgs) {
+    let target = &args.to;
     match outcome {
         Outcome::Equal { znodes } => {
             outln!("equal: {}. Start the clients with {target} now.", counted(*znodes, "znode"));
-            outln!("Ephemeral znodes, versions, zxids and timestamps were not copied.");
+            outln!("Ephemeral znodes, zxids and timestamps were not copied.");
+            if let Some(max_version) = args.max_version {
+                outln!("Versions above {max_version} were not kept.");
+            }
         }
         Outcome::Refused(refused) => {
             for (path, error) in refused.iter().take(MAX_LISTED) {

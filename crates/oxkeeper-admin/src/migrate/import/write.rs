@@ -1,0 +1,175 @@
+//! The writes of an import. No request sets a version or a sequence counter, so both are raised by
+//! repeating a write, many times in one multi.
+
+use oxkeeper_client::{
+    ANY_VERSION, Acl, CreateMode, Error, ErrorCode, Operation, Outcome, Reply, Stat,
+};
+
+use super::{Content, Copy, WINDOW, is_lost, parent_of};
+use crate::migrate::trees::{is_system, next_sequence};
+
+/// The name of a znode that is created and deleted to raise the sequence counter of its parent.
+const COUNTER: &str = "oxkeeper-import-counter";
+/// Maximum number of repetitions in one multi.
+const MAX_REPETITIONS: usize = 250;
+/// Maximum size of such a multi, well below the default `jute.maxbuffer`.
+const MAX_MULTI_BYTES: usize = 256 << 10;
+/// Maximum number of repeated operations that are sent before their replies are awaited.
+const MAX_REPEATED_IN_FLIGHT: usize = 8000;
+
+/// A write whose reply has not been awaited yet.
+pub(super) enum Sent {
+    Create(Reply<String>),
+    Set(Reply<Stat>),
+    Multi(Reply<Vec<Outcome>>),
+}
+
+impl Copy<'_> {
+    /// Sends the writes that turn the target's znode `here` into the source's znode `there`.
+    pub(super) async fn write(
+        &mut self,
+        path: String,
+        there: &Content,
+        here: Option<&Content>,
+    ) -> Result<(), Error> {
+        let data = there.data.as_deref();
+        let (version, needs_data) =
+            here.map_or((0, false), |it| (it.version, it.data != there.data));
+        let mut data_writes = i64::from(needs_data);
+        if (0..=self.max_version).contains(&there.version) {
+            let missing = i64::from(there.version) - i64::from(version);
+            // A version cannot be lowered, so the znode is created again. The root cannot be.
+            if (missing < data_writes || version < 0) && path != "/" {
+                self.remove(&path).await?;
+                if !self.refused.contains_key(&path) {
+                    self.change([path]);
+                }
+                return Ok(());
+            }
+            data_writes = data_writes.max(missing);
+        }
+        let needs_acl = here.is_some_and(|here| here.acl != there.acl);
+        self.copied += usize::from(here.is_none() || data_writes > 0 || needs_acl);
+        if here.is_none() {
+            let created = self.target.create(&path, data, &there.acl, CreateMode::Persistent);
+            self.sent.push((path.clone(), Sent::Create(created)));
+        }
+        if data_writes > 0 {
+            // Only the last write needs the data.
+            let empty = Operation::SetData { path: &path, data: None, version: ANY_VERSION };
+            self.repeat(&path, &[empty], path.len(), data_writes as usize - 1).await?;
+            self.sent
+                .push((path.clone(), Sent::Set(self.target.set_data(&path, data, ANY_VERSION))));
+        }
+        if needs_acl {
+            let set = self.target.set_acl(&path, &there.acl, ANY_VERSION);
+            self.sent.push((path, Sent::Set(set)));
+        }
+        Ok(())
+    }
+
+    /// Sends `operations`, whose paths have `path_len` bytes each, `times` times. It stops early if
+    /// a write for the znode `path` has failed.
+    async fn repeat(
+        &mut self,
+        path: &str,
+        operations: &[Operation<'_>],
+        path_len: usize,
+        mut times: usize,
+    ) -> Result<(), Error> {
+        // An operation takes its path and less than 50 other bytes.
+        let fitting = MAX_MULTI_BYTES / (operations.len() * (path_len + 50));
+        while times > 0 && !self.refused.contains_key(path) && !self.changed.contains(path) {
+            let repetitions = times.min(fitting.clamp(1, MAX_REPETITIONS));
+            times -= repetitions;
+            let all = operations.iter().copied().cycle().take(repetitions * operations.len());
+            let all: Vec<_> = all.collect();
+            self.sent.push((path.to_owned(), Sent::Multi(self.target.multi(&all))));
+            self.repeated_in_flight += all.len();
+            if MAX_REPEATED_IN_FLIGHT <= self.repeated_in_flight {
+                self.await_writes().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for the replies to all writes, and notes the znodes that have failed.
+    pub(super) async fn await_writes(&mut self) -> Result<(), Error> {
+        self.repeated_in_flight = 0;
+        for (path, sent) in std::mem::take(&mut self.sent) {
+            let done = match sent {
+                Sent::Create(reply) => reply.await.map(drop),
+                Sent::Set(reply) => reply.await.map(drop),
+                Sent::Multi(reply) => reply.await.map(drop),
+            };
+            let Err(error) = done else { continue };
+            match error {
+                error if is_lost(&error) => return Err(error),
+                // The znode or its parent came or went meanwhile, so both are read again.
+                Error::Refused(ErrorCode::NoNode | ErrorCode::NodeExists)
+                | Error::Multi { code: ErrorCode::NoNode, .. }
+                    if !self.is_at_or_below_refused(&path) =>
+                {
+                    if parent_of(&path) != "/" {
+                        self.changed.insert(parent_of(&path).to_owned());
+                    }
+                    self.changed.insert(path);
+                }
+                error => _ = self.refused.entry(path).or_insert(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the znode or one above it could not be copied. Another attempt would fail again.
+    fn is_at_or_below_refused(&self, path: &str) -> bool {
+        let above = path.match_indices('/').map(|(end, _)| &path[..end.max(1)]);
+        above.chain([path]).any(|path| self.refused.contains_key(path))
+    }
+
+    /// Deletes a znode of the target and all below it.
+    pub(super) async fn remove(&mut self, top: &str) -> Result<(), Error> {
+        let (mut todo, mut paths) = (vec![top.to_owned()], Vec::new());
+        while let Some(path) = todo.pop() {
+            if let Ok(names) = self.target.get_children(&path, false).await {
+                todo.extend(names.iter().map(|name| format!("{path}/{name}")));
+            }
+            paths.push(path);
+        }
+        let replies: Vec<_> =
+            paths.iter().rev().map(|path| self.target.delete(path, ANY_VERSION)).collect();
+        for (path, reply) in paths.iter().rev().zip(replies) {
+            match reply.await {
+                Ok(()) | Err(Error::Refused(ErrorCode::NoNode)) => {}
+                Err(error) if is_lost(&error) => return Err(error),
+                Err(error) => drop(self.refused.insert(path.clone(), error)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Raises the sequence counter of each parent to at least that of the source.
+    pub(super) async fn raise_counters(&mut self) -> Result<(), Error> {
+        let parents: Vec<_> =
+            self.parents.iter().filter(|path| !is_system(path)).cloned().collect();
+        let acl = Acl::open_unsafe();
+        for some in parents.chunks(WINDOW) {
+            let ask =
+                |path| (path, self.source.exists(path, false), self.target.exists(path, false));
+            let asked: Vec<_> = some.iter().map(String::as_str).map(ask).collect();
+            for (parent, there, here) in asked {
+                let (Some(there), Some(here)) = (there.await?, here.await?) else { continue };
+                let missing =
+                    self.quirks.next_sequence(&there).saturating_sub(next_sequence(&here));
+                let path = &format!("{}/{COUNTER}", parent.trim_end_matches('/'));
+                let pair = [
+                    Operation::Create { path, data: None, acl: &acl, mode: CreateMode::Persistent },
+                    Operation::Delete { path, version: ANY_VERSION },
+                ];
+                self.repeat(parent, &pair, path.len(), missing as usize).await?;
+            }
+            self.await_writes().await?;
+        }
+        Ok(())
+    }
+}
