@@ -2,6 +2,7 @@
 
 mod check;
 mod compare;
+mod convert;
 mod deployment;
 mod findings;
 mod import;
@@ -17,6 +18,9 @@ const AFTER_HELP: &str = "\
 Oxkeeper can join an ensemble of Apache ZooKeeper 3.8 or 3.9 and uses the same data files. You \
 replace one server at a time while the others keep serving, and you can roll back in the same \
 way. Take a backup first. See \"Migrating from Apache ZooKeeper\" in the manual.
+
+ClickHouse Keeper cannot share an ensemble with Oxkeeper. Take over its data with `convert`, or \
+with `import`.
 
 Examples:
   oxkeeper migrate check /etc/zookeeper/conf/zoo.cfg    on each host: find what to change first
@@ -38,6 +42,7 @@ enum Command {
     Verify(verify::VerifyArgs),
     Compare(compare::CompareArgs),
     Import(import::ImportArgs),
+    Convert(convert::ConvertArgs),
 }
 
 /// Runs one of the subcommands.
@@ -48,5 +53,6 @@ pub fn run(args: &MigrateArgs) -> Result<ExitCode, Failure> {
         Command::Verify(args) => verify::run(args),
         Command::Compare(args) => compare::run(args),
         Command::Import(args) => import::run(args),
+        Command::Convert(args) => convert::run(args),
     }
 }
