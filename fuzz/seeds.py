@@ -6,6 +6,7 @@ The forms of the inputs are described at the top of each target.
 
 import base64
 import gzip
+import runpy
 import struct
 from pathlib import Path
 
@@ -231,6 +232,71 @@ def client_seeds():
         seed("client", bytes([0, 15]) + buffer(struct.pack(">ii", 1, 1) + create("/a", 1)) + buffer(frame))
 
 
+ANY_STAT = b"\xff" * 68
+KEEPER_WRITES = [
+    (501, path_version("/a")),
+    (501, path_version("/missing")),
+    (502, create("/a")),
+    (502, create("/a/k", 1)),
+    (504, path_version("/a") + ANY_STAT),
+    (505, path_version("/a")),
+    (505, path_version("/c/x")),
+    (503, path_version("/a", 1)),
+    (503, path_version("/c", 100)),
+]
+KEEPER_READS = [
+    (500, path_flag("/a", b"\1\2")),
+    (506, path_flag("/a", b"\0\0\1\1")),
+    (506, path_flag("/", b"\1\1\0\1")),
+    (507, path_version("/", 100)),
+]
+KEEPER_MULTI = 7305324
+
+
+def keeper_request_seeds():
+    subtree = [(502, create("/m")), (502, create("/m/n")), (503, path_version("/m", 9)), (505, path_version("/m"))]
+    reads = [*KEEPER_READS, (22, multi(*KEEPER_READS, *READS[:2], (4, path_flag("/missing"))))]
+    multis = [multi(*KEEPER_WRITES[1:7]), multi(*subtree, (1, create("/m", 2))), multi(*subtree, *KEEPER_WRITES)]
+    writes = KEEPER_WRITES + [(KEEPER_MULTI, body) for body in multis]
+    for _, body in KEEPER_WRITES + KEEPER_READS:
+        seed("keeper_records", body)
+    for mode in (0x00, 0x03, 0x31):
+        for write in writes:
+            operations = [*WRITES[:9], *reads, write, *reads]
+            pieces = (struct.pack(">iBB", op, 7, 1) + piece(body) for op, body in operations)
+            seed("keeper_requests", bytes([mode]) + b"".join(pieces))
+
+    connect = struct.pack(">qiq", 0, 10000, 0) + buffer(bytes(16)) + b"\0"
+    wide = struct.pack(">i?", 11, False) + connect
+    seed("keeper_records", wide)
+    seed("keeper_records", struct.pack(">i??", 12, True, False) + connect)
+    operations = [(4, path_flag("/keeper/feature_flags", b"\0")), *WRITES[:9], *reads, *KEEPER_WRITES]
+    operations += [(14, body) for body in multis]
+    for mode, start, header in ((3, b"", ">ii"), (1, struct.pack(">i", 45) + wide, ">qi")):
+        frames = (buffer(struct.pack(header, xid, op) + body) for xid, (op, body) in enumerate(operations, 1))
+        seed("client", bytes([4, mode]) + start + b"".join(frames))
+
+
+def keeper_file_seeds():
+    model = runpy.run_path(str(HERE.parent / "compat/migration/keeper_model.py"))
+    tree = model["Tree"]()
+    tree.create("/a", b"data", acl=((31, "digest", "a:b"),))
+    tree.create("/a/e", owner=8)
+    tree.create("/c", owner=model["CONTAINER"])
+    tree.znodes[tree.create("/t")].ttl = 100
+    for path in ("/zookeeper", "/zookeeper/config", "/zookeeper/quota", "/zookeeper/quota/a"):
+        tree.create(path, b"x")
+    tree.create("/zookeeper/quota/a/zookeeper_limits", b"count=5,bytes=100")
+    tree.create("/zookeeper/quota/a/zookeeper_stats", b"count=0,bytes=0")
+    files = [model["snapshot"](tree, version) for version in range(5, 9)]
+    for file in [*files, model["changelog"](99, [1, 11, 5, -11])]:
+        seed("keeper_files", b"\0" + file)
+        seed("keeper_files", b"\0" + model["zstd_frame"](file))
+        # An LZ4 block that has only literals.
+        full, rest = divmod(len(file) - 15, 255)
+        seed("keeper_files", struct.pack(">BiB", 1, len(file), 0xF0) + b"\xff" * full + bytes([rest]) + file)
+
+
 def text_seeds():
     for text in (
         "server.1=h1:2888:3888:participant;0.0.0.0:2181\nserver.2=[::1]:2:3:observer|h:4:5:observer\nversion=100000001",
@@ -275,6 +341,8 @@ if __name__ == "__main__":
     request_seeds(quorum_seeds())
     storage_seeds()
     client_seeds()
+    keeper_request_seeds()
+    keeper_file_seeds()
     text_seeds()
     security_seeds()
     print(", ".join(f"{target} {count}" for target, count in sorted(counts.items())))

@@ -8,15 +8,15 @@
 use std::collections::VecDeque;
 
 use libfuzzer_sys::fuzz_target;
-use oxkeeper_fuzz::Pieces;
+use oxkeeper_fuzz::{Pieces, reload};
 use oxkeeper_proto::client::Id;
 use oxkeeper_proto::txn::Payload;
 use oxkeeper_proto::{OpCode, Zxid};
+use oxkeeper_state::State;
 use oxkeeper_state::prepare::{
     Prepare, PrepareSettings, Prepared, WriteRequest, containers_to_reap, parses,
 };
 use oxkeeper_state::reply::put_reply;
-use oxkeeper_state::{State, StateLoader, Walk};
 
 fuzz_target!(|data: &[u8]| {
     let mut pieces = Pieces(data);
@@ -77,27 +77,4 @@ fn apply_oldest<P: AsRef<[u8]>>(
     assert_eq!(state.last_digest_mismatch(), None, "{payload:?}");
     prepare.applied(Zxid(payload.header.zxid));
     put_reply(&mut Vec::new(), 1, state.last_zxid(), op, &outcome);
-}
-
-/// A snapshot of the state loads, and is the same state.
-fn reload(state: &State) {
-    use oxkeeper_proto::snapshot::BodyDecoder;
-    let mut walk = Walk::begin(state);
-    let mut body = Vec::new();
-    walk.put_tables(&mut body);
-    while !walk.step(state, 7, 1000, &mut body) {}
-    let mut loader = StateLoader::new(2, oxkeeper_state::Options::default());
-    let (mut decoder, mut used) = (BodyDecoder::new(body.len()), 0);
-    loop {
-        let (item, len) = decoder.next(&body[used..]).unwrap().expect("the body is complete");
-        used += len;
-        if item.give(&mut loader).expect("nodes have parents") {
-            break;
-        }
-    }
-    assert_eq!(used, body.len());
-    let loaded = loader.finish(walk.zxid()).expect("the snapshot is complete");
-    assert_eq!(loaded.digest(), state.digest());
-    assert!(loaded.sessions().eq(state.sessions()));
-    assert_eq!(loaded.ephemerals_count(), state.ephemerals_count());
 }

@@ -3,6 +3,9 @@
 
 use std::fmt::Debug;
 
+use oxkeeper_proto::snapshot::BodyDecoder;
+use oxkeeper_state::{State, StateLoader, Walk};
+
 /// Cuts pieces from a fuzzer's input. Numbers are big-endian, as in the protocol.
 pub struct Pieces<'a>(pub &'a [u8]);
 
@@ -52,4 +55,26 @@ pub fn stream<T: Debug + PartialEq, E: Debug>(
         check(&message);
         buf = rest;
     }
+}
+
+/// A snapshot of the state loads, and is the same state.
+pub fn reload(state: &State) {
+    let mut walk = Walk::begin(state);
+    let mut body = Vec::new();
+    walk.put_tables(&mut body);
+    while !walk.step(state, 7, 1000, &mut body) {}
+    let mut loader = StateLoader::new(2, oxkeeper_state::Options::default());
+    let (mut decoder, mut used) = (BodyDecoder::new(body.len()), 0);
+    loop {
+        let (item, len) = decoder.next(&body[used..]).unwrap().expect("the body is complete");
+        used += len;
+        if item.give(&mut loader).expect("nodes have parents") {
+            break;
+        }
+    }
+    assert_eq!(used, body.len());
+    let loaded = loader.finish(walk.zxid()).expect("the snapshot is complete");
+    assert_eq!(loaded.digest(), state.digest());
+    assert!(loaded.sessions().eq(state.sessions()));
+    assert_eq!(loaded.ephemerals_count(), state.ephemerals_count());
 }
