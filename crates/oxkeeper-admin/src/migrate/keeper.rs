@@ -1,4 +1,4 @@
-//! The ways in which ClickHouse Keeper and RaftKeeper differ from ZooKeeper when their tree is read.
+//! How ClickHouse Keeper and RaftKeeper differ from ZooKeeper when their tree is read.
 //!
 //! Source: `docs/spec/keeper-snapshot.md` 5.
 
@@ -106,7 +106,7 @@ pub fn is_ephemeral(stat: &Stat) -> bool {
     !matches!(stat.ephemeral_owner, 0 | CONTAINER_OWNER)
 }
 
-/// An ACL as ZooKeeper stores it. Keeper reports the open ACL as an empty list, and keeps duplicates.
+/// An ACL as ZooKeeper stores it. Keeper shows the open ACL as an empty list, and keeps duplicates.
 pub fn normal_acl(mut acl: Vec<Acl>) -> Vec<Acl> {
     if acl.len() > 1 {
         let mut seen = BTreeSet::new();

@@ -1,6 +1,6 @@
 //! Recognizes the compression of a Keeper file by its content, and decompresses it as a stream.
 //!
-//! Damage is reported as [`ErrorKind::InvalidData`], and truncation as [`ErrorKind::UnexpectedEof`].
+//! Damage is an [`ErrorKind::InvalidData`], and truncation an [`ErrorKind::UnexpectedEof`].
 
 use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
 
@@ -93,7 +93,7 @@ fn damaged(what: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, what)
 }
 
-/// Decompresses zstd frames. The library verifies their checksums, and limits the window to 128 MiB.
+/// Decompresses zstd frames. The library verifies checksums, and limits the window to 128 MiB.
 struct Zstd<'a>(zstd::Decoder<'static, Content<'a>>);
 
 impl Read for Zstd<'_> {

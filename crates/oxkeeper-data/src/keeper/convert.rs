@@ -71,13 +71,13 @@ pub struct Summary {
 /// Reads a snapshot of ClickHouse Keeper from `file`, and builds a state with its znodes.
 ///
 /// Data, ACLs, versions, zxids, times and sequence counters are kept. `/keeper`, sessions and
-/// ephemeral znodes are left out. The state's last zxid is above all of the snapshot's, and the same
-/// file always gives the same state.
+/// ephemeral znodes are left out. The state's last zxid is above all of the snapshot's, and the
+/// same file always gives the same state.
 ///
 /// # Errors
 ///
-/// Fails if the file is not a whole snapshot of a known version, if ZooKeeper cannot hold one of its
-/// values, or if the conversion may need more than `max_memory` bytes.
+/// Fails if the file is not a whole snapshot of a known version, if ZooKeeper cannot hold one of
+/// its values, or if the conversion may need more than `max_memory` bytes.
 pub fn convert(file: impl Read, max_memory: u64) -> Result<Converted, ConvertError> {
     let (compression, content) = compression::open_snapshot(file)?;
     let mut decoder = Decoder::new(content, Budget::new(max_memory))?;
