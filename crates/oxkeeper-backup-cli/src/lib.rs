@@ -32,6 +32,7 @@ mod verify;
 
 use clap::{Args, Subcommand};
 use oxkeeper_cli::{Failure, Verdict};
+pub use restore::NewDirectory;
 
 /// The result of a subcommand. [`Verdict::Wrong`] is a bad finding that it has already printed.
 pub type Outcome = Result<Verdict, Failure>;

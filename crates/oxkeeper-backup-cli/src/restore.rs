@@ -4,9 +4,11 @@
 //! |---|---|
 //! | `target` | decides whether the directory may be restored into |
 //! | `staging` | writes the files, and makes them visible in one step |
+//! | `new_directory` | offers those two to `oxkeeper migrate convert` |
 //! | `peers` | asks whether the ensemble is alive, for `--bootstrap` |
 //! | `report` | prints the result |
 
+mod new_directory;
 mod peers;
 mod report;
 mod staging;
@@ -27,6 +29,7 @@ use oxkeeper_data::progress;
 use oxkeeper_data::text::grouped;
 use oxkeeper_proto::{Epoch, Zxid};
 
+pub use self::new_directory::NewDirectory;
 use self::report::{Restored, Skipped};
 use self::staging::Staging;
 pub use self::target::server_directory;

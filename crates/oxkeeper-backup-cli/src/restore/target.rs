@@ -147,7 +147,7 @@ impl From<Obstacle> for Failure {
             ),
             Obstacle::Data(directory, names) => (
                 format!("{} already holds data: {}", directory.display(), listed(&names)),
-                format!("A restore never replaces data. {}", rename(&directory)),
+                format!("Existing data is never replaced. {}", rename(&directory)),
             ),
             Obstacle::Logs(directory, names) => (
                 format!("the log directory {} holds data: {}", directory.display(), listed(&names)),
