@@ -20,7 +20,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 pub use self::multi::{Found, Operation, Outcome, Read};
 pub use self::reply::Reply;
-use self::session::{Call, Effect, Keeper, Request};
+use self::session::{Call, Effect, Request, SessionTask};
 pub use self::watches::WatchKind;
 use self::watches::{Watches, number};
 use crate::wire::Session;
@@ -266,8 +266,8 @@ impl Client {
         });
         let (calls, receiver) = mpsc::unbounded_channel();
         let (sender, state) = watch::channel(State::Connecting);
-        let keeper = Keeper::new(settings, shared.clone(), sender, receiver, Box::new(listener));
-        tokio::spawn(keeper.run());
+        let task = SessionTask::new(settings, shared.clone(), sender, receiver, Box::new(listener));
+        tokio::spawn(task.run());
         Client { shared, calls, state }
     }
 

@@ -99,7 +99,7 @@ fn refused(why: String) -> Left {
     Left::Ended(State::AuthFailed, Error::AuthFailed(why))
 }
 
-pub(super) struct Keeper {
+pub(super) struct SessionTask {
     settings: Settings,
     /// Those that were tried last are last.
     servers: Vec<HostPort>,
@@ -121,18 +121,18 @@ pub(super) struct Keeper {
     pause: Duration,
 }
 
-impl Keeper {
+impl SessionTask {
     pub(super) fn new(
         settings: Settings,
         shared: Arc<Shared>,
         state: watch::Sender<State>,
         calls: mpsc::UnboundedReceiver<Call>,
         listener: Box<dyn FnMut(&Event) + Send>,
-    ) -> Keeper {
+    ) -> SessionTask {
         let mut servers = settings.connect.servers.clone();
         // Clients spread over the servers by chance.
         servers.sort_by_cached_key(|_| random());
-        Keeper {
+        SessionTask {
             had_quorum: settings.resume.is_some(),
             settings,
             servers,
