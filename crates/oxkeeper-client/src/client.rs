@@ -1,5 +1,6 @@
 //! The handle of a session, and the requests that it can send.
 
+pub mod keeper;
 mod multi;
 mod reply;
 mod session;
@@ -15,6 +16,7 @@ use oxkeeper_proto::client::{
     ReconfigRequest, RequestHeader, SetAclRequest, SetDataRequest, put_frame,
 };
 use oxkeeper_proto::jute::put_int;
+use oxkeeper_proto::keeper::Features;
 use oxkeeper_proto::{Acl, Decode, Encode, ErrorCode, OpCode, Reader, Stat};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -371,7 +373,8 @@ impl Client {
     /// types of the request bodies are in the crate `oxkeeper-proto`.
     ///
     /// The chroot is not applied to paths, and a watch that the request sets is not restored after
-    /// a reconnection.
+    /// a reconnection. The request is sent even if the server does not support it, so use the
+    /// methods for [ClickHouse Keeper's extensions](crate::keeper) instead of this one.
     ///
     /// # Errors
     ///
@@ -397,13 +400,25 @@ impl Client {
         effect: Effect,
         read: impl FnOnce(Result<Vec<u8>, Error>) -> Result<T, Error> + Send + 'static,
     ) -> Reply<T> {
+        self.submit(op, body, Features::NONE, effect, read)
+    }
+
+    /// Queues a request, which is sent only if the connection has all the features in `needs`.
+    fn submit<T>(
+        &self,
+        op: OpCode,
+        body: &impl Encode,
+        needs: Features,
+        effect: Effect,
+        read: impl FnOnce(Result<Vec<u8>, Error>) -> Result<T, Error> + Send + 'static,
+    ) -> Reply<T> {
         let mut frame = Vec::new();
         put_frame(&mut frame, |out| {
             RequestHeader { xid: 0, op: op.code() }.encode(out);
             body.encode(out);
         });
         let (answer, reply) = oneshot::channel();
-        self.call(Call::Request(Request { frame, effect, answer }));
+        self.call(Call::Request(Request { frame, needs, effect, answer }));
         Reply::new(&self.calls, reply, read)
     }
 

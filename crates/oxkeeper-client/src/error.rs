@@ -10,6 +10,9 @@ pub enum Error {
     ///
     /// [`ErrorCode::SessionExpired`] means that the session has ended, by expiry or by
     /// [`Client::close`](crate::Client::close). All later requests fail in the same way.
+    ///
+    /// For one of [ClickHouse Keeper's extensions](crate::keeper), [`ErrorCode::Unimplemented`]
+    /// means that the server does not offer it on this connection, so the request was not sent.
     #[error("{0}")]
     Refused(ErrorCode),
     /// The SASL login failed, or the server rejected the credentials. The client stops, and all

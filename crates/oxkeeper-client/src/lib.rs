@@ -31,6 +31,7 @@
 //! |---|---|
 //! | Open a session, and read and write znodes | [`Client`], [`Settings`] |
 //! | Follow watches and the state of the session | [`Event`], [`State`] |
+//! | Use ClickHouse Keeper's extensions, such as a list with data | [`keeper`] |
 //! | Use TLS, SASL or a password | [`Access`] |
 //! | Send four-letter commands such as `srvr` | [`words`] |
 //! | Exchange raw frames, in a benchmark or a protocol test | [`Wire`] |
@@ -127,6 +128,7 @@ pub mod words;
 pub use access::{Access, AccessError, Auth};
 pub use client::{
     ANY_VERSION, Client, CreateMode, Found, Operation, Outcome, Read, Reply, Settings, WatchKind,
+    keeper,
 };
 pub use connect_string::{ConnectString, ConnectStringError, DEFAULT_PORT};
 pub use error::Error;

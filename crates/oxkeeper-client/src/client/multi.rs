@@ -83,33 +83,28 @@ pub(super) struct Operations<'a>(pub(super) &'a [Operation<'a>], pub(super) &'a 
 
 impl Encode for Operations<'_> {
     fn encode(&self, out: &mut Vec<u8>) {
-        for operation in self.0 {
-            match *operation {
-                Operation::Create { path, data, acl, mode } => {
-                    let path = self.1.server_path(path);
-                    put(out, mode.op(OpCode::Create), &Creation { path, data, acl, mode });
-                }
-                Operation::Delete { path, version } => {
-                    put(
-                        out,
-                        OpCode::Delete,
-                        &DeleteRequest { path: self.1.server_path(path), version },
-                    );
-                }
-                Operation::SetData { path, data, version } => {
-                    let path = self.1.server_path(path);
-                    put(out, OpCode::SetData, &SetDataRequest { path, data, version });
-                }
-                Operation::Check { path, version } => {
-                    put(
-                        out,
-                        OpCode::Check,
-                        &CheckRequest { path: self.1.server_path(path), version },
-                    );
-                }
-            }
-        }
+        self.0.iter().for_each(|operation| put_operation(out, operation, self.1));
         MultiHeader::END.encode(out);
+    }
+}
+
+/// Appends one operation of a multi, with its header.
+pub(super) fn put_operation(out: &mut Vec<u8>, operation: &Operation<'_>, shared: &Shared) {
+    match *operation {
+        Operation::Create { path, data, acl, mode } => {
+            let path = shared.server_path(path);
+            put(out, mode.op(OpCode::Create), &Creation { path, data, acl, mode });
+        }
+        Operation::Delete { path, version } => {
+            put(out, OpCode::Delete, &DeleteRequest { path: shared.server_path(path), version });
+        }
+        Operation::SetData { path, data, version } => {
+            let path = shared.server_path(path);
+            put(out, OpCode::SetData, &SetDataRequest { path, data, version });
+        }
+        Operation::Check { path, version } => {
+            put(out, OpCode::Check, &CheckRequest { path: shared.server_path(path), version });
+        }
     }
 }
 
@@ -128,7 +123,8 @@ impl Encode for Reads<'_> {
     }
 }
 
-fn put(out: &mut Vec<u8>, op: OpCode, body: &impl Encode) {
+/// Appends one part of a multi or a multiRead, with its header.
+pub(super) fn put(out: &mut Vec<u8>, op: OpCode, body: &impl Encode) {
     MultiHeader { kind: op.code(), done: false, err: -1 }.encode(out);
     body.encode(out);
 }
@@ -145,12 +141,31 @@ fn results<T>(
         if header.done {
             return Ok(results);
         }
-        results.push(match OpCode::from_code(header.kind) {
-            Some(OpCode::Error) => Err(reader.int()?),
-            Some(op) => Ok(read(op, &mut reader)?),
-            None => return Err(unexpected(header.kind)),
+        results.push(match (failure(header, &mut reader)?, OpCode::from_code(header.kind)) {
+            (Some(code), _) => Err(code),
+            (None, Some(op)) => Ok(read(op, &mut reader)?),
+            (None, None) => return Err(unexpected(header.kind)),
         });
     }
+}
+
+/// Returns the error code of a failed part, and consumes its body.
+///
+/// In ZooKeeper's form, the part has the type `error` and the code as its body. In the multiRead of
+/// ClickHouse Keeper, it has its own type and no body. Oxkeeper uses that form once the connection
+/// has read the feature flags.
+pub(super) fn failure(header: MultiHeader, reader: &mut Reader<'_>) -> Result<Option<i32>, Error> {
+    match header.kind == OpCode::Error.code() {
+        true => Ok(Some(reader.int()?)),
+        false => Ok(Some(header.err).filter(|code| *code != 0)),
+    }
+}
+
+/// The error for a reply that has too few or too many results.
+pub(super) fn wrong_count(operations: usize) -> Error {
+    Error::BadReply(format!(
+        "the reply does not have one result for each of {operations} operations"
+    ))
 }
 
 fn unexpected(kind: i32) -> Error {
@@ -160,15 +175,17 @@ fn unexpected(kind: i32) -> Error {
 pub(super) fn outcomes(body: &[u8], shared: &Shared) -> Result<Vec<Outcome>, Error> {
     let results = results(body, |op, reader| {
         Ok(match op {
-            OpCode::Create => Outcome::Created(shared.client_path(&reader.string()?)),
+            OpCode::Create | OpCode::CreateIfNotExists => {
+                Outcome::Created(shared.client_path(&reader.string()?))
+            }
             OpCode::Create2 => {
                 let path = shared.client_path(&reader.string()?);
                 Stat::decode(reader)?;
                 Outcome::Created(path)
             }
-            OpCode::Delete => Outcome::Deleted,
+            OpCode::Delete | OpCode::TryRemove | OpCode::RemoveRecursive => Outcome::Deleted,
             OpCode::SetData => Outcome::Set(Stat::decode(reader)?),
-            OpCode::Check => Outcome::Checked,
+            OpCode::Check | OpCode::CheckNotExists | OpCode::CheckStat => Outcome::Checked,
             other => return Err(unexpected(other.code())),
         })
     })?;

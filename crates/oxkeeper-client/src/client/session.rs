@@ -1,6 +1,8 @@
 //! The background task of a session. It connects, sends requests and pings, dispatches replies and
 //! events, and reconnects until the session ends.
 
+mod detection;
+
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::future::{pending, poll_fn};
@@ -13,10 +15,13 @@ use oxkeeper_proto::client::{
     EventKind, ReplyHeader, WatcherEvent, XID_AUTH, XID_NOTIFICATION, XID_PING, XID_SET_WATCHES,
 };
 use oxkeeper_proto::ensemble::HostPort;
+use oxkeeper_proto::keeper::{Features, KeeperRead};
 use oxkeeper_proto::{Decode, ErrorCode, OpCode, Reader};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
+use self::detection::Detection;
+use super::keeper::watch_effects;
 use super::reply::Answer;
 use super::watches::WatchKind;
 use super::{Nothing, Settings, Shared, lock};
@@ -39,6 +44,8 @@ pub(super) enum Call {
     Request(Request),
     Auth(Auth, oneshot::Sender<Answer>),
     Ready(oneshot::Sender<Answer>),
+    /// Asks for the connection's feature flags.
+    Features(oneshot::Sender<Answer>),
     Close(oneshot::Sender<Answer>),
 }
 
@@ -47,6 +54,7 @@ impl Call {
         let (Call::Request(Request { answer, .. })
         | Call::Auth(_, answer)
         | Call::Ready(answer)
+        | Call::Features(answer)
         | Call::Close(answer)) = self;
         // Who asked may have gone.
         let _ = answer.send(Err(error.clone()));
@@ -57,15 +65,21 @@ impl Call {
 pub(super) struct Request {
     /// With the xid 0 in front, in whose place the real one comes.
     pub(super) frame: Vec<u8>,
+    /// The extensions that the request uses.
+    pub(super) needs: Features,
     pub(super) effect: Effect,
     pub(super) answer: oneshot::Sender<Answer>,
 }
 
-/// What a successful request means for the watches. Paths are those that the servers know.
+/// The change that a reply makes to the session's own state. Paths include the chroot.
 pub(super) enum Effect {
     None,
     Watch(String, WatchKind),
     Forget(String, Option<WatchKind>),
+    /// Each read of a multiRead may set a watch, depending on its own result.
+    WatchEach(Arc<[KeeperRead<'static>]>),
+    /// The reply has the connection's feature flags.
+    Detect,
 }
 
 /// A request on its way.
@@ -109,6 +123,10 @@ pub(super) struct SessionTask {
     listener: Box<dyn FnMut(&Event) + Send>,
     /// For the next connection.
     waiting: VecDeque<Call>,
+    /// The extensions that the current connection offers.
+    detection: Detection,
+    /// Calls that wait for the current connection's feature flags, in their order.
+    held: VecDeque<Call>,
     /// On their way, in this order.
     sent: VecDeque<Sent>,
     claims: VecDeque<(Auth, oneshot::Sender<Answer>)>,
@@ -141,6 +159,8 @@ impl SessionTask {
             calls,
             listener,
             waiting: VecDeque::new(),
+            detection: Detection::NotAsked,
+            held: VecDeque::new(),
             sent: VecDeque::new(),
             claims: VecDeque::new(),
             closing: None,
@@ -263,6 +283,7 @@ impl SessionTask {
         *lock(&self.shared.session) = Some(opened.session);
         self.had_quorum |= !opened.read_only;
         self.xid = 0;
+        self.detection = Detection::NotAsked;
         lock(&self.shared.watches).renew(self.last_zxid, wire);
         self.turn(if opened.read_only { State::ConnectedReadOnly } else { State::Connected });
         if self.settings.access.login.is_some() {
@@ -292,6 +313,7 @@ impl SessionTask {
                     received?;
                     heard = Instant::now();
                     self.take(wire)?;
+                    self.release(wire);
                 }
                 call = self.calls.recv() => {
                     self.send(wire, call.ok_or(Left::Abandoned)?);
@@ -327,8 +349,9 @@ impl SessionTask {
     }
 
     fn send(&mut self, wire: &mut Wire, call: Call) {
+        let Some(call) = self.admit(wire, call) else { return };
         match call {
-            Call::Request(Request { mut frame, effect, answer }) => {
+            Call::Request(Request { mut frame, effect, answer, .. }) => {
                 let xid = self.next_xid();
                 // Behind the length.
                 frame[4..8].copy_from_slice(&xid.to_be_bytes());
@@ -342,10 +365,13 @@ impl SessionTask {
             Call::Ready(answer) => {
                 let _ = answer.send(Ok(Vec::new()));
             }
+            Call::Features(answer) => {
+                let _ = answer.send(Ok(self.features().data().to_vec()));
+            }
             Call::Close(answer) => {
                 let xid = self.next_xid();
                 wire.put(xid, OpCode::CloseSession, &Nothing);
-                self.closing = Some((answer, Instant::now()));
+                self.closing.get_or_insert((answer, Instant::now()));
             }
         }
     }
@@ -404,11 +430,20 @@ impl SessionTask {
             return Err(unexpected(header.xid));
         }
         self.last_zxid = self.last_zxid.max(header.zxid);
-        self.follow(effect, header.err);
-        let _ = answer.send(match header.err {
+        let result = match header.err {
             0 => Ok(body.to_vec()),
             code => Err(Error::of_code(code)),
-        });
+        };
+        match effect {
+            Effect::Detect => self.detection = Detection::of(result.clone()),
+            Effect::WatchEach(reads) => {
+                for (effect, err) in watch_effects(&reads, body) {
+                    self.follow(effect, err);
+                }
+            }
+            effect => self.follow(effect, header.err),
+        }
+        let _ = answer.send(result);
         Ok(())
     }
 
@@ -432,6 +467,9 @@ impl SessionTask {
         for answer in self.sent.drain(..).map(|sent| sent.answer).chain(claims) {
             let _ = answer.send(Err(error.clone()));
         }
+        // If these waited for the next connection, a server that closes every connection at the
+        // request for the flags would keep them waiting forever.
+        self.held.drain(..).for_each(|call| call.fail(error));
     }
 }
 

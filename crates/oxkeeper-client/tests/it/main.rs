@@ -8,6 +8,8 @@
 mod greeting;
 
 mod authority;
+mod keeper;
+mod keeper_detection;
 
 use std::fs;
 use std::path::{Path, PathBuf};
