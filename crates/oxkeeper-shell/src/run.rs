@@ -3,6 +3,7 @@
 mod quota;
 mod reconfig;
 mod subtree;
+mod walk;
 
 use std::borrow::Cow;
 use std::io::Read;
@@ -17,6 +18,7 @@ use oxkeeper_client::{
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 pub use self::quota::Track;
+pub use self::walk::Sizes;
 use crate::Dialect;
 use crate::answer::{Answer, Presenter};
 use crate::command::{Misuse, Parsed};

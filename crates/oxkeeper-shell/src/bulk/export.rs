@@ -9,6 +9,7 @@ use oxkeeper_files::{Access, Output};
 
 use super::file::{Writer, Znode};
 use super::look::known;
+use super::prefetch::Prefetch;
 use super::{Tally, note_ephemerals};
 use crate::fail::{Done, Fail};
 use crate::run::Run;
@@ -33,7 +34,7 @@ pub async fn run(run: &Run<'_>) -> Done {
         io::ErrorKind::BrokenPipe => Fail::Unread,
         _ => Fail::Text(format!("cannot write the export to {about}: {error}")),
     };
-    let (paths, mut refused) = run.own_paths(top).await?;
+    let ((paths, mut refused), sizes) = run.own_paths_and_sizes(top).await?;
     let (target, out) = open(file).map_err(failed)?;
     let mut writer = Writer::new(out, run.p.has("b"), top).map_err(failed)?;
     let tally =
@@ -44,8 +45,10 @@ pub async fn run(run: &Run<'_>) -> Done {
         run.show.end_progress();
     }
     let (mut ephemerals, mut hidden) = (0, 0);
+    let prefetch = Prefetch::new(&run.client, &sizes);
     let ask = |path: &String| {
-        let (data, acl) = (run.client.get_data(path, false), run.client.get_acl(path));
+        // No list includes ACLs.
+        let (data, acl) = (prefetch.read(path), run.client.get_acl(path));
         async move {
             let ((data, stat), (acl, _)) = (data.await?, acl.await?);
             Ok((data, stat, acl))

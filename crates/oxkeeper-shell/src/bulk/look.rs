@@ -116,19 +116,30 @@ fn fits(name: &str, pattern: &str) -> bool {
 /// Counts znodes and bytes, for the subtrees of some levels.
 pub async fn du(run: &Run<'_>) -> Done {
     let (top, levels) = (run.p.path(), levels(run)?.unwrap_or(1));
-    let (paths, mut refused) = run.own_paths(top).await?;
+    let ((paths, mut refused), sizes) = run.own_paths_and_sizes(top).await?;
     let mut sums: BTreeMap<String, (u64, u64)> = BTreeMap::new();
-    let ask = |path: &String| run.client.exists(path, false);
-    let take = |path: String, answer: Result<Option<Stat>, _>| {
-        let Some(Some(stat)) = known(&path, answer, &mut refused)? else { return Ok(()) };
-        for owner in owners(top, &path, levels) {
+    let mut add = |path: &str, size: u32| {
+        for owner in owners(top, path, levels) {
             let (znodes, bytes) = sums.entry(owner).or_default();
             *znodes += 1;
-            *bytes += u64::from(stat.data_length.unsigned_abs());
+            *bytes += u64::from(size);
+        }
+    };
+    let mut unmeasured = Vec::new();
+    for path in paths {
+        match sizes.get(&path) {
+            Some(size) => add(&path, *size),
+            None => unmeasured.push(path),
+        }
+    }
+    let ask = |path: &String| run.client.exists(path, false);
+    let take = |path: String, answer: Result<Option<Stat>, _>| {
+        if let Some(Some(stat)) = known(&path, answer, &mut refused)? {
+            add(&path, stat.data_length.unsigned_abs());
         }
         Ok(())
     };
-    run.each(Some("Measuring"), paths, ask, take).await?;
+    run.each(Some("Measuring"), unmeasured, ask, take).await?;
     let mut sums: Vec<_> = sums.into_iter().collect();
     sums.sort_by_key(|(_, (_, bytes))| std::cmp::Reverse(*bytes));
     let row = |(path, (znodes, bytes))| vec![json!(znodes), json!(bytes), json!(path)];

@@ -1,28 +1,32 @@
 //! Requests on whole subtrees. They are pipelined, and repeated after a lost connection.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use oxkeeper_client::{ANY_VERSION, Error, ErrorCode};
+use oxkeeper_client::keeper::Feature;
+use oxkeeper_client::{ANY_VERSION, Error, ErrorCode, Stat};
 use tokio::time::timeout;
 
-use super::Run;
+use super::{Run, Sizes};
 use crate::Dialect;
 use crate::answer::{Answer, Subtree};
 use crate::fail::{Done, Fail, is_lost};
-use crate::format::{check_path, join};
+use crate::format::check_path;
 use crate::path;
 
 /// Requests on their way at once.
-const WINDOW: usize = 256;
+pub(super) const WINDOW: usize = 256;
 /// A request that costs the connection so often is the reason for it.
 const TRIES: usize = 3;
 /// The shortest time between two updates of the progress message.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The paths of a subtree, and the znodes that could not be listed, each with its error.
+type OwnPaths = (Vec<String>, Vec<(String, Error)>);
+
 impl Run<'_> {
     /// Updates the progress message, unless that was last done, at `last`, a moment ago.
-    fn report(&self, last: &mut Option<Instant>, message: impl FnOnce() -> String) {
+    pub(super) fn report(&self, last: &mut Option<Instant>, message: impl FnOnce() -> String) {
         if last.is_none_or(|last| last.elapsed() >= PROGRESS_INTERVAL) {
             *last = Some(Instant::now());
             self.show.progress(&message());
@@ -39,43 +43,6 @@ impl Run<'_> {
     /// are included only if the user names them.
     pub fn is_hidden(&self, top: &str, path: &str) -> bool {
         self.is_system(path) && !self.is_system(top)
-    }
-
-    /// All paths of a subtree, down to so many levels below its top. Those that are gone by the time they are asked about
-    /// are left out.
-    pub async fn subtree(&self, top: &str, watch: bool, levels: usize) -> Result<Subtree, Fail> {
-        let (mut children, mut reported) = (HashMap::new(), None);
-        let (mut todo, mut asked) = (VecDeque::from([(top.to_owned(), 0)]), VecDeque::new());
-        loop {
-            while asked.len() < WINDOW
-                && let Some((path, level)) = todo.pop_front()
-            {
-                if level == levels {
-                    children.insert(path, Ok(Vec::new()));
-                    continue;
-                }
-                let reply = self.client.get_children(&path, watch);
-                asked.push_back((path, level, reply));
-            }
-            let Some((path, level, reply)) = asked.pop_front() else { break };
-            self.report(&mut reported, || format!("Listing {top}: {} znodes", children.len()));
-            let again = || self.client.get_children(&path, watch);
-            let mut names = match self.insist(reply, again).await {
-                Ok(names) => names,
-                Err(Error::Refused(ErrorCode::NoNode)) if path != top => continue,
-                Err(error) if path == top || is_lost(&error) => {
-                    return Err(Fail::Refused(error, path));
-                }
-                Err(error) => {
-                    children.insert(path, Err(error));
-                    continue;
-                }
-            };
-            names.sort_unstable();
-            todo.extend(names.iter().map(|name| (join(&path, name), level + 1)));
-            children.insert(path, Ok(names));
-        }
-        Ok(Subtree { top: top.to_owned(), children })
     }
 
     /// Sends the requests that `ask` makes for each item, many at a time, and passes the answers to
@@ -112,7 +79,7 @@ impl Run<'_> {
     }
 
     /// Waits for an answer. If the connection is lost, it is waited for, and the same is asked again.
-    async fn insist<T, F>(&self, reply: F, again: impl Fn() -> F) -> Result<T, Error>
+    pub(super) async fn insist<T, F>(&self, reply: F, again: impl Fn() -> F) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
@@ -152,6 +119,9 @@ impl Run<'_> {
             // The root itself stays, too.
             paths.retain(|path| path != "/" && !self.is_hidden(top, path));
         }
+        if self.may_use(Feature::RemoveRecursive, top).await? {
+            paths = self.remove_whole_subtrees(&tree, &paths).await?;
+        }
         let mut failed = Vec::new();
         let delete = |path: &String| self.client.delete(path, ANY_VERSION);
         let take = |path: String, answer| match answer {
@@ -188,10 +158,66 @@ impl Run<'_> {
         }
     }
 
-    /// The paths of a subtree without the servers' own; tells what is not known of it.
-    pub async fn own_paths(&self, top: &str) -> Result<(Vec<String>, Vec<(String, Error)>), Fail> {
+    /// Deletes `paths` of `tree` with ClickHouse Keeper's recursive removal: the whole tree with one
+    /// request, or for the root, each child's subtree with one. Returns the paths that are left for
+    /// single deletes, in their order.
+    async fn remove_whole_subtrees(
+        &self,
+        tree: &Subtree,
+        paths: &[String],
+    ) -> Result<Vec<String>, Fail> {
+        let top = tree.top.as_str();
+        let together =
+            |a: &String, b: &String| top != "/" || a.split('/').nth(1) == b.split('/').nth(1);
+        let subtrees: Vec<_> = paths.chunk_by(together).enumerate().collect();
+        // The removal needs no READ permission, so it would delete what could not be listed.
+        let is_listed = |path: &String| tree.children.get(path).is_some_and(Result::is_ok);
+        let mut candidates = subtrees.clone();
+        candidates.retain(|(_, paths)| {
+            paths.len() > 1 && !self.is_system(&paths[0]) && paths.iter().all(is_listed)
+        });
+        // With this limit, the removal fails if the subtree has grown since it was listed.
+        let remove = |(_, paths): &(usize, &[String])| {
+            self.client.remove_recursive(&paths[0], u32::try_from(paths.len()).unwrap_or(u32::MAX))
+        };
+        let mut is_removed = vec![false; subtrees.len()];
+        let take = |(index, paths): (usize, &[String]), answer: Result<(), Error>| match answer {
+            Err(error) if is_lost(&error) => Err(Fail::Refused(error, paths[0].clone())),
+            // The removal may exceed a transaction, and needs more permissions than single deletes.
+            answer => {
+                is_removed[index] = answer.is_ok();
+                Ok(())
+            }
+        };
+        self.show.progress(&format!("Deleting {top}"));
+        self.each(None, candidates, remove, take).await?;
+        let left = subtrees.into_iter().filter(|(index, _)| !is_removed[*index]);
+        Ok(left.flat_map(|(_, paths)| paths).cloned().collect())
+    }
+
+    /// Returns the paths of a subtree without the servers' own znodes, and the znodes that could not
+    /// be listed.
+    pub async fn own_paths(&self, top: &str) -> Result<OwnPaths, Fail> {
+        self.own_paths_with(top, &mut |_, _| ()).await
+    }
+
+    /// Like [`Run::own_paths`], and also returns the sizes that came with the lists.
+    pub async fn own_paths_and_sizes(&self, top: &str) -> Result<(OwnPaths, Sizes), Fail> {
+        let mut sizes = Sizes::new();
+        let mut note = |path: &str, stat: &Stat| {
+            sizes.insert(path.to_owned(), stat.data_length.unsigned_abs());
+        };
+        let paths = self.own_paths_with(top, &mut note).await?;
+        Ok((paths, sizes))
+    }
+
+    async fn own_paths_with(
+        &self,
+        top: &str,
+        seen: &mut dyn FnMut(&str, &Stat),
+    ) -> Result<OwnPaths, Fail> {
         check_path(top)?;
-        let tree = self.subtree(top, false, usize::MAX).await?;
+        let tree = self.walk(top, false, usize::MAX, seen).await?;
         let mut paths = tree.paths();
         paths.retain(|path| !self.is_hidden(top, path));
         Ok((paths, tree.refused()))

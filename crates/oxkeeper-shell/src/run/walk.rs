@@ -1,0 +1,144 @@
+//! Lists a subtree, level by level, with pipelined requests.
+//!
+//! The standard way is a getChildren for every znode. With ClickHouse Keeper's extensions, a list
+//! includes the stats of the children, so a leaf needs no request. That list fails if any child is
+//! unreadable. The parent is then listed in the standard way, so both ways give the same result.
+//!
+//! Keeper's recursive list is of no use here, because it silently omits unreadable znodes, which
+//! the shell must report.
+
+use std::collections::{HashMap, VecDeque};
+
+use oxkeeper_client::keeper::{Children, Feature, ListOptions};
+use oxkeeper_client::{Error, ErrorCode, Reply, Stat};
+
+use super::Run;
+use super::subtree::WINDOW;
+use crate::answer::Subtree;
+use crate::fail::{Fail, is_lost};
+use crate::format::join;
+use crate::{Dialect, path};
+
+/// The length of the data of those znodes whose stats came with a list, by path.
+pub type Sizes = HashMap<String, u32>;
+
+/// A list that has been requested.
+enum Pending {
+    Names(Reply<Vec<String>>),
+    WithStats(Reply<Children>),
+}
+
+impl Pending {
+    /// Returns the names of the children, each with its stat if that was requested.
+    async fn listed(self) -> Result<Vec<(String, Option<Stat>)>, Error> {
+        Ok(match self {
+            Pending::Names(reply) => reply.await?.into_iter().map(|name| (name, None)).collect(),
+            Pending::WithStats(reply) => {
+                reply.await?.iter().map(|child| (child.name.into_owned(), child.stat)).collect()
+            }
+        })
+    }
+}
+
+/// A znode whose children are to be listed.
+struct Parent {
+    path: String,
+    /// The depth below the top of the subtree.
+    level: usize,
+    /// Whether to request the stats of the children.
+    with_stats: bool,
+}
+
+impl Run<'_> {
+    /// Returns whether a command on the subtree `top` may use `feature`. `zkCli.sh` never does.
+    pub async fn may_use(&self, feature: Feature, top: &str) -> Result<bool, Fail> {
+        if self.dialect == Dialect::ZkCli {
+            return Ok(false);
+        }
+        match self.insist(self.client.features(), || self.client.features()).await {
+            Err(error) if is_lost(&error) => Err(Fail::Refused(error, top.to_owned())),
+            features => Ok(features.is_ok_and(|features| features.has(feature))),
+        }
+    }
+
+    /// Returns the paths of a subtree, down to `levels` below its top. Znodes that are deleted
+    /// before they are listed are left out.
+    pub async fn subtree(&self, top: &str, watch: bool, levels: usize) -> Result<Subtree, Fail> {
+        self.walk(top, watch, levels, &mut |_, _| ()).await
+    }
+
+    /// Like [`Run::subtree`], and passes each stat that came with a list to `seen`, with its path.
+    pub async fn walk(
+        &self,
+        top: &str,
+        watch: bool,
+        levels: usize,
+        seen: &mut dyn FnMut(&str, &Stat),
+    ) -> Result<Subtree, Fail> {
+        // To be watched, a leaf needs a request of its own anyway.
+        let is_extended = !watch && self.may_use(Feature::ListWithData, top).await?;
+        let at =
+            |path, level| Parent { path, level, with_stats: is_extended && level + 1 < levels };
+        let (mut children, mut reported) = (HashMap::new(), None);
+        let (mut todo, mut asked) = (VecDeque::from([at(top.to_owned(), 0)]), VecDeque::new());
+        let list = |parent: &Parent| {
+            let (client, path) = (&self.client, &parent.path);
+            let options = ListOptions { stats: true, ..ListOptions::default() };
+            let reply = match parent.with_stats {
+                true => Pending::WithStats(client.list_with_data(path, options)),
+                false => Pending::Names(client.get_children(path, watch)),
+            };
+            reply.listed()
+        };
+        loop {
+            while asked.len() < WINDOW
+                && let Some(parent) = todo.pop_front()
+            {
+                if parent.level == levels {
+                    children.insert(parent.path, Ok(Vec::new()));
+                    continue;
+                }
+                let reply = list(&parent);
+                asked.push_back((parent, reply));
+            }
+            let Some((parent, reply)) = asked.pop_front() else { break };
+            self.report(&mut reported, || format!("Listing {top}: {} znodes", children.len()));
+            let answer = self.insist(reply, || list(&parent)).await;
+            let Parent { path, level, with_stats } = parent;
+            let mut listed = match answer {
+                Ok(listed) => listed,
+                // A child is unreadable, the reply is too large, or the client has moved to a
+                // server without the extension.
+                Err(error) if with_stats && !is_lost(&error) => {
+                    todo.push_front(Parent { path, level, with_stats: false });
+                    continue;
+                }
+                Err(Error::Refused(ErrorCode::NoNode)) if path != top => continue,
+                Err(error) if path == top || is_lost(&error) => {
+                    return Err(Fail::Refused(error, path));
+                }
+                Err(error) => {
+                    children.insert(path, Err(error));
+                    continue;
+                }
+            };
+            listed.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+            for (name, stat) in &listed {
+                let child = join(&path, name);
+                stat.iter().for_each(|stat| seen(&child, stat));
+                if stat.is_some_and(|stat| self.is_leaf(&child, &stat)) {
+                    children.insert(child, Ok(Vec::new()));
+                } else {
+                    todo.push_back(at(child, level + 1));
+                }
+            }
+            children.insert(path, Ok(listed.into_iter().map(|(name, _)| name).collect()));
+        }
+        Ok(Subtree { top: top.to_owned(), children })
+    }
+
+    fn is_leaf(&self, path: &str, stat: &Stat) -> bool {
+        // ClickHouse Keeper does not count the children of its own znode /keeper.
+        stat.num_children == 0 && path::graft(self.chroot, path) != oxkeeper_proto::keeper::ROOT
+    }
+}
