@@ -2,6 +2,10 @@
 //!
 //! [`HEAD`], then a frame for each request with a [`Recorded`]. Handshakes, logins and ACLs are left out, so nothing in
 //! it opens a door; versions too, as no other tree has the same.
+//!
+//! A recording contains only ZooKeeper's own operations. Those of ClickHouse Keeper are replaced.
+
+mod standard;
 
 use std::borrow::Cow;
 
@@ -46,10 +50,9 @@ pub fn put(
 ) {
     let mut shortened = Shortened { lengths: Vec::new(), data };
     // A request that cannot be read is one that the server refuses.
-    if let Some(code) = OpCode::from_code(op)
-        && let Ok(Some(body)) = rewrite(code, body, &mut shortened)
-    {
-        let lengths = shortened.lengths;
+    let requests = OpCode::from_code(op).map(|op| standard::requests(op, body, &mut shortened));
+    for (op, body) in requests.and_then(Result::ok).unwrap_or_default() {
+        let (op, lengths) = (op.code(), std::mem::take(&mut shortened.lengths));
         put_frame(out, |out| {
             Recorded { connection, at_us, op, lengths, body: Some(&body) }.encode(out);
         });
@@ -160,6 +163,8 @@ fn operation(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Stat;
+    use crate::keeper::{KeeperRead, KeeperWrite};
 
     fn recorded(op: OpCode, request: &impl Encode, data: bool) -> Vec<u8> {
         let mut out = Vec::new();
@@ -209,6 +214,84 @@ mod tests {
         // No operation of a multi, and one that would call itself.
         assert!(multi(OpCode::Reconfig).is_empty());
         assert!(multi(OpCode::Multi).is_empty());
+    }
+
+    /// Returns the recording of a multi or a multiRead.
+    fn recorded_multi(op: OpCode, parts: &[(OpCode, Vec<u8>)]) -> Vec<u8> {
+        let (mut body, mut out) = (Vec::new(), Vec::new());
+        for (op, part) in parts {
+            MultiHeader { kind: op.code(), done: false, err: -1 }.encode(&mut body);
+            body.extend(part);
+        }
+        MultiHeader::END.encode(&mut body);
+        put(&mut out, (7, 42), (op.code(), &body), false);
+        assert!(!out.is_empty(), "the request is recorded");
+        out
+    }
+
+    fn keeper_writes() -> [KeeperWrite<'static>; 5] {
+        let check = CheckRequest { path: "/a".into(), version: 3 };
+        [
+            KeeperWrite::CheckNotExists(check.clone()),
+            KeeperWrite::CheckStat(check, Stat::default()),
+            KeeperWrite::CreateIfNotExists(create(b"secret")),
+            KeeperWrite::TryRemove(DeleteRequest { path: "/a".into(), version: 3 }),
+            KeeperWrite::RemoveRecursive { path: "/a".into(), limit: 10 },
+        ]
+    }
+
+    #[test]
+    fn an_operation_of_keeper_is_recorded_as_the_nearest_standard_one() {
+        let read = |op, watch| recorded(op, &ReadRequest { path: "/a".into(), watch }, false);
+        let list =
+            |op| recorded(op, &KeeperRead { watch: true, ..KeeperRead::new(op, "/a") }, false);
+        assert_eq!(list(OpCode::FilteredList), read(OpCode::GetChildren2, true));
+        assert_eq!(list(OpCode::ListWithData), read(OpCode::GetChildren2, true));
+        assert_eq!(list(OpCode::ListRecursive), read(OpCode::GetChildren, false));
+
+        let exists = read(OpCode::Exists, false);
+        let created = recorded(OpCode::Create, &create(b"secret"), false);
+        let deleted =
+            recorded(OpCode::Delete, &DeleteRequest { path: "/a".into(), version: -1 }, false);
+        assert_eq!(
+            keeper_writes().map(|write| recorded(write.op(), &write, false)),
+            [exists.clone(), exists, created, deleted.clone(), deleted]
+        );
+    }
+
+    #[test]
+    fn a_multi_with_writes_of_keeper_is_recorded_with_standard_ones() {
+        let any_version = DeleteRequest { path: "/a".into(), version: -1 }.to_bytes();
+        let empty = CreateRequest { data: None, flags: 0, ..create(b"") };
+        let standard = [
+            (OpCode::Create, empty.to_bytes()),
+            (OpCode::Delete, any_version.clone()),
+            (OpCode::Check, any_version.clone()),
+            (OpCode::Create, create(b"secret").to_bytes()),
+            (OpCode::Delete, any_version.clone()),
+            (OpCode::Delete, any_version),
+        ];
+        let extended = keeper_writes().map(|write| (write.op(), write.to_bytes()));
+        assert_eq!(
+            recorded_multi(OpCode::Multi, &extended),
+            recorded_multi(OpCode::Multi, &standard)
+        );
+    }
+
+    #[test]
+    fn a_multi_read_is_recorded_in_a_form_that_zookeeper_accepts() {
+        use OpCode::{Exists, GetChildren, GetChildren2, GetData, ListRecursive, ListWithData};
+        let reads = |ops: &[OpCode]| {
+            let parts = ops.iter().map(|op| (*op, KeeperRead::new(*op, "/a").to_bytes()));
+            recorded_multi(OpCode::MultiRead, &parts.collect::<Vec<_>>())
+        };
+        assert_eq!(
+            reads(&[Exists, GetData, GetChildren2, ListWithData, ListRecursive]),
+            reads(&[GetData, GetData, GetChildren, GetChildren, GetChildren])
+        );
+        let full = reads(&[GetData; 1000]);
+        assert_eq!(Reader::new(&full).buffer().unwrap().unwrap().len() + 4, full.len());
+        assert!(reads(&[Exists; 1001]) == [full, reads(&[GetData])].concat());
     }
 
     #[test]
