@@ -108,7 +108,7 @@ impl Recording {
             recording.span = recording.span.max(Duration::from_micros(request.at_us));
             recording.connections[place].push(request);
         }
-        recording.needed = needs.needed.into_iter().collect();
+        recording.needed = needs.finish();
         Ok(recording)
     }
 }
@@ -119,6 +119,11 @@ struct Needs {
     needed: BTreeSet<String>,
     /// Those, and what the requests have made.
     there: HashSet<String>,
+    /// Znodes that only a multiRead has read so far. Such a read may be a recorded exists, so the
+    /// znode is needed only if no later request creates it.
+    uncertain: BTreeSet<String>,
+    /// Whether the current request is a multiRead.
+    in_multi_read: bool,
 }
 
 impl Needs {
@@ -130,6 +135,7 @@ impl Needs {
         if !in_time || lengths.iter().any(|length| *length < 0) || MOST_DATA < whole {
             return None;
         }
+        self.in_multi_read = op == OpCode::MultiRead;
         rewrite(op, body, self).ok()??;
         Some(Request { at_us: at_us as u64, op, lengths, body: body.to_vec() })
     }
@@ -139,8 +145,18 @@ impl Needs {
         for path in ends.map(|end| &path[..end]).filter(|path| path.len() > 1) {
             if self.there.insert(path.to_owned()) {
                 self.needed.insert(path.to_owned());
+            } else if !self.needed.contains(path) {
+                // The replay creates this znode, so nothing below it can be created in advance.
+                return;
             }
         }
+    }
+
+    /// Returns the znodes to create before the replay, parents first.
+    fn finish(mut self) -> Vec<String> {
+        // `need` skips those that a request has created.
+        std::mem::take(&mut self.uncertain).iter().for_each(|path| self.need(path));
+        self.needed.into_iter().collect()
     }
 }
 
@@ -155,6 +171,9 @@ impl Changes for Needs {
             OpCode::Exists | OpCode::Sync | OpCode::GetEphemerals => {}
             // Made by one of the requests, which did not say the number.
             _ if numbered(path).is_some_and(|prefix| self.there.contains(prefix)) => {}
+            _ if self.in_multi_read => {
+                self.uncertain.insert(path.to_owned());
+            }
             _ => self.need(path),
         }
         String::new()
@@ -174,7 +193,7 @@ pub fn numbered(path: &str) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use oxkeeper_proto::Encode;
-    use oxkeeper_proto::client::{CreateRequest, DeleteRequest, ReadRequest};
+    use oxkeeper_proto::client::{CreateRequest, DeleteRequest, MultiHeader, ReadRequest};
     use oxkeeper_proto::recording::put;
 
     use super::*;
@@ -214,6 +233,28 @@ mod tests {
         assert_eq!(counts, [3, 3]);
         assert_eq!(recording.needed, ["/a", "/a/b", "/locks"]);
         assert_eq!((recording.span, recording.filler.len()), (Duration::from_secs(1), 5));
+    }
+
+    #[test]
+    fn a_znode_below_one_that_the_replay_creates_is_not_created_in_advance() {
+        let mut requests = requests();
+        let child = ReadRequest { path: "/made/absent".into(), watch: false };
+        requests.push((5, OpCode::GetData, child.to_bytes()));
+        let recording = Recording::read(file(&requests, 0).path()).unwrap();
+        assert_eq!(recording.needed, ["/a", "/a/b", "/locks"]);
+    }
+
+    #[test]
+    fn a_znode_that_is_created_after_a_multi_read_is_not_created_in_advance() {
+        let mut body = Vec::new();
+        for path in ["/made", "/old"] {
+            MultiHeader { kind: OpCode::Exists.code(), done: false, err: -1 }.encode(&mut body);
+            ReadRequest { path: path.into(), watch: false }.encode(&mut body);
+        }
+        MultiHeader::END.encode(&mut body);
+        let requests = [vec![(5, OpCode::MultiRead, body)], requests()].concat();
+        let recording = Recording::read(file(&requests, 0).path()).unwrap();
+        assert_eq!(recording.needed, ["/a", "/a/b", "/locks", "/old"]);
     }
 
     #[test]
