@@ -98,12 +98,15 @@ impl Dataset {
                     self.make(&plan.created_dir(index), b"").await?;
                 }
             }
-            _ => {
-                self.make(&plan.data_root(), b"").await?;
-                self.fill().await?;
-            }
+            _ => self.refill().await?,
         }
         Ok(())
+    }
+
+    /// Creates the numbered znodes and their parent, also after a workload has deleted them.
+    pub async fn refill(&mut self) -> io::Result<()> {
+        self.make(&self.plan.data_root(), b"").await?;
+        self.fill().await
     }
 
     /// Makes the numbered znodes; those that exist get the right data.

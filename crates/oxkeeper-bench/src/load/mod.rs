@@ -6,6 +6,7 @@
 mod bare;
 mod churn;
 mod closed_loop;
+mod comparison;
 mod dataset;
 mod fan_out;
 mod measure;
@@ -48,6 +49,11 @@ Ctrl-C ends the run early and prints the result so far. A second Ctrl-C skips th
 The result includes the longest gap between acknowledged writes. To measure a failover, stop the \
 leader during a run with --workload write.
 
+The workloads list-with-data and remove-recursive need ClickHouse Keeper's extensions. They time \
+one request against the fully pipelined standard requests that do the same, by turns and for at \
+least five rounds, and print the medians and their ratio. They use the first server, and ignore \
+--connections, --outstanding and --threads.
+
 Examples:
   oxkeeper bench                                # read from a server on this machine
   oxkeeper bench --workload write --connections 32 --outstanding 8
@@ -55,6 +61,7 @@ Examples:
   oxkeeper bench --mix production --duration 1m -o json
   oxkeeper bench --workload write --rate 2000   # latency at 2,000 writes per second
   oxkeeper bench --workload create --keep --root /big --duration 30s
+  oxkeeper bench --workload list-with-data --znodes 10000
   oxkeeper bench --record clients.rec --connect zk1:2181 --auth digest:super:secret --duration 60s
   oxkeeper bench --replay clients.rec --speed 2";
 
@@ -81,6 +88,10 @@ pub(crate) enum Workload {
     Session,
     /// Drop and resume all connections at once, while another one keeps reading
     Reconnect,
+    /// Read all --znodes with one list, compared with getChildren and pipelined getData
+    ListWithData,
+    /// Delete all --znodes with one request, compared with getChildren and pipelined deletes
+    RemoveRecursive,
     /// What was recorded.
     #[value(skip)]
     Replay,
@@ -99,8 +110,15 @@ impl Workload {
             Workload::Watch => "watch",
             Workload::Session => "session",
             Workload::Reconnect => "reconnect",
+            Workload::ListWithData => "list-with-data",
+            Workload::RemoveRecursive => "remove-recursive",
             Workload::Replay => "replay",
         }
+    }
+
+    /// Whether the workload compares an extension with standard requests instead of making load.
+    fn is_comparison(self) -> bool {
+        matches!(self, Workload::ListWithData | Workload::RemoveRecursive)
     }
 
     /// What counts as an operation, if not everything does.
@@ -339,7 +357,7 @@ async fn bench(args: &BenchArgs, progress: Progress) -> Result<(), Failure> {
     }
     let report = match plan.duration.is_zero() {
         true => Ok(None),
-        false => load(args, &plan, progress).await.map(Some),
+        false => result_text(args, &plan, &mut dataset, progress).await.map(Some),
     };
     // A failed run must not leave its znodes behind either.
     if !args.keep {
@@ -355,8 +373,7 @@ async fn bench(args: &BenchArgs, progress: Progress) -> Result<(), Failure> {
     }
     dataset.close().await;
     match (report?, args.output.is_json()) {
-        (Some(report), true) => outln!("{}", report.json()),
-        (Some(report), false) => out!("{}", report.table()),
+        (Some(text), _) => out!("{text}"),
         (None, true) => {
             out!("{}", output::json_line(&json!({ "root": plan.root, "kept": args.keep })))
         }
@@ -364,6 +381,22 @@ async fn bench(args: &BenchArgs, progress: Progress) -> Result<(), Failure> {
         (None, false) => outln!("Created the znodes below {} and removed them.", plan.root),
     }
     Ok(())
+}
+
+/// Measures the workload, and returns the result in the requested output format.
+async fn result_text(
+    args: &BenchArgs,
+    plan: &Arc<Plan>,
+    dataset: &mut Dataset,
+    progress: Progress,
+) -> Result<String, Failure> {
+    let is_json = args.output.is_json();
+    if plan.workload.is_comparison() {
+        let result = comparison::run(plan, dataset, progress).await?;
+        return Ok(if is_json { output::json_line(&result) } else { result.table() });
+    }
+    let report = load(args, plan, progress).await?;
+    Ok(if is_json { report.json() + "\n" } else { report.table() })
 }
 
 async fn clean_up(dataset: &mut Dataset) -> Result<(), Failure> {
@@ -396,6 +429,13 @@ async fn plan(args: &BenchArgs) -> Result<Plan, Failure> {
             args.workload.name()
         ))
         .hint("Remove --rate, or choose another workload."));
+    }
+    if args.workload.is_comparison() && (args.rate.is_some() || args.bare) {
+        return Err(Failure::usage(format!(
+            "the {} workload supports neither --rate nor --bare",
+            args.workload.name()
+        ))
+        .hint("Remove the flag, or choose another workload."));
     }
     let session_timeout_ms = i32::try_from(args.session_timeout.as_millis())
         .map_err(|_| Failure::usage("--session-timeout must not be longer than 24 days"))?;
