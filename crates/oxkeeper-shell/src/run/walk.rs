@@ -75,6 +75,7 @@ impl Run<'_> {
         levels: usize,
         seen: &mut dyn FnMut(&str, &Stat),
     ) -> Result<Subtree, Fail> {
+        self.show.progress(&format!("Listing {top}: 0 znodes"));
         // To be watched, a leaf needs a request of its own anyway.
         let is_extended = !watch && self.may_use(Feature::ListWithData, top).await?;
         let at =
