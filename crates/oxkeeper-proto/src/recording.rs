@@ -292,6 +292,9 @@ mod tests {
         let full = reads(&[GetData; 1000]);
         assert_eq!(Reader::new(&full).buffer().unwrap().unwrap().len() + 4, full.len());
         assert!(reads(&[Exists; 1001]) == [full, reads(&[GetData])].concat());
+        let long = (GetData, KeeperRead::new(GetData, "/x".repeat(150_000)).to_bytes());
+        let long_reads = |count| recorded_multi(OpCode::MultiRead, &vec![long.clone(); count]);
+        assert!(long_reads(4) == long_reads(2).repeat(2));
     }
 
     #[test]

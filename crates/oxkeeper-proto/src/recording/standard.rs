@@ -19,6 +19,8 @@ use crate::{Decode, DecodeError, Encode, OpCode, Reader};
 /// Maximum number of reads in a recorded multiRead. It is the default of `multiRead.maxOps`, which
 /// does not apply to Keeper's form.
 const MAX_READS: usize = 1000;
+/// A recorded multiRead also ends at this size, because Keeper's form may exceed `jute.maxbuffer`.
+const MAX_READ_BYTES: usize = 512 << 10;
 
 /// The operation and the body of a request, or of a part of one.
 type Request = (OpCode, Vec<u8>);
@@ -98,7 +100,7 @@ fn multi_reads(r: &mut Reader<'_>, changes: &mut dyn Changes) -> Result<Vec<Requ
     let (mut requests, mut out, mut count) = (Vec::new(), Vec::new(), 0);
     loop {
         let header = MultiHeader::decode(r)?;
-        if header.done || count == MAX_READS {
+        if header.done || count == MAX_READS || MAX_READ_BYTES <= out.len() {
             MultiHeader::END.encode(&mut out);
             requests.push((OpCode::MultiRead, std::mem::take(&mut out)));
             count = 0;
