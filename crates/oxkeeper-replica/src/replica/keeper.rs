@@ -25,6 +25,11 @@ impl Replica {
     /// Adapts the feature flags to the role that begins.
     pub(super) fn update_keeper_offer(&mut self, leading: bool) {
         let served = leading || self.zab().is_some_and(|zab| zab.leader_serves_keeper_writes());
+        self.offer_keeper_writes(served);
+    }
+
+    /// Sets whether the writes are offered. If not, closes the connections that were promised them.
+    pub(super) fn offer_keeper_writes(&mut self, served: bool) {
         if !self.shared.set_leader_serves_keeper_writes(served) || served {
             return;
         }

@@ -241,7 +241,7 @@ impl Replica {
             "This server has no quorum. Until it has one, it serves only read-only clients, and \
              its data may be out of date"
         );
-        self.update_keeper_offer(false);
+        self.offer_keeper_writes(false);
         self.service = Service::ReadOnly;
         self.shared.set_serving_since(now.mono_ms);
         self.shared.set_service(Service::ReadOnly);

@@ -1,6 +1,7 @@
 //! A server serves an exact tree or none, also in read-only mode and during a transfer.
 
 use oxkeeper_proto::Zxid;
+use oxkeeper_proto::keeper::Features;
 use oxkeeper_replica::Service;
 
 use super::{run, with_client};
@@ -17,6 +18,15 @@ fn a_server_without_a_leader_serves_no_fuzzy_tree() {
         run(&mut world, "pass 3000");
         assert_eq!(world.replica(1).service(), service);
     }
+}
+
+#[test]
+fn read_only_mode_does_not_offer_the_keeper_writes_of_the_last_leader() {
+    let mut world = with_client("ensemble 3 read-only", 1);
+    assert_eq!(world.replica(1).shared().keeper_features(), Features::ALL);
+    run(&mut world, "isolate 1 | pass 3000");
+    assert_eq!(world.replica(1).service(), Service::ReadOnly);
+    assert_eq!(world.replica(1).shared().keeper_features(), Features::READS);
 }
 
 #[test]

@@ -249,6 +249,9 @@ impl World {
             let epochs = Epochs { accepted: server.disk.accepted, current: server.disk.current };
             Replica::member(shared, config, zab, epochs, history, now, &mut out)
         });
+        if let Some(replica) = &mut server.replica {
+            replica.set_keeper_settings(oxkeeper_replica::KeeperSettings::default());
+        }
         if let Some(replica) = server.replica.as_mut().filter(|_| has_failover) {
             replica.set_failover(Failover { hold_ms: 2_000, leader_timeout_ms: 300 });
         }
