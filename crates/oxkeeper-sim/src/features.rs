@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use oxkeeper_replica::limits::LimitSettings;
-use oxkeeper_replica::{EnsembleRules, FlowLimits, NewSessions};
+use oxkeeper_replica::{EnsembleRules, FlowLimits, KeeperSettings, NewSessions};
 use oxkeeper_zab::{Failover, ObserverRules};
 
 use crate::dice::Dice;
@@ -47,6 +47,12 @@ pub enum Feature {
     ElectionHold,
     /// `oxkeeper.leaderTimeout`.
     LeaderTimeout,
+    /// Clients use ClickHouse Keeper's extensions.
+    Keeper,
+    /// As `Keeper`, and some members have `oxkeeper.keeperExtensions=false`.
+    KeeperMixed,
+    /// Clients use 64-bit xids.
+    WideXids,
 }
 
 impl Feature {
@@ -68,6 +74,9 @@ impl Feature {
         (Feature::Uploads, "uploads", 35),
         (Feature::ElectionHold, "election-hold", 80),
         (Feature::LeaderTimeout, "leader-timeout", 70),
+        (Feature::Keeper, "keeper", 45),
+        (Feature::KeeperMixed, "keeper-mixed", 25),
+        (Feature::WideXids, "wide-xids", 30),
     ];
 
     /// The feature with this name, or an error that lists the names.
@@ -90,6 +99,7 @@ impl Feature {
             Feature::LocalSessions
             | Feature::ReadOnly
             | Feature::ElectionHold
+            | Feature::KeeperMixed
             | Feature::LeaderTimeout => !shape.is_standalone(),
             Feature::InMemoryObservers | Feature::ObserverMasters => shape.may_have_observers(),
             Feature::Recover => !shape.is_standalone() && shape.joiners.is_none(),
@@ -120,6 +130,8 @@ pub struct Features {
     leader_timeout_ticks: u64,
     /// The server that has both settings at 0 and so behaves as an earlier release, if any.
     without_failover: Option<usize>,
+    /// One bit for each server that has the extensions off in a run with `KeeperMixed`.
+    without_extensions: u64,
 }
 
 impl Features {
@@ -131,6 +143,7 @@ impl Features {
         let small_limit = if shape.large_values { 150_000 } else { dice.between(600, 1_500) };
         let mut used = BTreeSet::new();
         let mut failover_dice = Dice::new(seed.rotate_left(17) ^ STREAM);
+        let mut keeper_dice = Dice::new(seed.rotate_left(45) ^ STREAM);
         for (feature, _, percent) in Feature::ALL {
             // Few runs are standalone, and a standalone server restores in its own way.
             let favored = *feature == Feature::Restores && shape.is_standalone();
@@ -138,6 +151,9 @@ impl Features {
             let number = match feature {
                 Feature::Uploads => Dice::new(!seed ^ STREAM).below(100),
                 Feature::ElectionHold | Feature::LeaderTimeout => failover_dice.below(100),
+                Feature::Keeper | Feature::KeeperMixed | Feature::WideXids => {
+                    keeper_dice.below(100)
+                }
                 _ => dice.below(100),
             };
             let drawn = number < if favored { 80 } else { *percent };
@@ -148,6 +164,9 @@ impl Features {
         // Read-only mode accepts only local sessions.
         if used.contains(&Feature::ReadOnly) && dice.one_in(2) {
             used.insert(Feature::LocalSessions);
+        }
+        if used.contains(&Feature::KeeperMixed) {
+            used.insert(Feature::Keeper);
         }
         let new_sessions =
             if used.contains(&Feature::LocalSessions) { local } else { NewSessions::Global };
@@ -190,6 +209,8 @@ impl Features {
             hold_ms: failover_dice.pick(&[100, 400, 2_000, 2_000]),
             leader_timeout_ticks: failover_dice.between(1, 3),
             without_failover: failover_dice.one_in(8).then(|| failover_dice.below(3) as usize),
+            // Exactly one of the first two servers has them off, so that both kinds can lead.
+            without_extensions: keeper_dice.any() << 2 | keeper_dice.between(1, 2),
         }
     }
 
@@ -230,6 +251,18 @@ impl Features {
             hold_ms: value(Feature::ElectionHold, self.hold_ms),
             leader_timeout_ms: leader_timeout_ms as u32,
         }
+    }
+
+    /// Whether `server` has ClickHouse Keeper's extensions on.
+    pub fn has_extensions(&self, server: usize) -> bool {
+        !self.has(Feature::KeeperMixed) || self.without_extensions >> server & 1 == 0
+    }
+
+    /// The settings of ClickHouse Keeper's extensions for one server.
+    pub fn keeper_settings(&self, server: usize) -> KeeperSettings {
+        let mut settings = KeeperSettings::default();
+        settings.enabled = self.has_extensions(server);
+        settings
     }
 
     /// The observer settings of one server.

@@ -279,6 +279,7 @@ impl World<'_> {
         let Started { shared, mut node, store, epochs } =
             oxkeeper_node::start(disk, loaded, settings, self.clocks_of_next(server))?;
         node.set_failover(self.plan.features.failover(server, self.plan.tick_ms));
+        node.set_keeper_settings(self.plan.features.keeper_settings(server));
         shared.set_flow_limits(self.plan.features.flow_limits);
         shared.set_maintenance_limits(self.plan.work.maintenance);
         let queue = Queue::new(store)?;
@@ -489,6 +490,7 @@ impl World<'_> {
         self.classify(server)?;
         self.follow_restore(server)?;
         self.check_server(server)?;
+        self.check_offer(server)?;
         self.check_hang(server)?;
         self.probe_exactness(server);
         self.schedule_wake(server);
@@ -519,7 +521,7 @@ impl oxkeeper_node::Driver for Surroundings<'_, '_> {
             Output::Disk(request) => world.check_request(server, request),
             Output::Port(PortRequest::ToLeader(packet)) => {
                 world.follow_packet(server, packet);
-                world.check_ack(server, packet)
+                world.check_forwarded(server, packet).and(world.check_ack(server, packet))
             }
             Output::Port(PortRequest::ToLearner(link, packet)) => {
                 world.check_to_learner(server, *link, packet)

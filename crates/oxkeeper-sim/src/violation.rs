@@ -65,6 +65,9 @@ pub enum Rule {
     Answered,
     /// A client reads only trees that are exactly the state after one zxid.
     ExactTree,
+    /// ClickHouse Keeper's writes are promised, forwarded and prepared only under a leader that has
+    /// the extensions on.
+    KeeperOffer,
     // ---- servers
     /// Equal digests and trees at equal zxids.
     Digest,

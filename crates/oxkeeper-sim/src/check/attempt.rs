@@ -1,6 +1,8 @@
 //! What a write must do, by `docs/spec/client-protocol.md` 8, 9 and 14: the transaction that it becomes
 //! on top of the history before it, its effects on the model, and its reply.
 
+mod keeper;
+
 use std::rc::Rc;
 
 use oxkeeper_proto::client::MultiHeader;
@@ -9,8 +11,9 @@ use oxkeeper_proto::{Acl, Encode, ErrorCode, OpCode};
 
 use crate::check::model::{Change, Model, Node, Owner, split};
 use crate::check::quota::{limits_path, number, stats_path};
-use crate::check::size::{Refusal, list_fits};
+use crate::check::size::{list_fits, longest};
 use crate::clients::ops::{AclChoice, BEN, Create, Mode, Op};
+use keeper::Position;
 
 /// May read data and children.
 pub const READ: i32 = 1;
@@ -93,8 +96,12 @@ pub struct Attempt<'m> {
     pub ben: bool,
     /// May the session write, or why not?
     pub standing: Standing,
-    /// The leader has refused the write for its size, and was entitled to.
-    pub(super) refusal: Option<Refusal>,
+    /// The leader has refused the whole write for its size, and was entitled to.
+    pub(super) is_too_large: bool,
+    /// The records of the logged transaction, which show the leader's choice where it has one.
+    pub(super) logged: &'m [Txn<'m>],
+    /// Bytes of the records for the descendants that recursive removals have deleted so far.
+    pub(super) descendant_bytes: usize,
     /// The state whose usage counts for quotas.
     pub quota_at: i64,
     /// What changes.
@@ -118,9 +125,10 @@ impl Attempt<'_> {
         let result = match op {
             // A leader refuses the write of a session that has moved without looking at it.
             _ if self.standing.any == Err(ErrorCode::SessionMoved) => Err(ErrorCode::SessionMoved),
-            _ if self.refusal == Some(Refusal::Whole) => Err(ErrorCode::BadArguments),
+            _ if self.is_too_large => Err(ErrorCode::BadArguments),
             Op::Multi(ops) => return self.multi(ops),
             Op::Close => Ok(self.close()),
+            Op::KeeperWrite(write) => self.keeper_alone(op, write),
             op => self.one(op),
         };
         match result {
@@ -257,22 +265,39 @@ impl Attempt<'_> {
         let mut parts = Vec::new();
         let mut body = Vec::new();
         for (nth, op) in ops.iter().enumerate() {
-            let fits = ensure(self.refusal != Some(Refusal::Part(nth)), ErrorCode::BadArguments);
-            match fits.and_then(|()| self.one(op)) {
-                Ok((txn, reply)) => {
+            let position = Position { ops: &ops[..=nth], records: parts.len() };
+            let result = match op {
+                _ if self.is_refused_for_size(position.ops) => Err(ErrorCode::BadArguments),
+                Op::KeeperWrite(write) => self.keeper(write, position),
+                op => self.one(op).map(|(txn, reply)| (vec![txn], reply)),
+            };
+            match result {
+                Ok((records, reply)) => {
                     let kind = match op.code() {
                         OpCode::CreateContainer | OpCode::CreateTtl => OpCode::Create2,
                         code => code,
                     };
                     MultiHeader { kind: kind.code(), done: false, err: 0 }.encode(&mut body);
                     body.extend(reply);
-                    parts.push(txn);
+                    parts.extend(records);
                 }
                 Err(code) => return failed_multi(ops.len(), nth, code),
             }
         }
         MultiHeader::END.encode(&mut body);
         (Txn::Multi(parts), Reply { body, ..Reply::default() })
+    }
+
+    /// Whether the leader has failed the operation with index `nth` with `code`.
+    fn logs_error(&self, nth: usize, code: ErrorCode) -> bool {
+        self.logged.get(nth) == Some(&Txn::Error(code.code()))
+    }
+
+    /// Whether the leader has refused the last of `ops` for the size of their multi, and was
+    /// entitled to.
+    fn is_refused_for_size(&self, ops: &[Op]) -> bool {
+        self.logs_error(ops.len() - 1, ErrorCode::BadArguments)
+            && self.rules.max_txn_bytes < longest(ops) + self.descendant_bytes
     }
 
     fn close<'a>(&mut self) -> Done<'a> {

@@ -16,8 +16,9 @@ use crate::check::image::Image;
 use crate::check::lives::Lives;
 use crate::check::members::{Members, judge};
 use crate::check::model::{Change, Model, Owner, SessionRecord};
-use crate::check::size::refusal;
+use crate::check::size::is_refused;
 use crate::check::writes::{Answer, Asked, WriteId, Writes};
+use crate::clients::keeper::KeeperWrite;
 use crate::clients::ops::{Mode, Op};
 use crate::clients::workload::LAST_OF_SETUP;
 use crate::net::ConnId;
@@ -69,6 +70,8 @@ pub struct ClientChecks {
     /// The zxids of requests whose session timed out while they waited at a congested leader. As in
     /// Apache ZooKeeper, they may fail as expired before the closeSession that waits after them.
     pub prepared_overdue: BTreeSet<i64>,
+    /// The zxids that were proposed by a leader with ClickHouse Keeper's extensions off.
+    pub(super) prepared_without_extensions: BTreeSet<i64>,
 }
 
 impl ClientChecks {
@@ -365,6 +368,11 @@ impl ClientChecks {
                  at {synced:#x}"
             )));
         }
+        if self.prepared_without_extensions.contains(&header.zxid) && asked.op.has_keeper_write() {
+            return Err(
+                Rule::KeeperOffer.broken("a leader with the extensions off has prepared it")
+            );
+        }
         let (standing, other) = self.standings(header.client_id, conn, &asked.op, txn)?;
         let expired = Standing::refused(ErrorCode::SessionExpired);
         let expired = self.prepared_overdue.contains(&header.zxid).then_some(expired);
@@ -465,7 +473,9 @@ impl ClientChecks {
                 session: header.client_id,
                 ben,
                 standing,
-                refusal: refusal(op, txn, self.rules.max_txn_bytes),
+                is_too_large: is_refused(op, txn, self.rules.max_txn_bytes),
+                logged: if let Txn::Multi(parts) = txn { parts } else { std::slice::from_ref(txn) },
+                descendant_bytes: 0,
                 quota_at,
                 changes: Vec::new(),
             };
@@ -519,8 +529,12 @@ impl ClientChecks {
                 self.model.delete(header.zxid, &path, &mut changes);
             }
         }
-        let ephemeral =
-            |op: &Op| matches!(op, Op::Create(create) if create.mode == Mode::Ephemeral);
+        let ephemeral = |op: &Op| match op {
+            Op::Create(create) | Op::KeeperWrite(KeeperWrite::CreateIfNotExists(create)) => {
+                create.mode == Mode::Ephemeral
+            }
+            _ => false,
+        };
         let any = match op {
             Op::Multi(ops) => ops.iter().any(ephemeral),
             op => ephemeral(op),

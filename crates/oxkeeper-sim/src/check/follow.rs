@@ -164,6 +164,9 @@ impl World<'_> {
         let after = process.shared.state.read().last_zxid().0;
         let before = checks.stood.get(&server).copied().unwrap_or(after);
         checks.prepared_at.insert(proposal.zxid.0, (before, after));
+        if !self.plan.features.has_extensions(server) {
+            checks.prepared_without_extensions.insert(proposal.zxid.0);
+        }
         if checks.lives.is_overdue(server, now.mono_ms, header.client_id) {
             checks.prepared_overdue.insert(proposal.zxid.0);
         }

@@ -16,6 +16,7 @@ mod last;
 pub mod lives;
 pub mod members;
 pub mod model;
+mod offers;
 pub mod output;
 pub mod quota;
 pub mod reads;
@@ -59,6 +60,8 @@ pub struct Checks {
     leaders: BTreeMap<Epoch, (usize, u64)>,
     /// What was sent on each link to a learner.
     links: BTreeMap<ConnId, SentLast>,
+    /// For each link to a learner, whether its leader has ClickHouse Keeper's extensions on.
+    leaders_with_writes: BTreeMap<ConnId, bool>,
     /// Bytes of the longest request that a client has sent.
     pub longest_request: usize,
     /// Largest zxid applied by a serving leader.
@@ -192,11 +195,14 @@ impl World<'_> {
         link: ConnId,
         packet: &Packet,
     ) -> Result<(), Violation> {
+        let process = self.servers[server].process.as_ref();
+        let master = process.is_some_and(|process| process.port.is_master());
+        if packet.known_kind() == Some(PacketKind::UpToDate) {
+            self.follow_up_to_date(server, link, master);
+        }
         if self.servers[server].foreign {
             return Ok(());
         }
-        let process = self.servers[server].process.as_ref();
-        let master = process.is_some_and(|process| process.port.is_master());
         let deliveries = &mut self.checks.deliveries;
         match packet.known_kind() {
             Some(PacketKind::NewLeader) if master => {}

@@ -267,6 +267,14 @@ impl Model {
         from.take_while(move |path| path.starts_with(&prefix))
     }
 
+    /// The nodes below `top` after `zxid`, in the order of their paths. `top` is not the root.
+    pub fn descendants(&self, top: &str, zxid: i64) -> impl Iterator<Item = (&str, &Node)> {
+        // '0' is the character after '/'.
+        let (first, end) = (format!("{top}/"), format!("{top}0"));
+        let below = self.nodes.range::<str, _>((Bound::Included(&*first), Bound::Excluded(&*end)));
+        below.filter_map(move |(path, versions)| Some((&**path, at(versions, zxid)?)))
+    }
+
     pub(super) fn put(&mut self, zxid: i64, path: &str, node: Option<Node>) {
         let was = self.get(path).is_some();
         self.live = self.live + usize::from(node.is_some()) - usize::from(was);

@@ -41,6 +41,19 @@ impl Replies {
         self.unanswered.extend(frames(requests).filter_map(op_of));
     }
 
+    /// Whether `output` has a reply to one of ClickHouse Keeper's lists that was begun before the
+    /// state `zxid` and finished in it. `queued` is the number of requests that had no reply yet
+    /// when the connection's task began this run. Call it before [`Replies::taken`].
+    pub fn has_long_list(&self, output: &[u8], queued: usize, zxid: i64) -> bool {
+        let replies = frames(output).skip(usize::from(!self.connected));
+        let replies = replies.filter(|frame| !frame.starts_with(&XID_NOTIFICATION.to_be_bytes()));
+        let answered_earlier = self.unanswered.len().saturating_sub(queued);
+        let mut finished = self.unanswered.iter().zip(replies).skip(answered_earlier);
+        finished.any(|(op, frame)| {
+            op.is_keeper_extension() && op.is_read() && frame[4..12] != zxid.to_be_bytes()
+        })
+    }
+
     /// The server hands over `output` at once. Reads before a write are answered before that write
     /// is applied, whatever their size. So only getData replies with no write or sync after them
     /// count, and all but the last of those must fit into `limit` bytes.

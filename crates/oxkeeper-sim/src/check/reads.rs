@@ -1,5 +1,7 @@
 //! What a read must be answered with, at the zxid of its reply.
 
+mod keeper;
+
 use std::collections::BTreeSet;
 
 use oxkeeper_proto::client::MultiHeader;
@@ -7,6 +9,8 @@ use oxkeeper_proto::{Acl, Decode, DecodeError, ErrorCode, OpCode, Reader, Stat};
 
 use crate::check::attempt::{ADMIN, READ, permits};
 use crate::check::model::{Model, Node, name_hash};
+use crate::check::watches::{CHILD, DATA, EXIST, PERSISTENT, RECURSIVE};
+use crate::clients::keeper::List;
 use crate::clients::ops::{BEN, Op};
 use crate::clients::port::address;
 
@@ -23,6 +27,17 @@ pub struct Reading<'m> {
     pub ben: bool,
     /// Number of the client's machine in the network.
     pub node: usize,
+    /// Whether the connection gets ClickHouse Keeper's form of multiRead.
+    pub keeper: bool,
+}
+
+/// A watch that a read has set.
+#[derive(Clone, Copy, Debug)]
+pub enum SetWatch {
+    /// The watch has these bits of [`crate::check::watches`].
+    Certain(u8),
+    /// A list has failed at a child. Its child watch stays if the server has taken several steps.
+    PossibleChild,
 }
 
 impl Reading<'_> {
@@ -50,9 +65,34 @@ impl Reading<'_> {
             | Op::GetChildren { path, .. }
             | Op::CountDescendants { path } => self.readable(path).err(),
             Op::GetAcl { path } => self.permitted(path, READ | ADMIN).err(),
+            Op::List(list) => self.may_list(list).err(),
             _ => None,
         };
         code.map_or(0, ErrorCode::code)
+    }
+
+    /// The watches that the read sets, with their paths.
+    pub fn watches<'a>(&self, op: &'a Op) -> Vec<(&'a str, SetWatch)> {
+        let err = self.error(op);
+        let (path, bits) = match op {
+            Op::MultiRead(ops) if self.keeper => {
+                return ops.iter().flat_map(|op| self.watches(op)).collect();
+            }
+            Op::Exists { path, watch: true } if err == ErrorCode::NoNode.code() => (path, EXIST),
+            Op::List(List::Children { path, watch: true, .. })
+                if err != 0 && self.readable(path).is_ok() =>
+            {
+                return vec![(path, SetWatch::PossibleChild)];
+            }
+            _ if err != 0 => return Vec::new(),
+            Op::Exists { path, watch: true } | Op::GetData { path, watch: true } => (path, DATA),
+            Op::GetChildren { path, watch: true, .. }
+            | Op::List(List::Children { path, watch: true, .. }) => (path, CHILD),
+            Op::AddWatch { path, recursive: true } => (path, RECURSIVE),
+            Op::AddWatch { path, recursive: false } => (path, PERSISTENT),
+            _ => return Vec::new(),
+        };
+        vec![(path, SetWatch::Certain(bits))]
     }
 
     fn readable(&self, path: &str) -> Result<&Node, ErrorCode> {
@@ -85,6 +125,7 @@ impl Reading<'_> {
     fn body(&self, op: &Op, r: &mut Reader<'_>) -> Result<Result<(), String>, DecodeError> {
         match op {
             Op::MultiRead(ops) => return self.parts(ops, r),
+            Op::List(list) => return self.list(list, r),
             Op::AddWatch { .. } => return Ok(same("body", &r.int()?, &0)),
             Op::Sync => return Ok(same("echo", &&*r.string()?, &"/")),
             Op::GetEphemerals { prefix } => {
@@ -156,12 +197,12 @@ impl Reading<'_> {
         for op in ops {
             let header = MultiHeader::decode(r)?;
             let err = self.error(op);
-            let kind = if err == 0 { op.code() } else { OpCode::Error };
+            let kind = if err == 0 || self.keeper { op.code() } else { OpCode::Error };
             if header != (MultiHeader { kind: kind.code(), done: false, err }) {
                 return Ok(Err(format!("{header:?}, where {err} is right for {op:?}")));
             }
             if err != 0 {
-                if r.int()? != err {
+                if !self.keeper && r.int()? != err {
                     return Ok(Err("a part has two errors".to_owned()));
                 }
                 continue;

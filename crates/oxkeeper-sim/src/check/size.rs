@@ -19,36 +19,26 @@ const GROWTH: usize = 64;
 /// Bytes of one failed operation in a multi.
 const ERROR_PART: usize = 12;
 
-/// A refusal for size.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusal {
-    /// The request fails as a whole.
-    Whole,
-    /// The operation with this index in a multi fails.
-    Part(usize),
+/// Bytes of the record in a multi that deletes `path`.
+pub fn delete_bytes(path: &str) -> usize {
+    12 + path.len()
 }
 
-/// Upper bound of the bytes of a transaction that holds these operations.
-fn longest(ops: &[Op]) -> usize {
+/// Upper bound of the bytes of a transaction that holds these operations, without the descendants
+/// that its recursive removals delete.
+pub fn longest(ops: &[Op]) -> usize {
     let mut bytes = Vec::new();
     ops.iter().for_each(|op| op.put(&mut bytes, 0));
     FRAME + bytes.len() + GROWTH * ops.len()
 }
 
-/// The refusal that `txn` shows, if `op` is large enough to justify it.
-pub fn refusal(op: &Op, txn: &Txn<'_>, max_txn_bytes: usize) -> Option<Refusal> {
-    let refuses =
-        |txn: &Txn<'_>| matches!(txn, Txn::Error(code) if *code == ErrorCode::BadArguments.code());
-    let (bytes, refusal) = match (op, txn) {
-        (Op::Multi(ops), Txn::Multi(parts)) => {
-            let nth = parts.iter().position(refuses)?;
-            (longest(ops.get(..=nth)?), Refusal::Part(nth))
-        }
-        (Op::Multi(ops), txn) if refuses(txn) => (FRAME + ERROR_PART * ops.len(), Refusal::Whole),
-        (op, txn) if refuses(txn) => (longest(std::slice::from_ref(op)), Refusal::Whole),
-        _ => return None,
+/// Whether `txn` refuses `op` as a whole for its size, and `op` is large enough to justify that.
+pub fn is_refused(op: &Op, txn: &Txn<'_>, max_txn_bytes: usize) -> bool {
+    let bytes = || match op {
+        Op::Multi(ops) => FRAME + ERROR_PART * ops.len(),
+        op => longest(std::slice::from_ref(op)),
     };
-    (max_txn_bytes < bytes).then_some(refusal)
+    *txn == Txn::Error(ErrorCode::BadArguments.code()) && max_txn_bytes < bytes()
 }
 
 /// Whether a closeSession with these paths fits into a transaction.

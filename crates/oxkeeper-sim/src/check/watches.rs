@@ -108,6 +108,9 @@ pub struct Watching {
     pub ben: bool,
     cursor: i64,
     due: VecDeque<(i64, Told)>,
+    /// Child watches that the server may or may not have, and the events that they would cause.
+    possible: Table,
+    optional: Vec<(i64, Told)>,
     /// Told by setWatches since the last reply.
     caught_up: Vec<Told>,
     /// The steps of a setWatches that `table` does not show yet: the zxid of each, and how many
@@ -124,9 +127,25 @@ impl Watching {
         Watching { ben, ..Watching::default() }
     }
 
+    /// Notes that the server may or may not have set a child watch on `path`.
+    pub fn may_watch_children(&mut self, path: &str) {
+        self.possible.add(path, CHILD);
+    }
+
+    /// Whether the server may have one of these watches although `table` lacks them.
+    pub fn may_have(&self, path: &str, bits: u8) -> bool {
+        self.possible.has(path, bits)
+    }
+
+    /// Removes watches, as removeWatches does.
+    pub fn remove(&mut self, path: &str, bits: u8) {
+        self.table.remove(path, bits);
+        self.possible.remove(path, bits);
+    }
+
     /// Everything up to `to` has happened.
     fn advance(&mut self, history: &History, to: i64) {
-        if !self.table.is_empty() {
+        if !self.table.is_empty() || !self.possible.is_empty() {
             for txn in history.between(self.cursor, to) {
                 for change in &txn.changes {
                     self.fire(txn.zxid, change);
@@ -148,6 +167,9 @@ impl Watching {
         if change.kind == EventKind::NodeDeleted {
             told |= self.table.has(path, CHILD | PERSISTENT);
             self.table.remove(path, CHILD);
+            if self.possible.remove(path, CHILD) && !told && permits(&change.acl, 1, self.ben) {
+                self.optional.push((zxid, (change.kind, change.path.clone())));
+            }
         }
         if told && permits(&change.acl, 1, self.ben) {
             self.due.push_back((zxid, (change.kind, change.path.clone())));
@@ -158,9 +180,10 @@ impl Watching {
         let parent = split(path).0;
         let concerned = self.table.has(parent, CHILD | PERSISTENT);
         self.table.remove(parent, CHILD);
-        if concerned && permits(&change.parent_acl, 1, self.ben) {
-            let told = (EventKind::NodeChildrenChanged, Rc::from(parent));
-            self.due.push_back((zxid, told));
+        let possible = self.possible.remove(parent, CHILD);
+        if (concerned || possible) && permits(&change.parent_acl, 1, self.ben) {
+            let event = (zxid, (EventKind::NodeChildrenChanged, Rc::from(parent)));
+            if concerned { self.due.push_back(event) } else { self.optional.push(event) }
         }
     }
 
@@ -171,6 +194,10 @@ impl Watching {
             return Ok(());
         }
         self.advance(history, zxid);
+        if let Some(at) = self.optional.iter().position(|it| (it.0, &it.1) == (zxid, &told)) {
+            self.optional.remove(at);
+            return Ok(());
+        }
         if history.between(zxid - 1, zxid).iter().any(|txn| txn.unordered)
             && self.due.front().is_some_and(|(first, _)| *first == zxid)
             && let Some(at) = self.due.iter().position(|due| (due.0, &due.1) == (zxid, &told))
@@ -190,6 +217,7 @@ impl Watching {
     /// A reply at `zxid` has arrived: all that has happened up to it was told.
     pub fn replied(&mut self, history: &History, zxid: i64) -> Result<(), Violation> {
         self.advance(history, zxid);
+        self.optional.clear();
         match self.due.front() {
             None => Ok(()),
             Some(due) => Err(Rule::Watches
@@ -307,6 +335,20 @@ mod tests {
         let history = history();
         let mut watching = watching(PERSISTENT);
         assert!(watching.notified(&history, 2, told(EventKind::NodeDataChanged)).is_ok());
+        assert!(watching.notified(&history, 3, told(EventKind::NodeDeleted)).is_ok());
+        assert!(watching.notified(&history, 3, told(EventKind::NodeDeleted)).is_err());
+    }
+
+    #[test]
+    fn a_possible_watch_may_fire_once_or_not_at_all() {
+        let history = history();
+        let possible = || {
+            let mut watching = Watching::new(false);
+            watching.may_watch_children("/a");
+            watching
+        };
+        assert!(possible().replied(&history, 3).is_ok());
+        let mut watching = possible();
         assert!(watching.notified(&history, 3, told(EventKind::NodeDeleted)).is_ok());
         assert!(watching.notified(&history, 3, told(EventKind::NodeDeleted)).is_err());
     }

@@ -3,6 +3,7 @@
 
 use crate::clients::ops::Op;
 use crate::clients::session::Purpose;
+use crate::net::ConnId;
 use crate::world::{Event, World};
 
 /// Minimum time between two visits to a server whose tree is not exact, in µs.
@@ -17,6 +18,8 @@ pub enum Aimed {
     Write,
     /// Changes ACLs and several znodes in a multi.
     Change,
+    /// Changes a subtree that another client is listing.
+    ChangeSubtree,
     /// Drops the connection with writes in flight, resumes the session on any server, and writes
     /// at once.
     Reconnect {
@@ -46,6 +49,17 @@ impl World<'_> {
                 self.after(delay, Event::Aimed { client, action: Aimed::Change });
             }
         }
+    }
+
+    /// Makes `client` send several lists, and another client change the listed subtrees meanwhile.
+    pub fn aim_at_lists(&mut self, client: usize, conn: ConnId) {
+        let count = self.clients.len();
+        let me = &mut self.clients[client];
+        let other = (client + 1 + me.dice.below(count as u64 - 1) as usize) % count;
+        let delay = me.dice.below(500);
+        let lists = (0..12).map(|_| me.list()).collect();
+        self.request(client, conn, lists);
+        self.after(delay, Event::Aimed { client: other, action: Aimed::ChangeSubtree });
     }
 
     /// Makes the client of a session write while the expiry of that session is being committed.
@@ -91,7 +105,11 @@ impl World<'_> {
                 let ops = me.changes();
                 self.request(client, conn, ops);
             }
-            Aimed::Pipeline | Aimed::Write | Aimed::Change => {}
+            Aimed::ChangeSubtree if me.working().is_some() => {
+                let ops = (0..3).map(|_| me.change_subtree()).collect();
+                self.request(client, conn, ops);
+            }
+            Aimed::Pipeline | Aimed::Write | Aimed::Change | Aimed::ChangeSubtree => {}
             Aimed::Reconnect { times } => self.reconnect(client, times),
         }
     }

@@ -1,10 +1,12 @@
 //! Clients: they connect, pipeline requests, check replies, move, come back, fall silent, or go for good.
 
 pub mod aimed;
+pub mod keeper;
 pub mod ops;
 pub mod port;
 mod replies;
 pub mod session;
+mod wide_xids;
 pub mod workload;
 
 use std::rc::Rc;
@@ -15,6 +17,7 @@ use oxkeeper_proto::client::{ConnectRequest, put_frame};
 
 use crate::check::writes::Asked;
 use crate::clients::aimed::Aimed;
+use crate::clients::keeper::Offer;
 use crate::clients::ops::{BEN, OPERATOR, Op};
 use crate::clients::session::{Link, Purpose, Sent, Session, Xids};
 use crate::clients::workload::{Mood, setup};
@@ -61,6 +64,10 @@ pub struct SimClient {
     xids: Xids,
     /// Whether it waits for a reply as long as the connection is open, and pings meanwhile.
     patient: bool,
+    /// Whether it reads ClickHouse Keeper's feature flags, and uses what they offer.
+    uses_keeper: bool,
+    /// The number that it adds to each xid, if it asks for 64-bit xids.
+    xid_base: Option<i64>,
 }
 
 impl SimClient {
@@ -76,7 +83,11 @@ impl SimClient {
         };
         let patient = dice.one_in(2);
         let limited = plan.features.has(Feature::SizeLimits) && !plan.shape.large_values;
+        let uses_keeper = plan.features.has(Feature::Keeper) && !operates && !dice.one_in(4);
+        let has_wide_xids = plan.features.has(Feature::WideXids) && !dice.one_in(3);
         SimClient {
+            uses_keeper,
+            xid_base: has_wide_xids.then(|| dice.pick(&wide_xids::BASES)),
             limit: limited.then_some(plan.features.max_txn_bytes),
             huge_multis: index == 0 && plan.features.has(Feature::HugeMultis),
             xids,
@@ -103,6 +114,11 @@ impl SimClient {
 
     fn link_of(&mut self, conn: ConnId) -> Option<&mut Link> {
         self.links.iter_mut().find(|link| link.conn == conn)
+    }
+
+    /// The features of ClickHouse Keeper that the client was promised on `conn`.
+    pub fn offer(&self, conn: ConnId) -> Offer {
+        self.links.iter().find(|link| link.conn == conn).map_or(Offer::Nothing, |link| link.offer)
     }
 
     /// The connection that it works with, if it stands.
@@ -195,6 +211,7 @@ impl World<'_> {
                 self.after(delay, Event::Aimed { client, action: Aimed::Reconnect { times: 3 } });
             }
             26..50 => self.act_aimed(client, Aimed::Pipeline),
+            50..100 if me.offer(conn) != Offer::Nothing => self.aim_at_lists(client, conn),
             _ => self.burst(client, conn, 1, 6),
         }
         // What was left behind must have no effect any more, soon.
@@ -244,6 +261,9 @@ impl World<'_> {
         if let Xids::PerConnection { first } | Xids::WhenIdle { first } = me.xids {
             link.next_xid = first;
         }
+        // A server with the extensions off would misread the handshake.
+        let xid_base = me.xid_base.filter(|_| self.plan.features.has_extensions(server));
+        (link.server, link.xid_base) = (server, xid_base);
         me.links.push(link);
         let mut password = me.session.password;
         if purpose == Purpose::Intrude {
@@ -262,6 +282,9 @@ impl World<'_> {
         };
         let mut bytes = Vec::new();
         put_frame(&mut bytes, |out| request.encode(out));
+        if xid_base.is_some() {
+            wide_xids::widen_handshake(&mut bytes);
+        }
         self.send(conn, 1, Message::Bytes(bytes));
         // Who resumes a session may go on without waiting for the answer.
         let resumes = session != 0 && purpose == Purpose::Work;
@@ -299,11 +322,14 @@ impl World<'_> {
         if !link.established || link.sent.len() > PIPELINED {
             return;
         }
-        let works = link.purpose == Purpose::Work;
+        let (works, offer) = (link.purpose == Purpose::Work, link.offer);
         let writes = me.mood != Mood::Reading;
         let mut ops = Vec::new();
         for _ in 0..me.dice.between(least, most) {
-            let op = me.next_op();
+            let op = match me.uses_keeper {
+                true => me.next_keeper_op(offer, &self.checks.clients.model),
+                false => me.next_op(),
+            };
             // The watches of a session are on the connection that it works with.
             let here = works || op.is_write() || matches!(op, Op::Sync);
             if here && (writes || !op.is_write()) {
@@ -341,6 +367,9 @@ impl World<'_> {
             });
             link.sent.push_back(Sent { xid, op, at: now, write });
         }
+        if let Some(base) = link.xid_base {
+            bytes = wide_xids::widen_requests(&bytes, base);
+        }
         if !bytes.is_empty() {
             self.send(conn, 1, Message::Bytes(bytes));
         }
@@ -357,6 +386,10 @@ impl World<'_> {
         }
         if !me.session.held.is_empty() {
             ops.push(Op::SetWatches { seen: me.session.told, watches: me.session.held.list() });
+        }
+        // The other connections read the flags later, with requests in flight.
+        if me.uses_keeper && !me.dice.one_in(6) {
+            ops.push(Op::ReadFlags);
         }
         if !self.checks.clients.setup_done || me.session.foreign {
             ops.extend(setup());

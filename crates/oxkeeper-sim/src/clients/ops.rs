@@ -10,6 +10,7 @@ use oxkeeper_proto::client::{
 use oxkeeper_proto::{Encode, OpCode};
 
 use crate::check::members::put_change;
+use crate::clients::keeper::{KeeperWrite, List};
 use crate::members::Change;
 
 /// What kind of node a create makes.
@@ -98,7 +99,7 @@ impl Create {
         }
     }
 
-    fn encode(&self, out: &mut Vec<u8>) {
+    pub(super) fn encode(&self, out: &mut Vec<u8>) {
         let (path, data) = (Cow::Borrowed(self.path.as_str()), Some(&self.data[..]));
         let acl = self.acl.encoded();
         let flags = match (self.mode, self.sequential) {
@@ -167,7 +168,12 @@ pub enum Op {
     CountDescendants {
         path: String,
     },
+    /// The reply has ClickHouse Keeper's form if the connection has read the feature flags.
     MultiRead(Vec<Op>),
+    /// A getData of ClickHouse Keeper's feature flags.
+    ReadFlags,
+    List(List),
+    KeeperWrite(KeeperWrite),
     SetWatches {
         seen: i64,
         watches: WatchList,
@@ -204,6 +210,7 @@ impl Op {
                 | Op::SetData { .. }
                 | Op::SetAcl { .. }
                 | Op::Multi(_)
+                | Op::KeeperWrite(_)
                 | Op::Reconfig(_)
                 | Op::Close
         )
@@ -219,7 +226,9 @@ impl Op {
             Op::Check { .. } => OpCode::Check,
             Op::Multi(_) => OpCode::Multi,
             Op::Exists { .. } => OpCode::Exists,
-            Op::GetData { .. } => OpCode::GetData,
+            Op::GetData { .. } | Op::ReadFlags => OpCode::GetData,
+            Op::List(list) => list.code(),
+            Op::KeeperWrite(write) => write.code(),
             Op::GetChildren { stat: false, .. } => OpCode::GetChildren,
             Op::GetChildren { stat: true, .. } => OpCode::GetChildren2,
             Op::GetAcl { .. } => OpCode::GetAcl,
@@ -299,6 +308,11 @@ impl Op {
             | Op::CountDescendants { path } => {
                 PathRequest { path: cow(path) }.encode(out);
             }
+            Op::ReadFlags => {
+                ReadRequest { path: "/keeper/feature_flags".into(), watch: false }.encode(out);
+            }
+            Op::List(list) => list.encode(out),
+            Op::KeeperWrite(write) => write.encode(out),
             Op::Sync => PathRequest { path: "/".into() }.encode(out),
             Op::SetWatches { seen, watches } => put_watches(out, *seen, watches, self.code()),
             Op::AddWatch { path, recursive } => {

@@ -3,11 +3,13 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use oxkeeper_proto::keeper::Features;
 use oxkeeper_replica::client::remove_some_watches;
 use oxkeeper_replica::{Client, Connection, Input, Service, Written};
 
 use crate::check::output::Replies;
 use crate::clients::ops::Op;
+use crate::clients::wide_xids::narrow_frames;
 use crate::net::{ConnId, Message};
 use crate::server::Mail;
 use crate::violation::{Rule, Violation};
@@ -121,16 +123,33 @@ impl World<'_> {
         let (mut inputs, mut output) = (Vec::new(), Vec::new());
         let client = accepted.client.clone();
         let served = client.session() != 0 && !client.is_closing();
+        let queued = client.queued();
         let progress =
             client.on_input(&process.shared, &accepted.input, mono_ms * 1000, &mut inputs);
-        let taken: Vec<u8> = accepted.input.drain(..progress.consumed).collect();
+        let mut taken: Vec<u8> = accepted.input.drain(..progress.consumed).collect();
         let closing = client.take_output(&mut output);
         let exhausts_budget = process.shared.output_budget.is_exhausted();
+        let narrow = client.has_wide_xids().then(|| narrow_frames(&output));
+        let replies = narrow.as_deref().unwrap_or(&output);
+        if served && narrow.is_some() {
+            taken = narrow_frames(&taken);
+        }
+        let zxid = process.shared.state.read().last_zxid().0;
+        if accepted.replies.has_long_list(replies, queued, zxid) {
+            self.summary.count_event("Keeper list built while the tree changed");
+        }
+        if closing
+            && process.seen.serving
+            && client.keeper_features() == Features::ALL
+            && process.shared.keeper_features() != Features::ALL
+        {
+            self.summary.count_event("connection closed for its promise of Keeper writes");
+        }
         if served {
             accepted.replies.taken(&taken);
         }
         let limit = self.plan.features.flow_limits.output_bytes;
-        let checked = accepted.replies.check(&output, limit);
+        let checked = accepted.replies.check(replies, limit);
         checked.map_err(|broken| broken.by(format_args!("s{}", server + 1)))?;
         if std::mem::take(&mut accepted.arrived) && progress.paused && served {
             // Pings stay unparsed while the connection is held back.

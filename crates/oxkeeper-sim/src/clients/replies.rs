@@ -8,10 +8,12 @@ use oxkeeper_proto::client::{
 use oxkeeper_proto::{Decode, DecodeError, ErrorCode, Reader, Zxid};
 use oxkeeper_replica::NewSessions;
 
-use crate::check::reads::Reading;
-use crate::check::watches::{CHILD, DATA, EXIST, PERSISTENT, RECURSIVE, bits_of_kind};
+use crate::check::reads::{Reading, SetWatch};
+use crate::check::watches::bits_of_kind;
+use crate::clients::keeper::{Offer, keeper_event};
 use crate::clients::ops::{Mode, Op};
 use crate::clients::session::{Purpose, Sent, Session};
+use crate::clients::wide_xids;
 use crate::clients::workload::LAST_OF_SETUP;
 use crate::net::ConnId;
 use crate::server::{MAX_TIMEOUT_MS, MIN_TIMEOUT_MS};
@@ -29,6 +31,13 @@ impl World<'_> {
     /// A frame has arrived on a connection that the client may have given up since.
     pub fn frame(&mut self, client: usize, conn: ConnId, frame: &[u8]) -> Result<(), Violation> {
         let Some(link) = self.clients[client].link_of(conn) else { return Ok(()) };
+        let narrow = link.xid_base.filter(|_| link.established);
+        let narrow = narrow.map(|base| wide_xids::narrow_reply(frame, base)).transpose()?;
+        let frame = narrow.as_deref().unwrap_or(frame);
+        if link.xid_base.is_some() && !link.established {
+            wide_xids::check_response(frame)?;
+            self.summary.count_event("connection with 64-bit xids");
+        }
         if link.foreign {
             return self.foreign_frame(client, conn, frame);
         }
@@ -302,7 +311,12 @@ impl World<'_> {
             }
         } else if let Some(write) = write {
             self.summary.writes += 1;
-            if err == ErrorCode::BadArguments.code() && !matches!(*sent.op, Op::Reconfig(_)) {
+            if sent.op.has_keeper_write() {
+                let changes = checks.history.between(zxid - 1, zxid).iter();
+                let changes = changes.map(|txn| txn.changes.len()).sum();
+                self.summary.count_event(keeper_event(&sent.op, err, changes));
+            } else if err == ErrorCode::BadArguments.code() && !matches!(*sent.op, Op::Reconfig(_))
+            {
                 self.summary.count_event("write refused for its size");
             }
             self.summary.failed_writes += u64::from(err != 0);
@@ -312,21 +326,57 @@ impl World<'_> {
         {
             let bits = bits_of_kind(*kind);
             let there = link.watching.table.has(path, bits);
-            if (err == 0) != there || !(err == 0 || err == ErrorCode::NoWatcher.code()) {
+            let is_known = there || !link.watching.may_have(path, bits);
+            if (is_known && (err == 0) != there)
+                || !(err == 0 || err == ErrorCode::NoWatcher.code())
+            {
                 let but = if there { "a watch is there" } else { "no watch is there" };
                 return Err(Rule::Watches.broken(but));
             }
             if let Op::RemoveWatches { .. } = &*sent.op {
-                link.watching.table.remove(path, bits);
+                link.watching.remove(path, bits);
                 session.held.remove(path, bits);
             }
+        } else if let Op::ReadFlags = *sent.op {
+            return self.flags_read(client, conn, err, body);
         } else {
             self.summary.reads += 1;
-            let (model, session) = (&checks.model, session.id);
-            let reading = Reading { model, zxid, session, ben, node };
+            let (model, keeper) = (&checks.model, link.offer != Offer::Nothing);
+            let reading = Reading { model, zxid, session: session.id, ben, node, keeper };
             reading.check(&sent.op, err, body).map_err(|wrong| Rule::Semantics.broken(wrong))?;
+            for (path, watch) in reading.watches(&sent.op) {
+                match watch {
+                    SetWatch::Certain(bits) => {
+                        link.watching.table.add(path, bits);
+                        session.held.add(path, bits);
+                    }
+                    SetWatch::PossibleChild => link.watching.may_watch_children(path),
+                }
+            }
         }
         self.remember(client, conn, sent, header, body)
+    }
+
+    /// Checks the reply to a read of ClickHouse Keeper's feature flags, and notes their offer.
+    fn flags_read(
+        &mut self,
+        client: usize,
+        conn: ConnId,
+        err: i32,
+        body: &[u8],
+    ) -> Result<(), Violation> {
+        let Some(link) = self.clients[client].link_of(conn) else { return Ok(()) };
+        let (server, earlier, read_only) = (link.server, link.offer, link.read_only);
+        let offer = self.check_flags(server, earlier, read_only, err, body)?;
+        self.summary.count_event(match offer {
+            Offer::Nothing => "Keeper flags absent",
+            Offer::Reads => "Keeper flags offer only reads",
+            Offer::Writes => "Keeper flags offer writes",
+        });
+        if let Some(link) = self.clients[client].link_of(conn) {
+            link.offer = offer;
+        }
+        Ok(())
     }
 
     /// What the client keeps of a reply that is right.
@@ -342,22 +392,8 @@ impl World<'_> {
         let checks = &mut self.checks.clients;
         let me = &mut self.clients[client];
         let session = &mut me.session;
-        let Some(link) = me.links.iter_mut().find(|link| link.conn == conn) else { return Ok(()) };
         let ok = err == 0;
-        let mut watch = |path: &str, bits: u8| {
-            link.watching.table.add(path, bits);
-            session.held.add(path, bits);
-        };
         match &*sent.op {
-            Op::Exists { path, watch: true } if ok => watch(path, DATA),
-            Op::Exists { path, watch: true } if err == ErrorCode::NoNode.code() => {
-                watch(path, EXIST);
-            }
-            Op::GetData { path, watch: true } if ok => watch(path, DATA),
-            Op::GetChildren { path, watch: true, .. } if ok => watch(path, CHILD),
-            Op::AddWatch { path, recursive } if ok => {
-                watch(path, if *recursive { RECURSIVE } else { PERSISTENT });
-            }
             Op::Create(create) if create.path == LAST_OF_SETUP => {
                 checks.setup_done |= ok || err == ErrorCode::NodeExists.code();
             }

@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use crate::check::watches::{Table, Watching};
 use crate::check::writes::WriteId;
+use crate::clients::keeper::Offer;
 use crate::clients::ops::Op;
 use crate::net::ConnId;
 
@@ -74,6 +75,12 @@ pub struct Link {
     pub foreign: bool,
     /// What its server must tell.
     pub watching: Watching,
+    /// The index of the server that was dialled.
+    pub server: usize,
+    /// The features of ClickHouse Keeper that the replies so far have promised.
+    pub offer: Offer,
+    /// The number that is added to each xid, if the connection has 64-bit xids.
+    pub xid_base: Option<i64>,
 }
 
 impl Link {
@@ -94,6 +101,9 @@ impl Link {
             unchecked: false,
             foreign: false,
             watching: Watching::new(ben),
+            server: 0,
+            offer: Offer::Nothing,
+            xid_base: None,
         }
     }
 

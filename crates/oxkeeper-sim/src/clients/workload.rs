@@ -1,5 +1,7 @@
 //! What clients do: chosen so that the rules have something to say.
 
+mod keeper;
+
 use oxkeeper_replica::shared::MaintenanceLimits;
 
 use crate::check::attempt::Rules;
