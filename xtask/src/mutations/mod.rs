@@ -10,6 +10,7 @@ mod build;
 mod checkers;
 mod copy;
 mod failover;
+mod keeper;
 mod limits;
 mod node;
 mod order;
@@ -101,6 +102,7 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
         snapshots::MUTATIONS,
         backup::MUTATIONS,
         failover::MUTATIONS,
+        keeper::MUTATIONS,
     ];
     zab::TABLES.into_iter().chain(others).flatten()
 }
