@@ -90,7 +90,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "lib",
             "prepare::tests::keeper::a_multi_has_one_result_for_each_operation",
         ),
-        expected: "Semantics",
+        expected: "Overload",
     },
     Mutation {
         name: "promised-connections-stay-open",
