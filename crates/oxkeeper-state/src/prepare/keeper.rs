@@ -123,15 +123,12 @@ impl Attempt<'_> {
         self.permit(&parent, perms::DELETE)?;
         let Ok(node) = self.get(top) else { return Ok(()) };
         self.size.reserve(size::string(top))?;
-        let mut nodes = self.subtree(top, node, limit as usize)?.into_iter();
-        let (_, node) = nodes.next().expect("a subtree has its top");
+        let nodes = self.subtree(top, node, limit as usize)?;
         // The parents inside the subtree need no update, because they are deleted too.
-        for (path, node) in nodes.rev() {
-            self.overlay.put(self.zxid(), &path, Some(&node), None);
-            records.push(Txn::Delete { op: OpCode::Delete, path: Cow::Owned(path) });
-        }
-        self.remove(parent_path, parent, top, &node);
-        records.push(Txn::Delete { op: OpCode::Delete, path: Cow::Owned(top.to_owned()) });
+        self.overlay.remove_descendants(self.zxid(), top, &nodes[1..]);
+        self.remove(parent_path, parent, top, &nodes[0].1);
+        let paths = nodes.into_iter().rev().map(|(path, _)| Cow::Owned(path));
+        records.extend(paths.map(|path| Txn::Delete { op: OpCode::Delete, path }));
         Ok(())
     }
 

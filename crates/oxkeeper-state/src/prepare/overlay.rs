@@ -4,7 +4,8 @@
 //! children, the length of the data and the digest's value after path and data; never the data. It
 //! stays until the last transaction that changed the node is applied. A multi that fails takes its
 //! changes back by the undo list. The ephemerals of a closing session get no record: they are hidden
-//! by their owner, so that a large session does not fill the overlay.
+//! by their owner, so that a large session does not fill the overlay. Likewise, the znodes below a
+//! recursive removal are hidden by their path.
 
 mod children;
 
@@ -19,7 +20,7 @@ use oxkeeper_proto::{Acl, SessionId, Zxid};
 
 use super::close::Deleted;
 use crate::tree::PathBuffer;
-use crate::{AclId, NodeId, OwnerKind, State, digest};
+use crate::{AclId, NodeId, OwnerKind, State, digest, path};
 use children::SiblingIndex;
 
 /// Number of entries for which each collection keeps its memory. A larger one shrinks when it is
@@ -61,6 +62,8 @@ enum Trace {
     /// One more of the candidates for the session's end.
     Ephemeral(SessionId),
     Closing(SessionId),
+    /// One more recursive removal of this path.
+    Subtree(Arc<str>),
 }
 
 /// Where a multi began.
@@ -80,6 +83,9 @@ pub(super) struct Overlay {
     /// Paths that became ephemerals of a session, in zxid order. Some may be gone again.
     ephemerals: HashMap<SessionId, VecDeque<Arc<str>>, FixedState>,
     closing: HashSet<SessionId, FixedState>,
+    /// The number of recursive removals of each path. A node of the state below such a path is
+    /// deleted, unless it has an entry in `nodes`.
+    removed: HashMap<Arc<str>, usize, FixedState>,
     digest: u64,
     digests: bool,
     undo: Option<Undo>,
@@ -94,6 +100,7 @@ impl Overlay {
             traces: VecDeque::new(),
             ephemerals: HashMap::with_hasher(hasher()),
             closing: HashSet::with_hasher(hasher()),
+            removed: HashMap::with_hasher(hasher()),
             digest: state.digest(),
             digests: state.digests_enabled(),
             undo: None,
@@ -137,6 +144,7 @@ impl Overlay {
                 Trace::Closing(session) => {
                     self.closing.remove(&session);
                 }
+                Trace::Subtree(path) => forget_removal(&mut self.removed, &path),
             }
         }
         if self.traces.capacity() > KEPT_CAPACITY && self.traces.len() < self.traces.capacity() / 8
@@ -153,6 +161,7 @@ impl Overlay {
         self.traces.shrink_to(capacity);
         self.nodes.shrink_to(capacity);
         self.closing.shrink_to(capacity);
+        self.removed.shrink_to(capacity);
         self.ephemerals.shrink_to(capacity);
         self.ephemerals.values_mut().for_each(|paths| paths.shrink_to(2 * paths.len()));
     }
@@ -175,15 +184,41 @@ impl Overlay {
         }
     }
 
-    /// The node at `path` in `state`, unless it is an ephemeral of a closing session.
+    /// The node at `path` in `state`, unless a close or a recursive removal deletes it.
     fn lookup(&self, state: &State, path: &str) -> Option<NodeId> {
-        state.tree.lookup(path).filter(|node| !self.is_hidden(state, *node))
+        state
+            .tree
+            .lookup(path)
+            .filter(|node| !self.is_hidden(state, *node) && !self.is_removed(path))
     }
 
     /// Whether a node of `state` is an ephemeral of a closing session.
     fn is_hidden(&self, state: &State, node: NodeId) -> bool {
         let closes = |kind| matches!(kind, OwnerKind::Ephemeral(it) if self.closing.contains(&it));
         !self.closing.is_empty() && closes(state.tree.owner_kind(node))
+    }
+
+    /// Whether `path` is below a recursive removal.
+    #[inline]
+    fn is_removed(&self, path: &str) -> bool {
+        let ancestors = || std::iter::successors(path::parent(path), |above| path::parent(above));
+        !self.removed.is_empty() && ancestors().any(|above| self.removed.contains_key(above))
+    }
+
+    /// Deletes `nodes`, which are all descendants of `top` with their present records.
+    pub(super) fn remove_descendants(&mut self, zxid: Zxid, top: &str, nodes: &[(String, Record)]) {
+        for (path, node) in nodes {
+            if self.nodes.contains_key(path.as_str()) {
+                self.put(zxid, path, Some(node), None);
+            } else if self.digests && digest::counts(path) {
+                self.digest = self.digest.wrapping_sub(digest::finish(node.prefix, &node.stat));
+            }
+        }
+        if !nodes.is_empty() {
+            let top = Arc::<str>::from(top);
+            *self.removed.entry(top.clone()).or_default() += 1;
+            self.traces.push_back((zxid, Trace::Subtree(top)));
+        }
     }
 
     fn load(&self, state: &State, node: NodeId, path: &str) -> Record {
@@ -260,6 +295,9 @@ impl Overlay {
                 changed.push(path.to_owned());
                 continue;
             }
+            if self.is_removed(path) {
+                continue;
+            }
             if self.digests {
                 self.digest = self.digest.wrapping_sub(state.tree.digest(node, path));
             }
@@ -310,7 +348,9 @@ impl Overlay {
             };
         }
         for (_, trace) in self.traces.drain(undo.traces..) {
-            if let Trace::Ephemeral(session) = trace
+            if let Trace::Subtree(path) = trace {
+                forget_removal(&mut self.removed, &path);
+            } else if let Trace::Ephemeral(session) = trace
                 && let Some(paths) = self.ephemerals.get_mut(&session)
             {
                 paths.pop_back();
@@ -334,5 +374,14 @@ impl Overlay {
             && self.traces.is_empty()
             && self.ephemerals.is_empty()
             && self.closing.is_empty()
+            && self.removed.is_empty()
+    }
+}
+
+fn forget_removal(removed: &mut HashMap<Arc<str>, usize, FixedState>, top: &str) {
+    let count = removed.get_mut(top).expect("each trace of a removal is counted");
+    *count -= 1;
+    if *count == 0 {
+        removed.remove(top);
     }
 }

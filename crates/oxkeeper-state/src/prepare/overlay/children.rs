@@ -46,12 +46,14 @@ impl Overlay {
         let (tree, count) = (&state.tree, parent.children as usize);
         // If the znode was deleted and created again, none of the tree's children is left.
         let stored = tree.lookup(path).filter(|it| tree.persisted(*it).czxid == parent.stat.czxid);
+        let is_removed = self.removed.contains_key(path) || self.is_removed(path);
         let (mut children, mut bytes) = (Vec::with_capacity(count), 0);
         for (node, name) in stored.into_iter().flat_map(|stored| tree.children(stored)) {
             let child = [path, "/", name].concat();
             let record = match self.nodes.get(&*child) {
                 Some(entry) => entry.record.clone(),
-                None => (!self.is_hidden(state, node)).then(|| self.load(state, node, &child)),
+                None if is_removed || self.is_hidden(state, node) => None,
+                None => Some(self.load(state, node, &child)),
             };
             if let Some(record) = record {
                 bytes += child.len();

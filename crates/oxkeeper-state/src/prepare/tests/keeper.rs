@@ -114,6 +114,23 @@ fn a_recursive_removal_sees_what_is_proposed_and_not_applied() {
 }
 
 #[test]
+fn requests_after_a_pending_removal_find_none_of_its_znodes() {
+    let mut world = World::with_paths(&["/a", "/a/b", "/a/b/c"]);
+    world.pipeline(&[(9, (OpCode::Create, create("/a/b/ephemeral", None, 1)))]);
+    let again = [plain_create("/a"), plain_create("/a/b"), plain_create("/a/b/ephemeral")];
+    let requests = [
+        (SESSION, remove_recursive("/a", 4)),
+        (9, (OpCode::CloseSession, vec![])),
+        (SESSION, keeper_multi(&again)),
+        (SESSION, (OpCode::SetData, set_data("/a/b/c", None, -1))),
+        (SESSION, remove_recursive("/a", 3)),
+    ];
+    let removed = ["/a/b/ephemeral", "/a/b", "/a"];
+    assert_eq!(world.pipeline(&requests), done(OpCode::RemoveRecursive, "/a", &removed));
+    assert_eq!(world.state.tree.lookup("/a"), None);
+}
+
+#[test]
 fn a_multi_has_one_result_for_each_operation() {
     let mut world = World::with_paths(&["/a", "/a/b", "/c"]);
     let absent = (OpCode::CreateIfNotExists, create("/a", None, 0));
