@@ -132,10 +132,15 @@ impl Listing {
         }
     }
 
+    #[inline]
     fn may_read(&mut self, step: &mut ListStep<'_>, id: AclId) -> bool {
-        if let Some((_, result)) = self.checked.filter(|(last, _)| *last == id) {
-            return result;
+        match self.checked {
+            Some((last, result)) if last == id => result,
+            _ => self.check_acl(step, id),
         }
+    }
+
+    fn check_acl(&mut self, step: &mut ListStep<'_>, id: AclId) -> bool {
         let earlier = || step.earlier_acls?.get(&id).map(|list| &**list);
         let list = step.state.acls.get(id).or_else(earlier);
         let result = acl::permits_node(step.settings, list, perms::READ, step.ids);

@@ -55,15 +55,29 @@ enum Position {
 
 /// A set of nodes, as a bitmap that has only its non-zero words.
 #[derive(Debug, Default)]
-struct NodeSet(HashMap<u32, u64, FixedState>);
+struct NodeSet {
+    words: HashMap<u32, u64, FixedState>,
+    /// The index of the word that was changed last, and its bits that are not in `words` yet.
+    /// Siblings mostly lie in adjacent slots.
+    recent: (u32, u64),
+}
 
 impl NodeSet {
+    #[inline]
     fn insert(&mut self, node: NodeId) {
-        *self.0.entry(node.0 / 64).or_default() |= 1 << (node.0 % 64);
+        if self.recent.0 != node.0 / 64 {
+            let (index, bits) = std::mem::replace(&mut self.recent, (node.0 / 64, 0));
+            if bits != 0 {
+                *self.words.entry(index).or_default() |= bits;
+            }
+        }
+        self.recent.1 |= 1 << (node.0 % 64);
     }
 
+    #[inline]
     fn contains(&self, node: NodeId) -> bool {
-        self.0.get(&(node.0 / 64)).is_some_and(|word| word >> (node.0 % 64) & 1 != 0)
+        let recent = if self.recent.0 == node.0 / 64 { self.recent.1 } else { 0 };
+        (recent | self.words.get(&(node.0 / 64)).unwrap_or(&0)) >> (node.0 % 64) & 1 != 0
     }
 }
 

@@ -28,6 +28,7 @@ pub(crate) struct Entry<'a> {
 }
 
 impl<'a> Entry<'a> {
+    #[inline]
     pub(crate) fn name(self) -> &'a [u8] {
         let live = || self.tree.blobs.name(self.tree.node(self.node).blob);
         self.saved.map_or_else(live, |saved| &saved.name)
@@ -42,10 +43,12 @@ impl<'a> Entry<'a> {
         self.saved.map_or_else(live, |saved| saved.stat.num_children > 0)
     }
 
+    #[inline]
     pub(crate) fn acl(self) -> AclId {
         self.saved.map_or_else(|| self.tree.acl(self.node), |saved| saved.acl)
     }
 
+    #[inline]
     pub(crate) fn data(self) -> Option<&'a [u8]> {
         self.saved.map_or_else(|| self.tree.data(self.node), |saved| saved.data.as_deref())
     }
@@ -59,6 +62,7 @@ impl ReadView {
 
     /// Returns the next child that `parent` had. Until it returns `None` or [`Self::end_children`]
     /// is called, no other parent or source may be read.
+    #[inline]
     pub(crate) fn next_child(&mut self, tree: &Tree, parent: NodeId) -> Option<NodeId> {
         let source = Source::Children(parent);
         let position = match self.current {
