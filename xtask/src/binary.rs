@@ -119,7 +119,7 @@ pub fn build(kind: Kind, target: Target, profile: &str) -> Outcome<PathBuf> {
         if target == Target::Amd64 {
             // Rust links this target with LLD, which can merge identical functions. Packed
             // relocations need glibc 2.36. Both make the executable smaller.
-            cargo.arg("-Clink-arg=-Wl,--icf=all,-z,pack-relative-relocs");
+            cargo.arg("-Clink-arg=-Wl,-O2,--icf=all,-z,pack-relative-relocs");
         }
     }
     tools::run(&mut cargo)?;
