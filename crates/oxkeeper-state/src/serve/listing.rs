@@ -34,6 +34,7 @@ pub(super) struct ListStep<'a> {
     pub spent: usize,
     pub limit: usize,
     /// The bytes of names, stats and data so far. The step ends when they exceed `max_payload`.
+    /// Names that are left out count too, so that this also bounds the work of a whole request.
     pub payload: usize,
     pub max_payload: usize,
 }
@@ -173,17 +174,15 @@ impl Listing {
         }
         let entry = step.view.entry(tree, child);
         let wants_ephemeral = filter == ChildFilter::Ephemeral;
-        if filter != ChildFilter::All && (entry.stat().ephemeral_owner != 0) != wants_ephemeral {
-            step.spent += 1;
-            return Ok(false);
-        }
         let name = entry.name();
-        put_buffer(out, Some(name));
-        step.count(4 + name.len());
-        self.count += 1;
-        if with_stat || with_data {
-            self.listed.push(child);
+        if filter == ChildFilter::All || (entry.stat().ephemeral_owner != 0) == wants_ephemeral {
+            put_buffer(out, Some(name));
+            self.count += 1;
+            if with_stat || with_data {
+                self.listed.push(child);
+            }
         }
+        step.count(4 + name.len());
         Ok(false)
     }
 
@@ -238,6 +237,7 @@ impl Listing {
         };
         let acl = step.view.entry(tree, child).acl();
         if !self.may_read(step, acl) {
+            step.count(4 + step.view.entry(tree, child).name().len());
             return false;
         }
         let entry = step.view.entry(tree, child);

@@ -175,7 +175,9 @@ impl LongRead {
                 Some(_) => self.fill_listing(state, reads, limit, &mut spent),
                 None => self.fill_first_gap(state, reads, limit, &mut spent),
             }
-            if self.max_payload < self.payload || MAX_REPLY_BYTES < self.reply.len() {
+            if self.max_payload < self.payload
+                || MAX_REPLY_BYTES < self.reply.len().max(self.payload)
+            {
                 self.reply = self.outline[..REPLY_HEAD].to_vec();
                 self.patch(REPLY_HEAD - 4, ErrorCode::BadArguments.code());
                 return (self.finish(), spent);
@@ -274,7 +276,6 @@ impl LongRead {
             Ok(true) => reads.read(path, filling.bytes),
             Err(code) => {
                 // The error code precedes the list, both in a reply and in a multiRead's result.
-                self.payload -= filling.bytes;
                 self.reply.truncate(listing.start() - 4);
                 put_int(&mut self.reply, code.code());
             }

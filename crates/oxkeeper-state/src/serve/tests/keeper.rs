@@ -105,6 +105,29 @@ fn a_multi_read_sets_watches_only_when_it_is_answered() {
 }
 
 #[test]
+fn lists_that_return_nothing_still_count_towards_the_limit() {
+    let mut world = World::new();
+    world.multi_read.max_response_bytes = 10_000;
+    ["/open", "/secret", "/last"].into_iter().for_each(|path| world.make(path));
+    for n in 0..100 {
+        world.make(&format!("/open/{n}"));
+        world.make_secret(&format!("/secret/{n}"));
+        world.make(&format!("/last/{n}"));
+    }
+    world.make_secret("/last/secret");
+    let filtered = |path| KeeperRead {
+        filter: ChildFilter::Ephemeral,
+        ..KeeperRead::new(OpCode::FilteredList, path)
+    };
+    for read in [filtered("/open"), recursive("/secret", 9), filtered("/last")] {
+        let begin = |call: &ReadCall<'_>| LongRead::begin_in(Dialect::Keeper, call);
+        let mut read = world.with_call(OpCode::MultiRead, &multi(&vec![read; 1000]), begin);
+        let (step, _) = read.step(&world.state, &(), 10_000);
+        assert!(matches!(&step, Step::Done(reply) if reply[16..] == (-8_i32).to_be_bytes()));
+    }
+}
+
+#[test]
 fn a_connection_without_the_extensions_cannot_use_them() {
     let world = World::new();
     let reply = world.serve(9, OpCode::ListWithData.code(), &list("/").to_bytes());
