@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 
 use oxkeeper_proto::client::{CheckRequest, CreateRequest, DeleteRequest, perms};
+use oxkeeper_proto::jute::DEFAULT_MAX_BUFFER;
 use oxkeeper_proto::keeper::KeeperWrite;
 use oxkeeper_proto::txn::Txn;
 use oxkeeper_proto::{ErrorCode, OpCode, Stat};
@@ -16,6 +17,11 @@ use super::overlay::Record;
 use super::parse::Create;
 use super::size;
 use crate::{OwnerKind, path};
+
+/// A recursive removal never makes a transaction longer than the default limit. While
+/// `jute.maxbuffer` is being raised, a tiny request could otherwise shut out the members that still
+/// have the default. This also bounds the time for which a removal delays other clients.
+const MAX_REMOVAL_TXN_BYTES: usize = 2 * DEFAULT_MAX_BUFFER;
 
 impl Attempt<'_> {
     /// Prepares a write outside a multi.
@@ -149,17 +155,19 @@ impl Attempt<'_> {
             if count == 0 {
                 continue;
             }
+            let left = self.size.left().min(MAX_REMOVAL_TXN_BYTES.saturating_sub(self.size.used()));
             // This lower bound keeps the work within what a transaction can hold.
             let least_bytes = size::PART_HEADER + size::string(path) + "/x".len();
-            if limit < nodes.len() + count || self.size.left() / least_bytes < count {
+            if limit < nodes.len() + count || left / least_bytes < count {
                 return Err(ErrorCode::NotEmpty);
             }
-            let (zxid, max_bytes) = (self.zxid(), self.size.left());
-            let children = self.overlay.children(self.state, zxid, path, node, max_bytes);
-            let paths: usize = children.iter().map(|(path, _)| size::string(path)).sum();
-            if children.len() < count || !self.size.try_reserve(paths + count * size::PART_HEADER) {
+            let children = self.overlay.children(self.state, self.zxid(), path, node, left);
+            let bytes: usize =
+                children.iter().map(|(path, _)| size::PART_HEADER + size::string(path)).sum();
+            if children.len() < count || left < bytes {
                 return Err(ErrorCode::NotEmpty);
             }
+            self.size.reserve(bytes)?;
             nodes.extend(children);
         }
         Ok(nodes)

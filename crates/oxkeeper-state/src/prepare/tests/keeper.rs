@@ -165,3 +165,12 @@ fn a_subtree_stays_whole_if_a_znode_forbids_its_removal_or_it_exceeds_a_transact
         matches!(world.keeper((op, body)), Outcome::Keeper { changed, .. } if changed.len() == 13)
     );
 }
+
+#[test]
+fn a_higher_jute_maxbuffer_does_not_allow_a_larger_removal() {
+    let settings = PrepareSettings { max_txn_bytes: 32 << 20, ..<_>::default() };
+    let mut world = World::with_settings(settings);
+    world.make("/a");
+    (0..21).for_each(|n| world.make(&format!("/a/{n}{}", "x".repeat(100_000))));
+    assert_eq!(world.keeper(remove_recursive("/a", -1)), failed(ErrorCode::NotEmpty));
+}
