@@ -120,6 +120,13 @@ def test_writes_after_the_snapshot_are_lost_only_on_request(snapshots, tmp_path)
     assert done.returncode == 0 and "warning: Keeper's changelog has 1 write" in done.stderr, done
 
 
+@pytest.mark.parametrize("rest", [b"", bytes(4096) + changelog(101, [SET_DATA])], ids=["truncated", "zeroed"])
+def test_an_incomplete_changelog_is_refused(snapshots, tmp_path, rest):
+    (snapshots / "../log/changelog_99_200.bin").write_bytes(changelog(99, [SET_DATA] * (2 if rest else 1)) + rest)
+    done = convert(snapshots, tmp_path / "data")
+    assert done.returncode == 1 and "may have writes after the snapshot" in done.stderr, done
+
+
 def test_a_missing_changelog_is_reported(snapshots, tmp_path):
     shutil.rmtree(snapshots.parent / "log")
     assert convert(snapshots, tmp_path / "data", "--changelog-dir", snapshots).returncode == 2

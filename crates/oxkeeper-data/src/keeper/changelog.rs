@@ -33,6 +33,8 @@ pub struct LaterWrites {
     snapshot_index: u64,
     /// The highest index up to which the snapshot and the records so far have no gap.
     complete_through: u64,
+    /// The highest index of any record so far.
+    last_index: Option<u64>,
     /// The number of later records that may have changed a persistent znode.
     pub writes: u64,
     /// The first reason why there may be more of them.
@@ -42,7 +44,13 @@ pub struct LaterWrites {
 impl LaterWrites {
     /// Begins a search for writes after the log entry `snapshot_index`.
     pub fn after(snapshot_index: u64) -> LaterWrites {
-        LaterWrites { snapshot_index, complete_through: snapshot_index, writes: 0, unknown: None }
+        LaterWrites {
+            snapshot_index,
+            complete_through: snapshot_index,
+            last_index: None,
+            writes: 0,
+            unknown: None,
+        }
     }
 
     /// Searches the result of [`find_changelogs`](super::find_changelogs).
@@ -54,6 +62,12 @@ impl LaterWrites {
             if let Err(why) = read {
                 self.unknown.get_or_insert(format!("{} cannot be read: {why}", path.display()));
             }
+        }
+        if let Some(last) = self.last_index.filter(|last| *last < snapshot_index) {
+            self.unknown.get_or_insert(format!(
+                "the changelog ends at entry {last}, before the snapshot's {snapshot_index}, so it \
+                 is truncated or belongs to another server"
+            ));
         }
     }
 
@@ -75,8 +89,7 @@ impl LaterWrites {
             let [version] = array(&mut content)?;
             let index = u64::from_le_bytes(array(&mut content)?);
             if (checksum, version, index) == (0, 0, 0) {
-                // The rest is space that was allocated in advance.
-                return Ok(());
+                return expect_preallocated(content);
             }
             if MAX_RECORD_VERSION < version {
                 let what = format!("a record has the unknown version {version}");
@@ -98,6 +111,7 @@ impl LaterWrites {
     }
 
     fn note(&mut self, index: u64, is_write: bool) {
+        self.last_index = self.last_index.max(Some(index));
         if index <= self.snapshot_index {
             return;
         }
@@ -121,6 +135,21 @@ impl LaterWrites {
                 Some(format!("Keeper's changelog has at least {writes} after the snapshot"))
             }
         }
+    }
+}
+
+/// Checks that the rest of a file is zeros, as space that was allocated in advance is.
+fn expect_preallocated(mut content: impl BufRead) -> Result<(), ConvertError> {
+    loop {
+        let len = match content.fill_buf() {
+            Ok([]) => return Ok(()),
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(()),
+            Ok(bytes) if bytes.iter().any(|byte| *byte != 0) => {
+                return Err(ConvertError::Damaged("records follow a region of zeros".to_owned()));
+            }
+            filled => filled?.len(),
+        };
+        content.consume(len);
     }
 }
 
