@@ -95,6 +95,30 @@ def test_versions_are_kept_also_if_the_target_is_ahead(keeper, start):
         assert (data, stat.version) == (b"data", keeper.znodes[path].version), path
 
 
+def test_a_read_only_znode_keeps_its_version_and_its_acl(start):
+    (origin, source), (address, target) = start("source"), start()
+    source.create("/frozen")
+    source.set("/frozen", b"final")
+    source.set_acls("/frozen", read_only := [make_acl("world", "anyone", read=True)])
+    done = copy(origin, address)
+    assert done.returncode == 0, done
+    acl, stat = target.get_acls("/frozen")
+    assert (acl, stat.version, target.get("/frozen")[0]) == (read_only, 1, b"final")
+
+
+def test_a_shell_export_of_a_keeper_can_be_imported(keeper, start, tmp_path):
+    address, target = start()
+    # The stand-in does not serve the list with data, so it must not offer it.
+    keeper.znodes["/keeper/feature_flags"].data = b"\xc0"
+    keeper.create("/container", owner=CONTAINER)
+    keeper.create("/container/child", b"data")
+    file = tmp_path / "export.jsonl"
+    for words in ([keeper.address, "export", "/", file], [address, "import", file, "-x", "skip"]):
+        subprocess.run([harness.binary(), "shell", "-c", *words], check=True, timeout=90)
+    assert sorted(target.get_children("/")) == ["container", "zookeeper"]
+    assert target.get("/container/child")[0] == b"data"
+
+
 @pytest.mark.parametrize("version", [2_000_000_000, -5])
 def test_an_import_does_not_start_if_it_cannot_keep_the_versions(keeper, start, version):
     address, target = start()

@@ -57,7 +57,12 @@ pub async fn run(run: &Run<'_>) -> Done {
     let take = |path: String, answer: Result<(_, Stat, Vec<Acl>), _>| {
         tally.step();
         let Some((data, stat, acl)) = known(&path, answer, &mut refused)? else { return Ok(()) };
-        if stat.ephemeral_owner != 0 {
+        // ClickHouse Keeper has znodes of its own, an owner for containers, and an empty open ACL.
+        if stat.czxid == 0 && (path == "/keeper" || path.starts_with("/keeper/")) {
+            return Ok(());
+        }
+        let acl = if acl.is_empty() { Acl::open_unsafe() } else { acl };
+        if !matches!(stat.ephemeral_owner, 0 | i64::MIN) {
             ephemerals += 1;
             return Ok(());
         }

@@ -4,6 +4,7 @@
 use oxkeeper_client::{
     ANY_VERSION, Acl, CreateMode, Error, ErrorCode, Operation, Outcome, Reply, Stat,
 };
+use oxkeeper_proto::client::perms;
 
 use super::{Content, Copy, WINDOW, is_lost, parent_of};
 use crate::migrate::trees::{is_system, next_sequence};
@@ -48,10 +49,17 @@ impl Copy<'_> {
             }
             data_writes = data_writes.max(missing);
         }
-        let needs_acl = here.is_some_and(|here| here.acl != there.acl);
+        // A znode that nobody may write is writable until it has its version.
+        let is_read_only = there.acl.iter().all(|entry| entry.perms & perms::WRITE == 0);
+        let is_unlocked = here.is_none() && data_writes > 0 && is_read_only;
+        let needs_acl = is_unlocked || here.is_some_and(|here| here.acl != there.acl);
         self.copied += usize::from(here.is_none() || data_writes > 0 || needs_acl);
         if here.is_none() {
-            let created = self.target.create(&path, data, &there.acl, CreateMode::Persistent);
+            let mut acl = there.acl.clone();
+            acl.extend(
+                is_unlocked.then(|| Acl::new(perms::WRITE | perms::ADMIN, "world", "anyone")),
+            );
+            let created = self.target.create(&path, data, &acl, CreateMode::Persistent);
             self.sent.push((path.clone(), Sent::Create(created)));
         }
         if data_writes > 0 {
