@@ -32,6 +32,8 @@ pub struct AclTable {
     last_id: AclId,
     /// The one that a node got last: most nodes have the same.
     recent: AclId,
+    /// The list of `recent`, unless it was dropped, so that it is found without hashing.
+    recent_list: Option<Arc<[Acl]>>,
 }
 
 #[derive(Debug)]
@@ -50,6 +52,7 @@ impl AclTable {
             open: Acl::open_unsafe().into(),
             last_id: 0,
             recent: 0,
+            recent_list: None,
         }
     }
 
@@ -64,7 +67,8 @@ impl AclTable {
         if id == OPEN_ACL {
             return Some(&self.open);
         }
-        self.lists.get(&id).map(|entry| &entry.list)
+        let recent = self.recent_list.as_ref().filter(|_| id == self.recent);
+        recent.or_else(|| self.lists.get(&id).map(|entry| &entry.list))
     }
 
     /// The id of `list` (an entry is made if needed), for one more node.
@@ -76,6 +80,7 @@ impl AclTable {
             return self.recent;
         }
         if let Some(&id) = self.ids.get(list) {
+            self.recent_list = self.lists.get(&id).map(|entry| entry.list.clone());
             self.recent = id;
             self.retain(id);
             return id;
@@ -105,6 +110,7 @@ impl AclTable {
     /// Adds an entry of a snapshot, not used by any node yet.
     pub fn restore(&mut self, id: AclId, list: Arc<[Acl]>) {
         self.reserve(id);
+        self.recent_list.take_if(|_| id == self.recent);
         if self.ids.get(&list).is_none() {
             self.ids.insert(list.clone(), id);
         }
@@ -148,6 +154,7 @@ impl AclTable {
 
     fn drop_entry(&mut self, id: AclId) {
         let Some(entry) = self.lists.remove(&id) else { return };
+        self.recent_list.take_if(|_| id == self.recent);
         self.sorted.remove(&id);
         // A damaged snapshot may have the list under two ids.
         if self.ids.get(&entry.list) == Some(&id) {

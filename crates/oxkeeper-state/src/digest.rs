@@ -35,9 +35,17 @@ pub fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u64
 
 /// The CRC-32 of path and data, for [`finish`].
 pub fn prefix(path: &str, data: Option<&[u8]>) -> u32 {
+    let (name, data) = (hashed_path(path), data.unwrap_or_default());
+    let mut buf = [0; 256];
+    // One pass over contiguous bytes is faster than two short ones.
+    if let Some(both) = buf.get_mut(..name.len() + data.len()) {
+        both[..name.len()].copy_from_slice(name);
+        both[name.len()..].copy_from_slice(data);
+        return crc32fast::hash(both);
+    }
     let mut crc = crc32fast::Hasher::new();
-    crc.update(hashed_path(path));
-    crc.update(data.unwrap_or_default());
+    crc.update(name);
+    crc.update(data);
     crc.finalize()
 }
 
