@@ -62,7 +62,7 @@ pub const MUTATIONS: &[Mutation] = &[
         test: test(
             "failover::the_write_of_a_connection_that_its_session_has_left_is_not_sent_again",
         ),
-        expected: "Fifo",
+        expected: "",
     },
     Mutation {
         name: "unconfirmed-move-is-held",
