@@ -320,7 +320,13 @@ impl World<'_> {
                 self.summary.count_event("write refused for its size");
             }
             self.summary.failed_writes += u64::from(err != 0);
-            checks.answered(write, zxid, err, body)?;
+            // An expiry has xid 0 too. A learner that applies it after the request has arrived
+            // answers the close with it, which is right: the session has ended at that zxid.
+            let ends_by_expiry = closes && header.xid == 0 && closed == Some(zxid) && err == 0;
+            match checks.answered(write, zxid, err, body) {
+                Err(_) if ends_by_expiry && body.is_empty() => {}
+                checked => checked?,
+            }
             checks.acknowledged(self.now, zxid);
         } else if let Op::CheckWatches { path, kind } | Op::RemoveWatches { path, kind } = &*sent.op
         {
