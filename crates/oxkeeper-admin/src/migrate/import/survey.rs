@@ -14,7 +14,7 @@ const MAX_VERSION_WRITES: u64 = 10_000_000;
 /// Maximum estimate of a Keeper's sequence counter. The estimate can be far too high, and must not
 /// use up the numbers that are left.
 const MAX_ESTIMATED_COUNTER: u32 = 1 << 30;
-/// From this number of extra writes on, the user is told of them.
+/// The import reports its extra writes before it starts if there are at least this many.
 const NOTABLE_WRITES: u64 = 100_000;
 
 /// A number of znodes, and the one with the highest value among them.
