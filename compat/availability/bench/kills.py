@@ -1,38 +1,64 @@
 """Kills the leader under pipelined writes, and counts disconnects, wrong writes and the gaps in acknowledgements.
 
-Each of three members has its own writers, which resume their session on the same member at once after a disconnect.
+Each member has its own writers, which resume their session on the same member at once after a disconnect.
 They rest while the killed server restarts. At the end, every member's tree is compared with the acknowledged writes.
 """
 
 import argparse
+import contextlib
 import random
 import time
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import harness
+
 from ..history import Defects, History
-from ..servers import LIMIT_S, leader_of, production
+from ..servers import LIMIT_S, bench, leader_of, production
 from .failover import Failovers, audit_cells, disconnects
 from .output import progress, table_by_kind
+from .steady import LOAD
+
+#: The duration of the saturating load around each kill.
+BUSY_S = 1
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--rounds", type=int, default=100, help="number of kills")
     parser.add_argument("--writers", type=int, default=1, help="writers on each member")
     parser.add_argument("--depth", type=int, default=8, help="most writes that each writer has in flight")
+    parser.add_argument("--voters", type=int, default=3, help="number of voting members")
+    parser.add_argument("--observers", type=int, default=0, help="number of observers")
+    parser.add_argument("--busy", action="store_true", help="add a saturating write load during each kill")
+
+
+@contextlib.contextmanager
+def saturated(servers: Sequence[harness.Server]) -> Iterator[None]:
+    """Writes to `servers` as fast as possible from before the `with` block, for `BUSY_S` seconds."""
+    with ThreadPoolExecutor() as pool:
+        load = pool.submit(bench, ",".join(server.address for server in servers), BUSY_S, *LOAD)
+        time.sleep(BUSY_S / 2)
+        yield
+        load.result()
 
 
 def measure(args: argparse.Namespace, kind: str, directory: Path) -> tuple[dict[str, object], Defects]:
-    group = production(kind, directory).start(LIMIT_S)
+    group = production(kind, directory, members=args.voters + args.observers)
+    for server in group[args.voters :]:
+        server.role = "observer"
+    group.start(LIMIT_S)
     failovers = Failovers()
     with History(group.servers * args.writers, args.depth) as history:
         for number in range(1, args.rounds + 1):
             leader = leader_of(group)
             survivors = history.without(leader)
-            time.sleep(random.uniform(0.02, 0.1))
-            earlier, since = disconnects(survivors), time.monotonic()
-            leader.kill()
-            history.wait_for_progress(survivors)
-            failovers.add(survivors, since, earlier)
+            with saturated(group.followers()) if args.busy else contextlib.nullcontext():
+                time.sleep(random.uniform(0.02, 0.1))
+                earlier, since = disconnects(survivors), time.monotonic()
+                leader.kill()
+                history.wait_for_progress(survivors)
+                failovers.add(survivors, since, earlier)
             progress(f"{kind}, kill {number}: {failovers.gaps_ms[-1]:.0f} ms, {failovers.disconnects} disconnects")
             history.pause()
             leader.start().wait_serving(LIMIT_S)
@@ -45,8 +71,8 @@ def measure(args: argparse.Namespace, kind: str, directory: Path) -> tuple[dict[
 def run(args: argparse.Namespace, directory: Path) -> None:
     results = {kind: measure(args, kind, directory / kind) for kind in args.kinds}
     table_by_kind(
-        f"The leader of three servers is killed {args.rounds} times. Writers on each member: {args.writers}, with up "
-        f"to {args.depth} writes in flight each.",
+        f"The leader of {args.voters + args.observers} servers is killed {args.rounds} times. Writers on each member: "
+        f"{args.writers}, with up to {args.depth} writes in flight each.",
         {kind: cells for kind, (cells, _) in results.items()},
     )
     if "oxkeeper" in results:

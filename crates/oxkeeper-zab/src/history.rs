@@ -10,6 +10,9 @@ use crate::Proposal;
 
 /// Payload bytes kept at most; large transactions shorten the log instead of filling the memory.
 const MAX_BYTES: usize = 64 << 20;
+/// Maximum number of proposals while the log is [extended](CommittedLog::set_extended). A DIFF is
+/// built in one step, so this also bounds that pause.
+const EXTENDED_LIMIT: usize = 65_536;
 
 /// The newest committed proposals, ascending.
 #[derive(Clone, Debug, Default, Hash)]
@@ -17,6 +20,7 @@ pub struct CommittedLog {
     proposals: VecDeque<Proposal>,
     bytes: usize,
     limit: usize,
+    is_extended: bool,
 }
 
 /// How new a server's history is: the newer one is the greater.
@@ -62,9 +66,20 @@ impl CommittedLog {
     pub fn push(&mut self, proposal: Proposal) {
         self.bytes += proposal.payload.len();
         self.proposals.push_back(proposal);
-        while self.proposals.len() > self.limit
-            || (self.bytes > MAX_BYTES && self.proposals.len() > 1)
-        {
+        self.trim();
+    }
+
+    /// Sets whether more proposals are kept than usual, because a learner is about to need them.
+    pub(crate) fn set_extended(&mut self, is_extended: bool) {
+        if std::mem::replace(&mut self.is_extended, is_extended) && !is_extended {
+            self.trim();
+            self.proposals.shrink_to_fit();
+        }
+    }
+
+    fn trim(&mut self) {
+        let limit = if self.is_extended { self.limit.max(EXTENDED_LIMIT) } else { self.limit };
+        while self.proposals.len() > limit || (self.bytes > MAX_BYTES && self.proposals.len() > 1) {
             if let Some(oldest) = self.proposals.pop_front() {
                 self.bytes -= oldest.payload.len();
             }

@@ -102,6 +102,8 @@ pub struct Leader {
     /// When the current wait has lasted too long.
     wait_deadline_ms: u64,
     next_ping_ms: u64,
+    /// Until when members that have not joined yet may still hold their clients.
+    holds_end_ms: Option<u64>,
 }
 
 /// How long a new leader waits at first for a quorum to turn to it, at least, in ms. One that was elected has it
@@ -138,6 +140,7 @@ impl Leader {
             restore: None,
             wait_deadline_ms: core.now_ms + first_ms.min(core.ticks_ms(core.config.init_limit)),
             next_ping_ms: core.now_ms + core.config.tick_ms / 2,
+            holds_end_ms: None,
         };
         leader.check_epoch(core, out);
         leader
@@ -232,6 +235,7 @@ impl Leader {
             self.next_ping_ms = core.now_ms + (core.config.tick_ms / 2).max(1);
             self.links.ping(self.proposed, core.now_ms, out);
         }
+        self.keep_history_for_learners(core);
         self.check_heartbeats(core, out)?;
         self.check_quorum(core)
     }
@@ -499,6 +503,7 @@ impl Leader {
         if !self.serving() {
             return;
         }
+        self.keep_history_for_learners(core);
         while !self.retires()
             && let Some(head) = self.outstanding.front().filter(|head| head.zxid <= news)
         {

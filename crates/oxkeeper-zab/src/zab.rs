@@ -763,6 +763,7 @@ impl Zab {
                 learner.into_pending()
             }
             Role::Leading(leader) => {
+                self.core.log.set_extended(false);
                 heir = leader.heir();
                 if leader.steps_aside() {
                     let ms = self.core.ticks_ms(ASIDE_TICKS);

@@ -8,10 +8,24 @@ use oxkeeper_proto::quorum::{Packet, PacketKind};
 use super::{Leader, Wait};
 use crate::core::Core;
 use crate::error::Misbehaved;
-use crate::links::Stage;
+use crate::links::{Link, Stage};
 use crate::{LinkId, Output, Proposal};
 
 impl Leader {
+    /// Keeps more than `commitLogCount` proposals in memory while the log is read for a learner, and
+    /// while members may still be joining after the election. Under load they would otherwise need
+    /// a SNAP, which disconnects their clients. Call it before any commit.
+    pub(super) fn keep_history_for_learners(&mut self, core: &mut Core) {
+        let has_joined = |server: &_| {
+            let is_its = |link: &Link| link.server == Some(*server) && link.forwards();
+            *server == core.config.me || self.links.values().any(is_its)
+        };
+        let mut members = core.members.committed().servers.keys();
+        self.holds_end_ms.take_if(|end_ms| *end_ms <= core.now_ms || members.all(has_joined));
+        let reads_log = self.links.values().any(|link| link.stage == Stage::ReadingLog);
+        core.log.set_extended(reads_log || self.holds_end_ms.is_some());
+    }
+
     /// The log answered.
     pub(super) fn on_log_read(
         &mut self,
@@ -116,6 +130,7 @@ impl Leader {
         assert_eq!(core.current, self.epoch, "currentEpoch is durable before the epoch is served");
         self.committed = Zxid::new(self.epoch, 0);
         core.marks.begin_epoch(self.committed);
+        self.holds_end_ms = core.logs_moves.then(|| core.now_ms + core.failover.hold_ms);
         // Before UPTODATE and any proposal: each server stores the id before it logs in this epoch.
         self.go_on_with_identity(core, out);
         self.complete_change(core, out);

@@ -10,6 +10,7 @@ mod garbage;
 mod handover;
 mod histories;
 mod identity;
+mod late_learners;
 mod lost_disk;
 mod lost_tail;
 mod members;
