@@ -160,6 +160,16 @@ def ephemerals(setup: Setup) -> Rows:
     yield f"the end of a session with {count:,} ephemeral znodes", waits
 
 
+def takeover(setup: Setup) -> Rows:
+    server, client = setup.start()
+    fill(client, count := setup.scaled(1_000_000), ops.EPHEMERAL)
+    with connect(server, STEP_LIMIT_S) as other, bystanders(server) as waits:
+        client.send_all([ops.close_session()])
+        create = ops.create(f"/many/{name(count - 1)}")
+        harness.until(lambda: not other.call(*create, timeout=STEP_LIMIT_S).err, STEP_LIMIT_S, "the znode is created")
+    yield f"the end of a session with {count:,} ephemeral znodes, one of which a third client creates again", waits
+
+
 def children_and_watches(setup: Setup) -> Rows:
     server, client = setup.start()
     fill(client, count := setup.scaled(1_000_000))
@@ -287,6 +297,7 @@ CAUSES = {
     "purge": purge,
     "log-roll": log_roll,
     "ephemerals": ephemerals,
+    "takeover": takeover,
     "watches": children_and_watches,
     "keeper-reads": keeper_reads,
     "remove-recursive": remove_recursive,

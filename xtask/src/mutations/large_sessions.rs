@@ -3,6 +3,7 @@
 use super::{Mutation, Test, edit};
 
 const ENDING: &str = "crates/oxkeeper-state/src/ending.rs";
+const PARKED: &str = "crates/oxkeeper-replica/src/replica/backlog/parked.rs";
 const STEPS: &str = "crates/oxkeeper-state/src/prepare/close_steps.rs";
 
 pub const MUTATIONS: &[Mutation] = &[
@@ -39,5 +40,31 @@ pub const MUTATIONS: &[Mutation] = &[
             "prepare::tests::close_steps::only_writes_that_depend_on_an_ephemeral_wait",
         ),
         expected: "Ephemerals",
+    },
+    Mutation {
+        name: "a-session-overtakes-its-parked-write",
+        bugs: &[],
+        rule: "A session's requests wait behind its write that waits for an ending session.",
+        edits: &[edit(PARKED, "|session| *session != 0", "|session| *session == -1")],
+        blind: &[],
+        test: Test(
+            "replica",
+            "order",
+            "ending_sessions::later_writes_of_the_same_session_keep_their_order",
+        ),
+        expected: "Fifo",
+    },
+    Mutation {
+        name: "a-sync-overtakes-a-parked-sync",
+        bugs: &[],
+        rule: "A learner's syncs are answered in order, also while one of them waits behind a write.",
+        edits: &[edit(PARKED, "Some(Class::Ordered)", "Some(Class::Resume)")],
+        blind: &[],
+        test: Test(
+            "replica",
+            "order",
+            "ending_sessions::the_syncs_of_one_learner_keep_their_order",
+        ),
+        expected: "Fifo",
     },
 ];

@@ -4,6 +4,8 @@
 //! drain its queues. It keeps the requests instead, unprepared and in arrival order, together with
 //! the syncs after them. Source: `docs/spec/client-protocol.md` 16.
 
+mod parked;
+
 use std::collections::VecDeque;
 
 use oxkeeper_proto::client::Id;
@@ -17,6 +19,7 @@ use super::work::Work;
 use super::{Input, Mode, Now, Output, Replica};
 use crate::Map;
 use crate::session::Owner;
+use parked::Parked;
 
 /// Requests wait while more bytes of proposals than this lack a quorum or are not on disk. It is
 /// small enough for a slow disk to write it well within `syncLimit`.
@@ -34,6 +37,8 @@ const ENTRY_BYTES: usize = 256;
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     entries: VecDeque<Entry>,
+    /// Older entries that wait for an ending session. `bytes` and `sessions` include them.
+    parked: Parked,
     bytes: usize,
     /// The number of entries of each session that has any.
     sessions: Map<SessionId, usize>,
@@ -75,16 +80,22 @@ impl Backlog {
         if *count == 0 {
             self.sessions.remove(&session);
         }
-        if self.entries.is_empty() {
+        if self.sessions.is_empty() {
             // A burst must not pin its memory.
             *self = Backlog::default();
         }
         Some(work)
     }
 
+    /// Returns the parked entries to the front, where each is checked again.
+    pub fn unpark(&mut self) {
+        self.parked.take().into_iter().rev().for_each(|entry| self.entries.push_front(entry));
+    }
+
     /// Empties the backlog and returns the work of local clients. Learners keep their requests
     /// until they are answered, and the next leader expires sessions by its own clock.
     pub fn take_local(&mut self) -> impl Iterator<Item = Work> + use<> {
+        self.unpark();
         let entries = std::mem::take(self).entries.into_iter();
         entries.map(|entry| entry.work).filter(|work| work.client().is_some())
     }
@@ -114,6 +125,16 @@ impl Replica {
         self.backlog.bytes
     }
 
+    /// Whether some requests wait for an ending session, while those of other sessions go on.
+    pub fn has_parked_requests(&self) -> bool {
+        !self.backlog.parked.is_empty()
+    }
+
+    /// Whether the work waits for an ending session, or must follow other work that does.
+    fn is_blocked(&self, work: &Work) -> bool {
+        self.backlog.parked.precedes(work) || self.must_wait_for_close(work)
+    }
+
     /// Keeps work that must wait for the leader's queues to drain, and returns any other work.
     pub(super) fn wait_if_congested(
         &mut self,
@@ -122,13 +143,13 @@ impl Replica {
         out: &mut Vec<Output>,
     ) -> Option<Work> {
         let empty = self.backlog.entries.is_empty();
-        if empty && !self.is_congested() && !self.must_wait_for_close(&work) {
+        if empty && !self.is_congested() && !self.is_blocked(&work) {
             return Some(work);
         }
         let Some((class, session, bytes)) = classify(&work) else { return Some(work) };
         let waits = match class {
             Class::Write | Class::Session => true,
-            Class::Ordered => !empty,
+            Class::Ordered => !empty || self.backlog.parked.precedes(&work),
             Class::Resume => self.backlog.sessions.contains_key(&session),
         };
         if !waits {
@@ -160,12 +181,17 @@ impl Replica {
         while let Some(oldest) = self.backlog.entries.front()
             && !self.is_congested()
         {
-            if self.must_wait_for_close(&oldest.work) {
+            if !self.is_blocked(&oldest.work) {
+                let work = self.backlog.pop().expect("the backlog has an oldest entry");
+                self.run(now, work, out);
+            } else if self.all_members_hide_ending_sessions() {
+                let Backlog { entries, parked, .. } = &mut self.backlog;
+                parked.push(entries.pop_front().expect("the backlog has an oldest entry"));
+            } else {
+                // An Apache ZooKeeper learner needs the writes of all its sessions in one order.
                 self.closes.holds_backlog = true;
                 return;
             }
-            let work = self.backlog.pop().expect("the backlog has an oldest entry");
-            self.run(now, work, out);
         }
     }
 

@@ -27,7 +27,7 @@ const START_DELAY_MS: u64 = 10;
 /// behind no more than these.
 const MAX_STEPS_IN_FLIGHT: usize = 3;
 /// The steps are this many times larger while writes wait for the close, which then ends sooner.
-const URGENT_FACTOR: usize = 8;
+const URGENT_FACTOR: usize = 4;
 
 /// The sessions that this leader or standalone server is closing in steps.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ pub(super) struct Closes {
     in_flight: VecDeque<Zxid>,
     /// When the next step is due. Without a time it waits for a commit.
     pub next_ms: Option<u64>,
-    /// Whether the oldest work in the backlog waits for a close.
+    /// Whether the oldest work in the backlog waits for a close, and no other work may overtake it.
     pub holds_backlog: bool,
 }
 
@@ -114,7 +114,7 @@ impl Replica {
 
     /// Whether every other member is connected to this leader, and all learners hold back the reads
     /// that would see an ending session. Apache ZooKeeper and earlier releases do not.
-    fn all_members_hide_ending_sessions(&self) -> bool {
+    pub(super) fn all_members_hide_ending_sessions(&self) -> bool {
         let Some(zab) = self.zab() else { return true };
         let is_here = |server| {
             server == self.shared.settings.server || zab.learners().any(|it| it.server == server)
@@ -188,6 +188,7 @@ impl Replica {
         let state = self.shared.state.read();
         let (closes, applied) = (&mut self.closes, state.last_zxid());
         closes.in_flight.retain(|zxid| applied < *zxid);
+        let before = closes.sessions.len();
         closes.sessions.retain(|session, close| match close.stage {
             Stage::Beginning if state.is_ending(*session) => {
                 let from_ms = now.mono_ms + START_DELAY_MS;
@@ -198,6 +199,9 @@ impl Replica {
             _ => state.is_ending(*session),
         });
         drop(state);
+        if closes.sessions.len() < before {
+            self.backlog.unpark();
+        }
         self.release_backlog(now, out);
         self.closes.next_ms = self.propose_close_step(now, applied, out);
     }
@@ -223,7 +227,8 @@ impl Replica {
             return Some(now.mono_ms + START_DELAY_MS);
         }
         let zxid = self.next_zxid(now, out)?;
-        let factor = if self.closes.holds_backlog { URGENT_FACTOR } else { 1 };
+        let writes_wait = self.closes.holds_backlog || self.has_parked_requests();
+        let factor = if writes_wait { URGENT_FACTOR } else { 1 };
         let close = self.closes.sessions.get_mut(&session)?;
         let Stage::Deleting { cursor, .. } = &mut close.stage else {
             close.stage = Stage::Closing;

@@ -94,7 +94,11 @@ impl World<'_> {
         let drains = replica.gives_way() || replica.zab().is_some_and(Zab::restores);
         let checks = &mut self.checks.clients;
         checks.stood.insert(server, applied.0);
-        checks.lives.congestion(server, now_ms, replica.is_congested());
+        let has_parked = replica.has_parked_requests();
+        checks.lives.congestion(server, now_ms, replica.is_congested() || has_parked);
+        if has_parked {
+            self.summary.count_event("steps with parked requests");
+        }
         if drains {
             // It proposes nothing any more, and no end of a session.
             return Ok(());

@@ -2,6 +2,7 @@
 //! `scenarios.rs`, but assert only what clients hear. Server 3 is the first leader of three voters.
 
 mod congestion;
+mod ending_sessions;
 mod failover;
 mod pipelines;
 mod read_only;
