@@ -13,12 +13,14 @@
 //! | [`registry`] | counts the open connections and enforces their limits |
 //! | [`connection`] | runs the task of one connection |
 //! | [`socket`] | writes a connection's output, from its task or from the replica task |
+//! | [`large_buffers`] | frees large output in steps |
 //! | [`liveness`] | keeps the session of a connection alive while it is held back |
 //! | [`close_reason`] | says why a connection ended |
 
 pub mod audit;
 pub mod close_reason;
 pub mod connection;
+pub mod large_buffers;
 pub mod listeners;
 pub mod liveness;
 pub mod port;

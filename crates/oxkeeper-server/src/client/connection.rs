@@ -14,6 +14,7 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::close_reason::CloseReason;
+use super::large_buffers;
 use super::liveness::{self, CheckTimer};
 use super::port::ClientPort;
 use super::socket::Socket;
@@ -26,9 +27,6 @@ use crate::net::transport;
 const READ_AT_ONCE: usize = 64 * 1024;
 /// After writing more bytes than this at once, a task with more to do lets other tasks run.
 const LONG_WRITE: usize = 256 << 10;
-/// A larger answer to a four-letter command is freed on another thread, because unmapping its
-/// memory takes milliseconds.
-const LARGE_ANSWER: usize = 4 << 20;
 /// Room for more requests than this is not kept.
 const MANY_INPUTS: usize = 16;
 /// A client that is being closed gets this long to read what is left for it.
@@ -379,9 +377,7 @@ impl<'a> Task<'a> {
                         self.port,
                     );
                     Box::pin(self.answer_and_close(&answer)).await;
-                    if answer.capacity() > LARGE_ANSWER {
-                        tokio::task::spawn_blocking(move || drop(answer));
-                    }
+                    large_buffers::free(answer);
                     return Ok(true);
                 }
             }

@@ -20,8 +20,9 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use super::close_reason::CloseReason;
 use super::connection::Task;
+use super::large_buffers;
 use super::registry::{LimitReached, Registry};
-use super::socket::{CloseOnDrop, Socket};
+use super::socket::{CloseOnDrop, Socket, Writer};
 use crate::auth::identities::Identities;
 use crate::base::clock::Clock;
 use crate::base::logging::connection_line;
@@ -204,7 +205,8 @@ impl ClientPort {
         tokio::spawn(async move {
             let socket = CloseOnDrop(socket);
             let reason = self.serve(&client, &socket.0, tcp, &acceptor).await;
-            let half = std::mem::take(&mut *socket.0.writer.lock()).half;
+            let Writer { half, output, .. } = std::mem::take(&mut *socket.0.writer.lock());
+            large_buffers::free(output);
             let (session, gone) = (client.session(), matches!(reason, CloseReason::ClosedByClient));
             let close = move || {
                 half.into_iter().for_each(WriteHalf::close);

@@ -11,6 +11,7 @@ use oxkeeper_replica::{Client, Connection, Written};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::large_buffers;
 use crate::net::stream::WriteHalf;
 
 /// An output buffer with a larger capacity is freed as soon as it is empty, so that a burst on
@@ -158,7 +159,7 @@ impl Writer {
 fn empty(buffer: &mut Vec<u8>) {
     buffer.clear();
     if MAX_KEPT_CAPACITY < buffer.capacity() {
-        *buffer = Vec::new();
+        large_buffers::free(std::mem::take(buffer));
     }
 }
 
