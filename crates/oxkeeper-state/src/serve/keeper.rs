@@ -13,6 +13,10 @@ use super::{Read, decode, work};
 use crate::tree::ReadView;
 use crate::watch::Modes;
 
+/// The number of znodes of a multiRead that are prefetched together, so that their cache misses
+/// overlap.
+const PREFETCHED: usize = 64;
+
 /// Selects the reads that a connection may send, and the form of their replies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Dialect {
@@ -75,7 +79,12 @@ impl Read<'_> {
         self.defers_statistics.set(true);
         let mut effects = Vec::with_capacity(reads.len());
         let (before, mut left) = (out.len(), self.max_payload(OpCode::MultiRead));
-        for read in &reads {
+        for (index, read) in reads.iter().enumerate() {
+            if index.is_multiple_of(PREFETCHED)
+                && let Some(next) = reads.get(index..index + PREFETCHED)
+            {
+                self.state.tree.bring_near(next.iter().map(|read| &*read.path));
+            }
             MultiHeader { kind: read.op.code(), done: false, err: 0 }.encode(out);
             let start = out.len();
             let result = self.put_result(read, left, out);
