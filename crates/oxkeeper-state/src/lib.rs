@@ -41,6 +41,7 @@ pub mod quota;
 pub mod reply;
 mod restore;
 pub mod serve;
+mod slab;
 pub mod state;
 pub mod tree;
 pub mod walk;

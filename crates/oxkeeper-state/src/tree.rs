@@ -17,7 +17,6 @@ mod node;
 mod paths;
 mod read_view;
 mod segment;
-mod slab;
 
 use std::num::NonZero;
 
@@ -27,6 +26,7 @@ use smallvec::SmallVec;
 
 use crate::owner::{OwnerKind, OwnerRules};
 use crate::path::cut_last;
+use crate::slab::Slab;
 use crate::{AclId, digest};
 use blobs::{Blob, Blobs};
 pub(crate) use frozen::FrozenView;
@@ -36,7 +36,6 @@ use node::{Digests, NONE, Node, Origins, Record, Stamp};
 pub(crate) use paths::PathBuffer;
 use read_view::ReadViews;
 pub(crate) use read_view::{ReadView, Source};
-use slab::Slab;
 
 /// A znode of a [`Tree`]. Valid until the next mutation of the tree; afterwards it may name another
 /// node, and must not be used.

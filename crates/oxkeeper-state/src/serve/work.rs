@@ -6,7 +6,7 @@
 /// The work of any request: decoding it, one lookup, and the header of its reply.
 pub const REQUEST: usize = 8;
 /// The work of setting or removing one watch.
-pub const WATCH: usize = 16;
+pub const WATCH: usize = 32;
 /// The work of building the path of one ephemeral znode, and of its share of the sorting.
 pub(super) const EPHEMERAL: usize = 8;
 

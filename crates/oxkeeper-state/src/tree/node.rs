@@ -6,8 +6,8 @@ use hashbrown::HashTable;
 use oxkeeper_proto::snapshot::StatPersisted;
 
 use super::blobs::Blob;
-use super::slab::Slab;
 use crate::AclId;
+use crate::slab::Slab;
 
 /// No node.
 pub(super) const NONE: u32 = u32::MAX;

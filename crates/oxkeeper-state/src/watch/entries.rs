@@ -9,7 +9,6 @@ use oxkeeper_proto::client::Id;
 
 use super::slots::SlotSet;
 use super::{Modes, WatcherId};
-use crate::free_slots::FreeSlots;
 
 /// A table with room for so few is not made smaller.
 const SMALL: usize = 14;
@@ -162,58 +161,49 @@ pub(super) struct WatcherEntry {
     pub(super) notified: u64,
 }
 
-/// Values in reused slots.
+/// A slab that drops the values that are removed, and knows which slots are free.
 #[derive(Debug)]
-pub(super) struct Slab<T> {
-    slots: Vec<Option<T>>,
-    free: FreeSlots,
-}
+pub(super) struct Slab<T>(crate::slab::Slab<Option<T>>);
 
 impl<T> Default for Slab<T> {
     fn default() -> Self {
-        Slab { slots: Vec::new(), free: FreeSlots::default() }
+        Slab(crate::slab::Slab::new())
     }
 }
 
 impl<T> Slab<T> {
     pub(super) fn len(&self) -> usize {
-        self.slots.len() - self.free.len()
+        self.0.len()
     }
 
     /// Bytes taken, used or not, without what the values point to.
     pub(super) fn memory(&self) -> usize {
-        self.slots.capacity() * size_of::<Option<T>>()
+        self.0.memory()
     }
 
     pub(super) fn insert(&mut self, value: T) -> u32 {
-        if let Some(slot) = self.free.pop() {
-            self.slots[slot as usize] = Some(value);
-            return slot;
-        }
-        let slot = u32::try_from(self.slots.len()).expect("fewer than 2^32 paths");
-        self.slots.push(Some(value));
-        slot
+        self.0.insert(Some(value))
     }
 
     pub(super) fn remove(&mut self, slot: u32) {
-        self.slots[slot as usize] = None;
-        self.free.push(slot);
+        *self.0.get_mut(slot) = None;
+        self.0.release(slot);
     }
 
     pub(super) fn get(&self, slot: u32) -> &T {
-        self.slots[slot as usize].as_ref().expect("the slot is in use")
+        self.0.get(slot).as_ref().expect("the slot is in use")
     }
 
     pub(super) fn get_mut(&mut self, slot: u32) -> &mut T {
-        self.slots[slot as usize].as_mut().expect("the slot is in use")
+        self.0.get_mut(slot).as_mut().expect("the slot is in use")
     }
 
     /// The slots from `first` on with their numbers, including the free ones.
     pub(super) fn slots_from(&self, first: usize) -> impl Iterator<Item = (usize, Option<&T>)> {
-        (first..self.slots.len()).map(|slot| (slot, self.slots[slot].as_ref()))
+        (first..self.0.slots() as usize).map(|slot| (slot, self.0.get(slot as u32).as_ref()))
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &T> {
-        self.slots.iter().flatten()
+        self.slots_from(0).filter_map(|(_, value)| value)
     }
 }

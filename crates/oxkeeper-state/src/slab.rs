@@ -8,38 +8,43 @@ const CHUNK: usize = 1 << CHUNK_BITS;
 
 /// A slab. Freed slots are used again, the last freed first.
 #[derive(Debug)]
-pub(super) struct Slab<T> {
+pub(crate) struct Slab<T> {
     chunks: Vec<Vec<T>>,
     free: FreeSlots,
 }
 
 impl<T> Slab<T> {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Slab { chunks: Vec::new(), free: FreeSlots::default() }
     }
 
     /// Slots ever used; every index is below it.
-    pub(super) fn slots(&self) -> u32 {
+    pub(crate) fn slots(&self) -> u32 {
         match self.chunks.split_last() {
             None => 0,
             Some((last, full)) => (full.len() * CHUNK + last.len()) as u32,
         }
     }
 
+    /// The number of slots that are in use.
+    pub(crate) fn len(&self) -> usize {
+        self.slots() as usize - self.free.len()
+    }
+
     /// Bytes taken, used or not, without what the values point to.
-    pub(super) fn memory(&self) -> usize {
+    pub(crate) fn memory(&self) -> usize {
         self.chunks.iter().map(|chunk| chunk.capacity() * size_of::<T>()).sum()
     }
 
-    pub(super) fn get(&self, index: u32) -> &T {
+    pub(crate) fn get(&self, index: u32) -> &T {
         &self.chunks[(index >> CHUNK_BITS) as usize][index as usize & (CHUNK - 1)]
     }
 
-    pub(super) fn get_mut(&mut self, index: u32) -> &mut T {
+    pub(crate) fn get_mut(&mut self, index: u32) -> &mut T {
         &mut self.chunks[(index >> CHUNK_BITS) as usize][index as usize & (CHUNK - 1)]
     }
 
-    pub(super) fn insert(&mut self, value: T) -> u32 {
+    pub(crate) fn insert(&mut self, value: T) -> u32 {
         if let Some(index) = self.free.pop() {
             *self.get_mut(index) = value;
             return index;
@@ -57,7 +62,7 @@ impl<T> Slab<T> {
     }
 
     /// Gives the slot back. Its value stays until the slot is used again.
-    pub(super) fn release(&mut self, index: u32) {
+    pub(crate) fn release(&mut self, index: u32) {
         self.free.push(index);
     }
 }
