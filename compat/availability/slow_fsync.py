@@ -5,6 +5,9 @@
 A seccomp filter suspends fsync, fdatasync and pwrite, and a helper process lets each call continue after the delay. A
 pwrite is delayed only if its file was opened with O_DSYNC or O_SYNC, because it then includes a flush. Calls of
 different threads are delayed in parallel. The program keeps this process's id, and the helper ends with it.
+
+Suspending a call takes time even without a delay, so a pwrite is suspended only if it writes whole sectors. That covers
+both servers: Oxkeeper uses O_DSYNC only together with O_DIRECT, and Apache ZooKeeper does not use it.
 """
 
 import ctypes
@@ -31,9 +34,10 @@ class _Calls(NamedTuple):
 
 
 _CALLS = {"x86_64": _Calls(0xC000003E, 317, 74, 75, 18), "aarch64": _Calls(0xC00000B7, 277, 82, 83, 68)}
+_SECTOR = 512
 # Constants of linux/prctl.h, linux/filter.h and linux/seccomp.h.
 _SET_NO_NEW_PRIVS, _SET_TIMERSLACK = 38, 29
-_LOAD, _JUMP_IF_EQUAL, _RETURN = 0x20, 0x15, 0x06
+_LOAD, _JUMP_IF_EQUAL, _JUMP_IF_ANY_BIT, _RETURN = 0x20, 0x15, 0x45, 0x06
 _ALLOW, _USER_NOTIF = 0x7FFF0000, 0x7FC00000
 _SET_MODE_FILTER, _NEW_LISTENER, _CONTINUE = 1, 8, 1
 _NOTIF_RECV, _NOTIF_SEND, _NOTIF_SIZE = 0xC0502100, 0xC0182101, 80
@@ -49,11 +53,13 @@ def _install_filter(calls: _Calls) -> int:
     """Returns the descriptor on which the suspended calls are announced."""
     program = [
         (_LOAD, 0, 0, 4),
-        (_JUMP_IF_EQUAL, 0, 4, calls.architecture),
+        (_JUMP_IF_EQUAL, 0, 6, calls.architecture),
         (_LOAD, 0, 0, 0),
-        (_JUMP_IF_EQUAL, 3, 0, calls.fsync),
-        (_JUMP_IF_EQUAL, 2, 0, calls.fdatasync),
-        (_JUMP_IF_EQUAL, 1, 0, calls.pwrite),
+        (_JUMP_IF_EQUAL, 5, 0, calls.fsync),
+        (_JUMP_IF_EQUAL, 4, 0, calls.fdatasync),
+        (_JUMP_IF_EQUAL, 0, 2, calls.pwrite),
+        (_LOAD, 0, 0, 32),  # The third argument, which is the length.
+        (_JUMP_IF_ANY_BIT, 0, 1, _SECTOR - 1),
         (_RETURN, 0, 0, _ALLOW),
         (_RETURN, 0, 0, _USER_NOTIF),
     ]

@@ -47,6 +47,7 @@ def measure(args: argparse.Namespace, kind: str, round_trip_ms: float, directory
             load = ["--workload", "write", "--connections", 1, "--znodes", 10]
             latency = bench(server.address, args.seconds, *load, warmup_s=0.3)["latency"]["write"]
             p50_ms, limit_ms = latency["p50_us"] / 1000, trips * measured_trip_ms + fsync_ms
+            assert p50_ms > limit_ms, "the writes have escaped the delay of the links or of fsync"
             nominal_ms = trips * round_trip_ms + args.fsync_ms
             figures = (p50_ms, latency["p99_us"] / 1000, limit_ms, p50_ms / limit_ms, p50_ms / nominal_ms)
             rows.append([f"{round_trip_ms:g}", role, title(kind), *(f"{figure:.2f}" for figure in figures)])
