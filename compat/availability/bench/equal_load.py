@@ -25,8 +25,6 @@ from .output import progress, table
 from .plot import line_charts
 
 ETCD = "etcd"
-#: The JVM is warm when a run is not this much faster than the best one before it.
-WARM_GAIN = 1.03
 #: The machine counts as idle when its CPUs do nothing for this share of `IDLE_S` seconds.
 IDLE_SHARE, IDLE_S = 0.9, 0.25
 #: A measurement begins after this many seconds even if the machine is not idle.
@@ -45,7 +43,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--connections", type=int, default=64, help="number of clients")
     parser.add_argument("--seconds", type=float, default=5, help="duration of each measurement")
     parser.add_argument("--rounds", type=int, default=3, help="measurements of each server at each rate")
-    parser.add_argument("--warmups", type=int, default=10, help="most runs that warm the JVM and find its highest rate")
+    parser.add_argument("--warmups", type=int, default=16, help="runs that warm the JVM and find its highest rate")
     parser.add_argument("--svg", type=Path, help="file for a plot of the latencies against the rate")
 
 
@@ -96,9 +94,9 @@ def load(args: argparse.Namespace, group: harness.Ensemble, rate: int | None = N
 
 
 def highest_rate(args: argparse.Namespace, group: harness.Ensemble) -> float:
-    """Repeats a saturating load until two runs in a row bring no gain, and returns the best rate."""
+    """Repeats a saturating load and returns the best rate. The JVM's rate can stall and then rise again."""
     rates: list[float] = []
-    while len(rates) < args.warmups and (len(rates) < 3 or max(rates[-2:]) > WARM_GAIN * max(rates[:-2])):
+    for _ in range(args.warmups):
         rates.append(load(args, group).per_second)
         progress(f"{group[0].kind} at saturation: {rates[-1]:,.0f} a second")
     return max(rates)
