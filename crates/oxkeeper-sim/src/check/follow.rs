@@ -2,7 +2,7 @@
 //! connections.
 
 use oxkeeper_node::PortEvent;
-use oxkeeper_proto::failover::CONFIRMATION;
+use oxkeeper_proto::failover::{CONFIRMATION, SERVER_CXID};
 use oxkeeper_proto::ids::session_password;
 use oxkeeper_proto::quorum::{Packet, PacketKind, RevalidateRequest};
 use oxkeeper_proto::txn::Payload;
@@ -191,6 +191,8 @@ impl World<'_> {
         });
         if header.kind == OpCode::CloseSession.code() && header.cxid == 0 {
             self.aim_at_expiry(header.client_id);
+        } else if header.kind == OpCode::CreateSession.code() && header.cxid == SERVER_CXID {
+            self.aim_at_ending(header.client_id);
         }
         Ok(())
     }

@@ -20,6 +20,8 @@ pub enum Aimed {
     Change,
     /// Changes a subtree that another client is listing.
     ChangeSubtree,
+    /// Deletes an ephemeral of this session, which is ending, and sends a pipeline behind that.
+    DeleteEphemeralOf(i64),
     /// Drops the connection with writes in flight, resumes the session on any server, and writes
     /// at once.
     Reconnect {
@@ -70,6 +72,22 @@ impl World<'_> {
         }
     }
 
+    /// Makes one client wait for a session that begins to end in steps, and all clients send
+    /// requests that may or may not overtake it.
+    pub fn aim_at_ending(&mut self, session: i64) {
+        let client = self.dice.below(self.clients.len() as u64) as usize;
+        let delay = self.dice.below(6_000);
+        self.after(delay, Event::Aimed { client, action: Aimed::DeleteEphemeralOf(session) });
+        if self.dice.one_in(3) {
+            let action = Aimed::Reconnect { times: 1 };
+            self.after(delay + 2_000, Event::Aimed { client, action });
+        }
+        for client in 0..self.clients.len() {
+            let delay = delay + self.dice.below(8_000);
+            self.after(delay, Event::Aimed { client, action: Aimed::Pipeline });
+        }
+    }
+
     /// Makes a client give up its session and read from `server` with a new one.
     pub fn visit(&mut self, server: usize) {
         if self.now < self.faults.visited + VISIT_INTERVAL || self.now > self.plan.work_end {
@@ -109,8 +127,14 @@ impl World<'_> {
                 let ops = (0..3).map(|_| me.change_subtree()).collect();
                 self.request(client, conn, ops);
             }
-            Aimed::Pipeline | Aimed::Write | Aimed::Change | Aimed::ChangeSubtree => {}
+            Aimed::DeleteEphemeralOf(session) if me.working().is_some() => {
+                let last = self.checks.clients.model.ephemerals(session, i64::MAX).pop();
+                let delete = last.map(|path| Op::Delete { path: path.to_owned(), version: -1 });
+                let ops = delete.into_iter().chain(me.pipeline()).collect();
+                self.request(client, conn, ops);
+            }
             Aimed::Reconnect { times } => self.reconnect(client, times),
+            _ => {}
         }
     }
 
