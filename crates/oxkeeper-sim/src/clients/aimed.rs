@@ -14,6 +14,8 @@ const VISIT_INTERVAL: u64 = 10_000;
 pub enum Aimed {
     /// Sends a sync, a read and a write of one znode together.
     Pipeline,
+    /// Sends a sync and a write. A read between them would hold the write back during a close.
+    SyncAndWrite,
     /// Sends one write.
     Write,
     /// Changes ACLs and several znodes in a multi.
@@ -84,7 +86,8 @@ impl World<'_> {
         }
         for client in 0..self.clients.len() {
             let delay = delay + self.dice.below(8_000);
-            self.after(delay, Event::Aimed { client, action: Aimed::Pipeline });
+            let action = self.dice.pick(&[Aimed::Pipeline, Aimed::SyncAndWrite]);
+            self.after(delay, Event::Aimed { client, action });
         }
     }
 
@@ -112,6 +115,10 @@ impl World<'_> {
             Aimed::Pipeline if me.working().is_some() => {
                 let ops = me.pipeline();
                 self.summary.count_event("sync, read and write pipelined");
+                self.request(client, conn, ops);
+            }
+            Aimed::SyncAndWrite if me.working().is_some() => {
+                let ops = vec![Op::Sync, me.write()];
                 self.request(client, conn, ops);
             }
             Aimed::Write if me.working().is_some() => {
