@@ -16,7 +16,7 @@ from keeper import wire
 from rawclient import ops
 from rawclient.client import connect_request, frame
 
-from ..bulk import BATCH, call_all, count_of, create_many, name
+from ..bulk import BATCH, call_all, count_of, create_many, name, read_reply
 from ..bystanders import Waits, bystanders
 from ..servers import LIMIT_S, SESSION_TIMEOUT_MS, bench, connect, is_apache, production
 
@@ -170,6 +170,23 @@ def takeover(setup: Setup) -> Rows:
     yield f"the end of a session with {count:,} ephemeral znodes, one of which a third client creates again", waits
 
 
+def fleet(setup: Setup) -> Rows:
+    server, client = setup.start()
+    owners = [connect(server, STEP_LIMIT_S) for _ in range(setup.connections(500))]
+    for number, owner in enumerate(owners):
+        client.call(*ops.create(f"/{number}")).ok()
+        create_many(owner, 1000, ops.create(f"/{number}/########", flags=ops.EPHEMERAL))
+        for other in owners[number % 100 :: 100]:
+            other.ping()
+    with bystanders(server) as waits:
+        for owner in owners:
+            owner.send_all([ops.close_session()])
+        for owner in owners:
+            read_reply(owner)
+            owner.drop()
+    yield f"{len(owners):,} sessions with 1,000 ephemeral znodes each close together", waits
+
+
 def children_and_watches(setup: Setup) -> Rows:
     server, client = setup.start()
     fill(client, count := setup.scaled(1_000_000))
@@ -298,6 +315,7 @@ CAUSES = {
     "log-roll": log_roll,
     "ephemerals": ephemerals,
     "takeover": takeover,
+    "fleet": fleet,
     "watches": children_and_watches,
     "keeper-reads": keeper_reads,
     "remove-recursive": remove_recursive,

@@ -37,7 +37,7 @@ const ENTRY_BYTES: usize = 256;
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     entries: VecDeque<Entry>,
-    /// Older entries that wait for an ending session. `bytes` and `sessions` include them.
+    /// Older entries that wait for the end of a session. `bytes` and `sessions` include them.
     parked: Parked,
     bytes: usize,
     /// The number of entries of each session that has any.
@@ -73,7 +73,11 @@ impl Backlog {
     }
 
     fn pop(&mut self) -> Option<Work> {
-        let Entry { work, session, bytes } = self.entries.pop_front()?;
+        self.entries.pop_front().map(|entry| self.release(entry))
+    }
+
+    /// Stops counting an entry that was removed, and returns its work.
+    fn release(&mut self, Entry { work, session, bytes }: Entry) -> Work {
         self.bytes -= bytes;
         let count = self.sessions.get_mut(&session).expect("every entry is counted");
         *count -= 1;
@@ -84,7 +88,12 @@ impl Backlog {
             // A burst must not pin its memory.
             *self = Backlog::default();
         }
-        Some(work)
+        work
+    }
+
+    /// Whether a request of the session waits here.
+    pub fn has_work_of(&self, session: SessionId) -> bool {
+        self.sessions.contains_key(&session)
     }
 
     /// Returns the parked entries to the front, where each is checked again.
@@ -125,14 +134,26 @@ impl Replica {
         self.backlog.bytes
     }
 
-    /// Whether some requests wait for an ending session, while those of other sessions go on.
+    /// Whether some requests wait for the end of a session, while those of other sessions go on.
     pub fn has_parked_requests(&self) -> bool {
         !self.backlog.parked.is_empty()
     }
 
-    /// Whether the work waits for an ending session, or must follow other work that does.
+    /// Whether later writes of other sessions may be committed before `work`. Apache ZooKeeper needs
+    /// the writes that it forwards in one order, also as an observer behind an observer master.
+    fn may_be_overtaken(&self, work: &Work) -> bool {
+        let (Some(link), Some(zab)) = (work.link(), self.zab()) else { return true };
+        let is_linked = |server| zab.learners().any(|learner| learner.server == server);
+        let members = zab.members().committed();
+        self.moves.hiding_links.contains(&link)
+            && members.servers.keys().all(|id| members.is_voter(*id) || is_linked(*id))
+    }
+
+    /// Whether the work waits for the end of a session, or must follow other work that does.
     fn is_blocked(&self, work: &Work) -> bool {
-        self.backlog.parked.precedes(work) || self.must_wait_for_close(work)
+        self.backlog.parked.precedes(work)
+            || self.must_wait_for_close(work)
+            || self.exceeds_close_limits(work)
     }
 
     /// Keeps work that must wait for the leader's queues to drain, and returns any other work.
@@ -150,7 +171,7 @@ impl Replica {
         let waits = match class {
             Class::Write | Class::Session => true,
             Class::Ordered => !empty || self.backlog.parked.precedes(&work),
-            Class::Resume => self.backlog.sessions.contains_key(&session),
+            Class::Resume => self.backlog.has_work_of(session),
         };
         if !waits {
             return Some(work);
@@ -184,14 +205,28 @@ impl Replica {
             if !self.is_blocked(&oldest.work) {
                 let work = self.backlog.pop().expect("the backlog has an oldest entry");
                 self.run(now, work, out);
-            } else if self.all_members_hide_ending_sessions() {
+            } else if self.may_be_overtaken(&oldest.work) {
                 let Backlog { entries, parked, .. } = &mut self.backlog;
                 parked.push(entries.pop_front().expect("the backlog has an oldest entry"));
             } else {
-                // An Apache ZooKeeper learner needs the writes of all its sessions in one order.
                 self.closes.holds_backlog = true;
                 return;
             }
+        }
+    }
+
+    /// Runs the parked closes whose turn has come. Unlike [`Backlog::unpark`], it does not check
+    /// thousands of others again that still have to wait.
+    pub(super) fn release_parked_closes(&mut self, now: Now, out: &mut Vec<Output>) {
+        while let Some(oldest) = self.backlog.parked.oldest()
+            && !self.exceeds_close_limits(oldest)
+        {
+            if self.is_congested() || self.must_wait_for_close(oldest) {
+                return self.backlog.unpark();
+            }
+            let entry = self.backlog.parked.pop().expect("there is an oldest entry");
+            let work = self.backlog.release(entry);
+            self.run(now, work, out);
         }
     }
 

@@ -507,7 +507,12 @@ impl Replica {
             return;
         }
         let sessions = &self.sessions;
-        let heard = |session| sessions.get(&session).map(|client| client.heard_ms());
+        // A client whose write waits for the end of another session can neither ping nor reconnect.
+        let writes_wait = self.writes_wait_for_close();
+        let heard = |session| match writes_wait && self.backlog.has_work_of(session) {
+            true => Some(now.mono_ms),
+            false => sessions.get(&session).map(|client| client.heard_ms()),
+        };
         let budget = self.shared.maintenance_limits().expiry_checks;
         let ephemerals = |session| self.shared.state.read().ephemerals_count_of(session);
         for session in self.tracker.expired_within(now.mono_ms, budget, heard, ephemerals) {

@@ -28,6 +28,11 @@ const START_DELAY_MS: u64 = 10;
 const MAX_STEPS_IN_FLIGHT: usize = 3;
 /// The steps are this many times larger while writes wait for the close, which then ends sooner.
 const URGENT_FACTOR: usize = 4;
+/// Maximum number of sessions that end in steps at the same time, because each request is checked
+/// against all of them. Further ones stay whole until their turn.
+const MAX_ENDING_SESSIONS: usize = 16;
+/// Closes wait once those in flight delete more ephemerals than `close_at_once` divided by this.
+const IN_FLIGHT_DIVISOR: usize = 8;
 
 /// The sessions that this leader or standalone server is closing in steps.
 #[derive(Debug, Default)]
@@ -35,6 +40,9 @@ pub(super) struct Closes {
     sessions: BTreeMap<SessionId, Close>,
     /// The zxids of the proposals of these closes that are not applied yet.
     in_flight: VecDeque<Zxid>,
+    /// The zxid of the last closeSession that deletes ephemerals by itself, until it is applied, and
+    /// the number of ephemerals of all such transactions since none was in flight.
+    at_once: Option<(Zxid, usize)>,
     /// When the next step is due. Without a time it waits for a commit.
     pub next_ms: Option<u64>,
     /// Whether the oldest work in the backlog waits for a close, and no other work may overtake it.
@@ -82,7 +90,8 @@ pub(super) fn is_step(state: &State, header: &TxnHeader) -> bool {
 
 impl Replica {
     /// Returns the transaction `zxid` that begins a close in steps, if the session needs one and all
-    /// members can hide it. The caller must then submit it in place of the closeSession.
+    /// members can hide it. The caller must then submit it in place of the closeSession. Otherwise
+    /// this counts the ephemerals that the closeSession `zxid` deletes.
     pub(super) fn begin_close_in_steps(
         &mut self,
         now: Now,
@@ -97,6 +106,10 @@ impl Replica {
             || self.prepare.is_closing(session)
             || !self.all_members_hide_ending_sessions()
         {
+            if ephemerals > 0 {
+                let earlier = self.closes.at_once.map_or(0, |(_, count)| count);
+                self.closes.at_once = Some((zxid, earlier + ephemerals));
+            }
             return None;
         }
         tracing::info!(
@@ -114,7 +127,7 @@ impl Replica {
 
     /// Whether every other member is connected to this leader, and all learners hold back the reads
     /// that would see an ending session. Apache ZooKeeper and earlier releases do not.
-    pub(super) fn all_members_hide_ending_sessions(&self) -> bool {
+    fn all_members_hide_ending_sessions(&self) -> bool {
         let Some(zab) = self.zab() else { return true };
         let is_here = |server| {
             server == self.shared.settings.server || zab.learners().any(|it| it.server == server)
@@ -179,10 +192,30 @@ impl Replica {
         }
     }
 
+    /// Whether the work ends a session with ephemerals, and must wait until earlier closes are done.
+    /// Many sessions that close together would otherwise pause the server like one large session.
+    pub(super) fn exceeds_close_limits(&self, work: &Work) -> bool {
+        let close_at_once = self.shared.maintenance_limits().close_at_once;
+        let max_ephemerals = match self.closes.at_once {
+            Some((_, in_flight)) if close_at_once / IN_FLIGHT_DIVISOR < in_flight => 0,
+            _ if MAX_ENDING_SESSIONS <= self.closes.sessions.len() => close_at_once,
+            _ => return false,
+        };
+        work.closed_session().is_some_and(|session| {
+            !self.closes.sessions.contains_key(&session)
+                && max_ephemerals < self.shared.state.read().ephemerals_count_of(session)
+        })
+    }
+
+    /// Whether some work in the backlog waits for the end of a session.
+    pub(super) fn writes_wait_for_close(&self) -> bool {
+        self.closes.holds_backlog || self.has_parked_requests()
+    }
+
     /// Proposes one step of the closes, and runs the work that has waited for them. Call it after
     /// the committed transactions are applied.
     pub(super) fn continue_closes(&mut self, now: Now, out: &mut Vec<Output>) {
-        if self.closes.sessions.is_empty() {
+        if self.closes.sessions.is_empty() && self.closes.at_once.is_none() {
             return;
         }
         let state = self.shared.state.read();
@@ -199,8 +232,11 @@ impl Replica {
             _ => state.is_ending(*session),
         });
         drop(state);
+        let has_applied_all = closes.at_once.take_if(|(zxid, _)| *zxid <= applied).is_some();
         if closes.sessions.len() < before {
             self.backlog.unpark();
+        } else if has_applied_all {
+            self.release_parked_closes(now, out);
         }
         self.release_backlog(now, out);
         self.closes.next_ms = self.propose_close_step(now, applied, out);
@@ -227,8 +263,7 @@ impl Replica {
             return Some(now.mono_ms + START_DELAY_MS);
         }
         let zxid = self.next_zxid(now, out)?;
-        let writes_wait = self.closes.holds_backlog || self.has_parked_requests();
-        let factor = if writes_wait { URGENT_FACTOR } else { 1 };
+        let factor = if self.writes_wait_for_close() { URGENT_FACTOR } else { 1 };
         let close = self.closes.sessions.get_mut(&session)?;
         let Stage::Deleting { cursor, .. } = &mut close.stage else {
             close.stage = Stage::Closing;

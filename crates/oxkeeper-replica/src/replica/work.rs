@@ -6,7 +6,8 @@
 
 use std::sync::Arc;
 
-use oxkeeper_proto::SessionId;
+use oxkeeper_proto::quorum::{PacketKind, Request};
+use oxkeeper_proto::{OpCode, SessionId};
 use oxkeeper_zab::LinkId;
 
 use super::in_flight::Answer;
@@ -39,6 +40,31 @@ impl Work {
             | Work::Decided { client, .. } => Some(client),
             _ => None,
         }
+    }
+
+    /// The link that the work came from, if it came from a learner.
+    pub fn link(&self) -> Option<LinkId> {
+        match self {
+            Work::Input(Input::Zab(oxkeeper_zab::Input::FromLearner(link, _)))
+            | Work::Throttled { link, .. } => Some(*link),
+            _ => None,
+        }
+    }
+
+    /// The session that the work ends, if it is a closeSession or an expiry.
+    pub fn closed_session(&self) -> Option<SessionId> {
+        let (op, session) = match self {
+            Work::Expire(session) => return Some(*session),
+            Work::Input(Input::Request { client, op, .. }) => (*op, client.session()),
+            Work::Input(Input::Zab(oxkeeper_zab::Input::FromLearner(_, packet)))
+                if packet.known_kind() == Some(PacketKind::Request) =>
+            {
+                let request = Request::decode(packet.data.as_deref()?).ok()?;
+                (request.op, request.session)
+            }
+            _ => return None,
+        };
+        (op == OpCode::CloseSession.code()).then_some(session)
     }
 }
 

@@ -19,7 +19,7 @@ fn number<T: std::str::FromStr>(word: &str) -> T {
 
 /// The first line of a script: `solo`, or `ensemble n [leader-does-not-serve] [snapshots] [local-sessions]
 /// [observers n] [masters] [queue-limit bytes] [max-buffer bytes] [read-only] [reconfig]
-/// [failover [except id]] [last-counter n] [close-in-steps]`.
+/// [failover [except id]] [last-counter n] [close-at-once n]`.
 pub fn rules(line: &str) -> Rules {
     let words: Vec<&str> = line.split(' ').collect();
     let after = |word| words.iter().position(|it| *it == word).map(|at| words[at + 1]);
@@ -37,7 +37,7 @@ pub fn rules(line: &str) -> Rules {
         failover: words.contains(&"failover"),
         without_failover: after("except").map(number),
         last_counter: after("last-counter").map(number),
-        close_in_steps: words.contains(&"close-in-steps"),
+        close_at_once: after("close-at-once").map(number),
     }
 }
 

@@ -1,12 +1,13 @@
-//! A write that waits for an ending session delays only the requests that must follow it.
+//! A write that waits for an ending session delays only the requests that must follow it, and
+//! sessions that close together take turns.
 
 use super::{heard, run, with_client};
 use crate::world::World;
 
-const THREE: &str = "ensemble 3 failover close-in-steps";
+const THREE: &str = "ensemble 3 failover close-at-once 0";
 const NOTHING: [&str; 0] = [];
 /// Client A is at a standalone server, at the leader, and at a follower.
-const PLACES: [(&str, i64); 3] = [("solo close-in-steps", 1), (THREE, 3), (THREE, 1)];
+const PLACES: [(&str, i64); 3] = [("solo close-at-once 0", 1), (THREE, 3), (THREE, 1)];
 
 /// Returns a world in which A waits to create `/e`, an ephemeral of an ending session. B and C are
 /// at the same server. The deletes begin only when time passes.
@@ -77,11 +78,67 @@ fn the_next_leader_carries_out_a_waiting_write() {
 }
 
 #[test]
-fn no_write_is_overtaken_while_a_member_may_run_other_software() {
-    let mut world = with_waiting_write(THREE, 1);
-    run(&mut world, "crash 2 | B: set / b | C: set /a c");
+fn no_write_is_overtaken_while_an_observer_may_be_behind_its_link() {
+    let mut world = with_waiting_write(&format!("{THREE} observers 1"), 1);
+    run(&mut world, "crash 4 | B: set / b | C: set /a c");
     assert_eq!(heard(&mut world, "C"), NOTHING);
     run(&mut world, "pass 50");
     assert_eq!(heard(&mut world, "B"), ["set / b -> ok"]);
     assert_eq!(heard(&mut world, "C"), ["set /a c -> ok"]);
+}
+
+#[test]
+fn other_sessions_go_on_after_the_leader_is_lost() {
+    for server in [1, 2] {
+        let mut world = with_waiting_write(THREE, server);
+        run(&mut world, "crash 3 | settle | B: set /a b");
+        assert_eq!(heard(&mut world, "B"), ["set /a b -> ok"]);
+        assert_eq!(heard(&mut world, "A"), NOTHING);
+        run(&mut world, "pass 50");
+        assert!(heard(&mut world, "O").contains(&"close -> ok".to_owned()));
+    }
+}
+
+#[test]
+fn a_session_does_not_expire_while_it_waits_for_a_close() {
+    let mut world = with_waiting_write("solo close-at-once 0", 1);
+    run(&mut world, "D connects 1 400 | hold 1 | D: set / d | D vanishes");
+    run(&mut world, "D resumes 1 400 | pass 2000 | release 1 | pass 50");
+    assert_eq!(heard(&mut world, "D").last().unwrap(), "the same session, timeout 400 ms");
+}
+
+/// Connects `count` clients to `server`, each with one ephemeral, and returns their names.
+fn owners(world: &mut World, server: i64, count: usize) -> Vec<String> {
+    let names: Vec<_> = (0..count).map(|number| format!("O{number}")).collect();
+    for name in &names {
+        run(world, &format!("{name} connects {server} | {name}: create /{name} x ephemeral"));
+        heard(world, name);
+    }
+    names
+}
+
+#[test]
+fn closes_with_many_ephemerals_in_total_are_proposed_in_turns() {
+    for server in [1, 3] {
+        let mut world = with_client("ensemble 3 close-at-once 16", server);
+        let owners = owners(&mut world, server, 10);
+        run(&mut world, "hold");
+        owners.iter().for_each(|name| run(&mut world, &format!("{name}: close")));
+        assert_eq!(world.replica(3).outstanding_proposals(), 3);
+        run(&mut world, "A: set /a new; close");
+        assert_eq!(world.replica(3).outstanding_proposals(), 5);
+        run(&mut world, "release");
+        owners.iter().for_each(|name| assert_eq!(heard(&mut world, name)[0], "close -> ok"));
+    }
+}
+
+#[test]
+fn very_many_large_sessions_do_not_block_an_unrelated_parent() {
+    let mut world = with_client("solo close-at-once 0", 1);
+    let owners = owners(&mut world, 1, 70);
+    owners.iter().for_each(|name| run(&mut world, &format!("{name}: close")));
+    run(&mut world, "A: create /a/b x | A: ls /a");
+    assert_eq!(heard(&mut world, "A"), ["create /a/b x -> ok", "ls /a -> [\"b\"]"]);
+    run(&mut world, "pass 1000");
+    owners.iter().for_each(|name| assert_eq!(heard(&mut world, name)[0], "close -> ok"));
 }

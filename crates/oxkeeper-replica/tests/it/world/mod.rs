@@ -56,8 +56,8 @@ pub struct Rules {
     pub without_failover: Option<ServerId>,
     /// Replaces the default of `Limits::last_counter`.
     pub last_counter: Option<u32>,
-    /// Every session that has an ephemeral ends in steps.
-    pub close_in_steps: bool,
+    /// Replaces the default of `MaintenanceLimits::close_at_once`.
+    pub close_at_once: Option<usize>,
 }
 
 /// What travels on a quorum link.
@@ -210,7 +210,7 @@ impl World {
             config.prepare.max_txn_bytes = 2 * bytes;
         }
         let (voters, snapshots, now) = (self.rules.voters, self.rules.snapshots, self.now());
-        let Rules { observers, masters, queue_limit, reconfig, close_in_steps, .. } = self.rules;
+        let Rules { observers, masters, queue_limit, reconfig, close_at_once, .. } = self.rules;
         config.prepare.auth.skip_acl = reconfig;
         let mut limits = oxkeeper_zab::Limits::default();
         limits.queued_bytes = queue_limit.unwrap_or(limits.queued_bytes);
@@ -221,8 +221,8 @@ impl World {
         let mut state = disk::tree(&server.disk.log);
         state.set_last_zxid(history.last_zxid);
         let shared = Arc::new(Shared::new(*state, settings, 1));
-        if close_in_steps {
-            let limits = MaintenanceLimits { close_at_once: 0, ..MaintenanceLimits::DEFAULT };
+        if let Some(close_at_once) = close_at_once {
+            let limits = MaintenanceLimits { close_at_once, ..MaintenanceLimits::DEFAULT };
             shared.set_maintenance_limits(limits);
         }
         let mut out = Vec::new();
