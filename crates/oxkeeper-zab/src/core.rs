@@ -5,6 +5,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_proto::failover::SUSPECTING;
 use oxkeeper_proto::identity::{Identity, Standing};
 use oxkeeper_proto::quorum::{NO_VOTE, Notification, ServerState};
 use oxkeeper_proto::{Epoch, Epochs, ServerId, Zxid};
@@ -347,6 +348,9 @@ impl Core {
         if looks && self.current > 0 && (n.peer_epoch == 0 || n.leader == from) {
             // Nobody votes for an older history than its own.
             self.tells_of_history(from, n.peer_epoch != 0);
+        } else if n.state == SUSPECTING && n.peer_epoch > 0 {
+            // Only a synchronized learner suspects a leader, and it names its own currentEpoch.
+            self.tells_of_history(from, true);
         }
         let tells = looks && (n.leader == from || n.leader == NO_VOTE && n.zxid.0 != NO_VOTE);
         if tells && self.members.contains(from) {

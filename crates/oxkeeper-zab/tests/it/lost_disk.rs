@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use oxkeeper_proto::failover::SUSPECTING;
 use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_proto::{ServerId, Zxid};
 use oxkeeper_zab::{DiskRequest, Input, Output, Voted};
@@ -38,6 +39,20 @@ fn who_has_forgotten_its_votes_makes_nobody_lead() {
     server.input(Input::Notified { from: 1, notification });
     server.timeout();
     assert_eq!(server.zab.state(), ServerState::Leading, "server 1 has not forgotten");
+}
+
+/// Its vote for itself would show that too, but a later vote can replace it before it is sent.
+#[test]
+fn a_member_that_suspects_a_leader_is_not_empty_any_more() {
+    let mut server = server(&[1, 2, 3], false);
+    assert_eq!(supported_by_an_empty(&mut server, 2), ServerState::Looking);
+    let mut suspicion = vote(ServerState::Following, 1, Zxid::ZERO, 1, 1);
+    suspicion.state = SUSPECTING;
+    for notification in [suspicion, vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1)] {
+        server.input(Input::Notified { from: 2, notification });
+    }
+    server.timeout();
+    assert_eq!(server.zab.state(), ServerState::Leading);
 }
 
 #[test]
