@@ -272,6 +272,11 @@ impl Replica {
         if !closes && self.moves.left.contains(&client.id) {
             // The leader fails the write with `SessionMoved`, which would close the connection too.
             self.let_go(session);
+            // That error would also close the new connection, if it has the same xid in flight. It
+            // is only requested to keep Apache ZooKeeper's zxids, which move records change anyway.
+            if self.zab().is_some_and(|zab| zab.logs_moves()) {
+                return;
+            }
         } else {
             self.remember(session, InFlight { xid, client, kind });
         }

@@ -159,3 +159,18 @@ fn an_observer_master_drops_its_waiting_write_when_the_session_tries_the_observe
         assert_eq!(heard(&mut world, "B")[1..], ["sync -> ok", "get /a -> \"old\""]);
     }
 }
+
+#[test]
+fn a_write_on_a_connection_that_its_session_has_left_does_not_close_the_new_one() {
+    for rules in ["ensemble 3 observers 1 failover", "ensemble 3 observers 1 masters failover"] {
+        let moves = [1, 2, 4].into_iter().flat_map(|from| (1..=4).map(move |to| (from, to)));
+        for (from, to) in moves.filter(|(from, to)| from != to) {
+            let mut world = with_client(rules, from);
+            run(&mut world, &format!("B resumes {to} as A | B: sync | hold | A counts from 9"));
+            run(&mut world, "A: set /a late | B counts from 9 | B: set /a new; get /a | release");
+            let answers = [RESUMED, "sync -> ok", "set /a new -> ok", "get /a -> \"new\""];
+            assert_eq!(heard(&mut world, "B"), answers, "{rules}, from {from} to {to}");
+            assert_eq!(heard(&mut world, "A")[0], "is closed");
+        }
+    }
+}
