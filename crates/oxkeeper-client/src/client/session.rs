@@ -386,6 +386,11 @@ impl SessionTask {
                 XID_AUTH => self.claimed(header.err)?,
                 _ => self.answered(header, body)?,
             }
+            if header.err == ErrorCode::SessionClosedRequireAuth.code() {
+                // The server closes the connection next. A request that was sent on it meanwhile
+                // would fail with a connection reset, which hides the cause.
+                return Err(Left::Lost("the server accepts only authenticated clients".to_owned()));
+            }
         }
         Ok(())
     }

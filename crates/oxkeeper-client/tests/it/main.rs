@@ -10,6 +10,8 @@ mod greeting;
 mod authority;
 mod keeper;
 mod keeper_detection;
+mod mock;
+mod required_authentication;
 
 use std::fs;
 use std::path::{Path, PathBuf};
