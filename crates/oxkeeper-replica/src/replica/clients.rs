@@ -273,8 +273,8 @@ impl Replica {
             // The leader fails the write with `SessionMoved`, which would close the connection too.
             self.let_go(session);
             // That error would also close the new connection, if it has the same xid in flight. It
-            // is only requested to keep Apache ZooKeeper's zxids, which move records change anyway.
-            if self.zab().is_some_and(|zab| zab.logs_moves()) {
+            // is requested only with `electionHoldTime=0`, which keeps Apache ZooKeeper's zxids.
+            if self.zab().is_some_and(|zab| zab.failover().hold_ms > 0) {
                 return;
             }
         } else {

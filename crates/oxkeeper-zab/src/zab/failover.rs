@@ -19,6 +19,11 @@ impl Zab {
         self.core.logs_moves = matches!(self.role, Role::Leading(_)) && failover.hold_ms > 0;
     }
 
+    /// This server's own failover settings.
+    pub fn failover(&self) -> Failover {
+        self.core.failover
+    }
+
     /// Whether the current leader logs a move record when a session changes its server.
     pub fn logs_moves(&self) -> bool {
         self.core.logs_moves
