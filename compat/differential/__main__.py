@@ -50,11 +50,15 @@ def random_runs(args):
     failed = 0
     for index, name in enumerate(names):
         kind = generate_members.KINDS[name]
-        pair = partial(kind.pair, args.target, kind.settings)
-        seeds = list(args.seeds[index::len(names)])
-        failed += runs_of_one_kind(args, pair, kind.generator, seeds, f" --ensemble {name}")
-        if failed and not args.keep_going:
-            break
+        seeds_by_settings = {}
+        for seed in args.seeds[index::len(names)]:
+            settings = generate_members.settings_for(kind, kind.generator(seed).steps(args.ops))
+            seeds_by_settings.setdefault(tuple(settings.items()), []).append(seed)
+        for settings, seeds in seeds_by_settings.items():
+            pair = partial(kind.pair, args.target, dict(settings))
+            failed += runs_of_one_kind(args, pair, kind.generator, seeds, f" --ensemble {name}")
+            if failed and not args.keep_going:
+                return failed
     return failed
 
 
@@ -96,8 +100,11 @@ def main():
     if args.replay:
         with open(args.replay) as file:
             kind = generate_members.KINDS.get(args.ensemble)
-            pair = partial(kind.pair, args.target, kind.settings) if kind else partial(run.Pair, args.target)
-            difference = run.fails(pair, steps.load(file.read()))
+            loaded = steps.load(file.read())
+            pair = partial(run.Pair, args.target)
+            if kind:
+                pair = partial(kind.pair, args.target, generate_members.settings_for(kind, loaded))
+            difference = run.fails(pair, loaded)
         print(difference or "no difference")
         return 1 if difference else 0
     if args.seeds is None and not args.scenario:

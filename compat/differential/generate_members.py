@@ -166,3 +166,10 @@ KINDS = {
     "fixed-members": Kind(EnsemblePair, {"reconfigEnabled": "false"}, MemberGenerator),
     "read-only": Kind(ReadOnlyPair, UPGRADED, ReaderGenerator),
 }
+
+
+def settings_for(kind: Kind, steps: list[tuple]) -> dict[str, str]:
+    """The servers' settings for a run. A run that resumes a session turns off the election hold, because its move
+    records use zxids that Apache ZooKeeper does not use (docs/spec/failover.md 4)."""
+    resumes = any(step[0] == "connect" and "of" in step[2] for step in steps)
+    return kind.settings | ({"oxkeeper.electionHoldTime": "0"} if resumes else {})
