@@ -108,6 +108,8 @@ struct Inner {
     pending: RequestQueue,
     /// Present while the read at the front of `pending` is answered over several turns.
     unfinished: Option<Box<Unfinished>>,
+    /// See [`Client::is_closed_by_ending_session`].
+    closed_by_ending_session: bool,
     /// The work of the task since it was last asked to yield.
     worked: usize,
     /// The position in the admission queue, while the next request waits for capacity.
@@ -193,6 +195,7 @@ impl Client {
                 out: Outgoing::default(),
                 pending: RequestQueue::default(),
                 unfinished: None,
+                closed_by_ending_session: false,
                 worked: 0,
                 ticket: None,
                 abandoned: None,
@@ -429,6 +432,12 @@ impl Client {
     /// Is the connection to be closed?
     pub fn is_closing(&self) -> bool {
         self.inner.lock().is_closing()
+    }
+
+    /// Whether the connection is closed because a read between two pipelined writes would have seen
+    /// a part of the ephemerals of an ending session. Source: `docs/spec/large-sessions.md` 3.
+    pub fn is_closed_by_ending_session(&self) -> bool {
+        self.inner.lock().closed_by_ending_session
     }
 
     /// Makes the connection task look at its output.

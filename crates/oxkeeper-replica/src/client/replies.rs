@@ -220,6 +220,7 @@ impl Inner {
                          of the ephemeral znodes of a session that is ending. The client can \
                          reconnect and read again"
                     );
+                    self.closed_by_ending_session = true;
                     self.phase = ConnectionPhase::Closing;
                     return Ok(());
                 }

@@ -224,11 +224,15 @@ impl World<'_> {
 
     /// Checks that the server has a reason to close a connection with a session. The amount that
     /// its client sends or reads is no reason.
-    fn check_close(&self, server: usize, id: ConnId) -> Result<(), Violation> {
+    fn check_close(&mut self, server: usize, id: ConnId) -> Result<(), Violation> {
         let Some(process) = &self.servers[server].process else { return Ok(()) };
         let Some(Accepted { client, opened_at, .. }) = process.clients.get(&id) else {
             return Ok(());
         };
+        if client.is_closed_by_ending_session() {
+            self.summary.count_event("pipelined read closed by an ending session");
+            return Ok(());
+        }
         let (session, checks) = (client.session(), &self.checks.clients);
         let silent_ms = self.clocks(server).mono_ms.saturating_sub(client.heard_ms());
         let has_reason = session == 0

@@ -142,3 +142,30 @@ fn very_many_large_sessions_do_not_block_an_unrelated_parent() {
     run(&mut world, "pass 1000");
     owners.iter().for_each(|name| assert_eq!(heard(&mut world, name)[0], "close -> ok"));
 }
+
+const READ_BETWEEN_WRITES: &str = "A: set /a one; get /e; set /a two";
+
+/// Returns a world in which A is at `server`, and O, at the leader, owns `/e` and `/f`.
+fn with_owner(server: i64) -> World {
+    let mut world = with_client(THREE, server);
+    run(&mut world, "O connects 3 | O: create /e old ephemeral; create /f old ephemeral");
+    world
+}
+
+#[test]
+fn a_read_between_two_writes_waits_for_a_close_that_has_begun() {
+    for server in [1, 3] {
+        let mut world = with_owner(server);
+        run(&mut world, &format!("O: close | {READ_BETWEEN_WRITES} | pass 50"));
+        let answers = ["set /a one -> ok", "get /e -> NoNode", "set /a two -> ok"];
+        assert_eq!(heard(&mut world, "A"), answers);
+    }
+}
+
+#[test]
+fn a_read_between_two_writes_that_were_taken_before_a_close_precedes_its_deletes() {
+    let mut world = with_owner(1);
+    run(&mut world, &format!("mute 1 | {READ_BETWEEN_WRITES} | O: close | unmute 1 | pass 50"));
+    let answers = ["set /a one -> ok", "get /e -> \"old\"", "set /a two -> ok"];
+    assert_eq!(heard(&mut world, "A"), answers);
+}
