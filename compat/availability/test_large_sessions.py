@@ -9,7 +9,7 @@ from rawclient.client import connect_request, frame
 
 from .bulk import create_many, name
 from .checks import PATIENT
-from .servers import APACHE, LIMIT_S, connect, leader_of
+from .servers import APACHE, LIMIT_S, connect, leader_of, start_led_by_last
 
 #: Ephemerals below each of the two parents. Together they are more than one transaction deletes.
 COUNT = 8000
@@ -136,3 +136,30 @@ def test_a_close_that_a_crash_has_interrupted_is_finished(tmp_path, successor):
     assert children(reader) == [0, 0]
     assert server.metrics()["zk_digest_mismatches_count"] == "0"
     until(lambda: CLOSE_SESSION in [op for _, op, _ in records(server)], LIMIT_S, "the session is closed")
+
+
+def test_closes_that_take_turns_keep_the_order_that_an_apache_follower_needs(tmp_path):
+    if reason := unavailable(APACHE):
+        pytest.skip(reason)
+    group = start_led_by_last(Ensemble([APACHE, "oxkeeper", "oxkeeper"], tmp_path, {**PATIENT, **NO_SNAPSHOTS}))
+    writers = [connect(server) for server in group]
+    for index, writer in enumerate(writers):
+        writer.call(*ops.create(f"/writer{index}")).ok()
+    owners = [connect(server) for _ in range(10) for server in group]
+    for index, owner in enumerate(owners):
+        owner.call(*ops.create(f"/owner{index}")).ok()
+        # Two such closes in flight make the next one wait.
+        create_many(owner, 700, ops.create(f"/owner{index}/########", flags=ops.EPHEMERAL))
+    closes = []
+    for owner in owners:
+        closes.append(owner.send(*ops.close_session()))
+        for index, writer in enumerate(writers):
+            writer.send_all([ops.set_data(f"/writer{index}"), ops.get_data(f"/writer{index}")])
+    for owner, xid in zip(owners, closes, strict=True):
+        owner.reply(xid, LIMIT_S).ok()
+    for server, writer in zip(group, writers, strict=True):
+        versions = [(writer.recv(LIMIT_S).ok().version, writer.recv(LIMIT_S).ok()[1].version) for _ in owners]
+        assert versions == [(version, version) for version in range(1, len(owners) + 1)]
+        writer.call(*ops.sync()).ok()
+        metrics = server.metrics()
+        assert (metrics["zk_ephemerals_count"], metrics["zk_digest_mismatches_count"]) == ("0", "0")
