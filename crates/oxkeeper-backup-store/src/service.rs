@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant, SystemTime};
 
+use oxkeeper_backup::health::Problems;
 use oxkeeper_backup::upload::{Role, Source, Status};
 use oxkeeper_config::BackupConfig;
 use parking_lot::{Condvar, Mutex};
@@ -61,6 +62,7 @@ struct Shared {
 struct State {
     phase: Phase,
     status: Status,
+    problems: Problems,
     /// The open store. The upload thread replaces it after a failure.
     store: Option<Remote>,
 }
@@ -171,6 +173,11 @@ impl Monitor {
     /// The state of the backup after the last step of the uploader.
     pub fn status(&self) -> Status {
         self.0.state.lock().status.clone()
+    }
+
+    /// Returns the current problems of the backup.
+    pub fn problems(&self) -> Problems {
+        self.0.state.lock().problems.clone()
     }
 
     /// The settings of the service.

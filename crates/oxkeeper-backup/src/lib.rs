@@ -26,8 +26,10 @@
 
 pub mod catalog;
 mod error;
+pub mod health;
 pub mod manifest;
 pub mod object;
+pub mod origin;
 pub mod read;
 pub mod replay;
 pub mod restore;

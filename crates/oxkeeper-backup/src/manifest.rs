@@ -7,6 +7,7 @@ use oxkeeper_proto::Zxid;
 use serde::{Deserialize, Serialize};
 
 use crate::object::{Object, sha256};
+use crate::origin::Origin;
 use crate::{Error, FORMAT_VERSION};
 
 /// One version of a timeline's contents. Times are in ms since 1970.
@@ -33,6 +34,22 @@ pub struct Manifest {
     pub gap_ms: Option<i64>,
     /// The ranges, oldest first.
     pub ranges: Vec<Range>,
+    /// The settings of the last uploader. Releases before 0.3.0 neither write nor keep them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy: Option<Policy>,
+    /// The servers that write the timeline. Releases before 0.3.0 neither write nor keep this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
+}
+
+/// The settings of an uploader that commands on other machines must follow.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Policy {
+    /// How far back a restore must be possible, in ms. Zero keeps everything.
+    pub retention_ms: Option<u64>,
+    /// The public keys for which objects are encrypted. It is empty for a plaintext backup.
+    pub age_recipients: Vec<String>,
 }
 
 /// The identity of an ensemble's history.
@@ -257,7 +274,7 @@ impl Manifest {
 }
 
 /// Zxids in JSON, as `"0x100000001"`.
-mod hex {
+pub(crate) mod hex {
     use oxkeeper_proto::Zxid;
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serializer};

@@ -49,6 +49,15 @@ pub trait Store {
     /// Deletes objects. Missing ones are no error.
     fn delete(&self, names: Vec<String>) -> Pending<()>;
 
+    /// Lists the objects of a folder without subfolders whose names sort after `after`. A bucket
+    /// answers this in one request, however many earlier objects or delete markers it has.
+    fn list_after(&self, folder: &str, after: &str) -> Pending<Vec<String>> {
+        let (listing, after) = (self.list(folder), after.to_owned());
+        Box::pin(async move {
+            Ok(listing.await?.objects.into_iter().filter(|name| after < *name).collect())
+        })
+    }
+
     /// Encrypts the contents of an object. Returns `None` if this backup is not encrypted.
     fn encrypt(&self, _plaintext: &[u8]) -> Option<Result<Vec<u8>, StoreError>> {
         None

@@ -14,6 +14,7 @@
 //! | `snapshot_file` | uploads a local snapshot in parts, and checks its seals |
 //! | `single` | adds one snapshot to a backup, for `oxkeeper backup now` |
 
+mod clock;
 mod log_tail;
 mod round;
 mod single;
@@ -26,7 +27,8 @@ use oxkeeper_storage::Disk;
 
 pub use self::single::{Added, SingleSnapshot, add_snapshot};
 pub use self::uploader::Uploader;
-use crate::manifest::Ensemble;
+use crate::manifest::{Ensemble, Policy};
+use crate::origin::Site;
 use crate::{Error, Manifest};
 
 /// The server whose files are uploaded.
@@ -39,6 +41,17 @@ pub trait Source {
     /// How far the server's history is committed. Returns `None` unless the server has a quorum and
     /// an exact tree.
     fn position(&mut self) -> Option<Position>;
+    /// Returns the location of the server, which tells it from a server on a copy of its files.
+    fn site(&mut self) -> Site {
+        Site::default()
+    }
+    /// Returns the id of the timeline that was last passed to [`Source::remember_timeline`].
+    fn remembered_timeline(&self) -> Option<String> {
+        None
+    }
+    /// Stores the id of this server's timeline with its data, so that the loss of the timeline is
+    /// also noticed after a restart.
+    fn remember_timeline(&mut self, _id: &str) {}
     /// Asks the server to write a snapshot soon, if it can be asked.
     fn request_snapshot(&mut self);
     /// Says that purges must keep the transaction `zxid` and all later ones.
@@ -82,6 +95,8 @@ pub struct Settings {
     pub object_bytes: usize,
     /// The number of segments that are moved from the manifest into one index. At least 2.
     pub index_entries: usize,
+    /// The retention and the encryption, which the manifest records for other commands.
+    pub policy: Policy,
 }
 
 impl Settings {
@@ -95,6 +110,7 @@ impl Settings {
             snapshot_log_bytes: 1 << 30,
             object_bytes: 4 << 20,
             index_entries: 32,
+            policy: Policy::default(),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use oxkeeper_backup::manifest::Policy;
 use oxkeeper_backup::upload::{Role, Settings, Source, Status, Uploader};
 use oxkeeper_backup::{Error, StoreError};
 
@@ -29,8 +30,14 @@ pub(super) fn run(shared: &Shared, name: &str, source: &mut impl Source) {
     let config = &shared.config;
     let [interval_ms, snapshot_interval_ms] =
         [config.interval, config.snapshot_interval].map(|time| time.as_millis() as u64);
-    let settings =
-        Settings::new(name.to_owned(), random_token(), interval_ms, snapshot_interval_ms);
+    let policy = Policy {
+        retention_ms: Some(config.retention.as_millis() as u64),
+        age_recipients: config.store.age_recipients.clone(),
+    };
+    let settings = Settings {
+        policy,
+        ..Settings::new(name.to_owned(), random_token(), interval_ms, snapshot_interval_ms)
+    };
     let mut uploads = Uploads {
         shared,
         uploader: Uploader::new(settings),
@@ -93,6 +100,7 @@ impl Uploads<'_> {
             uploaded_bytes: state.status.uploaded_bytes + (new.uploaded_bytes - uploaded_bytes),
             ..new.clone()
         };
+        state.problems.clone_from(self.uploader.problems());
         drop(state);
         self.log.note(new.error.as_ref());
         Some(Duration::from_millis(pause_ms))

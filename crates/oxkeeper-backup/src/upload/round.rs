@@ -97,6 +97,8 @@ impl Uploader {
             manifest.written_ms = source.wall_ms();
             manifest.written_ms += i64::from(manifest.written_ms == timeline.manifest.written_ms);
             manifest.snapshot_since = self.job.as_ref().map(|job| job.upload.generation);
+            manifest.policy = Some(self.settings.policy.clone());
+            self.clock.stamp(&mut manifest, source.mono_ms(), source.wall_ms());
             catalog::commit(store, &mut manifest).await?;
             self.written_ms = now_ms;
             (timeline.manifest, timeline.read_ms) = (manifest, Some(now_ms));
@@ -183,6 +185,7 @@ impl Uploader {
         manifest: &mut Manifest,
         batch: Batch,
     ) -> Result<(), Error> {
+        self.clock.append(manifest, &batch.log);
         let mut range = manifest.ranges.pop().expect("a batch continues a range");
         let generation = manifest.generation;
         if !batch.log.is_empty() {

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 
 use oxkeeper_proto::Zxid;
 
+use super::clock::ClockWatch;
 use super::log_tail::{LogTail, Tail};
 use super::round::SnapshotJob;
 use super::standby::Standby;
 use super::{Position, Role, Settings, Source, Status, ensemble_of};
+use crate::health::{Problem, Problems};
 use crate::manifest::Ensemble;
 use crate::object::Packer;
 use crate::{Catalog, Error, Manifest, Store, catalog};
@@ -25,6 +27,7 @@ pub struct Uploader {
     pub(super) writer: String,
     pub(super) packer: Packer,
     pub(super) tail: LogTail,
+    pub(super) clock: ClockWatch,
     /// The snapshot that is being uploaded.
     pub(super) job: Option<SnapshotJob>,
     /// The name and length of the last local snapshot that could not be used.
@@ -50,6 +53,7 @@ pub struct Uploader {
     /// No request is made before this time, after a failure.
     retry_ms: u64,
     status: Status,
+    problems: Problems,
 }
 
 /// The timeline that a member follows.
@@ -144,6 +148,7 @@ impl Uploader {
             packer: Packer::new(settings.token),
             settings,
             tail: LogTail::default(),
+            clock: ClockWatch::default(),
             job: None,
             unusable: None,
             requested_ms: None,
@@ -157,12 +162,18 @@ impl Uploader {
             has_rival: false,
             retry_ms: 0,
             status: Status::default(),
+            problems: Problems::new(),
         }
     }
 
     /// The state of the backup after the last step.
     pub fn status(&self) -> &Status {
         &self.status
+    }
+
+    /// Returns the problems of the backup after the last step.
+    pub fn problems(&self) -> &Problems {
+        &self.problems
     }
 
     /// Makes the next step upload what is committed, however recent the last upload is.
@@ -193,6 +204,8 @@ impl Uploader {
         };
         if let Some(Timeline { manifest, read_ms: Some(_), .. }) = &self.timeline {
             self.status.describe(manifest);
+            let jump = self.clock.problem(manifest, source.mono_ms(), source.wall_ms());
+            self.problems = jump.map(|text| (Problem::ClockJump, text)).into_iter().collect();
             if let Some(range) = manifest.ranges.last() {
                 source.keep_logs_from(range.end.last);
             }
@@ -416,6 +429,7 @@ impl Uploader {
         if !timeline.is_active {
             self.succeeded();
         }
+        self.clock.observe(&manifest, now_ms, source.wall_ms());
         timeline.standby.observe(now_ms, &manifest, patience_ms);
         (timeline.manifest, timeline.read_ms) = (manifest, Some(now_ms));
         Ok(true)
