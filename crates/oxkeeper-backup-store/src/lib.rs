@@ -12,6 +12,7 @@
 //! | `explain` | turns a failed request into one line without secrets |
 //! | `encryption` | encrypts and decrypts objects with age |
 //! | `service` | runs the uploader, pruning and verification as a [`Service`] |
+//! | `site` | tells a data directory from its copy, and a mounted folder from its mount point |
 
 mod cloud;
 mod credentials;
@@ -20,12 +21,14 @@ mod explain;
 mod folder;
 mod remote;
 mod service;
+mod site;
 #[cfg(test)]
 mod tests;
 
 pub use folder::is_backup_folder;
 pub use remote::{Remote, open, open_or_create};
 pub use service::{Monitor, Service, wall_ms};
+pub use site::{directory_id, mount_point};
 
 /// Why a store cannot be opened. The message has a hint, and no secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,8 +1,9 @@
 //! The threads of a continuous backup, in a server or next to one.
 //!
 //! One thread drives the [`Uploader`](oxkeeper_backup::upload::Uploader). Another prunes and
-//! verifies, so that neither delays an upload. Both run at a lower priority than the server,
-//! survive their own panics, and never make the caller wait for the store.
+//! verifies, so that neither delays an upload. A third logs problems, also while the others hang.
+//! All run at a lower priority than the server, survive their own panics, and never
+//! make the caller wait for the store.
 //!
 //! | module | job |
 //! |---|---|
@@ -10,10 +11,12 @@
 //! | `maintenance` | prunes, verifies, and tests the store's conditional put |
 //! | `interruptible` | ends requests in flight when the service stops |
 //! | `failure_log` | logs a lasting failure rarely, and its end |
+//! | `problem_log` | logs the problems of the uploader likewise |
 
 mod failure_log;
 mod interruptible;
 mod maintenance;
+mod problem_log;
 #[cfg(test)]
 mod tests;
 mod uploads;
@@ -25,12 +28,13 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant, SystemTime};
 
-use oxkeeper_backup::health::Problems;
+use oxkeeper_backup::health::{Problem, Problems};
 use oxkeeper_backup::upload::{Role, Source, Status};
 use oxkeeper_config::BackupConfig;
 use parking_lot::{Condvar, Mutex};
 use tokio::sync::watch;
 
+use self::interruptible::{Interruptible, ManifestMutex};
 use crate::Remote;
 
 /// How long the last upload may delay a shutdown.
@@ -56,13 +60,19 @@ struct Shared {
     changed: Condvar,
     /// Becomes true with [`Phase::Stopped`], for requests in flight.
     stop: watch::Sender<bool>,
+    manifests: ManifestMutex,
 }
 
 #[derive(Default)]
 struct State {
     phase: Phase,
     status: Status,
+    /// The problems that the maintenance thread has found.
     problems: Problems,
+    /// The problems that the uploader had after its last step.
+    upload_problems: Problems,
+    /// When the uploader's current step counts as hanging. It cannot report that itself.
+    step_deadline: Option<Instant>,
     /// The open store. The upload thread replaces it after a failure.
     store: Option<Remote>,
 }
@@ -94,10 +104,12 @@ impl Service {
             state: Mutex::default(),
             changed: Condvar::new(),
             stop: watch::Sender::new(false),
+            manifests: ManifestMutex::default(),
         });
         let mut service = Service { shared, threads: Vec::new() };
         service.spawn("backup", move |shared| uploads::run(shared, &name, &mut source))?;
         service.spawn("backup-verify", maintenance::run)?;
+        service.spawn("backup-health", problem_log::run)?;
         Ok(service)
     }
 
@@ -177,7 +189,8 @@ impl Monitor {
 
     /// Returns the current problems of the backup.
     pub fn problems(&self) -> Problems {
-        self.0.state.lock().problems.clone()
+        let state = self.0.state.lock();
+        state.upload_problems().into_iter().chain(state.problems.clone()).collect()
     }
 
     /// The settings of the service.
@@ -196,7 +209,23 @@ impl Monitor {
     }
 }
 
+impl State {
+    fn upload_problems(&self) -> Problems {
+        let mut problems = self.upload_problems.clone();
+        if self.step_deadline.is_some_and(|deadline| deadline <= Instant::now()) {
+            let text = "The backup is behind, because its store or the local disk has been slow to \
+                        answer for several intervals. Check that the store is reachable";
+            problems.insert(Problem::Behind, text.to_owned());
+        }
+        problems
+    }
+}
+
 impl Shared {
+    fn interruptible(&self, store: Remote) -> Interruptible {
+        Interruptible { store, stop: self.stop.subscribe(), manifests: self.manifests.clone() }
+    }
+
     fn stop(&self) {
         self.state.lock().phase = Phase::Stopped;
         self.changed.notify_all();

@@ -4,10 +4,14 @@
 //! two writers can replace a given generation. A copy of the newest one makes the loss of either
 //! object visible and harmless. Source: `docs/spec/backup-format.md` 4.
 
+use crate::store::ManifestLock;
 use crate::{Error, Manifest, Store, StoreError};
 
-/// Old generations are deleted together when there are more than this many.
-const MAX_GENERATIONS: usize = 12;
+/// Old generations are deleted together, once in this many generations.
+const DELETE_PERIOD: u64 = 8;
+/// A writer lists only this many earlier generations, so that a store which keeps them all, or
+/// their delete markers, does not slow it down. A prune deletes older ones.
+const LISTED_GENERATIONS: u64 = 32;
 /// This many generations are kept then, for readers that have just listed them.
 const KEPT_GENERATIONS: u64 = 4;
 /// How often a change is repeated after another writer has come first.
@@ -46,16 +50,9 @@ impl Catalog {
     }
 
     pub(crate) async fn load(store: &dyn Store) -> Result<Catalog, Error> {
-        let number = |name: &String| {
-            let number = name.strip_prefix("timeline-")?.parse().ok()?;
-            (*name == folder(number) && number < u32::MAX).then_some(number)
-        };
-        let mut numbers: Vec<u32> =
-            store.list("").await?.folders.iter().filter_map(number).collect();
-        numbers.sort_unstable();
         let mut catalog = Catalog::default();
-        for number in numbers {
-            match load(store, number, &mut catalog.warnings).await {
+        for number in numbers(store).await? {
+            match load(store, number, 0, &mut catalog.warnings).await {
                 Ok(Some(manifest)) => catalog.timelines.push(manifest),
                 Ok(None) => continue,
                 Err(error) if error.is_damage() => catalog.unreadable.push((number, error)),
@@ -72,13 +69,55 @@ impl Catalog {
     }
 }
 
-async fn generations(store: &dyn Store, timeline: u32) -> Result<Vec<u64>, Error> {
-    let listing = store.list(&format!("{}/manifests", folder(timeline))).await?;
+/// Lists the numbers of the timelines in ascending order.
+pub(crate) async fn numbers(store: &dyn Store) -> Result<Vec<u32>, Error> {
+    let number = |name: &String| {
+        let number = name.strip_prefix("timeline-")?.parse().ok()?;
+        (*name == folder(number) && number < u32::MAX).then_some(number)
+    };
+    let mut numbers: Vec<u32> = store.list("").await?.folders.iter().filter_map(number).collect();
+    numbers.sort_unstable();
+    Ok(numbers)
+}
+
+/// Lists the generations from `lowest` on, in ascending order.
+async fn generations(store: &dyn Store, timeline: u32, lowest: u64) -> Result<Vec<u64>, Error> {
+    let after = format!("{:012}.json", lowest.saturating_sub(1));
+    let names = store.list_after(&format!("{}/manifests", folder(timeline)), &after).await?;
     let number = |name: &String| {
         let digits = name.strip_suffix(".json").filter(|digits| digits.len() == 12)?;
         digits.parse().ok()
     };
-    Ok(listing.objects.iter().filter_map(number).collect())
+    let mut generations: Vec<u64> = names.iter().filter_map(number).collect();
+    generations.sort_unstable();
+    Ok(generations)
+}
+
+/// Finds the newest generation. This takes one request if it is `expected` or a later one.
+async fn newest(store: &dyn Store, timeline: u32, expected: u64) -> Result<Option<u64>, Error> {
+    let listed = generations(store, timeline, expected).await?.pop();
+    if listed.is_some() || expected == 0 {
+        return Ok(listed);
+    }
+    // A listing on NFS can lack a file that another machine has just written.
+    match store.get(&generation_name(timeline, expected)).await {
+        Ok(_) => Ok(Some(expected)),
+        Err(StoreError::NotFound(_)) => Ok(generations(store, timeline, 0).await?.pop()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Whether the store still has `manifest`, and no later generation.
+pub(crate) async fn is_newest(store: &dyn Store, manifest: &Manifest) -> Result<bool, Error> {
+    let Manifest { timeline, generation, .. } = *manifest;
+    // The contents are compared, because a new timeline can have the number of a deleted one.
+    let stored = store.get(&generation_name(timeline, generation));
+    let later = generations(store, timeline, generation + 1).await;
+    match stored.await {
+        Ok(bytes) => Ok(later?.is_empty() && bytes == manifest.encode()),
+        Err(StoreError::NotFound(_)) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Reads one manifest. The inner error is damage, and the outer one a failure of the store.
@@ -102,16 +141,19 @@ async fn get(
 }
 
 /// Reads the newest manifest of a timeline. Returns `None` if the timeline does not exist.
+/// `expected` is a generation that has probably been written, or 0.
 pub(crate) async fn load(
     store: &dyn Store,
     timeline: u32,
+    expected: u64,
     warnings: &mut Vec<Error>,
 ) -> Result<Option<Manifest>, Error> {
     let (mut listed, mut looked_again) = (None, false);
     loop {
         // The copy is written last, so in this order it is never newer than an intact listing.
         let copy = get(store, timeline, &copy_name(timeline)).await?;
-        let newest = generations(store, timeline).await?.into_iter().max();
+        let expected = copy.as_ref().map_or(0, |copy| copy.generation).max(expected);
+        let newest = newest(store, timeline, expected).await?;
         let name = generation_name(timeline, newest.unwrap_or(1));
         let original = get(store, timeline, &name).await?;
         if original.is_err() && newest.is_some() && listed != newest {
@@ -158,40 +200,86 @@ async fn is_empty(store: &dyn Store, timeline: u32) -> Result<bool, Error> {
     Ok(store.list(&folder(timeline)).await?.objects.is_empty())
 }
 
+/// The optional requests of a commit that the store has refused, as a write-once store does.
+#[derive(Debug, Default)]
+pub(crate) struct Refusals {
+    /// The copy of the manifest was not replaced.
+    pub copy: Option<StoreError>,
+    /// Old generations were not deleted.
+    pub delete: Option<StoreError>,
+}
+
 /// Writes `manifest` as the generation after its own, and updates that number.
 ///
 /// # Errors
 ///
 /// After any error, including [`Error::Conflict`], the change may have taken effect or not. The
 /// caller must read the manifest again.
-pub(crate) async fn commit(store: &dyn Store, manifest: &mut Manifest) -> Result<(), Error> {
-    let timeline = manifest.timeline;
+pub(crate) async fn commit(store: &dyn Store, manifest: &mut Manifest) -> Result<Refusals, Error> {
+    commit_locked(store, &mut store.lock_manifests().await?, manifest).await
+}
+
+async fn commit_locked(
+    store: &dyn Store,
+    unanswered: &mut ManifestLock,
+    manifest: &mut Manifest,
+) -> Result<Refusals, Error> {
     manifest.generation += 1;
-    let bytes = manifest.encode();
-    match store.create(&generation_name(timeline, manifest.generation), bytes.clone()).await {
-        Err(StoreError::AlreadyExists(_)) => return Err(Error::Conflict { timeline }),
-        other => other?,
-    }
-    // The put also succeeds if this generation was written and deleted long ago.
-    let mut all = generations(store, timeline).await?;
-    if all.iter().any(|generation| *generation > manifest.generation) {
+    let Manifest { timeline, generation, .. } = *manifest;
+    let (name, bytes) = (generation_name(timeline, generation), manifest.encode());
+    // A put that has timed out may still arrive, and a store without conditional puts would let it
+    // replace this one. So that put is repeated first, and this change goes into a later generation.
+    unanswered.take_if(|(earlier, _)| *earlier != name);
+    let sent = unanswered.get_or_insert_with(|| (name.clone(), bytes.clone())).1.clone();
+    let is_own = sent == bytes;
+    let is_created = match store.create(&name, sent).await {
+        Ok(()) => true,
+        Err(StoreError::AlreadyExists(_)) => false,
+        Err(error) => return Err(error.into()),
+    };
+    unanswered.take();
+    if !is_created || !is_own {
         return Err(Error::Conflict { timeline });
     }
-    store.put(&copy_name(timeline), bytes).await?;
-    if all.len() > MAX_GENERATIONS {
-        all.retain(|generation| generation + KEPT_GENERATIONS <= manifest.generation);
-        let names = all.into_iter().map(|generation| generation_name(timeline, generation));
-        // The next commit tries again, and a backup must not stop for lack of this permission.
-        if let Err(error) = store.delete(names.collect()).await {
-            tracing::debug!("Cannot delete old manifests: {error}");
-        }
+    // The put also succeeds if this generation was written and deleted long ago.
+    let listed =
+        generations(store, timeline, generation.saturating_sub(LISTED_GENERATIONS)).await?;
+    if listed.last() > Some(&generation) {
+        return Err(Error::Conflict { timeline });
     }
-    Ok(())
+    let copy = store.put(&copy_name(timeline), bytes).await.err();
+    let delete = match generation.is_multiple_of(DELETE_PERIOD) {
+        true => delete_generations(store, manifest, listed).await.err(),
+        false => None,
+    };
+    Ok(Refusals { copy, delete })
+}
+
+/// Deletes all but the newest generations, oldest first, because a lock on them expires first.
+pub(crate) async fn delete_old_generations(
+    store: &dyn Store,
+    manifest: &Manifest,
+) -> Result<(), Error> {
+    let all = generations(store, manifest.timeline, 0).await?;
+    Ok(delete_generations(store, manifest, all).await?)
+}
+
+async fn delete_generations(
+    store: &dyn Store,
+    newest: &Manifest,
+    listed: Vec<u64>,
+) -> Result<(), StoreError> {
+    let old = listed.into_iter().filter(|old| old + KEPT_GENERATIONS <= newest.generation);
+    store.delete(old.map(|old| generation_name(newest.timeline, old)).collect()).await
 }
 
 /// Reads the newest manifest of a timeline that must exist.
-pub(crate) async fn load_existing(store: &dyn Store, timeline: u32) -> Result<Manifest, Error> {
-    let manifest = load(store, timeline, &mut Vec::new()).await?;
+pub(crate) async fn load_existing(
+    store: &dyn Store,
+    timeline: u32,
+    expected: u64,
+) -> Result<Manifest, Error> {
+    let manifest = load(store, timeline, expected, &mut Vec::new()).await?;
     manifest.ok_or_else(|| Error::object(&copy_name(timeline), "is missing"))
 }
 
@@ -203,14 +291,18 @@ pub(crate) async fn update(
     timeline: u32,
     mut change: impl FnMut(&mut Manifest) -> bool,
 ) -> Result<Manifest, Error> {
+    // Finding the newest generation can take long, so the uploader is not locked out meanwhile.
+    let mut expected = load_existing(store, timeline, 0).await?.generation;
     for _ in 0..ATTEMPTS {
-        let mut manifest = load_existing(store, timeline).await?;
+        // On a slow store, this process's uploader would otherwise win every attempt.
+        let mut lock = store.lock_manifests().await?;
+        let mut manifest = load_existing(store, timeline, expected).await?;
         if !change(&mut manifest) {
             return Ok(manifest);
         }
-        match commit(store, &mut manifest).await {
-            Err(Error::Conflict { .. }) => {}
-            result => return result.map(|()| manifest),
+        match commit_locked(store, &mut lock, &mut manifest).await {
+            Err(Error::Conflict { .. }) => expected = manifest.generation,
+            result => return result.map(|_| manifest),
         }
     }
     Err(Error::Conflict { timeline })

@@ -17,6 +17,9 @@
 //! | [`catalog`] | reads and replaces manifests |
 //! | [`object`] | compresses, encrypts, names and checks objects |
 //! | [`upload`] | the uploader, and single snapshots |
+//! | [`origin`] | which servers write a timeline |
+//! | [`audit`] | checks that the objects of a chain exist |
+//! | [`health`] | the kinds of problem that a backup reports |
 //! | [`select`] | finds the timeline and the zxid that a user means |
 //! | [`read`] | streams snapshots and transactions from the store |
 //! | [`replay`] | builds the tree at a zxid |
@@ -24,6 +27,7 @@
 //! | [`verify`] | checks chains, and records the result |
 //! | [`retention`] | removes what the retention window no longer needs |
 
+pub mod audit;
 pub mod catalog;
 mod error;
 pub mod health;

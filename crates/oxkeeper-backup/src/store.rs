@@ -3,12 +3,17 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
+use std::ops::DerefMut;
 use std::pin::Pin;
 use std::rc::Rc;
 
 /// The answer to a request. The request is sent when it is made, not when the answer is awaited,
 /// so several can be in flight at once.
 pub type Pending<T> = Pin<Box<dyn Future<Output = Result<T, StoreError>>>>;
+
+/// Keeps the other threads of this process from replacing a manifest until it is dropped. It
+/// guards the name and the contents of the last manifest whose put may still arrive at the store.
+pub type ManifestLock = Box<dyn DerefMut<Target = Option<(String, Vec<u8>)>>>;
 
 /// Why a request has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -56,6 +61,12 @@ pub trait Store {
         Box::pin(async move {
             Ok(listing.await?.objects.into_iter().filter(|name| after < *name).collect())
         })
+    }
+
+    /// Waits until no other thread of this process replaces a manifest. A process with several
+    /// writers must implement this, because not every store has conditional puts.
+    fn lock_manifests(&self) -> Pending<ManifestLock> {
+        Box::pin(ready(Ok(Box::new(Box::new(None)) as ManifestLock)))
     }
 
     /// Encrypts the contents of an object. Returns `None` if this backup is not encrypted.

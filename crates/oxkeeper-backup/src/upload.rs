@@ -7,20 +7,32 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `uploader` | decides which member uploads, and to which timeline |
+//! | `uploader`, `view` | one step of a member, and the state of its server in that step |
+//! | `choice` | chooses or begins a timeline, and watches the other ones |
+//! | `proof` | decides whether a timeline holds this server's history |
+//! | `follow` | decides which member uploads |
+//! | `audits` | checks regularly that the objects still exist |
+//! | `clock` | records elapsed time and clock jumps in the manifest |
+//! | `problems` | derives the status and the problems |
 //! | `round` | one upload of the active member |
 //! | `standby` | measures how far the manifest is behind this member |
 //! | `log_tail` | reads the transactions that continue a range from the local log |
 //! | `snapshot_file` | uploads a local snapshot in parts, and checks its seals |
 //! | `single` | adds one snapshot to a backup, for `oxkeeper backup now` |
 
+mod audits;
+mod choice;
 mod clock;
+mod follow;
 mod log_tail;
+mod problems;
+mod proof;
 mod round;
 mod single;
 mod snapshot_file;
 mod standby;
 mod uploader;
+mod view;
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::Disk;
@@ -49,11 +61,19 @@ pub trait Source {
     fn remembered_timeline(&self) -> Option<String> {
         None
     }
+    /// Returns the mount point of the folder that held that timeline, if the store is a folder.
+    fn remembered_mount(&self) -> Option<String> {
+        None
+    }
     /// Stores the id of this server's timeline with its data, so that the loss of the timeline is
     /// also noticed after a restart.
     fn remember_timeline(&mut self, _id: &str) {}
     /// Asks the server to write a snapshot soon, if it can be asked.
     fn request_snapshot(&mut self);
+    /// Whether [`Source::request_snapshot`] has an effect.
+    fn writes_snapshots_on_request(&self) -> bool {
+        true
+    }
     /// Says that purges must keep the transaction `zxid` and all later ones.
     fn keep_logs_from(&mut self, zxid: Zxid);
     /// A monotonic clock, in ms.
@@ -112,6 +132,12 @@ impl Settings {
             index_entries: 32,
             policy: Policy::default(),
         }
+    }
+
+    /// The time after which an upload that is due is reported as a problem. The lower limit keeps
+    /// a very short interval from turning every pause of the machine into one.
+    pub fn overdue_ms(&self) -> u64 {
+        (self.interval_ms * 6).max(3_000)
     }
 
     /// The time after which a member takes over from an uploader that makes no progress.
@@ -173,14 +199,19 @@ pub struct Status {
 }
 
 impl Status {
-    fn describe(&mut self, manifest: &Manifest) {
+    /// Takes the figures of this server's timeline, if one is known. A time counts as restorable
+    /// only if the objects of the newest chain are known to exist (`is_intact`).
+    fn describe(&mut self, manifest: Option<&Manifest>, is_intact: bool) {
+        self.timeline = manifest.map(|manifest| manifest.timeline);
+        let unknown = Manifest::default();
+        let manifest = manifest.unwrap_or(&unknown);
         let newest = manifest.restorable().next_back();
         let verified = manifest.snapshots().filter_map(|snapshot| snapshot.verified);
-        self.timeline = Some(manifest.timeline);
+        self.snapshot_ms = newest.map(|range| range.newest().taken_ms);
+        let newest = newest.filter(|_| is_intact);
         self.zxid = newest.map(|range| range.end.through);
         // A time from a leader's wrong clock must not make a stale backup look recent.
         self.complete_ms = newest.map(|range| range.to_ms().min(manifest.written_ms));
-        self.snapshot_ms = newest.map(|range| range.newest().taken_ms);
         self.verified_ms = verified.map(|verified| verified.time_ms).max();
         self.damaged_chains = manifest.snapshots().filter(|it| it.damage.is_some()).count();
         self.gap_ms = manifest.gap_ms;

@@ -22,12 +22,14 @@
 //! | [`load`](mod@load), `replay` | start-up: newest valid snapshot, then the log | 7 |
 //! | [`lost_tail`], `tail` | acknowledged transactions that are gone | 7.1 |
 //! | [`purge`](mod@purge), [`log_hold`] | removing what no start and no backup needs | 11, 10.11 |
+//! | [`backup_timeline`] | remembering where the backup is | 10.12 |
 //!
 //! Invariants of absence: nothing here retries a failed write or sync, starts to write before it is
 //! asked, or applies a transaction.
 
 pub mod acknowledged;
 mod adoption;
+pub mod backup_timeline;
 pub mod container;
 mod decoded_ahead;
 mod direct_file;

@@ -4,6 +4,7 @@ use oxkeeper_proto::Zxid;
 
 use crate::acknowledged::ACKNOWLEDGED;
 use crate::adoption::ADOPTING;
+use crate::backup_timeline::BACKUP_TIMELINE;
 use crate::container::Compression;
 use crate::log_hold::LOG_HOLD;
 use crate::seams::SEAMS;
@@ -21,7 +22,8 @@ pub const SET_ASIDE: &str = "set-aside.";
 pub fn is_common(name: &str) -> bool {
     !name.starts_with(TEMPORARY)
         && !name.starts_with(SET_ASIDE)
-        && ![ACKNOWLEDGED, SEAMS, ADOPTING, "ensemble", "recover", LOG_HOLD].contains(&name)
+        && ![ACKNOWLEDGED, SEAMS, ADOPTING, "ensemble", "recover", LOG_HOLD, BACKUP_TIMELINE]
+            .contains(&name)
 }
 
 /// Name of the log whose first record is `first`.

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use oxkeeper_admin::answers::Summary;
 use oxkeeper_admin::four_letter::{self, Refusal};
+use oxkeeper_backup::origin::Site;
 use oxkeeper_backup::upload::{Position, Source};
 use oxkeeper_cli::Failure;
 use oxkeeper_client::Access;
@@ -213,6 +214,14 @@ impl Source for LiveServer {
 
     /// Another process cannot ask for a snapshot, so the uploader waits for the server's next one.
     fn request_snapshot(&mut self) {}
+
+    fn writes_snapshots_on_request(&self) -> bool {
+        false
+    }
+
+    fn site(&mut self) -> Site {
+        Site { members: Vec::new(), directory: oxkeeper_backup_store::directory_id(&self.disk) }
+    }
 
     /// The directory is only read, so the server purges as it is configured to.
     fn keep_logs_from(&mut self, _: Zxid) {}

@@ -1,17 +1,23 @@
-//! A store whose requests fail as soon as the service stops.
+//! The store as the threads of the service use it: they replace manifests one at a time, and their
+//! requests fail as soon as the service stops.
 
 use std::future::ready;
+use std::sync::Arc;
 
-use oxkeeper_backup::store::{Listing, Pending};
+use oxkeeper_backup::store::{Listing, ManifestLock, Pending};
 use oxkeeper_backup::{Store, StoreError};
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 
 use crate::Remote;
+
+/// The mutex behind a [`ManifestLock`].
+pub(super) type ManifestMutex = Arc<Mutex<Option<(String, Vec<u8>)>>>;
 
 /// Lets a shutdown end even code that blocks on the store, such as a verification.
 pub(super) struct Interruptible {
     pub store: Remote,
     pub stop: watch::Receiver<bool>,
+    pub manifests: ManifestMutex,
 }
 
 impl Interruptible {
@@ -51,6 +57,15 @@ impl Store for Interruptible {
 
     fn delete(&self, names: Vec<String>) -> Pending<()> {
         self.send(|store| store.delete(names))
+    }
+
+    fn list_after(&self, folder: &str, after: &str) -> Pending<Vec<String>> {
+        self.send(|store| store.list_after(folder, after))
+    }
+
+    fn lock_manifests(&self) -> Pending<ManifestLock> {
+        let locked = self.manifests.clone().lock_owned();
+        self.send(|_| Box::pin(async { Ok(Box::new(locked.await) as ManifestLock) }))
     }
 
     fn encrypt(&self, plaintext: &[u8]) -> Option<Result<Vec<u8>, StoreError>> {

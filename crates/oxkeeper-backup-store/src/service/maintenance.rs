@@ -66,7 +66,7 @@ pub(super) fn run(shared: &Shared) {
         }
         let store = store.limited(PARALLEL_REQUESTS);
         drop(state);
-        let pause = work.look(&Interruptible { store, stop: shared.stop.subscribe() }, newest.0);
+        let pause = work.look(&shared.interruptible(store), newest.0);
         last = Some((newest, Instant::now() + pause));
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use oxkeeper_backup::health::Problem;
 use oxkeeper_backup::manifest::Policy;
 use oxkeeper_backup::upload::{Role, Settings, Source, Status, Uploader};
 use oxkeeper_backup::{Error, StoreError};
@@ -22,6 +23,8 @@ struct Uploads<'a> {
     opened: Option<Instant>,
     /// Whether a step has failed since the store was opened, so that its credentials may be stale.
     has_failed: bool,
+    /// The mount point of the folder, once the folder has held this server's backup.
+    mount: Option<String>,
     log: FailureLog,
 }
 
@@ -38,18 +41,22 @@ pub(super) fn run(shared: &Shared, name: &str, source: &mut impl Source) {
         policy,
         ..Settings::new(name.to_owned(), random_token(), interval_ms, snapshot_interval_ms)
     };
+    let step_limit = Duration::from_millis(settings.overdue_ms());
     let mut uploads = Uploads {
         shared,
         uploader: Uploader::new(settings),
         store: None,
         opened: None,
         has_failed: false,
+        mount: source.remembered_mount(),
         log: FailureLog::new("The backup"),
     };
     let mut pause = Duration::ZERO;
     while shared.sleep(pause) == Phase::Running {
+        shared.state.lock().step_deadline = Some(Instant::now() + step_limit);
         uploads.open();
         pause = uploads.step(source).unwrap_or(MIN_REOPEN_PAUSE);
+        shared.state.lock().step_deadline = None;
     }
     uploads.finish(source);
     shared.stop();
@@ -64,19 +71,28 @@ impl Uploads<'_> {
             return;
         }
         (self.opened, self.has_failed) = (Some(Instant::now()), false);
-        let opened = crate::open_or_create(&self.shared.config.store);
+        let opened = match &self.mount {
+            Some(mount) => crate::site::reopen_folder(&self.shared.config.store, mount),
+            None => crate::open_or_create(&self.shared.config.store),
+        };
         // The old store is dropped outside the lock, because that waits for its threads.
         let old = std::mem::replace(&mut self.shared.state.lock().store, opened.clone().ok());
         drop(old);
         match opened {
             Ok(store) => {
-                self.store = Some(Interruptible { store, stop: self.shared.stop.subscribe() });
+                self.store = Some(self.shared.interruptible(store));
             }
             Err(error) => {
                 self.store = None;
                 let error = Error::Store(StoreError::Failed(error.to_string()));
                 self.log.note(Some(&error));
-                let status = &mut self.shared.state.lock().status;
+                let state = &mut *self.shared.state.lock();
+                let status = &mut state.status;
+                if self.mount.is_some() {
+                    (status.zxid, status.complete_ms) = (None, None);
+                    let text = format!("The backup is not restorable: {error}");
+                    state.upload_problems.insert(Problem::NotRestorable, text);
+                }
                 (status.role, status.error) = (Role::Waiting, Some(error));
                 status.failures += 1;
             }
@@ -86,10 +102,13 @@ impl Uploads<'_> {
     /// Runs one step and publishes its result. Returns the pause until the next one, or `None` if
     /// the store is not open or the service has stopped.
     fn step(&mut self, source: &mut impl Source) -> Option<Duration> {
-        let Status { failures, uploaded_bytes, .. } = *self.uploader.status();
+        let Status { failures, uploaded_bytes, timeline, .. } = *self.uploader.status();
         let pause_ms = pollster::block_on(self.uploader.step(self.store.as_ref()?, source));
         let new = self.uploader.status();
         self.has_failed |= new.failures > failures;
+        if new.timeline.is_some() && timeline != new.timeline {
+            self.mount = crate::mount_point(&self.shared.config.store).or(self.mount.take());
+        }
         let mut state = self.shared.state.lock();
         if state.phase == Phase::Stopped {
             return None;
@@ -100,7 +119,7 @@ impl Uploads<'_> {
             uploaded_bytes: state.status.uploaded_bytes + (new.uploaded_bytes - uploaded_bytes),
             ..new.clone()
         };
-        state.problems.clone_from(self.uploader.problems());
+        state.upload_problems.clone_from(self.uploader.problems());
         drop(state);
         self.log.note(new.error.as_ref());
         Some(Duration::from_millis(pause_ms))

@@ -2,14 +2,17 @@
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::snapshot_reader::{looks_valid, snapshot_files};
-use oxkeeper_storage::{Compression, Disk, DiskFile, Place, names};
+use oxkeeper_storage::{Disk, DiskFile, Place};
 
+use super::follow::Timeline;
 use super::log_tail::{Batch, Tail};
+use super::proof::Kinship;
 use super::snapshot_file::{self, SnapshotUpload};
-use super::uploader::{Kinship, Next, Timeline, View};
+use super::uploader::Next;
+use super::view::View;
 use super::{Source, Uploader};
 use crate::manifest::{End, Ensemble, Range, Recorded, Segment, Snapshot};
-use crate::{Error, Manifest, Store, catalog};
+use crate::{Error, Manifest, Store};
 
 /// Maximum number of logs between two manifests. It bounds the work that a lost race wastes.
 const MAX_LOGS: usize = 16;
@@ -27,6 +30,8 @@ pub(super) struct SnapshotJob {
     /// The id of the last range when the upload began.
     range: Option<u64>,
     ensemble: Option<Ensemble>,
+    /// The [`super::Position::history`] that the file belongs to.
+    history: u64,
 }
 
 /// The result of the logs' part of a round.
@@ -44,24 +49,31 @@ enum Logs {
 }
 
 impl Uploader {
+    pub(super) fn is_round_due(&self, now_ms: u64) -> bool {
+        self.round_ms <= now_ms && !(self.is_snapshots_turn && self.job.is_some())
+    }
+
+    /// Uploads the new transactions if a round was due at `now_ms`, and else a part of a snapshot.
     pub(super) async fn round(
         &mut self,
         store: &dyn Store,
         source: &mut impl Source,
         view: &View,
         timeline: &mut Timeline,
+        now_ms: u64,
     ) -> Result<Next, Error> {
-        let now_ms = source.mono_ms();
         let mut manifest = timeline.manifest.clone();
+        let damage = timeline.audits.mark(&mut manifest);
+        let is_due = self.is_round_due(now_ms);
+        self.is_snapshots_turn = false;
         self.job.take_if(|job| !job.fits(view, &manifest));
-        let is_due = self.round_ms <= now_ms;
         let (mut next, mut snapshot) = (Next::Wait, Ok(()));
         if is_due {
             self.round_ms = now_ms + self.settings.interval_ms;
             let restarts = self.job.as_ref().is_some_and(|job| job.begins_range);
             let logs = match restarts {
                 true => Logs::Waiting,
-                false => self.upload_logs(store, source, view, timeline, &mut manifest).await?,
+                false => self.upload_logs(store, source, view, &mut manifest).await?,
             };
             match logs {
                 Logs::Foreign => return Ok(Next::Leave),
@@ -79,10 +91,9 @@ impl Uploader {
                 // The logs must reach the manifest even if no snapshot can be opened.
                 snapshot = self.begin_snapshot(source, view, &manifest, false);
             }
-        }
-        // A part is uploaded only between rounds, so that it never delays a manifest.
-        if !is_due || next == Next::Continue {
-            self.continue_snapshot(store, &mut manifest, view).await?;
+        } else {
+            // A part has a step of its own, so that its failure never discards uploaded logs.
+            self.continue_snapshot(store, source, &mut manifest, view).await?;
         }
         if self.job.as_ref().is_some_and(|job| job.finished.is_none()) {
             next = Next::Continue;
@@ -90,22 +101,36 @@ impl Uploader {
         let is_heartbeat = is_due
             && (self.job.is_some()
                 || manifest.writer != self.writer
+                || manifest.origin.is_none()
+                || timeline.is_claimed()
+                || self.error.is_some()
                 || self.written_ms + self.settings.heartbeat_ms() <= now_ms);
-        if is_heartbeat || has_news(&timeline.manifest, &manifest) {
-            manifest.writer.clone_from(&self.writer);
-            // Other members recognize progress by a change of this time.
-            manifest.written_ms = source.wall_ms();
-            manifest.written_ms += i64::from(manifest.written_ms == timeline.manifest.written_ms);
+        if is_heartbeat || !damage.is_empty() || has_news(&timeline.manifest, &manifest) {
             manifest.snapshot_since = self.job.as_ref().map(|job| job.upload.generation);
-            manifest.policy = Some(self.settings.policy.clone());
-            self.clock.stamp(&mut manifest, source.mono_ms(), source.wall_ms());
-            catalog::commit(store, &mut manifest).await?;
-            self.written_ms = now_ms;
+            let owner = timeline.owner.get_or_insert_with(|| self.packer.unique());
+            self.write(store, source, view, owner, &mut manifest).await?;
             (timeline.manifest, timeline.read_ms) = (manifest, Some(now_ms));
-            self.succeeded();
+            timeline.audits.clear_findings();
+            for error in damage {
+                tracing::error!(
+                    "The backup is damaged: {}. Check what deletes objects in the store, and run \
+                     `oxkeeper backup list` to see what can be restored",
+                    error.to_string().escape_debug()
+                );
+            }
             // The job ends only now, because a failed commit must be repeated with its result.
             if self.job.take_if(|job| !job.fits(view, &timeline.manifest)).is_some() {
                 (self.round_ms, next) = (0, Next::Continue);
+            }
+        }
+        if is_due && self.job.is_some() {
+            // On a slow store the next round is due already. The snapshot gets at least one step,
+            // and as much time as this round, up to an interval, unless logs are waiting.
+            self.is_snapshots_turn = true;
+            if self.round_ms != 0 {
+                let end_ms = source.mono_ms();
+                let share_ms = (end_ms - now_ms).min(self.settings.interval_ms);
+                self.round_ms = self.round_ms.max(end_ms + share_ms);
             }
         }
         snapshot.map(|()| next)
@@ -117,13 +142,11 @@ impl Uploader {
         store: &dyn Store,
         source: &mut impl Source,
         view: &View,
-        timeline: &mut Timeline,
         manifest: &mut Manifest,
     ) -> Result<Logs, Error> {
         let committed = view.position.committed;
         let began_ms = source.mono_ms();
         for _ in 0..MAX_LOGS {
-            let kinship = Kinship::of(view.ensemble.as_ref(), manifest);
             let Some(range) = manifest.ranges.last() else { return Ok(Logs::Gap) };
             let before = range.end;
             let tail =
@@ -131,15 +154,9 @@ impl Uploader {
             if view.renewed(source)?.is_none() {
                 return Ok(Logs::Waiting);
             }
-            // Equal zxids prove nothing unless the history is known to be the same.
-            let is_trusted = match kinship {
-                Kinship::Same => true,
-                Kinship::Unknown => timeline.is_own || has_base_file(&source.disk(), range),
-                Kinship::Recovered | Kinship::Foreign => false,
-            };
             let batch = match tail {
-                Ok(Tail::Continues(batch)) if batch.matched || is_trusted => batch,
-                Ok(Tail::Continues(_) | Tail::Gap) => return Ok(Logs::Gap),
+                Ok(Tail::Continues(batch)) => batch,
+                Ok(Tail::Gap) => return Ok(Logs::Gap),
                 Ok(Tail::Behind) => return Ok(Logs::Waiting),
                 Ok(Tail::Diverged) => return Ok(Logs::Foreign),
                 Err(error) if self.is_stuck(began_ms) => {
@@ -152,7 +169,7 @@ impl Uploader {
             if batch.end.through == before.through && !is_complete {
                 return Ok(if self.is_stuck(began_ms) { Logs::Gap } else { Logs::Waiting });
             }
-            (self.stuck_since_ms, timeline.is_own) = (None, true);
+            self.stuck_since_ms = None;
             if view.ensemble.is_some() && (batch.matched || manifest.ensemble.is_none()) {
                 manifest.ensemble.clone_from(&view.ensemble);
             }
@@ -239,10 +256,8 @@ impl Uploader {
             (timeline.gap_since_ms, timeline.is_active) = (Some(source.mono_ms()), false);
             return Ok(Some(Next::Wait));
         }
-        match Kinship::of(view.ensemble.as_ref(), manifest) {
-            Kinship::Same => {}
-            Kinship::Unknown if timeline.is_own => {}
-            _ => return Ok(Some(Next::Leave)),
+        if Kinship::of(view, manifest) == Kinship::Recovered {
+            return Ok(Some(Next::Leave));
         }
         self.job = None;
         self.begin_snapshot(source, view, manifest, true)?;
@@ -260,7 +275,7 @@ impl Uploader {
         Ok(Some(Next::Wait))
     }
 
-    fn is_snapshot_due(&self, view: &View, manifest: &Manifest) -> bool {
+    pub(super) fn is_snapshot_due(&self, view: &View, manifest: &Manifest) -> bool {
         let Some(range) = manifest.ranges.last() else { return false };
         let newest = range.newest();
         // A segment that begins before the snapshot may consist mostly of earlier transactions.
@@ -314,6 +329,7 @@ impl Uploader {
             begins_range,
             range: manifest.ranges.last().map(|range| range.id),
             ensemble: view.ensemble.clone(),
+            history: view.position.history,
         });
         (self.requested_ms, self.repair_from) = (None, None);
         Ok(())
@@ -323,6 +339,7 @@ impl Uploader {
     async fn continue_snapshot(
         &mut self,
         store: &dyn Store,
+        source: &impl Source,
         manifest: &mut Manifest,
         view: &View,
     ) -> Result<(), Error> {
@@ -330,7 +347,9 @@ impl Uploader {
         if job.finished.is_none() {
             let part_bytes = self.settings.object_bytes;
             match job.upload.step(store, manifest, &mut self.packer, part_bytes).await {
-                Ok(finished) => job.finished = finished,
+                Ok(finished) => {
+                    (job.finished, self.health.snapshot_progress_ms) = (finished, source.mono_ms());
+                }
                 Err(error @ Error::Local(_)) => {
                     self.unusable = self.job.take().map(|job| (job.upload.file, job.length));
                     return Err(error);
@@ -383,6 +402,7 @@ impl SnapshotJob {
         let is_added =
             |it: &Snapshot| self.finished.as_ref().is_some_and(|own| own.index == it.index);
         self.ensemble == view.ensemble
+            && self.history == view.position.history
             && manifest.swept_below <= self.upload.generation
             && range.map(|range| range.id) == self.range
             && !manifest.snapshots().any(is_added)
@@ -400,11 +420,4 @@ fn has_news(old: &Manifest, new: &Manifest) -> bool {
         range.map(|it| (it.id, it.end, it.snapshots.len(), it.recorded.is_some()))
     };
     summary(old) != summary(new) || old.ensemble != new.ensemble
-}
-
-/// Whether `range` consists of a snapshot that has the same name and length as a local file.
-fn has_base_file<D: Disk>(disk: &D, range: &Range) -> bool {
-    let base = range.first();
-    let file = disk.open(Place::Snapshots, &names::snapshot(base.zxid, Compression::None));
-    range.logs.is_empty() && file.and_then(|file| file.len()).is_ok_and(|it| it == base.file_bytes)
 }

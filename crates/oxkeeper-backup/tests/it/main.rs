@@ -2,8 +2,10 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod clones;
 mod damage;
 mod format;
+mod health;
 mod member;
 mod points;
 mod retention;

@@ -1,7 +1,11 @@
 //! A server whose history the tests write by hand, in files like those of Apache ZooKeeper.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
+use oxkeeper_backup::health::Problem;
+use oxkeeper_backup::origin::Site;
 use oxkeeper_backup::replay::{ReplayOptions, Replayed, tree_at, znode_count};
 use oxkeeper_backup::store::MemoryStore;
 use oxkeeper_backup::upload::{Position, Settings, Source, Uploader};
@@ -28,6 +32,12 @@ pub struct Server {
     pub committed: Option<Zxid>,
     pub writes_snapshots: bool,
     pub kept_from: Option<Zxid>,
+    pub site: Site,
+    pub alone: bool,
+    pub history: u64,
+    pub remembered: Option<String>,
+    /// The time that a slow store has added to `now_ms`.
+    pub waited_ms: Rc<Cell<u64>>,
     log: Option<(String, Vec<u8>)>,
 }
 
@@ -49,6 +59,11 @@ impl Server {
             committed: None,
             writes_snapshots: true,
             kept_from: None,
+            site: Site::default(),
+            alone: false,
+            history: 0,
+            remembered: None,
+            waited_ms: Rc::default(),
             log: None,
         };
         server.snapshot();
@@ -126,11 +141,23 @@ impl Source for Server {
         let is_current = self.committed.is_none();
         self.serves.then(|| Position {
             committed: self.committed.unwrap_or(self.last()),
-            history: 0,
-            alone: false,
+            history: self.history,
+            alone: self.alone,
             digest: is_current.then(|| self.state.digest()),
             znodes: is_current.then(|| znode_count(&self.state)),
         })
+    }
+
+    fn site(&mut self) -> Site {
+        self.site.clone()
+    }
+
+    fn remembered_timeline(&self) -> Option<String> {
+        self.remembered.clone()
+    }
+
+    fn remember_timeline(&mut self, id: &str) {
+        self.remembered = Some(id.to_owned());
     }
 
     fn request_snapshot(&mut self) {
@@ -144,11 +171,11 @@ impl Source for Server {
     }
 
     fn mono_ms(&self) -> u64 {
-        self.now_ms
+        self.now_ms + self.waited_ms.get()
     }
 
     fn wall_ms(&self) -> i64 {
-        START_MS + self.now_ms as i64
+        START_MS + self.mono_ms() as i64
     }
 }
 
@@ -165,7 +192,13 @@ pub fn uploader(token: u64) -> Uploader {
 
 impl Member {
     pub fn new(ensemble: u64, token: u64) -> Member {
-        Member { server: Server::new(ensemble), uploader: uploader(token) }
+        let mut server = Server::new(ensemble);
+        server.site.directory = format!("disk {token}");
+        Member { server, uploader: uploader(token) }
+    }
+
+    pub fn problems(&self) -> Vec<Problem> {
+        self.uploader.problems().keys().copied().collect()
     }
 
     /// Lets `ms` pass.

@@ -4,16 +4,19 @@ use std::io;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+use oxkeeper_backup::origin::Site;
 use oxkeeper_backup::upload::{Position, Source};
-use oxkeeper_backup_store::{Service, wall_ms};
+use oxkeeper_backup_store::{Service, directory_id, mount_point, wall_ms};
 use oxkeeper_node::Op;
 use oxkeeper_proto::Zxid;
+use oxkeeper_replica::Replica;
 use oxkeeper_storage::RealDisk;
+use oxkeeper_storage::backup_timeline::BackupTimeline;
 use oxkeeper_storage::log_hold::LogHold;
 
 use crate::base::clock::Clock;
 use crate::base::mailbox::Mailbox;
-use crate::config::{BackupConfig, ServerConfig};
+use crate::config::{BackupConfig, BackupStoreConfig, ServerConfig};
 use crate::driver::disk::{Job, JobQueue};
 use crate::driver::task::Event;
 
@@ -88,6 +91,10 @@ struct ServerSource {
     mailbox: Arc<Mailbox<Event>>,
     jobs: Arc<JobQueue>,
     clock: Clock,
+    store: BackupStoreConfig,
+    site: Site,
+    /// The file `backup-timeline`, unless it names another store.
+    remembered: Option<BackupTimeline>,
 }
 
 impl Source for ServerSource {
@@ -101,9 +108,36 @@ impl Source for ServerSource {
         let (answer, answered) = mpsc::channel();
         self.mailbox.push(Event::Query(Box::new(move |replica, _| {
             // The uploader may have given up.
-            let _ = answer.send(oxkeeper_node::backup::position(replica));
+            let _ = answer.send((oxkeeper_node::backup::position(replica), members(replica)));
         })));
-        answered.recv_timeout(POSITION_TIMEOUT).ok()?
+        let (position, members) = answered.recv_timeout(POSITION_TIMEOUT).ok()?;
+        self.site.members = members;
+        position
+    }
+
+    fn site(&mut self) -> Site {
+        self.site.clone()
+    }
+
+    fn remembered_timeline(&self) -> Option<String> {
+        Some(self.remembered.as_ref()?.id.clone())
+    }
+
+    fn remembered_mount(&self) -> Option<String> {
+        self.remembered.as_ref()?.mount.clone()
+    }
+
+    fn remember_timeline(&mut self, id: &str) {
+        let (url, mount) = (self.store.url.clone(), mount_point(&self.store));
+        let timeline = BackupTimeline { id: id.to_owned(), url, mount };
+        if self.remembered.as_ref() != Some(&timeline)
+            && let Err(error) = self.remembered.insert(timeline).write(&self.hold.disk)
+        {
+            tracing::warn!(
+                "Cannot record the timeline of the backup: {error}. After a restart, this server \
+                 would take an emptied store for a new one"
+            );
+        }
     }
 
     fn request_snapshot(&mut self) {
@@ -123,6 +157,15 @@ impl Source for ServerSource {
     }
 }
 
+/// Returns the quorum addresses of the members. A wildcard address says nothing about a location.
+fn members(replica: &Replica) -> Vec<String> {
+    let servers =
+        replica.zab().into_iter().flat_map(|zab| zab.members().committed().servers.values());
+    let addresses = servers.flat_map(|server| server.quorum_addresses());
+    let named = addresses.filter(|address| !oxkeeper_names::is_wildcard(&address.host));
+    named.map(|address| address.to_string()).collect()
+}
+
 /// Starts the backup if `config` has one. It does not wait for the store.
 pub fn start(
     config: &ServerConfig,
@@ -136,5 +179,10 @@ pub fn start(
         None => "standalone server".to_owned(),
     };
     tracing::info!("Backing up to {} every {:?}", backup.store.url, backup.interval);
-    Service::start(backup.clone(), name, ServerSource { hold, mailbox, jobs, clock }).map(Some)
+    let store = backup.store.clone();
+    let remembered = BackupTimeline::read(&hold.disk).ok().flatten();
+    let remembered = remembered.filter(|timeline| timeline.url == store.url);
+    let site = Site { members: Vec::new(), directory: directory_id(&hold.disk) };
+    let source = ServerSource { hold, mailbox, jobs, clock, store, site, remembered };
+    Service::start(backup.clone(), name, source).map(Some)
 }

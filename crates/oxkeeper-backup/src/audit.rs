@@ -1,0 +1,111 @@
+//! Checks that the objects of a chain exist, without downloading its snapshot or its logs.
+//!
+//! A manifest says only what was uploaded. A lifecycle rule or a person can delete objects later.
+//! An audit is cheap enough to repeat every few intervals; [`crate::verify`] checks the contents.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::manifest::{Range, Segment};
+use crate::object::Object;
+use crate::read::children;
+use crate::verify::Chain;
+use crate::{Error, Manifest, Store};
+
+/// Maximum number of indexes that one step downloads, so that a step hardly delays an upload.
+const INDEXES_PER_STEP: usize = 4;
+/// The number of names that a bucket lists in one request.
+const NAMES_PER_REQUEST: usize = 1_000;
+
+/// Returns the first missing object of the chain that begins with snapshot number `snapshot`.
+///
+/// # Errors
+///
+/// Fails if the store does not answer.
+pub async fn missing(
+    store: &dyn Store,
+    manifest: &Manifest,
+    range: &Range,
+    snapshot: usize,
+) -> Result<Option<Error>, Error> {
+    let end = range.chain_end(snapshot);
+    let chain = Chain { range, snapshot: &range.snapshots[snapshot], end };
+    let mut audit = Audit::default();
+    loop {
+        match audit.step(store, manifest, chain).await {
+            Ok(false) => {}
+            Ok(true) => return Ok(None),
+            Err(error) if error.is_damage() => return Ok(Some(error)),
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// The audit of one chain. It can be repeated while the chain grows.
+#[derive(Debug, Default)]
+pub(crate) struct Audit {
+    /// The entries of the chain's log indexes, which never change, by the name of the index.
+    indexes: BTreeMap<String, Vec<Segment>>,
+    /// The number of indexes that were downloaded.
+    pub downloads: u64,
+    /// The number of list requests that a bucket has needed.
+    pub listings: u64,
+}
+
+impl Audit {
+    /// Continues the audit. Returns true when all objects have been found, and false if another
+    /// step is needed. [`Error::is_damage`] tells whether an error is a finding.
+    pub async fn step(
+        &mut self,
+        store: &dyn Store,
+        manifest: &Manifest,
+        chain: Chain<'_>,
+    ) -> Result<bool, Error> {
+        let (mut names, unread) = self.known_logs(manifest, chain);
+        for index in unread.iter().take(INDEXES_PER_STEP) {
+            self.downloads += 1;
+            self.indexes
+                .insert(index.object.path(manifest), children(store, manifest, index).await?);
+        }
+        if !unread.is_empty() {
+            return Ok(false);
+        }
+        self.indexes.retain(|name, _| names.contains(name));
+        let parts: Vec<Object> = chain.snapshot.index.read_index(store, manifest).await?;
+        names.extend(parts.iter().map(|part| part.path(manifest)));
+        let folder_of = |name: &String| Some(name.rsplit_once('/')?.0.to_owned());
+        let folders: BTreeSet<String> = names.iter().filter_map(folder_of).collect();
+        for folder in folders {
+            let listed = store.list(&folder).await?.objects;
+            self.listings += (1 + listed.len() / NAMES_PER_REQUEST) as u64;
+            for name in listed {
+                names.remove(&format!("{folder}/{name}"));
+            }
+        }
+        // A listing on NFS can be stale, so only a failed read proves that an object is missing.
+        for name in names {
+            store.get(&name).await?;
+        }
+        Ok(true)
+    }
+
+    /// Returns the known names of the chain's logs and indexes, and the indexes still to be read.
+    fn known_logs(
+        &self,
+        manifest: &Manifest,
+        chain: Chain<'_>,
+    ) -> (BTreeSet<String>, Vec<Segment>) {
+        let (mut names, mut unread) = (BTreeSet::new(), Vec::new());
+        let mut open: Vec<&Segment> = chain.range.logs.iter().collect();
+        while let Some(segment) = open.pop() {
+            let name = segment.object.path(manifest);
+            let is_needed = chain.snapshot.zxid < segment.last && segment.after < chain.end;
+            if is_needed && names.insert(name.clone()) && segment.level > 0 {
+                match self.indexes.get(&name) {
+                    Some(entries) => open.extend(entries),
+                    None => unread.push(segment.clone()),
+                }
+            }
+        }
+        (names, unread)
+    }
+}

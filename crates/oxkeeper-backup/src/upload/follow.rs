@@ -1,0 +1,316 @@
+//! Decides whether a member uploads to its timeline, stands by, or leaves it.
+//!
+//! A member may upload only if its history is proven to be the timeline's. Unless it also knows
+//! that the last uploader belongs to its own running ensemble, it first writes a claim, and takes
+//! over only if no uploader answers. That keeps a clone out of the timeline of a live ensemble.
+
+use oxkeeper_proto::{Epoch, Zxid};
+
+use super::audits::Audits;
+use super::choice::Neighbors;
+use super::proof::{Kinship, Proof};
+use super::standby::Standby;
+use super::uploader::Next;
+use super::view::View;
+use super::{Position, Source, Uploader};
+use crate::{Error, Manifest, Store, catalog};
+
+/// Each interrupted snapshot doubles the time until a member takes over again, this often at most.
+/// Otherwise two members on a slow store would keep interrupting each other's snapshots.
+const MAX_DOUBLINGS: u32 = 4;
+/// The number of intervals for which a claim waits. A live uploader sees it within one.
+const CLAIM_INTERVALS: u64 = 3;
+/// A member that does not upload reads the manifest once in this many intervals.
+const READ_INTERVALS: u64 = 6;
+/// The requests between two manifests take at most about as long as this many reads of a manifest.
+const READS_PER_ROUND: u64 = 6;
+
+/// The timeline that a member follows.
+#[derive(Default)]
+pub(super) struct Timeline {
+    /// The newest manifest that is known.
+    pub manifest: Manifest,
+    /// When it was read or written. `None` if it must be read again before it is used.
+    pub read_ms: Option<u64>,
+    /// Whether this member uploads.
+    pub is_active: bool,
+    /// The [`Position::history`] that is proven to be this timeline's. While the server keeps that
+    /// history, the member may also go on after a gap.
+    pub proven: Option<u64>,
+    /// The [`crate::origin::Origin::owner`] that is known to be this member's ensemble.
+    pub owner: Option<String>,
+    /// The member has found that it cannot continue the last range, and waits for another to do so.
+    pub gap_since_ms: Option<u64>,
+    /// Since when a claim has had no answer.
+    pub claimed_ms: Option<u64>,
+    pub audits: Audits,
+    pub neighbors: Neighbors,
+    /// The end of the backup when the member found itself behind it, and since when it has been.
+    behind: Option<(Zxid, u64)>,
+    /// The generation and the local history that were last compared, and when.
+    compared: Option<((u64, u64), u64)>,
+    /// The different epochs of this server and of a live uploader, and when they were first seen.
+    other_epoch: Option<((Epoch, Epoch), u64)>,
+    standby: Standby,
+}
+
+impl Timeline {
+    pub fn new(manifest: Manifest) -> Timeline {
+        Timeline { manifest, ..Timeline::default() }
+    }
+
+    /// Whether the last uploader is known to belong to this member's ensemble. Earlier releases
+    /// record no owner and answer no claim, so only the history can be checked with them.
+    fn is_owner(&self) -> bool {
+        self.manifest.origin.as_ref().is_none_or(|it| Some(&it.owner) == self.owner.as_ref())
+    }
+
+    pub fn is_claimed(&self) -> bool {
+        self.manifest.origin.as_ref().is_some_and(|origin| origin.claimed)
+    }
+
+    fn end(&self) -> Option<Zxid> {
+        self.manifest.ranges.last().map(|range| range.end.last)
+    }
+}
+
+impl Uploader {
+    /// Keeps the status of the backup current while the server has no quorum.
+    pub(super) async fn watch(
+        &mut self,
+        store: &dyn Store,
+        source: &mut impl Source,
+        timeline: &mut Timeline,
+    ) -> Result<Next, Error> {
+        let pause_ms = READ_INTERVALS * self.settings.interval_ms;
+        if timeline.read_ms.is_some_and(|read_ms| source.mono_ms() < read_ms + pause_ms) {
+            return Ok(Next::Wait);
+        }
+        Ok(self.refresh(store, source, None, timeline).await?.unwrap_or(Next::Wait))
+    }
+
+    pub(super) async fn follow(
+        &mut self,
+        store: &dyn Store,
+        source: &mut impl Source,
+        view: &View,
+        timeline: &mut Timeline,
+    ) -> Result<Next, Error> {
+        let now_ms = source.mono_ms();
+        let (patience_ms, interval_ms) = (self.patience_ms(Some(view)), self.settings.interval_ms);
+        let silence_ms = 2 * self.settings.heartbeat_ms();
+        if !timeline.is_active {
+            timeline.standby.committed(now_ms, view.position.committed, &timeline.manifest);
+        }
+        let is_overdue = |standby: &Standby| {
+            standby.lag_ms(now_ms) >= patience_ms || standby.silence_ms(now_ms) >= silence_ms
+        };
+        let is_fresh = match timeline.read_ms {
+            None => false,
+            // This notices a claim, and keeps the known manifest out of a store that was emptied.
+            Some(_) if timeline.is_active => {
+                !self.is_round_due(now_ms) || catalog::is_newest(store, &timeline.manifest).await?
+            }
+            Some(read_ms) if is_overdue(&timeline.standby) => now_ms < read_ms + interval_ms / 5,
+            Some(read_ms) => now_ms < read_ms + READ_INTERVALS * interval_ms,
+        };
+        if !is_fresh && let Some(next) = self.refresh(store, source, Some(view), timeline).await? {
+            return Ok(next);
+        }
+        if self.has_other_history(source, view, timeline)? {
+            return Ok(Next::Leave);
+        }
+        if let Some(next) = self.wait_while_behind(source, view, timeline) {
+            return Ok(next);
+        }
+        timeline.is_active &= timeline.proven.is_some();
+        if !timeline.is_active && (is_fresh || !is_overdue(&timeline.standby)) {
+            return Ok(Next::Wait);
+        }
+        if self.look_at_neighbors(store, source, view, timeline).await? {
+            return Ok(Next::Leave);
+        }
+        if !timeline.is_active
+            && let Some(next) = self.take_over(store, source, view, timeline).await?
+        {
+            return Ok(next);
+        }
+        self.round(store, source, view, timeline, now_ms).await
+    }
+
+    /// Returns for how long another uploader may make no progress before this member takes over.
+    fn patience_ms(&self, view: Option<&View>) -> u64 {
+        match self.lost_races {
+            0 if view.is_some_and(|view| view.position.alone) && !self.has_rival => 0,
+            races => (self.settings.takeover_ms() << races).max(self.slow_round_ms),
+        }
+    }
+
+    /// Updates what is proven about the timeline, and returns true if it is not this server's.
+    fn has_other_history(
+        &mut self,
+        source: &mut impl Source,
+        view: &View,
+        timeline: &mut Timeline,
+    ) -> Result<bool, Error> {
+        let (Position { history, committed, .. }, now_ms) = (view.position, source.mono_ms());
+        let is_kin =
+            matches!(Kinship::of(view, &timeline.manifest), Kinship::Same | Kinship::Unknown);
+        // A snapshot from a leader or a restore may have brought any other history.
+        timeline.proven.take_if(|proven| *proven != history);
+        let subject = (timeline.manifest.generation, history);
+        let is_compared = timeline.compared.is_some_and(|(compared, at_ms)| {
+            let is_recent = now_ms < at_ms + self.settings.interval_ms / 2;
+            compared == subject && (timeline.proven.is_some() || is_recent)
+        });
+        if is_kin && (is_compared || timeline.proven.is_some() && timeline.is_owner()) {
+            return Ok(false);
+        }
+        let proof = Proof::find(&mut self.tail, &source.disk(), view, &timeline.manifest);
+        if view.renewed(source)?.is_none() {
+            timeline.proven.take_if(|_| !is_kin);
+            return Ok(false);
+        }
+        timeline.compared = (timeline.end() <= Some(committed)).then_some((subject, now_ms));
+        timeline.proven = proof.agrees().then_some(history).or(timeline.proven.filter(|_| is_kin));
+        if let Some(origin) = timeline.manifest.origin.as_ref().filter(|_| proof.agrees())
+            && (proof == Proof::SameEnsemble || origin.site.directory == view.site.directory)
+        {
+            timeline.owner = Some(origin.owner.clone());
+        }
+        Ok(proof == Proof::Different)
+    }
+
+    /// Returns `None` unless the timeline ends after this server's history. A follower lags for a
+    /// moment, but a server whose data was replaced stays behind.
+    fn wait_while_behind(
+        &self,
+        source: &mut impl Source,
+        view: &View,
+        timeline: &mut Timeline,
+    ) -> Option<Next> {
+        let (Position { committed, alone, .. }, now_ms) = (view.position, source.mono_ms());
+        timeline.behind = timeline.behind.filter(|(end, _)| committed < *end);
+        let end = timeline.end().filter(|end| committed < *end)?;
+        let (_, since_ms) = *timeline.behind.get_or_insert((end, now_ms));
+        let heartbeat_ms = self.settings.heartbeat_ms();
+        // While another member uploads in this epoch, lag is by far the likelier cause.
+        let is_kin = Kinship::of(view, &timeline.manifest) == Kinship::Same;
+        let is_lagging = (timeline.proven.is_some() || is_kin)
+            && timeline.standby.silence_ms(now_ms) < 2 * heartbeat_ms;
+        let limit_ms = if is_lagging { 10 * heartbeat_ms } else { self.settings.stuck_ms() };
+        let is_lost = alone || now_ms >= since_ms + limit_ms;
+        // The position may be older than the manifest.
+        let is_current = source.position().is_some_and(|now| now.committed < end);
+        Some(if is_lost && is_current { Next::Leave } else { Next::Wait })
+    }
+
+    /// Tries to replace an uploader that is overdue. Returns `None` if this member uploads now.
+    async fn take_over(
+        &mut self,
+        store: &dyn Store,
+        source: &mut impl Source,
+        view: &View,
+        timeline: &mut Timeline,
+    ) -> Result<Option<Next>, Error> {
+        let now_ms = source.mono_ms();
+        let claim_ms = CLAIM_INTERVALS * self.settings.interval_ms + self.slow_round_ms;
+        let mut wait_ms = 2 * self.patience_ms(Some(view));
+        if timeline.proven.is_none() {
+            timeline.gap_since_ms.get_or_insert(now_ms);
+            // A member that has proof comes first, also if it must claim or restart the timeline.
+            wait_ms += claim_ms;
+        }
+        let waits_for_others = timeline.gap_since_ms.is_some_and(|since| now_ms < since + wait_ms);
+        if waits_for_others && !view.position.alone || view.renewed(source)?.is_none() {
+            return Ok(Some(Next::Wait));
+        }
+        if timeline.proven.is_none() {
+            return Ok(Some(if timeline.compared.is_some() { Next::Leave } else { Next::Wait }));
+        }
+        if !timeline.is_owner() {
+            if !timeline.is_claimed() {
+                let mut manifest = timeline.manifest.clone();
+                manifest.origin.get_or_insert_default().claimed = true;
+                catalog::commit(store, &mut manifest).await?;
+                (timeline.manifest, timeline.claimed_ms) = (manifest, None);
+            }
+            if now_ms < *timeline.claimed_ms.get_or_insert(source.mono_ms()) + claim_ms {
+                return Ok(Some(Next::Wait));
+            }
+            timeline.owner = None;
+        }
+        (timeline.is_active, self.round_ms, self.stuck_since_ms) = (true, 0, None);
+        let number = timeline.manifest.timeline;
+        tracing::info!("This server takes over the backup of timeline {number}");
+        Ok(None)
+    }
+
+    /// Reads the manifest again. Returns `None` if the member stays with the timeline.
+    async fn refresh(
+        &mut self,
+        store: &dyn Store,
+        source: &mut impl Source,
+        view: Option<&View>,
+        timeline: &mut Timeline,
+    ) -> Result<Option<Next>, Error> {
+        let (known, began_ms) = (&timeline.manifest, source.mono_ms());
+        let expected = known.generation + u64::from(self.conflicts.count > 0);
+        let manifest = match catalog::load(store, known.timeline, expected, &mut Vec::new()).await {
+            Ok(Some(manifest)) if manifest.id == known.id => manifest,
+            Err(error) if !error.is_damage() => return Err(error),
+            _ => return Ok(Some(Next::Lost)),
+        };
+        let now_ms = source.mono_ms();
+        self.slow_round_ms =
+            (READS_PER_ROUND * (now_ms - began_ms)).min(2 * self.settings.heartbeat_ms());
+        let has_other_writer = manifest.writer != self.writer
+            && (&manifest.writer, manifest.written_ms) != (&known.writer, known.written_ms);
+        self.clock.observe(&manifest, now_ms, source.wall_ms());
+        timeline.standby.observe(now_ms, &manifest, self.patience_ms(view));
+        let known_end = timeline.end();
+        (timeline.manifest, timeline.read_ms) = (manifest, Some(now_ms));
+        if !timeline.is_owner() && timeline.end() != known_end {
+            timeline.proven = None;
+        }
+        if has_other_writer {
+            self.yield_to_writer(timeline);
+            if view.is_some_and(|view| self.is_other_ensemble(view, timeline, now_ms)) {
+                return Ok(Some(Next::Leave));
+            }
+        }
+        if !timeline.is_active || view.is_none() {
+            self.error = None;
+        }
+        Ok(None)
+    }
+
+    /// Notes that another process has just uploaded.
+    fn yield_to_writer(&mut self, timeline: &mut Timeline) {
+        if std::mem::take(&mut timeline.is_active) {
+            let interrupted = u32::from(self.job.is_some());
+            self.lost_races = (self.lost_races + interrupted).min(MAX_DOUBLINGS);
+            self.has_rival = true;
+            tracing::info!("{} has taken over the backup", timeline.manifest.writer.escape_debug());
+        } else if timeline.manifest.snapshot_since.is_none() {
+            self.lost_races = self.lost_races.saturating_sub(1);
+        }
+        (timeline.gap_since_ms, timeline.claimed_ms) = (None, None);
+    }
+
+    /// Whether the process that has just uploaded cannot belong to this server's ensemble. Members
+    /// of one ensemble serve in different epochs only for a moment.
+    fn is_other_ensemble(&self, view: &View, timeline: &mut Timeline, now_ms: u64) -> bool {
+        let Some(origin) = timeline.manifest.origin.as_ref().filter(|_| !timeline.is_owner())
+        else {
+            return false;
+        };
+        if view.position.alone {
+            return origin.site.directory != view.site.directory;
+        }
+        let epochs = (view.position.committed.epoch(), origin.epoch);
+        timeline.other_epoch.take_if(|(earlier, _)| *earlier != epochs);
+        let (_, since_ms) = *timeline.other_epoch.get_or_insert((epochs, now_ms));
+        epochs.0 != epochs.1 && since_ms + self.settings.stuck_ms() + self.slow_round_ms <= now_ms
+    }
+}

@@ -1,0 +1,111 @@
+//! Decides whether a timeline holds a server's history.
+//!
+//! Ensemble ids and addresses can only rule a timeline out. A cloned disk and an ensemble that was
+//! restored from copied files keep their id, and use the same zxids for other transactions.
+
+use oxkeeper_proto::Zxid;
+use oxkeeper_storage::{Compression, Disk, DiskFile, Place, names};
+
+use super::log_tail::{LogTail, Tail};
+use super::view::View;
+use crate::Manifest;
+use crate::manifest::{Range, Recorded};
+
+/// The relation between the ensemble ids of a server and of a timeline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kinship {
+    /// The ensemble and its last recovery are the same.
+    Same,
+    /// One side has no id.
+    Unknown,
+    /// The ensemble has been recovered since, and may have reused zxids.
+    Recovered,
+    /// It is another ensemble.
+    Foreign,
+}
+
+impl Kinship {
+    pub fn of(view: &View, manifest: &Manifest) -> Kinship {
+        match (&view.ensemble, &manifest.ensemble) {
+            (Some(local), Some(stored)) if local.id != stored.id => Kinship::Foreign,
+            (Some(local), Some(stored)) if local.recovery != stored.recovery => Kinship::Recovered,
+            (Some(_), Some(_)) => Kinship::Same,
+            _ => Kinship::Unknown,
+        }
+    }
+}
+
+/// The result of comparing a server's history with the end of a timeline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Proof {
+    /// The server has the timeline's last transaction, and its uploader served in the epoch of that
+    /// transaction, which is not older than this process. A copy of a disk begins an epoch of its
+    /// own, so the two are members of one running ensemble.
+    SameEnsemble,
+    /// The histories agree up to the end of the timeline. The server may still be a copy.
+    SameHistory,
+    /// The server's files prove nothing, at least for now.
+    Missing,
+    /// The timeline belongs to other servers, or holds other transactions.
+    Different,
+}
+
+impl Proof {
+    pub fn agrees(self) -> bool {
+        matches!(self, Proof::SameEnsemble | Proof::SameHistory)
+    }
+
+    pub fn find<D: Disk>(tail: &mut LogTail, disk: &D, view: &View, manifest: &Manifest) -> Proof {
+        let (kinship, origin) = (Kinship::of(view, manifest), manifest.origin.as_ref());
+        let is_separate = origin.is_some_and(|origin| origin.site.is_separate_from(&view.site));
+        if kinship == Kinship::Foreign || is_separate {
+            return Proof::Different;
+        }
+        let Some(range) = manifest.ranges.last() else {
+            // A new ensemble serves a moment before its members know its id.
+            let is_unclaimed = kinship == Kinship::Same || manifest.ensemble.is_none();
+            return if is_unclaimed { Proof::SameHistory } else { Proof::Missing };
+        };
+        if view.position.committed < range.end.last {
+            return Proof::Missing;
+        }
+        let epoch = range.end.last.epoch();
+        let has_served_together = !view.position.alone
+            && view.first_epoch <= epoch
+            && origin.is_none_or(|origin| origin.epoch == epoch);
+        match tail.read(disk, range.end, range.end.last, 1) {
+            Ok(Tail::Diverged) => Proof::Different,
+            Ok(Tail::Continues(batch)) if batch.matched && has_served_together => {
+                Proof::SameEnsemble
+            }
+            Ok(Tail::Continues(batch)) if batch.matched => Proof::SameHistory,
+            _ if kinship == Kinship::Recovered => Proof::Missing,
+            _ if has_same_tree(view, kinship, range) || has_base_file(disk, range) => {
+                Proof::SameHistory
+            }
+            _ => Proof::Missing,
+        }
+    }
+}
+
+/// Whether the server is known to have had the tree at the end of `range`. This is the only proof
+/// that a member has after it has received a snapshot from its leader.
+fn has_same_tree(view: &View, kinship: Kinship, range: &Range) -> bool {
+    let (position, is_same) = (view.position, kinship == Kinship::Same);
+    let has_digest = |recorded: Recorded| {
+        let is_after_election = is_same && position.committed.counter() == 0;
+        range.end.last <= recorded.zxid
+            && (recorded.zxid == position.committed || is_after_election)
+            && recorded.digest.is_some()
+            && recorded.digest == position.digest
+    };
+    let began_empty = is_same && view.ensemble.as_ref().is_some_and(|ensemble| ensemble.founded);
+    range.recorded.is_some_and(has_digest) || began_empty && range.end.through <= Zxid::new(1, 0)
+}
+
+/// Whether `range` consists of a snapshot that has the same name and length as a local file.
+fn has_base_file<D: Disk>(disk: &D, range: &Range) -> bool {
+    let base = range.first();
+    let file = disk.open(Place::Snapshots, &names::snapshot(base.zxid, Compression::None));
+    range.logs.is_empty() && file.and_then(|file| file.len()).is_ok_and(|it| it == base.file_bytes)
+}

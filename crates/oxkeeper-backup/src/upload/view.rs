@@ -1,0 +1,43 @@
+//! The state of the server at the start of a step of its uploader.
+
+use oxkeeper_proto::{Epoch, Zxid};
+
+use super::{Position, Source, ensemble_of};
+use crate::Error;
+use crate::manifest::Ensemble;
+use crate::origin::Site;
+
+/// A server's position, with the identity that it had there.
+#[derive(Clone, Debug)]
+pub(super) struct View {
+    pub position: Position,
+    pub ensemble: Option<Ensemble>,
+    pub site: Site,
+    /// The first epoch in which this uploader has seen the server serve.
+    pub first_epoch: Epoch,
+    /// The wall clock just before the position was taken.
+    pub wall_ms: i64,
+}
+
+impl View {
+    /// Returns `None` unless the server serves. `first_epoch` is that of any earlier view.
+    pub fn of(source: &mut impl Source, first_epoch: Option<Epoch>) -> Result<Option<View>, Error> {
+        let wall_ms = source.wall_ms();
+        let Some(position) = source.position().filter(|it| Zxid::ZERO <= it.committed) else {
+            return Ok(None);
+        };
+        let first_epoch = first_epoch.unwrap_or(position.committed.epoch());
+        let (ensemble, site) = (ensemble_of(&source.disk())?, source.site());
+        Ok(Some(View { position, ensemble, site, first_epoch, wall_ms }))
+    }
+
+    /// The view now, if the server still has the same history. Files that were read since this view
+    /// was taken may be used only then.
+    pub fn renewed(&self, source: &mut impl Source) -> Result<Option<View>, Error> {
+        Ok(View::of(source, Some(self.first_epoch))?.filter(|now| {
+            now.position.history == self.position.history
+                && now.position.committed >= self.position.committed
+                && now.ensemble == self.ensemble
+        }))
+    }
+}

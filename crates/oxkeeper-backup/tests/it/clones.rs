@@ -1,0 +1,109 @@
+//! Copies of a server's disk, which have its ensemble id and the start of its history.
+
+use oxkeeper_backup::health::Problem;
+use oxkeeper_backup::replay::{ReplayOptions, tree_at};
+use oxkeeper_backup::store::MemoryStore;
+use oxkeeper_backup::{Catalog, Until};
+use oxkeeper_proto::txn::CreateMode;
+
+use crate::member::*;
+
+/// Returns a server whose writes are all uploaded, and a copy of it that has not started yet.
+fn original_and_copy(store: &MemoryStore, alone: bool, addresses: [&str; 2]) -> [Member; 2] {
+    let [mut original, mut copy] = [1, 2].map(|token| Member::new(u64::from(!alone), token));
+    for (member, address) in [&mut original, &mut copy].into_iter().zip(addresses) {
+        member.server.alone = alone;
+        member.server.site.members.extend((!alone).then(|| address.to_owned()));
+        member.server.write(5);
+    }
+    original.run(store, 3_000);
+    copy.server.now_ms = original.server.now_ms;
+    copy.server.remembered.clone_from(&original.server.remembered);
+    if !alone {
+        copy.server.enter_epoch(2);
+    }
+    [original, copy]
+}
+
+fn assert_holds(store: &MemoryStore, timeline: u32, member: &Member) {
+    let catalog = Catalog::read(store).unwrap();
+    let point = catalog.select(store, Some(timeline), Until::End).unwrap();
+    let state = tree_at(store, point, ReplayOptions::default()).unwrap().state;
+    assert_eq!(state.digest(), member.server.state.digest());
+    assert_eq!(point.manifest.ranges.len(), 1);
+}
+
+#[test]
+fn a_clone_never_takes_the_timeline_of_a_live_server_and_both_report_it() {
+    for (alone, address) in [(false, "other:2888"), (false, "zk:2888"), (true, "")] {
+        for writes in [0, 1] {
+            let store = MemoryStore::default();
+            let [mut original, mut clone] = original_and_copy(&store, alone, ["zk:2888", address]);
+            for second in 0..30 {
+                clone.server.create(&format!("/clone{second}"));
+                run_all(&mut [&mut clone, &mut original], &store, 500);
+                original.server.write(writes);
+                run_all(&mut [&mut clone, &mut original], &store, 500);
+            }
+            run_all(&mut [&mut clone, &mut original], &store, 2_000);
+            assert_holds(&store, 1, &original);
+            assert_holds(&store, 2, &clone);
+            assert_eq!(manifest(&store, 2).origin.unwrap().forked_from, Some(1));
+            assert_eq!([original.problems(), clone.problems()], [[Problem::OtherHistory]; 2]);
+        }
+    }
+}
+
+#[test]
+fn a_clone_at_other_addresses_leaves_the_timeline_to_an_ensemble_that_is_down() {
+    let store = MemoryStore::default();
+    let [mut original, mut clone] = original_and_copy(&store, false, ["zk:2888", "other:2888"]);
+    clone.work(&store, 20, 1);
+    (original.uploader, original.server.now_ms) = (uploader(3), clone.server.now_ms);
+    original.work(&store, 5, 1);
+    original.run(&store, 1_000);
+    assert_holds(&store, 1, &original);
+    assert_holds(&store, 2, &clone);
+}
+
+#[test]
+fn a_disk_that_has_moved_continues_its_timeline() {
+    for alone in [false, true] {
+        let store = MemoryStore::default();
+        let [_, mut moved] = original_and_copy(&store, alone, ["zk:2888"; 2]);
+        for _ in 0..8 {
+            moved.work(&store, 1, 1);
+            assert_eq!(moved.problems(), []);
+        }
+        assert_holds(&store, 1, &moved);
+    }
+}
+
+#[test]
+fn an_ensemble_that_is_restored_from_older_files_begins_a_timeline() {
+    let store = MemoryStore::default();
+    let [mut original, mut restored] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    original.work(&store, 3, 2);
+    let before = manifest(&store, 1);
+    restored.server.site = original.server.site.clone();
+    restored.server.now_ms = original.server.now_ms;
+    restored.work(&store, 15, 1);
+    assert_eq!(manifest(&store, 1), before);
+    assert_holds(&store, 2, &restored);
+    assert_eq!(restored.problems(), [Problem::OtherHistory]);
+}
+
+#[test]
+fn a_history_that_was_replaced_while_the_server_ran_needs_new_proof() {
+    let store = MemoryStore::default();
+    let [mut member, mut older] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    member.work(&store, 3, 2);
+    let before = manifest(&store, 1);
+    older.server.commit(older.server.create_txn("/restored", CreateMode::Persistent), false);
+    older.server.snapshot();
+    (older.server.history, older.server.now_ms) = (1, member.server.now_ms);
+    member.server = older.server;
+    member.work(&store, 15, 1);
+    assert_eq!(manifest(&store, 1), before);
+    assert_holds(&store, 2, &member);
+}

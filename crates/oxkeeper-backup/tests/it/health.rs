@@ -1,0 +1,191 @@
+//! The status says "restorable" only while that is true, whatever happens to the store.
+
+use std::cell::{Cell, RefCell};
+use std::future::ready;
+
+use oxkeeper_backup::health::Problem;
+use oxkeeper_backup::store::{Listing, MemoryStore, Pending};
+use oxkeeper_backup::{Store, StoreError, Until};
+use pollster::block_on;
+
+use crate::member::*;
+
+/// A store that asks a rule before each request. The rule gets the kind of request and the name.
+struct Ruled<'a, F>(&'a MemoryStore, F);
+
+impl<F: Fn(&str, &str) -> Result<(), StoreError>> Ruled<'_, F> {
+    fn ask<T: 'static>(
+        &self,
+        kind: &str,
+        name: &str,
+        send: impl FnOnce() -> Pending<T>,
+    ) -> Pending<T> {
+        match self.1(kind, name) {
+            Ok(()) => send(),
+            Err(error) => Box::pin(ready(Err(error))),
+        }
+    }
+}
+
+impl<F: Fn(&str, &str) -> Result<(), StoreError>> Store for Ruled<'_, F> {
+    fn put(&self, name: &str, bytes: Vec<u8>) -> Pending<()> {
+        self.ask("put", name, || self.0.put(name, bytes))
+    }
+
+    fn create(&self, name: &str, bytes: Vec<u8>) -> Pending<()> {
+        self.ask("create", name, || self.0.create(name, bytes))
+    }
+
+    fn get(&self, name: &str) -> Pending<Vec<u8>> {
+        self.ask("get", name, || self.0.get(name))
+    }
+
+    fn list(&self, folder: &str) -> Pending<Listing> {
+        self.ask("list", folder, || self.0.list(folder))
+    }
+
+    fn list_after(&self, folder: &str, after: &str) -> Pending<Vec<String>> {
+        self.ask("list after", after, || self.0.list_after(folder, after))
+    }
+
+    fn delete(&self, names: Vec<String>) -> Pending<()> {
+        self.ask("delete", "", || self.0.delete(names))
+    }
+}
+
+fn refuse_if(condition: bool) -> Result<(), StoreError> {
+    if condition { Err(StoreError::Failed("refused".to_owned())) } else { Ok(()) }
+}
+
+fn backup(seconds: usize) -> (MemoryStore, Member) {
+    let (store, mut member) = (MemoryStore::default(), Member::new(1, 1));
+    member.work(&store, seconds, 2);
+    assert_is_current(&store, &member);
+    assert_eq!(member.problems(), []);
+    (store, member)
+}
+
+fn assert_is_current(store: &MemoryStore, member: &Member) {
+    assert_eq!(member.uploader.status().zxid, Some(member.server.last()));
+    assert_eq!(tree(store, Until::End).unwrap().state.digest(), member.server.state.digest());
+}
+
+#[test]
+fn an_emptied_store_is_reported_and_filled_again() {
+    for (writes, restarts) in [(0, false), (1, false), (1, true)] {
+        let (store, mut member) = backup(5);
+        store.objects.borrow_mut().clear();
+        if restarts {
+            member.uploader = uploader(2);
+        }
+        member.work(&store, 3, writes);
+        assert_eq!(member.problems(), [Problem::HistoryLost]);
+        assert_is_current(&store, &member);
+    }
+}
+
+#[test]
+fn a_member_without_a_quorum_notices_an_emptied_store() {
+    let (store, mut member) = backup(5);
+    member.server.serves = false;
+    store.objects.borrow_mut().clear();
+    member.run(&store, 7_000);
+    assert_eq!(member.problems(), [Problem::NotRestorable, Problem::HistoryLost]);
+    assert_eq!(member.uploader.status().complete_ms, None);
+}
+
+#[test]
+fn a_timeline_that_returns_is_continued() {
+    let (store, mut member) = backup(5);
+    let before = manifest(&store, 1).id;
+    member.work(&MemoryStore::default(), 4, 1);
+    member.work(&store, 5, 1);
+    assert_eq!((manifest(&store, 1).id, member.problems()), (before, Vec::new()));
+    assert_is_current(&store, &member);
+}
+
+#[test]
+fn the_loss_of_any_object_of_the_newest_chain_is_reported_and_repaired() {
+    let names: Vec<_> = backup(11).0.objects.borrow().keys().cloned().collect();
+    assert!(names.iter().any(|name| name.contains("/index.")));
+    for name in names.iter().filter(|name| name.contains("/objects/")) {
+        let (store, mut member) = backup(11);
+        member.server.writes_snapshots = false;
+        store.objects.borrow_mut().remove(name).unwrap();
+        member.run(&store, 4_000);
+        assert_eq!(member.problems(), [Problem::NotRestorable], "{name}");
+        assert_eq!(member.uploader.status().complete_ms, None);
+        member.server.snapshot();
+        member.work(&store, 3, 1);
+        assert_eq!((member.problems(), member.uploader.status().damaged_chains), (Vec::new(), 1));
+        assert_is_current(&store, &member);
+    }
+}
+
+#[test]
+fn the_loss_of_an_older_chain_is_reported() {
+    let (store, mut member) = backup(30);
+    store.objects.borrow_mut().retain(|name, _| !name.contains("/snapshot.0."));
+    member.run(&store, 20_000);
+    assert_eq!(member.uploader.status().damaged_chains, 1);
+    assert_is_current(&store, &member);
+}
+
+#[test]
+fn a_store_that_is_slower_than_the_interval_gets_its_snapshots() {
+    let (store, mut member) = (MemoryStore::default(), Member::new(1, 1));
+    let waited_ms = member.server.waited_ms.clone();
+    let slow = Ruled(&store, |_: &str, _: &str| {
+        waited_ms.set(waited_ms.get() + 400);
+        Ok(())
+    });
+    while waited_ms.get() < 120_000 {
+        member.server.write(1);
+        member.server.now_ms += block_on(member.uploader.step(&slow, &mut member.server));
+    }
+    assert!(manifest(&store, 1).snapshots().count() > 2);
+}
+
+#[test]
+fn snapshots_that_the_store_refuses_are_reported_and_do_not_stop_the_logs() {
+    let (store, mut member) = backup(5);
+    let rule = |kind: &str, name: &str| refuse_if(kind == "put" && name.contains(".part"));
+    member.work(&Ruled(&store, rule), 25, 1);
+    assert_eq!(member.problems(), [Problem::OldSnapshot]);
+    assert_is_current(&store, &member);
+    member.work(&store, 2, 1);
+    assert_eq!(member.problems(), []);
+
+    let mut new = Member::new(1, 1);
+    new.work(&Ruled(&MemoryStore::default(), rule), 8, 1);
+    assert_eq!(new.problems(), [Problem::NotRestorable]);
+}
+
+#[test]
+fn a_write_once_store_works_and_its_old_manifests_are_not_listed() {
+    let (store, mut member) = (MemoryStore::default(), Member::new(1, 1));
+    let listed_after = RefCell::new(Vec::new());
+    let write_once = Ruled(&store, |kind: &str, name: &str| {
+        listed_after.borrow_mut().extend((kind == "list after").then(|| name.to_owned()));
+        refuse_if(kind == "delete" || kind == "put" && store.objects.borrow().contains_key(name))
+    });
+    member.work(&write_once, 60, 1);
+    listed_after.take();
+    member.work(&write_once, 10, 1);
+    assert!(listed_after.take().into_iter().min().unwrap().as_str() > "000000000020");
+    assert_eq!((member.uploader.status().failures, member.problems()), (0, Vec::new()));
+    assert_is_current(&store, &member);
+}
+
+#[test]
+fn endless_conflicts_are_a_failure() {
+    let (store, mut member) = backup(3);
+    let attempts = Cell::new(0);
+    let conflicting = Ruled(&store, |kind: &str, name: &str| {
+        attempts.set(attempts.get() + u32::from(kind == "create"));
+        if kind == "create" { Err(StoreError::AlreadyExists(name.to_owned())) } else { Ok(()) }
+    });
+    member.work(&conflicting, 8, 1);
+    assert!(member.uploader.status().error.is_some() && attempts.get() < 30);
+    assert_eq!(member.problems(), [Problem::Behind]);
+}
