@@ -21,6 +21,7 @@ mod report;
 mod snapshots;
 mod state;
 mod storage;
+mod timelines;
 mod zab;
 
 use std::time::Duration;
@@ -105,6 +106,7 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
         snapshots::MUTATIONS,
         backup::MUTATIONS,
         failover::MUTATIONS,
+        timelines::MUTATIONS,
         locks::MUTATIONS,
         keeper::MUTATIONS,
     ];

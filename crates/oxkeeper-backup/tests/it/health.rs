@@ -4,8 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::future::ready;
 
 use oxkeeper_backup::health::Problem;
-use oxkeeper_backup::store::{Listing, MemoryStore, Pending};
-use oxkeeper_backup::{Store, StoreError, Until};
+use oxkeeper_backup::store::{Listing, ManifestLock, MemoryStore, Pending};
+use oxkeeper_backup::{Store, StoreError, Until, retention};
 use pollster::block_on;
 
 use crate::member::*;
@@ -188,4 +188,59 @@ fn endless_conflicts_are_a_failure() {
     member.work(&conflicting, 8, 1);
     assert!(member.uploader.status().error.is_some() && attempts.get() < 30);
     assert_eq!(member.problems(), [Problem::Behind]);
+}
+
+type Put = Option<(String, Vec<u8>)>;
+
+/// The store of one process, on which the put of a manifest can time out and arrive later.
+#[derive(Default)]
+struct Late {
+    store: MemoryStore,
+    times_out: Cell<bool>,
+    in_flight: RefCell<Put>,
+}
+
+thread_local! {
+    static UNANSWERED: &'static RefCell<Put> = Box::leak(Box::default());
+}
+
+impl Store for Late {
+    fn put(&self, name: &str, bytes: Vec<u8>) -> Pending<()> {
+        self.store.put(name, bytes)
+    }
+
+    fn create(&self, name: &str, bytes: Vec<u8>) -> Pending<()> {
+        if !self.times_out.get() {
+            return self.store.create(name, bytes);
+        }
+        self.in_flight.replace(Some((name.to_owned(), bytes)));
+        Box::pin(ready(refuse_if(true)))
+    }
+
+    fn get(&self, name: &str) -> Pending<Vec<u8>> {
+        self.store.get(name)
+    }
+
+    fn list(&self, folder: &str) -> Pending<Listing> {
+        self.store.list(folder)
+    }
+
+    fn delete(&self, names: Vec<String>) -> Pending<()> {
+        self.store.delete(names)
+    }
+
+    fn lock_manifests(&self) -> Pending<ManifestLock> {
+        Box::pin(ready(Ok(Box::new(UNANSWERED.with(|put| *put).borrow_mut()) as ManifestLock)))
+    }
+}
+
+#[test]
+fn a_manifest_that_arrives_late_does_not_undo_a_prune() {
+    let (store, mut member) = backup(25);
+    let late = Late { store: store.clone(), times_out: true.into(), ..Late::default() };
+    member.work(&late, 1, 1);
+    late.times_out.set(false);
+    assert!(block_on(retention::prune(&late, 1, i64::MAX)).unwrap().objects > 0);
+    store.objects.borrow_mut().extend([late.in_flight.take().unwrap()]);
+    assert_eq!(tree(&store, Until::End).unwrap().state.digest(), member.server.state.digest());
 }
