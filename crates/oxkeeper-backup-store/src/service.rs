@@ -71,7 +71,7 @@ struct State {
     problems: Problems,
     /// The problems that the uploader had after its last step.
     upload_problems: Problems,
-    /// When the uploader's current step counts as hanging. It cannot report that itself.
+    /// By when a step of the uploader must have succeeded. One that hangs cannot report that.
     step_deadline: Option<Instant>,
     /// The open store. The upload thread replaces it after a failure.
     store: Option<Remote>,
@@ -213,8 +213,8 @@ impl State {
     fn upload_problems(&self) -> Problems {
         let mut problems = self.upload_problems.clone();
         if self.step_deadline.is_some_and(|deadline| deadline <= Instant::now()) {
-            let text = "The backup is behind, because its store or the local disk has been slow to \
-                        answer for several intervals. Check that the store is reachable";
+            let text = "The backup is behind, because its store or the local disk has failed or not \
+                        answered for several intervals. Check that the store is reachable";
             problems.insert(Problem::Behind, text.to_owned());
         }
         problems

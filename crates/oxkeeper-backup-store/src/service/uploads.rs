@@ -53,10 +53,11 @@ pub(super) fn run(shared: &Shared, name: &str, source: &mut impl Source) {
     };
     let mut pause = Duration::ZERO;
     while shared.sleep(pause) == Phase::Running {
-        shared.state.lock().step_deadline = Some(Instant::now() + step_limit);
+        shared.state.lock().step_deadline.get_or_insert(Instant::now() + step_limit);
         uploads.open();
         pause = uploads.step(source).unwrap_or(MIN_REOPEN_PAUSE);
-        shared.state.lock().step_deadline = None;
+        let state = &mut *shared.state.lock();
+        state.step_deadline.take_if(|_| state.status.error.is_none());
     }
     uploads.finish(source);
     shared.stop();

@@ -43,6 +43,8 @@ pub(super) struct Timeline {
     pub gap_since_ms: Option<u64>,
     /// Since when a claim has had no answer.
     pub claimed_ms: Option<u64>,
+    /// When a member without proof has found that the store accepts writes, and nobody uploads.
+    pub writable_ms: Option<u64>,
     pub audits: Audits,
     pub neighbors: Neighbors,
     /// The end of the backup when the member found itself behind it, and since when it has been.
@@ -215,18 +217,28 @@ impl Uploader {
     ) -> Result<Option<Next>, Error> {
         let now_ms = source.mono_ms();
         let claim_ms = CLAIM_INTERVALS * self.settings.interval_ms + self.slow_round_ms;
-        let mut wait_ms = 2 * self.patience_ms(Some(view));
+        let wait_ms = 2 * self.patience_ms(Some(view));
         if timeline.proven.is_none() {
             timeline.gap_since_ms.get_or_insert(now_ms);
-            // A member that has proof comes first, also if it must claim or restart the timeline.
-            wait_ms += claim_ms;
         }
         let waits_for_others = timeline.gap_since_ms.is_some_and(|since| now_ms < since + wait_ms);
         if waits_for_others && !view.position.alone || view.renewed(source)?.is_none() {
             return Ok(Some(Next::Wait));
         }
         if timeline.proven.is_none() {
-            return Ok(Some(if timeline.compared.is_some() { Next::Leave } else { Next::Wait }));
+            // A member that has proof comes first. Its time counts only while the store accepts
+            // writes, and it may have to claim the timeline.
+            if timeline.writable_ms.is_none() && !view.position.alone {
+                let name = format!("write-probe-{}", self.packer.unique());
+                store.put(&name, b"This object can be deleted.\n".to_vec()).await?;
+                // Without the permission to delete, one small object stays.
+                let _ = store.delete(vec![name]).await;
+                timeline.writable_ms = Some(source.mono_ms());
+            }
+            let limit_ms = claim_ms + self.settings.interval_ms;
+            let is_over = timeline.writable_ms.is_none_or(|since_ms| since_ms + limit_ms <= now_ms);
+            let leaves = is_over && timeline.compared.is_some();
+            return Ok(Some(if leaves { Next::Leave } else { Next::Wait }));
         }
         if !timeline.is_owner() {
             if !timeline.is_claimed() {
@@ -240,6 +252,7 @@ impl Uploader {
             }
             timeline.owner = None;
         }
+        timeline.writable_ms = None;
         (timeline.is_active, self.round_ms, self.stuck_since_ms) = (true, 0, None);
         let number = timeline.manifest.timeline;
         tracing::info!("This server takes over the backup of timeline {number}");
@@ -295,7 +308,7 @@ impl Uploader {
         } else if timeline.manifest.snapshot_since.is_none() {
             self.lost_races = self.lost_races.saturating_sub(1);
         }
-        (timeline.gap_since_ms, timeline.claimed_ms) = (None, None);
+        (timeline.gap_since_ms, timeline.claimed_ms, timeline.writable_ms) = (None, None, None);
     }
 
     /// Whether the process that has just uploaded cannot belong to this server's ensemble. Members

@@ -3,10 +3,14 @@
 //! Ensemble ids and addresses can only rule a timeline out. A cloned disk and an ensemble that was
 //! restored from copied files keep their id, and use the same zxids for other transactions.
 
+use std::io;
+
 use oxkeeper_proto::Zxid;
-use oxkeeper_storage::{Compression, Disk, DiskFile, Place, names};
+use oxkeeper_storage::snapshot_reader::snapshot_files;
+use oxkeeper_storage::{Compression, Disk, DiskFile, Place};
 
 use super::log_tail::{LogTail, Tail};
+use super::snapshot_file;
 use super::view::View;
 use crate::Manifest;
 use crate::manifest::{Range, Recorded};
@@ -55,7 +59,12 @@ impl Proof {
         matches!(self, Proof::SameEnsemble | Proof::SameHistory)
     }
 
-    pub fn find<D: Disk>(tail: &mut LogTail, disk: &D, view: &View, manifest: &Manifest) -> Proof {
+    pub fn find<D: Disk + 'static>(
+        tail: &mut LogTail,
+        disk: &D,
+        view: &View,
+        manifest: &Manifest,
+    ) -> Proof {
         let (kinship, origin) = (Kinship::of(view, manifest), manifest.origin.as_ref());
         let is_separate = origin.is_some_and(|origin| origin.site.is_separate_from(&view.site));
         if kinship == Kinship::Foreign || is_separate {
@@ -103,9 +112,14 @@ fn has_same_tree(view: &View, kinship: Kinship, range: &Range) -> bool {
     range.recorded.is_some_and(has_digest) || began_empty && range.end.through <= Zxid::new(1, 0)
 }
 
-/// Whether `range` consists of a snapshot that has the same name and length as a local file.
-fn has_base_file<D: Disk>(disk: &D, range: &Range) -> bool {
+/// Whether `range` consists of a snapshot with the same zxid and uncompressed length as a local file.
+fn has_base_file<D: Disk + 'static>(disk: &D, range: &Range) -> bool {
     let base = range.first();
-    let file = disk.open(Place::Snapshots, &names::snapshot(base.zxid, Compression::None));
-    range.logs.is_empty() && file.and_then(|file| file.len()).is_ok_and(|it| it == base.file_bytes)
+    let length = |name: &str| match Compression::of_name(name) {
+        Compression::None => disk.open(Place::Snapshots, name).ok()?.len().ok(),
+        _ => io::copy(&mut snapshot_file::open(disk, name).ok()?, &mut io::sink()).ok(),
+    };
+    let is_base =
+        |(zxid, name): &(Zxid, String)| *zxid == base.zxid && length(name) == Some(base.file_bytes);
+    range.logs.is_empty() && snapshot_files(disk).is_ok_and(|files| files.iter().any(is_base))
 }

@@ -233,8 +233,7 @@ impl Uploader {
         }
         if result.is_err() {
             // An outage of the store may also have kept the other members from acting.
-            (timeline.read_ms, timeline.claimed_ms) = (None, None);
-            timeline.gap_since_ms.take_if(|_| timeline.proven.is_none());
+            (timeline.read_ms, timeline.claimed_ms, timeline.writable_ms) = (None, None, None);
         }
         if !timeline.is_active {
             self.job = None;

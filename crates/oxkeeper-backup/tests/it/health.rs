@@ -244,3 +244,17 @@ fn a_manifest_that_arrives_late_does_not_undo_a_prune() {
     store.objects.borrow_mut().extend([late.in_flight.take().unwrap()]);
     assert_eq!(tree(&store, Until::End).unwrap().state.digest(), member.server.state.digest());
 }
+
+#[test]
+fn a_member_without_proof_does_not_leave_while_the_store_is_full() {
+    let (store, mut first) = backup(3);
+    let mut second = Member::new(1, 2);
+    // The second member has received these transactions in a snapshot.
+    first.server.write(1);
+    second.server.state.set_last_zxid(first.server.last());
+    second.server.now_ms = first.server.now_ms;
+    let full = Ruled(&store, |kind: &str, _: &str| refuse_if(matches!(kind, "put" | "create")));
+    run_all(&mut [&mut second, &mut first], &full, 30_000);
+    run_all(&mut [&mut second, &mut first], &store, 10_000);
+    assert!(store.objects.borrow().keys().all(|name| name.starts_with("timeline-1/")));
+}
