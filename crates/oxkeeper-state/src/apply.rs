@@ -149,6 +149,9 @@ impl State {
         // Not before: a snapshot named by this zxid must have all effects of a multi.
         self.last_zxid = self.last_zxid.max(zxid);
         let digest = payload.digest.filter(|digest| digest.version == DIGEST_VERSION);
+        if let Some(digest) = digest {
+            self.match_ttl_format(payload, digest.tree as u64);
+        }
         self.settle(zxid, digest.map(|digest| digest.tree as u64));
         outcome
     }
@@ -205,7 +208,7 @@ impl State {
         self.register_owner(node, stat.ephemeral_owner);
         self.path_bytes += path.len() as u64;
         if self.options.digests {
-            self.digest = self.digest.wrapping_add(node_digest(path, create.data, &stat));
+            self.add_digest(node, path, node_digest(path, create.data, &stat));
         }
         self.quota_created(path, parent_path, name, create.data.map_or(0, <[u8]>::len));
         self.report(context.changes, context.zxid, EventKind::NodeCreated, path, node);
@@ -296,9 +299,7 @@ impl State {
 
     /// Takes a node that is about to go out of all that is derived from the tree.
     fn forget(&mut self, node: NodeId, path: &str) {
-        if self.options.digests {
-            self.digest = self.digest.wrapping_sub(self.tree.digest(node, path));
-        }
+        self.subtract_digest(node, path);
         self.path_bytes -= path.len() as u64;
         self.unregister_owner(node);
         self.acls.release(self.tree.acl(node));
@@ -314,9 +315,9 @@ impl State {
         let Some(node) = self.tree.lookup_by_parent(path) else { return NO_NODE };
         let (zxid, time_ms) = (context.zxid, context.header.time_ms);
         let old_len = self.tree.data(node).map_or(0, <[u8]>::len) as i64;
-        let old_digest = if self.options.digests { self.tree.digest(node, path) } else { 0 };
+        self.subtract_digest(node, path);
         self.tree.set_data(node, data);
-        self.change_stat_from(old_digest, node, path, |stat| {
+        self.finish_change(node, path, |stat| {
             stat.version = version;
             stat.mzxid = zxid.0;
             stat.mtime = time_ms;
@@ -352,23 +353,39 @@ impl State {
         path: &str,
         change: impl FnOnce(&mut StatPersisted),
     ) {
-        let old = if self.options.digests { self.tree.digest(node, path) } else { 0 };
-        self.change_stat_from(old, node, path, change);
+        self.subtract_digest(node, path);
+        self.finish_change(node, path, change);
     }
 
-    /// The same for a node that counts `old` in the digest.
-    fn change_stat_from(
-        &mut self,
-        old: u64,
-        node: NodeId,
-        path: &str,
-        change: impl FnOnce(&mut StatPersisted),
-    ) {
+    /// Changes the stat of a node whose digest was subtracted, and adds its new digest.
+    fn finish_change(&mut self, node: NodeId, path: &str, change: impl FnOnce(&mut StatPersisted)) {
         if !self.options.digests {
             return self.tree.update_stat(node, change);
         }
         let new = self.tree.update_stat_digested(node, path, change);
-        self.digest = self.digest.wrapping_sub(old).wrapping_add(new);
+        self.add_digest(node, path, new);
+    }
+
+    /// Adds `digest`, that of `node` as it is now, to the tree digest.
+    #[inline]
+    fn add_digest(&mut self, node: NodeId, path: &str, digest: u64) {
+        self.digest = self.digest.wrapping_add(digest);
+        if !path.is_ascii() {
+            self.offsets.add(path, self.tree.data(node).map_or(0, <[u8]>::len), digest);
+        }
+    }
+
+    /// Takes `node`, which is about to change or to be deleted, out of the tree digest.
+    #[inline]
+    fn subtract_digest(&mut self, node: NodeId, path: &str) {
+        if !self.options.digests {
+            return;
+        }
+        let digest = self.tree.digest(node, path);
+        self.digest = self.digest.wrapping_sub(digest);
+        if !path.is_ascii() {
+            self.offsets.remove(path, self.tree.data(node).map_or(0, <[u8]>::len), digest);
+        }
     }
 
     /// All operations or none; the leader has found out which.

@@ -16,6 +16,7 @@ pub struct StateDatabase {
     stage: Stage,
     /// See [`Database::began_empty`].
     began_empty: bool,
+    infers_settings: bool,
 }
 
 #[derive(Debug)]
@@ -29,7 +30,25 @@ enum Stage {
 impl StateDatabase {
     /// Nothing. Arguments as in [`State::with_options`].
     pub fn new(seed: u64, options: Options) -> StateDatabase {
-        StateDatabase { seed, options, stage: Stage::Empty, began_empty: false }
+        StateDatabase {
+            seed,
+            options,
+            stage: Stage::Empty,
+            began_empty: false,
+            infers_settings: false,
+        }
+    }
+
+    /// A database for tools that read a server's files without its `zoo.cfg`. It accepts both
+    /// formats of TTL znodes. Call [`State::infer_owner_rules`] after the last transaction.
+    pub fn with_unknown_settings() -> StateDatabase {
+        StateDatabase { infers_settings: true, ..StateDatabase::new(0, Options::default()) }
+    }
+
+    fn empty_state(&self) -> State {
+        let mut state = State::with_options(self.seed, self.options);
+        state.infers_settings = self.infers_settings;
+        state
     }
 
     /// The state, once the directory is loaded.
@@ -39,7 +58,7 @@ impl StateDatabase {
                 state.tree.end_start();
                 *state
             }
-            _ => State::with_options(self.seed, self.options),
+            _ => self.empty_state(),
         }
     }
 
@@ -85,6 +104,7 @@ impl Database for StateDatabase {
         let state = match std::mem::replace(&mut self.stage, Stage::Empty) {
             Stage::Loading(loader) => {
                 let mut state = loader.finish_for_replay(zxid)?;
+                state.infers_settings = self.infers_settings;
                 // zxid 0: no digest known; older than the name: a leader that has just begun.
                 let known = digest.filter(|digest| {
                     digest.version == DIGEST_VERSION
@@ -106,7 +126,7 @@ impl Database for StateDatabase {
                 state
             }
             _ => {
-                let mut state = State::with_options(self.seed, self.options);
+                let mut state = self.empty_state();
                 state.set_last_zxid(zxid);
                 state
             }
@@ -141,7 +161,7 @@ fn apply_and_compare(state: &mut State, payload: &Payload<'_>) -> DigestCheck {
     state.apply(payload, &mut (), false);
     let digest = payload.digest.filter(|digest| digest.version == DIGEST_VERSION);
     match digest.filter(|_| state.digests_enabled()) {
-        Some(digest) if digest.tree as u64 == state.digest() && state.is_verified() => {
+        Some(digest) if state.has_digest(digest.tree as u64) && state.is_verified() => {
             DigestCheck::Equal
         }
         // A tree that was not exact before says nothing when it differs.

@@ -9,6 +9,9 @@ use oxkeeper_proto::snapshot::StatPersisted;
 /// Nodes whose path starts so count 0 (`/zookeeper` itself and the root count).
 const EXCLUDED: &str = "/zookeeper/";
 
+/// The length of a stat as it is hashed.
+pub(crate) const STAT_BYTES: usize = 60;
+
 /// Whether the node at `path` is part of the tree digest.
 pub fn counts(path: &str) -> bool {
     !path.starts_with(EXCLUDED)
@@ -22,14 +25,14 @@ pub fn node_digest(path: &str, data: Option<&[u8]>, stat: &StatPersisted) -> u64
     // One pass over contiguous bytes is faster than three short ones.
     let data = data.unwrap_or_default();
     let name = hashed_path(path);
-    let len = name.len() + data.len() + 60;
+    let len = name.len() + data.len() + STAT_BYTES;
     let mut buf = [0; 320];
     if len > buf.len() {
         return finish(prefix(path, Some(data)), stat);
     }
     buf[..name.len()].copy_from_slice(name);
-    buf[name.len()..len - 60].copy_from_slice(data);
-    buf[len - 60..len].copy_from_slice(&stat_bytes(stat));
+    buf[name.len()..len - STAT_BYTES].copy_from_slice(data);
+    buf[len - STAT_BYTES..len].copy_from_slice(&stat_bytes(stat));
     crc32fast::hash(&buf[..len]).into()
 }
 
@@ -61,8 +64,8 @@ fn hashed_path(path: &str) -> &[u8] {
 }
 
 /// The stat as it is hashed: unlike in a snapshot, pzxid comes third.
-fn stat_bytes(stat: &StatPersisted) -> [u8; 60] {
-    let mut bytes = [0; 60];
+fn stat_bytes(stat: &StatPersisted) -> [u8; STAT_BYTES] {
+    let mut bytes = [0; STAT_BYTES];
     let longs = [stat.czxid, stat.mzxid, stat.pzxid, stat.ctime, stat.mtime];
     for (slot, value) in bytes.chunks_exact_mut(8).zip(longs) {
         slot.copy_from_slice(&value.to_be_bytes());

@@ -88,13 +88,9 @@ impl State {
     /// digests if the tree is exact.
     pub(crate) fn settle(&mut self, zxid: Zxid, digest: Option<u64>) {
         let compares = self.options.digests;
+        let was_exact = self.is_verified();
         let expected = match self.trust {
-            Trust::Exact => {
-                if compares {
-                    self.remember_digest(zxid);
-                }
-                digest
-            }
+            Trust::Exact => digest,
             Trust::FuzzyUntil { at, .. } if zxid < at => return,
             Trust::FuzzyUntil { at, expected } => {
                 self.trust = Trust::Exact;
@@ -102,13 +98,19 @@ impl State {
             }
             Trust::Presumed { .. } | Trust::Unknown => {
                 if let Some(digest) = digest.filter(|_| compares) {
-                    self.trust = if digest == self.digest { Trust::Exact } else { Trust::Unknown };
+                    self.trust =
+                        if self.accept_digest(digest) { Trust::Exact } else { Trust::Unknown };
                 }
                 return;
             }
         };
-        if let Some(expected) = expected.filter(|expected| compares && *expected != self.digest) {
+        if let Some(expected) =
+            expected.filter(|expected| compares && !self.accept_digest(*expected))
+        {
             self.note_mismatch(DigestMismatch { zxid, expected, actual: self.digest });
+        }
+        if compares && was_exact {
+            self.remember_digest(zxid);
         }
     }
 }

@@ -11,6 +11,7 @@
 //! | [`auth`] | identities and schemes |
 //! | [`apply`] | transaction to effects, replay rules |
 //! | [`digest`] | node and tree digests |
+//! | [`charset`] | the digests of Apache ZooKeeper without a UTF-8 locale |
 //! | [`load`], [`database`] | a snapshot, a data directory to a state |
 //! | [`walk`] | the state as a snapshot, step by step, while it changes |
 //! | [`watch`] | who is told what |
@@ -26,6 +27,7 @@ pub mod acl;
 pub mod acl_table;
 pub mod apply;
 pub mod auth;
+pub mod charset;
 mod cow_map;
 pub mod database;
 pub mod digest;
@@ -44,6 +46,7 @@ pub mod serve;
 mod slab;
 pub mod state;
 pub mod tree;
+mod ttl_formats;
 pub mod walk;
 pub mod watch;
 mod x500;
@@ -56,4 +59,5 @@ pub use owner::{OwnerKind, OwnerRules};
 pub use restore::RestoreRepairs;
 pub use state::{Options, State};
 pub use tree::{NewNode, NodeId, Tree};
+pub use ttl_formats::OwnerReader;
 pub use walk::{Walk, WalkEnd};

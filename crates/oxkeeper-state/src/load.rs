@@ -180,6 +180,7 @@ impl SnapshotSink for StateLoader {
         self.state.acls.retain(node.acl);
         if self.state.options.digests {
             self.state.digest = self.state.digest.wrapping_add(digest);
+            self.state.offsets.add(&node.path, node.data.map_or(0, <[u8]>::len), digest);
         }
         Ok(())
     }

@@ -51,7 +51,9 @@ impl OwnerRules {
             0 => OwnerKind::None,
             CONTAINER_OWNER => OwnerKind::Container,
             _ if self.extended_types && self.emulate_353_ttl && owner < 0 => {
-                OwnerKind::Ttl { ttl_ms: owner & i64::MAX }
+                // Apache ZooKeeper writes the current format even with this setting.
+                let is_current = (owner & !MAX_TTL_MS) as u64 == EXTENDED;
+                OwnerKind::Ttl { ttl_ms: owner & if is_current { MAX_TTL_MS } else { i64::MAX } }
             }
             _ if self.extended_types && owner as u64 & EXTENDED == EXTENDED => {
                 // Bits 40 to 55 name a feature; no other than 0 exists. A node with another one

@@ -8,6 +8,7 @@ use oxkeeper_proto::{Acl, SessionId, Zxid};
 
 use crate::acl_table::{AclTable, OPEN_ACL};
 use crate::apply::{Change, Changes};
+use crate::charset::{Charset, Offsets, UNKNOWN_CHARSET_HINT};
 use crate::cow_map::CowMap;
 use crate::ending::Ending;
 use crate::exactness::Trust;
@@ -70,6 +71,11 @@ pub struct State {
     pub(crate) quotas: Quotas,
     pub(crate) options: Options,
     pub(crate) digest: u64,
+    pub(crate) offsets: Offsets,
+    /// The character set of the last digest that has matched.
+    pub(crate) charset: Charset,
+    /// See [`crate::StateDatabase::with_unknown_settings`].
+    pub(crate) infers_settings: bool,
     pub(crate) trust: Trust,
     /// See [`State::is_restored`].
     pub(crate) restored: bool,
@@ -121,6 +127,9 @@ impl State {
             quotas: Quotas::new(seed),
             options,
             digest: 0,
+            offsets: Offsets::default(),
+            charset: Charset::Utf8,
+            infers_settings: false,
             trust: Trust::Exact,
             restored: false,
             mismatches: 0,
@@ -218,7 +227,8 @@ impl State {
         if self.past_digests.len() == PAST_DIGESTS {
             self.past_digests.pop_front();
         }
-        self.past_digests.push_back((zxid, self.digest));
+        // Members are compared by these, so they use the leader's character set.
+        self.past_digests.push_back((zxid, self.logged_digest()));
     }
 
     /// Counts and logs a digest mismatch. Once a tree differs, every later transaction mismatches
@@ -238,6 +248,9 @@ impl State {
                 self.mismatches,
                 first.zxid,
             );
+            if self.digest_depends_on_charset() {
+                tracing::warn!("{UNKNOWN_CHARSET_HINT}.");
+            }
         }
     }
 

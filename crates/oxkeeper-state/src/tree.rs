@@ -278,6 +278,11 @@ impl Tree {
         self.owners
     }
 
+    /// Changes how owner fields are read. The caller updates the indexes by owner.
+    pub(crate) fn set_owner_rules(&mut self, owners: OwnerRules) {
+        self.owners = owners;
+    }
+
     /// Number of children.
     pub fn child_count(&self, node: NodeId) -> u32 {
         self.record(self.node(node)).map_or(0, |record| record.children)

@@ -8,6 +8,7 @@ mod common;
 mod exactness;
 mod mismatch;
 mod model;
+mod other_writers;
 mod replay;
 mod vectors;
 mod walk;
