@@ -9,6 +9,7 @@ use hashbrown::HashSet;
 use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
 use oxkeeper_proto::{Acl, Zxid};
 use oxkeeper_state::OPEN_ACL;
+use oxkeeper_state::charset::Offsets;
 use oxkeeper_state::digest::node_digest;
 use oxkeeper_state::state::CONFIG_NODE;
 use oxkeeper_storage::StorageError;
@@ -22,7 +23,7 @@ use crate::MAX_RECORD_BYTES;
 pub struct Exact {
     /// The snapshot is the state after this zxid.
     pub zxid: Zxid,
-    /// The digest of its znodes.
+    /// The digest of its znodes, in the server's character set if that is known.
     pub digest: u64,
     /// Whether the server has written a digest that confirms it.
     pub digest_compared: bool,
@@ -45,7 +46,7 @@ pub fn check(
     // Apache ZooKeeper writes zeros until it has applied a transaction since its start.
     let section = info.digest.filter(|digest| Zxid::ZERO < digest.zxid);
     let zxid = match (section, info.last_zxid, unchanged_at) {
-        (Some(digest), ..) if digest.tree as u64 != sum.digest => {
+        (Some(digest), ..) if sum.offsets.charset_of(sum.digest, digest.tree as u64).is_none() => {
             return Ok(Err("its znodes do not have the digest that the server recorded"));
         }
         // An election moves the last zxid to counter 0 of the new epoch, and changes nothing else.
@@ -59,6 +60,7 @@ pub fn check(
         _ if zxid < sum.newest => Err("a znode was changed after the snapshot's zxid"),
         _ if sum.lacks_acl => Err("a znode has an ACL that the snapshot lacks"),
         Sum { digest, nodes, .. } => {
+            let digest = section.map_or(digest, |section| section.tree as u64);
             Ok(Exact { zxid, digest, digest_compared: section.is_some(), znodes: nodes + 1 })
         }
     })
@@ -67,6 +69,7 @@ pub fn check(
 #[derive(Default)]
 struct Sum {
     digest: u64,
+    offsets: Offsets,
     nodes: u64,
     /// The highest zxid in any stat.
     newest: Zxid,
@@ -83,7 +86,9 @@ impl SnapshotSink for Sum {
 
     fn node(&mut self, node: NodeRecord<'_>) -> Result<(), String> {
         self.nodes += 1;
-        self.digest = self.digest.wrapping_add(node_digest(&node.path, node.data, &node.stat));
+        let digest = node_digest(&node.path, node.data, &node.stat);
+        self.digest = self.digest.wrapping_add(digest);
+        self.offsets.add(&node.path, node.data.map_or(0, <[u8]>::len), digest);
         self.lacks_acl |= node.acl != OPEN_ACL && !self.acls.contains(&node.acl);
         // The mzxid of the configuration znode is a version, which no transaction needs to have.
         if node.path != CONFIG_NODE {

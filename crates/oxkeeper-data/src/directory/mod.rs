@@ -5,7 +5,7 @@ mod history;
 use std::path::Path;
 
 use oxkeeper_proto::Zxid;
-use oxkeeper_state::{Options, State, StateDatabase};
+use oxkeeper_state::{State, StateDatabase};
 use oxkeeper_storage::{LoadOptions, OnLostTail, ReadOnlyDisk, RealDisk, StorageError};
 
 pub use self::history::History;
@@ -25,13 +25,13 @@ pub struct Loaded {
 pub fn load(data_dir: &Path, log_dir: &Path) -> Result<Loaded, StorageError> {
     let disk = ReadOnlyDisk::open(data_dir, log_dir)?;
     let options = LoadOptions { autocreate: false, ..lenient_options() };
-    oxkeeper_storage::load(&disk, &options, new_database).map(Loaded::of)
+    oxkeeper_storage::load(&disk, &options, StateDatabase::with_unknown_settings).map(Loaded::of)
 }
 
 /// Loads a copy that the caller has just made, and cleans it up as a server's start does.
 pub fn load_copy(disk: &RealDisk) -> Result<Loaded, StorageError> {
     let options = LoadOptions { skip_lone_checks: true, ..lenient_options() };
-    oxkeeper_storage::load(disk, &options, new_database).map(Loaded::of)
+    oxkeeper_storage::load(disk, &options, StateDatabase::with_unknown_settings).map(Loaded::of)
 }
 
 fn lenient_options() -> LoadOptions {
@@ -44,13 +44,10 @@ fn lenient_options() -> LoadOptions {
     }
 }
 
-fn new_database() -> StateDatabase {
-    StateDatabase::new(0, Options::default())
-}
-
 impl Loaded {
     fn of(loaded: oxkeeper_storage::Loaded<StateDatabase>) -> Loaded {
-        let state = loaded.database.into_state();
+        let mut state = loaded.database.into_state();
+        state.infer_owner_rules();
         Loaded { state, last_zxid: loaded.last_zxid, warnings: loaded.warnings }
     }
 }

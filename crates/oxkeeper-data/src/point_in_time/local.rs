@@ -226,7 +226,8 @@ impl Search<'_> {
     /// Hands out the tree of a replay that has reached the point.
     fn judge(&self, replay: Replay, snapshot: Zxid, path: &Path) -> Attempt {
         let Replay { database, last, transactions, digests_compared, snapshot_end, .. } = replay;
-        let (state, end) = (database.into_state(), snapshot_end.unwrap_or(snapshot));
+        let (mut state, end) = (database.into_state(), snapshot_end.unwrap_or(snapshot));
+        state.infer_owner_rules();
         let mismatch = state.first_digest_mismatch();
         let is_confirmed = state.is_verified() && (mismatch.is_none() || end < last.zxid);
         let is_doubtful = self.until != Until::End

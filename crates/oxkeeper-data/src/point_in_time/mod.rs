@@ -165,7 +165,7 @@ fn read_backup(
     let name = catalog::folder(point.manifest.timeline);
     let progress = crate::progress::counter(progress, Path::new(&name), point.stored_bytes());
     let tree = tree_at(store, point, ReplayOptions { ignore_mismatches, progress: &progress })?;
-    let is_object = |error| matches!(error, &oxkeeper_backup::Error::Object { .. });
+    let is_object = |error| !matches!(error, &oxkeeper_backup::Error::Mismatch { .. });
     let describe = |error| match is_object(error) {
         true => format!("{error}. An older snapshot was used instead"),
         false => format!("{error}"),

@@ -8,7 +8,7 @@ use std::path::Path;
 use oxkeeper_proto::snapshot::{Database, DigestCheck, NodeRecord, SnapshotDigest, SnapshotSink};
 use oxkeeper_proto::txn::{DIGEST_VERSION, Payload};
 use oxkeeper_proto::{Acl, Zxid};
-use oxkeeper_state::{Options, StateDatabase};
+use oxkeeper_state::StateDatabase;
 use oxkeeper_storage::{LoadOptions, StorageError};
 
 use super::Position;
@@ -91,7 +91,7 @@ impl Replay {
     /// if the replay has reached the end of the logs, and may be about a part after the bound.
     pub fn run(selection: &Selection, bound: Zxid) -> (Replay, Option<StorageError>) {
         let mut replay = Replay {
-            database: StateDatabase::new(0, Options::default()),
+            database: StateDatabase::with_unknown_settings(),
             bound,
             stats: SnapshotEnd::default(),
             snapshot_end: None,

@@ -9,7 +9,7 @@ use base64::display::Base64Display;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use oxkeeper_proto::Acl;
 use oxkeeper_proto::snapshot::{NodeRecord, OPEN_ACL_ID, SnapshotSink};
-use oxkeeper_state::{OwnerKind, OwnerRules};
+use oxkeeper_state::{OwnerKind, OwnerReader};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Damage, Input, shown};
@@ -33,13 +33,15 @@ pub fn export_input(
     line: &mut dyn FnMut(&str),
 ) -> Result<Option<Damage>, Error> {
     let acls = HashMap::from([(OPEN_ACL_ID, acls(&Acl::open_unsafe()))]);
-    Ok(input.read(progress, &mut Export { top: input.top(), line, acls })?.err())
+    let owners = OwnerReader::default();
+    Ok(input.read(progress, &mut Export { top: input.top(), line, acls, owners })?.err())
 }
 
 struct Export<'a> {
     top: &'a str,
     line: &'a mut dyn FnMut(&str),
     acls: HashMap<i64, Vec<String>>,
+    owners: OwnerReader,
 }
 
 /// One line of an [`export`]: a znode as the snapshot stores it. `oxkeeper shell import` reads it.
@@ -106,7 +108,9 @@ fn to_base64<S: Serializer>(
 }
 
 impl SnapshotSink for Export<'_> {
-    fn session(&mut self, _: i64, _: i32) {}
+    fn session(&mut self, id: i64, _: i32) {
+        self.owners.session(id);
+    }
 
     fn acl(&mut self, id: i64, acl: Vec<Acl>) {
         self.acls.insert(id, acls(&acl));
@@ -114,7 +118,7 @@ impl SnapshotSink for Export<'_> {
 
     fn node(&mut self, node: NodeRecord<'_>) -> Result<(), String> {
         let stat = &node.stat;
-        let (kind, session, ttl_ms) = match OwnerRules::default().kind(stat.ephemeral_owner) {
+        let (kind, session, ttl_ms) = match self.owners.kind(stat.ephemeral_owner) {
             OwnerKind::None => (ZnodeKind::Persistent, None, None),
             OwnerKind::Container => (ZnodeKind::Container, None, None),
             OwnerKind::Ttl { ttl_ms } => (ZnodeKind::Ttl, None, Some(ttl_ms)),

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
 use oxkeeper_proto::{Acl, Zxid};
-use oxkeeper_state::{OwnerKind, OwnerRules};
+use oxkeeper_state::{OwnerKind, OwnerReader};
 use serde::Serialize;
 
 use super::{Damage, Input};
@@ -49,10 +49,13 @@ pub struct Summary {
     /// The uncompressed size of the file; 0 if it is damaged. If a log was applied, this is the
     /// approximate size of a snapshot of the tree.
     pub stream_bytes: u64,
+    #[serde(skip)]
+    owners: OwnerReader,
 }
 
 impl SnapshotSink for Summary {
-    fn session(&mut self, _: i64, _: i32) {
+    fn session(&mut self, id: i64, _: i32) {
+        self.owners.session(id);
         self.sessions += 1;
     }
 
@@ -67,7 +70,7 @@ impl SnapshotSink for Summary {
         self.path_bytes += node.path.len() as u64;
         self.largest_data = self.largest_data.max(data);
         self.depth = self.depth.max(node.path.bytes().filter(|byte| *byte == b'/').count());
-        match OwnerRules::default().kind(node.stat.ephemeral_owner) {
+        match self.owners.kind(node.stat.ephemeral_owner) {
             OwnerKind::None => {}
             OwnerKind::Container => self.containers += 1,
             OwnerKind::Ttl { .. } => self.ttl_znodes += 1,
@@ -85,12 +88,14 @@ struct Subtree<'a> {
 }
 
 impl SnapshotSink for Subtree<'_> {
-    fn session(&mut self, _: i64, _: i32) {}
+    fn session(&mut self, id: i64, _: i32) {
+        self.summary.owners.session(id);
+    }
 
     fn acl(&mut self, _: i64, _: Vec<Acl>) {}
 
     fn node(&mut self, node: NodeRecord<'_>) -> Result<(), String> {
-        if let OwnerKind::Ephemeral(id) = OwnerRules::default().kind(node.stat.ephemeral_owner) {
+        if let OwnerKind::Ephemeral(id) = self.summary.owners.kind(node.stat.ephemeral_owner) {
             self.summary.sessions += u64::from(self.sessions.insert(id));
         }
         self.summary.acls += u64::from(self.acls.insert(node.acl));

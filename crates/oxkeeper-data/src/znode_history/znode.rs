@@ -6,7 +6,7 @@ use oxkeeper_proto::failover::SERVER_CXID;
 use oxkeeper_proto::snapshot::{NodeRecord, OPEN_ACL_ID, SnapshotSink};
 use oxkeeper_proto::txn::{Payload, Txn, TxnHeader};
 use oxkeeper_proto::{Acl, OpCode, Zxid};
-use oxkeeper_state::{OwnerKind, OwnerRules};
+use oxkeeper_state::{OwnerKind, OwnerReader, OwnerRules};
 
 /// The state of a znode, without what its children change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,18 +88,26 @@ pub(super) struct Finder<'a> {
     /// Empty for the root, as in a snapshot.
     path: &'a str,
     acls: HashMap<i64, Vec<Acl>>,
+    owners: OwnerReader,
     pub znode: Option<Znode>,
 }
 
 impl Finder<'_> {
     pub fn new(path: &str) -> Finder<'_> {
         let acls = HashMap::from([(OPEN_ACL_ID, Acl::open_unsafe().to_vec())]);
-        Finder { path: path.trim_end_matches('/'), acls, znode: None }
+        Finder {
+            path: path.trim_end_matches('/'),
+            acls,
+            owners: OwnerReader::default(),
+            znode: None,
+        }
     }
 }
 
 impl SnapshotSink for Finder<'_> {
-    fn session(&mut self, _: i64, _: i32) {}
+    fn session(&mut self, id: i64, _: i32) {
+        self.owners.session(id);
+    }
 
     fn acl(&mut self, id: i64, acl: Vec<Acl>) {
         self.acls.insert(id, acl);
@@ -114,7 +122,7 @@ impl SnapshotSink for Finder<'_> {
                 aversion: stat.aversion,
                 czxid: Zxid(stat.czxid),
                 mzxid: Zxid(stat.mzxid),
-                owner: OwnerRules::default().kind(stat.ephemeral_owner),
+                owner: self.owners.kind(stat.ephemeral_owner),
             });
         }
         Ok(())
