@@ -16,6 +16,7 @@
 //! | [`manifest`] | what a timeline holds |
 //! | [`catalog`] | reads and replaces manifests |
 //! | [`object`] | compresses, encrypts, names and checks objects |
+//! | [`summary`] | describes logs, so that a restore can leave them out |
 //! | [`upload`] | the uploader, and single snapshots |
 //! | [`select`] | finds the timeline and the zxid that a user means |
 //! | [`read`] | streams snapshots and transactions from the store |
@@ -35,7 +36,10 @@ pub mod replay;
 pub mod restore;
 pub mod retention;
 pub mod select;
+mod sequences;
 pub mod store;
+pub mod summary;
+mod tolerant;
 pub mod upload;
 pub mod verify;
 

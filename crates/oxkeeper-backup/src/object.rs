@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::catalog::folder;
+use crate::manifest::Segment;
+use crate::summary::{Summarizer, Summary};
 use crate::{Error, FORMAT_VERSION, MAX_RECORD_BYTES, Manifest, Store};
 
 /// The end of the name of an encrypted object.
@@ -33,6 +35,21 @@ pub struct Object {
     pub bytes: u64,
     /// The SHA-256 of those bytes, in hexadecimal.
     pub sha256: String,
+    /// Describes a log or an index of logs. Releases before 0.3.0 neither write nor keep this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub summary: Option<Summary>,
+}
+
+impl AsMut<Object> for Object {
+    fn as_mut(&mut self) -> &mut Object {
+        self
+    }
+}
+
+impl AsMut<Object> for Segment {
+    fn as_mut(&mut self) -> &mut Object {
+        &mut self.object
+    }
 }
 
 /// The SHA-256 of `bytes`, in hexadecimal.
@@ -54,13 +71,14 @@ pub(crate) struct Packer {
     /// A random number that no other process uses.
     token: u64,
     count: u64,
+    summarizer: Summarizer,
     /// The bytes that the store has accepted.
     pub stored_bytes: u64,
 }
 
 impl Packer {
     pub fn new(token: u64) -> Packer {
-        Packer { token, count: 0, stored_bytes: 0 }
+        Packer { token, count: 0, summarizer: Summarizer::default(), stored_bytes: 0 }
     }
 
     /// Text that no other call in any process returns.
@@ -88,7 +106,8 @@ impl Packer {
             Some(encrypted) => (format!("{name}.gz{ENCRYPTED}"), encrypted),
             None => (format!("{name}.gz"), packed),
         };
-        self.put(store, manifest, name, bytes).await
+        let object = self.put(store, manifest, name, bytes).await?;
+        Ok(Object { summary: self.summarizer.log(&object.name, data), ..object })
     }
 
     /// Uploads an index. It holds no data of clients, and must be readable without the key.
@@ -97,10 +116,12 @@ impl Packer {
         store: &dyn Store,
         manifest: &Manifest,
         name: &str,
-        entries: &[impl Serialize],
+        entries: &[impl Serialize + Clone + AsMut<Object>],
     ) -> Result<Object, Error> {
-        let json = serde_json::to_vec(entries).expect("an index consists of text and numbers");
-        self.put(store, manifest, format!("{name}.json.gz"), compress(manifest, &json)).await
+        let (name, mut entries) = (format!("{name}.json.gz"), entries.to_vec());
+        let summary = self.summarizer.index(&name, &mut entries);
+        let json = serde_json::to_vec(&entries).expect("an index consists of text and numbers");
+        Ok(Object { summary, ..self.put(store, manifest, name, compress(manifest, &json)).await? })
     }
 
     async fn put(
@@ -110,7 +131,8 @@ impl Packer {
         name: String,
         bytes: Vec<u8>,
     ) -> Result<Object, Error> {
-        let object = Object { name, bytes: bytes.len() as u64, sha256: sha256(&bytes) };
+        let object =
+            Object { name, bytes: bytes.len() as u64, sha256: sha256(&bytes), summary: None };
         store.put(&object.path(manifest), bytes).await?;
         self.stored_bytes += object.bytes;
         Ok(object)

@@ -17,6 +17,7 @@ use pollster::block_on;
 use crate::manifest::{Range, Segment, Snapshot};
 use crate::object::Object;
 use crate::store::Pending;
+use crate::summary::Summary;
 use crate::{Error, MAX_RECORD_BYTES, Manifest, Store};
 
 /// Maximum number of objects that are downloaded ahead. It hides the latency of small logs.
@@ -97,10 +98,27 @@ impl<'a> Reader<'a> {
     pub fn transactions(
         &self,
         range: &Range,
-        (after, until): (Zxid, Zxid),
+        zxids: (Zxid, Zxid),
         visit: &mut dyn FnMut(&Payload<'_>) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        self.walk(&range.logs, &|log| after < log.last && log.after < until, &mut |name, record| {
+        self.some_transactions(range, zxids, &|_| true, &mut |_, error| Err(error), visit)
+    }
+
+    /// As [`Self::transactions`], but reads only the `wanted` segments. After an error in an
+    /// object, `skip` gets its name and the error, and returns `Ok` to go on with the next object.
+    pub(crate) fn some_transactions(
+        &self,
+        range: &Range,
+        (after, until): (Zxid, Zxid),
+        wanted: &dyn Fn(&Segment) -> bool,
+        skip: &mut Skip<'_>,
+        visit: &mut dyn FnMut(&Payload<'_>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let is_needed = |log: &Segment| {
+            let has_begun = log.object.summary.map_or(log.after < until, |it| it.first <= until);
+            after < until.min(log.last) && has_begun && wanted(log)
+        };
+        self.walk(&range.logs, &is_needed, skip, &mut |name, record| {
             let damaged = |error| Error::object(name, format!("has an invalid record: {error}"));
             let header = TxnHeader::from_bytes(record).map_err(damaged)?;
             if after.0 < header.zxid && header.zxid <= until.0 {
@@ -117,7 +135,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Finds the first transaction that `is_later`, in the first segment that `may_hold` it.
-    /// Returns the zxid before it and its own.
+    /// Returns the zxid before it and its own. `is_later` may use only the zxid and the time.
     pub(crate) fn neighbors(
         &self,
         range: &Range,
@@ -129,13 +147,18 @@ impl<'a> Reader<'a> {
             let Some(found) = logs.iter().find(|log| may_hold(log)).cloned() else {
                 return Ok((logs.last().map(|log| log.last), None));
             };
+            if let Some(Summary { first, first_ms: time_ms, .. }) = found.object.summary
+                && is_later(&TxnHeader { client_id: 0, cxid: 0, zxid: first.0, time_ms, kind: 0 })
+            {
+                return Ok((Some(found.after), Some(first)));
+            }
             if found.level == 0 {
                 break found;
             }
             logs = block_on(children(self.store, self.manifest, &found))?;
         };
         let (mut before, mut next) = (log.after, None);
-        let _ = self.walk(&[log], &|_| true, &mut |name, record| {
+        let _ = self.walk(&[log], &|_| true, &mut |_, error| Err(error), &mut |name, record| {
             let header = TxnHeader::from_bytes(record)
                 .map_err(|error| Error::object(name, format!("has an invalid record: {error}")))?;
             if is_later(&header) {
@@ -153,26 +176,34 @@ impl<'a> Reader<'a> {
         &self,
         segments: &[Segment],
         wanted: &dyn Fn(&Segment) -> bool,
+        skip: &mut Skip<'_>,
         visit: &mut Visit<'_>,
     ) -> Result<ControlFlow<()>, Error> {
         let segments: Vec<&Segment> = segments.iter().filter(|segment| wanted(segment)).collect();
         let logs = segments.iter().filter(|segment| segment.level == 0);
         let mut downloads = Downloads::new(*self, logs.map(|log| log.object.clone()).collect());
         for segment in segments {
+            let name = segment.object.path(self.manifest);
             let flow = if segment.level == 0 {
-                let log = downloads.next().expect("each log has a download")?;
-                records(&segment.object.path(self.manifest), segment, &log, visit)?
+                let log = downloads.next().expect("each log has a download");
+                log.and_then(|log| records(&name, segment, &log, visit))
             } else {
-                self.walk(&block_on(children(self.store, self.manifest, segment))?, wanted, visit)?
+                match block_on(children(self.store, self.manifest, segment)) {
+                    Ok(children) => Ok(self.walk(&children, wanted, skip, visit)?),
+                    Err(error) => Err(error),
+                }
             };
-            if flow.is_break() {
-                return Ok(flow);
+            match flow {
+                Ok(ControlFlow::Continue(())) => {}
+                Ok(flow) => return Ok(flow),
+                Err(error) => skip(&name, error)?,
             }
         }
         Ok(ControlFlow::Continue(()))
     }
 }
 
+type Skip<'a> = dyn FnMut(&str, Error) -> Result<(), Error> + 'a;
 type Visit<'a> = dyn FnMut(&str, &[u8]) -> Result<ControlFlow<()>, Error> + 'a;
 
 /// The segments that an index lists.
@@ -202,11 +233,7 @@ fn records(
     let invalid = || Error::object(name, "does not hold the transactions that its index names");
     let mut rest = log.strip_prefix(&HEADER).ok_or_else(invalid)?;
     let mut previous = segment.after;
-    while let Some([_, _, _, _, _, _, _, _, length @ ..]) = rest.first_chunk::<12>() {
-        let length = u32::from_be_bytes(*length) as usize;
-        let (record, later) =
-            rest.split_at_checked(length + RECORD_OVERHEAD).ok_or_else(invalid)?;
-        let payload = &record[12..12 + length];
+    while let Some((payload, later)) = split_record(rest) {
         let zxid = oxkeeper_proto::txn::payload_zxid(payload).map_err(|_| invalid())?;
         if !zxid.may_follow(previous) {
             return Err(invalid());
@@ -220,6 +247,14 @@ fn records(
         true => Ok(ControlFlow::Continue(())),
         false => Err(invalid()),
     }
+}
+
+/// Returns the payload of the first of `records`, and the records after it.
+pub(crate) fn split_record(records: &[u8]) -> Option<(&[u8], &[u8])> {
+    let [_, _, _, _, _, _, _, _, length @ ..] = records.first_chunk::<12>()?;
+    let length = u32::from_be_bytes(*length) as usize;
+    let (record, later) = records.split_at_checked(length + RECORD_OVERHEAD)?;
+    Some((&record[12..12 + length], later))
 }
 
 /// The contents of objects in order, each requested before it is needed.

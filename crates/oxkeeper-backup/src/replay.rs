@@ -3,11 +3,16 @@
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::snapshot::Database;
 use oxkeeper_proto::txn::{DIGEST_VERSION, Payload};
-use oxkeeper_state::{Options, State, StateDatabase};
+use oxkeeper_state::{State, StateDatabase};
 
 use crate::manifest::{Range, Recorded, Snapshot};
 use crate::read::Reader;
+use crate::tolerant::Tolerant;
 use crate::{Error, Point, Store};
+
+/// Names the digest of a tree with non-ASCII paths in [`Error::Mismatch`].
+const LOCALE_DIGEST: &str = "(perhaps because it is Apache ZooKeeper, and its locale encodes the \
+    non-ASCII paths neither in UTF-8, ASCII nor ISO-8859-1) digest";
 
 /// How a tree is built.
 #[derive(Clone, Copy)]
@@ -39,7 +44,7 @@ pub struct Replayed {
     pub digests_compared: u64,
     /// Whether the server's znode count was compared with the tree.
     pub count_compared: bool,
-    /// Damaged snapshots that an older one has replaced, and the first ignored mismatch.
+    /// Unreadable snapshots that an older one has replaced, and the first ignored mismatch.
     pub warnings: Vec<Error>,
 }
 
@@ -61,26 +66,30 @@ pub fn chain_bytes(range: &Range, snapshot: &Snapshot, until: Zxid) -> u64 {
     logs.map(|log| log.stored_bytes).fold(snapshot.stored_bytes, u64::saturating_add)
 }
 
-/// Builds the tree at `point` from the newest snapshot before it that is not damaged.
+/// Builds the tree at `point` from the newest snapshot before it that can be read. Every snapshot
+/// leads to the same tree, so the reason why one is unreadable does not matter.
 pub fn tree_at(
     store: &dyn Store,
     point: Point<'_>,
     options: ReplayOptions<'_>,
 ) -> Result<Replayed, Error> {
     let reader = Reader::new(store, point.manifest).with_progress(options.progress);
-    let mut damaged = Vec::new();
+    let mut unreadable = Vec::new();
     for snapshot in point.snapshots() {
         match Replay::begin(reader, point.range, snapshot, options) {
             Ok(mut replay) => {
-                replay.tree.warnings.append(&mut damaged);
+                replay.tree.warnings.append(&mut unreadable);
                 replay.advance(point.zxid, &mut |_, _| {})?;
                 return Ok(replay.finish());
             }
-            Err(error) if error.is_damage() => damaged.push(error),
-            Err(error) => return Err(error),
+            // If the whole store is down, each further snapshot would only add a timeout.
+            Err(error @ Error::Store(_)) if Tolerant::new(store).check_is_up().is_err() => {
+                return Err(error);
+            }
+            Err(error) => unreadable.push(error),
         }
     }
-    Err(damaged.into_iter().next().expect("a selected point has a snapshot before it"))
+    Err(unreadable.into_iter().next().expect("a selected point has a snapshot before it"))
 }
 
 /// When [`Replay::advance`] shows the tree to its caller.
@@ -113,7 +122,7 @@ impl<'a> Replay<'a> {
         snapshot: &Snapshot,
         options: ReplayOptions<'_>,
     ) -> Result<Replay<'a>, Error> {
-        let mut database = StateDatabase::new(0, Options::default());
+        let mut database = StateDatabase::with_unknown_settings();
         let info = reader.load_snapshot(snapshot, &mut database)?;
         // The digest section is left out, because this module compares digests itself.
         database.snapshot_loaded(snapshot.zxid, None).map_err(|reason| {
@@ -184,6 +193,7 @@ impl<'a> Replay<'a> {
     pub fn finish(mut self) -> Replayed {
         assert!(self.exact_from <= self.reached, "a fuzzy tree is never handed out");
         self.tree.state.mark_exact();
+        self.tree.state.infer_owner_rules();
         self.tree
     }
 
@@ -200,7 +210,12 @@ impl<'a> Replay<'a> {
 
     fn compare_digest(&mut self, zxid: Zxid, recorded: u64) -> Result<(), Error> {
         self.tree.digests_compared += 1;
-        self.compare(zxid, "digest", recorded, self.tree.state.digest())
+        let state = &self.tree.state;
+        if state.has_digest(recorded) {
+            return Ok(());
+        }
+        let what = if state.digest_depends_on_charset() { LOCALE_DIGEST } else { "digest" };
+        self.compare(zxid, what, recorded, state.logged_digest())
     }
 
     fn compare(

@@ -3,26 +3,25 @@
 //! Applications use zxids as fencing tokens and sequence numbers as unique names, so neither may
 //! be issued twice. Source: `docs/spec/backup-format.md` 7.
 
-use oxkeeper_proto::snapshot::{NodeRecord, SnapshotDigest, SnapshotSink};
-use oxkeeper_proto::txn::{DIGEST_VERSION, Txn};
-use oxkeeper_proto::{Acl, Epoch, Zxid};
+use std::collections::BTreeMap;
+
+use oxkeeper_proto::snapshot::SnapshotDigest;
+use oxkeeper_proto::txn::DIGEST_VERSION;
+use oxkeeper_proto::{Epoch, Zxid};
 use oxkeeper_state::state::CONFIG_NODE;
 use oxkeeper_state::{State, Walk};
 use oxkeeper_storage::snapshot_threads::write_chunks;
 use oxkeeper_storage::{Compression, Disk, EpochFiles, Sections, SnapshotWriter};
 
-use crate::object::generation_of;
-use crate::read::Reader;
+pub use crate::sequences::later_sequence_numbers;
+pub use crate::tolerant::readable_catalog;
 use crate::{Error, Manifest, Point, Store};
 
 /// A restored ensemble begins this many epochs above the backup's highest, which leaves room for
 /// elections that were never uploaded.
 pub const EPOCH_MARGIN: Epoch = 1000;
-/// The number of digits that a sequential create appends to a name.
-const SEQUENCE_DIGITS: usize = 10;
-/// Each raise of a sequence counter adds this to the counter of the new zxid. It is a large prime,
-/// so that a later point with fewer raises does not arrive at the same sum.
-const RAISE_WEIGHT: u32 = 1_000_003;
+/// The counter of the new zxid stays below this, since a higher one would soon use up the epoch.
+const COUNTER_LIMIT: u32 = 1 << 31;
 
 /// The epoch of an ensemble that is restored from a backup with these timelines. Returns `None`
 /// if the epochs are used up.
@@ -42,87 +41,6 @@ pub fn restored_later<'a>(timelines: &'a [Manifest], point: Point<'_>) -> Vec<&'
     timelines.iter().filter(is_restored).collect()
 }
 
-/// Reports the sequence numbers that were issued after `point`, as far as its timeline and the
-/// timelines `restored` show them.
-///
-/// `raise` is called with the path of a parent (`/` for the root) and a number from which its next
-/// sequence numbers are unused. It may be called many times for one parent. After an error, the
-/// numbers of later transactions are unknown.
-pub fn later_sequence_numbers(
-    store: &dyn Store,
-    point: Point<'_>,
-    restored: &[&Manifest],
-    progress: &dyn Fn(u64),
-    raise: &mut dyn FnMut(&str, i32),
-) -> Result<(), Error> {
-    let mut result = Ok(());
-    for manifest in [point.manifest].into_iter().chain(restored.iter().copied()) {
-        match sequence_numbers_after(store, manifest, point.zxid, progress, raise) {
-            Err(error) if error.is_damage() => result = result.and(Err(error)),
-            read => read?,
-        }
-    }
-    result
-}
-
-fn sequence_numbers_after(
-    store: &dyn Store,
-    manifest: &Manifest,
-    zxid: Zxid,
-    progress: &dyn Fn(u64),
-    raise: &mut dyn FnMut(&str, i32),
-) -> Result<(), Error> {
-    let reader = Reader::new(store, manifest).with_progress(progress);
-    for range in manifest.ranges.iter().filter(|range| zxid < range.end.through) {
-        let first = range.first();
-        // The first snapshot of a restored ensemble is the restored tree, which has issued nothing.
-        let is_restored_tree = generation_of(&first.index.name).is_some_and(|it| it <= 1)
-            && first.zxid.epoch() >= zxid.epoch().saturating_add(EPOCH_MARGIN);
-        if zxid < first.zxid && !is_restored_tree {
-            // The transactions before this range are missing, so only its counters tell.
-            reader.snapshot(first, &mut Counters(raise))?;
-        }
-        reader.transactions(range, (zxid.max(first.zxid), range.end.last), &mut |payload| {
-            let parts = match &payload.txn {
-                Txn::Multi(parts) if parts.iter().any(|it| matches!(it, Txn::Error(_))) => &[][..],
-                Txn::Multi(parts) => parts,
-                txn => std::slice::from_ref(txn),
-            };
-            for part in parts {
-                if let Txn::Create(create) = part
-                    && let Some((parent, name)) = create.path.rsplit_once('/')
-                    && sequence_number(name) == Some(create.parent_cversion.wrapping_sub(1))
-                {
-                    raise(if parent.is_empty() { "/" } else { parent }, create.parent_cversion);
-                }
-            }
-            Ok(())
-        })?;
-    }
-    Ok(())
-}
-
-fn sequence_number(name: &str) -> Option<i32> {
-    let digits = name.get(name.len().checked_sub(SEQUENCE_DIGITS)?..)?;
-    digits.bytes().all(|byte| byte.is_ascii_digit()).then(|| digits.parse().ok())?
-}
-
-/// Reports the counter of every znode that has had a child.
-struct Counters<'a>(&'a mut dyn FnMut(&str, i32));
-
-impl SnapshotSink for Counters<'_> {
-    fn session(&mut self, _: i64, _: i32) {}
-
-    fn acl(&mut self, _: i64, _: Vec<Acl>) {}
-
-    fn node(&mut self, node: NodeRecord<'_>) -> Result<(), String> {
-        if node.stat.cversion > 0 {
-            (self.0)(if node.path.is_empty() { "/" } else { &node.path }, node.stat.cversion);
-        }
-        Ok(())
-    }
-}
-
 /// What [`prepare`] has changed in a tree.
 #[derive(Clone, Debug, Default)]
 pub struct Prepared {
@@ -136,7 +54,7 @@ pub struct Prepared {
     pub counters: usize,
     /// The znodes whose ACL the snapshot lacks. Only the super user can access them now.
     pub lost_acls: Vec<String>,
-    /// Damage after the point. Sequence numbers that were issued after it may be issued again.
+    /// The first unreadable object after the point. Its sequence numbers may be issued again.
     pub unread: Option<Error>,
 }
 
@@ -152,14 +70,10 @@ pub fn prepare(
     epoch: Epoch,
     progress: &dyn Fn(u64),
 ) -> Result<Prepared, Error> {
-    let mut raised = std::collections::BTreeSet::new();
-    let mut raises = 0u32;
+    let mut raised = BTreeMap::new();
     let read = later_sequence_numbers(store, point, restored, progress, &mut |parent, next| {
         if state.raise_sequence_counter(parent, next) {
-            raises = raises.wrapping_add(1);
-            if !raised.contains(parent) {
-                raised.insert(parent.to_owned());
-            }
+            raised.insert(parent.to_owned(), next);
         }
     });
     let unread = match read {
@@ -173,14 +87,30 @@ pub fn prepare(
     }
     let sessions = state.forget_sessions();
     let repairs = state.prepare_for_restore();
-    // Members with different trees must not claim the same zxid. They differ if they were restored
-    // to different points by mistake, or while the backup grew. The highest counters are left out,
-    // since they would use up the epoch at once.
-    let counter = state.last_zxid().counter().wrapping_add(raises.wrapping_mul(RAISE_WEIGHT));
-    let zxid = Zxid::new(epoch, counter % (1 << 31));
+    let zxid = Zxid::new(epoch, first_counter(state.last_zxid(), &raised, unread.is_none()));
     state.set_last_zxid(zxid);
     let (ephemerals, lost_acls) = (repairs.orphaned_ephemerals, repairs.lost_acls);
     Ok(Prepared { zxid, sessions, ephemerals, counters: raised.len(), lost_acls, unread })
+}
+
+/// The counter of the zxid at which a tree begins that was restored to `point`.
+///
+/// Members with different trees must not claim the same zxid, or the leader would not replace
+/// their data. They differ if they were restored to different points by mistake, while the backup
+/// grew, or while an object was unreadable. A member that has read everything gets the higher zxid,
+/// so that an election prefers it.
+fn first_counter(point: Zxid, raised: &BTreeMap<String, i32>, is_complete: bool) -> u32 {
+    const HALF: u32 = COUNTER_LIMIT / 2;
+    if raised.is_empty() {
+        return point.counter() % HALF;
+    }
+    let mut hash = crc32fast::Hasher::new();
+    hash.update(&point.0.to_be_bytes());
+    for (parent, next) in raised {
+        hash.update(parent.as_bytes());
+        hash.update(&next.to_be_bytes());
+    }
+    hash.finalize() % HALF + if is_complete { HALF } else { 0 }
 }
 
 /// Writes `state` as a snapshot file that Apache ZooKeeper reads too. Returns its name. `progress`

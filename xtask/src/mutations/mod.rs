@@ -18,6 +18,7 @@ mod node;
 mod order;
 mod replica;
 mod report;
+mod restore;
 mod snapshots;
 mod state;
 mod storage;
@@ -102,6 +103,7 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
         order::MUTATIONS,
         large_sessions::MUTATIONS,
         limits::MUTATIONS,
+        restore::MUTATIONS,
         snapshots::MUTATIONS,
         backup::MUTATIONS,
         failover::MUTATIONS,

@@ -6,5 +6,6 @@ mod damage;
 mod format;
 mod member;
 mod points;
+mod restore;
 mod retention;
 mod upload;
