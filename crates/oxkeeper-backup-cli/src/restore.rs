@@ -13,6 +13,8 @@ mod peers;
 mod report;
 mod staging;
 mod target;
+#[cfg(test)]
+mod tests;
 
 use std::path::{Path, PathBuf};
 
@@ -21,7 +23,7 @@ use oxkeeper_backup::read::Reader;
 use oxkeeper_backup::replay::{Replayed, znode_count};
 use oxkeeper_backup::restore::{self, EPOCH_MARGIN};
 use oxkeeper_backup::{Catalog, Manifest, Point, Store};
-use oxkeeper_cli::backup::{PointArgs, StoreArgs};
+use oxkeeper_cli::backup::{Backup, PointArgs, StoreArgs};
 use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, out, output, servers};
 use oxkeeper_config::BackupSettings;
 use oxkeeper_config::report::HexZxid;
@@ -130,7 +132,7 @@ fn restore_into(args: &RestoreArgs) -> Outcome {
     args.into.check()?;
     let backup = args.store.open()?;
     let until = args.point.resolve();
-    let catalog = backup.catalog()?;
+    let catalog = catalog(&backup)?;
     let point = backup.select(&catalog, until)?;
     let tree = backup.read(&catalog, until, args.ignore_mismatches)?;
     let replayed = Replayed {
@@ -156,7 +158,7 @@ fn restore(args: &RestoreArgs, target: &Target) -> Result<Result<Restored, Skipp
     }
     let backup = args.store.open()?;
     let until = args.point.resolve();
-    let catalog = backup.catalog()?;
+    let catalog = catalog(&backup)?;
     let point = backup.select(&catalog, until)?;
     let epoch = epoch(args, &catalog, point)?;
     // With `--bootstrap`, all members must get the same tree, however late they are restored.
@@ -216,12 +218,33 @@ fn restore(args: &RestoreArgs, target: &Target) -> Result<Result<Restored, Skipp
         warnings: earlier.chain(own).collect(),
         next_steps: match args.bootstrap {
             true => Vec::new(),
-            false => report::next_steps(target, belongs_to_root),
+            false => report::next_steps(target, belongs_to_root, &tree.state),
         },
     };
     // The process ends soon, and freeing millions of znodes one by one would take seconds.
     std::mem::forget(tree);
     Ok(Ok(restored))
+}
+
+/// Reads the manifests. Only that of the restored timeline must be readable.
+fn catalog(backup: &Backup) -> Result<Catalog, Failure> {
+    let activity = Activity::start(format!("Reading the manifests of {}", backup.name));
+    let catalog =
+        restore::readable_catalog(&*backup.store).map_err(|error| backup.failure(error))?;
+    drop(activity);
+    for warning in &catalog.warnings {
+        errln!("warning: {warning}. The other copy of this manifest is used instead.");
+    }
+    if let Some((number, error)) = catalog.unreadable.first()
+        && let Some(readable) = catalog.timelines.last().filter(|_| backup.timeline.is_none())
+    {
+        return Err(backup.failure(error.clone()).hint(format!(
+            "Timeline {number} may be the one that you need. To restore another one, name it, \
+             as in --timeline {}.",
+            readable.timeline
+        )));
+    }
+    Ok(catalog)
 }
 
 /// Checks the directories and the peers. Returns why `--bootstrap` has nothing to do, if so.
@@ -318,7 +341,8 @@ fn timeline_warnings(args: &RestoreArgs, catalog: &Catalog, point: Point<'_>) ->
     let (mut warnings, restored) = (Vec::new(), point.manifest);
     for (number, error) in &catalog.unreadable {
         warnings.push(format!(
-            "timeline {number} cannot be read, so its zxids may be above the new ones: {error}"
+            "timeline {number} cannot be read, so its zxids may be above the new ones, and its \
+             sequence numbers may be issued again: {error}"
         ));
     }
     let latest = catalog.timelines.iter().max_by_key(|manifest| manifest.written_ms);

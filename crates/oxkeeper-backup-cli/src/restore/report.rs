@@ -8,6 +8,7 @@ use oxkeeper_config::report::HexZxid;
 use oxkeeper_data::text::{count, grouped, shell_word};
 use oxkeeper_files::escape;
 use oxkeeper_proto::Epoch;
+use oxkeeper_state::State;
 use serde::Serialize;
 
 use super::peers::Living;
@@ -130,8 +131,10 @@ pub fn warnings_of(prepared: &Prepared) -> Vec<String> {
     let mut warnings = Vec::new();
     if let Some(error) = &prepared.unread {
         warnings.push(format!(
-            "the backup is damaged after the restored point, so sequence numbers that were issued \
-             after the damage may be issued again: {error}"
+            "a part of the backup after the restored point is damaged or unreadable, so its \
+             sequence numbers may be issued again. Check that all members get the new zxid {}, or \
+             copy one result to all. The first cause is that {error}",
+            prepared.zxid
         ));
     }
     if !prepared.lost_acls.is_empty() {
@@ -147,17 +150,26 @@ pub fn warnings_of(prepared: &Prepared) -> Vec<String> {
 }
 
 /// What to do with the restored directory.
-pub fn next_steps(target: &Target, belongs_to_root: bool) -> Vec<String> {
+pub fn next_steps(target: &Target, belongs_to_root: bool, state: &State) -> Vec<String> {
     let mut steps = vec![
         format!(
             "For an ensemble, run the same restore on every member, or copy {} into their \
              dataDir, before you start any of them. Start a late member with an empty dataDir.",
             shell_word(&target.files())
         ),
-        "Give each member its own myid file. If a server has a separate dataLogDir, that must hold \
-         no old logs."
+        "Give each member its own myid file. If a server has a separate dataLogDir, rename the old \
+         version-2 in it."
             .to_owned(),
     ];
+    let ttl_znodes = state.ttl_nodes().len() as u64;
+    if ttl_znodes > 0 {
+        let is_old = state.tree.owner_rules().emulate_353_ttl;
+        steps.push(format!(
+            "Set extendedTypesEnabled=true{} on every server. Otherwise it deletes the {}.",
+            if is_old { " and emulate353TTLNodes=true" } else { "" },
+            count(ttl_znodes, "restored TTL znode")
+        ));
+    }
     if belongs_to_root {
         steps.push(format!(
             "The files belong to root. Give them to the user of the server: chown -R USER: {}",

@@ -29,6 +29,8 @@ pub struct Target {
     pub data_dir: PathBuf,
     /// Its dataLogDir, if that is known and is another directory.
     pub log_dir: Option<PathBuf>,
+    /// Whether `--config` names `data_dir` as the dataDir.
+    is_configured: bool,
 }
 
 /// Why a directory is not restored into.
@@ -54,8 +56,9 @@ impl Target {
     ) -> Result<Target, Failure> {
         let data_dir = server_directory(to)?;
         let mut log_dir = log_dir.map(server_directory).transpose()?;
+        let is_configured = configured.as_ref().is_some_and(|(data, _)| is_same(&data_dir, data));
         if let Some((data, logs)) = configured.filter(|_| log_dir.is_none()) {
-            if is_same(&data_dir, &data) {
+            if is_configured {
                 log_dir = Some(logs);
             } else if is_same(&data_dir, &logs) {
                 let what = format!("{} is the dataLogDir of the server", data_dir.display());
@@ -65,7 +68,8 @@ impl Target {
                 )));
             }
         }
-        Ok(Target { log_dir: log_dir.filter(|logs| !is_same(logs, &data_dir)), data_dir })
+        let log_dir = log_dir.filter(|logs| !is_same(logs, &data_dir));
+        Ok(Target { data_dir, log_dir, is_configured })
     }
 
     /// The directory that receives the files.
@@ -101,7 +105,16 @@ impl Target {
                 return Ok(Some(Obstacle::Logs(logs, found)));
             }
         }
-        top.retain(|name| !self.is_harmless(name));
+        // A server ignores other files. They matter only as a sign that `--to` is a mistake.
+        let is_data_dir = self.is_member() || top.iter().any(|name| name.starts_with(VERSION));
+        top.retain(|name| !self.is_configured && !self.is_harmless(name));
+        if is_data_dir {
+            // A subdirectory with data may be a dataLogDir that the command was not told of.
+            let has_data = |name: &String| {
+                entries(&self.data_dir.join(name).join(VERSION)).is_ok_and(|it| !it.is_empty())
+            };
+            top.retain(|name| self.log_dir.is_none() && has_data(name));
+        }
         Ok((!top.is_empty()).then(|| Obstacle::Foreign(self.data_dir.clone(), top)))
     }
 
@@ -112,6 +125,9 @@ impl Target {
         name.starts_with(VERSION)
             || SETUP_FILES.contains(&name)
             || name.starts_with("zoo.cfg")
+            // The packages make the dataDir the home of the server's user.
+            || name.starts_with('.')
+            || name.starts_with("audit.log")
             || name.starts_with("recover-copy-")
             || self.log_dir.as_ref().is_some_and(|logs| is_same(logs, &path))
             || is_empty_layout(&path)
@@ -157,7 +173,9 @@ impl From<Obstacle> for Failure {
             ),
             Obstacle::Foreign(directory, names) => (
                 format!("{} is not empty: it holds {}", directory.display(), listed(&names)),
-                "Give --to a new or empty directory. It may contain the file myid.".into(),
+                "If this is the server's dataDir, add --config with its zoo.cfg. Otherwise give \
+                 --to a new or empty directory."
+                    .into(),
             ),
         };
         Failure::new(what).hint(hint)
