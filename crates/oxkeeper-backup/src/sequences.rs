@@ -71,8 +71,14 @@ fn read_logs(
             Ok(())
         })
     };
-    let has_highest = |log: &Segment| log.object.summary.is_none_or(|it| it.sequences);
-    if read(&has_highest, &mut |_, error| Err(error)).is_ok() {
+    // The few logs that no index lists yet are always read, so that the operator learns of a lost
+    // key or of damage at the end of the backup.
+    let unindexed = range.logs.iter().find(|log| log.level == 0);
+    let is_wanted = |log: &Segment| {
+        log.object.summary.is_none_or(|it| it.sequences)
+            || unindexed.is_some_and(|first| first.after <= log.after)
+    };
+    if read(&is_wanted, &mut |_, error| Err(error)).is_ok() {
         return Ok(None);
     }
     // The failure may have been transient. If not, superseded logs have the next best numbers.
