@@ -7,6 +7,7 @@ use oxkeeper_admin::join_all;
 use oxkeeper_cli::{Failure, block_on};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_config::report::{self, Report};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// The time that a peer has to answer, including the lookup of its name.
@@ -24,15 +25,35 @@ pub struct Living {
 /// Returns a peer that serves, or else one that has an ensemble id.
 ///
 /// A restored member would count as having data, and could elect a peer that lacks committed
-/// writes. A peer that does not answer is passed over, since the peers of a new ensemble have no
+/// writes. An unreachable peer is passed over, since the peers of a new ensemble have no
 /// address yet. If it lives, the restored member has an older epoch and receives the leader's data.
+///
+/// # Errors
+///
+/// Fails if there is no such peer, but one accepts connections and does not answer. It is paused
+/// or still loading, so it may have the ensemble's data.
 pub fn living(peers: &[HostPort], access: &Access) -> Result<Option<Living>, Failure> {
     let tasks = peers.iter().map(|peer| {
         let (peer, access) = (peer.clone(), access.clone());
-        async move { timeout(TIMEOUT, ask(&access, peer)).await.ok().flatten() }
+        async move {
+            match timeout(TIMEOUT, ask(&access, peer.clone())).await {
+                Ok(living) => (living, None),
+                Err(_) => (None, accepts_connections(&peer).await.then_some(peer)),
+            }
+        }
     });
-    let answers = block_on(join_all(tasks))?;
-    Ok(answers.into_iter().flatten().min_by_key(|living| !living.serves))
+    let (living, silent): (Vec<_>, Vec<_>) = block_on(join_all(tasks))?.into_iter().unzip();
+    let living = living.into_iter().flatten().min_by_key(|living| !living.serves);
+    match silent.into_iter().flatten().next().filter(|_| living.is_none()) {
+        Some(peer) => Err(Failure::new(format!("{peer} accepts connections, but does not answer"))
+            .hint("It may have newer data than the backup. Try again when it answers or is gone.")),
+        None => Ok(living),
+    }
+}
+
+async fn accepts_connections(peer: &HostPort) -> bool {
+    let connect = async { TcpStream::connect(&oxkeeper_names::resolve(peer).await?[..]).await };
+    matches!(timeout(TIMEOUT, connect).await, Ok(Ok(_)))
 }
 
 async fn ask(access: &Access, peer: HostPort) -> Option<Living> {

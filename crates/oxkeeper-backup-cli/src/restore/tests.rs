@@ -164,3 +164,14 @@ fn a_restore_excludes_another_one_and_keeps_data_that_appears_meanwhile() {
     assert_eq!(machine.names("data"), ["myid", "version-2"]);
     assert_eq!(machine.names("data/version-2"), ["log.1"]);
 }
+
+#[test]
+fn a_bootstrap_fails_while_a_peer_is_paused() {
+    let machine = Machine::new(&[]);
+    let paused = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let peer = paused.local_addr().unwrap().to_string();
+    let failure =
+        machine.restore(&["--bootstrap", "--timeline", "1", "--peers", &peer]).unwrap_err();
+    assert_eq!(failure.what, format!("{peer} accepts connections, but does not answer"));
+    assert!(!machine.path("data").exists());
+}
