@@ -1,0 +1,69 @@
+"""Members that are restored one by one, in their old directories, form one new ensemble."""
+
+import harness
+from lost_disks.runbook import blocks, shell
+from lost_disks.site import Site, connect, report, write
+from rawclient import ops
+
+from .site import ENSEMBLE_INTERVAL, LIMIT_S, Ensemble, last_zxid
+
+SEQUENTIAL = 2
+
+
+def ensemble_id(site):
+    return harness.until(lambda: report(site[0]).get("ensemble_id"), LIMIT_S, "the ensemble has an id")
+
+
+def test_both_runbooks_begin_a_new_ensemble_in_the_home_of_the_servers_user(backup, tmp_path):
+    [rename] = blocks("operations.md", "Replacing a member's data")
+    [copy] = blocks("backup-by-hand.md", "Copying the data files")
+    [from_copy] = blocks("backup-by-hand.md", "Restoring the data files")
+    [from_backup] = (block for block in blocks("backup.md", "Restoring an ensemble") if "--to" in block)
+    files = str(tmp_path / "copy")
+    with Site(tmp_path, **backup.settings(interval=ENSEMBLE_INTERVAL)) as site:
+        site.start()
+        write(site[0], "/precious")
+        backup.wait_for(last_zxid(site[0]))
+        ids = {ensemble_id(site)}
+        site.kill_all()
+        shell(site, site[0], copy, BACKUP=files)
+        for restore in (from_backup, from_copy):
+            for server in site:
+                for name in (".bash_history", "audit.log", "debug.tar.gz"):
+                    (server.data / name).touch()
+                shell(site, server, rename)
+                shell(site, server, restore, BACKUP=files)
+            site.start()
+            site.wait_for_data(["/precious"])
+            ids.add(ensemble_id(site))
+            backup.wait_for(last_zxid(site[0]), timeline=len(ids))
+            site.kill_all()
+        assert len(ids) == 3
+
+
+def test_members_agree_although_some_could_not_read_a_later_log(backup, tmp_path):
+    original = backup.standalone(tmp_path / "original")
+    backup.wait_for(0)
+    write(original, "/queue")
+    backup.wait_for(point := last_zxid(original))
+    with connect(original) as client:
+        for _ in range(2):
+            client.call(*ops.create("/queue/item-", flags=SEQUENTIAL)).ok()
+            backup.wait_for(last_zxid(original))
+        original.kill()
+    group = Ensemble(["oxkeeper"] * 3, tmp_path)
+    logs = backup.manifest()["ranges"][0]["logs"]
+    for server in group:
+        errors = backup.run("restore", "--to", server.data, "--zxid", hex(point)).ok().errors
+        assert ("may be issued again" in errors) == (server is not group[0])
+        (backup.folder / "timeline-1" / logs.pop()["object"]["name"]).unlink()
+    # The member with the highest zxid comes too late to be elected.
+    for batch in (group[1:], group[:1]):
+        for server in batch:
+            server.start()
+        group.wait_serving(LIMIT_S)
+    stats = []
+    for server in group:
+        with connect(server) as client:
+            stats.append(client.call(*ops.exists("/queue")).ok())
+    assert stats == [stats[0]] * 3
