@@ -16,6 +16,7 @@
 //! | [`manifest`] | what a timeline holds |
 //! | [`catalog`] | reads and replaces manifests |
 //! | [`object`] | compresses, encrypts, names and checks objects |
+//! | [`summary`] | describes logs, so that a restore can leave them out |
 //! | [`upload`] | the uploader, and single snapshots |
 //! | [`origin`] | which servers write a timeline |
 //! | [`audit`] | checks that the objects of a chain exist |
@@ -39,7 +40,10 @@ pub mod replay;
 pub mod restore;
 pub mod retention;
 pub mod select;
+mod sequences;
 pub mod store;
+pub mod summary;
+mod tolerant;
 pub mod upload;
 pub mod verify;
 

@@ -8,5 +8,6 @@ mod format;
 mod health;
 mod member;
 mod points;
+mod restore;
 mod retention;
 mod upload;
