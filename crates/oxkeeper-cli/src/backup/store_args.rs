@@ -46,6 +46,11 @@ pub struct StoreArgs {
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     #[arg(env = "OXKEEPER_BACKUP_CA_FILE", hide_env_values = true)]
     pub ca_file: Option<PathBuf>,
+    /// Whether to use conditional writes; false is for a store that refuses them [default: true]
+    #[arg(long, value_name = "BOOL", help_heading = HEADING)]
+    #[arg(env = "OXKEEPER_BACKUP_CONDITIONAL_PUT", hide_env_values = true)]
+    #[arg(value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    pub conditional_put: Option<bool>,
     /// A file with the private age key that decrypts the backup
     #[arg(long, value_name = "FILE", help_heading = HEADING)]
     #[arg(env = "OXKEEPER_BACKUP_AGE_IDENTITY", hide_env_values = true)]
@@ -129,6 +134,7 @@ impl StoreArgs {
         config.region = given(&self.region).or(config.region);
         config.credentials_file = self.credentials_file.clone().or(config.credentials_file);
         config.instance_credentials |= self.instance_credentials;
+        config.conditional_put = self.conditional_put.unwrap_or(config.conditional_put);
         config.ca_file = self.ca_file.clone().or(config.ca_file);
         config.age_identity_file = self.age_identity.clone().or(config.age_identity_file);
         if !self.age_recipients.is_empty() {
