@@ -9,12 +9,25 @@ use crate::OpenError;
 
 /// Variables of the environment that still count when a credentials file is given. The others are
 /// ignored then, so that two sets of credentials are never mixed.
-const NOT_CREDENTIALS: [&str; 7] =
-    ["REGION", "ENDPOINT", "BASE_URL", "ACCOUNT_NAME", "VIRTUAL_HOSTED", "ENCRYPTION", "_SSE_"];
+const NOT_CREDENTIALS: [&str; 11] = [
+    "REGION",
+    "ENDPOINT",
+    "BASE_URL",
+    "ACCOUNT_NAME",
+    "VIRTUAL_HOSTED",
+    "ENCRYPTION",
+    "_SSE_",
+    "_PROXY_URL",
+    "_PROXY_EXCLUDES",
+    "CA_BUNDLE",
+    "AUTHORITY_HOST",
+];
 /// Parts of the names of variables whose values are removed from messages.
-const SECRETS: [&str; 4] = ["KEY", "SECRET", "TOKEN", "CONNECTION_STRING"];
+const SECRETS: [&str; 5] = ["KEY", "SECRET", "TOKEN", "CONNECTION_STRING", "PROXY_URL"];
 /// The variable that holds the JSON of a GCS service account.
 pub(crate) const SERVICE_ACCOUNT_KEY: &str = "GOOGLE_SERVICE_ACCOUNT_KEY";
+/// The variable that holds the `EndpointSuffix` of an Azure connection string.
+pub(crate) const ENDPOINT_SUFFIX: &str = "AZURE_STORAGE_ENDPOINT_SUFFIX";
 
 /// Variables by their names in upper case. It has no `Debug`, because it holds secrets.
 #[derive(Clone, Default)]
@@ -150,6 +163,7 @@ fn connection_string(text: &str) -> Variables {
         "AccountKey" => Some(("AZURE_STORAGE_ACCOUNT_KEY", value)),
         "SharedAccessSignature" => Some(("AZURE_STORAGE_SAS_TOKEN", value)),
         "BlobEndpoint" => Some(("AZURE_STORAGE_ENDPOINT", value)),
+        "EndpointSuffix" => Some((ENDPOINT_SUFFIX, value)),
         _ => None,
     };
     text.split(';').filter_map(|part| part.trim().split_once('=')).filter_map(variable).collect()

@@ -4,6 +4,7 @@
 //! signature or a token. Only the status and the error code are taken from an answer.
 
 use std::error::Error;
+use std::io::{self, ErrorKind};
 
 use oxkeeper_files::escape;
 
@@ -14,9 +15,12 @@ const MAX_CAUSE: usize = 300;
 
 /// What a store has answered to a failed request.
 pub(crate) struct Answer {
-    status: u16,
+    pub status: u16,
     /// The error code of S3, GCS or Azure, such as `NoSuchBucket`.
     code: Option<String>,
+    /// Whether the answer mentions a key management service. S3 reports a missing permission for
+    /// a key with the same code as any other.
+    pub is_about_kms: bool,
 }
 
 fn innermost(error: &(dyn Error + 'static)) -> String {
@@ -30,9 +34,25 @@ impl Answer {
         let text = error.to_string();
         let (_, rest) = text.split_once(BEFORE_STATUS)?;
         let code = rest.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>"));
-        let is_word = |it: &&str| it.len() <= 64 && it.chars().all(|c| c.is_ascii_alphanumeric());
+        let is_word =
+            |it: &&str| it.len() <= 64 && it.chars().all(|c| c.is_ascii_alphanumeric() || c == '.');
         let code = code.map(|(code, _)| code).filter(is_word).map(str::to_owned);
-        Some(Answer { status: rest.get(..3)?.parse().ok()?, code })
+        let marks = ["<Code>KMS", "<Code>KeyVault", "perform: kms:", "KMS key"];
+        let is_about_kms = marks.iter().any(|mark| rest.contains(mark));
+        Some(Answer { status: rest.get(..3)?.parse().ok()?, code, is_about_kms })
+    }
+
+    /// Returns the error code, which is empty if the answer has none.
+    pub fn code(&self) -> &str {
+        self.code.as_deref().unwrap_or_default()
+    }
+
+    /// Whether a rate limit or a concurrent request was in the way, so that waiting may help.
+    pub fn is_busy(&self) -> bool {
+        matches!(
+            (self.status, self.code()),
+            (429, _) | (409, "ConditionalRequestConflict" | "OperationAborted")
+        )
     }
 
     pub fn is_missing_bucket(&self) -> bool {
@@ -40,7 +60,25 @@ impl Answer {
     }
 
     fn hint(&self, is_conditional: bool) -> &'static str {
-        match (self.status, self.code.as_deref().unwrap_or_default()) {
+        match (self.status, self.code()) {
+            _ if self.is_about_kms => {
+                "Check that the bucket's KMS key is enabled, and that the credentials may use it"
+            }
+            (_, "RetentionPolicyNotMet" | "ObjectUnderActiveHold" | "ObjectLocked")
+            | (_, "BlobImmutableDueToPolicy" | "BlobImmutableDueToLegalHold") => {
+                "The bucket has locked the object; set oxkeeper.backup.retention to 0, or to a \
+                 longer time than the lock"
+            }
+            (_, "InvalidObjectState" | "BlobArchived") => {
+                "The object is archived; bring it back, and exempt the backup from that lifecycle rule"
+            }
+            (400, "InvalidRequest" | "MissingContentMD5") => {
+                "Check the endpoint and the region. With Object Lock, the store must accept \
+                 SHA-256 checksums"
+            }
+            (407, _) => "Check the user and the password in the URL of the proxy",
+            (409, _) => "Check whether the bucket is locked, or is being changed or deleted",
+            (429, _) => "The store limits the rate of requests; lengthen oxkeeper.backup.interval",
             (_, "RequestTimeTooSkewed") => "Correct the clock of this host",
             (301, _) | (_, "AuthorizationHeaderMalformed") => "Set the region of the bucket",
             (_, "ExpiredToken") => "The credentials have expired; renew them",
@@ -49,12 +87,13 @@ impl Answer {
             }
             (404, _) => "The bucket does not exist; create it, or correct the URL or the endpoint",
             (501, _) | (_, "NotImplemented") if is_conditional => {
-                "The store has no conditional put; set oxkeeper.backup.conditionalPut=false"
+                "The store has no conditional put; set oxkeeper.backup.conditionalPut=false or \
+                 pass --conditional-put=false"
             }
             (507, _) | (_, "QuotaExceeded") => {
                 "The store is full; free space or shorten the retention"
             }
-            (429 | 500.., _) => "Check the health of the store",
+            (500.., _) => "Check the health of the store",
             _ => "Check the endpoint and the region",
         }
     }
@@ -92,6 +131,8 @@ pub(crate) fn of_bucket(
     let hint = if mentions("certificate") {
         "Check the endpoint's host name, or name the store's CA in --ca-file or \
          oxkeeper.backup.caFile"
+    } else if mentions("tunnel") || mentions("proxy") {
+        "Check the proxy, and that it allows connections to the store"
     } else if mentions("redirect") {
         "Set the region of the bucket"
     } else if mentions("corrupt message") {
@@ -103,6 +144,11 @@ pub(crate) fn of_bucket(
 }
 
 /// The cause of a failed request to a folder, and a hint.
-pub(crate) fn of_folder(error: &(dyn Error + 'static)) -> String {
-    format!("{}. Check the folder's permissions and free space", root_cause(error, &[]))
+pub(crate) fn of_folder(error: &io::Error) -> String {
+    match error.kind() {
+        // Only this crate makes errors of this kind, and they have their own hints.
+        ErrorKind::Other => error.to_string(),
+        ErrorKind::StaleNetworkFileHandle => format!("{error}. Mount the file system again"),
+        _ => format!("{error}. Check the folder's permissions and free space"),
+    }
 }

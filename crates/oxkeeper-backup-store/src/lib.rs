@@ -6,20 +6,26 @@
 //! | module | job |
 //! |---|---|
 //! | `remote` | runs the requests on a runtime of its own |
-//! | `folder` | opens a folder, and keeps it private |
+//! | `folder` | reads and writes a folder, and keeps it private |
+//! | `bucket` | sends requests to a bucket, and interprets refusals |
+//! | `request` | defines the limits and failures that folders and buckets share |
+//! | `sovereign` | knows the host names of national clouds |
 //! | `cloud` | builds the clients for S3, GCS and Azure |
 //! | `credentials` | reads credentials from a file or the environment |
 //! | `explain` | turns a failed request into one line without secrets |
 //! | `encryption` | encrypts and decrypts objects with age |
 //! | `service` | runs the uploader, pruning and verification as a [`Service`] |
 
+mod bucket;
 mod cloud;
 mod credentials;
 mod encryption;
 mod explain;
 mod folder;
 mod remote;
+mod request;
 mod service;
+mod sovereign;
 #[cfg(test)]
 mod tests;
 

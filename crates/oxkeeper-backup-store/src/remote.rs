@@ -1,35 +1,30 @@
 //! A real store, whose requests run on a small runtime of its own.
 
 use std::fmt;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use object_store::path::Path;
-use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode};
 use oxkeeper_backup::store::{Listing, Pending};
-use oxkeeper_backup::{MAX_RECORD_BYTES, Store, StoreError};
-use oxkeeper_config::{BackupLocation, BackupStoreConfig, Cloud};
+use oxkeeper_backup::{Store, StoreError};
+use oxkeeper_config::{BackupLocation, BackupStoreConfig};
 use oxkeeper_files::escape;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tracing::instrument::WithSubscriber;
 
+use crate::bucket::Bucket;
 use crate::credentials::Variables;
 use crate::encryption::Keys;
-use crate::explain::{self, Answer};
-use crate::{OpenError, cloud, folder};
+use crate::folder::Folder;
+use crate::folder::threads::FILE_THREADS;
+use crate::request::{RequestError, WriteMode};
+use crate::{OpenError, cloud};
 
-/// Maximum number of objects that are deleted in parallel, each over its own connection.
-const PARALLEL_DELETES: usize = 4;
-/// Maximum number of threads for the file operations of a folder.
-const FILE_THREADS: usize = 4;
 /// How long closing a store waits for file operations, which may hang on a network file system.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
-/// No object of a backup is larger than this, so a larger one is not loaded into memory.
-const MAX_OBJECT_BYTES: u64 = 2 * MAX_RECORD_BYTES as u64;
 
 /// A folder or a bucket, with the keys for it. Clones share their connections.
 ///
@@ -62,19 +57,6 @@ impl Remote {
     ) -> Result<Remote, OpenError> {
         let location = config.check().map_err(OpenError::Invalid)?;
         let keys = Keys::load(config)?;
-        let (mut description, mut secrets) = (config.url.clone(), Vec::new());
-        let objects: Box<dyn ObjectStore> = match &location {
-            BackupLocation::Folder(top) => Box::new(folder::open(top, create)?),
-            BackupLocation::Bucket { cloud, bucket, .. } => {
-                let variables = Variables::load(*cloud, config, environment)?;
-                let objects = cloud::open((*cloud, bucket), config, &variables, environment)?;
-                if let Some(endpoint) = cloud::endpoint(config, &variables) {
-                    description = format!("{description} at {endpoint}");
-                }
-                secrets = variables.secrets();
-                objects
-            }
-        };
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .max_blocking_threads(FILE_THREADS)
@@ -87,12 +69,34 @@ impl Remote {
                      threads and open files"
                 ))
             })?;
+        let handle = runtime.handle().clone();
+        // From here on, an error drops the runtime without waiting for a blocked file operation.
+        let executor = Executor(Some(runtime));
+        let mut description = config.url.clone();
+        let (objects, prefix) = match location {
+            BackupLocation::Folder(top) => {
+                let opening = handle.spawn(Folder::open(top, create));
+                let opened = pollster::block_on(tokio::task::coop::unconstrained(opening));
+                let folder =
+                    opened.map_err(|error| OpenError::Unavailable(error.to_string()))??;
+                (Objects::Folder(folder), String::new())
+            }
+            BackupLocation::Bucket { cloud, bucket, prefix } => {
+                let variables = Variables::load(cloud, config, environment)?;
+                let clients = cloud::open((cloud, &bucket), config, &variables, environment)?;
+                if let Some(endpoint) = cloud::endpoint(config, &variables) {
+                    description = format!("{description} at {endpoint}");
+                }
+                let bucket = Bucket::new(cloud, clients, variables.secrets());
+                (Objects::Bucket(Box::new(bucket)), prefix)
+            }
+        };
         let (url, conditional_put) = (config.url.clone(), config.conditional_put);
-        let backend = Backend { objects, location, url, description, secrets, conditional_put };
+        let backend = Backend { objects, prefix, url, description, conditional_put };
         Ok(Remote {
             backend: Arc::new(backend),
             keys: Arc::new(keys),
-            executor: Arc::new(Executor(Some(runtime))),
+            executor: Arc::new(executor),
             permits: Arc::new(Semaphore::new(Semaphore::MAX_PERMITS)),
         })
     }
@@ -139,6 +143,8 @@ impl Remote {
         // A caller may block a task of another runtime on this answer. That task's cooperative
         // budget would never be refilled, and the answer would stay pending forever.
         Box::pin(tokio::task::coop::unconstrained(async move {
+            // The answer keeps the runtime alive, because it may outlive the store.
+            let _executor = store.executor;
             let answer = (&mut task.0).await;
             drop(task);
             answer.unwrap_or_else(|_| {
@@ -172,7 +178,12 @@ impl Store for Remote {
     }
 
     fn list(&self, folder: &str) -> Pending<Listing> {
-        self.start(|backend| backend.list(folder.to_owned()))
+        self.start(|backend| backend.list(folder.to_owned(), None))
+    }
+
+    fn list_after(&self, folder: &str, after: &str) -> Pending<Vec<String>> {
+        let listing = self.start(|backend| backend.list(folder.to_owned(), Some(after.to_owned())));
+        Box::pin(async move { Ok(listing.await?.objects) })
     }
 
     fn delete(&self, names: Vec<String>) -> Pending<()> {
@@ -219,24 +230,27 @@ enum Write {
     CreateUnchecked,
 }
 
+enum Objects {
+    Folder(Folder),
+    Bucket(Box<Bucket>),
+}
+
 /// The client of a store, and what its error messages need.
 struct Backend {
-    objects: Box<dyn ObjectStore>,
-    location: BackupLocation,
+    objects: Objects,
+    /// The path of the backup within its bucket. It is empty for a folder.
+    prefix: String,
     url: String,
     /// The URL and the endpoint.
     description: String,
-    secrets: Vec<String>,
     conditional_put: bool,
 }
 
 impl Backend {
     fn path(&self, name: &str) -> Result<Path, StoreError> {
-        let whole = match &self.location {
-            BackupLocation::Bucket { prefix, .. } if !prefix.is_empty() => {
-                format!("{prefix}/{name}")
-            }
-            _ => name.to_owned(),
+        let whole = match self.prefix.as_str() {
+            "" => name.to_owned(),
+            prefix => format!("{prefix}/{name}"),
         };
         Path::parse(whole).map_err(|_| self.failed("use", name, "it is not a valid object name"))
     }
@@ -250,30 +264,12 @@ impl Backend {
         StoreError::Failed(format!("cannot {verb} {object}the backup store {store}: {cause}"))
     }
 
-    fn explain(&self, verb: &str, name: &str, error: &Error) -> StoreError {
-        let cause = match self.location {
-            BackupLocation::Folder(_) => explain::of_folder(error),
-            _ => explain::of_bucket(error, verb == "create", &self.secrets),
-        };
-        self.failed(verb, name, &cause)
-    }
-
-    /// Fails if the store is a folder that has disappeared, which must not look like an empty one.
-    /// Creates the subfolder `private` with mode 0700, since the top folder may be an open mount
-    /// point.
-    async fn check_folder(&self, private: Option<&str>) -> Result<(), StoreError> {
-        let BackupLocation::Folder(top) = &self.location else { return Ok(()) };
-        let (path, subfolder): (PathBuf, _) = (top.clone(), private.map(|name| top.join(name)));
-        let checked = tokio::task::spawn_blocking(move || {
-            path.metadata()?;
-            subfolder.as_deref().map_or(Ok(()), folder::create_private)
-        });
-        match checked.await.unwrap_or_else(|error| Err(error.into())) {
-            Ok(()) => Ok(()),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                Err(StoreError::Failed(folder::missing(top)))
-            }
-            Err(error) => Err(self.failed("use", "", &explain::of_folder(&error))),
+    fn explain(&self, verb: &str, name: &str, error: RequestError) -> StoreError {
+        match error {
+            RequestError::NotFound => StoreError::NotFound(name.to_owned()),
+            RequestError::AlreadyExists => StoreError::AlreadyExists(name.to_owned()),
+            RequestError::FolderGone(message) => StoreError::Failed(message),
+            RequestError::Failed(cause) => self.failed(verb, name, &cause),
         }
     }
 
@@ -284,86 +280,55 @@ impl Backend {
         write: Write,
     ) -> Result<(), StoreError> {
         let path = self.path(&name)?;
-        self.check_folder(name.split_once('/').map(|(first, _)| first)).await?;
-        let is_new = write != Write::Replace;
-        let is_bucket = matches!(self.location, BackupLocation::Bucket { .. });
-        let (verb, mode) = match is_new && self.conditional_put {
-            true => ("create", PutMode::Create),
-            false => ("write", PutMode::Overwrite),
+        let is_conditional = write != Write::Replace && self.conditional_put;
+        let mode = WriteMode { checks_first: write == Write::Create, is_conditional };
+        let written = match &self.objects {
+            Objects::Folder(folder) => folder.write(path.into(), bytes, mode).await,
+            Objects::Bucket(bucket) => bucket.write(&path, bytes.into(), mode).await,
         };
-        if write == Write::Create && (is_bucket || !self.conditional_put) {
-            // Some stores silently ignore the condition. This leaves only the time between two
-            // requests for a race there.
-            match self.objects.head(&path).await {
-                Ok(_) => return Err(StoreError::AlreadyExists(name)),
-                Err(Error::NotFound { .. }) => {}
-                // The answer to HEAD has no error code, so the put explains a refusal better.
-                Err(error) if self.conditional_put && Answer::of(&error).is_some() => {}
-                Err(error) => return Err(self.explain(verb, &name, &error)),
-            }
-        }
-        match self.objects.put_opts(&path, bytes.into(), mode.into()).await {
-            Ok(_) => Ok(()),
-            Err(Error::AlreadyExists { .. } | Error::Precondition { .. }) if is_new => {
-                Err(StoreError::AlreadyExists(name))
-            }
-            Err(error) => Err(self.explain(verb, &name, &error)),
-        }
+        let verb = if is_conditional { "create" } else { "write" };
+        written.map_err(|error| self.explain(verb, &name, error))
     }
 
     async fn read(self: Arc<Self>, name: String) -> Result<Vec<u8>, StoreError> {
-        let bytes = match self.objects.get(&self.path(&name)?).await {
-            Ok(found) if found.meta.size > MAX_OBJECT_BYTES => {
-                let cause = "it is larger than any object of a backup. Check what has replaced it";
-                return Err(self.failed("read", &name, cause));
-            }
-            Ok(found) => found.bytes().await,
-            Err(error) => Err(error),
+        let path = self.path(&name)?;
+        let bytes = match &self.objects {
+            Objects::Folder(folder) => folder.read(path.into()).await,
+            Objects::Bucket(bucket) => bucket.read(&path).await,
         };
-        match bytes {
-            Ok(bytes) => Ok(bytes.into()),
-            Err(error) if is_missing_object(&error) => {
-                self.check_folder(None).await?;
-                Err(StoreError::NotFound(name))
-            }
-            Err(error) => Err(self.explain("read", &name, &error)),
-        }
+        bytes.map_err(|error| self.explain("read", &name, error))
     }
 
-    async fn list(self: Arc<Self>, folder: String) -> Result<Listing, StoreError> {
-        let listed = self.objects.list_with_delimiter(Some(&self.path(&folder)?)).await;
-        self.check_folder(None).await?;
-        let listed = listed.map_err(|error| self.explain("list", &folder, &error))?;
-        let name = |path: &Path| path.filename().map(str::to_owned);
-        Ok(Listing {
-            objects: listed.objects.iter().filter_map(|object| name(&object.location)).collect(),
-            folders: listed.common_prefixes.iter().filter_map(name).collect(),
-        })
+    async fn list(
+        self: Arc<Self>,
+        name: String,
+        after: Option<String>,
+    ) -> Result<Listing, StoreError> {
+        let path = self.path(&name)?;
+        let listed = match &self.objects {
+            Objects::Folder(folder) => folder.list(path.into()).await,
+            Objects::Bucket(bucket) => bucket.list(&path, after.as_deref()).await,
+        };
+        let mut listing = listed.map_err(|error| self.explain("list", &name, error))?;
+        if let Some(after) = after {
+            listing.objects.retain(|name| after < *name);
+        }
+        Ok(listing)
     }
 
     async fn delete(self: Arc<Self>, names: Vec<String>) -> Result<(), StoreError> {
-        let at_once = match self.location {
-            // One batch request holds this many.
-            BackupLocation::Bucket { cloud: Cloud::Azure, .. } => 256,
-            _ => PARALLEL_DELETES,
-        };
-        for names in names.chunks(at_once) {
-            let mut paths = Vec::new();
-            for name in names {
-                paths.push(Ok(self.path(name)?));
-            }
-            let mut results = self.objects.delete_stream(stream::iter(paths).boxed());
-            while let Some(result) = results.next().await {
-                if let Some(error) = result.err().filter(|error| !is_missing_object(error)) {
-                    return Err(self.explain("delete objects in", "", &error));
+        let paths = names.iter().map(|name| self.path(name)).collect::<Result<Vec<_>, _>>()?;
+        let failed = |error| self.explain("delete objects in", "", error);
+        match &self.objects {
+            Objects::Folder(folder) => {
+                let deletions = stream::iter(paths).map(|path| folder.delete(path.into()));
+                let mut results = deletions.buffered(FILE_THREADS);
+                while let Some(result) = results.next().await {
+                    result.map_err(failed)?;
                 }
+                Ok(())
             }
+            Objects::Bucket(bucket) => bucket.delete(&paths).await.map_err(failed),
         }
-        Ok(())
     }
-}
-
-fn is_missing_object(error: &Error) -> bool {
-    matches!(error, Error::NotFound { .. })
-        && !Answer::of(error).is_some_and(|answer| answer.is_missing_bucket())
 }

@@ -2,6 +2,10 @@
 
 #![allow(deprecated, reason = "X25519 keys must keep working")]
 
+mod buckets;
+mod clouds;
+mod folders;
+
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
@@ -26,6 +30,14 @@ fn in_folder(path: &Path) -> BackupStoreConfig {
 
 /// Answers every request with `status` and `body`, and reports the first line of each.
 fn mock(url: &str, status: u16, body: &'static str) -> (BackupStoreConfig, mpsc::Receiver<String>) {
+    scripted(url, move |_| (status, body.to_owned()))
+}
+
+/// Like [`mock`], but `answer` chooses the status and the body from the head of each request.
+fn scripted(
+    url: &str,
+    mut answer: impl FnMut(&str) -> (u16, String) + Send + 'static,
+) -> (BackupStoreConfig, mpsc::Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = Some(format!("http://{}", listener.local_addr().unwrap()));
     let (report, requests) = mpsc::channel();
@@ -38,8 +50,9 @@ fn mock(url: &str, status: u16, body: &'static str) -> (BackupStoreConfig, mpsc:
                 head.iter().find_map(|it| it.strip_prefix("content-length: ")?.parse().ok());
             let _ = stream.read_exact(&mut vec![0; length.unwrap_or(0)]);
             let _ = report.send(head.first().cloned().unwrap_or_default());
+            let (status, body) = answer(&head.join("\n"));
             let head = format!(
-                "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {}",
+                "HTTP/1.1 {status} X\r\nETag: 1\r\nConnection: close\r\nContent-Length: {}",
                 body.len()
             );
             let _ = write!(stream.get_mut(), "{head}\r\n\r\n{body}");

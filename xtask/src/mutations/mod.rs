@@ -6,6 +6,7 @@
 //! All of it happens in a copy under `target/mutations`; the sources are only read.
 
 mod backup;
+mod backup_stores;
 mod build;
 mod checkers;
 mod copy;
@@ -104,6 +105,7 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
         limits::MUTATIONS,
         snapshots::MUTATIONS,
         backup::MUTATIONS,
+        backup_stores::MUTATIONS,
         failover::MUTATIONS,
         locks::MUTATIONS,
         keeper::MUTATIONS,

@@ -1,0 +1,40 @@
+//! The modes, failures and limits that requests to folders and to buckets have in common.
+
+use std::time::Duration;
+
+use oxkeeper_backup::MAX_RECORD_BYTES;
+
+/// Time limit for a request that transfers almost nothing.
+pub(crate) const BASE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The lowest supported transfer rate, in bytes per second.
+const MIN_BYTES_PER_SECOND: u64 = 32 << 10;
+/// No object of a backup is larger than this, so a larger one is not loaded into memory.
+pub(crate) const MAX_OBJECT_BYTES: u64 = 2 * MAX_RECORD_BYTES as u64;
+/// The cause of a failure to read an object above [`MAX_OBJECT_BYTES`].
+pub(crate) const TOO_LARGE: &str =
+    "it is larger than any object of a backup. Check what has replaced it";
+
+/// Returns the time that a request may take for `bytes`, on top of [`BASE_TIMEOUT`].
+pub(crate) fn transfer_time(bytes: u64) -> Duration {
+    Duration::from_secs(bytes / MIN_BYTES_PER_SECOND)
+}
+
+/// How a write avoids replacing an object. With neither field set, it replaces the object.
+#[derive(Clone, Copy)]
+pub(crate) struct WriteMode {
+    /// Whether to look for the object before it is written.
+    pub checks_first: bool,
+    /// Whether the store itself must refuse to replace the object.
+    pub is_conditional: bool,
+}
+
+/// Why a request has failed. `Remote` adds the names of the object and of the store.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum RequestError {
+    NotFound,
+    AlreadyExists,
+    /// The top folder is missing or on another file system. This holds the whole message.
+    FolderGone(String),
+    /// Any other failure, as a cause and a hint without secrets.
+    Failed(String),
+}
