@@ -42,14 +42,22 @@ class Bucket:
     port: int
     name: str
 
-    def request(self, method: str, key: str = "", query: Mapping[str, str] | None = None) -> tuple[int, bytes]:
-        """Sends a request without a body, signed with Signature Version 4. Returns the status and the body."""
+    def request(
+        self,
+        method: str,
+        key: str = "",
+        query: Mapping[str, str] | None = None,
+        extra_headers: Mapping[str, str] | None = None,
+        body: bytes = b"",
+    ) -> tuple[int, bytes]:
+        """Sends a request, signed with Signature Version 4. Returns the status and the body."""
         path = quote(f"/{self.name}/{key}".rstrip("/"))
         parameters = "&".join(f"{name}={quote(value, safe='')}" for name, value in sorted((query or {}).items()))
-        now, empty = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), hashlib.sha256().hexdigest()
-        headers = {"host": f"127.0.0.1:{self.port}", "x-amz-content-sha256": empty, "x-amz-date": now}
+        now, digest = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime()), hashlib.sha256(body).hexdigest()
+        headers = {"host": f"127.0.0.1:{self.port}", "x-amz-content-sha256": digest, "x-amz-date": now}
+        headers = dict(sorted({**headers, **(extra_headers or {})}.items()))
         signed, scope = ";".join(headers), f"{now[:8]}/{REGION}/s3/aws4_request"
-        lines = [method, path, parameters, *(f"{name}:{value}" for name, value in headers.items()), "", signed, empty]
+        lines = [method, path, parameters, *(f"{name}:{value}" for name, value in headers.items()), "", signed, digest]
         text = "\n".join(["AWS4-HMAC-SHA256", now, scope, hashlib.sha256("\n".join(lines).encode()).hexdigest()])
         signature = f"AWS4{SECRET_KEY}".encode()
         for part in [*scope.split("/"), text]:
@@ -58,7 +66,7 @@ class Bucket:
             f"AWS4-HMAC-SHA256 Credential={ACCESS_KEY}/{scope},SignedHeaders={signed},Signature={signature.hex()}"
         )
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=_LIMIT_S)) as connection:
-            connection.request(method, f"{path}?{parameters}".rstrip("?"), headers=headers)
+            connection.request(method, f"{path}?{parameters}".rstrip("?"), body or None, headers)
             reply = connection.getresponse()
             return reply.status, reply.read()
 
