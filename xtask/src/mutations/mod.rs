@@ -6,6 +6,7 @@
 //! All of it happens in a copy under `target/mutations`; the sources are only read.
 
 mod backup;
+mod backup_stores;
 mod build;
 mod checkers;
 mod copy;
@@ -107,6 +108,7 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
         restore::MUTATIONS,
         snapshots::MUTATIONS,
         backup::MUTATIONS,
+        backup_stores::MUTATIONS,
         failover::MUTATIONS,
         timelines::MUTATIONS,
         locks::MUTATIONS,
