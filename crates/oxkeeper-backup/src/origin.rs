@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 pub struct Origin {
     /// The location of the last uploader.
     pub site: Site,
-    /// The epoch in which the last uploader served.
-    pub epoch: Epoch,
+    /// The epoch in which the last uploader served. A standalone server has none of its own.
+    pub epoch: Option<Epoch>,
     /// A random name for the uploaders that are known to belong to one running ensemble. Any other
     /// server that takes over replaces it.
     pub owner: String,

@@ -52,7 +52,7 @@ pub(super) struct Timeline {
     /// The generation and the local history that were last compared, and when.
     compared: Option<((u64, u64), u64)>,
     /// The different epochs of this server and of a live uploader, and when they were first seen.
-    other_epoch: Option<((Epoch, Epoch), u64)>,
+    other_epoch: Option<([Option<Epoch>; 2], u64)>,
     standby: Standby,
 }
 
@@ -321,9 +321,9 @@ impl Uploader {
         if view.position.alone {
             return origin.site.directory != view.site.directory;
         }
-        let epochs = (view.position.committed.epoch(), origin.epoch);
+        let epochs = [view.epoch(), origin.epoch];
         timeline.other_epoch.take_if(|(earlier, _)| *earlier != epochs);
         let (_, since_ms) = *timeline.other_epoch.get_or_insert((epochs, now_ms));
-        epochs.0 != epochs.1 && since_ms + self.settings.stuck_ms() + self.slow_round_ms <= now_ms
+        epochs[0] != epochs[1] && since_ms + self.settings.stuck_ms() + self.slow_round_ms <= now_ms
     }
 }

@@ -66,7 +66,11 @@ impl Proof {
         manifest: &Manifest,
     ) -> Proof {
         let (kinship, origin) = (Kinship::of(view, manifest), manifest.origin.as_ref());
-        let is_separate = origin.is_some_and(|origin| origin.site.is_separate_from(&view.site));
+        let is_separate = origin.is_some_and(|origin| {
+            let has_left_ensemble = view.position.alone && origin.epoch.is_some();
+            has_left_ensemble && origin.site.directory != view.site.directory
+                || origin.site.is_separate_from(&view.site)
+        });
         if kinship == Kinship::Foreign || is_separate {
             return Proof::Different;
         }
@@ -81,7 +85,7 @@ impl Proof {
         let epoch = range.end.last.epoch();
         let has_served_together = !view.position.alone
             && view.first_epoch <= epoch
-            && origin.is_none_or(|origin| origin.epoch == epoch);
+            && origin.is_none_or(|origin| origin.epoch == Some(epoch));
         match tail.read(disk, range.end, range.end.last, 1) {
             Ok(Tail::Diverged) => Proof::Different,
             Ok(Tail::Continues(batch)) if batch.matched && has_served_together => {

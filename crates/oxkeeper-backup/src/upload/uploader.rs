@@ -257,7 +257,7 @@ impl Uploader {
         manifest.written_ms = wall_ms + i64::from(wall_ms == manifest.written_ms);
         manifest.policy = Some(self.settings.policy.clone());
         let origin = manifest.origin.get_or_insert_default();
-        (origin.site, origin.epoch) = (view.site.clone(), view.position.committed.epoch());
+        (origin.site, origin.epoch) = (view.site.clone(), view.epoch());
         (origin.owner, origin.claimed) = (owner.to_owned(), false);
         self.clock.stamp(manifest, mono_ms, wall_ms);
         let Refusals { copy, delete } = catalog::commit(store, manifest).await?;

@@ -31,6 +31,11 @@ impl View {
         Ok(Some(View { position, ensemble, site, first_epoch, wall_ms }))
     }
 
+    /// Returns the current epoch. A standalone server only continues the zxids that it has found.
+    pub fn epoch(&self) -> Option<Epoch> {
+        (!self.position.alone).then(|| self.position.committed.epoch())
+    }
+
     /// The view now, if the server still has the same history. Files that were read since this view
     /// was taken may be used only then.
     pub fn renewed(&self, source: &mut impl Source) -> Result<Option<View>, Error> {

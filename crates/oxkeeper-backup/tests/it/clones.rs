@@ -107,3 +107,17 @@ fn a_history_that_was_replaced_while_the_server_ran_needs_new_proof() {
     assert_eq!(manifest(&store, 1), before);
     assert_holds(&store, 2, &member);
 }
+
+#[test]
+fn a_members_disk_that_runs_standalone_shares_no_timeline_with_the_ensemble() {
+    let store = MemoryStore::default();
+    let [mut original, mut clone] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    clone.server.state.set_last_zxid(original.server.last());
+    (clone.server.alone, clone.server.site.members) = (true, Vec::new());
+    clone.run(&store, 10_000);
+    original.server.now_ms = clone.server.now_ms;
+    run_all(&mut [&mut original, &mut clone], &store, 20_000);
+    original.work(&store, 3, 1);
+    assert_holds(&store, 1, &original);
+    assert_holds(&store, 2, &clone);
+}
