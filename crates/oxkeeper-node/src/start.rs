@@ -5,6 +5,7 @@ use std::sync::Arc;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::identity::{EnsembleId, Identity};
 use oxkeeper_proto::{Epochs, Zxid};
+use oxkeeper_replica::lineage::has_client_znodes;
 use oxkeeper_replica::{ClientPortSettings, Now, Replica, ReplicaConfig, Shared};
 use oxkeeper_state::state::CONFIG_NODE;
 use oxkeeper_storage::identity::{self, RecoveryRequest, Stored};
@@ -74,7 +75,8 @@ pub fn start<D: Disk>(
         None => None,
     };
     if let Some(zab) = &mut zab {
-        zab.members.identity = Some(read_identity(&disk, EnsembleId(random()), now)?);
+        let has_znodes = has_client_znodes(&shared.state.read());
+        zab.members.identity = Some(read_identity(&disk, EnsembleId(random()), has_znodes, now)?);
     }
     let ends = LogEnds { proven_from: contiguous_from, last: last.max(Zxid::ZERO) };
     let store = Store::new(disk, store, ends, shared.clone(), random)?;
@@ -95,6 +97,7 @@ pub fn start<D: Disk>(
 fn read_identity<D: Disk>(
     disk: &D,
     fresh: EnsembleId,
+    has_znodes: bool,
     now: Now,
 ) -> Result<IdentityAtStart, StorageError> {
     let stored = match identity::read(disk)? {
@@ -117,7 +120,7 @@ fn read_identity<D: Disk>(
         );
         identity::remove_request(disk)?;
     }
-    Ok(IdentityAtStart { stored, fresh, recover: request == RecoveryRequest::Pending })
+    Ok(IdentityAtStart { stored, fresh, recover: request == RecoveryRequest::Pending, has_znodes })
 }
 
 /// The members that the tree names after all that is logged: perhaps a change that is not committed yet, of

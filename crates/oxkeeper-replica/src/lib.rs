@@ -33,6 +33,7 @@ pub mod histogram;
 pub mod keeper;
 mod lease;
 pub mod limits;
+pub mod lineage;
 pub mod meters;
 pub mod replica;
 pub mod session;

@@ -434,6 +434,12 @@ impl Replica {
                 self.replace_state(*state);
                 self.zab_input(now, oxkeeper_zab::Input::Reloaded(history), out);
             }
+            Input::SnapshotReceived(state)
+                if self.zab().is_some_and(Zab::doubts_leader)
+                    && crate::lineage::are_unrelated(&self.shared.state.read(), &state) =>
+            {
+                self.zab_input(now, oxkeeper_zab::Input::SnapshotUnrelated, out);
+            }
             Input::SnapshotReceived(state) => {
                 self.received = Some(state);
                 self.zab_input(now, oxkeeper_zab::Input::SnapshotReceived, out);

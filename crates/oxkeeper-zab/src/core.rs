@@ -236,6 +236,25 @@ impl Core {
         self.disk(DiskRequest::SaveIdentity(Identity { recovering: false, ..identity }), out);
     }
 
+    /// Whether this server has znodes that may be older than the ensemble `theirs`, which began
+    /// empty. Such a directory comes from a standalone server or from Apache ZooKeeper.
+    pub fn may_predate(&self, theirs: &Identity) -> bool {
+        let own = &self.identities.own;
+        let is_unbound = matches!(own.standing, Standing::Unassigned | Standing::Proposed(_));
+        let has_served_with_others =
+            self.members.voted.ids().iter().any(|id| *id != self.config.me);
+        // A member whose first synchronization was interrupted has only a leader's data.
+        let is_copy = self.current < self.marks.applied().epoch();
+        // With a recovery, an operator has decided which data counts.
+        let began_empty = theirs.founded && theirs.recovery == 0;
+        self.identities.has_znodes
+            && is_unbound
+            && own.id != theirs.id
+            && began_empty
+            && !has_served_with_others
+            && !is_copy
+    }
+
     /// Tells the disk that its history is about to be truncated or replaced.
     pub fn replacing(&self, lineage: Lineage, out: &mut Vec<Output>) {
         if self.identities.is_enabled() {

@@ -27,6 +27,8 @@ pub struct IdentityAtStart {
     pub fresh: EnsembleId,
     /// An operator has run `oxkeeper recover` on this directory.
     pub recover: bool,
+    /// The tree holds znodes of clients, other than ephemeral ones.
+    pub has_znodes: bool,
 }
 
 /// How the history that a TRUNC or SNAP replaces is related to the new one.
@@ -63,6 +65,8 @@ pub struct Identities {
     pub saving: u32,
     /// See [`IdentityAtStart::fresh`].
     pub fresh: EnsembleId,
+    /// See [`IdentityAtStart::has_znodes`].
+    pub has_znodes: bool,
     /// Connected members of other ensembles.
     pub foreign: BTreeMap<ServerId, EnsembleId>,
     /// Members of this ensemble on which an operator has run `oxkeeper recover`, and that vote for
@@ -78,7 +82,7 @@ pub struct Identities {
 impl Identities {
     /// `has_transactions`: whether the directory holds, or has acknowledged, any transaction.
     pub fn new(start: Option<IdentityAtStart>, current: Epoch, has_transactions: bool) -> Self {
-        let Some(IdentityAtStart { stored, fresh, .. }) = start else {
+        let Some(IdentityAtStart { stored, fresh, has_znodes, .. }) = start else {
             return Identities::default();
         };
         // The id protects data. A directory without any may join whichever ensemble it finds.
@@ -91,7 +95,8 @@ impl Identities {
             Standing::Proposed(_) | Standing::Abandoned if current > 0 => stored,
             _ => Identity::default(),
         };
-        Identities { enabled: true, own, fresh: EnsembleId(fresh.0.max(1)), ..Default::default() }
+        let fresh = EnsembleId(fresh.0.max(1));
+        Identities { enabled: true, own, fresh, has_znodes, ..Default::default() }
     }
 
     /// Whether this server exchanges ensemble ids at all.
@@ -102,6 +107,12 @@ impl Identities {
     /// What this server tells its peers.
     pub fn claim(&self) -> Option<Identity> {
         self.enabled.then(|| self.own.clone())
+    }
+
+    /// The identity with which this server stands for its history without a quorum.
+    pub fn confirmed_alone(&self) -> Identity {
+        let id = if self.own.id == EnsembleId::NONE { self.fresh } else { self.own.id };
+        Identity { id, standing: Standing::Confirmed, ..self.own.clone() }
     }
 
     /// Whether a recovery has overruled this server's history.
@@ -140,9 +151,9 @@ impl Identities {
         tracing::error!(
             "Server {server} belongs to another ensemble: its ensemble id is {theirs}, and this \
              server's is {}. They do not vote or synchronize with each other, and both keep their \
-             data. If a majority of the members lost their data, run `oxkeeper recover` on the \
-             member that still has it. Otherwise check the server addresses and data directories \
-             of both. See \"Members belong to different ensembles\" in the manual",
+             data. If a majority of the members is new or has lost its data, run `oxkeeper \
+             recover` on the member that has the data. Otherwise check the server addresses and \
+             data directories of both. See \"Members belong to different ensembles\" in the manual",
             self.own.id
         );
     }

@@ -298,6 +298,9 @@ impl Learner {
             }
             Input::SnapshotProgress => self.heard(core),
             Input::SnapshotReceived => self.on_snapshot_received(core, out),
+            Input::SnapshotUnrelated => {
+                self.keep_unrelated_history(core, out).map_err(|error| self.lost(error))?;
+            }
             // Of observers; or left over from a role that has ended.
             input => {
                 if let Some(input) = self.observer_identity(core, input, out)
@@ -468,6 +471,7 @@ impl Learner {
             return Err(unexpected("waiting for LEADERINFO", packet));
         }
         self.check_leader_identity(core)?;
+        self.check_origin(core, epoch, out)?;
         if epoch < core.accepted {
             // A master may not have heard of the new leader yet.
             if self.master.is_none() {

@@ -160,6 +160,9 @@ pub enum Input {
     /// The snapshot stream behind a SNAP packet has been read completely, its signature is right; the
     /// driver holds the new tree ready for [`Effect::AdoptSnapshot`].
     SnapshotReceived,
+    /// Replaces [`Input::SnapshotReceived`] if [`Zab::doubts_leader`] holds, and the received tree
+    /// cannot stem from this server's history. The driver has discarded it.
+    SnapshotUnrelated,
 
     // ---- quorum port, as the leader, or observer master port
     /// A learner connected (only after [`PortRequest::Listen`] or [`PortRequest::ListenForObservers`]).

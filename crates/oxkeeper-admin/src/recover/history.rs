@@ -12,8 +12,7 @@ use oxkeeper_storage::{LoadOptions, OnLostTail, ReadOnlyDisk, StorageError, name
 
 use crate::Error;
 
-/// Reads the directories of `config`, and refuses those that are empty, damaged or a standalone
-/// server's.
+/// Reads the directories of `config`, and refuses those that are empty or damaged.
 ///
 /// The tree is not built while the server runs: in a container, a second tree could exceed the
 /// memory limit that the command shares with the server.
@@ -33,12 +32,6 @@ pub fn read_history(config: &ServerConfig, is_running: bool) -> Result<History, 
         .map_err(|error| damaged(&shown, &error))?;
     if history.last_zxid <= Zxid::ZERO {
         return Err(empty());
-    }
-    if history.current_epoch == 0 {
-        return Err(Error::failed(format!("{shown} has the data of a standalone server")).hint(
-            "A standalone server needs no recovery. To turn it into an ensemble, start this \
-             server first, and then the empty members one at a time.",
-        ));
     }
     Ok(history)
 }

@@ -69,9 +69,13 @@ pub fn decide(members: &Members, history: &History, is_requested: bool) -> Verdi
     }
     let is_foreign = |server: &Server| members.ensemble_of(server).is_some() && !is_own(server);
     let foreign: Vec<_> = members.others.iter().filter(|other| is_foreign(other)).collect();
+    let was_standalone = history.current_epoch == 0;
+    if was_standalone && own_id.is_none() && foreign.is_empty() {
+        return Verdict::Refused(standalone_needs_no_recovery());
+    }
     if !foreign.is_empty() {
         warnings.push(other_ensemble(&ids(&is_foreign), &foreign));
-        if own_id.is_none() {
+        if own_id.is_none() && !was_standalone {
             warnings.push(
                 "This member's data has no ensemble id, so that may be its own ensemble, upgraded \
                  while this member was down. If so, answer no and just start this server."
@@ -155,6 +159,14 @@ fn other_ensemble(ids: &[ServerId], servers: &[&Server]) -> String {
         "Another ensemble has formed at {}{writes}. The recovery replaces its data with this \
          member's. The replaced data is set aside on those servers, not deleted.",
         server_list(ids)
+    )
+}
+
+fn standalone_needs_no_recovery() -> Error {
+    let what = "this member has the data of a standalone server, and no other ensemble was found";
+    Error::failed(what).hint(
+        "Start this server first, and then the empty members one at a time. If it refuses them, \
+         run this command again. See \"Growing a standalone server\" in the manual.",
     )
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Source: `docs/spec/quorum-protocol.md` 4.3, 4.4.
 
+use oxkeeper_proto::Epoch;
 use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 
@@ -61,6 +62,48 @@ impl Learner {
             );
         }
         Err(Misbehaved::NoEnsembleId)
+    }
+
+    /// The leader's identity, if this server's data may be older than that ensemble.
+    pub fn doubted(&self, core: &Core) -> Option<&Identity> {
+        self.leader_identity.as_ref().filter(|theirs| core.may_predate(theirs))
+    }
+
+    /// Refuses the leader of `epoch` if epochs alone prove that this server's data is not from its
+    /// ensemble. No ensemble writes in epoch 0, or in a later epoch than its leader's.
+    pub(super) fn check_origin(
+        &self,
+        core: &mut Core,
+        epoch: Epoch,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Misbehaved> {
+        // An observer master may not have heard of the new leader yet.
+        let is_ahead = epoch < core.current && self.master.is_none();
+        match core.marks.applied().epoch() == 0 || is_ahead {
+            true => self.keep_unrelated_history(core, out),
+            false => Ok(()),
+        }
+    }
+
+    /// Refuses a doubted leader whose history has proved to be another one. This server takes an
+    /// ensemble id of its own, which keeps the two apart in all later elections.
+    pub(super) fn keep_unrelated_history(
+        &self,
+        core: &mut Core,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Misbehaved> {
+        let Some(theirs) = self.doubted(core).map(|theirs| theirs.id) else { return Ok(()) };
+        tracing::error!(
+            "Refusing to follow server {}: its ensemble {theirs} began empty, and does not have \
+             this server's data (last zxid {}). This happens if new members are started before the \
+             server that has the data. This server keeps its data and does not serve. To give that \
+             data to all members, run `oxkeeper recover` on this server. See \"Growing a standalone \
+             server\" in the manual",
+            self.serving_server(),
+            core.marks.applied()
+        );
+        core.save_identity(core.identities.confirmed_alone(), out);
+        Err(Misbehaved::ForeignEnsemble { theirs, ours: core.identities.own.id })
     }
 
     /// How this server's history is related to the leader's.

@@ -42,11 +42,14 @@ impl Links {
     /// Treats a learner as empty if its zxid proves nothing about its history. It then gets a SNAP,
     /// and sets that history aside.
     pub fn disregard_unrelated_history(&mut self, core: &Core, id: LinkId, ours: &Identity) {
+        let is_unrelated =
+            |theirs: &Identity| theirs.is_unrelated_to(ours) || core.may_predate(theirs);
         if let Some(link) = self.get_mut(&id)
-            && link.identity.as_ref().is_some_and(|theirs| theirs.is_unrelated_to(ours))
-            && Zxid::ZERO < core.marks.applied()
+            && link.identity.as_ref().is_some_and(is_unrelated)
+            && Zxid::ZERO < link.last_zxid
         {
-            link.last_zxid = link.last_zxid.min(Zxid::ZERO);
+            // The learner must seem to be behind, also if this server has no transaction.
+            link.last_zxid = if Zxid::ZERO < core.marks.applied() { Zxid::ZERO } else { Zxid(-1) };
         }
     }
 

@@ -44,6 +44,12 @@ impl Zab {
         self.core.identities.refused_leader.into_iter().collect()
     }
 
+    /// Whether the driver must compare a received tree with this server's own; see
+    /// [`Input::SnapshotUnrelated`](crate::Input::SnapshotUnrelated).
+    pub fn doubts_leader(&self) -> bool {
+        matches!(&self.role, Role::Learning(learner) if learner.doubted(&self.core).is_some())
+    }
+
     /// Applies the identity in a notification. Returns false if the election must ignore its vote.
     pub(super) fn admits(
         &mut self,
@@ -183,10 +189,7 @@ impl Zab {
             tracing::info!("Ignoring the request for recovery: {reason}");
             return out.push(Output::Disk(DiskRequest::EndRecovery));
         }
-        let mut identity = Identity { standing: Standing::Confirmed, ..self.identity().clone() };
-        if identity.id == EnsembleId::NONE {
-            identity.id = self.core.identities.fresh;
-        }
+        let identity = self.core.identities.confirmed_alone();
         tracing::warn!(
             "This server is recovering ensemble {} from its own history (last zxid {}). The votes \
              of members without data now count, and members of any other ensemble will set their \

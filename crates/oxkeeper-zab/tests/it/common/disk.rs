@@ -43,6 +43,8 @@ pub struct Disk {
     pub identity: Identity,
     /// `oxkeeper recover` has left a request.
     pub recover: bool,
+    /// The transactions stand for znodes of clients.
+    pub has_znodes: bool,
     /// The lineage of each TRUNC and SNAP.
     pub replaced: Vec<Lineage>,
     /// Not yet carried out.

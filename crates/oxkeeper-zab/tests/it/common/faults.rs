@@ -14,9 +14,13 @@ impl World {
         if server.zab.is_some() {
             return;
         }
-        let Disk { identity, recover, .. } = &server.disk;
-        server.config.members.identity =
-            with_id.then(|| IdentityAtStart { stored: identity.clone(), fresh, recover: *recover });
+        let Disk { identity, recover, has_znodes, .. } = &server.disk;
+        server.config.members.identity = with_id.then(|| IdentityAtStart {
+            stored: identity.clone(),
+            fresh,
+            recover: *recover,
+            has_znodes: *has_znodes,
+        });
         let (tree, history) = server.disk.start(server.config.commit_log_count);
         if let Some(logged) = tree.iter().rev().find_map(Proposal::members) {
             server.config.members.recover(logged);

@@ -1,0 +1,43 @@
+//! Tells from two trees that their histories began separately.
+//!
+//! The directory of Apache ZooKeeper has no ensemble id, and every new ensemble uses the same zxids.
+//! Only the znodes show whether such a directory belongs to a leader's ensemble.
+//! Source: `docs/spec/quorum-protocol.md` 4.3.
+
+use oxkeeper_state::{NodeId, State, Tree};
+
+/// Whether the tree holds a znode of a client that outlives its session.
+pub fn has_client_znodes(state: &State) -> bool {
+    top_level(state).any(|(node, _)| state.session(state.tree.owner(node)).is_none())
+}
+
+/// Whether `theirs` cannot be a later state of the history that has led to `ours`.
+///
+/// The trees must have no session and no top-level znode in common, because the end of our log may
+/// be uncommitted. A later state would then have deleted every top-level znode that `ours` has ever
+/// had, and its root records how many were deleted, and when the last one was.
+pub fn are_unrelated(ours: &State, theirs: &State) -> bool {
+    let creation = |state: &State, node| {
+        let stat = state.tree.persisted(node);
+        (stat.czxid, stat.ctime)
+    };
+    let is_shared = |(node, name)| {
+        let same_name = theirs.tree.child(Tree::ROOT, name);
+        same_name.is_some_and(|other| creation(theirs, other) == creation(ours, node))
+    };
+    if !has_client_znodes(ours)
+        || top_level(ours).any(is_shared)
+        || ours.sessions().any(|(session, _)| theirs.session(session).is_some())
+    {
+        return false;
+    }
+    // The stored cversion counts the children that were created.
+    let [our_root, their_root] = [ours, theirs].map(|state| state.tree.persisted(Tree::ROOT));
+    let deleted = i64::from(their_root.cversion) - top_level(theirs).count() as i64;
+    deleted < i64::from(our_root.cversion) || their_root.pzxid <= our_root.pzxid
+}
+
+/// The children of the root that clients have created.
+fn top_level(state: &State) -> impl Iterator<Item = (NodeId, &str)> {
+    state.tree.children(Tree::ROOT).filter(|(_, name)| *name != "zookeeper")
+}
