@@ -120,7 +120,7 @@ fn read_identity<D: Disk>(
         );
         identity::remove_request(disk)?;
     }
-    Ok(IdentityAtStart { stored, fresh, recover: request == RecoveryRequest::Pending, has_znodes })
+    Ok(IdentityAtStart { stored, fresh, recover: request.pending(), has_znodes })
 }
 
 /// The members that the tree names after all that is logged: perhaps a change that is not committed yet, of

@@ -12,7 +12,7 @@ use oxkeeper_proto::identity::{EnsembleId, Identity};
 use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 use oxkeeper_storage::identity::{self, Stored};
-use oxkeeper_zab::{DiskRequest, Input as Z};
+use oxkeeper_zab::{DiskRequest, Input as Z, RECOVERY_EPOCH_GAP};
 
 use crate::disk::Trust;
 use crate::disk::apache::Attic;
@@ -40,6 +40,8 @@ pub struct Disaster {
     survivor: usize,
     /// The last committed zxid on the survivor's disk.
     survived: Zxid,
+    /// The highest epoch that `recover` finds in the backup, or 0.
+    backup_epoch: Epoch,
     /// Whether the operator has run `recover`.
     requested: bool,
     /// The first epoch of the recovered ensemble, once it has a leader.
@@ -165,6 +167,8 @@ impl World<'_> {
             lost,
             survivor,
             survived: self.checks.deliveries.last_committed_in(survivor, me.durable),
+            // Another timeline may be further ahead than the epochs that a recovery skips.
+            backup_epoch: self.dice.pick(&[0, 0, me.trust.accepted + 3 * RECOVERY_EPOCH_GAP]),
             requested: false,
             recovered: None,
             foreign_committed: Zxid::ZERO,
@@ -177,7 +181,7 @@ impl World<'_> {
         let Some(disaster) = self.disaster.as_mut().filter(|it| it.recovered.is_none()) else {
             return;
         };
-        let survivor = disaster.survivor;
+        let (survivor, above) = (disaster.survivor, disaster.backup_epoch);
         if !std::mem::replace(&mut disaster.requested, true) {
             if disaster.foreign_committed > Zxid::ZERO {
                 self.summary.count_event("recover after the empty servers took writes");
@@ -186,8 +190,8 @@ impl World<'_> {
             self.note(|| format!("an operator runs recover on s{}", survivor + 1));
         }
         let wall_ms = self.clocks(survivor).wall_ms;
-        if identity::write_request(&self.servers[survivor].disk.mem, wall_ms).is_ok() {
-            self.zab_input(survivor, Z::Recovery(true));
+        if identity::write_request(&self.servers[survivor].disk.mem, wall_ms, above).is_ok() {
+            self.zab_input(survivor, Z::Recovery(Some(above)));
         }
         self.after(REPEAT, Event::Recover);
     }
@@ -255,6 +259,13 @@ impl World<'_> {
         disaster.recovered = Some(epoch);
         if !disaster.requested {
             return Ok(());
+        }
+        if server == disaster.survivor && epoch <= disaster.backup_epoch {
+            return Err(Rule::Recovery.broken(format!(
+                "s{} leads the recovered ensemble in epoch {epoch}, but the backup has seen {}",
+                server + 1,
+                disaster.backup_epoch
+            )));
         }
         let deliveries = &self.checks.deliveries;
         let last = deliveries.last_committed_in(server, Zxid(i64::MAX));

@@ -6,8 +6,8 @@
 //! ```text
 //! oxkeeper ensemble 1                                       oxkeeper recover 1
 //! id <16 hex digits>                                        requested <ms since 1970>
-//! standing confirmed | abandoned | proposed <epoch>         crc32 <8 hex digits>
-//! origin founded | upgraded
+//! standing confirmed | abandoned | proposed <epoch>         above <epoch>      (optional)
+//! origin founded | upgraded                                 crc32 <8 hex digits>
 //! recovery <16 hex digits>
 //! replaces <16 hex digits>       (any number of lines)
 //! crc32 <8 hex digits>
@@ -16,6 +16,7 @@
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use oxkeeper_proto::Epoch;
 use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
 
 use crate::disk::{Disk, Place};
@@ -93,10 +94,20 @@ pub fn save<D: Disk>(disk: &D, identity: &Identity) -> Result<(), StorageError> 
 pub enum RecoveryRequest {
     /// There is no request.
     None,
-    /// The server is to recover the ensemble from its own history.
-    Pending,
+    /// The server is to recover the ensemble from its own history, and to continue above this epoch.
+    Pending(Epoch),
     /// The request is damaged or older than [`RECOVERY_EXPIRES_MS`], and is ignored.
     Expired,
+}
+
+impl RecoveryRequest {
+    /// The epoch of a pending request.
+    pub fn pending(self) -> Option<Epoch> {
+        match self {
+            RecoveryRequest::Pending(above) => Some(above),
+            RecoveryRequest::None | RecoveryRequest::Expired => None,
+        }
+    }
 }
 
 /// Reads the file `recover`. `now_ms` is the wall clock, in ms since 1970.
@@ -108,15 +119,18 @@ pub fn read_request<D: Disk>(disk: &D, now_ms: i64) -> Result<RecoveryRequest, S
     };
     let requested_ms =
         lines.first().and_then(|line| line.strip_prefix("requested ")?.parse::<i64>().ok());
+    let above = lines.get(1).and_then(|line| line.strip_prefix("above ")?.parse().ok());
     Ok(match requested_ms {
-        Some(at_ms) if now_ms.abs_diff(at_ms) < RECOVERY_EXPIRES_MS => RecoveryRequest::Pending,
+        Some(at_ms) if now_ms.abs_diff(at_ms) < RECOVERY_EXPIRES_MS => {
+            RecoveryRequest::Pending(above.unwrap_or(0))
+        }
         _ => RecoveryRequest::Expired,
     })
 }
 
 /// Writes the file `recover`, durably. `now_ms` is the wall clock, in ms since 1970.
-pub fn write_request<D: Disk>(disk: &D, now_ms: i64) -> Result<(), StorageError> {
-    let lines = [format!("requested {now_ms}")];
+pub fn write_request<D: Disk>(disk: &D, now_ms: i64, above: Epoch) -> Result<(), StorageError> {
+    let lines = [format!("requested {now_ms}"), format!("above {above}")];
     own_file::write(disk, Place::Snapshots, RECOVERY_REQUEST, REQUEST_TITLE, &lines)?;
     Ok(disk.sync_dir(Place::Snapshots)?)
 }
@@ -131,16 +145,15 @@ pub fn remove_request<D: Disk>(disk: &D) -> Result<(), StorageError> {
 }
 
 /// Requests a recovery from the server of `snapshot_dir` (`<dataDir>/version-2`), which may be
-/// running.
-pub fn request_recovery(snapshot_dir: &Path) -> Result<(), StorageError> {
-    write_request(&unlocked(snapshot_dir)?, wall_clock_ms())
+/// running. The ensemble will continue in a higher epoch than `above`.
+pub fn request_recovery(snapshot_dir: &Path, above: Epoch) -> Result<(), StorageError> {
+    write_request(&unlocked(snapshot_dir)?, wall_clock_ms(), above)
 }
 
-/// Whether `snapshot_dir` holds a request that the server has not completed, and that has not
-/// expired.
-pub fn is_recovery_requested(snapshot_dir: &Path) -> bool {
+/// The epoch of the request in `snapshot_dir`, unless the request is completed or has expired.
+pub fn requested_recovery(snapshot_dir: &Path) -> Option<Epoch> {
     let request = unlocked(snapshot_dir).and_then(|disk| read_request(&disk, wall_clock_ms()));
-    matches!(request, Ok(RecoveryRequest::Pending))
+    request.ok()?.pending()
 }
 
 fn unlocked(snapshot_dir: &Path) -> Result<RealDisk, StorageError> {
@@ -185,9 +198,12 @@ mod tests {
     fn a_request_reaches_a_locked_directory_and_expires_after_a_day() {
         let (directory, disk) = directory();
         let snapshots = directory.path().join("version-2");
-        assert!(!is_recovery_requested(&snapshots));
-        request_recovery(&snapshots).unwrap();
-        assert!(is_recovery_requested(&snapshots));
+        assert_eq!(requested_recovery(&snapshots), None);
+        let of_0_2 = [format!("requested {}", wall_clock_ms())];
+        own_file::write(&disk, Place::Snapshots, RECOVERY_REQUEST, REQUEST_TITLE, &of_0_2).unwrap();
+        assert_eq!(requested_recovery(&snapshots), Some(0));
+        request_recovery(&snapshots, 7).unwrap();
+        assert_eq!(requested_recovery(&snapshots), Some(7));
         let tomorrow = wall_clock_ms() + RECOVERY_EXPIRES_MS as i64;
         assert_eq!(read_request(&disk, tomorrow).unwrap(), RecoveryRequest::Expired);
         remove_request(&disk).unwrap();

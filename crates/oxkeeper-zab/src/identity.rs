@@ -25,8 +25,9 @@ pub struct IdentityAtStart {
     pub stored: Identity,
     /// A random id, used if this server has to choose one.
     pub fresh: EnsembleId,
-    /// An operator has run `oxkeeper recover` on this directory.
-    pub recover: bool,
+    /// An operator has run `oxkeeper recover` on this directory. The value is the highest epoch
+    /// that the backup has seen, or 0.
+    pub recover: Option<Epoch>,
     /// The tree holds znodes of clients, other than ephemeral ones.
     pub has_znodes: bool,
 }
@@ -75,6 +76,8 @@ pub struct Identities {
     /// This server is empty and may not create a database (zxid -1), but votes as an empty one
     /// because it has heard of a recovery.
     pub helps_recovery: bool,
+    /// The recovery on this server must continue above this epoch, which the backup has seen.
+    pub used_epoch: Epoch,
     /// A leader without this ensemble's id that a recovery refuses to follow.
     pub refused_leader: Option<ServerId>,
 }

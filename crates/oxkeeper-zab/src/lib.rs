@@ -237,8 +237,9 @@ pub enum Input {
     RestoreAbove(Epoch),
 
     // ---- from the operator
-    /// Whether `oxkeeper recover` has left a request on this server's disk. It may be repeated.
-    Recovery(bool),
+    /// The request that `oxkeeper recover` has left on this server's disk, as in
+    /// [`IdentityAtStart::recover`]. It may be repeated.
+    Recovery(Option<Epoch>),
 }
 
 /// What a server is doing, for operators (`zk_peer_state`, `zabstate`).

@@ -118,7 +118,7 @@ impl Zab {
         out: &mut Vec<Output>,
     ) -> Zab {
         let election = Election::new(config.me, config.fast_election);
-        let recover = config.members.identity.as_ref().is_some_and(|identity| identity.recover);
+        let recover = config.members.identity.as_ref().and_then(|identity| identity.recover);
         let vote = Vote {
             leader: config.me,
             zxid: history.last_zxid,
@@ -814,6 +814,9 @@ impl Zab {
         if self.core.adopted_unsaved {
             // The tree came from a leader, the disk has not seen it.
             self.core.disk(DiskRequest::Reload, out);
+        } else if self.is_recovering() && self.core.accepted < self.core.identities.used_epoch {
+            // As a promise, the epoch also binds another survivor that leads the recovery.
+            self.core.disk(DiskRequest::SaveAcceptedEpoch(self.core.identities.used_epoch), out);
         } else if self.look_at_ms <= self.core.now_ms {
             let leads = |vote: &Vote| vote.leader == self.core.config.me;
             let lacks = self.core.lost_tail.is_some();

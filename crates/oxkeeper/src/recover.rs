@@ -11,12 +11,14 @@ use clap::Args;
 use oxkeeper_admin::recover::{
     self, Asker, DataCopy, History, Members, Outcome, Verdict, read_history, voting_member,
 };
+use oxkeeper_cli::backup::StoreArgs;
 use oxkeeper_cli::{Activity, Failure, Format, OutputArgs, ServersArgs, block_on, output, time};
 use oxkeeper_config::{Invocation, ServerConfig};
 use oxkeeper_scripts::environment;
 
 use self::report::Recovery;
 
+mod backup;
 mod report;
 
 const AFTER_HELP: &str = "\
@@ -29,6 +31,13 @@ DATADIR/recover-copy-ZXID, and requests the recovery. All members then continue 
 member's data, or from newer data of the same ensemble on another running member. Writes that \
 were stored only on the lost members are lost. If the empty members have formed an ensemble of \
 their own, its data is replaced, and set aside on those members.
+
+If the configuration or --store names a backup, the command compares it with this member. If the \
+backup is newer, it prints the commands that restore it instead; --yes still recovers from this \
+member. A backup that cannot be read is reported, and does not prevent the recovery.
+
+Also use this command on a former standalone server that refuses its new members, because they \
+were started first.
 
 Nothing is changed if this member's ensemble has a quorum, so it is safe to run the command \
 twice. --connect is needed only if the configuration does not give the client addresses of the \
@@ -68,15 +77,20 @@ pub struct RecoverArgs {
     /// How long to wait for the answer of each server
     #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
     timeout: Duration,
+    /// How long to wait for the backup's store
+    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = time::parse)]
+    backup_timeout: Duration,
     #[command(flatten)]
     output: OutputArgs,
     #[command(flatten)]
     servers: ServersArgs,
+    #[command(flatten)]
+    backup: StoreArgs,
 }
 
 /// Runs the command.
 pub fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
-    let config = load_config(args)?;
+    let (file, config) = load_config(args)?;
     let quorum = voting_member(&config)?;
     let mut access = args.servers.access()?;
     let has_no_keys = !access.is_tls() || args.servers.names_no_keys();
@@ -100,8 +114,8 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
             read_history(&config, members.is_running)
         })?;
         recovery.describe(&history);
-        let is_requested = recover::is_requested(&config);
-        match recover::decide(&members, &history, is_requested) {
+        let requested = recover::requested(&config);
+        match recover::decide(&members, &history, requested.is_some()) {
             Verdict::NotNeeded => {
                 say(args, &recovery.findings());
                 Outcome::NotNeeded
@@ -112,11 +126,25 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
             }
             Verdict::Recover { warnings } => {
                 recovery.warnings = warnings;
+                if let Some(store) = backup::store_args(&args.backup, &file, &config) {
+                    let newest = recover::newest_zxid(&members, &history);
+                    let comparison = with_progress("Reading the backup", || {
+                        backup::compare(&store, args.backup_timeout, &config, &history, newest)
+                    });
+                    recovery.warnings.extend(comparison.warnings());
+                    recovery.backup = Some(comparison);
+                }
                 say(args, &recovery.findings());
-                if is_requested {
+                if requested.is_some() {
                     say(args, "A recovery was already requested, and has not finished yet.\n");
                 } else {
-                    recovery.copy = request(args, &config, &history)?;
+                    let is_behind = recovery.backup.as_ref().is_some_and(|backup| backup.newer);
+                    recovery.copy = prepare(args, &config, &history, is_behind)?;
+                }
+                let above = recovery.backup.as_ref().map_or(0, |backup| backup.highest_epoch);
+                // An earlier run may have been unable to read the backup.
+                if requested < Some(above) {
+                    recover::request(&config, above)?;
                 }
                 await_outcome(args, &asker, &members, &mut recovery)?
             }
@@ -129,7 +157,8 @@ pub fn run(args: &RecoverArgs) -> Result<ExitCode, Failure> {
     Ok(if outcome == Outcome::NotTakenUp { 3.into() } else { ExitCode::SUCCESS })
 }
 
-fn load_config(args: &RecoverArgs) -> Result<ServerConfig, Failure> {
+/// Returns the absolute path of the configuration file, and the configuration.
+fn load_config(args: &RecoverArgs) -> Result<(PathBuf, ServerConfig), Failure> {
     let (path, mut words) = match &args.path {
         Some(path) => (path.clone(), Vec::new()),
         None => environment::own_server().map_err(Failure::usage)?,
@@ -138,17 +167,18 @@ fn load_config(args: &RecoverArgs) -> Result<ServerConfig, Failure> {
     words.extend(args.properties.iter().map(|property| format!("-D{property}")));
     words.push(path.display().to_string());
     let loaded = Invocation::parse(words).and_then(|invocation| ServerConfig::load(&invocation));
-    loaded.map(|(config, _)| config).map_err(|error| {
+    loaded.map(|(config, _)| (path, config)).map_err(|error| {
         Failure::usage(error.to_string())
             .hint("Name the zoo.cfg of the member that still has its data.")
     })
 }
 
-/// Asks for confirmation, keeps the copy, and writes the request. Returns where the copy is.
-fn request(
+/// Asks for confirmation, and makes the safety copy. Returns where the copy is.
+fn prepare(
     args: &RecoverArgs,
     config: &ServerConfig,
     history: &History,
+    backup_is_newer: bool,
 ) -> Result<Option<String>, Failure> {
     let parent: &Path = args.copy_to.as_deref().unwrap_or(&config.data.data_dir);
     let copy = with_progress("Checking for an earlier safety copy", || {
@@ -163,7 +193,7 @@ fn request(
              members will be lost.\n"
         ),
     );
-    if !args.yes && !is_confirmed() {
+    if !args.yes && !is_confirmed(backup_is_newer) {
         return Err(Failure::new("the recovery was not confirmed, and nothing was changed")
             .hint("Answer yes, or use --yes in a script."));
     }
@@ -174,15 +204,15 @@ fn request(
     if let Some(path) = &copy {
         say(args, &format!("A copy of this member's data is in {path}.\n"));
     }
-    recover::request(config)?;
     Ok(copy)
 }
 
 /// Reads the answer from standard input, terminal or not. The end of input means no.
-fn is_confirmed() -> bool {
+fn is_confirmed(backup_is_newer: bool) -> bool {
     /// Longer lines are no answer, and endless input must not be read to its end.
     const MAX_ANSWER: u64 = 64;
-    let _ = write!(std::io::stderr(), "Recover the ensemble from this member? [y/N] ");
+    let although = if backup_is_newer { ", although the backup is newer" } else { "" };
+    let _ = write!(std::io::stderr(), "Recover the ensemble from this member{although}? [y/N] ");
     let mut answer = String::new();
     let read = std::io::stdin().lock().take(MAX_ANSWER).read_line(&mut answer);
     if !std::io::IsTerminal::is_terminal(&std::io::stdin()) || !answer.ends_with('\n') {

@@ -19,6 +19,7 @@ use std::os::unix::fs::MetadataExt;
 
 use oxkeeper_config::{QuorumConfig, ServerConfig};
 pub use oxkeeper_data::directory::History;
+use oxkeeper_proto::Epoch;
 use oxkeeper_proto::ensemble::Role;
 use oxkeeper_storage::identity;
 use serde::Serialize;
@@ -27,7 +28,7 @@ pub use self::copy::DataCopy;
 pub use self::history::read_history;
 pub(crate) use self::members::local_address;
 pub use self::members::{Asker, Members, answers, is_in_quorum, own_keys};
-pub use self::verdict::{Verdict, decide, warnings_of_serving_member, zxid_of};
+pub use self::verdict::{Verdict, decide, newest_zxid, warnings_of_serving_member, zxid_of};
 use crate::Error;
 
 /// How a run has ended, unless it failed.
@@ -65,15 +66,16 @@ pub fn voting_member(config: &ServerConfig) -> Result<&QuorumConfig, Error> {
     Ok(quorum)
 }
 
-/// Whether a recovery was requested for this member and has not finished.
-pub fn is_requested(config: &ServerConfig) -> bool {
-    identity::is_recovery_requested(&config.data.snapshot_dir())
+/// The epoch that was given to [`request`], if that recovery has not finished.
+pub fn requested(config: &ServerConfig) -> Option<Epoch> {
+    identity::requested_recovery(&config.data.snapshot_dir())
 }
 
-/// Requests a recovery from this member's data. Its server may be running or stopped.
-pub fn request(config: &ServerConfig) -> Result<(), Error> {
+/// Requests a recovery from this member's data. Its server may be running or stopped. The
+/// ensemble will continue in a higher epoch than `above`.
+pub fn request(config: &ServerConfig, above: Epoch) -> Result<(), Error> {
     let directory = config.data.snapshot_dir();
-    identity::request_recovery(&directory).map_err(|error| {
+    identity::request_recovery(&directory, above).map_err(|error| {
         Error::failed(format!("cannot request the recovery: {error}"))
             .hint("Run this command as the user that runs the server.")
     })?;

@@ -47,10 +47,7 @@ pub fn decide(members: &Members, history: &History, is_requested: bool) -> Verdi
     if !without_id.is_empty() {
         return Verdict::Refused(cannot_overrule(&without_id));
     }
-    let has_vote = |server: &Server| {
-        let report = server.report.as_ref();
-        is_own(server) && report.is_some_and(|report| report.zxid.is_some() && !report.lost_tail)
-    };
+    let has_vote = |server: &Server| is_survivor(server, history);
     if !is_requested && members.is_quorum_with(has_vote) {
         return match members.is_running {
             true => Verdict::Refused(majority_has_data(&ids(&has_vote))),
@@ -109,6 +106,22 @@ pub fn decide(members: &Members, history: &History, is_requested: bool) -> Verdi
         ));
     }
     Verdict::Recover { warnings }
+}
+
+/// Whether another server runs with intact data of the ensemble that `history` belongs to.
+fn is_survivor(server: &Server, history: &History) -> bool {
+    server.report.as_ref().is_some_and(|report| {
+        let is_own = history.ensemble_id.is_some() && report.ensemble_id == history.ensemble_id;
+        is_own && report.zxid.is_some() && !report.lost_tail
+    })
+}
+
+/// The zxid from which a recovery would continue: this member's, or that of a newer survivor that
+/// can lead.
+pub fn newest_zxid(members: &Members, history: &History) -> Zxid {
+    let can_lead = |id| members.config.is_voter(id) && members.config.weight(id) > 0;
+    let counts = |other: &&Server| is_survivor(other, history) && other.id.is_some_and(can_lead);
+    members.others.iter().filter(counts).filter_map(zxid_of).fold(history.last_zxid, Zxid::max)
 }
 
 /// Warnings for a member that serves, but perhaps not the data that the operator is looking for.

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use oxkeeper_node::{Done, Milestone, OldProposals, Op, SnapshotJob, Store};
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Histogram, Input, Summary};
-use oxkeeper_storage::identity::{RecoveryRequest, read_request};
+use oxkeeper_storage::identity::read_request;
 use oxkeeper_storage::{EpochPreparer, RealDisk, StorageError, Synced};
 use oxkeeper_zab::{DiskRequest, LogRead, Membership};
 use parking_lot::Mutex;
@@ -291,9 +291,9 @@ fn watch_recovery(
         loop {
             // A read error changes nothing. The next look may succeed.
             if let Ok(request) = read_request(&disk, clock.now().wall_ms) {
-                let requested = request == RecoveryRequest::Pending;
+                let requested = request.pending().is_some();
                 if std::mem::replace(&mut was_requested, requested) || requested {
-                    let input = oxkeeper_zab::Input::Recovery(requested);
+                    let input = oxkeeper_zab::Input::Recovery(request.pending());
                     mailbox.push(Event::input(Input::Zab(input)));
                 }
             }

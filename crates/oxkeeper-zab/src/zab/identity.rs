@@ -4,13 +4,14 @@
 
 use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
 use oxkeeper_proto::quorum::{Notification, ServerState};
-use oxkeeper_proto::{ServerId, Zxid};
+use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
 use super::{Role, Zab};
 use crate::election::At;
 use crate::error::Lost;
 use crate::history::HistorySummary;
-use crate::identity::Relation;
+use crate::identity::{RECOVERY_EPOCH_GAP, Relation};
+use crate::links::MAX_EPOCH;
 use crate::{DiskRequest, Output};
 
 impl Zab {
@@ -177,14 +178,18 @@ impl Zab {
     }
 
     /// An operator requests a recovery from this server's history, or has withdrawn the request.
-    pub(super) fn on_recovery(&mut self, requested: bool, out: &mut Vec<Output>) {
-        if requested == self.is_recovering() || !self.core.identities.is_enabled() {
+    pub(super) fn on_recovery(&mut self, request: Option<Epoch>, out: &mut Vec<Output>) {
+        // An epoch that leaves no room for elections would stop the ensemble permanently.
+        let usable = |epoch| if epoch < MAX_EPOCH - 2 * RECOVERY_EPOCH_GAP { epoch } else { 0 };
+        let request = request.map(usable);
+        let in_progress = self.is_recovering().then_some(self.core.identities.used_epoch);
+        if request == in_progress || !self.core.identities.is_enabled() {
             return;
         }
-        if !requested {
+        let Some(used_epoch) = request else {
             tracing::warn!("The request for recovery was withdrawn or has expired");
             return self.end_recovery(out);
-        }
+        };
         if let Err(reason) = self.check_recovery() {
             tracing::info!("Ignoring the request for recovery: {reason}");
             return out.push(Output::Disk(DiskRequest::EndRecovery));
@@ -199,6 +204,7 @@ impl Zab {
         );
         self.core.save_identity(identity, out);
         self.core.identities.own.recovering = true;
+        self.core.identities.used_epoch = used_epoch;
         self.next_vote = None;
         self.end_role(Lost::Recovering, out);
     }

@@ -82,7 +82,7 @@ fn snapshots_sent(world: &World) -> u64 {
 
 fn recover(world: &mut World, id: ServerId) {
     world.servers.get_mut(&id).unwrap().disk.recover = true;
-    world.input(id, Input::Recovery(true));
+    world.input(id, Input::Recovery(Some(0)));
 }
 
 fn assert_all_serve(world: &mut World, history: &[Proposal]) {

@@ -67,7 +67,7 @@ fn a_member_with_the_ensemble_id_is_not_empty_any_more() {
         config.members.identity = Some(IdentityAtStart {
             stored: own.clone(),
             fresh: EnsembleId(8),
-            recover: false,
+            recover: None,
             has_znodes: false,
         });
         let mut server = Alone::new(config, 1, 1, &[(1, 1)]);

@@ -8,6 +8,8 @@ use oxkeeper_cli::{output, time};
 use oxkeeper_proto::ServerId;
 use serde::Serialize;
 
+use super::backup::Comparison;
+
 /// Everything that a run has found and done.
 #[derive(Debug, Serialize)]
 pub struct Recovery {
@@ -18,6 +20,8 @@ pub struct Recovery {
     /// The other members, before the recovery.
     others: Vec<Member>,
     pub warnings: Vec<String>,
+    /// How the backup compares with this member, if there is one and a recovery is needed.
+    pub backup: Option<Comparison>,
     /// The copy that this run has kept.
     pub copy: Option<String>,
     /// The other members that are not known to serve with this one in the end.
@@ -86,6 +90,7 @@ impl Recovery {
             last_zxid_time: None,
             others: members.others.iter().map(other).collect(),
             warnings: Vec::new(),
+            backup: None,
             copy: None,
             is_stopped,
             missing: members
@@ -133,7 +138,7 @@ impl Recovery {
         for warning in &self.warnings {
             text += &format!("! {warning}\n");
         }
-        text
+        text + &self.backup.as_ref().map(Comparison::advice).unwrap_or_default()
     }
 
     /// The last lines: the outcome, and the next steps.

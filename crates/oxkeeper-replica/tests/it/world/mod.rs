@@ -238,7 +238,7 @@ impl World {
             let identity = IdentityAtStart {
                 stored: Default::default(),
                 fresh,
-                recover: false,
+                recover: None,
                 has_znodes: false,
             };
             members.identity = has_failover.then_some(identity);

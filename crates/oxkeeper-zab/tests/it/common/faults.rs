@@ -18,7 +18,7 @@ impl World {
         server.config.members.identity = with_id.then(|| IdentityAtStart {
             stored: identity.clone(),
             fresh,
-            recover: *recover,
+            recover: recover.then_some(0),
             has_znodes: *has_znodes,
         });
         let (tree, history) = server.disk.start(server.config.commit_log_count);
