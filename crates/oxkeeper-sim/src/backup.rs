@@ -132,7 +132,7 @@ impl World<'_> {
 
     /// Sends a backup to `server` for a restore, whether that server leads or not.
     pub fn upload(&mut self, server: usize, foreign: bool) {
-        if self.servers[server].foreign {
+        if self.servers[server].foreign || self.awaits_member_list() {
             return;
         }
         let taken = &self.backups.taken;

@@ -32,7 +32,8 @@ const LONGEST_PAUSE: u64 = 4_000_000;
 /// A loss of a majority of disks.
 #[derive(Debug)]
 pub struct Disaster {
-    /// The id of the ensemble that has lost its disks.
+    /// The id of the ensemble that has lost its disks. It is [`EnsembleId::NONE`] until a former
+    /// standalone server has taken one.
     pub id: EnsembleId,
     /// Whether each server has lost its disk.
     pub lost: Vec<bool>,
@@ -50,6 +51,13 @@ pub struct Disaster {
     pub foreign_committed: Zxid,
     /// The last committed zxid that the recovered ensemble lacks and another survivor had.
     pub overruled: Zxid,
+}
+
+impl Disaster {
+    /// Whether a server with this confirmed id is foreign.
+    fn is_foreign(&self, server: usize, id: Option<EnsembleId>) -> bool {
+        if self.id == EnsembleId::NONE { self.lost[server] } else { id != Some(self.id) }
+    }
 }
 
 impl World<'_> {
@@ -127,6 +135,36 @@ impl World<'_> {
         self.plan.give_up += self.plan.service_within_us();
     }
 
+    /// Lets the new members of a stopped standalone server found an ensemble without it.
+    pub fn start_new_members_first(&mut self) {
+        self.servers.iter_mut().skip(1).for_each(|server| server.foreign = true);
+        self.disaster = Some(Disaster {
+            id: EnsembleId::NONE,
+            lost: self.servers.iter().map(|server| server.foreign).collect(),
+            survivor: 0,
+            survived: self.checks.committed,
+            backup_epoch: 0,
+            requested: false,
+            recovered: None,
+            foreign_committed: Zxid::ZERO,
+            overruled: Zxid::ZERO,
+        });
+        self.forget_session(0);
+        self.forget_session(1);
+    }
+
+    /// Schedules `oxkeeper recover` when the former standalone server has refused its new members.
+    pub fn recover_once_refused(&mut self) {
+        if let Some(id) = self.stored_id(0)
+            && let Some(disaster) = self.disaster.as_mut().filter(|it| it.id == EnsembleId::NONE)
+        {
+            disaster.id = id;
+            self.summary.count_event("former standalone server refused its new members");
+            let delay = self.dice.below(LONGEST_PAUSE / 2);
+            self.after(delay, Event::Recover);
+        }
+    }
+
     /// Chooses the disks to lose. Returns `None` if the loss would exceed what `recover` promises
     /// to survive: a disk is damaged already, or the survivor has no ensemble id yet.
     fn draw_disaster(&mut self) -> Option<Disaster> {
@@ -199,7 +237,7 @@ impl World<'_> {
     /// Decides from its disk whether a server that is about to start is foreign.
     pub fn classify_at_start(&mut self, server: usize) {
         if let Some(disaster) = &self.disaster {
-            self.servers[server].foreign = self.stored_id(server) != Some(disaster.id);
+            self.servers[server].foreign = disaster.is_foreign(server, self.stored_id(server));
         }
     }
 
@@ -210,7 +248,7 @@ impl World<'_> {
             return Ok(());
         };
         let Some(zab) = process.replica().zab() else { return Ok(()) };
-        let foreign = zab.ensemble_id() != Some(disaster.id);
+        let foreign = disaster.is_foreign(server, zab.ensemble_id());
         if foreign && !me.foreign && !disaster.lost[server] && me.durable > Zxid::ZERO {
             return Err(Rule::Identity
                 .broken(format!("s{} has given up the id of its ensemble", server + 1)));

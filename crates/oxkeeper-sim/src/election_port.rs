@@ -61,7 +61,9 @@ impl World<'_> {
         if self.elections.conns.contains_key(&pair(from, to)) || !self.servers[from].is_up() {
             return;
         }
-        let reachable = !self.is_blocked(from, to, Kind::Election) && self.servers[to].is_up();
+        let reachable = !self.is_blocked(from, to, Kind::Election)
+            && self.servers[to].is_up()
+            && !self.runs_standalone(to);
         if !reachable {
             self.zab_input(from, Z::ElectionLink { peer: to as i64 + 1, up: false });
             let delay = self.dice.between(50_000, 200_000);

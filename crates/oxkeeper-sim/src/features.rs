@@ -39,6 +39,8 @@ pub enum Feature {
     BackPressure,
     /// A majority of disks is lost, and an operator runs `oxkeeper recover`.
     Recover,
+    /// The installation grows, and then loses a minority of its volumes.
+    Scaling,
     /// `jute.maxbuffer` is raised, and a client sends multis of more than 1 MiB.
     HugeMultis,
     /// The members upload a continuous backup.
@@ -72,6 +74,7 @@ impl Feature {
         (Feature::UnlistedCloses, "unlisted-closes", 8),
         (Feature::BackPressure, "back-pressure", 30),
         (Feature::Recover, "recover", 30),
+        (Feature::Scaling, "scaling", 100),
         (Feature::HugeMultis, "huge-multis", 15),
         (Feature::Uploads, "uploads", 35),
         (Feature::ElectionHold, "election-hold", 80),
@@ -99,6 +102,13 @@ impl Feature {
 
     fn is_possible(self, shape: &Shape) -> bool {
         match self {
+            Feature::Scaling => shape.growth.is_some(),
+            // The model cannot switch these on in the middle of a run.
+            Feature::LocalSessions | Feature::ReadOnly | Feature::Recover
+                if shape.begins_standalone() =>
+            {
+                false
+            }
             Feature::LocalSessions
             | Feature::ReadOnly
             | Feature::ElectionHold
@@ -154,6 +164,7 @@ impl Features {
             let favored = *feature == Feature::Restores && shape.is_standalone();
             // A stream of its own leaves the other draws of a seed as they are.
             let number = match feature {
+                Feature::Scaling => 0,
                 Feature::Recipes => Dice::new(seed.rotate_left(9) ^ STREAM).below(100),
                 Feature::Uploads => Dice::new(!seed ^ STREAM).below(100),
                 Feature::ElectionHold | Feature::LeaderTimeout => failover_dice.below(100),

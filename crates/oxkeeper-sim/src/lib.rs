@@ -21,6 +21,7 @@
 //! | [`faults`] | what goes wrong: processes, network, disks |
 //! | [`backup`] | backups and restores |
 //! | [`uploads`] | continuous backup to a store with faults |
+//! | [`scaling`] | installations that grow, and then lose volumes |
 //! | [`disaster`] | the loss of a majority of disks, and `oxkeeper recover` |
 //! | [`clients`] | what they send, what they may see |
 //! | [`recipes`] | applications that use locks, leader latches and queues |
@@ -46,6 +47,7 @@ pub mod plan;
 pub mod quorum_port;
 pub mod recipes;
 pub mod run;
+pub mod scaling;
 pub mod server;
 pub mod shape;
 pub mod shrink;

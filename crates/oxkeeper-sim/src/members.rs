@@ -36,6 +36,11 @@ impl MemberFiles {
         self.voted = members.voted.ids().clone();
     }
 
+    /// The version of the members that a start finds.
+    pub fn version(&self) -> i64 {
+        self.committed.version
+    }
+
     /// What a start finds.
     fn read(&self) -> Membership {
         // Only a zoo.cfg that names a dynamic file has one beside it.
@@ -105,6 +110,19 @@ impl Change {
             self.joining.iter().for_each(|(id, role)| add(&mut next, *id, *role));
         }
         if next.voters().count() < 2 { Err(ErrorCode::BadArguments) } else { Ok(next) }
+    }
+
+    /// Adds the first of so many servers that has no vote yet, as `oxkeeper members scale` does.
+    fn grow(now: &EnsembleConfig, servers: usize) -> Option<Change> {
+        let id = (1..=servers as ServerId).find(|id| !now.is_voter(*id))?;
+        let joining = BTreeMap::from([(id, Role::Participant)]);
+        Some(Change {
+            leaving: Vec::new(),
+            joining,
+            complete: true,
+            members: None,
+            version: now.version,
+        })
     }
 
     /// Draws one, for members as they are, of so many servers.
@@ -178,13 +196,16 @@ impl World<'_> {
             Some(_) => self.members_in_files(server),
         };
         members.voted = self.servers[server].files.voted();
+        members.may_found = !self.is_empty_pod(server);
         members
     }
 
     fn members_in_files(&mut self, server: usize) -> Membership {
         let first = &self.plan.ensemble;
         let me = server as ServerId + 1;
-        let newest = self.checks.members.newest();
+        // A pod's entry point knows only the members of the first start.
+        let newest =
+            if self.plan.shape.growth.is_some() { first } else { self.checks.members.newest() };
         let Server { incarnation, files, .. } = &mut self.servers[server];
         if *incarnation == 0 {
             files.committed = first.clone();
@@ -227,6 +248,7 @@ impl World<'_> {
         let served = |server: &Server| server.trust.current > 0;
         !served(&self.servers[server]) && self.servers.iter().any(served)
             || self.has_only_a_failed_founding(server)
+            || self.awaits_old_server(server)
     }
 
     /// Whether this server has no transaction, and an id that a later epoch did not take over. Its
@@ -277,6 +299,9 @@ impl World<'_> {
         let dice = &mut self.clients[client].dice;
         let delay = dice.between(50_000, 400_000);
         let ops = match dice.below(6) {
+            0..4 if may && self.plan.shape.growth.is_some() => {
+                vec![Change::grow(&now, servers).map_or(Op::Sync, Op::Reconfig)]
+            }
             0 | 1 if may => vec![Op::Reconfig(Change::draw(dice, &now, servers))],
             0..4 => vec![Op::Sync],
             _ => vec![Op::Ping],

@@ -132,6 +132,9 @@ impl Plan {
 
     /// The ensemble in words, for the counters.
     pub fn kind(&self) -> String {
+        if let Some(growth) = self.shape.growth {
+            return format!("{growth:?}");
+        }
         let changes = if self.shape.joiners.is_some() { " at first" } else { "" };
         format!("{}{changes}", self.shape.cast.name)
     }
@@ -173,12 +176,16 @@ impl Plan {
             plan.clients += 1;
             plan.disk.harm = false;
         }
+        if plan.shape.growth.is_some() {
+            // New pods create their database, and the lost volumes are the only harm.
+            (plan.disk.autocreate, plan.disk.harm) = (true, false);
+        }
         plan.give_up = plan.work_end + plan.quiet_within_us();
         if plan.features.has(Feature::Recipes) {
             // The last round of an application may first have to wait for an abandoned session.
             plan.give_up += plan.max_session_ms as u64 * 1100;
         }
-        plan.heritage = Heritage::of(seed, &plan);
+        plan.heritage = Heritage::of(seed, &plan).filter(|_| plan.shape.growth.is_none());
         plan.strikes = schedule::draw(seed, &mut dice, &plan);
         plan
     }

@@ -200,7 +200,7 @@ impl World<'_> {
             self.after(2_000_000, Event::Restart { server });
             return Ok(());
         }
-        if !self.care_for_disk(server) {
+        if self.is_held_back(server) || !self.care_for_disk(server) {
             self.after(300_000, Event::Restart { server });
             return Ok(());
         }
@@ -233,7 +233,7 @@ impl World<'_> {
         if started.is_ok() {
             self.check_epochs(server, Epochs { accepted, current })?;
         }
-        if self.survives(server, started, "start")? && self.plan.shape.is_standalone() {
+        if self.survives(server, started, "start")? && self.runs_standalone(server) {
             let last = self.servers[server].durable;
             return self.check_standalone_start(last);
         }
@@ -275,7 +275,7 @@ impl World<'_> {
                 ensemble: self.plan.features.ensemble_rules(),
                 audit: None,
             },
-            zab: (!shape.is_standalone()).then(|| self.zab_config(server, members)),
+            zab: (!self.runs_standalone(server)).then(|| self.zab_config(server, members)),
             watch_seed: 11,
             random: Box::new(move || dice.any()),
         };
@@ -484,6 +484,7 @@ impl World<'_> {
         self.check_overheard(server)?;
         violation.map_or(Ok(()), Err)?;
         self.classify(server)?;
+        self.check_one_history(server)?;
         self.follow_restore(server)?;
         self.check_server(server)?;
         self.check_offer(server)?;

@@ -8,6 +8,7 @@ use oxkeeper_zab::Limits;
 
 use crate::dice::Dice;
 use crate::plan::Wishes;
+use crate::scaling::Growth;
 
 /// Own stream of numbers: what is drawn elsewhere does not change a run's ensemble.
 const STREAM: u64 = 0x5ba9_e0f3_0000_0001;
@@ -30,6 +31,7 @@ const fn majority(name: &'static str, voters: usize, observers: usize) -> Cast {
 const THREE: Cast = majority("3 voters", 3, 0);
 const FIVE: Cast = majority("5 voters", 5, 0);
 const STANDALONE: Cast = majority("standalone", 1, 0);
+const ONE: Cast = majority("1 voter", 1, 0);
 const TWO: Cast = majority("2 voters", 2, 0);
 const FOUR: Cast = majority("4 voters", 4, 0);
 const OBSERVED: Cast = majority("3 voters, 1 observer", 3, 1);
@@ -131,6 +133,8 @@ pub struct Shape {
     pub old_voices: BTreeSet<usize>,
     /// The members change; so many more servers are there to join. `None`: they stay.
     pub joiners: Option<usize>,
+    /// How the installation grows, in a run that scales it.
+    pub growth: Option<Growth>,
     /// How fast each server's clocks run, in millionths too fast.
     pub drifts: Vec<i64>,
 }
@@ -141,6 +145,11 @@ impl Shape {
         self.cast == STANDALONE
     }
 
+    /// Whether a standalone server becomes an ensemble during the run.
+    pub fn begins_standalone(&self) -> bool {
+        self.growth.is_some_and(Growth::begins_standalone)
+    }
+
     /// Whether the ensemble has observers, or may get some by a reconfiguration.
     pub fn may_have_observers(&self) -> bool {
         self.cast.observers > 0 || self.joiners.is_some()
@@ -149,9 +158,12 @@ impl Shape {
     /// That of a seed, as far as it is not wished for.
     pub fn of(seed: u64, wishes: &Wishes) -> (Shape, EnsembleConfig) {
         let mut dice = Dice::new(seed ^ STREAM);
+        let growth = Growth::of(seed, wishes);
         let cast = match wishes.servers {
             Some(1) => STANDALONE,
             Some(voters) => Cast { voters, ..THREE },
+            None if growth == Some(Growth::OneToThree) => ONE,
+            None if growth.is_some() => THREE,
             None => dice.pick(&CASTS),
         };
         let large_values = dice.one_in(10);
@@ -169,7 +181,10 @@ impl Shape {
         if dice.one_in(12) {
             limits.last_counter = dice.between(20, 400) as u32;
         }
-        let joiners = joiners(seed, cast, wishes);
+        let joiners = match growth {
+            Some(growth) => (!growth.begins_standalone()).then_some(2),
+            None => joiners(seed, cast, wishes),
+        };
         let servers = cast.servers() + joiners.unwrap_or(0);
         let shape = Shape {
             cast,
@@ -179,12 +194,14 @@ impl Shape {
             limits,
             last_zxid: dice
                 .one_in(if cast == STANDALONE { 2 } else { 12 })
-                .then(|| last_zxid(&mut dice)),
+                .then(|| last_zxid(&mut dice))
+                .filter(|_| growth.is_none()),
             window: dice.pick(&[16 << 10, 64 << 10, 256 << 10, 4 << 20]),
             outbox,
             large_values,
             old_voices: old_voices(seed, cast.servers()),
             joiners,
+            growth,
             drifts: (0..servers).map(|_| drift(&mut dice)).collect(),
         };
         (shape, cast.ensemble())

@@ -36,6 +36,8 @@ pub enum Rule {
     Kept,
     /// A member with data never takes the id or the history of another ensemble unasked.
     Identity,
+    /// After scaling, no second history acknowledges writes or replaces the data.
+    OneHistory,
     /// A recovered ensemble has all committed writes of the survivor on which `recover` ran.
     Recovery,
     /// A backup is the tree with its ACLs and sessions at exactly one zxid.

@@ -20,6 +20,7 @@ use crate::features::Feature;
 use crate::net::{Conn, ConnId, Cut, Network};
 use crate::plan::{Plan, Wishes};
 use crate::run::Summary;
+use crate::scaling::Scaling;
 use crate::server::{Death, Server};
 use crate::tell::Line;
 use crate::trace::Trace;
@@ -69,6 +70,8 @@ pub enum Event {
     },
     /// The operator runs `oxkeeper recover`.
     Recover,
+    /// The next step of a run that scales its installation.
+    Scale,
     FaultsEnd,
     Heal {
         cut: Cut,
@@ -190,6 +193,8 @@ pub struct World<'t> {
     pub uploads: Option<Uploads>,
     /// The loss of a majority of disks, once it has happened.
     pub disaster: Option<Disaster>,
+    /// The growth of the installation.
+    pub scaling: Scaling,
     /// Counters.
     pub summary: Summary,
     /// Faults under way.
@@ -233,6 +238,7 @@ impl<'t> World<'t> {
             elections: ElectionPort::default(),
             backups: Backups::default(),
             disaster: None,
+            scaling: Scaling::default(),
             summary: Summary::default(),
             faults: FaultState::default(),
             aims,
@@ -285,6 +291,9 @@ impl<'t> World<'t> {
         }
         for number in 0..self.plan.strikes.len() {
             self.after(self.plan.strikes[number].at, Event::Strike { number });
+        }
+        if self.plan.shape.growth.is_some() {
+            self.after(0, Event::Scale);
         }
         self.after(self.plan.faults_end, Event::FaultsEnd);
         self.after(0, Event::Calm);
@@ -346,6 +355,7 @@ impl<'t> World<'t> {
             Event::Strike { number } => self.strike(number),
             Event::Upload { server } => self.upload(server, false),
             Event::Recover => self.recover(),
+            Event::Scale => return self.scale(),
             Event::FaultsEnd => self.end_faults(),
             Event::Heal { cut } => {
                 self.faults.disturbed = self.now;

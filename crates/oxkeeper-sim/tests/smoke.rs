@@ -26,6 +26,22 @@ fn applications_take_locks_and_items_through_faults() {
 }
 
 #[test]
+fn installations_that_grow_and_lose_volumes_keep_one_history() {
+    let wishes = Wishes { features: [Feature::Scaling].into(), ..Wishes::default() };
+    let mut all = oxkeeper_sim::Summary::default();
+    for seed in 0..16 {
+        all +=
+            &run_seed(seed, &wishes, false).map_err(|failure| (seed, failure.violation)).unwrap();
+    }
+    for event in [
+        "former standalone server refused its new members",
+        "quorum of the first members emptied after growth",
+    ] {
+        assert!(all.events.contains_key(event), "no run had the event: {event}");
+    }
+}
+
+#[test]
 fn the_same_seed_gives_the_same_run_and_another_seed_another() {
     let hash = |seed| run_seed(seed, &Wishes::default(), false).map(|run| run.traces).unwrap_or(0);
     assert_eq!(hash(3), hash(3));

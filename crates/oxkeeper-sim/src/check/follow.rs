@@ -167,7 +167,7 @@ impl World<'_> {
 
     /// A server hands a proposal to its disk.
     pub fn follow_proposal(&mut self, server: usize, proposal: &Proposal) -> Result<(), Violation> {
-        let now = self.clocks(server);
+        let (now, is_standalone) = (self.clocks(server), self.runs_standalone(server));
         let checks = &mut self.checks.clients;
         checks.history.log(proposal.zxid, &proposal.payload);
         let Ok(Payload { header, .. }) = Payload::decode(&proposal.payload) else {
@@ -180,7 +180,7 @@ impl World<'_> {
             self.summary.count_event("local session upgraded");
         }
         let leads = checks.epochs.get(&server) == Some(&proposal.zxid.epoch());
-        if !leads && !self.plan.shape.is_standalone() {
+        if !leads && !is_standalone {
             return Ok(());
         }
         let Some(process) = &self.servers[server].process else { return Ok(()) };

@@ -365,7 +365,8 @@ impl World<'_> {
             }
         }
         self.trace.mix(&[self.now, server as u64, zxid.0 as u64, digest]);
-        if self.servers[server].foreign {
+        // The new members of a server that is still standalone have no part in its history.
+        if self.servers[server].foreign || self.awaits_member_list() {
             self.checks.deliveries.idle(server);
             self.checks.clients.epochs.remove(&server);
             self.checks.clients.lives.leads_no_more(server);

@@ -49,7 +49,7 @@ impl World<'_> {
     pub fn check_hang(&self, server: usize) -> Result<(), Violation> {
         let me = &self.servers[server];
         let Some(process) = &me.process else { return Ok(()) };
-        let hangs = me.hangs_until > self.now && !self.plan.shape.is_standalone();
+        let hangs = me.hangs_until > self.now && !self.runs_standalone(server);
         let stuck = process.queue.append_since().filter(|_| hangs);
         let now = self.clocks(server).mono_ms;
         match stuck {
