@@ -367,6 +367,46 @@ fn a_survivor_without_an_id_gets_a_snapshot_from_an_ensemble_that_began_empty() 
     assert_eq!(world.server(1).disk.replaced, [Lineage::Unknown]);
 }
 
+/// Server 1 has znodes up to `last`, and no id. Servers 2 and 3 have founded an ensemble.
+fn grown_without_the_old_server(last: Zxid) -> (World, Vec<Proposal>) {
+    let mut world = World::new(&Settings::default());
+    world.with_ids.extend([1, 2, 3]);
+    world.check.split = true;
+    let history = vec![common::proposal(last.epoch(), last.counter())];
+    let disk = &mut world.servers.get_mut(&1).unwrap().disk;
+    (disk.accepted, disk.current) = (last.epoch(), last.epoch());
+    (disk.log, disk.has_znodes) = (history.clone(), true);
+    form_another(&mut world, &[2, 3], 1);
+    (world, history)
+}
+
+#[test]
+fn a_server_that_ran_alone_refuses_new_members_that_began_empty_until_it_is_recovered() {
+    for epoch in [0, 2] {
+        let (mut world, history) = grown_without_the_old_server(Zxid::new(epoch, 1));
+        let theirs = the_id(&world);
+        world.start(1);
+        world.pass(10_000);
+        assert_eq!(world.zab(1).foreign_members(), [(2, theirs), (3, theirs)]);
+        recover(&mut world, 1);
+        assert_all_serve(&mut world, &history);
+    }
+}
+
+#[test]
+fn a_recovery_continues_above_the_epoch_of_the_backup_whichever_survivor_leads() {
+    let mut world = serving(&Settings { voters: 5, ..Settings::default() }, &[1, 2, 3, 4, 5]);
+    world.crash(2);
+    write(&mut world, 2);
+    let history = lose(&mut world, &[3, 4, 5]);
+    [1, 2].into_iter().for_each(|id| world.start(id));
+    world.input(2, Input::Recovery(Some(7_000)));
+    world.pass(1_000);
+    [3, 4, 5].into_iter().for_each(|id| world.start(id));
+    assert_all_serve(&mut world, &history);
+    assert!(7_000 < world.zab(1).epoch());
+}
+
 /// With `zookeeper.db.autocreate=false` an empty server starts at zxid -1, and has no vote.
 #[test]
 fn empty_servers_that_may_not_create_a_database_take_part_in_a_recovery() {

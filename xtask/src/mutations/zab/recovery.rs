@@ -60,6 +60,40 @@ pub const MUTATIONS: &[Mutation] = &[
         expected: "Liveness",
     },
     Mutation {
+        name: "standalone-data-yields-to-new-members",
+        bugs: &[],
+        rule: "A server that ran alone refuses an ensemble that its new members have founded.",
+        edits: &[edit(
+            "crates/oxkeeper-zab/src/core.rs",
+            "theirs.founded && theirs.recovery == 0;",
+            "theirs.founded && theirs.recovery == 1;",
+        )],
+        blind: &[],
+        test: Test(
+            "zab",
+            "identity",
+            "a_server_that_ran_alone_refuses_new_members_that_began_empty_until_it_is_recovered",
+        ),
+        expected: "Identity",
+    },
+    Mutation {
+        name: "recovery-reuses-epochs-of-the-backup",
+        bugs: &[],
+        rule: "A recovered ensemble continues above every epoch that the backup has seen.",
+        edits: &[edit(
+            "crates/oxkeeper-zab/src/zab.rs",
+            "self.core.accepted < self.core.identities.used_epoch {",
+            "self.core.accepted < self.core.identities.used_epoch.min(1) {",
+        )],
+        blind: &[],
+        test: Test(
+            "zab",
+            "identity",
+            "a_recovery_continues_above_the_epoch_of_the_backup_whichever_survivor_leads",
+        ),
+        expected: "Recovery",
+    },
+    Mutation {
         name: "replaced-history-is-deleted",
         bugs: &[],
         rule: "A history that a SNAP replaces is set aside if it may hold the last copy of a write.",
