@@ -68,6 +68,9 @@ pub struct Identities {
     pub fresh: EnsembleId,
     /// See [`IdentityAtStart::has_znodes`].
     pub has_znodes: bool,
+    /// The epoch in which this server, as a leader, took an id that its data may predate, or 0.
+    /// Earlier zxids may name other transactions on the other members.
+    pub shared_from: Epoch,
     /// Connected members of other ensembles.
     pub foreign: BTreeMap<ServerId, EnsembleId>,
     /// Members of this ensemble on which an operator has run `oxkeeper recover`, and that vote for

@@ -156,6 +156,9 @@ impl Leader {
     }
 
     fn set_identity(&mut self, core: &mut Core, identity: Identity, out: &mut Vec<Output>) {
+        if core.may_predate(&identity) {
+            core.identities.shared_from = self.epoch;
+        }
         core.save_identity(identity.clone(), out);
         if self.identity != identity {
             self.links.announce(&identity, out);

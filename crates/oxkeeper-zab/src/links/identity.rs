@@ -45,7 +45,8 @@ impl Links {
         let is_unrelated =
             |theirs: &Identity| theirs.is_unrelated_to(ours) || core.may_predate(theirs);
         if let Some(link) = self.get_mut(&id)
-            && link.identity.as_ref().is_some_and(is_unrelated)
+            && (link.identity.as_ref().is_some_and(is_unrelated)
+                || link.last_zxid.epoch() < core.identities.shared_from)
             && Zxid::ZERO < link.last_zxid
         {
             // The learner must seem to be behind, also if this server has no transaction.
