@@ -160,6 +160,9 @@ pub enum Input {
     /// The snapshot stream behind a SNAP packet has been read completely, its signature is right; the
     /// driver holds the new tree ready for [`Effect::AdoptSnapshot`].
     SnapshotReceived,
+    /// Replaces [`Input::SnapshotReceived`] if [`Zab::doubts_leader`] holds, and the received tree
+    /// cannot stem from this server's history. The driver has discarded it.
+    SnapshotUnrelated,
 
     // ---- quorum port, as the leader, or observer master port
     /// A learner connected (only after [`PortRequest::Listen`] or [`PortRequest::ListenForObservers`]).
@@ -233,9 +236,17 @@ pub enum Input {
     /// higher one.
     RestoreAbove(Epoch),
 
+    // ---- from the driver of a pod without data
+    /// Sets [`Membership::may_found`].
+    MayFound(bool),
+    /// Sends this server's vote to a peer, which need not be a member. The peer's answer shows
+    /// whether it has data, and names its members.
+    SendVote(ServerId),
+
     // ---- from the operator
-    /// Whether `oxkeeper recover` has left a request on this server's disk. It may be repeated.
-    Recovery(bool),
+    /// The request that `oxkeeper recover` has left on this server's disk, as in
+    /// [`IdentityAtStart::recover`]. It may be repeated.
+    Recovery(Option<Epoch>),
 }
 
 /// What a server is doing, for operators (`zk_peer_state`, `zabstate`).

@@ -118,7 +118,7 @@ impl Zab {
         out: &mut Vec<Output>,
     ) -> Zab {
         let election = Election::new(config.me, config.fast_election);
-        let recover = config.members.identity.as_ref().is_some_and(|identity| identity.recover);
+        let recover = config.members.identity.as_ref().and_then(|identity| identity.recover);
         let vote = Vote {
             leader: config.me,
             zxid: history.last_zxid,
@@ -435,6 +435,18 @@ impl Zab {
             | Input::Restore
             | Input::RestoreAbove(_) => self.on_replica(input, out),
             Input::Recovery(requested) => self.on_recovery(requested, out),
+            Input::MayFound(may_found) => {
+                self.core.members.may_found = may_found;
+                if matches!(self.role, Role::Looking) {
+                    let elected = self.election.decide(At { members: &self.core.members, now_ms });
+                    self.elected(elected, out);
+                }
+            }
+            Input::SendVote(to) => {
+                if !matches!(self.role, Role::Stopping) {
+                    self.election.tell(&self.core.members, to, (self.state(), self.vote), out);
+                }
+            }
             Input::Flushed(_)
             | Input::AcceptedEpochSaved(_)
             | Input::CurrentEpochSaved(_)
@@ -814,6 +826,9 @@ impl Zab {
         if self.core.adopted_unsaved {
             // The tree came from a leader, the disk has not seen it.
             self.core.disk(DiskRequest::Reload, out);
+        } else if self.is_recovering() && self.core.accepted < self.core.identities.used_epoch {
+            // As a promise, the epoch also binds another survivor that leads the recovery.
+            self.core.disk(DiskRequest::SaveAcceptedEpoch(self.core.identities.used_epoch), out);
         } else if self.look_at_ms <= self.core.now_ms {
             let leads = |vote: &Vote| vote.leader == self.core.config.me;
             let lacks = self.core.lost_tail.is_some();

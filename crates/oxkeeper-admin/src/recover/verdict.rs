@@ -47,10 +47,7 @@ pub fn decide(members: &Members, history: &History, is_requested: bool) -> Verdi
     if !without_id.is_empty() {
         return Verdict::Refused(cannot_overrule(&without_id));
     }
-    let has_vote = |server: &Server| {
-        let report = server.report.as_ref();
-        is_own(server) && report.is_some_and(|report| report.zxid.is_some() && !report.lost_tail)
-    };
+    let has_vote = |server: &Server| is_survivor(server, history);
     if !is_requested && members.is_quorum_with(has_vote) {
         return match members.is_running {
             true => Verdict::Refused(majority_has_data(&ids(&has_vote))),
@@ -69,9 +66,13 @@ pub fn decide(members: &Members, history: &History, is_requested: bool) -> Verdi
     }
     let is_foreign = |server: &Server| members.ensemble_of(server).is_some() && !is_own(server);
     let foreign: Vec<_> = members.others.iter().filter(|other| is_foreign(other)).collect();
+    let was_standalone = history.current_epoch == 0;
+    if was_standalone && own_id.is_none() && foreign.is_empty() {
+        return Verdict::Refused(standalone_needs_no_recovery());
+    }
     if !foreign.is_empty() {
         warnings.push(other_ensemble(&ids(&is_foreign), &foreign));
-        if own_id.is_none() {
+        if own_id.is_none() && !was_standalone {
             warnings.push(
                 "This member's data has no ensemble id, so that may be its own ensemble, upgraded \
                  while this member was down. If so, answer no and just start this server."
@@ -105,6 +106,22 @@ pub fn decide(members: &Members, history: &History, is_requested: bool) -> Verdi
         ));
     }
     Verdict::Recover { warnings }
+}
+
+/// Whether another server runs with intact data of the ensemble that `history` belongs to.
+fn is_survivor(server: &Server, history: &History) -> bool {
+    server.report.as_ref().is_some_and(|report| {
+        let is_own = history.ensemble_id.is_some() && report.ensemble_id == history.ensemble_id;
+        is_own && report.zxid.is_some() && !report.lost_tail
+    })
+}
+
+/// The zxid from which a recovery would continue: this member's, or that of a newer survivor that
+/// can lead.
+pub fn newest_zxid(members: &Members, history: &History) -> Zxid {
+    let can_lead = |id| members.config.is_voter(id) && members.config.weight(id) > 0;
+    let counts = |other: &&Server| is_survivor(other, history) && other.id.is_some_and(can_lead);
+    members.others.iter().filter(counts).filter_map(zxid_of).fold(history.last_zxid, Zxid::max)
 }
 
 /// Warnings for a member that serves, but perhaps not the data that the operator is looking for.
@@ -155,6 +172,14 @@ fn other_ensemble(ids: &[ServerId], servers: &[&Server]) -> String {
         "Another ensemble has formed at {}{writes}. The recovery replaces its data with this \
          member's. The replaced data is set aside on those servers, not deleted.",
         server_list(ids)
+    )
+}
+
+fn standalone_needs_no_recovery() -> Error {
+    let what = "this member has the data of a standalone server, and no other ensemble was found";
+    Error::failed(what).hint(
+        "Start this server first, and then the empty members one at a time. If it refuses them, \
+         run this command again. See \"Growing a standalone server\" in the manual.",
     )
 }
 
