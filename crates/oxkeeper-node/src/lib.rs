@@ -13,11 +13,13 @@
 //! | [`loading`] | a data directory to a state and a history |
 //! | [`old_proposals`] | what a learner far behind lacks |
 //! | [`backup`] | how far a backup may read the log |
+//! | [`founding`] | whether a pod without data may help to found an ensemble |
 //! | [`start`](mod@start) | all of it, from a loaded directory |
 //!
 //! Nothing here knows a socket, a thread or a clock; files are those of a [`oxkeeper_storage::Disk`].
 
 pub mod backup;
+pub mod founding;
 pub mod loading;
 pub mod node;
 pub mod old_proposals;
