@@ -46,6 +46,11 @@ impl Vote {
         Vote { leader: n.leader, zxid: n.zxid, round: n.election_epoch, peer_epoch: n.peer_epoch }
     }
 
+    /// Whether the candidate has neither a transaction nor an epoch.
+    fn is_for_empty_server(&self) -> bool {
+        self.peer_epoch == 0 && self.zxid <= Zxid::ZERO
+    }
+
     /// Newer history, then higher id; a server of weight 0 is never preferred, not even by itself. While weights are
     /// being changed, either counts: the one whose weight grows may be the only one that has the change. But one that had
     /// a weight before goes first, since those who have not heard of the change support no other.
@@ -442,6 +447,11 @@ impl Election {
             // Only those who have found a leader can help.
             return None;
         }
+        // A vote that credits this empty server with data dates from before it lost its disk.
+        let would_found = if vote.is_for_empty_server() { !looks } else { n.leader == self.me };
+        if would_found && !members.may_found && self.initial.is_for_empty_server() {
+            return None;
+        }
         if n.leader == self.me && !self.stands(members) {
             return None;
         }
@@ -555,6 +565,10 @@ impl Election {
     /// Does a quorum agree with the proposal, and has it for long enough?
     pub fn decide(&mut self, at: At<'_>) -> Option<Elected> {
         let At { members, now_ms } = at;
+        if !members.may_found && self.proposal.is_for_empty_server() {
+            self.settled_at_ms = None;
+            return None;
+        }
         let nobody = self.proposal.leader == NO_VOTE;
         if nobody || !self.votes(members) || self.initial.zxid == Zxid(-1) {
             return None;

@@ -233,6 +233,13 @@ pub enum Input {
     /// higher one.
     RestoreAbove(Epoch),
 
+    // ---- from the driver of a pod without data
+    /// Sets [`Membership::may_found`].
+    MayFound(bool),
+    /// Sends this server's vote to a peer, which need not be a member. The peer's answer shows
+    /// whether it has data, and names its members.
+    SendVote(ServerId),
+
     // ---- from the operator
     /// Whether `oxkeeper recover` has left a request on this server's disk. It may be repeated.
     Recovery(bool),

@@ -32,6 +32,9 @@ pub struct Membership {
     /// Which ensemble this is, read once by [`Zab::new`](crate::Zab::new). With `None` the server
     /// ignores ensemble ids, as Apache ZooKeeper does.
     pub identity: Option<IdentityAtStart>,
+    /// Whether this server, while it has no data, may lead or follow a leader that has none either.
+    /// It is true by default, and [`Input::MayFound`](crate::Input::MayFound) changes it.
+    pub may_found: bool,
 }
 
 /// A version is the zxid that made it: equal ones have equal members.
@@ -39,7 +42,7 @@ impl Hash for Membership {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let logged = self.logged.as_ref().map(|config| config.version);
         (self.committed.version, self.last_seen().version, logged).hash(hasher);
-        self.voted.hash(hasher);
+        (&self.voted, self.may_found).hash(hasher);
     }
 }
 
@@ -71,6 +74,7 @@ impl Membership {
             text,
             voted: Voted::default(),
             identity: None,
+            may_found: true,
         }
     }
 

@@ -435,6 +435,18 @@ impl Zab {
             | Input::Restore
             | Input::RestoreAbove(_) => self.on_replica(input, out),
             Input::Recovery(requested) => self.on_recovery(requested, out),
+            Input::MayFound(may_found) => {
+                self.core.members.may_found = may_found;
+                if matches!(self.role, Role::Looking) {
+                    let elected = self.election.decide(At { members: &self.core.members, now_ms });
+                    self.elected(elected, out);
+                }
+            }
+            Input::SendVote(to) => {
+                if !matches!(self.role, Role::Stopping) {
+                    self.election.tell(&self.core.members, to, (self.state(), self.vote), out);
+                }
+            }
             Input::Flushed(_)
             | Input::AcceptedEpochSaved(_)
             | Input::CurrentEpochSaved(_)

@@ -204,6 +204,12 @@ impl ElectionLinks {
         self.tell(Command::ConnectAll);
     }
 
+    /// Tries once to connect to `peer`, unless it is connected. A server outside the configuration
+    /// needs an `address`.
+    pub fn connect(&self, peer: ServerId, address: Option<HostPort>) {
+        self.tell(Command::Connect(peer, address));
+    }
+
     /// The members are these from now on, or are about to be.
     pub fn change_members(&self, members: Membership) {
         self.tell(Command::Members(members));
@@ -232,6 +238,7 @@ enum Command {
         frame: Bytes,
     },
     ConnectAll,
+    Connect(ServerId, Option<HostPort>),
     Members(Membership),
     Accepted {
         socket: TcpStream,
@@ -404,6 +411,12 @@ impl Actor {
                 for peer in members.servers.keys().copied().filter(|peer| *peer != me) {
                     self.attempt_now(peer);
                 }
+            }
+            Command::Connect(peer, address) => {
+                if let Some(address) = address {
+                    self.peer(peer).announced = vec![address];
+                }
+                self.attempt_now(peer);
             }
             Command::Members(members) => self.change_members(members),
             Command::Accepted { socket, from } => self.greet(socket, from),
