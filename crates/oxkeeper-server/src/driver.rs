@@ -8,6 +8,7 @@
 //! | [`task`] | runs the replica task, which owns the node |
 //! | [`disk`] | runs the log thread and the other threads that use the data directory |
 //! | [`backup`] | gives the continuous backup its position, its snapshots and its log hold |
+//! | [`founding`] | keeps a pod without data from founding a second ensemble |
 //! | [`writers`] | writes replies and watch events when many clients are due at once |
 //! | [`member_files`] | rewrites `zoo.cfg` and the dynamic file after a reconfig |
 //! | [`voters_file`] | records which servers have had a vote |
@@ -15,6 +16,7 @@
 
 pub mod backup;
 pub mod disk;
+pub mod founding;
 pub mod member_files;
 pub mod settings;
 pub mod task;

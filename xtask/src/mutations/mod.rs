@@ -10,6 +10,7 @@ mod build;
 mod checkers;
 mod copy;
 mod failover;
+mod founding;
 mod keeper;
 mod large_sessions;
 mod limits;
@@ -105,6 +106,7 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
         snapshots::MUTATIONS,
         backup::MUTATIONS,
         failover::MUTATIONS,
+        founding::MUTATIONS,
         locks::MUTATIONS,
         keeper::MUTATIONS,
     ];

@@ -331,6 +331,10 @@ Other environment variables:
   ZK_ENSEMBLE                The names of the servers, such as \"zk-0;zk-1;zk-2\".
   ZK_SUPER_PASSWORD          The password of the super user, which `oxkeeper members` needs.
   SERVER_JVMFLAGS, JVMFLAGS  Their -Dname=value flags become settings of the server.
+  OXKEEPER_POD_COUNT_FILE    A file with the current number of pods. A pod without data starts a
+                             new ensemble only if most of these pods report that they are empty.
+  OXKEEPER_ALLOW_NEW_ENSEMBLE
+                             With \"yes\", a pod without data does not ask the other pods first.
 
 Examples:
   start-zookeeper --servers=3 --heap=512M --purge_interval=12

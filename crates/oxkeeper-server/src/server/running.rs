@@ -21,6 +21,7 @@ use crate::client::port::ClientPort;
 use crate::config::ServerConfig;
 use crate::driver::backup::{self, Hold};
 use crate::driver::disk::{DiskStats, DiskThread, LoadTimer};
+use crate::driver::founding::{Founding, connect_to_earlier_members};
 use crate::driver::settings;
 use crate::driver::task::{Driver, Event, IoHandles, ReplicaTask};
 use crate::driver::writers::Writers;
@@ -179,7 +180,11 @@ impl Prepared {
         let hold = Hold::prepare(&disk, config.backup.as_ref());
         let load = store.load;
         let audit = resources.audit.clone().map(|audit| audit as Arc<dyn Audit>);
-        let node_settings = settings::node_settings(&config, store, audit);
+        let mut node_settings = settings::node_settings(&config, store, audit);
+        let founding = Founding::of_pod(&config);
+        if let Some(zab) = &mut node_settings.zab {
+            zab.members.may_found = founding.is_none();
+        }
         let Started { shared, mut node, store, .. } =
             oxkeeper_node::start(disk, loaded, node_settings, clock.now())?;
         if let Some(quorum) = &config.quorum {
@@ -188,7 +193,7 @@ impl Prepared {
         node.set_keeper_settings(config.keeper.clone());
         let mailbox = Arc::new(Mailbox::default());
         let (election, peers) =
-            join_ensemble(resources, &config, &transports, &load, &mailbox)?.unzip();
+            join_ensemble(resources, &config, &transports, &load, &mailbox, founding)?.unzip();
         let disk = DiskThread::start(
             store,
             settings::disk_settings(&config),
@@ -277,12 +282,22 @@ fn join_ensemble(
     transports: &Transports,
     load: &LoadSettings,
     mailbox: &Arc<Mailbox<Event>>,
+    founding: Option<Arc<Founding>>,
 ) -> Result<Option<(ElectionLinks, Peers)>, StartError> {
     let Some(quorum) = &config.quorum else { return Ok(None) };
     let runtime = resources.runtime();
     let (for_election, for_peers) = (mailbox.clone(), mailbox.clone());
-    let election_events = move |event| {
+    if let Some(founding) = &founding {
+        runtime.spawn(founding.clone().run(mailbox.clone()));
+    }
+    if quorum.members.is_dynamic() {
+        runtime.spawn(connect_to_earlier_members(quorum.me, mailbox.clone()));
+    }
+    let election_events = move |event: ElectionEvent| {
         use oxkeeper_zab::Input as Zab;
+        if let Some(founding) = &founding {
+            founding.note(&event);
+        }
         let input = match event {
             ElectionEvent::Notified { from, notification } => Zab::Notified { from, notification },
             ElectionEvent::Link { peer, up } => Zab::ElectionLink { peer, up },

@@ -6,6 +6,7 @@
 
 mod common;
 mod conformance;
+mod founding;
 mod garbage;
 mod handover;
 mod histories;
