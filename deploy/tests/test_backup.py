@@ -159,6 +159,12 @@ def test_the_restore_uses_the_directories_of_the_server(log_volume):
     assert restore["volumeMounts"] == claims
 
 
+def test_the_restore_asks_pods_that_were_added_later_even_if_they_are_not_ready():
+    scaling = "scaling.enabled=true,scaling.passwordSecret=a,scaling.firstMembers=1"
+    (restore,) = members(render(f"{RESTORE},{scaling}"))["initContainers"]
+    assert all(f"zk-{ordinal}.zk-hs.west.svc:2181" in " ".join(restore["command"]) for ordinal in range(7))
+
+
 def test_the_restore_asks_peers_with_tls_if_they_require_it():
     (restore,) = members(render(f"{RESTORE},tls.mode=only,tls.secret=a"))["initContainers"]
     assert "--ca=/etc/zookeeper/tls/ca.crt" in restore["command"]

@@ -332,7 +332,7 @@ def test_rules_and_dashboard_of_a_release_look_for_its_own_pods():
         if one["kind"] == "PrometheusRule":
             assert 'job="coordination"' in str(one) and 'job="zk"' not in str(one)
             assert "-coordination-[0-9]+" in str(one)
-        if one["kind"] == "ConfigMap":
+        if one["kind"] == "ConfigMap" and not one["metadata"]["name"].endswith("-pod-count"):
             (text,) = one["data"].values()
             variables = {each["name"]: each["query"] for each in json.loads(text)["templating"]["list"]}
             assert variables["job"] == "coordination"
@@ -549,6 +549,17 @@ def test_own_properties_and_variables_win_over_those_of_sasl():
     assert variables["OXKEEPER_JAAS"] == "/own"
 
 
+def test_a_release_that_has_grown_tells_its_pods_how_many_there_are():
+    values = f"{SCALING},scaling.firstMembers=1,replicas=5"
+    done = helm("template", "zk", str(CHART), "--kube-version", "1.30.0", "--set", values)
+    found = {(one["kind"], one["metadata"]["name"]): one for one in yaml.safe_load_all(done.stdout) if one}
+    spec = found["StatefulSet", "zk"]["spec"]["template"]["spec"]
+    directory, key = environment(values)["OXKEEPER_POD_COUNT_FILE"].rsplit("/", 1)
+    (mount,) = [one for one in spec["containers"][0]["volumeMounts"] if one["mountPath"] == directory]
+    (volume,) = [one for one in spec["volumes"] if one["name"] == mount["name"]]
+    assert found["ConfigMap", volume["configMap"]["name"]]["data"][key] == "5"
+
+
 def test_the_scale_command_finds_a_client_port_that_is_not_the_default():
     assert environment(f"{SCALING},ports.client=2281")["OXKEEPER_CONNECT"] == "127.0.0.1:2281"
 
@@ -556,7 +567,7 @@ def test_the_scale_command_finds_a_client_port_that_is_not_the_default():
 def test_the_values_of_a_release_from_before_sasl_still_render():
     """`helm upgrade --reuse-values` does not add the defaults of new values."""
     absent = "sasl=null,extraVolumes=null,extraVolumeMounts=null,networkPolicy.extraEgress=null"
-    assert list(environment(f"{SCALING},{absent}")) == ["ZK_SUPER_PASSWORD"]
+    assert list(environment(f"{SCALING},{absent}")) == ["ZK_SUPER_PASSWORD", "OXKEEPER_POD_COUNT_FILE"]
 
 
 @pytest.mark.parametrize(

@@ -945,6 +945,23 @@ data:
      ]
     }
 ---
+# Source: oxkeeper/templates/podcount.yaml
+# A pod that has lost its volumes learns here how many other pods may hold the data, even while they have no DNS record.
+# A flag or a variable would restart all pods whenever the number changes.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: coordination-pod-count
+  labels:
+    app: coordination
+    app.kubernetes.io/name: oxkeeper
+    app.kubernetes.io/instance: zk
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: oxkeeper-0.2.0
+data:
+  count: "5"
+---
 # Source: oxkeeper/templates/services.yaml
 # The names of the servers, for each other.
 apiVersion: v1
@@ -1149,6 +1166,8 @@ spec:
           value: "$(POD_NAME).coordination-hs.default.svc.cluster.local:2181"
         - name: OXKEEPER_JAAS
           value: "/etc/zookeeper/sasl/tools.conf"
+        - name: OXKEEPER_POD_COUNT_FILE
+          value: "/etc/oxkeeper-pods/count"
         - name: TZ
           value: UTC
         ports:
@@ -1206,6 +1225,9 @@ spec:
           mountPath: /opt/zookeeper/conf
         - name: tmp
           mountPath: /tmp
+        - name: oxkeeper-pod-count
+          mountPath: /etc/oxkeeper-pods
+          readOnly: true
         - name: tls
           mountPath: /etc/zookeeper/tls
           readOnly: true
@@ -1222,6 +1244,9 @@ spec:
       - name: tmp
         emptyDir:
           sizeLimit: 16Mi
+      - name: oxkeeper-pod-count
+        configMap:
+          name: coordination-pod-count
       # Members take over what changes in it; no restart.
       - name: tls
         projected:

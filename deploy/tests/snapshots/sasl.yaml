@@ -103,6 +103,23 @@ metadata:
     helm.sh/chart: oxkeeper-0.2.0
 automountServiceAccountToken: false
 ---
+# Source: oxkeeper/templates/podcount.yaml
+# A pod that has lost its volumes learns here how many other pods may hold the data, even while they have no DNS record.
+# A flag or a variable would restart all pods whenever the number changes.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: zk-pod-count
+  labels:
+    app: zk
+    app.kubernetes.io/name: oxkeeper
+    app.kubernetes.io/instance: zk
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: oxkeeper-0.2.0
+data:
+  count: "3"
+---
 # Source: oxkeeper/templates/services.yaml
 # The names of the servers, for each other.
 apiVersion: v1
@@ -281,6 +298,8 @@ spec:
           value: "-Djava.security.auth.login.config=/etc/zookeeper/sasl/jaas.conf -Dzookeeper.fips-mode=false"
         - name: OXKEEPER_JAAS
           value: "/etc/zookeeper/sasl/jaas.conf"
+        - name: OXKEEPER_POD_COUNT_FILE
+          value: "/etc/oxkeeper-pods/count"
         ports:
         - name: client
           containerPort: 2181
@@ -336,6 +355,9 @@ spec:
           mountPath: /opt/zookeeper/conf
         - name: tmp
           mountPath: /tmp
+        - name: oxkeeper-pod-count
+          mountPath: /etc/oxkeeper-pods
+          readOnly: true
         - name: sasl
           mountPath: /etc/zookeeper/sasl
           readOnly: true
@@ -347,6 +369,9 @@ spec:
       - name: tmp
         emptyDir:
           sizeLimit: 16Mi
+      - name: oxkeeper-pod-count
+        configMap:
+          name: zk-pod-count
       # The server reads the JAAS file when it starts: restart the pods after changing it.
       - name: sasl
         projected:

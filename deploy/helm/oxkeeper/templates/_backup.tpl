@@ -188,10 +188,10 @@ or the ensemble is running, so its values can stay set. */}}
 {{- $access := include "oxkeeper.backupAccess" (list . "restore") | fromYaml -}}
 {{- $domain := printf "%s.svc%s" .Release.Namespace (ternary "" (printf ".%s" .Values.clusterDomain) (not .Values.clusterDomain)) -}}
 {{- $port := int .Values.ports.client -}}
-{{- /* The list must not depend on replicas, or scaling would restart the pods. The client Service
-leads to the members that were added later. */ -}}
+{{- /* The list must not depend on replicas, or scaling would restart the pods. It therefore also
+names pods that may be added later, and the client Service leads to any further ones that serve. */ -}}
 {{- $peers := list -}}
-{{- range until (int (ternary .Values.scaling.firstMembers .Values.replicas .Values.scaling.enabled)) -}}
+{{- range until (int (ternary (add .Values.scaling.firstMembers 6) .Values.replicas .Values.scaling.enabled)) -}}
 {{- $peers = append $peers (printf "%s-%d.%s-hs.%s:%d" $name . $name $domain $port) -}}
 {{- end -}}
 {{- if .Values.scaling.enabled -}}

@@ -11,6 +11,9 @@ extraEnv take precedence over what the chart derives from other values. */}}
 {{- if and .Values.scaling.enabled (ne (int .Values.ports.client) 2181) (not $variables.OXKEEPER_CONNECT) -}}
 {{- $_ := set $variables "OXKEEPER_CONNECT" (printf "127.0.0.1:%d" (int .Values.ports.client)) -}}
 {{- end -}}
+{{- if .Values.scaling.enabled -}}
+{{- $_ := set $variables "OXKEEPER_POD_COUNT_FILE" "/etc/oxkeeper-pods/count" -}}
+{{- end -}}
 {{- range .Values.extraEnv -}}
 {{- if and $properties (eq .name "SERVER_JVMFLAGS") -}}
 {{- fail "extraEnv: the chart sets SERVER_JVMFLAGS for server.properties, sasl and backup. Put all properties into server.properties" -}}

@@ -207,6 +207,11 @@ spec:
           mountPath: /opt/zookeeper/conf
         - name: tmp
           mountPath: /tmp
+        {{- if .Values.scaling.enabled }}
+        - name: oxkeeper-pod-count
+          mountPath: /etc/oxkeeper-pods
+          readOnly: true
+        {{- end }}
         {{- if $tls }}
         - name: tls
           mountPath: /etc/zookeeper/tls
@@ -231,6 +236,11 @@ spec:
       - name: tmp
         emptyDir:
           sizeLimit: 16Mi
+      {{- if .Values.scaling.enabled }}
+      - name: oxkeeper-pod-count
+        configMap:
+          name: {{ $name }}-pod-count
+      {{- end }}
       {{- if $tls }}
       # Members take over what changes in it; no restart.
       - name: tls
