@@ -7,7 +7,7 @@ import signal
 import subprocess
 import sys
 
-from . import cluster, production
+from . import cluster, emptied, production
 from . import run as running
 from .drains import Drains
 from .ensemble import Ensemble
@@ -25,7 +25,9 @@ LIMIT = 20 * 60
 ABOUT = """\
 Runs the acceptance table T1 to T40 of docs/spec/kubernetes.md 2, and a few steps of ours, on the cluster
 that KUBECONFIG names. It needs four schedulable workers, volumes that every worker can mount, and the
-image on every node. It drains workers: give it a cluster for tests. Everything it makes is removed again."""
+image on every node. It drains workers: give it a cluster for tests. Everything it makes is removed again.
+
+`e2e emptied-pods --help` describes the test of pods that lose their volumes."""
 
 
 class Interrupted(BaseException):
@@ -160,7 +162,10 @@ class Subject:
 
 def main(words=None):
     """0 if everything passed, 1 if not, 2 if the run could not begin, 130 after Ctrl-C."""
-    options = arguments(sys.argv[1:] if words is None else words)
+    words = sys.argv[1:] if words is None else words
+    if words[:1] == ["emptied-pods"]:
+        return emptied.main(words[1:])
+    options = arguments(words)
     options.manifest = options.manifest or str(HERE / "tutorial" / "zookeeper.yaml")
     options.kustomize = options.kustomize or str(HERE / "production" / "base")
     on_signals(interrupt)
