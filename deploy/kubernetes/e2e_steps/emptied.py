@@ -85,8 +85,8 @@ class Release:
 
     def serves(self, ordinal: int) -> bool:
         """Whether the pod serves the last write. Raises an error if it serves another tree."""
-        answer = self.shell(ordinal, "oxkeeper ready 2181 && oxkeeper shell ls / && oxkeeper shell get /marker")
-        if "[zookeeper]" in answer.out:
+        answer = self.shell(ordinal, "oxkeeper ready 2181 && oxkeeper shell get /marker")
+        if "Node does not exist" in answer.err:
             raise RuntimeError(f"SECOND ENSEMBLE: {self.pod(ordinal)} serves an empty tree")
         return self.value in answer.out
 
