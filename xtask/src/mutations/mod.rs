@@ -11,6 +11,7 @@ mod build;
 mod checkers;
 mod copy;
 mod failover;
+mod founding;
 mod keeper;
 mod large_sessions;
 mod limits;
@@ -111,6 +112,7 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
         backup_stores::MUTATIONS,
         failover::MUTATIONS,
         timelines::MUTATIONS,
+        founding::MUTATIONS,
         locks::MUTATIONS,
         keeper::MUTATIONS,
     ];
