@@ -52,6 +52,32 @@ pub struct Report {
     pub backup: Option<BackupReport>,
 }
 
+/// The keys of the answer that release 0.2.0 does not send. They are apart from [`Report`],
+/// because a new field there would break programs that construct one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Details {
+    /// The participants in this member's configuration.
+    pub voters: Vec<ServerId>,
+    /// The leader that this member follows, or its own id if it leads.
+    pub leader: Option<ServerId>,
+    /// The epoch of the last leader with which this member has synchronized.
+    pub epoch: Option<u32>,
+    /// For how long no quorum has answered this leader; `None` unless that is unusually long.
+    pub cut_off_ms: Option<u64>,
+    /// The names of the backup's current problems. The key is absent if this server has no backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup_problems: Option<Vec<String>>,
+}
+
+impl Details {
+    /// Parses an answer. Returns `None` if [`Report::read`] does.
+    pub fn read(answer: &str) -> Option<Details> {
+        Report::read(answer).and_then(|_| serde_json::from_str(answer).ok())
+    }
+}
+
 /// What a member last read from the manifest of its backup. Ages are by the member's own clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -150,6 +176,19 @@ impl Report {
     pub fn text(&self) -> String {
         let versioned = Versioned { format: FORMAT, report: self };
         serde_json::to_string(&versioned).expect("a report consists of text and numbers") + "\n"
+    }
+
+    /// Returns the answer, with the keys of `details` after those of the report.
+    pub fn text_with(&self, details: &Details) -> String {
+        #[derive(Serialize)]
+        struct Answer<'a> {
+            #[serde(flatten)]
+            versioned: Versioned<&'a Report>,
+            #[serde(flatten)]
+            details: &'a Details,
+        }
+        let answer = Answer { versioned: Versioned { format: FORMAT, report: self }, details };
+        serde_json::to_string(&answer).expect("a report consists of text and numbers") + "\n"
     }
 
     /// Parses an answer. Returns `None` for anything else, as from a server without the command.

@@ -45,7 +45,7 @@ pub use auth::security::check as check_security;
 pub use auth::security::host_names::own_certificate_mismatch;
 pub use base::failure::{Failure, FailureCause, OnFatal};
 pub use base::mailbox;
-pub use monitor::backup::backup_metrics;
+pub use monitor::backup::{backup_health_metrics, backup_metrics};
 pub use monitor::four_letter::Mode;
 pub use monitor::http::HttpError;
 pub use monitor::metrics;

@@ -8,8 +8,8 @@ use std::time::Duration;
 use oxkeeper_backup_store::Monitor;
 use oxkeeper_cli::Failure;
 use oxkeeper_proto::ensemble::HostPort;
-use oxkeeper_server::backup_metrics;
 use oxkeeper_server::metrics::Scrape;
+use oxkeeper_server::{backup_health_metrics, backup_metrics};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
@@ -34,7 +34,9 @@ pub(super) fn bind(address: &HostPort) -> Result<TcpListener, Failure> {
 
 /// The current metrics.
 pub(super) fn text(monitor: &Monitor) -> String {
-    let mut scrape = Scrape::new(&backup_metrics(&monitor.status()));
+    let status = monitor.status();
+    let metrics = [backup_metrics(&status), backup_health_metrics(&status, &monitor.problems())];
+    let mut scrape = Scrape::new(&metrics.concat());
     // A server's scrape also announces families without samples.
     scrape.families.retain(|family| !family.samples.is_empty());
     scrape.text(&[])

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use oxkeeper_backup::health::{Problem, Problems};
 use oxkeeper_backup::upload::{Role, Status};
 use oxkeeper_backup_store::{Monitor, wall_ms};
 
@@ -24,6 +25,16 @@ pub fn backup_metrics(status: &Status) -> Vec<Metric> {
         Metric::counter("backup_uploaded_bytes_total", status.uploaded_bytes),
         Metric::counter("backup_failures_total", status.failures),
     ]
+}
+
+/// Returns the metrics that say whether a backup needs attention. Every kind of problem always has
+/// a series, so that an alert can tell a healthy process from one that reports nothing.
+pub fn backup_health_metrics(status: &Status, problems: &Problems) -> Vec<Metric> {
+    let flag = |name, is_set: bool| Metric::integer(name, is_set.into());
+    let problem =
+        |kind| flag("backup_problem", problems.contains_key(&kind)).of(Problem::name(kind));
+    let waiting = flag("backup_waiting", status.role == Role::Waiting);
+    Problem::ALL.into_iter().map(problem).chain([waiting]).collect()
 }
 
 /// Describes the backup without its URL and its errors, because anyone may read the report.

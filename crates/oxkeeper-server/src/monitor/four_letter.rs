@@ -116,7 +116,8 @@ pub fn answer(
         Word::TelnetClose => return None,
         Word::Ruok => return Some("imok".to_owned()),
         Word::Oxst => {
-            return Some(view.report().map_or_else(|| format!("{NOT_SERVING}\n"), |r| r.text()));
+            let text = view.report().map(|report| report.text_with(&view.details()));
+            return Some(text.unwrap_or_else(|| format!("{NOT_SERVING}\n")));
         }
         Word::Envi => return Some(format::environment(&view.environment())),
         Word::Gtmk => return Some(view.trace_mask().to_string()),

@@ -32,7 +32,7 @@ use crate::driver::disk::DiskStats;
 use crate::driver::settings::new_sessions;
 use crate::driver::task::{Event, IoHandles};
 use crate::monitor::admin_stats::AdminStats;
-use crate::monitor::four_letter::report::Report;
+use crate::monitor::four_letter::report::{Details, Report};
 use crate::monitor::four_letter::{
     self, Bucket, Conf, Connection, ConnectionSession, DirectorySizes, Dump, Environment, Mode,
     Observer, Place, ServerView, Sessions, Summary, WatchSummary, Word,
@@ -98,6 +98,9 @@ struct Role {
     /// Who belongs to the ensemble.
     members: Option<Arc<EnsembleConfig>>,
     leader: Option<ServerId>,
+    epoch: Option<u32>,
+    /// When a quorum last answered this leader, in ms of the monotonic clock.
+    followed_ms: Option<u64>,
     phase: &'static str,
     /// Observers that learn from this server.
     observers: Vec<Observer>,
@@ -360,6 +363,8 @@ fn look(replica: &Replica, io: &IoHandles) -> Role {
         in_quorum: zab.is_some_and(Zab::serving),
         members: zab.map(|zab| zab.members().committed().clone()),
         leader: zab.and_then(Zab::leader),
+        epoch: zab.map(Zab::epoch),
+        followed_ms: zab.filter(|zab| zab.serving()).and_then(|zab| zab.quorum_followed_ms(None)),
         phase: zab.map_or("", |zab| phase_name(zab.phase())),
         observers,
         queues,
@@ -495,6 +500,10 @@ impl ServerView for View<'_> {
 
     fn report(&self) -> Option<Report> {
         self.gather_report()
+    }
+
+    fn details(&self) -> Details {
+        self.gather_details()
     }
 
     fn place(&self) -> Option<Place> {

@@ -9,7 +9,7 @@ use oxkeeper_proto::{ServerId, SessionId, Zxid};
 use oxkeeper_replica::activity::Activity;
 use oxkeeper_replica::client::statistics::{Latency, Lengths};
 
-use super::report::Report;
+use super::report::{Details, Report};
 use crate::config::{Compat, ServerConfig};
 use crate::monitor::metrics::Metric;
 use crate::quorum::quorum_links::LearnerConnection;
@@ -59,6 +59,10 @@ pub trait ServerView {
     /// For `oxst`; `None` if the server is too busy to tell.
     fn report(&self) -> Option<Report> {
         None
+    }
+    /// Returns the further keys of the answer to `oxst`.
+    fn details(&self) -> Details {
+        Details::default()
     }
     /// For `leader` and `zabstate`.
     fn place(&self) -> Option<Place> {

@@ -184,13 +184,15 @@ pub(super) const MEASURED: &[Section] = &[
         entry("startup_txns_load_time", Basic, "milliseconds", "Time to replay the log while loading the database, in milliseconds."),
         entry("startup_txns_loaded", Basic, "transactions", "Number of transactions replayed from the log while loading the database."),
     ] },
-    Section { title: "Backup", note: "Only a server with `oxkeeper.backup.url` and `oxkeeper backup run --metrics` export these. Each member reports what it last read from the manifest, which it does once a minute with the default interval, so alert on the maximum over the members. See [Backup and restore](backup.md).", entries: &[
+    Section { title: "Backup", note: "Only a server with `oxkeeper.backup.url` and `oxkeeper backup run --metrics` export these. Each member reports what it last read from the store, and one that stands by can be a minute late with the default interval. Take the maximum of a time over the members, and also alert on `backup_problem`. See [Backup and restore](backup.md).", entries: &[
         entry("backup_last_upload_timestamp_seconds", Gauge, "seconds", "Last time to which the backup can be restored, in seconds since the Unix epoch, or 0 if there is none.").own(),
         entry("backup_last_snapshot_timestamp_seconds", Gauge, "seconds", "Time of the newest snapshot in the backup, in seconds since the Unix epoch, or 0 if there is none.").own(),
         entry("backup_last_verification_timestamp_seconds", Gauge, "seconds", "Time of the last successful verification of the backup, in seconds since the Unix epoch, or 0 if there was none.").own(),
         entry("backup_last_gap_timestamp_seconds", Gauge, "seconds", "Time at which the backup last restarted with a snapshot because transactions were missing, in seconds since the Unix epoch, or 0 if it never did.").own(),
         entry("backup_damaged_chains", Gauge, "chains", "Number of chains of the backup in which a verification has found damage.").own(),
         entry("backup_uploading", Gauge, "0 or 1", "Whether this process is the one that uploads the backup (1 or 0).").own(),
+        entry("backup_waiting", Gauge, "0 or 1", "Whether this process can neither upload nor take over, because its server has no quorum or it has not found its timeline (1 or 0).").own(),
+        entry("backup_problem", Gauge, "0 or 1", "Whether this process sees this problem in the backup (1 or 0): not_restorable, behind, old_snapshot, history_lost, other_history, prune_failing, verify_failing or clock_jump.").label("`key`: problem").own(),
         entry("backup_timeline", Gauge, "number", "Number of the timeline that holds this server's history, or 0 if it is not known yet.").own(),
         entry("backup_stored_bytes", Gauge, "bytes", "Size of the snapshots and transactions of that timeline in the store, in bytes.").own(),
         entry("backup_uploaded_bytes_total", Counter, "bytes", "Bytes that this process has uploaded to the backup.").own(),

@@ -7,8 +7,11 @@ use oxkeeper_zab::Zab;
 use super::View;
 use crate::monitor::four_letter::ServerView;
 use crate::monitor::four_letter::report::{
-    DigestMismatches, ForeignMember, HexZxid, Report, SetAside,
+    Details, DigestMismatches, ForeignMember, HexZxid, Report, SetAside,
 };
+
+/// A leader is cut off if no quorum has answered it for a tick, but at least for this long, in ms.
+const MIN_CUT_OFF_MS: u64 = 2000;
 
 /// The ensemble identity of a member, copied from the replica task.
 #[derive(Default)]
@@ -97,6 +100,20 @@ impl View<'_> {
             set_aside,
             backup,
         })
+    }
+
+    /// Returns the further keys of the answer to `oxst`.
+    pub(super) fn gather_details(&self) -> Details {
+        let (role, inspector) = (&self.role, self.inspector);
+        let silence_ms = role.followed_ms.map(|ms| inspector.clock.mono_ms().saturating_sub(ms));
+        let limit_ms = self.port.shared.settings.tick_ms.max(MIN_CUT_OFF_MS);
+        let mut details = Details::default();
+        details.voters.extend(role.members.iter().flat_map(|members| members.voters()));
+        (details.leader, details.epoch) = (role.leader, role.epoch);
+        details.cut_off_ms = silence_ms.filter(|ms| limit_ms <= *ms);
+        details.backup_problems = (inspector.backup.as_ref())
+            .map(|backup| backup.problems().keys().map(|kind| kind.name().to_owned()).collect());
+        details
     }
 
     /// Histories that were replaced and kept. Reads small files in the data directories.

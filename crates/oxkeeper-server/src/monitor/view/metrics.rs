@@ -11,7 +11,7 @@ use oxkeeper_replica::summary::Distribution;
 
 use super::{Descriptors, View, load};
 use crate::auth::security;
-use crate::monitor::backup::backup_metrics;
+use crate::monitor::backup::{backup_health_metrics, backup_metrics};
 use crate::monitor::four_letter::{Mode, ServerView, Summary};
 use crate::monitor::metrics::{Metric, MetricValue, still};
 
@@ -33,7 +33,9 @@ impl View<'_> {
         self.histograms(&mut metrics);
         self.holds(&mut metrics);
         if let Some(backup) = &self.inspector.backup {
-            metrics.extend(backup_metrics(&backup.status()));
+            let status = backup.status();
+            metrics.extend(backup_metrics(&status));
+            metrics.extend(backup_health_metrics(&status, &backup.problems()));
         }
         metrics.extend(still());
         metrics
