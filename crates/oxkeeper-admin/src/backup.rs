@@ -1,10 +1,15 @@
 //! Summarizes what the members report about their continuous backup, and finds its problems.
 
+mod advice;
+
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
-use crate::ensemble::Ensemble;
+use self::advice::{BEHIND, NOT_RESTORABLE};
+use crate::ensemble::{Ensemble, Server};
 use crate::report::{BackupReport, HexZxid};
-use crate::text::{bytes, counted};
+use crate::text::{bytes, counted, name_list};
 
 /// An upload is overdue after this many intervals. An idle ensemble writes a manifest every 12,
 /// and a member that stands by reads it as often.
@@ -23,6 +28,9 @@ pub struct Backup {
     pub uploader: Option<String>,
     /// The names of the members whose last attempt has failed.
     pub failing: Vec<String>,
+    /// The problems that members report, each with the names of those members.
+    #[serde(rename = "problems")]
+    pub reported: BTreeMap<String, Vec<String>>,
     /// The number of the timeline.
     pub timeline: Option<u32>,
     /// The last zxid that can be restored.
@@ -39,44 +47,116 @@ pub struct Backup {
     pub damaged_chains: u64,
     /// The size of the timeline in the store.
     pub stored_bytes: u64,
+    /// Whether the ensemble serves without any of the members that have a backup.
+    #[serde(skip)]
+    is_stopped: bool,
     /// The report that the figures are taken from.
     #[serde(skip)]
     report: BackupReport,
 }
 
+/// A member that has a backup, and its report.
+#[derive(Clone, Copy)]
+struct Member<'a> {
+    server: &'a Server,
+    report: &'a BackupReport,
+}
+
+impl<'a> Member<'a> {
+    fn all(ensemble: &'a Ensemble) -> Vec<Member<'a>> {
+        let member = |server: &'a Server| {
+            Some(Member { server, report: server.report.as_ref()?.backup.as_ref()? })
+        };
+        ensemble.servers.iter().filter_map(member).collect()
+    }
+
+    fn problems(&self) -> &'a [String] {
+        self.server.details.backup_problems.as_deref().unwrap_or_default()
+    }
+
+    fn has(&self, problem: &str) -> bool {
+        self.problems().iter().any(|name| name == problem)
+    }
+
+    fn reaches_store(&self) -> bool {
+        !self.report.failing && !self.has(BEHIND)
+    }
+
+    /// Whether this member's view rules out a restore, given the member that uploads.
+    fn denies_restore(&self, uploader: Option<&Member>) -> bool {
+        // An uploader of release 0.2.0 does not check that its objects exist.
+        if uploader.is_some_and(|it| it.server.details.backup_problems.is_some()) {
+            return self.has(NOT_RESTORABLE) && self.reaches_store();
+        }
+        let found_nothing = self.report.timeline.is_some() && self.report.upload_age_ms.is_none();
+        self.has(NOT_RESTORABLE) || (found_nothing && uploader.is_none())
+    }
+}
+
+/// Warns that the backup depends on one member, or may have stopped with one. The members do not
+/// know each other's settings, so nothing more can be said about a member that is down.
+pub(crate) fn hint(ensemble: &Ensemble) -> Option<String> {
+    let silent: Vec<_> = ensemble.servers.iter().filter(|it| it.unreachable.is_some()).collect();
+    let working = ensemble.servers.iter().filter(|server| server.is_working()).count();
+    match Member::all(ensemble)[..] {
+        [] if working > 0 && !silent.is_empty() => Some(format!(
+            "No member that answers makes a backup. If it was made only by {}, the backup has \
+             stopped: check with `oxkeeper backup list`.",
+            name_list(&silent)
+        )),
+        [only] if working > 1 && silent.is_empty() => Some(format!(
+            "Only {} reports a backup. Set oxkeeper.backup.url on every member, so that another \
+             can take over.",
+            only.server.name()
+        )),
+        _ => None,
+    }
+}
+
 impl Backup {
-    /// Takes the figures of the member that knows the latest upload. Returns `None` if no member
-    /// reports a backup.
+    /// Takes the figures of the member that uploads, or else of the one that knows the latest
+    /// upload, and the problems of all members. Returns `None` if no member reports a backup.
     pub fn of(ensemble: &Ensemble) -> Option<Backup> {
-        let reports: Vec<_> = (ensemble.servers.iter())
-            .filter_map(|server| Some((server.name(), server.report.as_ref()?.backup.as_ref()?)))
-            .collect();
-        let (_, best) = reports.iter().min_by_key(|(_, report)| {
+        let members = Member::all(ensemble);
+        // A member that stands by may remember objects that are gone.
+        let uploader = (members.iter().filter(|it| it.report.uploading && it.reaches_store()))
+            .max_by_key(|it| (it.report.timeline, it.report.zxid));
+        let freshest = members.iter().min_by_key(|Member { report, .. }| {
             (report.upload_age_ms.unwrap_or(u64::MAX), u64::MAX - report.uptime_ms)
-        })?;
-        // The clocks of the members differ, and the uploader's manifest is the newest.
-        let uploader = reports.iter().find(|(_, report)| report.uploading && !report.failing);
-        let best = uploader.map(|(_, it)| it).filter(|it| it.zxid >= best.zxid).unwrap_or(best);
-        let failing = reports.iter().filter(|(_, report)| report.failing);
+        });
+        let best = uploader.or(freshest)?.report;
+        let is_restorable = !members.iter().any(|member| member.denies_restore(uploader));
+        let mut reported: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for member in &members {
+            for name in member.problems() {
+                reported.entry(name.clone()).or_default().push(member.server.name());
+            }
+        }
+        let failing = members.iter().filter(|member| member.report.failing);
         Some(Backup {
-            uploader: uploader.map(|(name, _)| name.clone()),
-            failing: failing.map(|(name, _)| name.clone()).collect(),
+            uploader: uploader.map(|member| member.server.name()),
+            failing: failing.map(|member| member.server.name()).collect(),
+            reported,
+            is_stopped: ensemble.serves() && !members.iter().any(|it| it.server.is_working()),
             timeline: best.timeline,
-            zxid: best.zxid,
-            upload_age_ms: best.upload_age_ms,
+            zxid: best.zxid.filter(|_| is_restorable),
+            upload_age_ms: best.upload_age_ms.filter(|_| is_restorable),
             snapshot_age_ms: best.snapshot_age_ms,
             verification_age_ms: best.verification_age_ms,
             gap_age_ms: best.gap_age_ms,
             damaged_chains: best.damaged_chains,
             stored_bytes: best.stored_bytes,
-            report: (*best).clone(),
+            report: best.clone(),
         })
     }
 
     /// Describes the backup in one line.
     pub fn summary(&self) -> String {
         let (Some(timeline), Some(upload_ms)) = (self.timeline, self.upload_age_ms) else {
-            return "Backup: no restorable upload is known yet.".to_owned();
+            return match self.reported.contains_key(NOT_RESTORABLE) {
+                true => "Backup: not restorable.".to_owned(),
+                false => "Backup: no restorable upload is known yet.".to_owned(),
+            };
         };
         let verified = match self.verification_age_ms {
             Some(ms) => format!("verified {} ago", age(ms)),
@@ -96,7 +176,28 @@ impl Backup {
         let BackupReport { uptime_ms, interval_ms, verify_interval_ms, .. } = self.report;
         let limit_ms = interval_ms.saturating_mul(OVERDUE_INTERVALS).max(MIN_OVERDUE_MS);
         let mut found = Vec::new();
+        let is_working = self.uploader.is_some() && self.upload_age_ms.is_some();
+        for (name, reporters) in &self.reported {
+            let reporters = reporters.join(" and ");
+            found.push(match name.as_str() {
+                NOT_RESTORABLE | BEHIND if is_working => format!(
+                    "the backup is being uploaded, but its current state is not confirmed by \
+                     {reporters}. Read the log there, and run `oxkeeper backup list` on that host"
+                ),
+                name => advice::describe(name, &reporters),
+            });
+        }
+        found.dedup();
+        if self.is_stopped {
+            found.push(
+                "the backup has no uploader: no member that reports a backup is part of the \
+                 quorum. Bring one back, and set oxkeeper.backup.url on every member. See \"The \
+                 backup has no uploader\" in the manual"
+                    .to_owned(),
+            );
+        }
         match self.upload_age_ms {
+            None if self.reported.contains_key(NOT_RESTORABLE) => {}
             // After a start, the server needs a moment to catch up.
             _ if uptime_ms <= limit_ms => {}
             Some(ms) if ms <= limit_ms => {}
@@ -155,7 +256,6 @@ fn age(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ensemble::Server;
     use crate::report::Report;
 
     const HOUR: u64 = 3_600_000;
@@ -191,6 +291,55 @@ mod tests {
         assert_eq!(found.problems(), []);
         let line = found.summary();
         assert!(line.ends_with("up to 3s ago, verified 5h ago; server 2 uploads."), "{line}");
+    }
+
+    fn member(id: i64, report: BackupReport, problems: &[&str]) -> Server {
+        let report = Some(Report { backup: Some(report), ..Report::default() });
+        let mut server = Server { id: Some(id), report, ..Server::default() };
+        server.details.backup_problems = Some(problems.iter().map(|&name| name.into()).collect());
+        server
+    }
+
+    fn of(servers: [Server; 2]) -> Backup {
+        Backup::of(&Ensemble { config: None, servers: servers.into() }).unwrap()
+    }
+
+    fn standby() -> BackupReport {
+        BackupReport { uploading: false, ..healthy() }
+    }
+
+    #[test]
+    fn a_stale_member_does_not_make_a_backup_restorable() {
+        let lost = BackupReport { upload_age_ms: None, ..healthy() };
+        let failing = BackupReport { failing: true, ..lost.clone() };
+        for (stale, aware) in [
+            (standby(), member(2, lost.clone(), &[])),
+            (standby(), member(2, lost, &[NOT_RESTORABLE])),
+            (standby(), member(2, failing, &[])),
+            (healthy(), member(2, standby(), &[NOT_RESTORABLE])),
+        ] {
+            let found = of([member(1, stale, &[]), aware]);
+            assert!(!found.summary().contains("up to"), "{found:?}");
+            assert!(found.upload_age_ms.is_none() && !found.problems().is_empty(), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn a_problem_of_any_member_is_shown_beside_a_working_uploader() {
+        for name in [NOT_RESTORABLE, BEHIND, "history_lost", "of_a_later_release"] {
+            let failing = BackupReport { failing: true, ..standby() };
+            let found = of([member(1, healthy(), &[]), member(2, failing, &[name])]);
+            let (_, text) = &found.problems()[1];
+            assert!(text.starts_with("the backup ") && text.contains("server 2"), "{text}");
+            assert_eq!(found.upload_age_ms, Some(3000));
+        }
+    }
+
+    #[test]
+    fn a_backup_whose_only_member_has_left_the_quorum_has_no_uploader() {
+        let mut leader = Server::default();
+        leader.summary.mode = Some("leader".to_owned());
+        assert!(of([leader, member(2, standby(), &[])]).problems()[0].1.contains("no uploader"));
     }
 
     #[test]

@@ -7,11 +7,13 @@ use oxkeeper_proto::Zxid;
 
 use crate::ensemble::{Ensemble, Server, Unreachable};
 use crate::health::{State, voters_in};
+use crate::situation::{Situation, refuses_leader};
 use crate::text::counted;
 
 mod identity;
 
 pub use identity::ensembles;
+pub(crate) use identity::ensembles_among;
 
 /// Transactions that a member may lack that the leader had before. A busy follower has a few on their way.
 const MAX_LAG: u64 = 1000;
@@ -39,16 +41,8 @@ pub fn lag(server: &Server, leader: Option<&Server>) -> Option<u64> {
 /// Returns all problems, each with the name of its server or with `ensemble`.
 pub fn diagnose(ensemble: &Ensemble) -> Vec<(String, String)> {
     let mut found = Vec::new();
-    found.extend(identity::split(ensemble).map(|text| ("ensemble".to_owned(), text)));
-    let leaders: Vec<_> = ensemble.servers.iter().filter(|server| server.leads()).collect();
-    if let [one, two, ..] = &leaders[..] {
-        let text = format!(
-            "reports that it is the leader, and so does {}. One of them has not yet noticed that \
-             it was replaced. If this persists, the servers are two separate ensembles",
-            one.name()
-        );
-        found.push((two.name(), text));
-    }
+    let situation = Situation::of(ensemble.config.as_ref(), &ensemble.servers);
+    found.extend(situation.map(|situation| ("ensemble".to_owned(), situation.advice)));
     for server in ensemble.servers.iter().filter(|server| server.is_known()) {
         let texts = of_server(server, ensemble);
         found.extend(texts.into_iter().map(|text| (server.name(), text)));
@@ -93,6 +87,17 @@ pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<String> {
     let reported = server.report.as_ref().and_then(|report| report.phase.as_deref());
     let others_serve = servers.iter().any(Server::serves);
     let why = match (server.mode(), server.phase.as_deref().or(reported)) {
+        _ if refuses_leader(server, servers) => {
+            "does not serve: it refuses the leader, whose history is older than its own. Keep its \
+             data directory"
+        }
+        (_, Some("election")) if server.is_empty() && others_serve => {
+            "does not serve: it is empty, and has not found the leader from which it would copy \
+             the data. Run `oxkeeper check` on its host, and read its log"
+        }
+        (_, Some("election")) if server.is_empty() => {
+            "does not serve: it is empty, and is waiting for a quorum to elect a leader"
+        }
         (Some(_), _) => "is cut off from the quorum, and serves read-only clients with old data",
         (_, Some("synchronization")) => "does not serve yet: it is synchronizing with the leader",
         (_, Some("discovery")) => "does not serve yet: it is connecting to the elected leader",
@@ -101,11 +106,16 @@ pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<String> {
              read its log"
         }
         (_, Some("election")) => "does not serve: it is waiting for a quorum to elect a leader",
+        _ if server.rejects_report && servers.len() == 1 => {
+            "does not serve: it is running, but is still starting or is not part of a quorum, \
+             unless it is the leader and has leaderServes=no"
+        }
         _ if !others_serve => {
             "does not serve: it is running, but is still starting or is not part of a quorum"
         }
         _ if servers.iter().any(Server::leads) => {
-            "does not serve: it is still starting, or cannot reach the leader. Read its log"
+            "does not serve: it is still starting, or cannot reach the leader, or refuses it. Read \
+             its log"
         }
         _ => {
             "does not serve: it is still starting, cannot reach the leader, or is the leader and \
@@ -240,7 +250,7 @@ mod tests {
             (server(2, "follower", Zxid::new(4, 9), ""), "server 2 is 2048 transactions behind"),
             (server(2, "", at, ""), "server 2 does not serve: it is still starting"),
             (server(2, "read-only", at, ""), "server 2 is cut off from the quorum"),
-            (server(2, "leader", at, ""), "server 2 reports that it is the leader"),
+            (server(2, "leader", at, ""), "ensemble server 1 leads in epoch 5; server 2 leads"),
             (metrics("zk_outstanding_requests 500"), ""),
             (metrics("zk_outstanding_requests 501"), "server 2 501 requests are outstanding"),
             (metrics("zk_p99_fsynctime 400\nzk_cnt_fsynctime 0"), ""),

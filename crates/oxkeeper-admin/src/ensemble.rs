@@ -7,6 +7,7 @@
 
 mod discovery;
 mod leader;
+mod outsiders;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -24,7 +25,7 @@ use crate::admin_server::{Admin, AdminAddress, AdminError, Answer, DEFAULT_PORT}
 use crate::answers::{self, Connection, Dump, Metrics, SessionId, Summary};
 use crate::four_letter::{self, Refusal};
 use crate::local_process;
-use crate::report::{self, Report};
+use crate::report::{self, Details, Report};
 use crate::tasks::join_all;
 use crate::text::server_list;
 
@@ -136,6 +137,12 @@ pub enum Unreachable {
     /// The server with this id answers in its place.
     #[error("server {0} answers at its address. Name all members in --connect")]
     OtherServer(ServerId),
+    /// A standalone server answers in its place.
+    #[error(
+        "a standalone server answers at its address. Check the server.N lines in that server's \
+         zoo.cfg, or name all members in --connect"
+    )]
+    Standalone,
     /// The connection failed with this message.
     #[error("{0}")]
     Other(String),
@@ -165,6 +172,8 @@ pub struct Server {
     pub summary: Summary,
     /// Its answer to `oxst`; `None` from Apache ZooKeeper and from releases without that command.
     pub report: Option<Report>,
+    /// The further keys of that answer. They are empty if the server does not send them.
+    pub details: Details,
     /// Whether it closed the connection when it was sent `oxst`, as Apache ZooKeeper does.
     pub rejects_report: bool,
     /// Whether it leads although it does not say so itself: Apache ZooKeeper with `leaderServes=no`.
@@ -245,6 +254,21 @@ impl Server {
     /// Whether it reports that it is the leader of an ensemble.
     pub(crate) fn leads(&self) -> bool {
         self.mode() == Some("leader") || self.leads_without_clients()
+    }
+
+    /// Returns its current epoch, or else the epoch of its last transaction.
+    pub(crate) fn epoch(&self) -> Option<u32> {
+        let zxid = self.summary.zxid.or_else(|| Some(self.report.as_ref()?.zxid?.0));
+        self.details.epoch.or(zxid.map(|zxid| zxid.epoch()))
+    }
+
+    /// Whether it reports that it is a member without a quorum, without data and without an
+    /// ensemble id.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.report.as_ref().is_some_and(|report| {
+            let is_waiting = report.server_id.is_some() && !report.in_quorum && !self.serves();
+            is_waiting && report.zxid.is_none() && report.ensemble_id.is_none()
+        })
     }
 
     /// Whether it is an Oxkeeper server.
@@ -437,6 +461,7 @@ impl Inspector {
             let asked = four_letter::ask_any(&self.access, address, report::COMMAND);
             let answer = timeout(self.limit, asked).await.ok().map(Result::unwrap_or_default);
             server.rejects_report = answer.as_deref() == Some("");
+            server.details = answer.as_deref().and_then(Details::read).unwrap_or_default();
             server.report = answer.and_then(|answer| Report::read(&answer));
             if let Some(report) = server.report.as_ref().filter(|_| server.leads_without_clients())
             {
@@ -457,9 +482,7 @@ impl Inspector {
                 Server { unreachable: Some(Unreachable::OtherServer(id)), ..member }
             }
             _ if member.id.is_some() && server.mode() == Some("standalone") => {
-                let reason = "a standalone server answers at its address. Check the server.N \
-                              lines in that server's zoo.cfg, or name all members in --connect";
-                Server { unreachable: Some(Unreachable::Other(reason.to_owned())), ..member }
+                Server { unreachable: Some(Unreachable::Standalone), ..member }
             }
             _ => server,
         }

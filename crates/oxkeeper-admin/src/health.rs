@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::diagnosis::{describe, why_unavailable};
 use crate::ensemble::{Server, Unreachable};
+use crate::situation::{Kind, Situation};
 use crate::text::{counted, server_list};
 
 /// What is known about one server.
@@ -67,8 +68,28 @@ impl Health {
             Some(config) => of_members(config, servers),
             None => of_named(servers),
         };
+        let Some(situation) = Situation::of(config, servers) else {
+            return Health { availability, summary };
+        };
+        let (availability, summary) = match situation.kind {
+            Kind::EmptyMembers => (availability, format!("{} {summary}", situation.summary)),
+            Kind::LostMajority => (Availability::NotServing, situation.summary),
+            // The members that the leader has lost may have a quorum of their own.
+            Kind::CutOffLeader if !any_serves(servers) => {
+                (Availability::Unknown, situation.summary)
+            }
+            _ => (availability, situation.summary),
+        };
         Health { availability, summary }
     }
+}
+
+/// Whether a server is standalone or reports a quorum. The members of an epoch do not count if its
+/// leader reports that it is cut off.
+pub(crate) fn any_serves(servers: &[Server]) -> bool {
+    let cut_off = servers.iter().filter(|server| server.details.cut_off_ms.is_some());
+    let ended: Vec<_> = cut_off.map(Server::epoch).collect();
+    servers.iter().any(|server| server.is_working() && !ended.contains(&server.epoch()))
 }
 
 /// Returns one line for each of `servers` that is not serving or could not be asked, with the
@@ -149,15 +170,14 @@ fn of_named(servers: &[Server]) -> (Availability, String) {
     let (running, down, unknown) =
         (count(State::NotServing), count(State::Down), count(State::Unknown));
     if count(State::Serving) > 0 {
-        let standalone = servers.iter().filter(|server| server.mode() == Some("standalone"));
-        let summary = match standalone.count() {
-            0 => "The ensemble has a quorum. Its member list could not be read, so only the \
-                  servers in --connect are shown."
-                .to_owned(),
-            1 => "This is a standalone server: no other server takes over if it fails.".to_owned(),
-            count => format!("{count} of these servers are standalone: they do not share data."),
+        let summary = match servers.iter().any(|server| server.mode() == Some("standalone")) {
+            true => "This is a standalone server: no other server takes over if it fails.",
+            false => {
+                "The ensemble has a quorum. Its member list could not be read, so only the \
+                      servers in --connect are shown."
+            }
         };
-        return (Availability::Serving, summary);
+        return (Availability::Serving, summary.to_owned());
     }
     if running + down == 0 {
         let summary = "The state is unknown, because no server could be asked. The servers may \

@@ -14,6 +14,7 @@
 //! | [`answers`] | parses the answers of both into the same types |
 //! | [`health`] | decides whether an ensemble is serving, or whether that is unknown |
 //! | [`diagnosis`], [`status`] | finds what is wrong with an ensemble |
+//! | [`situation`] | recognizes a split, a cut-off leader and members that have lost their data |
 //! | [`backup`] | summarizes the state of the continuous backup |
 //! | [`activity`] | measures request rates by operation, path and client |
 //! | [`membership`] | adds and removes members, and transfers leadership |
@@ -41,6 +42,7 @@ pub mod local_process;
 pub mod membership;
 pub mod migrate;
 pub mod recover;
+pub mod situation;
 pub mod status;
 mod tasks;
 pub mod text;

@@ -2,11 +2,12 @@
 
 use serde::Serialize;
 
-use crate::backup::Backup;
+use crate::backup::{self, Backup};
 use crate::diagnosis::{diagnose, ensembles, fsync_p99, lag};
 use crate::ensemble::{Ensemble, Server, unknown_addresses};
-use crate::health::{Health, State, voters_in};
+use crate::health::{Availability, Health, State, any_serves, voters_in};
 use crate::report::SetAside;
+use crate::situation::{Kind, Situation};
 
 /// The status of an ensemble. Its fields are keys of `oxkeeper status -o json`.
 #[derive(Debug, Serialize)]
@@ -35,6 +36,8 @@ pub struct Overview {
     /// Whether the ensemble is serving.
     #[serde(flatten)]
     pub health: Health,
+    /// The state of the whole ensemble that needs an operator, if there is one.
+    pub situation: Option<Kind>,
     /// The servers and their problems.
     #[serde(flatten)]
     pub status: Status,
@@ -46,7 +49,9 @@ impl Overview {
     /// Summarizes and diagnoses an inspected ensemble.
     pub fn of(ensemble: &Ensemble) -> Overview {
         let health = Health::of(ensemble.config.as_ref(), &ensemble.servers);
-        Overview { health, status: Status::of(ensemble), backup: Backup::of(ensemble) }
+        let situation =
+            Situation::of(ensemble.config.as_ref(), &ensemble.servers).map(|it| it.kind);
+        Overview { health, situation, status: Status::of(ensemble), backup: Backup::of(ensemble) }
     }
 }
 
@@ -109,7 +114,7 @@ impl Status {
             config.filter(|config| voters_in(config, servers, &[State::Unknown]).is_empty());
         let ids: Vec<_> = ensembles(ensemble).into_keys().collect();
         Status {
-            serves: servers.iter().any(|server| State::of(server) == State::Serving),
+            serves: any_serves(servers),
             ensemble_id: ids.first().filter(|_| ids.len() == 1).map(|id| (*id).to_owned()),
             margin: config.map(|config| Health::of(Some(config), servers).summary),
             servers: ensemble
@@ -129,6 +134,8 @@ impl Status {
 
 fn hints(ensemble: &Ensemble) -> Vec<String> {
     let mut hints = Vec::new();
+    hints.extend(regaining_the_quorum(ensemble));
+    hints.extend(backup::hint(ensemble));
     hints.extend(unknown_addresses(&ensemble.servers));
     let is_member = |server: &Server| server.serves() && server.mode() != Some("standalone");
     if ensemble.config.is_none() && ensemble.servers.iter().any(is_member) {
@@ -146,6 +153,17 @@ fn hints(ensemble: &Ensemble) -> Vec<String> {
         );
     }
     hints
+}
+
+/// Gives the next step for an ensemble without a quorum whose cause is not known.
+fn regaining_the_quorum(Ensemble { config, servers }: &Ensemble) -> Option<String> {
+    let is_lost = Health::of(config.as_ref(), servers).availability == Availability::NotServing;
+    (is_lost && servers.len() > 1 && Situation::of(config.as_ref(), servers).is_none()).then(|| {
+        "Start the members that are down, and run `oxkeeper check` on the hosts of the others. \
+         Only if the disks of a majority are gone, run `oxkeeper recover` on a remaining member \
+         first. See \"No quorum\" in the manual."
+            .to_owned()
+    })
 }
 
 impl Row {

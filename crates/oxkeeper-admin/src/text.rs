@@ -2,6 +2,8 @@
 
 use oxkeeper_proto::ServerId;
 
+use crate::ensemble::Server;
+
 /// Bytes as `512`, `61K`, `1.2G`, by powers of 1024.
 pub fn bytes(count: u64) -> String {
     let (mut number, mut unit) = (count as f64, "");
@@ -34,6 +36,14 @@ pub fn server_list(ids: &[ServerId]) -> String {
         [] => "no server".to_owned(),
         [one] => format!("server {one}"),
         [most @ .., last] => format!("servers {} and {last}", most.join(", ")),
+    }
+}
+
+/// Lists servers by their ids as [`server_list`] does, or by their names if an id is unknown.
+pub(crate) fn name_list(servers: &[&Server]) -> String {
+    match servers.iter().map(|server| server.id).collect::<Option<Vec<_>>>() {
+        Some(ids) => server_list(&ids),
+        None => servers.iter().map(|server| server.name()).collect::<Vec<_>>().join(" and "),
     }
 }
 

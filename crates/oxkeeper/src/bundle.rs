@@ -186,7 +186,7 @@ fn own_config(args: &BundleArgs) -> Result<(Source, Vec<Property>), String> {
 
 /// States, and metrics at two moments.
 async fn servers(inspector: &Arc<Inspector>, between: Duration) -> Vec<(String, String)> {
-    let ensemble = inspector.look(&inspector.find().await).await;
+    let ensemble = inspector.look_with_outsiders(&mut inspector.find().await).await;
     let first = inspector.ask_all(&ensemble.servers, &METRICS).await;
     let words =
         join_all(ensemble.servers.iter().map(|server| tell(inspector.clone(), server.clone())))

@@ -64,7 +64,8 @@ pub fn run(args: &StatusArgs) -> Result<ExitCode, Failure> {
         match args.watch {
             None => {
                 let activity = Activity::start("Querying the servers");
-                let overview = Overview::of(&inspector.look(&inspector.find().await).await);
+                let mut found = inspector.find().await;
+                let overview = Overview::of(&inspector.look_with_outsiders(&mut found).await);
                 drop(activity);
                 print(&overview, args.output);
                 exit_code(&overview.status)
@@ -95,8 +96,11 @@ async fn watch(inspector: &Arc<Inspector>, format: OutputArgs, pause: Duration) 
         if again.config.is_some() || found.config.is_none() {
             found = again;
         }
-        for _ in 0..REFRESHES_PER_DISCOVERY {
-            let overview = Overview::of(&inspector.look(&found).await);
+        for refresh in 0..REFRESHES_PER_DISCOVERY {
+            let overview = Overview::of(&match refresh {
+                0 => inspector.look_with_outsiders(&mut found).await,
+                _ => inspector.look(&found).await,
+            });
             drop(activity.take());
             if is_terminal && !format.is_json() {
                 output::clear_screen();

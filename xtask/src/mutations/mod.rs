@@ -20,6 +20,7 @@ mod replica;
 mod report;
 mod snapshots;
 mod state;
+mod status;
 mod storage;
 mod zab;
 
@@ -97,6 +98,7 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
     let others = [
         storage::MUTATIONS,
         state::MUTATIONS,
+        status::MUTATIONS,
         replica::MUTATIONS,
         node::MUTATIONS,
         order::MUTATIONS,

@@ -1,47 +1,34 @@
 //! Findings from the members' `oxst` reports: split ensembles, recoveries and differing digests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use oxkeeper_proto::ServerId;
 
 use super::SEE_DIGESTS;
 use crate::ensemble::{Ensemble, Server};
 use crate::report::DigestMismatches;
+use crate::situation::SEE_SPLIT;
 use crate::text::server_list;
-
-/// The advice for members that refuse each other.
-const SEE_SPLIT: &str = "See \"Members belong to different ensembles\" in the manual";
 
 /// The members of each ensemble id, as they report it themselves or as others have heard them.
 pub fn ensembles(ensemble: &Ensemble) -> BTreeMap<&str, Vec<ServerId>> {
-    let reports = || ensemble.servers.iter().filter_map(|server| server.report.as_ref());
-    let mut ids = BTreeMap::new();
-    for foreign in reports().flat_map(|report| &report.foreign_members) {
-        ids.insert(foreign.server_id, Some(foreign.ensemble_id.as_str()));
-    }
-    // A member's own report is newer than what others have heard of it.
-    for report in reports() {
-        ids.extend(report.server_id.map(|id| (id, report.ensemble_id.as_deref())));
-    }
-    let mut ensembles: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (server, id) in ids {
-        id.into_iter().for_each(|id| ensembles.entry(id).or_default().push(server));
-    }
-    ensembles
+    ensembles_among(&ensemble.servers)
 }
 
-/// Describes a split, if the members belong to more than one ensemble.
-pub fn split(ensemble: &Ensemble) -> Option<String> {
-    let ensembles = ensembles(ensemble);
-    let parts: Vec<_> =
-        ensembles.iter().map(|(id, members)| format!("{id} ({})", server_list(members))).collect();
-    (parts.len() > 1).then(|| {
-        format!(
-            "the members are split into {} ensembles with different data: {}. {SEE_SPLIT}",
-            parts.len(),
-            parts.join(", ")
-        )
-    })
+/// As [`ensembles`], for any servers. Servers of different ensembles may have the same id.
+pub(crate) fn ensembles_among(servers: &[Server]) -> BTreeMap<&str, Vec<ServerId>> {
+    let reports = || servers.iter().filter_map(|server| server.report.as_ref());
+    // A member's own report is newer than what others have heard of it.
+    let heard: BTreeMap<_, _> = (reports().flat_map(|report| &report.foreign_members))
+        .filter(|foreign| reports().all(|report| report.server_id != Some(foreign.server_id)))
+        .map(|foreign| (foreign.server_id, foreign.ensemble_id.as_str()))
+        .collect();
+    let own = reports().filter_map(|report| report.server_id.zip(report.ensemble_id.as_deref()));
+    let mut ensembles: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (server, id) in own.chain(heard).collect::<BTreeSet<_>>() {
+        ensembles.entry(id).or_default().push(server);
+    }
+    ensembles
 }
 
 /// Why a member does not serve, if the reason is a recovery or another ensemble.

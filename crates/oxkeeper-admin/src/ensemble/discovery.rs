@@ -223,7 +223,7 @@ impl Inspector {
 
     /// Reads the configuration from `server`. `conf` is tried first, because a session costs two
     /// transactions. A session needs no whitelist, though.
-    async fn config(&self, server: &HostPort) -> Option<EnsembleConfig> {
+    pub(super) async fn config(&self, server: &HostPort) -> Option<EnsembleConfig> {
         if let Some(conf) = self.conf(server).await.filter(|conf| conf.contains("serverId=")) {
             return EnsembleConfig::parse(answers::membership(&conf)?).ok();
         }

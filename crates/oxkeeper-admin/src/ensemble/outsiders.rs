@@ -1,0 +1,94 @@
+//! Finds the other side of a split, which the member list of one side may leave out.
+//!
+//! A named address that is not in the member list is usually harmless: another name of a member, a
+//! load balancer, or a server that is joining. It is shown only if it belongs to another history.
+
+use std::sync::Arc;
+
+use oxkeeper_proto::ensemble::EnsembleConfig;
+
+use super::{Ensemble, Inspector, Server};
+use crate::situation::refuses_leader;
+use crate::tasks::join_all;
+
+impl Inspector {
+    /// As [`Inspector::look`], but also looks for servers with another leader or other data that
+    /// the member list does not have. They are appended to `found`, and to the result.
+    pub async fn look_with_outsiders(self: &Arc<Self>, found: &mut Ensemble) -> Ensemble {
+        let named = &self.connect.servers;
+        // A single named server is the one that has supplied the member list.
+        let unlisted = (named.iter().cloned().map(Server::at))
+            .filter(|server| named.len() > 1 && !has_address_of(found, server))
+            .map(|server| self.clone().introduce(server));
+        let (seen, unlisted) = tokio::join!(self.look(found), join_all(unlisted));
+        let seen = Arc::new(seen);
+        let doubtful = seen.servers.iter().filter(|server| may_follow_another(server, &seen));
+        let asked = (unlisted.into_iter().chain(doubtful.cloned()))
+            .map(|server| self.clone().other_side(server, seen.clone()));
+        for server in join_all(asked).await.into_iter().flatten() {
+            if !has_address_of(found, &server) {
+                let Server { id, address, .. } = server;
+                found.servers.push(Server { id, address, ..Server::default() });
+            }
+        }
+        match found.servers.len() == seen.servers.len() {
+            true => Arc::unwrap_or_clone(seen),
+            false => self.look(found).await,
+        }
+    }
+
+    /// Returns the servers on the side of `server`, or none if that is the side of `seen`.
+    async fn other_side(self: Arc<Self>, server: Server, seen: Arc<Ensemble>) -> Vec<Server> {
+        let (Some(ours), Some(address)) = (&seen.config, &server.address) else {
+            return Vec::new();
+        };
+        if server.mode() == Some("standalone") {
+            return vec![server];
+        }
+        let is_unlisted = |it: &Server| it.id.is_some_and(|id| !ours.servers.contains_key(&id));
+        if server.serves()
+            && let Some(theirs) = self.config(address).await
+            && (are_disjoint(ours, &theirs) || !ours.servers.keys().eq(theirs.servers.keys()))
+        {
+            let is_separate = are_disjoint(ours, &theirs);
+            let mut side = self.introduce_all(&self.members(theirs, address.clone()).await).await;
+            side.retain(|it| it.is_known() && (is_separate || is_unlisted(it)));
+            // Member lists also differ during a rolling change, but then there is one leader.
+            if side.iter().any(Server::leads) {
+                return side;
+            }
+        }
+        let id = |it: &Server| it.report.as_ref()?.ensemble_id.clone();
+        let ids: Vec<_> = seen.servers.iter().filter_map(id).collect();
+        let is_foreign = id(&server).is_some_and(|id| !ids.is_empty() && !ids.contains(&id));
+        let is_rival = server.leads() || refuses_leader(&server, &seen.servers);
+        Vec::from_iter((is_foreign || (is_rival && is_unlisted(&server))).then_some(server))
+    }
+}
+
+fn has_address_of(ensemble: &Ensemble, server: &Server) -> bool {
+    ensemble.servers.iter().any(|known| known.address == server.address)
+}
+
+/// Whether there is a sign that `server` follows another leader than the one of `seen`.
+fn may_follow_another(server: &Server, seen: &Ensemble) -> bool {
+    let follows = |server: &Server| server.mode() == Some("follower");
+    let Some(leader) = seen.leader().filter(|_| follows(server)) else { return false };
+    if server.details.leader.is_some() {
+        return server.details.leader != leader.id;
+    }
+    let followers = seen.servers.iter().filter(|server| follows(server)).count() as u64;
+    match leader.metrics.count("synced_followers") {
+        Some(synced) => synced < followers,
+        None => leader.summary.zxid.is_some() && leader.summary.zxid != server.summary.zxid,
+    }
+}
+
+/// Whether two member lists share no quorum address, as those of an ensemble and its clone.
+fn are_disjoint(one: &EnsembleConfig, other: &EnsembleConfig) -> bool {
+    let addresses = |config: &EnsembleConfig| -> Vec<_> {
+        config.servers.values().flat_map(|spec| spec.quorum_addresses()).collect()
+    };
+    let others = addresses(other);
+    !addresses(one).iter().any(|address| others.contains(address))
+}

@@ -1,0 +1,296 @@
+//! Names a state of the whole ensemble in which counting the serving members would mislead, and
+//! gives the next step.
+//!
+//! Apache ZooKeeper tells only its role and its zxid, and nothing while it does not serve. Each
+//! rule therefore needs positive evidence, and a missing answer never triggers one.
+
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::ensemble::EnsembleConfig;
+use serde::Serialize;
+
+use crate::diagnosis::ensembles_among;
+use crate::ensemble::{Server, Unreachable};
+use crate::health::{State, voters_in};
+use crate::text::{name_list, server_list};
+
+const SEE_LEADERS: &str = "See \"Two leaders, or a leader that is cut off\" in the manual";
+const SEE_MAJORITY: &str = "See \"A majority has lost its data\" in the manual";
+/// The advice for members that refuse each other.
+pub(crate) const SEE_SPLIT: &str = "See \"Members belong to different ensembles\" in the manual";
+
+/// The kind of a [`Situation`]. It is the key `situation` of `oxkeeper status -o json`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Kind {
+    /// The servers have different ensemble ids, or one of them is standalone.
+    Split,
+    /// Several servers lead, and each may have a quorum.
+    TwoLeaders,
+    /// A server still reports that it leads, but no quorum follows it.
+    CutOffLeader,
+    /// A member has a newer history than the leader, and does not follow it.
+    RefusedLeader,
+    /// So many members are empty that the others are no quorum.
+    LostMajority,
+    /// No server is serving, and some members are empty.
+    EmptyMembers,
+}
+
+/// A state of the whole ensemble that needs an operator.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Situation {
+    /// The kind of the situation.
+    pub kind: Kind,
+    /// The conclusion, in whole sentences.
+    pub summary: String,
+    /// The evidence and the next step, in the form of a problem of the ensemble.
+    pub advice: String,
+}
+
+impl Situation {
+    /// Returns the most serious situation that the answers of `servers` show.
+    pub fn of(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<Situation> {
+        different_ids(servers)
+            .or_else(|| standalone(servers))
+            .or_else(|| two_leaders(config, servers))
+            .or_else(|| cut_off_leader(config, servers))
+            .or_else(|| refused_leader(servers))
+            .or_else(|| empty_members(config, servers))
+    }
+}
+
+fn different_ids(servers: &[Server]) -> Option<Situation> {
+    let parts: Vec<_> = (ensembles_among(servers).iter())
+        .map(|(id, members)| format!("{id} ({})", server_list(members)))
+        .collect();
+    let leaders: Vec<_> = servers.iter().filter(|server| server.leads()).collect();
+    let danger = match leaders.len() {
+        0 => "No leader was found.".to_owned(),
+        1 => "The side that serves clients may have the wrong data.".to_owned(),
+        count => format!("There are {count} leaders: {}.", name_list(&leaders)),
+    };
+    (parts.len() > 1).then(|| Situation {
+        kind: Kind::Split,
+        summary: format!("The ensemble is split: its members have different data. {danger}"),
+        advice: format!(
+            "the members are split into {} ensembles with different data: {}. Compare ZXID and \
+             ZNODES, and stop the side with the wrong data. If the other side has no quorum, run \
+             `oxkeeper recover` on one of its members. {SEE_SPLIT}",
+            parts.len(),
+            parts.join(", ")
+        ),
+    })
+}
+
+fn standalone(servers: &[Server]) -> Option<Situation> {
+    let (alone, others): (Vec<_>, Vec<_>) = servers.iter().partition(|server| {
+        server.mode() == Some("standalone") || server.unreachable == Some(Unreachable::Standalone)
+    });
+    let has_member = others.iter().any(|server| server.is_working() || server.report.is_some());
+    let summary = match alone.len() {
+        0 => return None,
+        1 if !has_member => return None,
+        1 => "The servers are split: one is standalone, and shares no data with the others.".into(),
+        count => format!("{count} of these servers are standalone: they do not share data."),
+    };
+    let advice = format!(
+        "the servers are split, with {} in standalone mode. If they are meant to be one ensemble, \
+         keep clients away from the side with the wrong data, and restart the standalone server \
+         with the member list. If it has the right data and does not join, run `oxkeeper recover` \
+         on it. See \"Growing a standalone server\" in the manual",
+        name_list(&alone)
+    );
+    Some(Situation { kind: Kind::Split, summary, advice })
+}
+
+fn two_leaders(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<Situation> {
+    let leaders: Vec<_> = servers.iter().filter(|server| server.leads()).collect();
+    let unrefuted = leaders.iter().filter(|leader| leader.details.cut_off_ms.is_none());
+    if unrefuted.count() < 2 {
+        return None;
+    }
+    let describe = |leader: &&Server| {
+        let epoch = leader.epoch().map(|epoch| format!(" in epoch {epoch}"));
+        let voters = Some(&leader.details.voters).filter(|voters| !voters.is_empty());
+        let voters = voters.map(|voters| format!(" with {} as voters", server_list(voters)));
+        format!(
+            "{} leads{}{}",
+            leader.name(),
+            epoch.unwrap_or_default(),
+            voters.unwrap_or_default()
+        )
+    };
+    let lists: Vec<_> =
+        leaders.iter().map(|it| &it.details.voters).filter(|it| !it.is_empty()).collect();
+    let has_outsiders = config.is_some_and(|config| config.servers.len() < servers.len());
+    let cause = match has_outsiders || lists.windows(2).any(|pair| pair[0] != pair[1]) {
+        true => {
+            "Their member lists differ, so each can acknowledge writes that the other lacks. \
+                 Compare"
+        }
+        false => {
+            "The leader of the older epoch may be cut off, and then steps down within \
+                  syncLimit. If this persists, compare"
+        }
+    };
+    Some(Situation {
+        kind: Kind::TwoLeaders,
+        summary: format!(
+            "The ensemble is split: there are {} leaders, and their clients may see different data.",
+            leaders.len()
+        ),
+        advice: format!(
+            "{}. {cause} the sides with `oxkeeper members --connect ADDRESS` for each leader, and \
+             stop the wrong side. {SEE_LEADERS}",
+            leaders.iter().map(describe).collect::<Vec<_>>().join("; ")
+        ),
+    })
+}
+
+fn cut_off_leader(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<Situation> {
+    let leaders = || servers.iter().filter(|server| server.leads());
+    let admitted = leaders().find_map(|leader| {
+        let seconds = leader.details.cut_off_ms? / 1000;
+        Some((leader, format!("no quorum has answered it for {seconds}s")))
+    });
+    let (leader, evidence) = admitted
+        .or_else(|| leaders().find_map(|it| Some((it, why_deserted(it, config, servers)?))))?;
+    let name = leader.name();
+    let successor = leaders().find(|it| it.id != leader.id && it.details.cut_off_ms.is_none());
+    let successor = successor.map(|it| format!(" The new leader is {}.", it.name()));
+    Some(Situation {
+        kind: Kind::CutOffLeader,
+        summary: format!(
+            "A leader is cut off from its quorum: the clients of {name} cannot write, and may read \
+             old data.{}",
+            successor.unwrap_or_default()
+        ),
+        advice: format!(
+            "{name} reports that it is the leader, but {evidence}. It should step down within \
+             syncLimit. Run `oxkeeper check` on its host to see which members it reaches. \
+             {SEE_LEADERS}"
+        ),
+    })
+}
+
+/// Returns the evidence from other members that no quorum follows `leader`.
+fn why_deserted(
+    leader: &Server,
+    config: Option<&EnsembleConfig>,
+    servers: &[Server],
+) -> Option<String> {
+    let ahead = newer_than(leader, servers.iter().filter(|server| server.is_working()));
+    if !ahead.is_empty() {
+        return Some(format!("a newer epoch has begun on {}", name_list(&ahead)));
+    }
+    // A refused connection is no evidence, because the address may be wrong.
+    let idle = voters_in(config?, servers, &[State::NotServing]);
+    let is_joining = servers.iter().any(is_synchronizing);
+    (!is_joining && !config?.is_quorum(|id| !idle.contains(&id)))
+        .then(|| format!("it is not followed by {}", server_list(&idle)))
+}
+
+fn newer_than<'a>(leader: &Server, servers: impl Iterator<Item = &'a Server>) -> Vec<&'a Server> {
+    servers.filter(|server| leader.epoch().is_some() && leader.epoch() < server.epoch()).collect()
+}
+
+fn is_synchronizing(server: &Server) -> bool {
+    let reported = server.report.as_ref().and_then(|report| report.phase.as_deref());
+    server.phase.as_deref().or(reported) == Some("synchronization")
+}
+
+fn is_in_recovery(server: &Server) -> bool {
+    server.report.as_ref().is_some_and(|report| report.recovering || report.overruled)
+}
+
+/// Whether `server` stays away from the leader because its own history has a newer epoch.
+pub(crate) fn refuses_leader(server: &Server, servers: &[Server]) -> bool {
+    let epoch = servers.iter().filter(|it| it.is_working()).filter_map(Server::epoch).max();
+    let is_waiting = State::of(server) == State::NotServing && !is_synchronizing(server);
+    let has_leader = servers.iter().any(|it| it.leads() && it.epoch().is_some());
+    has_leader && is_waiting && !is_in_recovery(server) && epoch < server.epoch()
+}
+
+fn refused_leader(servers: &[Server]) -> Option<Situation> {
+    let refusing: Vec<_> = servers.iter().filter(|it| refuses_leader(it, servers)).collect();
+    let newest = survivor(refusing.iter().copied())?.name();
+    Some(Situation {
+        kind: Kind::RefusedLeader,
+        summary: format!(
+            "The ensemble is split: the leader serves an older history than that of {}.",
+            name_list(&refusing)
+        ),
+        advice: format!(
+            "the serving members may have lost their data or started from old copies, so {newest} \
+             may hold the only copy of acknowledged writes. To continue from it, stop the serving \
+             members, move their version-2 directories away, and run `oxkeeper recover` on \
+             {newest}. {SEE_MAJORITY}"
+        ),
+    })
+}
+
+/// Returns the server that reports the newest data.
+fn survivor<'a>(servers: impl Iterator<Item = &'a Server>) -> Option<&'a Server> {
+    servers
+        .filter(|server| server.report.is_some() && !server.is_empty())
+        .max_by_key(|server| (server.epoch(), server.report.as_ref().map(|report| report.zxid)))
+}
+
+fn empty_members(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<Situation> {
+    let empty: Vec<_> = servers.iter().filter(|it| it.is_empty()).filter_map(|it| it.id).collect();
+    let is_resolving = |it: &Server| it.is_working() || is_synchronizing(it) || is_in_recovery(it);
+    if empty.is_empty() || servers.iter().any(is_resolving) {
+        return None;
+    }
+    let verb = if empty.len() == 1 { "is" } else { "are" };
+    let fact = format!("{} {verb} empty", server_list(&empty));
+    let survivor = survivor(servers.iter());
+    if let Some(survivor) = survivor.filter(|it| prevent_quorum(&empty, it, config, servers)) {
+        return Some(Situation {
+            kind: Kind::LostMajority,
+            summary: format!("A majority has lost its data: {fact}, so there is no quorum."),
+            advice: format!(
+                "no leader is elected, because the empty members may have acknowledged writes that \
+                 the others lack. If their volumes are only missing, mount them. Otherwise start \
+                 every member that has data, and run `oxkeeper recover` on {}, which has the \
+                 newest data found. {SEE_MAJORITY}",
+                survivor.name()
+            ),
+        });
+    }
+    let advice = match survivor {
+        Some(survivor) => format!(
+            "an empty member cannot stand in for one that has data. Start the other members. Only \
+             if their data is lost too, run `oxkeeper recover` on {}. {SEE_MAJORITY}",
+            survivor.name()
+        ),
+        None => format!(
+            "no member that answers reports any data. If the ensemble is new, start the other \
+             members. Otherwise start those with data first. If they are a minority, run \
+             `oxkeeper recover` on one of them, and if there is none, `oxkeeper backup restore`. \
+             {SEE_MAJORITY}"
+        ),
+    };
+    let summary = format!("No leader was found, and {fact}.");
+    Some(Situation { kind: Kind::EmptyMembers, summary, advice })
+}
+
+/// Whether the members that are not `empty` are too few for a quorum.
+fn prevent_quorum(
+    empty: &[ServerId],
+    survivor: &Server,
+    config: Option<&EnsembleConfig>,
+    servers: &[Server],
+) -> bool {
+    match (config, &survivor.details.voters[..]) {
+        (Some(config), _) => !config.is_quorum(|id| !empty.contains(&id)),
+        // Release 0.2.0 does not list the voters, so the named servers stand for them.
+        (None, []) => servers.len() < 2 * empty.len(),
+        (None, voters) => voters.len() <= 2 * voters.iter().filter(|id| empty.contains(id)).count(),
+    }
+}
+
+#[cfg(test)]
+mod tests;
