@@ -96,8 +96,12 @@ impl Suites<'_> {
                 }
             }
         }
-        let files = ["deploy/tests/alerts.yaml", "deploy/tests/backup_alerts.yaml"];
-        let alerts = command("promtool", &["test", "rules", files[0], files[1]]);
+        let files = [
+            "deploy/tests/alerts.yaml",
+            "deploy/tests/backup_alerts.yaml",
+            "deploy/tests/backup_problem_alerts.yaml",
+        ];
+        let alerts = command("promtool", &["test", "rules", files[0], files[1], files[2]]);
         jobs.push(Job::new(Stage::Deploy, "alerts", alerts));
         let folder = "deploy/kubernetes";
         let steps = python(&["unittest", "discover", "-q", "-s", folder, "-t", folder]);

@@ -199,7 +199,106 @@ groups:
       description: A server that cannot write its log exits, and cannot start until there is free space.
       runbook: docs/operations.md, "A disk is full"
 - name: zookeeper-backup
+  interval: 15s
   rules:
+  - alert: ZooKeeperBackupNotRestorable
+    # The servers wait for a few upload intervals before they report a problem, so these alerts hardly
+    # wait. Only the process that uploads can overrule a report, because the others may be out of date.
+    expr: |
+      max by (namespace) (backup_problem{job="zk", key="not_restorable"}) == 1
+        unless on (namespace) (backup_problem{job="zk", key="not_restorable"} == 0
+          and ignoring (key) backup_uploading{job="zk"} == 1)
+    for: 15s
+    labels:
+      severity: critical
+    annotations:
+      summary: The backup of the ensemble in {{ $labels.namespace }} cannot be restored.
+      description: No complete chain of the current history is known in the store.
+      runbook: docs/operations.md, "The backup is not restorable"
+  - alert: ZooKeeperBackupStalled
+    expr: |
+      max by (namespace) (backup_problem{job="zk", key="behind"}) == 1
+        unless on (namespace) (backup_problem{job="zk", key="behind"} == 0
+          and ignoring (key) backup_uploading{job="zk"} == 1)
+    for: 15s
+    labels:
+      severity: critical
+    annotations:
+      summary: The backup of the ensemble in {{ $labels.namespace }} has stalled.
+      description: Writes do not reach the store, or the store does not answer.
+      runbook: docs/operations.md, "The backup is behind"
+  - alert: ZooKeeperBackupNoUploader
+    # A process that is down exports nothing, so this looks for the series of the last week.
+    expr: |
+      max by (namespace) (last_over_time(backup_uploading{job="zk"}[7d]))
+        unless on (namespace) (backup_uploading{job="zk"} unless backup_waiting{job="zk"} == 1)
+    for: 30s
+    labels:
+      severity: critical
+    annotations:
+      summary: The backup of the ensemble in {{ $labels.namespace }} has no uploader.
+      description: Every process with a backup is down, has no quorum, or cannot open the store.
+      runbook: docs/operations.md, "The backup has no uploader"
+  - alert: ZooKeeperBackupHistoryLost
+    expr: max by (namespace) (backup_problem{job="zk", key="history_lost"}) == 1
+    labels:
+      severity: critical
+    annotations:
+      summary: The backup of the ensemble in {{ $labels.namespace }} has lost its earlier history.
+      description: The store was emptied, or is not mounted.
+      runbook: docs/operations.md, "The backup has lost its history"
+  - alert: ZooKeeperBackupOtherHistory
+    expr: max by (namespace) (backup_problem{job="zk", key="other_history"}) == 1
+    labels:
+      severity: warning
+    annotations:
+      summary: The backup of the ensemble in {{ $labels.namespace }} shares its store with another history.
+      description: A clone or a restored ensemble has used the same URL.
+      runbook: docs/operations.md, "The backup has another history"
+  - alert: ZooKeeperBackupSnapshotOld
+    expr: max by (namespace) (backup_problem{job="zk", key="old_snapshot"}) == 1
+    labels:
+      severity: warning
+    annotations:
+      summary: The backup of the ensemble in {{ $labels.namespace }} has an old snapshot.
+      description: A restore takes ever longer, and the newest chain cannot be pruned.
+      runbook: docs/operations.md, "The backup has an old snapshot"
+  - alert: ZooKeeperBackupPruneFailing
+    expr: max by (namespace) (backup_problem{job="zk", key="prune_failing"}) == 1
+    labels:
+      severity: warning
+    annotations:
+      summary: The backup of the ensemble in {{ $labels.namespace }} cannot be pruned.
+      description: The store keeps growing, and uploads stop when it is full.
+      runbook: docs/operations.md, "The backup is not pruned"
+  - alert: ZooKeeperBackupVerificationFailing
+    expr: max by (namespace) (backup_problem{job="zk", key="verify_failing"}) == 1
+    labels:
+      severity: warning
+    annotations:
+      summary: The backup of the ensemble in {{ $labels.namespace }} could not be verified.
+      description: The log of the uploading member has the error.
+      runbook: docs/operations.md, "The backup is not verified"
+  - alert: ZooKeeperBackupClockJump
+    expr: max by (namespace) (backup_problem{job="zk", key="clock_jump"}) == 1
+    labels:
+      severity: warning
+    annotations:
+      summary: The backup of the ensemble in {{ $labels.namespace }} has times that disagree with the clock.
+      description: Restore by zxid if a restore by time is refused.
+      runbook: docs/operations.md, "The backup has wrong times"
+  - alert: ZooKeeperBackupMemberDisagrees
+    expr: |
+      max by (namespace, pod) (backup_problem{job="zk", key=~"not_restorable|behind"} == 1
+        and on (namespace, key) (backup_problem{job="zk"} == 0
+          and ignoring (key) backup_uploading{job="zk"} == 1))
+    for: 1m
+    labels:
+      severity: warning
+    annotations:
+      summary: "{{ $labels.pod }} does not see a current backup, although another member uploads."
+      description: It may be unable to take over. Its log has the cause.
+      runbook: docs/operations.md, "The backup is behind"
   - alert: ZooKeeperBackupBehind
     # Each member reports what it last read from the store, so the newest report counts. An idle
     # ensemble renews the time every 12 upload intervals, and 0 means that nothing can be restored.
