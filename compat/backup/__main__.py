@@ -16,7 +16,7 @@ from pathlib import Path
 
 import harness
 
-from .bench import damage, lost_disks, outage, overhead, points, size
+from .bench import damage, detection, lost_disks, outage, overhead, points, size
 
 BENCHMARKS = {
     "points": points,
@@ -25,6 +25,7 @@ BENCHMARKS = {
     "outage": outage,
     "size": size,
     "damage": damage,
+    "detection": detection,
 }
 
 
