@@ -9,7 +9,7 @@ use serde::Serialize;
 use self::advice::{BEHIND, NOT_RESTORABLE};
 use crate::ensemble::{Ensemble, Server};
 use crate::report::{BackupReport, HexZxid};
-use crate::text::{bytes, counted, name_list};
+use crate::text::{bytes, counted, join_names, name_list};
 
 /// An upload is overdue after this many intervals. An idle ensemble writes a manifest every 12,
 /// and a member that stands by reads it as often.
@@ -178,7 +178,7 @@ impl Backup {
         let mut found = Vec::new();
         let is_working = self.uploader.is_some() && self.upload_age_ms.is_some();
         for (name, reporters) in &self.reported {
-            let reporters = reporters.join(" and ");
+            let reporters = join_names(reporters);
             found.push(match name.as_str() {
                 NOT_RESTORABLE | BEHIND if is_working => format!(
                     "the backup is being uploaded, but its current state is not confirmed by \

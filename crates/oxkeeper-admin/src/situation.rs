@@ -4,6 +4,8 @@
 //! Apache ZooKeeper tells only its role and its zxid, and nothing while it does not serve. Each
 //! rule therefore needs positive evidence, and a missing answer never triggers one.
 
+use std::collections::BTreeSet;
+
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use serde::Serialize;
@@ -56,6 +58,7 @@ impl Situation {
             .or_else(|| standalone(servers))
             .or_else(|| two_leaders(config, servers))
             .or_else(|| cut_off_leader(config, servers))
+            .or_else(|| unseen_leader(servers))
             .or_else(|| refused_leader(servers))
             .or_else(|| empty_members(config, servers))
     }
@@ -145,6 +148,21 @@ fn two_leaders(config: Option<&EnsembleConfig>, servers: &[Server]) -> Option<Si
             "{}. {cause} the sides with `oxkeeper members --connect ADDRESS` for each leader, and \
              stop the wrong side. {SEE_LEADERS}",
             leaders.iter().map(describe).collect::<Vec<_>>().join("; ")
+        ),
+    })
+}
+
+/// Finds a second leader that could not be asked, from the reports of its followers.
+fn unseen_leader(servers: &[Server]) -> Option<Situation> {
+    let voting = servers.iter().filter(|it| it.leads() || it.mode() == Some("follower"));
+    let leaders: BTreeSet<_> = voting.filter_map(|server| server.details.leader).collect();
+    (leaders.len() > 1).then(|| Situation {
+        kind: Kind::TwoLeaders,
+        summary: "The ensemble is split: its members follow different leaders.".to_owned(),
+        advice: format!(
+            "the members name {} as their leaders. Run `oxkeeper status` again with every server \
+             in --connect. {SEE_LEADERS}",
+            server_list(&Vec::from_iter(leaders))
         ),
     })
 }

@@ -39,11 +39,19 @@ pub fn server_list(ids: &[ServerId]) -> String {
     }
 }
 
+/// Joins names with commas, and the last two with `and`.
+pub(crate) fn join_names(names: &[String]) -> String {
+    match names {
+        [most @ .., last] if !most.is_empty() => format!("{} and {last}", most.join(", ")),
+        _ => names.concat(),
+    }
+}
+
 /// Lists servers by their ids as [`server_list`] does, or by their names if an id is unknown.
 pub(crate) fn name_list(servers: &[&Server]) -> String {
     match servers.iter().map(|server| server.id).collect::<Option<Vec<_>>>() {
         Some(ids) => server_list(&ids),
-        None => servers.iter().map(|server| server.name()).collect::<Vec<_>>().join(" and "),
+        None => join_names(&servers.iter().map(|server| server.name()).collect::<Vec<_>>()),
     }
 }
 

@@ -89,3 +89,10 @@ fn a_cut_off_leader_and_its_followers_do_not_count_as_serving() {
         assert_eq!((situation, status.serves), (Some(Kind::CutOffLeader), serves));
     }
 }
+
+#[test]
+fn a_follower_reveals_a_leader_that_cannot_be_asked() {
+    let mut found = ensemble("leader 2 a, follower 2 a, follower 2 a");
+    (found.servers[0].details.leader, found.servers[2].details.leader) = (Some(1), Some(5));
+    assert_eq!(Overview::of(&found).situation, Some(Kind::TwoLeaders));
+}
