@@ -228,14 +228,14 @@ def _deny(requests: str) -> Callable[[Scene], None]:
 SNAPSHOT_PART = r".*/snapshot\..*\.part"
 FAULTS = {
     "emptied store": Fault(
-        lambda scene: scene.bucket.objects.clear(), "disappeared", "has lost its earlier", "history_lost", "HistoryLost"
+        lambda scene: scene.bucket.objects.clear(), "has lost", "has lost its earlier", "history_lost", "HistoryLost"
     ),
     "deleted object": Fault(
         _delete_snapshot_part, "missing", "is not restorable|damaged", "not_restorable|damaged", "NotRestorable|Damaged"
     ),
     "missing mount": Fault(
         lambda scene: shutil.move(scene.backup.folder, scene.directory / "unmounted"),
-        "disappeared|mount",
+        "is not restorable",
         "is not restorable|has lost its earlier",
         "not_restorable|history_lost",
         "NotRestorable|HistoryLost",
@@ -244,10 +244,11 @@ FAULTS = {
     "store too slow for a snapshot": Fault(
         _hang(f"PUT {SNAPSHOT_PART}"), "restor", "is not restorable", "not_restorable", "NotRestorable", is_initial=True
     ),
-    "hanging store": Fault(_hang(".*"), "backup", "backup is behind", "behind", "Stalled"),
+    "hanging store": Fault(_hang(".*"), "backup (is behind|has failed)", "backup is behind", "behind", "Stalled"),
+    "store denies access": Fault(_deny(".*"), "backup has failed", "backup is behind", "behind", "Stalled"),
     "old snapshot": Fault(
         _deny(f"PUT {SNAPSHOT_PART}"),
-        "snapshot",
+        "needed a new snapshot",
         "has an old snapshot",
         "old_snapshot",
         "SnapshotOld",

@@ -17,7 +17,9 @@ def test_a_fault_is_reported(name, tmp_path):
     def is_reported():
         scene.write()
         time.sleep(0.1)
-        for place in [place for place, check in missing.items() if check()]:
+        # One place at a time, so that the costly `status` runs last.
+        place = next(iter(missing))
+        if missing[place]():
             del missing[place]
         return not missing
 

@@ -1,7 +1,8 @@
 """Measures the seconds until the log, `status`, a metric and an alert report each fault of a backup.
 
 Each fault has three servers of its own, and all run in parallel. A real Prometheus evaluates the shipped rules.
-A fault of snapshots or prunes counts from the first request that it affects.
+A fault of snapshots or prunes counts from the first request that it affects. `status` is costly to poll, so it is run
+only once the metric shows the fault, and its figure is an upper bound.
 """
 
 import argparse
@@ -82,6 +83,12 @@ def measure(name: str, scene: Scene, port: int, args: argparse.Namespace) -> lis
             scene.write()
         time.sleep(POLL_S)
 
+    def watch(place: str, deadline: float) -> None:
+        while place not in seen and time.monotonic() < deadline:
+            if (place != "status" or "metric" in seen) and checks[place]():
+                seen[place] = time.monotonic()
+            time.sleep(POLL_S)
+
     with scene.running():
         if not fault.is_initial:
             # Prometheus must have seen the healthy backup, and the fault comes at any point between two scrapes.
@@ -91,9 +98,12 @@ def measure(name: str, scene: Scene, port: int, args: argparse.Namespace) -> lis
             assert not re.search("backup (is|has)", status := scene.status()), f"{name}, before the fault:\n{status}"
         scene.inject()
         began = time.monotonic()
-        while len(seen) < len(checks) and time.monotonic() < began + args.seconds:
-            seen |= {place: time.monotonic() for place, check in checks.items() if place not in seen and check()}
-            pause()
+        with ThreadPoolExecutor(len(checks)) as pool:
+            watchers = [pool.submit(watch, place, began + args.seconds) for place in checks]
+            while not all(watcher.done() for watcher in watchers):
+                pause()
+        for watcher in watchers:
+            watcher.result()
         if fault.is_scheduled:
             began = scene.bucket.first_hit or began
         cells = dict.fromkeys(checks, NEVER) | {place: f"{at - began:.0f}" for place, at in seen.items()}
