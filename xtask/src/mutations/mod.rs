@@ -23,6 +23,7 @@ mod report;
 mod restore;
 mod snapshots;
 mod state;
+mod status;
 mod storage;
 mod timelines;
 mod zab;
@@ -101,6 +102,7 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
     let others = [
         storage::MUTATIONS,
         state::MUTATIONS,
+        status::MUTATIONS,
         replica::MUTATIONS,
         node::MUTATIONS,
         order::MUTATIONS,
