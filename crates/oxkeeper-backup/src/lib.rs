@@ -18,15 +18,19 @@
 //! | [`object`] | compresses, encrypts, names and checks objects |
 //! | [`upload`] | the uploader, and single snapshots |
 //! | [`select`] | finds the timeline and the zxid that a user means |
+//! | [`jumps`] | the recorded jumps of the leader's clock |
+//! | [`age`] | measures the age of snapshots without a wall clock |
 //! | [`read`] | streams snapshots and transactions from the store |
 //! | [`replay`] | builds the tree at a zxid |
 //! | [`restore`] | turns that tree into a data directory |
 //! | [`verify`] | checks chains, and records the result |
 //! | [`retention`] | removes what the retention window no longer needs |
 
+pub mod age;
 pub mod catalog;
 mod error;
 pub mod health;
+pub mod jumps;
 pub mod manifest;
 pub mod object;
 pub mod origin;

@@ -3,9 +3,12 @@
 //! An object that no manifest names is not part of the backup. Source:
 //! `docs/spec/backup-format.md` 2.
 
+use std::collections::BTreeMap;
+
 use oxkeeper_proto::Zxid;
 use serde::{Deserialize, Serialize};
 
+use crate::jumps::{LeaderClock, is_clearly_before};
 use crate::object::{Object, sha256};
 use crate::origin::Origin;
 use crate::{Error, FORMAT_VERSION};
@@ -34,6 +37,10 @@ pub struct Manifest {
     pub gap_ms: Option<i64>,
     /// The ranges, oldest first.
     pub ranges: Vec<Range>,
+    /// The least age of each snapshot at the last upload, by the name of its index; see
+    /// [`crate::age`]. Releases before 0.3.0 neither write nor keep the ages.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub ages_ms: BTreeMap<String, u64>,
     /// The settings of the last uploader. Releases before 0.3.0 neither write nor keep them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<Policy>,
@@ -78,6 +85,9 @@ pub struct Range {
     pub complete_ms: i64,
     /// The latest figures of the server's own tree, for verification.
     pub recorded: Option<Recorded>,
+    /// The record of the leader's clock. Releases before 0.3.0 neither write nor keep it.
+    #[serde(default)]
+    pub clock: LeaderClock,
 }
 
 /// The end of a range, which the next upload must continue.
@@ -180,15 +190,29 @@ impl Range {
 
     /// The earliest time that is certain to be restorable.
     pub fn from_ms(&self) -> i64 {
+        self.began_ms().min(self.to_ms())
+    }
+
+    /// The time of the first state. It is later than [`Range::to_ms`] if the clock was set back.
+    pub(crate) fn began_ms(&self) -> i64 {
         let first = self.first();
         let exact = self.logs.iter().position(|log| first.exact_from <= log.last);
         let latest = exact.and_then(|at| self.logs[..=at].iter().map(|log| log.latest_ms).max());
-        latest.map_or(first.taken_ms, |latest| latest.min(first.taken_ms)).min(self.to_ms())
+        latest.map_or(first.taken_ms, |latest| latest.min(first.taken_ms))
     }
 
     /// The latest time that can be restored.
     pub fn to_ms(&self) -> i64 {
-        self.logs.iter().map(|log| log.latest_ms).fold(self.complete_ms, i64::max)
+        self.latest_ms().map_or(self.complete_ms, |latest_ms| latest_ms.max(self.complete_ms))
+    }
+
+    /// The latest time of a transaction since the leader's clock was last set back.
+    pub(crate) fn latest_ms(&self) -> Option<i64> {
+        self.clock.latest_ms.or_else(|| {
+            let last_ms = self.logs.last()?.latest_ms;
+            let times = self.logs.iter().map(|log| log.latest_ms);
+            times.filter(|time_ms| !is_clearly_before(last_ms, *time_ms)).max()
+        })
     }
 
     /// The bytes of its snapshots and logs in the store.

@@ -1,12 +1,17 @@
 //! Removes what the retention window no longer needs.
 //!
 //! The manifest is changed first, and objects are deleted afterwards, so an interrupted run leaves
-//! only garbage, which the next one deletes. Source: `docs/spec/backup-format.md` 6.
+//! only garbage, which the next one deletes. Only a store that refuses the manifest gets the
+//! opposite order. Source: `docs/spec/backup-format.md` 6.
+
+mod full_store;
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use self::full_store::Obsolete;
 use crate::catalog::{self, folder};
+use crate::jumps::{LeaderClock, is_clearly_before};
 use crate::manifest::{End, Range, Snapshot};
 use crate::object::{Object, generation_of};
 use crate::read::children;
@@ -25,10 +30,47 @@ pub struct Pruned {
     pub objects: usize,
 }
 
-/// Removes from `manifest` what is not needed to restore any time from `keep_from_ms` on.
+/// The times that must stay restorable. [`crate::age::Ages::window`] makes one that is safe from a
+/// wrong clock.
+#[derive(Clone, Debug)]
+pub struct Window {
+    /// The start of the window by the wall clock, in ms since 1970.
+    pub(crate) keep_from_ms: i64,
+    /// The snapshots whose counted age exceeds the window, by the names of their indexes. It is
+    /// `None` if the wall clock alone decides.
+    pub(crate) old: Option<BTreeSet<String>>,
+}
+
+impl Window {
+    /// Returns the window from `keep_from_ms` on, for a caller who knows that all clocks were right.
+    pub fn by_wall_clock(keep_from_ms: i64) -> Window {
+        Window { keep_from_ms, old: None }
+    }
+
+    fn is_counted_old(&self, snapshot: &Snapshot) -> bool {
+        self.old.as_ref().is_none_or(|old| old.contains(&snapshot.index.name))
+    }
+
+    fn begins_after(&self, snapshot: &Snapshot) -> bool {
+        snapshot.taken_ms <= self.keep_from_ms && self.is_counted_old(snapshot)
+    }
+
+    /// Returns whether `range`, which the ranges `later` follow, has ended before the window.
+    fn excludes(&self, range: &Range, later: &[Range]) -> bool {
+        let mut later = later.iter().flat_map(|range| &range.snapshots);
+        let ends_with_snapshot =
+            range.logs.is_empty() && range.complete_ms <= range.newest().taken_ms;
+        let is_dated =
+            self.old.is_none() || ends_with_snapshot && self.is_counted_old(range.newest());
+        is_dated && range.to_ms() < self.keep_from_ms
+            || self.old.is_some() && later.any(|it| self.begins_after(it))
+    }
+}
+
+/// Removes from `manifest` what is not needed to restore any time in `window`.
 ///
 /// The newest chain without known damage and the newest verified chain always stay.
-pub fn plan(manifest: &Manifest, keep_from_ms: i64) -> Pruned {
+pub fn plan(manifest: &Manifest, window: &Window) -> Pruned {
     let is_sound = |range: &Range, snapshot: &Snapshot| {
         snapshot.damage.is_none() && snapshot.exact_from <= range.end.through
     };
@@ -37,8 +79,9 @@ pub fn plan(manifest: &Manifest, keep_from_ms: i64) -> Pruned {
     let verified = manifest.snapshots().rfind(|snapshot| snapshot.verified.is_some());
     let mut ranges = Vec::new();
     for (number, range) in manifest.ranges.iter().enumerate() {
-        let is_base = |it: &Snapshot| it.taken_ms <= keep_from_ms && is_sound(range, it);
-        let first_kept = match keep_from_ms <= range.to_ms() || last_sound <= number {
+        let is_base = |it: &Snapshot| window.begins_after(it) && is_sound(range, it);
+        let has_expired = window.excludes(range, &manifest.ranges[number + 1..]);
+        let first_kept = match !has_expired || last_sound <= number {
             true => range.snapshots.iter().rposition(is_base).unwrap_or(0),
             false => range.snapshots.len(),
         };
@@ -46,14 +89,15 @@ pub fn plan(manifest: &Manifest, keep_from_ms: i64) -> Pruned {
         if let Some(at) = dropped.iter().position(|snapshot| Some(snapshot) == verified) {
             ranges.push(verified_part(range, &dropped[at]));
         }
-        if let Some(first) = range.snapshots.get(first_kept) {
-            let mut kept = range.clone();
-            kept.snapshots.drain(..first_kept);
-            kept.logs.retain(|log| first.zxid < log.last);
-            ranges.push(kept);
+        if first_kept < range.snapshots.len() {
+            ranges.push(later_part(range, first_kept));
         }
     }
-    let pruned = Manifest { ranges, ..manifest.clone() };
+    let mut ages_ms = manifest.ages_ms.clone();
+    let kept = ranges.iter().flat_map(|range| &range.snapshots);
+    let kept: BTreeSet<_> = kept.map(|snapshot| &snapshot.index.name).collect();
+    ages_ms.retain(|name, _| kept.contains(name));
+    let pruned = Manifest { ranges, ages_ms, ..manifest.clone() };
     let bytes = |manifest: &Manifest| manifest.ranges.iter().map(Range::stored_bytes).sum::<u64>();
     Pruned {
         snapshots: manifest.snapshots().count() - pruned.snapshots().count(),
@@ -63,12 +107,31 @@ pub fn plan(manifest: &Manifest, keep_from_ms: i64) -> Pruned {
     }
 }
 
+/// The part of `range` that begins with snapshot number `first_kept`.
+fn later_part(range: &Range, first_kept: usize) -> Range {
+    let mut kept = range.clone();
+    kept.snapshots.drain(..first_kept);
+    let first = &mut kept.snapshots[0];
+    kept.logs.retain(|log| first.zxid < log.last);
+    if let Some(dropped) = range.logs.iter().rfind(|log| log.last <= first.zxid) {
+        kept.clock.jumps.retain(|jump| dropped.last <= jump.after);
+        // A snapshot that a wrong clock has dated back must not answer for the pruned times.
+        if is_clearly_before(first.taken_ms, dropped.latest_ms) {
+            first.taken_ms = dropped.latest_ms;
+        }
+    }
+    kept
+}
+
 /// The part of `range` that was verified together with `snapshot`, as a range of its own.
 fn verified_part(range: &Range, snapshot: &Snapshot) -> Range {
     let until = snapshot.verified.map_or(snapshot.exact_from, |verified| verified.zxid);
     let mut logs = range.logs.clone();
     logs.retain(|log| snapshot.zxid < log.last && log.after < until);
     let last = logs.last().map_or(snapshot.zxid, |log| log.last);
+    let begin = logs.first().map_or(last, |log| log.after);
+    let mut jumps = range.clock.jumps.clone();
+    jumps.retain(|jump| (begin..last).contains(&jump.after));
     Range {
         id: range.id,
         snapshots: vec![snapshot.clone()],
@@ -76,22 +139,41 @@ fn verified_part(range: &Range, snapshot: &Snapshot) -> Range {
         end: End { last, fingerprint: None, through: last.max(until) },
         complete_ms: i64::min(snapshot.taken_ms, range.complete_ms),
         recorded: range.recorded.filter(|recorded| recorded.zxid <= last.max(until)),
+        clock: LeaderClock { jumps, ..LeaderClock::default() },
     }
 }
 
-/// Carries out the [`plan`] for a timeline, and deletes the objects that no manifest can name again.
+/// Calls [`prune_to`] with [`Window::by_wall_clock`].
 pub async fn prune(store: &dyn Store, timeline: u32, keep_from_ms: i64) -> Result<Pruned, Error> {
-    let (mut snapshots, mut bytes) = (0, 0);
-    let manifest = catalog::update(store, timeline, |manifest| {
-        let pruned = plan(manifest, keep_from_ms);
+    prune_to(store, timeline, &Window::by_wall_clock(keep_from_ms)).await
+}
+
+/// Carries out the [`plan`] for a timeline, and deletes the objects that no manifest can name again.
+///
+/// # Errors
+///
+/// If the store refuses every write, the manifest still names the expired chains, although their
+/// data is deleted. The next successful prune removes them.
+pub async fn prune_to(store: &dyn Store, timeline: u32, window: &Window) -> Result<Pruned, Error> {
+    let (mut snapshots, mut bytes, mut objects) = (0, 0, 0);
+    let mut change = |manifest: &mut Manifest| {
+        let pruned = plan(manifest, window);
         (snapshots, bytes) = (snapshots.max(pruned.snapshots), bytes.max(pruned.bytes));
         *manifest = pruned.manifest;
         let unused = manifest.snapshot_since.unwrap_or(manifest.generation + 1);
         manifest.swept_below = manifest.swept_below.max(unused);
         true
-    })
-    .await?;
-    let objects = sweep(store, &manifest).await?;
+    };
+    let mut written = catalog::update(store, timeline, &mut change).await;
+    for kind in Obsolete::ALL {
+        // Stores have no common answer for being full, so any failure may mean that.
+        if matches!(written, Err(Error::Store(_))) {
+            objects += kind.delete(store, timeline, window).await?;
+            written = catalog::update(store, timeline, &mut change).await;
+        }
+    }
+    let manifest = written?;
+    objects += sweep(store, &manifest).await?;
     Ok(Pruned { manifest, snapshots, bytes, objects })
 }
 
@@ -171,23 +253,34 @@ async fn sweep(store: &dyn Store, manifest: &Manifest) -> Result<usize, Error> {
 
 /// Deletes a whole timeline, which no server may be uploading to. Returns the number of objects.
 pub async fn delete_timeline(store: &dyn Store, timeline: u32) -> Result<usize, Error> {
-    // An interrupted deletion must leave a timeline that is empty rather than damaged.
-    let emptied = catalog::update(store, timeline, |manifest| {
-        manifest.ranges.clear();
-        true
-    });
-    match emptied.await {
-        Err(error) if !error.is_damage() => return Err(error),
-        _ => {}
-    }
+    // An interrupted deletion should leave a timeline that is empty rather than damaged. A full
+    // store accepts that manifest only after some objects are gone.
+    let mut is_empty = false;
     let top = folder(timeline);
-    let shards = store.list(&format!("{top}/objects")).await?.folders;
+    let mut shards = store.list(&format!("{top}/objects")).await?.folders;
+    shards.sort_unstable();
     let shards = shards.into_iter().map(|shard| format!("{top}/objects/{shard}"));
     let mut deleted = 0;
     for folder in shards.chain([format!("{top}/manifests"), top.clone()]) {
+        if !is_empty && folder != top {
+            is_empty = empty(store, timeline).await?;
+        }
         let names = store.list(&folder).await?.objects;
         deleted += names.len();
         store.delete(names.iter().map(|name| format!("{folder}/{name}")).collect()).await?;
     }
     Ok(deleted)
+}
+
+/// Removes all ranges from the manifest, if it is readable. Returns false if the store refuses.
+async fn empty(store: &dyn Store, timeline: u32) -> Result<bool, Error> {
+    let emptied = catalog::update(store, timeline, |manifest| {
+        manifest.ranges.clear();
+        true
+    });
+    match emptied.await {
+        Err(Error::Store(_)) => Ok(false),
+        Err(error) if !error.is_damage() => Err(error),
+        _ => Ok(true),
+    }
 }

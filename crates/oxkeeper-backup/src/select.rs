@@ -1,10 +1,19 @@
 //! Finds the timeline and the zxid that a user's time or zxid means.
 
+mod periods;
+mod time;
+
 use oxkeeper_proto::Zxid;
 
+use crate::jumps::is_clearly_before;
 use crate::manifest::Range;
 use crate::read::Reader;
+use crate::restore::EPOCH_MARGIN;
 use crate::{Catalog, Error, Manifest, Store};
+
+/// A timeline that was written less than this long ago is taken to have a running ensemble, in ms.
+/// An idle ensemble writes once a minute.
+pub const ACTIVE_MS: i64 = 5 * 60_000;
 
 /// A point in a history, as a user names it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,7 +38,7 @@ pub struct Point<'a> {
     pub zxid: Zxid,
 }
 
-/// The first or last point of a range.
+/// A point that a refusal offers instead, such as the first or last point of a range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bound {
     /// The timeline's number.
@@ -49,6 +58,20 @@ pub enum Refusal {
     NoTimeline(u32),
     /// These timelines all fit, and the user must choose one.
     Ambiguous(Vec<u32>),
+    /// Only a timeline that may be a clone's has the time, and the original may still reach it.
+    Fork {
+        /// The timeline that has the time.
+        timeline: u32,
+        /// The timeline that it has forked from.
+        original: u32,
+    },
+    /// A clock has jumped, so that the time does not identify one state.
+    ClockJump {
+        /// The timeline's number.
+        timeline: u32,
+        /// The states that the time may mean, or between which it lies, by ascending zxid.
+        choices: Vec<Bound>,
+    },
     /// The backup does not hold the point.
     Outside {
         /// The nearest earlier point that it holds.
@@ -58,6 +81,16 @@ pub enum Refusal {
     },
     /// The backup could not be read.
     Failed(Error),
+}
+
+/// The result of looking for a point in one range.
+enum Found {
+    Nothing,
+    State(Zxid),
+    /// The clock has jumped over the time, near these states.
+    Skipped(Vec<Bound>),
+    /// The time may mean any of these states.
+    Unclear(Vec<Bound>),
 }
 
 impl From<Error> for Refusal {
@@ -93,69 +126,135 @@ impl Catalog {
         timeline: Option<u32>,
         until: Until,
     ) -> Result<Point<'_>, Refusal> {
+        self.select_at(store, timeline, until, None)
+    }
+
+    /// Like [`Catalog::select`], but also refuses a past time whose next transaction is dated well
+    /// after `now_ms`. That reveals a forward jump which happened while no uploader ran.
+    pub fn select_at(
+        &self,
+        store: &dyn Store,
+        timeline: Option<u32>,
+        until: Until,
+        now_ms: Option<i64>,
+    ) -> Result<Point<'_>, Refusal> {
         let candidates = self.candidates(timeline)?;
         let mut found = Vec::new();
-        for manifest in &candidates {
-            for range in manifest.restorable().rev() {
-                if let Some(zxid) = locate(store, manifest, range, until)? {
-                    found.push(Point { manifest, range, zxid });
-                    break;
-                }
+        for manifest in candidates.iter().copied() {
+            match locate(store, manifest, until, now_ms) {
+                Err(Refusal::Failed(error)) => return Err(error.into()),
+                result => found.extend(result.transpose().map(|point| (manifest, point))),
             }
         }
         match &found[..] {
             [] => Err(outside(&candidates, until)),
-            [only] => Ok(*only),
-            [older @ .., newest]
-                if until == Until::End && older.iter().all(|it| continues(newest.manifest, it)) =>
+            [(only, point)] => match running_original(&candidates, only, until) {
+                Some(original) => Err(Refusal::Fork { timeline: only.timeline, original }),
+                None => point.clone(),
+            },
+            [older @ .., (newest, point)]
+                if until == Until::End && older.iter().all(|it| continues(newest, it.0)) =>
             {
-                Ok(*newest)
+                point.clone()
             }
-            _ => Err(Refusal::Ambiguous(found.iter().map(|it| it.manifest.timeline).collect())),
+            _ => Err(Refusal::Ambiguous(found.iter().map(|it| it.0.timeline).collect())),
         }
     }
 }
 
-/// Whether `manifest` began with data, after `end` and in a later epoch.
-fn continues(manifest: &Manifest, end: &Point<'_>) -> bool {
+/// Whether `manifest` began with data, after the end of `older` and in a later epoch.
+fn continues(manifest: &Manifest, older: &Manifest) -> bool {
+    let ranges = manifest.restorable().next().zip(older.restorable().next_back());
     manifest.ensemble.as_ref().is_none_or(|ensemble| !ensemble.founded)
-        && manifest.restorable().next().is_some_and(|first| {
-            end.zxid.epoch() < first.first().zxid.epoch()
-                && end.range.to_ms() <= first.first().taken_ms
+        && !may_be_clone(manifest, older)
+        && ranges.is_some_and(|(first, last)| {
+            last.end.through.epoch() < first.first().zxid.epoch()
+                && last.to_ms() <= first.first().taken_ms
         })
 }
 
-/// The zxid that `until` names in `range`, if the range holds that state.
-fn locate(
+/// Returns whether `fork` may have been written from a copy of the disks of `older`, rather than by
+/// servers that have replaced those of `older`.
+pub fn may_be_clone(fork: &Manifest, older: &Manifest) -> bool {
+    let Some(origin) = fork.origin.as_ref().filter(|it| it.forked_from == Some(older.timeline))
+    else {
+        return false;
+    };
+    let restored_epoch = older.highest_zxid().epoch().saturating_add(EPOCH_MARGIN);
+    let is_restored = fork.snapshots().next().is_some_and(|it| restored_epoch <= it.zxid.epoch());
+    let mut members = older.origin.iter().flat_map(|it| &it.site.members);
+    let shares_member = members.any(|member| origin.site.members.contains(member));
+    let ensembles = fork.ensemble.as_ref().zip(older.ensemble.as_ref());
+    let has_ended = ensembles.is_some_and(|(new, old)| new.recovery != old.recovery)
+        || older.written_ms.saturating_add(ACTIVE_MS) < fork.written_ms;
+    !(is_restored || shares_member && has_ended)
+}
+
+/// Returns the timeline of which `fork` may be a clone, if it may yet reach the time in `until`.
+fn running_original(timelines: &[&Manifest], fork: &Manifest, until: Until) -> Option<u32> {
+    let Until::Time(time_ms) = until else { return None };
+    let mut running =
+        timelines.iter().filter(|it| time_ms < it.written_ms.saturating_add(ACTIVE_MS));
+    running.find(|older| may_be_clone(fork, older)).map(|older| older.timeline)
+}
+
+/// The point that `until` names in a timeline, if the timeline holds that state.
+fn locate<'a>(
     store: &dyn Store,
-    manifest: &Manifest,
-    range: &Range,
+    manifest: &'a Manifest,
     until: Until,
-) -> Result<Option<Zxid>, Error> {
-    let (first, reader) = (range.first(), Reader::new(store, manifest));
-    Ok(match until {
-        Until::End => Some(range.end.through),
-        Until::Zxid(zxid) if zxid < first.exact_from || range.end.through < zxid => None,
-        Until::Zxid(zxid) => {
-            // Counter 0 is the state in which an epoch began.
-            let exists = zxid.counter() == 0
-                || range.snapshots.iter().any(|snapshot| snapshot.zxid == zxid)
-                || reader
-                    .neighbors(range, |header| zxid.0 < header.zxid, |log| zxid <= log.last)?
-                    .0
-                    == Some(zxid);
-            exists.then_some(zxid)
+    now_ms: Option<i64>,
+) -> Result<Option<Point<'a>>, Refusal> {
+    let timeline = manifest.timeline;
+    let mut result: Result<Option<Point<'a>>, Refusal> = Ok(None);
+    for range in manifest.restorable().rev() {
+        let point = |zxid| Point { manifest, range, zxid };
+        let time_ms = match until {
+            Until::End => return Ok(Some(point(range.end.through))),
+            Until::Zxid(zxid) if holds(store, point(zxid))? => return Ok(Some(point(zxid))),
+            Until::Zxid(_) => continue,
+            Until::Time(time_ms) => time_ms,
+        };
+        // An earlier range has another state for the same time only if the clock was set back.
+        let later = result.as_ref().ok().copied().flatten();
+        if later.is_some_and(|it| {
+            it.range.id == range.id || !is_clearly_before(it.range.from_ms(), range.to_ms())
+        }) {
+            continue;
         }
-        Until::Time(time_ms) if range.to_ms() < time_ms => None,
-        Until::Time(time_ms) => {
-            let is_later = |log: &crate::manifest::Segment| time_ms < log.latest_ms;
-            let (before, next) = reader.neighbors(range, |it| time_ms < it.time_ms, is_later)?;
-            // The state lasts until the next transaction, which may be in a later epoch.
-            let zxid = next.map_or(range.end.through, |next| Zxid(next.0 - 1));
-            let has_begun = range.from_ms() <= time_ms || before.is_some_and(|it| first.zxid < it);
-            (first.exact_from <= zxid && has_begun).then_some(zxid)
+        let bound = |it: Point<'_>| Bound { timeline, time_ms, zxid: it.zxid };
+        match (time::locate(store, (manifest, range), time_ms, now_ms)?, later) {
+            (Found::Nothing, _) | (Found::Skipped(_), Some(_)) => {}
+            (Found::Skipped(choices), None) => {
+                result = Err(Refusal::ClockJump { timeline, choices })
+            }
+            (Found::State(zxid), None) => result = Ok(Some(point(zxid))),
+            (Found::State(zxid), Some(later)) => {
+                let choices = vec![bound(point(zxid)), bound(later)];
+                return Err(Refusal::ClockJump { timeline, choices });
+            }
+            (Found::Unclear(mut choices), _) => {
+                choices.extend(later.map(bound));
+                return Err(Refusal::ClockJump { timeline, choices });
+            }
         }
-    })
+    }
+    result
+}
+
+/// Returns whether the range of `point` has a state with its zxid.
+fn holds(store: &dyn Store, point: Point<'_>) -> Result<bool, Error> {
+    let Point { manifest, range, zxid } = point;
+    if zxid < range.first().exact_from || range.end.through < zxid {
+        return Ok(false);
+    }
+    // Counter 0 is the state in which an epoch began.
+    if zxid.counter() == 0 || range.snapshots.iter().any(|snapshot| snapshot.zxid == zxid) {
+        return Ok(true);
+    }
+    let reader = Reader::new(store, manifest);
+    let (before, _) = reader.neighbors(range, |it| zxid.0 < it.zxid, |log| zxid <= log.last)?;
+    Ok(before == Some(zxid))
 }
 
 fn outside(timelines: &[&Manifest], until: Until) -> Refusal {

@@ -25,7 +25,7 @@ mod uploader;
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::Disk;
 
-pub use self::single::{Added, SingleSnapshot, add_snapshot};
+pub use self::single::{Added, SingleSnapshot, add_snapshot, add_snapshot_to};
 pub use self::uploader::Uploader;
 use crate::manifest::{Ensemble, Policy};
 use crate::origin::Site;

@@ -1,23 +1,260 @@
-//! Records in the manifest how the uploader's clock has behaved.
+//! Compares wall clocks with the uploader's monotonic clock, and records the results in the
+//! manifest: the ages of the snapshots, and the jumps of the leader's clock.
+//!
+//! The *offset* of a wall clock is its reading minus the monotonic time. It changes only in a jump.
+//! A transaction is dated between the last complete round and its own upload, which bounds the
+//! offset of the leader's clock. Source: `docs/spec/backup-format.md` 7.
+
+use oxkeeper_proto::txn::TxnHeader;
+use oxkeeper_proto::{Decode, Zxid};
+use oxkeeper_storage::log_file::{HEADER, RECORD_OVERHEAD};
 
 use crate::Manifest;
+use crate::age::Ages;
+use crate::jumps::{Jump, LeaderClock, TOLERANCE_MS, is_clearly_before};
+use crate::manifest::Range;
+
+/// The longest time that a transaction is taken to need from the leader to this member, in ms.
+const MAX_LAG_MS: i64 = 30_000;
+/// Maximum number of jumps that a range records. It bounds the manifest if a clock keeps jumping.
+const MAX_JUMPS: usize = 128;
+/// A jump of at least this many ms is reported as a problem.
+const REPORTED_JUMP_MS: i64 = 5_000;
+/// A jump that is not undone is reported for this long, in ms. The new time is accepted then.
+const REPORT_MS: i64 = 10 * 60_000;
+/// Readings are limited to this distance from 1970, in ms, so that their sums cannot overflow.
+const MAX_TIME_MS: i64 = 1 << 56;
 
 /// The clocks of one uploader.
 #[derive(Debug, Default)]
-pub(super) struct ClockWatch;
+pub(super) struct ClockWatch {
+    ages: Ages,
+    leader: Option<Leader>,
+    /// The transactions that were appended since the last manifest, as the zxid before each one and
+    /// its time. Of consecutive transactions with the same time, only the first is listed.
+    appended: Vec<(Zxid, i64)>,
+    /// The monotonic time before the current step of the uploader.
+    step_ms: i64,
+    /// Whether the current step has read the local log.
+    has_read_log: bool,
+    /// The accepted offset of this machine's clock, and the monotonic time at which it last held.
+    accepted: Option<(i64, i64)>,
+}
+
+/// A reading of this machine's clocks.
+#[derive(Clone, Copy)]
+struct Now {
+    mono_ms: i64,
+    offset_ms: i64,
+}
+
+impl Now {
+    fn new(mono_ms: u64, wall_ms: i64) -> Now {
+        Now { mono_ms: mono_ms as i64, offset_ms: limited(wall_ms) - mono_ms as i64 }
+    }
+}
+
+fn limited(time_ms: i64) -> i64 {
+    time_ms.clamp(-MAX_TIME_MS, MAX_TIME_MS)
+}
+
+/// The leader's clock in the last range. It describes committed transactions, so it stays true when
+/// a manifest cannot be written, or when an older release drops the record.
+#[derive(Debug)]
+struct Leader {
+    /// The ids of the timeline and the range.
+    range: (String, u64),
+    /// The last transaction that `record` accounts for.
+    last: Zxid,
+    record: LeaderClock,
+    offset_ms: i64,
+    /// Whether the offset is one that this machine's clock has had. Otherwise it is a lower bound.
+    is_exact: bool,
+    /// Whether a recent transaction has confirmed the offset, which begins as an assumption.
+    is_confirmed: bool,
+    /// Whether the last jump was also one of this machine's clock.
+    is_local: bool,
+    /// A monotonic time at which no transaction after `last` was committed.
+    complete_ms: Option<i64>,
+    /// The monotonic time and the size of the last jump, if it led away from this machine's clock.
+    strayed: Option<(i64, i64)>,
+}
 
 impl ClockWatch {
     /// Takes a manifest that was just read from the store.
-    pub fn observe(&mut self, _manifest: &Manifest, _mono_ms: u64, _wall_ms: i64) {}
+    pub fn observe(&mut self, manifest: &Manifest, mono_ms: u64, wall_ms: i64) {
+        let now = Now::new(mono_ms, wall_ms);
+        self.ages.observe(manifest, mono_ms);
+        self.appended.clear();
+        if let Some(range) = manifest.ranges.last() {
+            self.leader.take_if(|it| !it.follows(manifest, range) || it.last < range.end.last);
+            self.leader.get_or_insert_with(|| Leader::new(manifest, range, now));
+        }
+    }
 
     /// Takes the log file that is about to be added to the last range of `manifest`.
-    pub fn append(&mut self, _manifest: &mut Manifest, _log: &[u8]) {}
+    pub fn append(&mut self, manifest: &mut Manifest, log: &[u8]) {
+        let Some(range) = manifest.ranges.last() else { return };
+        let mut previous = range.end.last;
+        self.has_read_log = true;
+        self.appended.retain(|(after, _)| *after < previous);
+        if let Some(leader) = self.leader.as_mut().filter(|it| it.last == previous)
+            && log.is_empty()
+        {
+            leader.complete_ms = Some(self.step_ms);
+        }
+        let mut rest = log.strip_prefix(&HEADER).unwrap_or_default();
+        // A record begins with a checksum of eight bytes and the length of its payload.
+        while let Some(([_, _, _, _, _, _, _, _, length @ ..], payload)) =
+            rest.split_first_chunk::<12>()
+            && let Ok(header) = TxnHeader::from_bytes(payload)
+        {
+            let time_ms = limited(header.time_ms);
+            if self.appended.last().is_none_or(|(_, last_ms)| *last_ms != time_ms) {
+                self.appended.push((previous, time_ms));
+            }
+            previous = Zxid(header.zxid);
+            let length = u32::from_be_bytes(*length) as usize + RECORD_OVERHEAD;
+            rest = rest.get(length..).unwrap_or_default();
+        }
+    }
 
     /// Updates a manifest just before it is written. The write may fail.
-    pub fn stamp(&mut self, _manifest: &mut Manifest, _mono_ms: u64, _wall_ms: i64) {}
+    pub fn stamp(&mut self, manifest: &mut Manifest, mono_ms: u64, wall_ms: i64) {
+        let now = Now::new(mono_ms, wall_ms);
+        self.ages.stamp(manifest, mono_ms);
+        let Some(range) = manifest.ranges.last() else { return };
+        self.leader.take_if(|it| !it.follows(manifest, range));
+        let leader = self.leader.get_or_insert_with(|| Leader::new(manifest, range, now));
+        let Some((range, earlier)) = manifest.ranges.split_last_mut() else { return };
+        if leader.is_exact && (leader.offset_ms - now.offset_ms).abs() <= TOLERANCE_MS {
+            leader.offset_ms = now.offset_ms;
+        }
+        let (new, is_idle) = (leader.last..range.end.last, leader.last == range.end.last);
+        for (after, time_ms) in std::mem::take(&mut self.appended) {
+            if new.contains(&after) {
+                leader.note(after, time_ms, now);
+            }
+        }
+        leader.last = leader.last.max(range.end.last);
+        if self.has_read_log && range.recorded.is_some_and(|it| it.zxid == range.end.through) {
+            leader.complete_ms = Some(self.step_ms);
+            if is_idle && leader.is_local && leader.offset_ms != now.offset_ms {
+                // Without writes, no transaction shows that the clock was set again.
+                leader.note(leader.last, self.step_ms + now.offset_ms, now);
+            }
+        }
+        leader.write(range, now);
+        if let Some(before) = earlier.last_mut().filter(|before| before.id != range.id)
+            && is_clearly_before(range.first().taken_ms, before.complete_ms)
+        {
+            // A range that ended while the clock was ahead must not claim the gap after it.
+            before.complete_ms = before.first().taken_ms.min(before.complete_ms);
+        }
+    }
 
-    /// Describes a clock jump that needs attention.
-    pub fn problem(&self, _manifest: &Manifest, _mono_ms: u64, _wall_ms: i64) -> Option<String> {
-        None
+    /// Ends a step of the uploader, and describes a clock jump that needs attention.
+    pub fn problem(&mut self, _manifest: &Manifest, mono_ms: u64, wall_ms: i64) -> Option<String> {
+        let now = Now::new(mono_ms, wall_ms);
+        (self.step_ms, self.has_read_log) = (now.mono_ms, false);
+        let is_reported = |(at_ms, by_ms): &(i64, i64)| {
+            now.mono_ms < at_ms + REPORT_MS && by_ms.abs() >= REPORTED_JUMP_MS
+        };
+        let own = self.accepted.map(|(offset_ms, at_ms)| (at_ms, now.offset_ms - offset_ms));
+        let (owner, (_, by_ms)) = match own.filter(is_reported) {
+            Some(jump) => ("this machine", jump),
+            None => {
+                self.accepted = Some((now.offset_ms, now.mono_ms));
+                ("the leader", self.leader.as_ref()?.strayed.filter(is_reported)?)
+            }
+        };
+        let direction = if by_ms < 0 { "back" } else { "ahead" };
+        Some(format!(
+            "The clock of {owner} has jumped {direction} by about {} s. The backup loses nothing, \
+             but points near the jump must be restored with --zxid. Check the time synchronization",
+            (by_ms.abs() + 500) / 1000
+        ))
+    }
+}
+
+impl Leader {
+    /// Continues the record of `range`, and assumes that the leader's clock agrees with this one.
+    fn new(manifest: &Manifest, range: &Range, now: Now) -> Leader {
+        Leader {
+            range: (manifest.id.clone(), range.id),
+            last: range.end.last,
+            record: LeaderClock {
+                latest_ms: range.latest_ms().map(limited),
+                ..range.clock.clone()
+            },
+            offset_ms: now.offset_ms,
+            is_exact: true,
+            is_confirmed: false,
+            is_local: false,
+            complete_ms: None,
+            strayed: None,
+        }
+    }
+
+    fn follows(&self, manifest: &Manifest, range: &Range) -> bool {
+        self.range.0 == manifest.id && self.range.1 == range.id
+    }
+
+    /// Returns how far the true offset may be above `offset_ms`.
+    fn margin_ms(&self) -> i64 {
+        if self.is_exact { TOLERANCE_MS } else { MAX_LAG_MS }
+    }
+
+    /// Takes a reading of the leader's clock that follows the transaction `after`.
+    fn note(&mut self, after: Zxid, time_ms: i64, now: Now) {
+        let lowest = time_ms - now.mono_ms;
+        let highest = self.complete_ms.map_or(2 * MAX_TIME_MS, |at_ms| time_ms - at_ms);
+        let possible = lowest - TOLERANCE_MS..=highest + TOLERANCE_MS;
+        let fits_own = possible.contains(&now.offset_ms);
+        let went_back = self.record.latest_ms.is_some_and(|it| is_clearly_before(time_ms, it));
+        // A member that lags is an explanation only if its own clock is not a better one.
+        let is_steady = possible.contains(&self.offset_ms)
+            || !fits_own
+                && (lowest - self.margin_ms()..=highest + MAX_LAG_MS).contains(&self.offset_ms);
+        let was_confirmed = std::mem::replace(&mut self.is_confirmed, self.complete_ms.is_some());
+        let from_ms = self.record.latest_ms.or(self.complete_ms.map(|it| it + self.offset_ms));
+        self.record.latest_ms = self.record.latest_ms.max(Some(time_ms));
+        if is_steady && !went_back {
+            return;
+        }
+        let offset_ms = if fits_own { now.offset_ms } else { lowest };
+        let (by_ms, exact) = (offset_ms - self.offset_ms, self.is_exact && fits_own);
+        (self.offset_ms, self.is_exact) = (offset_ms, fits_own);
+        let Some(from_ms) = from_ms else { return };
+        // If the two readings are too close for the step, then the earlier offset was wrong.
+        let has_room = !is_clearly_before(time_ms - from_ms, by_ms);
+        if went_back || has_room && (by_ms > 0 || was_confirmed || exact) {
+            let (by_ms, exact) = if has_room { (by_ms, exact) } else { (time_ms - from_ms, false) };
+            self.record.jumps.push(Jump { after, from_ms, to_ms: time_ms, by_ms, exact });
+            self.record.latest_ms = Some(time_ms);
+            self.is_local = exact;
+            self.strayed = (!fits_own).then_some((now.mono_ms, by_ms));
+        }
+    }
+
+    /// Stores the record in `range`, and takes back a time of completeness that lies in the future.
+    fn write(&mut self, range: &mut Range, now: Now) {
+        let begin = range.logs.first().map_or(range.end.last, |log| log.after);
+        let jumps = &mut self.record.jumps;
+        jumps.retain(|jump| begin <= jump.after);
+        jumps.drain(..jumps.len().saturating_sub(MAX_JUMPS));
+        let ahead_ms = now.offset_ms - self.offset_ms;
+        self.record.uploader_ahead_ms = if ahead_ms > self.margin_ms() { ahead_ms } else { 0 };
+        range.clock = self.record.clone();
+        // After a failed write, the range may be shorter than what was seen before.
+        let is_whole = self.last == range.end.last;
+        if !is_whole {
+            range.clock.jumps.retain(|jump| jump.after < range.end.last);
+            range.clock.latest_ms = None;
+        }
+        if is_clearly_before(now.mono_ms + now.offset_ms, range.complete_ms) {
+            let complete_ms = self.complete_ms.filter(|_| is_whole);
+            range.complete_ms = complete_ms.map_or(0, |at_ms| at_ms + now.offset_ms);
+        }
     }
 }

@@ -367,6 +367,7 @@ impl Uploader {
                     end,
                     complete_ms,
                     recorded: None,
+                    clock: Default::default(),
                 });
                 self.stuck_since_ms = None;
             }

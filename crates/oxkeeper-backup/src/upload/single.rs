@@ -8,8 +8,8 @@ use pollster::block_on;
 
 use super::snapshot_file::SnapshotUpload;
 use crate::manifest::{End, Ensemble, Range, Recorded, Snapshot};
-use crate::object::Packer;
-use crate::read::Reader;
+use crate::object::{Object, Packer};
+use crate::read::{Reader, children};
 use crate::{Catalog, Error, Manifest, Store, catalog};
 
 /// [`Manifest::writer`] of a timeline that holds only single snapshots.
@@ -46,8 +46,24 @@ pub struct Added {
 /// It joins the range that has its zxid and digest. Otherwise it follows the other single snapshots
 /// of the same ensemble, or begins a timeline. While an uploader may be about to reach its zxid,
 /// `wait` is called; it pauses and returns whether to look again.
+///
+/// # Errors
+///
+/// If the backup is encrypted and `store` has no key, nothing is written.
 pub fn add_snapshot(
     store: &dyn Store,
+    single: &SingleSnapshot,
+    stream: &mut dyn Read,
+    wait: &mut dyn FnMut() -> bool,
+) -> Result<Added, Error> {
+    add_snapshot_to(store, None, single, stream, wait)
+}
+
+/// Like [`add_snapshot`], for a server whose timeline is known. The snapshot then joins no timeline
+/// of other servers, even if a clone has the same state.
+pub fn add_snapshot_to(
+    store: &dyn Store,
+    own: Option<u32>,
     single: &SingleSnapshot,
     stream: &mut dyn Read,
     wait: &mut dyn FnMut() -> bool,
@@ -55,8 +71,18 @@ pub fn add_snapshot(
     let zxid = single.recorded.zxid;
     let mut packer = Packer::new(single.token);
     let (manifest, range) = loop {
-        let catalog = Catalog::read(store)?;
-        if let Some((manifest, range)) = find_range(store, &catalog, single)? {
+        let mut catalog = Catalog::read(store)?;
+        let all = catalog.timelines.clone();
+        catalog
+            .timelines
+            .retain(|it| it.writer == WRITER || own.is_none_or(|own| own == it.timeline));
+        // A missing key is also the likeliest reason for a log that cannot be read.
+        let found = find_range(store, &catalog, single)
+            .or_else(|error| refuse_plaintext(store, &all).and(Err(error)))?;
+        if let Some((manifest, range)) = found {
+            // Servers decide about their own timeline, and may have turned encryption off.
+            let is_single = manifest.writer == WRITER;
+            refuse_plaintext(store, if is_single { &all } else { std::slice::from_ref(manifest) })?;
             break (manifest.clone(), Some(range));
         }
         let mut related = catalog.timelines.iter().filter(|it| may_be_related(it, single));
@@ -68,6 +94,7 @@ pub fn add_snapshot(
         if related.clone().any(is_catching_up) && wait() {
             continue;
         }
+        refuse_plaintext(store, &all)?;
         let is_earlier = |it: &&Manifest| it.writer == WRITER && it.highest_zxid() <= zxid;
         if let Some(manifest) = related.rfind(is_earlier) {
             break (manifest.clone(), None);
@@ -105,6 +132,53 @@ pub fn add_snapshot(
     }
 }
 
+/// Fails if `store` would write plaintext although one of `timelines` is encrypted.
+///
+/// The recorded recipients are not used, because anyone who can write to the store could then
+/// have the data encrypted for a key of their own.
+fn refuse_plaintext(store: &dyn Store, timelines: &[Manifest]) -> Result<(), Error> {
+    if store.encrypt(&[]).is_some() {
+        return Ok(());
+    }
+    for manifest in timelines.iter().rev() {
+        let has_recipients =
+            manifest.policy.as_ref().is_some_and(|it| !it.age_recipients.is_empty());
+        if has_recipients || ends_encrypted(store, manifest)? {
+            return Err(Error::Local(format!(
+                "timeline {} of the backup is encrypted, and no key was given to encrypt the \
+                 snapshot. Pass the servers' public keys with --age-recipients, or their zoo.cfg \
+                 with --config",
+                manifest.timeline
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether the last log of a timeline is encrypted or, without a log, any of its snapshots.
+/// The manifest names no recipients if an older release wrote it, or a server with only an identity.
+fn ends_encrypted(store: &dyn Store, manifest: &Manifest) -> Result<bool, Error> {
+    let is_encrypted = |object: &Object| object.name.ends_with(".age");
+    let mut last = manifest.ranges.last().and_then(|range| range.logs.last().cloned());
+    while let Some(segment) = last {
+        if segment.level == 0 {
+            return Ok(is_encrypted(&segment.object));
+        }
+        last = match block_on(children(store, manifest, &segment)) {
+            Err(error) if error.is_damage() => None,
+            listed => listed?.pop(),
+        };
+    }
+    for snapshot in manifest.snapshots().rev() {
+        match block_on(snapshot.index.read_index::<Object>(store, manifest)) {
+            Ok(parts) if parts.iter().any(is_encrypted) => return Ok(true),
+            Err(error) if !error.is_damage() => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(false)
+}
+
 fn may_be_related(manifest: &Manifest, single: &SingleSnapshot) -> bool {
     manifest.ensemble.as_ref().zip(single.ensemble.as_ref()).is_none_or(|(a, b)| a.id == b.id)
 }
@@ -120,15 +194,21 @@ fn find_range<'a>(
         let holds = |range: &&Range| range.first().zxid <= zxid && zxid <= range.end.through;
         let Some(range) = manifest.ranges.iter().rfind(holds) else { continue };
         let mut stored = range.recorded.filter(|it| it.zxid == zxid).and_then(|it| it.digest);
-        let log = range.logs.iter().rfind(|log| log.after < zxid).filter(|_| stored.is_none());
+        // In a mixed ensemble, the leader's digest in the log can differ from the uploader's.
+        let is_recorded = stored.is_some();
+        let log = range.logs.iter().rfind(|log| log.after < zxid).filter(|_| stored != digest);
         if let Some(log) = log {
             // At the start of an epoch, the digest is that of the last transaction before it.
             let after = if zxid.counter() == 0 { log.after } else { Zxid(zxid.0 - 1) };
-            Reader::new(store, manifest).transactions(range, (after, zxid), &mut |payload| {
+            let reader = Reader::new(store, manifest);
+            let read = reader.transactions(range, (after, zxid), &mut |payload| {
                 let digest = payload.digest.filter(|digest| digest.version == DIGEST_VERSION);
                 stored = digest.map(|digest| digest.tree as u64);
                 Ok(())
-            })?;
+            });
+            if !is_recorded {
+                read?;
+            }
         }
         if digest.is_some() && stored == digest {
             return Ok(Some((manifest, range.id)));
@@ -155,6 +235,7 @@ fn insert(
             end: End { last: zxid, fingerprint: None, through: zxid },
             complete_ms: single.taken_ms,
             recorded: Some(single.recorded),
+            clock: Default::default(),
         });
         if !is_last {
             manifest.ranges.pop();

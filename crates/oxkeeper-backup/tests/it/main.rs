@@ -2,9 +2,12 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod clocks;
 mod damage;
 mod format;
+mod full_store;
 mod member;
 mod points;
 mod retention;
+mod timeline_choice;
 mod upload;
