@@ -17,6 +17,9 @@
 //! | [`catalog`] | reads and replaces manifests |
 //! | [`object`] | compresses, encrypts, names and checks objects |
 //! | [`upload`] | the uploader, and single snapshots |
+//! | [`origin`] | which servers write a timeline |
+//! | [`audit`] | checks that the objects of a chain exist |
+//! | [`health`] | the kinds of problem that a backup reports |
 //! | [`select`] | finds the timeline and the zxid that a user means |
 //! | [`jumps`] | the recorded jumps of the leader's clock |
 //! | [`age`] | measures the age of snapshots without a wall clock |
@@ -27,6 +30,7 @@
 //! | [`retention`] | removes what the retention window no longer needs |
 
 pub mod age;
+pub mod audit;
 pub mod catalog;
 mod error;
 pub mod health;

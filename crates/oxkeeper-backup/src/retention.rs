@@ -174,6 +174,10 @@ pub async fn prune_to(store: &dyn Store, timeline: u32, window: &Window) -> Resu
     }
     let manifest = written?;
     objects += sweep(store, &manifest).await?;
+    // A store may lock manifests, and the uploader reports that.
+    if let Err(error) = catalog::delete_old_generations(store, &manifest).await {
+        tracing::debug!("Cannot delete old manifests: {error}");
+    }
     Ok(Pruned { manifest, snapshots, bytes, objects })
 }
 

@@ -182,12 +182,12 @@ pub fn may_be_clone(fork: &Manifest, older: &Manifest) -> bool {
     };
     let restored_epoch = older.highest_zxid().epoch().saturating_add(EPOCH_MARGIN);
     let is_restored = fork.snapshots().next().is_some_and(|it| restored_epoch <= it.zxid.epoch());
-    let mut members = older.origin.iter().flat_map(|it| &it.site.members);
-    let shares_member = members.any(|member| origin.site.members.contains(member));
-    let ensembles = fork.ensemble.as_ref().zip(older.ensemble.as_ref());
-    let has_ended = ensembles.is_some_and(|(new, old)| new.recovery != old.recovery)
-        || older.written_ms.saturating_add(ACTIVE_MS) < fork.written_ms;
-    !(is_restored || shares_member && has_ended)
+    let is_same_site = older.origin.as_ref().is_some_and(|old| {
+        old.site.directory == origin.site.directory
+            || old.site.members.iter().any(|member| origin.site.members.contains(member))
+    });
+    let has_ended = older.written_ms.saturating_add(ACTIVE_MS) < fork.written_ms;
+    !(is_restored || is_same_site && has_ended)
 }
 
 /// Returns the timeline of which `fork` may be a clone, if it may yet reach the time in `until`.

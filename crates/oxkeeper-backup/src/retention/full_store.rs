@@ -35,7 +35,7 @@ impl Obsolete {
         timeline: u32,
         window: &Window,
     ) -> Result<usize, Error> {
-        let manifest = catalog::load_existing(store, timeline).await?;
+        let manifest = catalog::load_existing(store, timeline, 0).await?;
         let kept = plan(&manifest, window).manifest;
         match self {
             Obsolete::Garbage => garbage(store, &manifest).await,
