@@ -1,11 +1,14 @@
 //! The maintenance thread: prunes and verifies the timeline while this member uploads to it.
 //!
 //! What is due follows from the manifest, so a restart or a takeover neither skips nor repeats it.
+//! A member whose uploads fail still prunes, because the store may be full.
 
 use std::time::{Duration, Instant};
 
+use oxkeeper_backup::age::Ages;
+use oxkeeper_backup::health::Problem;
 use oxkeeper_backup::read::Reader;
-use oxkeeper_backup::upload::Role;
+use oxkeeper_backup::upload::{Role, Status};
 use oxkeeper_backup::verify::{self, Method};
 use oxkeeper_backup::{Catalog, Error, Manifest, Store, StoreError, retention};
 use oxkeeper_config::BackupLocation;
@@ -26,10 +29,34 @@ const RETRY_INTERVALS: u32 = 60;
 /// file descriptors, and leaves the network to the uploads.
 const PARALLEL_REQUESTS: usize = 3;
 
+/// The reason for which a member maintains its timeline.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Duty {
+    /// It uploads.
+    Uploading,
+    /// It is the uploader, but its uploads fail.
+    Failing,
+    /// It stands by and its requests fail, so a full store may keep it from taking over.
+    Blocked,
+}
+
+impl Duty {
+    fn of(status: &Status) -> Option<Duty> {
+        match (status.role, &status.error) {
+            (Role::Uploading, None) => Some(Duty::Uploading),
+            (Role::Uploading, Some(_)) => Some(Duty::Failing),
+            (Role::Standby, Some(_)) => Some(Duty::Blocked),
+            _ => None,
+        }
+    }
+}
+
 struct Maintenance<'a> {
     shared: &'a Shared,
     is_probed: bool,
     next_sweep: Instant,
+    /// The ages go on growing here while a full store accepts no manifest.
+    ages: Ages,
     prune_log: FailureLog,
     verify_log: FailureLog,
 }
@@ -50,50 +77,69 @@ pub(super) fn run(shared: &Shared) {
         is_probed: !is_bucket || !config.store.conditional_put,
         // A server that is restarted daily must get to it too.
         next_sweep: Instant::now() + MAX_PAUSE,
+        ages: Ages::default(),
         prune_log: FailureLog::new("Pruning the backup"),
         verify_log: FailureLog::new("Verifying the backup"),
     };
-    // The timeline and its newest snapshot at the last look, and when the next look is due.
+    // The timeline, the duty and the newest snapshot at the last look, and when the next one is due.
     let mut last = None;
     while shared.sleep(config.interval) == Phase::Running {
-        let state = shared.state.lock();
-        let status = &state.status;
-        let is_active = status.role == Role::Uploading && status.error.is_none();
-        let newest = status.timeline.zip(status.snapshot_ms).filter(|_| is_active);
-        let (Some(newest), Some(store)) = (newest, &state.store) else { continue };
+        let mut state = shared.state.lock();
+        let Some((timeline, duty)) = state.status.timeline.zip(Duty::of(&state.status)) else {
+            state.problems.remove(&Problem::PruneFailing);
+            state.problems.remove(&Problem::VerifyFailing);
+            last = None;
+            continue;
+        };
+        let newest = (timeline, duty, state.status.snapshot_ms);
+        let is_ready = state.status.snapshot_ms.is_some() || duty != Duty::Uploading;
+        let Some(store) = state.store.as_ref().filter(|_| is_ready) else { continue };
         if last.is_some_and(|(seen, due)| seen == newest && Instant::now() < due) {
             continue;
         }
         let store = store.limited(PARALLEL_REQUESTS);
         drop(state);
-        let pause = work.look(&shared.interruptible(store), newest.0);
+        let pause = work.look(&shared.interruptible(store), timeline, duty);
         last = Some((newest, Instant::now() + pause));
     }
 }
 
 impl Maintenance<'_> {
     /// Does what is due, and returns the time until more may be.
-    fn look(&mut self, store: &Interruptible, timeline: u32) -> Duration {
+    fn look(&mut self, store: &Interruptible, timeline: u32, duty: Duty) -> Duration {
         let (shared, config) = (self.shared, &self.shared.config);
-        if !self.is_probed {
+        if !self.is_probed && duty == Duty::Uploading {
             self.is_probed = probe_conditional_put(store).is_ok();
         }
-        let settle = |log: &mut FailureLog, result: Result<Duration, Error>| {
+        let settle = |log: &mut FailureLog,
+                      problem: Problem,
+                      verb: &str,
+                      result: Result<Duration, Error>| {
             if shared.phase() != Phase::Stopped {
                 log.note(result.as_ref().err());
-                shared.state.lock().status.failures += u64::from(result.is_err());
+                let mut state = shared.state.lock();
+                state.problems.remove(&problem);
+                if let Err(error) = &result {
+                    state.status.failures += 1;
+                    state.problems.insert(problem, format!("The backup cannot be {verb}: {error}"));
+                }
             }
             result.unwrap_or(config.interval * RETRY_INTERVALS)
         };
         let mut pause = MAX_PAUSE;
         // Pruning comes second, because it keeps the newest verified chain.
-        if shared.verifies() {
+        if shared.verifies() && duty == Duty::Uploading {
             let result = self.verify(store, timeline);
-            pause = pause.min(settle(&mut self.verify_log, result));
+            pause =
+                pause.min(settle(&mut self.verify_log, Problem::VerifyFailing, "verified", result));
         }
         if !config.retention.is_zero() {
-            let result = self.prune(store, timeline);
-            pause = pause.min(settle(&mut self.prune_log, result));
+            let result = match read_manifest(store, timeline) {
+                // The upload thread reports a store that does not answer at all.
+                Err(_) if duty != Duty::Uploading => return config.interval * RETRY_INTERVALS,
+                read => read.and_then(|manifest| self.prune(store, &manifest, duty)),
+            };
+            pause = pause.min(settle(&mut self.prune_log, Problem::PruneFailing, "pruned", result));
         }
         pause
     }
@@ -107,9 +153,9 @@ impl Maintenance<'_> {
         let interval = self.shared.config.verify_interval;
         let manifest = read_manifest(store, timeline)?;
         let verified = manifest.snapshots().filter_map(|snapshot| snapshot.verified);
-        if let Some(last_ms) = verified.map(|verified| verified.time_ms).max()
-            && let Some(left) =
-                interval.checked_sub(Duration::from_millis(wall_ms().abs_diff(last_ms)))
+        // The nearest time counts, since a wrong clock may have recorded one in the future.
+        if let Some(age_ms) = verified.map(|verified| wall_ms().abs_diff(verified.time_ms)).min()
+            && let Some(left) = interval.checked_sub(Duration::from_millis(age_ms))
         {
             return Ok(left);
         }
@@ -142,15 +188,28 @@ impl Maintenance<'_> {
     }
 
     /// Applies the retention. Returns the time until it is checked again.
-    fn prune(&mut self, store: &dyn Store, timeline: u32) -> Result<Duration, Error> {
-        let window = self.shared.config.retention;
-        let keep_from_ms = wall_ms().saturating_sub(window.as_millis() as i64);
-        let plan = retention::plan(&read_manifest(store, timeline)?, keep_from_ms);
+    fn prune(
+        &mut self,
+        store: &dyn Store,
+        manifest: &Manifest,
+        duty: Duty,
+    ) -> Result<Duration, Error> {
+        let own = self.shared.config.retention;
+        let mut retention_ms = own.as_millis() as u64;
+        if duty == Duty::Blocked {
+            // This member may be a clone, whose settings must not shorten the original's history.
+            let recorded_ms = manifest.policy.as_ref().and_then(|policy| policy.retention_ms);
+            retention_ms = retention_ms.max(recorded_ms.filter(|ms| *ms > 0).unwrap_or(u64::MAX));
+        }
+        let mono_ms = self.shared.started.elapsed().as_millis() as u64;
+        self.ages.observe(manifest, mono_ms);
+        let window = self.ages.window(retention_ms, mono_ms, wall_ms());
+        let plan = retention::plan(manifest, &window);
         let is_due = plan.snapshots > 0 || plan.bytes > 0 || self.next_sweep <= Instant::now();
-        if is_due && self.is_active() {
+        if is_due && (duty == Duty::Blocked || self.is_active()) {
             // If the deletion fails, the manifest no longer shows that there is work left.
             self.next_sweep = Instant::now();
-            let pruned = block_on(retention::prune(store, timeline, keep_from_ms))?;
+            let pruned = block_on(retention::prune_to(store, manifest.timeline, &window))?;
             self.next_sweep = Instant::now() + SWEEP_INTERVAL;
             if pruned.objects > 0 {
                 tracing::info!(
@@ -161,7 +220,7 @@ impl Maintenance<'_> {
                 );
             }
         }
-        Ok(window / 20)
+        Ok(own / 20)
     }
 }
 
