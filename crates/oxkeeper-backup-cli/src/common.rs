@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+pub use oxkeeper_backup::select::ACTIVE_MS;
 use oxkeeper_backup::select::Refusal;
 use oxkeeper_backup::{Catalog, Manifest, Until};
 use oxkeeper_cli::backup::Backup;
@@ -9,10 +10,6 @@ use oxkeeper_cli::time::iso;
 use oxkeeper_cli::{Failure, output};
 use oxkeeper_data::text::count;
 use serde::{Serialize, Serializer};
-
-/// A timeline that was written less than this long ago is taken to have a running ensemble, in ms.
-/// An idle ensemble writes once a minute.
-pub const ACTIVE_MS: i64 = 5 * 60_000;
 
 /// A time in ms since 1970, which text and JSON show in RFC 3339.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,13 +45,16 @@ impl Serialize for Timestamp {
     }
 }
 
-/// The timeline of `--timeline`, or else the readable one that was written last.
-pub fn named_or_latest<'a>(backup: &Backup, catalog: &'a Catalog) -> Result<&'a Manifest, Failure> {
-    let found = match backup.timeline {
-        Some(number) => catalog.timeline(number),
-        None => catalog.timelines.iter().max_by_key(|manifest| manifest.written_ms),
-    };
-    found.ok_or_else(|| no_timeline(backup, catalog))
+/// Returns the retention that the last uploader of a timeline has recorded, in ms.
+pub fn recorded_retention_ms(manifest: &Manifest) -> Option<u64> {
+    manifest.policy.as_ref()?.retention_ms
+}
+
+/// Formats a duration exactly, in a form that `--retention` accepts.
+pub fn exact_duration(ms: u64) -> String {
+    let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
+    let (unit, size) = units.into_iter().find(|it| ms.is_multiple_of(it.1)).unwrap_or(("ms", 1));
+    format!("{}{unit}", ms / size)
 }
 
 /// Explains why the backup has no readable timeline, or not the one of `--timeline`.

@@ -72,6 +72,8 @@ pub fn run(args: &HistoryArgs) -> Result<Verdict, Failure> {
     let backup = args.store.open()?;
     let catalog = backup.catalog()?;
     let manifest = timeline(&backup, &catalog, query)?;
+    let span = span(manifest, query);
+    let query = Query { until: end_of_query(&backup, &catalog, manifest, until), ..query };
     let (mut out, mut changes) = (Out::new(), 0);
     // A spinner would garble the changes that are printed to the same terminal.
     let activity = (!std::io::IsTerminal::is_terminal(&std::io::stdout()))
@@ -98,9 +100,26 @@ pub fn run(args: &HistoryArgs) -> Result<Verdict, Failure> {
         (Until::End, Some(znode)) => format!(" At the end it has version {}.", znode.version),
         _ => String::new(),
     };
-    let (changes, span) = (count(changes, "change"), span(manifest, query));
+    let changes = count(changes, "change");
     errln!("{changes} of {} in timeline {}{span}.{end}", args.path, manifest.timeline);
     Ok(Verdict::Fine)
+}
+
+/// Converts a time to a zxid if a clock has jumped, since the history would otherwise end at the
+/// first transaction with a wrong time. In doubt, it returns the latest zxid that may be meant.
+fn end_of_query(backup: &Backup, catalog: &Catalog, manifest: &Manifest, until: Until) -> Until {
+    let has_jumps = manifest.ranges.iter().any(|range| !range.clock.jumps.is_empty());
+    if !has_jumps || !matches!(until, Until::Time(_)) {
+        return until;
+    }
+    errln!("warning: the leader's clock has jumped in this timeline, so some times may be wrong.");
+    let zxid = match catalog.select(&*backup.store, Some(manifest.timeline), until) {
+        Ok(point) => Some(point.zxid),
+        Err(Refusal::ClockJump { choices, .. }) => choices.last().map(|choice| choice.zxid),
+        Err(Refusal::Outside { after: None, .. }) => Some(manifest.highest_zxid()),
+        Err(_) => None,
+    };
+    zxid.map_or(until, Until::Zxid)
 }
 
 /// Chooses the timeline that has a part of the queried span. Among several, the newest is chosen

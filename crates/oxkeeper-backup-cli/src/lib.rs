@@ -28,6 +28,7 @@ mod prune;
 mod restore;
 mod run;
 mod scratch;
+mod timeline;
 mod verify;
 
 use clap::{Args, Subcommand};

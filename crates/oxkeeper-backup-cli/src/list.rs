@@ -4,7 +4,7 @@ use clap::Args;
 use oxkeeper_backup::manifest::Range;
 use oxkeeper_backup::object::Object;
 use oxkeeper_backup::verify::{self, Chain};
-use oxkeeper_backup::{Manifest, Store};
+use oxkeeper_backup::{Manifest, Store, audit};
 use oxkeeper_cli::backup::StoreArgs;
 use oxkeeper_cli::{Activity, OutputArgs, Verdict, errln, out, outln, output};
 use oxkeeper_config::report::HexZxid;
@@ -13,7 +13,9 @@ use oxkeeper_files::escape;
 use serde::Serialize;
 
 use crate::Outcome;
-use crate::common::{Timestamp, fields, indented, no_timeline};
+use crate::common::{
+    Timestamp, exact_duration, fields, indented, no_timeline, recorded_retention_ms,
+};
 
 const AFTER_HELP: &str = "\
 For each timeline, the command shows the ranges in which any time or zxid can be restored. Each row \
@@ -21,7 +23,7 @@ of a range is a chain: a snapshot and the transactions up to the next one. The t
 be passed to `oxkeeper backup restore` as they are printed.
 
 The command needs no key for an encrypted backup. It shows the results of earlier verifications, \
-and checks no data itself; use `oxkeeper backup verify` for that.
+and checks that the objects of each chain exist. `oxkeeper backup verify` checks their contents.
 
 Exit codes: 0 success, also for an empty backup; 1 the store or a timeline cannot be read.
 
@@ -62,8 +64,24 @@ struct Timeline {
     stored_bytes: u64,
     /// `age`, `none` or `mixed`; `None` if no object tells.
     encryption: Option<&'static str>,
+    /// The public keys that the last uploader has recorded.
+    age_recipients: Vec<String>,
+    /// The retention that it has recorded. Zero keeps everything.
+    retention_ms: Option<u64>,
+    forked_from: Option<u32>,
     ranges: Vec<RangeEntry>,
     gaps: Vec<Gap>,
+    /// The chains whose objects were not all found. They are part of no entry in `ranges`.
+    incomplete_chains: Vec<ChainEntry>,
+    clock_jumps: Vec<ClockJump>,
+}
+
+/// Two consecutive readings of the leader's clock, between which it has jumped.
+#[derive(Serialize)]
+struct ClockJump {
+    after_zxid: HexZxid,
+    from: Timestamp,
+    to: Timestamp,
 }
 
 #[derive(Serialize)]
@@ -139,7 +157,23 @@ pub fn run(args: &ListArgs) -> Outcome {
 
 fn timeline(store: &dyn Store, manifest: &Manifest) -> Timeline {
     let chains = verify::chains(manifest);
-    let ranges: Vec<_> = manifest.restorable().map(|it| range(it, &chains)).collect();
+    let audited: Vec<_> = chains.iter().map(|it| (*it, missing(store, manifest, it))).collect();
+    let same_range = audited.chunk_by(|one, other| std::ptr::eq(one.0.range, other.0.range));
+    let complete = same_range.flat_map(|chains| chains.split(|(_, missing)| missing.is_some()));
+    let ranges = complete.filter_map(|part| range(&Vec::from_iter(part.iter().map(|it| it.0))));
+    let incomplete = audited.iter().filter(|(_, missing)| missing.is_some());
+    let incomplete =
+        incomplete.map(|(it, missing)| ChainEntry { damage: missing.clone(), ..chain(it) });
+    let gaps = manifest.restorable().zip(manifest.restorable().skip(1));
+    let gaps = gaps.map(|(before, after)| Gap {
+        from: Timestamp(before.to_ms()),
+        to: Timestamp(after.from_ms()),
+    });
+    let jumps = manifest.restorable().flat_map(|range| &range.clock.jumps).map(|jump| ClockJump {
+        after_zxid: HexZxid(jump.after),
+        from: Timestamp(jump.from_ms),
+        to: Timestamp(jump.to_ms),
+    });
     Timeline {
         timeline: manifest.timeline,
         ensemble_id: manifest.ensemble.as_ref().map(|ensemble| ensemble.id.clone()),
@@ -147,14 +181,25 @@ fn timeline(store: &dyn Store, manifest: &Manifest) -> Timeline {
         last_upload_by: manifest.writer.clone(),
         stored_bytes: manifest.ranges.iter().map(Range::stored_bytes).fold(0, u64::saturating_add),
         encryption: encryption(store, manifest),
-        gaps: ranges.windows(2).map(|pair| Gap { from: pair[0].to, to: pair[1].from }).collect(),
-        ranges,
+        age_recipients: manifest.policy.clone().unwrap_or_default().age_recipients,
+        retention_ms: recorded_retention_ms(manifest),
+        forked_from: manifest.origin.as_ref().and_then(|origin| origin.forked_from),
+        ranges: ranges.collect(),
+        gaps: gaps.collect(),
+        incomplete_chains: incomplete.collect(),
+        clock_jumps: jumps.collect(),
     }
 }
 
-fn range(range: &Range, chains: &[Chain<'_>]) -> RangeEntry {
-    let first = range.first().exact_from;
-    let chain = |chain: &Chain<'_>| ChainEntry {
+/// Describes the first object of `chain` that is missing or cannot be read.
+fn missing(store: &dyn Store, manifest: &Manifest, chain: &Chain<'_>) -> Option<String> {
+    let number = chain.range.snapshots.iter().position(|it| std::ptr::eq(it, chain.snapshot))?;
+    let found = pollster::block_on(audit::missing(store, manifest, chain.range, number));
+    found.unwrap_or_else(Some).map(|error| error.to_string())
+}
+
+fn chain(chain: &Chain<'_>) -> ChainEntry {
+    ChainEntry {
         snapshot_zxid: HexZxid(chain.snapshot.zxid),
         snapshot_time: Timestamp(chain.snapshot.taken_ms),
         to_zxid: HexZxid(chain.end),
@@ -166,15 +211,28 @@ fn range(range: &Range, chains: &[Chain<'_>]) -> RangeEntry {
             restored: it.restored_ms.map(Timestamp),
         }),
         damage: chain.snapshot.damage.clone(),
-    };
-    RangeEntry {
-        from: Timestamp(range.from_ms()),
-        to: Timestamp(range.to_ms()),
-        from_zxid: HexZxid(first),
-        to_zxid: HexZxid(range.end.last.max(first)),
-        stored_bytes: range.stored_bytes(),
-        chains: chains.iter().filter(|it| std::ptr::eq(it.range, range)).map(chain).collect(),
     }
+}
+
+/// Describes consecutive chains of one range. Returns `None` if there are none.
+fn range(chains: &[Chain<'_>]) -> Option<RangeEntry> {
+    let (Chain { range, snapshot, .. }, end) = (*chains.first()?, chains.last()?.end);
+    let mut part = range.clone();
+    if snapshot != range.first() || end < range.end.through {
+        part.snapshots = chains.iter().map(|chain| chain.snapshot.clone()).collect();
+        part.logs.retain(|log| snapshot.zxid < log.last && log.last <= end);
+    }
+    if end < range.end.through {
+        (part.complete_ms, part.clock) = (snapshot.taken_ms, Default::default());
+    }
+    Some(RangeEntry {
+        from: Timestamp(part.from_ms()),
+        to: Timestamp(part.to_ms()),
+        from_zxid: HexZxid(snapshot.exact_from),
+        to_zxid: HexZxid(range.end.last.min(end).max(snapshot.exact_from)),
+        stored_bytes: part.stored_bytes(),
+        chains: chains.iter().map(chain).collect(),
+    })
 }
 
 /// Tells the encryption from the names of the recent logs, and of the oldest and newest snapshot.
@@ -198,20 +256,42 @@ fn text(timeline: &Timeline) -> String {
     };
     let ensemble = timeline.ensemble_id.as_deref();
     let mut text = format!("Timeline {}\n", timeline.timeline);
-    text += &fields(&[
+    let retention = match timeline.retention_ms {
+        None => "not recorded".to_owned(),
+        Some(0) => "everything is kept".to_owned(),
+        Some(ms) => exact_duration(ms),
+    };
+    let mut lines = vec![
         ("Ensemble id", ensemble.unwrap_or("none (standalone, or Apache ZooKeeper)").to_owned()),
         ("Last upload", format!("{last_upload} ({}) by {last_upload_by}", last_upload.ago())),
         ("Size", size(timeline.stored_bytes)),
         ("Encryption", encryption.to_owned()),
-    ]);
-    if timeline.ranges.is_empty() {
+        ("Retention", retention),
+    ];
+    let fork = |parent| ("Forked from", format!("timeline {parent}; this one may be a clone's"));
+    lines.extend(timeline.forked_from.map(fork));
+    text += &fields(&lines);
+    if timeline.ranges.is_empty() && timeline.incomplete_chains.is_empty() {
         text += "\n  No point can be restored yet.\n";
     }
-    for (number, range) in timeline.ranges.iter().enumerate() {
-        text += &format!("\n{}", indented(&range_text(range)));
-        if let Some(Gap { from, to }) = timeline.gaps.get(number) {
-            text += &format!("\n  Gap: nothing between {from} and {to} can be restored.\n");
+    let gap_text = |Gap { from, to }: &Gap| {
+        format!("\n  Gap: nothing between {from} and {to} can be restored.\n")
+    };
+    let mut gaps = timeline.gaps.iter().peekable();
+    for range in &timeline.ranges {
+        while let Some(gap) = gaps.next_if(|gap| gap.to <= range.from) {
+            text += &gap_text(gap);
         }
+        text += &format!("\n{}", indented(&range_text(range)));
+    }
+    text.extend(gaps.map(gap_text));
+    if !timeline.incomplete_chains.is_empty() {
+        text += "\n  Incomplete chains, of which objects are missing or unreadable:\n";
+        text += &indented(&chains_text(&timeline.incomplete_chains));
+    }
+    for ClockJump { after_zxid: HexZxid(zxid), from, to } in &timeline.clock_jumps {
+        text +=
+            &format!("\n  After zxid {zxid}, the leader's clock jumped\n  from {from} to {to}.\n");
     }
     text
 }
@@ -219,7 +299,11 @@ fn text(timeline: &Timeline) -> String {
 fn range_text(range: &RangeEntry) -> String {
     let RangeEntry { from, to, from_zxid: HexZxid(first), to_zxid: HexZxid(last), .. } = range;
     let bytes = size(range.stored_bytes);
-    let mut text = format!("Restorable from {from} to {to} (zxids {first} to {last}, {bytes})\n");
+    let text = format!("Restorable from {from} to {to} (zxids {first} to {last}, {bytes})\n");
+    text + &chains_text(&range.chains)
+}
+
+fn chains_text(chains: &[ChainEntry]) -> String {
     let row = |chain: &ChainEntry| {
         vec![
             chain.snapshot_time.to_string(),
@@ -230,8 +314,8 @@ fn range_text(range: &RangeEntry) -> String {
         ]
     };
     let header = ["SNAPSHOT TAKEN", "FROM ZXID", "TO ZXID", ">SIZE", "VERIFIED"];
-    text += &indented(&output::table(&header, range.chains.iter().map(row)));
-    for chain in &range.chains {
+    let mut text = indented(&output::table(&header, chains.iter().map(row)));
+    for chain in chains {
         if let Some(damage) = &chain.damage {
             let (zxid, damage) = (chain.snapshot_zxid.0, escape::field(damage));
             text += &format!("  The chain from {zxid} is damaged: {damage}.\n");

@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use oxkeeper_admin::ensemble::Server;
 use oxkeeper_backup::manifest::{Ensemble, Recorded};
-use oxkeeper_backup::upload::{SingleSnapshot, add_snapshot};
+use oxkeeper_backup::upload::{SingleSnapshot, add_snapshot_to};
 use oxkeeper_cli::backup::{Backup, StoreArgs};
 use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, Verdict, out, outln, output};
 use oxkeeper_config::report::HexZxid;
@@ -30,9 +30,9 @@ use oxkeeper_data::text::size;
 use oxkeeper_proto::Zxid;
 use serde::Serialize;
 
-use crate::Outcome;
 use crate::common::{Timestamp, fields};
 use crate::scratch::Scratch;
+use crate::{Outcome, timeline};
 
 /// How long an upload waits for the continuous backup to reach the snapshot's zxid.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(30);
@@ -40,7 +40,8 @@ const CATCH_UP_LIMIT: Duration = Duration::from_secs(30);
 const AFTER_HELP: &str = "\
 The snapshot is the exact state at one zxid, with all znodes, ACLs and sessions. It goes to --file, \
 or else into the backup that --store or --config names. There it joins the timeline that holds this \
-state, or else a timeline of single snapshots. An upload needs room for the snapshot in TMPDIR.
+state, or else a timeline of single snapshots. An upload needs room for the snapshot in TMPDIR. \
+An encrypted backup needs its public keys, from --config or --age-recipients.
 
 On the host of a member, give --data-dir, or --config without selecting servers. The command then \
 asks that member for its last committed zxid, and reads its files up to it. This needs no \
@@ -113,7 +114,7 @@ struct Report {
 
 enum Destination {
     File(file::Destination),
-    Store(Backup),
+    Store(Box<Backup>),
 }
 
 /// Runs `oxkeeper backup now`.
@@ -150,7 +151,14 @@ pub fn run(args: &NowArgs) -> Outcome {
             let path = scratch.uninterrupted(|| file.publish(&taken.path, taken.zxid))?;
             report.file = Some(path.display().to_string());
         }
-        Destination::Store(backup) => upload(&backup, taken, token, &mut report)?,
+        Destination::Store(backup) => {
+            // With these flags, --config may describe the store but another server.
+            let own = match args.data_dir.is_some() || args.ask.names_servers()? {
+                true => None,
+                false => timeline::of_server(&backup, &backup.catalog()?).map(|it| it.timeline),
+            };
+            upload(&backup, own, taken, token, &mut report)?;
+        }
     }
     match args.output.is_json() {
         true => out!("{}", output::json(&report)),
@@ -177,11 +185,17 @@ fn destination(args: &NowArgs) -> Result<Destination, Failure> {
             Err(Failure::usage("the snapshot has no destination")
                 .hint("Name a file with --file, or a backup with --store or --config."))
         }
-        None => args.store.open_or_create().map(Destination::Store),
+        None => args.store.open_or_create().map(Box::new).map(Destination::Store),
     }
 }
 
-fn upload(backup: &Backup, taken: Taken, token: u64, report: &mut Report) -> Result<(), Failure> {
+fn upload(
+    backup: &Backup,
+    own: Option<u32>,
+    taken: Taken,
+    token: u64,
+    report: &mut Report,
+) -> Result<(), Failure> {
     let Taken { zxid, digest, znodes, ensemble, time, path, .. } = taken;
     let recorded = Recorded { zxid, digest: Some(digest), znodes: Some(znodes) };
     let single = SingleSnapshot { recorded, ensemble, taken_ms: time.0, token };
@@ -194,7 +208,8 @@ fn upload(backup: &Backup, taken: Taken, token: u64, report: &mut Report) -> Res
         std::thread::sleep(Duration::from_millis(250));
         began.elapsed() < CATCH_UP_LIMIT
     };
-    let added = add_snapshot(&*backup.store, &single, &mut Counted(file, counter), &mut wait);
+    let added =
+        add_snapshot_to(&*backup.store, own, &single, &mut Counted(file, counter), &mut wait);
     let added = added.map_err(|error| backup.failure(error))?;
     report.store = Some(backup.name.clone());
     report.timeline = Some(added.timeline);

@@ -14,8 +14,8 @@ use oxkeeper_cli::{Activity, OutputArgs, Verdict, errln, out, output};
 use oxkeeper_data::progress;
 
 use self::report::{ChainResult, Report, Status};
-use crate::Outcome;
-use crate::common::{Timestamp, named_or_latest, no_timeline};
+use crate::common::{Timestamp, no_timeline};
+use crate::{Outcome, timeline};
 
 const AFTER_HELP: &str = "\
 The command restores chains in memory, and compares each tree with the digests and the znode count \
@@ -23,9 +23,10 @@ that the server recorded. It needs as much memory as a server. With --stream it 
 MiB: it checks the checksums, decodes every record and finds missing transactions, but builds no \
 tree.
 
-By default it checks the timeline that was written last: its newest chain, and older chains that \
-were never verified to their end. Damage that an earlier run has found is reported again until the \
-chain is pruned, or until --all finds it repaired.
+By default it checks the timeline of the server that --config names, or else the one that was \
+written last: its newest chain, and older chains that were never verified to their end. Damage that \
+an earlier run has found is reported again until the chain is pruned, or until --all finds it \
+repaired.
 
 The results are recorded in the backup, where `oxkeeper backup list`, the metrics and the retention \
 use them. Servers replace a damaged newest chain with a new snapshot. If the store is read-only, \
@@ -65,7 +66,7 @@ pub fn run(args: &VerifyArgs) -> Outcome {
     drop(activity);
     let manifests: Vec<&Manifest> = match args.all && backup.timeline.is_none() {
         true => catalog.timelines.iter().collect(),
-        false => vec![named_or_latest(&backup, &catalog)?],
+        false => vec![timeline::choose(&backup, &catalog)?],
     };
     if manifests.iter().all(|manifest| manifest.restorable().next().is_none()) {
         let mut backup = backup;

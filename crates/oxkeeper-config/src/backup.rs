@@ -73,6 +73,10 @@ pub struct BackupSettings {
     pub data: Option<DataConfig>,
     /// The plaintext client address, if it is known. Its host may be a wildcard.
     pub client: Option<HostPort>,
+    /// Whether the file sets the retention, rather than leaving it at its default.
+    pub sets_retention: bool,
+    /// The quorum addresses of the members as `host:port`, if they are known.
+    pub members: Vec<String>,
     /// Warnings about unknown `oxkeeper.backup.*` keys.
     pub warnings: Vec<Warning>,
 }
@@ -156,15 +160,24 @@ impl BackupSettings {
         let backup = read_all(&settings).map_err(|error| parsed.explain(error))?;
         let data = data::read(&settings).ok();
         let fixed = clients::read_address(&settings).ok().flatten();
-        let listed = data.as_ref().and_then(|data| {
+        let members = data.as_ref().and_then(|it| membership::read(&settings, &entries, it).ok());
+        let listed = data.as_ref().zip(members.as_ref()).and_then(|(data, members)| {
             let me = membership::read_my_id(&data.data_dir).ok()?;
-            let members = membership::read(&settings, &entries, data).ok()?;
             members.client_address(me, fixed.clone()).ok()?
         });
+        let servers = members.iter().flat_map(|members| members.ensemble.servers.values());
+        let addresses = servers.flat_map(|server| server.quorum_addresses());
         let is_unknown = |key: &str| key.starts_with(PREFIX) && catalog::find(key).is_none();
         let unknown = settings.entries.iter().filter(|(key, _)| is_unknown(key));
         let warnings = unknown.filter_map(|(key, setting)| crate::keys::comment(key, setting));
-        Ok(BackupSettings { backup, data, client: listed.or(fixed), warnings: warnings.collect() })
+        Ok(BackupSettings {
+            backup,
+            data,
+            client: listed.or(fixed),
+            sets_retention: find(&settings, "retention").is_some(),
+            members: addresses.map(|address| address.to_string()).collect(),
+            warnings: warnings.collect(),
+        })
     }
 }
 

@@ -6,6 +6,7 @@
 //! All of it happens in a copy under `target/mutations`; the sources are only read.
 
 mod backup;
+mod backup_retention;
 mod build;
 mod checkers;
 mod copy;
@@ -105,6 +106,7 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
         limits::MUTATIONS,
         snapshots::MUTATIONS,
         backup::MUTATIONS,
+        backup_retention::MUTATIONS,
         failover::MUTATIONS,
         timelines::MUTATIONS,
         locks::MUTATIONS,

@@ -6,10 +6,9 @@
 mod errors;
 mod store_args;
 
-use std::time::Duration;
-
 use clap::Args;
 use oxkeeper_backup::{Catalog, Point, Store, Until};
+use oxkeeper_config::BackupSettings;
 use oxkeeper_data::point_in_time::{self, ReadOptions, Source, TreeAt};
 use oxkeeper_proto::Zxid;
 
@@ -46,8 +45,8 @@ pub struct Backup {
     pub store: Box<dyn Store>,
     /// Its URL without credentials, for messages.
     pub name: String,
-    /// `oxkeeper.backup.retention` if `--config` was given; zero keeps everything.
-    pub retention: Option<Duration>,
+    /// The settings of `--config`, if it was given.
+    pub settings: Option<BackupSettings>,
     /// The value of `--timeline`.
     pub timeline: Option<u32>,
 }
@@ -66,7 +65,8 @@ impl Backup {
 
     /// Finds the point that `until` names, in the timeline of `--timeline` or the only one that fits.
     pub fn select<'a>(&self, catalog: &'a Catalog, until: Until) -> Result<Point<'a>, Failure> {
-        let point = catalog.select(&*self.store, self.timeline, until);
+        let now_ms = Some(oxkeeper_backup_store::wall_ms());
+        let point = catalog.select_at(&*self.store, self.timeline, until, now_ms);
         point.map_err(|refusal| self.refusal(catalog, until, refusal))
     }
 
@@ -78,6 +78,10 @@ impl Backup {
         until: Until,
         ignore_mismatches: bool,
     ) -> Result<TreeAt, Failure> {
+        if matches!(until, Until::Time(_)) {
+            // Only this selection compares the backup with this machine's clock.
+            self.select(catalog, until)?;
+        }
         let source = Source::Backup { store: &*self.store, catalog, timeline: self.timeline };
         let activity = Activity::start(format!("Reading {}", self.name));
         let options = ReadOptions { ignore_mismatches, progress: &activity };

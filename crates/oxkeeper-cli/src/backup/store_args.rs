@@ -90,7 +90,7 @@ impl StoreArgs {
         Ok(Backup {
             name: store.url().to_owned(),
             store: Box::new(store),
-            retention: settings.map(|settings| settings.backup.retention),
+            settings,
             timeline: self.timeline,
         })
     }
