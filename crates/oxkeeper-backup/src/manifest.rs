@@ -209,7 +209,12 @@ impl Range {
     /// The latest time of a transaction since the leader's clock was last set back.
     pub(crate) fn latest_ms(&self) -> Option<i64> {
         self.clock.latest_ms.or_else(|| {
-            let last_ms = self.logs.last()?.latest_ms;
+            let last = self.logs.last()?;
+            // The latest time of a segment with a jump may be from before the jump.
+            if let Some(jump) = self.clock.jumps.last().filter(|jump| last.after <= jump.after) {
+                return Some(jump.to_ms);
+            }
+            let last_ms = last.latest_ms;
             let times = self.logs.iter().map(|log| log.latest_ms);
             times.filter(|time_ms| !is_clearly_before(last_ms, *time_ms)).max()
         })

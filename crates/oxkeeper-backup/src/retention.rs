@@ -132,12 +132,14 @@ fn verified_part(range: &Range, snapshot: &Snapshot) -> Range {
     let begin = logs.first().map_or(last, |log| log.after);
     let mut jumps = range.clock.jumps.clone();
     jumps.retain(|jump| (begin..last).contains(&jump.after));
+    // A part with transactions ends with the last of them, whatever the uploader's clock showed.
+    let complete_ms = if logs.is_empty() { snapshot.taken_ms.min(range.complete_ms) } else { 0 };
     Range {
         id: range.id,
         snapshots: vec![snapshot.clone()],
         logs,
         end: End { last, fingerprint: None, through: last.max(until) },
-        complete_ms: i64::min(snapshot.taken_ms, range.complete_ms),
+        complete_ms,
         recorded: range.recorded.filter(|recorded| recorded.zxid <= last.max(until)),
         clock: LeaderClock { jumps, ..LeaderClock::default() },
     }

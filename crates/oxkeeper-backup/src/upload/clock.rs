@@ -67,6 +67,10 @@ struct Leader {
     /// The last transaction that `record` accounts for.
     last: Zxid,
     record: LeaderClock,
+    /// The time of the range's first snapshot. The first transaction is compared with it.
+    began_ms: i64,
+    /// Whether no transaction had followed that snapshot by then.
+    began_complete: bool,
     offset_ms: i64,
     /// Whether the offset is one that this machine's clock has had. Otherwise it is a lower bound.
     is_exact: bool,
@@ -188,6 +192,8 @@ impl Leader {
                 ..range.clock.clone()
             },
             offset_ms: now.offset_ms,
+            began_ms: limited(range.first().taken_ms),
+            began_complete: range.complete_ms != 0,
             is_exact: true,
             is_confirmed: false,
             is_local: false,
@@ -211,13 +217,16 @@ impl Leader {
         let highest = self.complete_ms.map_or(2 * MAX_TIME_MS, |at_ms| time_ms - at_ms);
         let possible = lowest - TOLERANCE_MS..=highest + TOLERANCE_MS;
         let fits_own = possible.contains(&now.offset_ms);
-        let went_back = self.record.latest_ms.is_some_and(|it| is_clearly_before(time_ms, it));
+        let went_back = match self.record.latest_ms {
+            Some(latest_ms) => is_clearly_before(time_ms, latest_ms),
+            None => self.began_complete && time_ms + MAX_LAG_MS < self.began_ms,
+        };
         // A member that lags is an explanation only if its own clock is not a better one.
         let is_steady = possible.contains(&self.offset_ms)
             || !fits_own
                 && (lowest - self.margin_ms()..=highest + MAX_LAG_MS).contains(&self.offset_ms);
         let was_confirmed = std::mem::replace(&mut self.is_confirmed, self.complete_ms.is_some());
-        let from_ms = self.record.latest_ms.or(self.complete_ms.map(|it| it + self.offset_ms));
+        let from_ms = self.record.latest_ms.unwrap_or(self.began_ms);
         self.record.latest_ms = self.record.latest_ms.max(Some(time_ms));
         if is_steady && !went_back {
             return;
@@ -225,7 +234,6 @@ impl Leader {
         let offset_ms = if fits_own { now.offset_ms } else { lowest };
         let (by_ms, exact) = (offset_ms - self.offset_ms, self.is_exact && fits_own);
         (self.offset_ms, self.is_exact) = (offset_ms, fits_own);
-        let Some(from_ms) = from_ms else { return };
         // If the two readings are too close for the step, then the earlier offset was wrong.
         let has_room = !is_clearly_before(time_ms - from_ms, by_ms);
         if went_back || has_room && (by_ms > 0 || was_confirmed || exact) {

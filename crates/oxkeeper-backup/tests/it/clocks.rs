@@ -5,6 +5,7 @@ use oxkeeper_backup::health::Problem;
 use oxkeeper_backup::select::Refusal;
 use oxkeeper_backup::store::MemoryStore;
 use oxkeeper_backup::upload::{Position, Source, Uploader};
+use oxkeeper_backup::verify::{Method, chains};
 use oxkeeper_backup::{Catalog, Manifest, Until, retention};
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::MemDisk;
@@ -68,11 +69,15 @@ struct Run {
 
 impl Run {
     fn new() -> Run {
-        let server = Server::new(1);
-        let machine = Machine { server, mono_ms: 0, own_error_ms: 0, leader_error_ms: 0 };
-        let mut run = Run { store: MemoryStore::default(), machine, uploader: uploader(1) };
+        let mut run = Run::unstarted();
         run.idle(2_000);
         run
+    }
+
+    fn unstarted() -> Run {
+        let server = Server::new(1);
+        let machine = Machine { server, mono_ms: 0, own_error_ms: 0, leader_error_ms: 0 };
+        Run { store: MemoryStore::default(), machine, uploader: uploader(1) }
     }
 
     fn idle(&mut self, ms: u64) {
@@ -290,4 +295,30 @@ fn a_timeline_without_ages_or_without_servers_is_still_pruned() {
     let timelines = Catalog::read(&run.store).unwrap().timelines;
     assert!((45_000..=60_000).contains(&idle_ms(&timelines, &timelines[0])));
     assert_eq!(idle_ms(&timelines, &timelines[1]), 0);
+}
+
+#[test]
+fn a_first_snapshot_that_is_dated_back_does_not_answer_for_earlier_times() {
+    let mut run = Run::unstarted();
+    let earlier = (run.machine.true_ms() - 60_000, Zxid(-1));
+    run.set_clocks((-DAY_MS, 0), false);
+    let moments = run.work(12);
+    assert_eq!((run.refusals(&[earlier], "earlier"), run.refusals(&moments[..6], "later")), (1, 0));
+}
+
+#[test]
+fn a_verified_chain_with_a_jump_does_not_answer_for_pruned_times() {
+    for error_ms in [DAY_MS, -DAY_MS] {
+        let mut run = Run::new();
+        run.work(3);
+        run.set_clocks((0, error_ms), false);
+        run.work(2);
+        run.set_clocks((0, 0), false);
+        run.work(5);
+        let verified = manifest(&run.store, 1);
+        block_on(chains(&verified)[0].record(&run.store, 1, (Method::Stream, 0), None)).unwrap();
+        let moments = run.work(130);
+        assert_eq!(run.prune(1), 1);
+        assert_eq!(run.refusals(&moments[30..40], "pruned"), 10);
+    }
 }
