@@ -22,16 +22,20 @@
 //! | [`audit`] | checks that the objects of a chain exist |
 //! | [`health`] | the kinds of problem that a backup reports |
 //! | [`select`] | finds the timeline and the zxid that a user means |
+//! | [`jumps`] | the recorded jumps of the leader's clock |
+//! | [`age`] | measures the age of snapshots without a wall clock |
 //! | [`read`] | streams snapshots and transactions from the store |
 //! | [`replay`] | builds the tree at a zxid |
 //! | [`restore`] | turns that tree into a data directory |
 //! | [`verify`] | checks chains, and records the result |
 //! | [`retention`] | removes what the retention window no longer needs |
 
+pub mod age;
 pub mod audit;
 pub mod catalog;
 mod error;
 pub mod health;
+pub mod jumps;
 pub mod manifest;
 pub mod object;
 pub mod origin;

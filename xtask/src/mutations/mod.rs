@@ -7,6 +7,7 @@
 
 mod backup;
 mod backup_stores;
+mod backup_retention;
 mod build;
 mod checkers;
 mod copy;
@@ -112,6 +113,7 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
         snapshots::MUTATIONS,
         backup::MUTATIONS,
         backup_stores::MUTATIONS,
+        backup_retention::MUTATIONS,
         failover::MUTATIONS,
         timelines::MUTATIONS,
         founding::MUTATIONS,

@@ -2,12 +2,15 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod clocks;
 mod clones;
 mod damage;
 mod format;
+mod full_store;
 mod health;
 mod member;
 mod points;
 mod restore;
 mod retention;
+mod timeline_choice;
 mod upload;

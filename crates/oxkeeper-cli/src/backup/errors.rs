@@ -39,8 +39,7 @@ impl Backup {
         failure
     }
 
-    /// Explains why `until` selects no point. Every time and zxid in the text is accepted as it
-    /// is printed.
+    /// Explains why `until` selects no point. Times and zxids are printed as the flags take them.
     pub fn refusal(&self, catalog: &Catalog, until: Until, refusal: Refusal) -> Failure {
         let name = &self.name;
         let subject = match self.timeline {
@@ -68,6 +67,30 @@ impl Backup {
                 };
                 let timelines = numbers.iter().filter_map(|number| catalog.timeline(*number));
                 Failure::new(format!("{subject} {problem}")).hint(choices(timelines))
+            }
+            Refusal::Fork { timeline, original } => {
+                let both = [original, timeline].into_iter().filter_map(|it| catalog.timeline(it));
+                Failure::new(format!(
+                    "{subject} holds {} only in timeline {timeline}, which may be that of a clone \
+                     of timeline {original}",
+                    state_at(until)
+                ))
+                .hint(choices(both))
+            }
+            Refusal::ClockJump { timeline, choices } => {
+                let mut hint = "Choose one of these states, or a zxid between them:".to_owned();
+                for Bound { time_ms, zxid, .. } in choices {
+                    hint += &format!("\n  zxid {zxid}, when the clock showed {}", iso(time_ms));
+                }
+                hint += &format!(
+                    "\nA restore takes it as --timeline {timeline} --zxid ZXID.\n\
+                     `oxkeeper backup history PATH` shows the zxid of each change of a znode."
+                );
+                let state = state_at(until);
+                Failure::new(format!(
+                    "{subject} cannot identify {state}, because a clock has jumped"
+                ))
+                .hint(hint)
             }
             Refusal::Outside { before, after } => {
                 let line = |side, bound: Option<Bound>| {
@@ -111,6 +134,9 @@ fn choices<'a>(timelines: impl Iterator<Item = &'a Manifest>) -> String {
             let first = range.first().exact_from;
             let last = range.end.last.max(first);
             text += &format!("{flag}  from {from} to {to} (zxids {first} to {last})");
+        }
+        if let Some(parent) = manifest.origin.as_ref().and_then(|origin| origin.forked_from) {
+            text += &format!("{flag}  has forked from timeline {parent}, and may be a clone's");
         }
     }
     text
