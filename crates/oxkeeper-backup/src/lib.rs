@@ -21,10 +21,12 @@
 //! | [`select`] | finds the timeline and the zxid that a user means |
 //! | [`read`] | streams snapshots and transactions from the store |
 //! | [`replay`] | builds the tree at a zxid |
+//! | [`abridge`] | keeps the data of the znodes out of that tree |
 //! | [`restore`] | turns that tree into a data directory |
 //! | [`verify`] | checks chains, and records the result |
 //! | [`retention`] | removes what the retention window no longer needs |
 
+pub mod abridge;
 pub mod catalog;
 mod error;
 pub mod health;

@@ -5,6 +5,7 @@ use oxkeeper_proto::snapshot::Database;
 use oxkeeper_proto::txn::{DIGEST_VERSION, Payload};
 use oxkeeper_state::{State, StateDatabase};
 
+use crate::abridge::{self, Abridger, Summarize};
 use crate::manifest::{Range, Recorded, Snapshot};
 use crate::read::Reader;
 use crate::tolerant::Tolerant;
@@ -50,7 +51,7 @@ pub struct Replayed {
 
 impl Point<'_> {
     /// The snapshots from which this point can be reached, newest first.
-    fn snapshots(&self) -> impl Iterator<Item = &Snapshot> {
+    pub(crate) fn snapshots(&self) -> impl Iterator<Item = &Snapshot> {
         self.range.snapshots.iter().rev().filter(|snapshot| snapshot.exact_from <= self.zxid)
     }
 
@@ -73,10 +74,30 @@ pub fn tree_at(
     point: Point<'_>,
     options: ReplayOptions<'_>,
 ) -> Result<Replayed, Error> {
+    build(store, point, options, None)
+}
+
+/// As [`tree_at`], with the same checks, but the znodes hold
+/// [stand-ins](oxkeeper_state::stand_in) with the output of `summarize` instead of their data.
+pub fn abridged_tree_at(
+    store: &dyn Store,
+    point: Point<'_>,
+    options: ReplayOptions<'_>,
+    summarize: Summarize<'_>,
+) -> Result<Replayed, Error> {
+    build(store, point, options, Some(summarize))
+}
+
+fn build(
+    store: &dyn Store,
+    point: Point<'_>,
+    options: ReplayOptions<'_>,
+    summarize: Option<Summarize<'_>>,
+) -> Result<Replayed, Error> {
     let reader = Reader::new(store, point.manifest).with_progress(options.progress);
     let mut unreadable = Vec::new();
     for snapshot in point.snapshots() {
-        match Replay::begin(reader, point.range, snapshot, options) {
+        match Replay::load(reader, point.range, snapshot, options, summarize) {
             Ok(mut replay) => {
                 replay.tree.warnings.append(&mut unreadable);
                 replay.advance(point.zxid, &mut |_, _| {})?;
@@ -111,6 +132,7 @@ pub struct Replay<'a> {
     /// Figures of the server that the replay has not reached yet.
     recorded: Option<Recorded>,
     ignore_mismatches: bool,
+    summarize: Option<Summarize<'a>>,
     tree: Replayed,
 }
 
@@ -122,8 +144,23 @@ impl<'a> Replay<'a> {
         snapshot: &Snapshot,
         options: ReplayOptions<'_>,
     ) -> Result<Replay<'a>, Error> {
+        Replay::load(reader, range, snapshot, options, None)
+    }
+
+    fn load(
+        reader: Reader<'a>,
+        range: &'a Range,
+        snapshot: &Snapshot,
+        options: ReplayOptions<'_>,
+        summarize: Option<Summarize<'a>>,
+    ) -> Result<Replay<'a>, Error> {
         let mut database = StateDatabase::with_unknown_settings();
-        let info = reader.load_snapshot(snapshot, &mut database)?;
+        let info = match summarize {
+            Some(summarize) => {
+                reader.snapshot(snapshot, &mut Abridger::new(&mut database, summarize))?
+            }
+            None => reader.load_snapshot(snapshot, &mut database)?,
+        };
         // The digest section is left out, because this module compares digests itself.
         database.snapshot_loaded(snapshot.zxid, None).map_err(|reason| {
             Error::object(&snapshot.index.name, format!("lists an invalid snapshot: {reason}"))
@@ -144,6 +181,7 @@ impl<'a> Replay<'a> {
             reached: snapshot.zxid,
             recorded: range.recorded.filter(|recorded| snapshot.exact_from <= recorded.zxid),
             ignore_mismatches: options.ignore_mismatches,
+            summarize,
             tree,
         };
         let is_exact = snapshot.exact_from == snapshot.zxid && Zxid::ZERO < snapshot.zxid;
@@ -165,7 +203,10 @@ impl<'a> Replay<'a> {
             let zxid = Zxid(payload.header.zxid);
             self.compare_recorded(Zxid(zxid.0 - 1))?;
             observe(Moment::Before(payload), &self.tree.state);
-            self.tree.state.apply(payload, &mut (), false);
+            match self.summarize {
+                Some(summarize) => abridge::apply(&mut self.tree.state, payload, summarize),
+                None => _ = self.tree.state.apply(payload, &mut (), false),
+            }
             observe(Moment::After(payload), &self.tree.state);
             self.tree.transactions += 1;
             self.tree.time_ms = Some(payload.header.time_ms);

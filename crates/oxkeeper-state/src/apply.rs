@@ -371,7 +371,7 @@ impl State {
     fn add_digest(&mut self, node: NodeId, path: &str, digest: u64) {
         self.digest = self.digest.wrapping_add(digest);
         if !path.is_ascii() {
-            self.offsets.add(path, self.tree.data(node).map_or(0, <[u8]>::len), digest);
+            self.offsets.add(path, self.hashed_len(self.tree.data(node)), digest);
         }
     }
 
@@ -384,7 +384,7 @@ impl State {
         let digest = self.tree.digest(node, path);
         self.digest = self.digest.wrapping_sub(digest);
         if !path.is_ascii() {
-            self.offsets.remove(path, self.tree.data(node).map_or(0, <[u8]>::len), digest);
+            self.offsets.remove(path, self.hashed_len(self.tree.data(node)), digest);
         }
     }
 

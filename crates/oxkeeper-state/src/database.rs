@@ -62,6 +62,12 @@ impl StateDatabase {
         }
     }
 
+    /// Declares that the snapshot that follows, and all transactions, hold
+    /// [stand-ins](crate::stand_in) instead of data.
+    pub fn expect_stand_ins(&mut self) {
+        self.loader().state.has_stand_ins = true;
+    }
+
     fn loader(&mut self) -> &mut StateLoader {
         if matches!(self.stage, Stage::Empty) {
             self.stage = Stage::Loading(Box::new(StateLoader::new(self.seed, self.options)));

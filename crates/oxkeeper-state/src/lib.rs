@@ -13,6 +13,7 @@
 //! | [`digest`] | node and tree digests |
 //! | [`charset`] | the digests of Apache ZooKeeper without a UTF-8 locale |
 //! | [`load`], [`database`] | a snapshot, a data directory to a state |
+//! | [`stand_in`] | replacements for data that keep the digests |
 //! | [`walk`] | the state as a snapshot, step by step, while it changes |
 //! | [`watch`] | who is told what |
 //! | [`prepare`] | request to transaction, against all that is proposed but not yet applied |
@@ -44,6 +45,7 @@ pub mod reply;
 mod restore;
 pub mod serve;
 mod slab;
+pub mod stand_in;
 pub mod state;
 pub mod tree;
 mod ttl_formats;

@@ -20,7 +20,7 @@ fn added_twice(tree: &Tree, twice: AddedTwice) -> String {
 /// Receives the body of a snapshot; [`StateLoader::finish`] gives the state.
 #[derive(Debug)]
 pub struct StateLoader {
-    state: State,
+    pub(crate) state: State,
     root_seen: bool,
     /// The largest zxid of a transaction that has left a trace in a stat.
     newest: Zxid,
@@ -180,7 +180,7 @@ impl SnapshotSink for StateLoader {
         self.state.acls.retain(node.acl);
         if self.state.options.digests {
             self.state.digest = self.state.digest.wrapping_add(digest);
-            self.state.offsets.add(&node.path, node.data.map_or(0, <[u8]>::len), digest);
+            self.state.offsets.add(&node.path, self.state.hashed_len(node.data), digest);
         }
         Ok(())
     }

@@ -79,6 +79,8 @@ pub struct State {
     pub(crate) trust: Trust,
     /// See [`State::is_restored`].
     pub(crate) restored: bool,
+    /// Whether the znodes hold [stand-ins](crate::stand_in) instead of their data.
+    pub(crate) has_stand_ins: bool,
     mismatches: u64,
     first_mismatch: Option<DigestMismatch>,
     last_mismatch: Option<DigestMismatch>,
@@ -132,6 +134,7 @@ impl State {
             infers_settings: false,
             trust: Trust::Exact,
             restored: false,
+            has_stand_ins: false,
             mismatches: 0,
             first_mismatch: None,
             last_mismatch: None,
