@@ -129,6 +129,11 @@ impl Access {
         }
     }
 
+    /// Returns whether connections log in with SASL.
+    pub fn has_login(&self) -> bool {
+        self.login.is_some()
+    }
+
     /// Returns whether connections use TLS.
     pub fn is_tls(&self) -> bool {
         self.tls.is_some()
