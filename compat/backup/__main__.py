@@ -16,7 +16,7 @@ from pathlib import Path
 
 import harness
 
-from .bench import damage, lost_disks, outage, overhead, points, size
+from .bench import damage, into_memory, lost_disks, outage, overhead, points, size
 
 BENCHMARKS = {
     "points": points,
@@ -24,6 +24,7 @@ BENCHMARKS = {
     "overhead": overhead,
     "outage": outage,
     "size": size,
+    "into-memory": into_memory,
     "damage": damage,
 }
 
