@@ -14,6 +14,7 @@
 //! | `history` | shows every change of a znode |
 //! | `prune` | applies the retention, or deletes a timeline |
 //! | `scratch` | temporary directories that a signal removes too |
+//! | `signals` | catches the signals after which a command cleans up |
 //! | `common` | times, the default timeline, and the layout of reports |
 
 // `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
@@ -28,6 +29,7 @@ mod prune;
 mod restore;
 mod run;
 mod scratch;
+mod signals;
 mod verify;
 
 use clap::{Args, Subcommand};

@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 use oxkeeper_backup::read::Reader;
-use oxkeeper_backup::replay::{Replayed, znode_count};
+use oxkeeper_backup::replay::znode_count;
 use oxkeeper_backup::restore::{self, EPOCH_MARGIN};
 use oxkeeper_backup::{Catalog, Manifest, Point, Store};
 use oxkeeper_cli::backup::{Backup, PointArgs, StoreArgs};
@@ -55,7 +55,9 @@ epochs above the backup's highest, so zxids never go back.
 
 With --into, the command puts one subtree back into a running ensemble, after showing the \
 difference. It uses ordinary writes, so sessions go on, watches fire, and versions and zxids grow. \
-Ephemeral znodes are neither restored nor changed.
+Ephemeral znodes are neither restored nor changed. A znode that was deleted and created again is \
+another znode, and stays as it is. More than 8 MiB of data pass through a temporary file, whose \
+directory TMPDIR selects.
 
 --bootstrap is for init containers, in which every member runs the command before each start. It \
 succeeds without a change if DIR or the log directory holds data, or if one of --peers serves or has \
@@ -81,7 +83,7 @@ pub struct RestoreArgs {
     /// The dataDir of the new server. It must be missing, or hold no data; it may contain myid
     #[arg(long, value_name = "DIR", help_heading = HEADING)]
     #[arg(conflicts_with_all = ["path", "dry_run", "delete_extra", "skip_counters"])]
-    #[arg(conflicts_with = "change_ephemeral_parents")]
+    #[arg(conflicts_with_all = ["change_ephemeral_parents", "overwrite_recreated"])]
     to: Option<PathBuf>,
     /// The dataLogDir of the new server, to check that it holds no old logs [default: that of
     /// --config, if DIR is its dataDir]
@@ -127,27 +129,15 @@ pub fn run(args: &RestoreArgs) -> Outcome {
     Ok(Verdict::Fine)
 }
 
-/// Builds the tree at the point, and lets [`into::run`] restore a part of it.
+/// Selects the point, and lets [`into::run`] restore a part of its tree.
 fn restore_into(args: &RestoreArgs) -> Outcome {
     args.into.check()?;
     let backup = args.store.open()?;
     let until = args.point.resolve();
     let catalog = catalog(&backup)?;
     let point = backup.select(&catalog, until)?;
-    let tree = backup.read(&catalog, until, args.ignore_mismatches)?;
-    let replayed = Replayed {
-        state: tree.state,
-        snapshot: tree.snapshot,
-        transactions: tree.transactions,
-        time_ms: tree.time_ms,
-        digests_compared: tree.digests_compared,
-        count_compared: tree.count_compared,
-        warnings: Vec::new(),
-    };
-    let (restored, format) =
-        (restore::restored_later(&catalog.timelines, point), args.output.format());
-    let code = into::run(&args.into, &*backup.store, point, &restored, &replayed, format)?;
-    Ok(Verdict::of(code == std::process::ExitCode::SUCCESS))
+    into::run(&args.into, &backup, &catalog, point, args.ignore_mismatches, args.output.format())?;
+    Ok(Verdict::Fine)
 }
 
 /// Restores to `target`. The inner error says why `--bootstrap` has nothing to do.

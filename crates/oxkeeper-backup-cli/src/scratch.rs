@@ -1,4 +1,4 @@
-//! A temporary directory for files with znode data, which Ctrl-C and SIGTERM remove too.
+//! A temporary directory for files with znode data, which Ctrl-C, SIGTERM and SIGHUP remove too.
 
 use std::fs::{self, DirBuilder};
 use std::io;
@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 
 use oxkeeper_storage::RealDisk;
-use signal_hook::consts::{SIGINT, SIGTERM};
-use signal_hook::iterator::Signals;
+
+use crate::signals;
 
 /// The directory of all data files below dataDir and dataLogDir.
 pub const VERSION: &str = "version-2";
@@ -97,10 +97,7 @@ fn remove_if_empty(directories: &[PathBuf]) {
 fn remove_on_signals() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
-        // Without the handler, a signal leaves the directory behind, as SIGKILL does.
-        let Ok(mut signals) = Signals::new([SIGINT, SIGTERM]) else { return };
-        std::thread::spawn(move || {
-            let Some(signal) = signals.forever().next() else { return };
+        signals::handle(|signal| {
             // The lock is held until the exit, so that the main thread publishes nothing more.
             let existing = existing();
             existing.iter().for_each(|(path, parents)| remove(path, parents));

@@ -19,6 +19,7 @@ mod order;
 mod replica;
 mod report;
 mod restore;
+mod restore_into;
 mod snapshots;
 mod state;
 mod storage;
@@ -104,6 +105,7 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
         large_sessions::MUTATIONS,
         limits::MUTATIONS,
         restore::MUTATIONS,
+        restore_into::MUTATIONS,
         snapshots::MUTATIONS,
         backup::MUTATIONS,
         failover::MUTATIONS,

@@ -1,24 +1,31 @@
 //! Carries out a confirmed plan, continues it after a lost connection, and reads the result back.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use oxkeeper_cli::{Activity, errln};
 use oxkeeper_client::Error;
-use oxkeeper_state::Tree;
+use tokio::time::timeout;
 
-use super::diff::{Diff, Options};
+use super::diff::Diff;
+use super::interrupt::Interrupt;
 use super::plan::{MAX_BATCH_BYTES, Plan};
 use super::problem::{Cause, Problem};
-use super::recheck::{self, Granted};
-use super::saved::Saved;
 use super::send::{self, Sender};
 use super::session::{MAX_ATTEMPTS, Session, is_transient};
-use super::{live, rights};
+use super::spool::Spool;
+use super::{live, recheck, rights};
 
-/// The subtree to restore.
+/// How long an interrupted restore may go on to complete the znodes that will lock it out. This
+/// leaves time for the cleanup within the 30 seconds that Kubernetes grants after SIGTERM.
+const COMPLETION_LIMIT: Duration = Duration::from_secs(15);
+
+/// A restore that the user has confirmed.
 pub struct Job<'a> {
-    pub backup: &'a Tree,
-    pub top: &'a str,
-    pub saved: &'a [Saved<'a>],
-    pub options: Options,
+    pub shown: &'a Diff<'a>,
+    pub spool: Spool,
+    /// Whether the user has given credentials of any kind.
+    pub has_credentials: bool,
 }
 
 /// How a restore has ended.
@@ -33,22 +40,24 @@ pub struct Applied {
     pub problems: Vec<Problem>,
     /// The error with which the servers have stopped answering.
     pub error: Option<Error>,
+    /// The signal that has stopped the restore.
+    pub signal: Option<i32>,
     /// The number of znodes that their ACL hides from the final check.
     pub unconfirmed: usize,
 }
 
 impl<'a> Job<'a> {
     /// Reads the servers and compares them with the backup. `verb` begins the progress message.
-    pub async fn compare(
+    async fn compare(
         &self,
         session: &mut Session,
         activity: &Activity,
         verb: &str,
     ) -> Result<Diff<'a>, Error> {
-        let live = session
-            .retry(async |client| live::read(client, self.backup, self.top, (activity, verb)).await)
-            .await?;
-        Ok(Diff::new(self.saved, live, self.options))
+        let subtree = self.shown.subtree;
+        let live =
+            session.retry(async |client| live::read(client, subtree, (activity, verb)).await);
+        Ok(Diff::new(subtree, live.await?, self.shown.options))
     }
 
     /// Asks the servers what they allow, and plans the writes for `diff`.
@@ -59,35 +68,58 @@ impl<'a> Job<'a> {
 
     /// Applies `shown`. Pass its `plan` only if that is fresh; without it, the servers are read
     /// again first, so that a change made in the meantime is found before the first write.
+    ///
+    /// The temporary ACL entries are removed however the writes end.
     pub async fn apply(
         &self,
         session: &mut Session,
-        shown: &Diff<'a>,
-        plan: Option<&Plan>,
+        plan: Option<Plan>,
+        mut interrupt: Interrupt,
     ) -> Applied {
-        let activity = Activity::start(format!("Restoring {}", self.top));
-        let (mut applied, mut granted) = (Applied::default(), Granted::new());
-        match self.write(session, (shown, plan), &mut granted, &mut applied, &activity).await {
-            Ok(problems) => {
+        let (shown, subtree) = (self.shown, self.shown.subtree);
+        let activity = Activity::start(format!("Restoring {}", subtree.path(subtree.top)));
+        let mut applied = Applied::default();
+        let mut granted = shown.znodes().filter(|at| shown.has_temporary_entry(*at)).collect();
+        let writing = self.write(session, plan, &mut granted, &mut applied, &activity);
+        match interrupt.unless(writing).await {
+            Ok(Ok(problems)) => {
                 (applied.is_complete, applied.problems) = (problems.is_empty(), problems)
             }
-            Err(error) => applied.error = Some(error),
+            Ok(Err(error)) => applied.error = Some(error),
+            Err(signal) => applied.signal = Some(signal),
         }
+        if applied.signal.is_some() && !granted.is_empty() {
+            errln!(
+                "Removing the temporary ACL entries, after creating the children that need them. \
+                 Press Ctrl-C again to stop at once and leave the entries."
+            );
+            let completing = self.write(session, None, &mut granted, &mut applied, &activity);
+            let completed = timeout(COMPLETION_LIMIT, completing).await;
+            if !matches!(completed, Ok(Ok(problems)) if problems.is_empty()) {
+                errln!("warning: a second run may need the credentials of the super user.");
+            }
+        }
+        let granted = Vec::from_iter(granted);
         if !granted.is_empty() {
             activity.set_message("Removing the temporary ACL entries");
-            match session.retry(async |client| send::revoke(client, &granted).await).await {
+            let revoke =
+                session.retry(async |client| send::revoke(client, subtree, &granted).await);
+            match revoke.await {
                 Ok(problems) => applied.problems.extend(problems),
                 Err(error) => {
-                    let left = granted.keys().map(|path| Problem::new(path, Cause::TemporaryAcl));
+                    let left = granted.iter().map(|at| Problem::new(*at, Cause::TemporaryAcl));
                     applied.problems.extend(left);
                     applied.error.get_or_insert(error);
                 }
             }
         }
-        if applied.error.is_none() && applied.problems.is_empty() {
-            match self.compare(session, &activity, "Reading back").await {
-                Ok(now) => (applied.problems, applied.unconfirmed) = recheck::confirm(&now, shown),
-                Err(error) => applied.error = Some(error),
+        if applied.is_complete && applied.problems.is_empty() {
+            match interrupt.unless(self.compare(session, &activity, "Reading back")).await {
+                Ok(Ok(now)) => {
+                    (applied.problems, applied.unconfirmed) = recheck::confirm(&now, shown)
+                }
+                Ok(Err(error)) => applied.error = Some(error),
+                Err(signal) => applied.signal = Some(signal),
             }
         }
         applied
@@ -95,40 +127,51 @@ impl<'a> Job<'a> {
 
     /// Runs the first two phases. The outcome of the requests that a lost connection interrupts is
     /// unknown, so the servers are then read again, and only the remaining writes are sent.
+    ///
+    /// A signal may cancel this at any await, so `granted` and `applied` are updated before a write.
     async fn write(
         &self,
         session: &mut Session,
-        (shown, mut first_plan): (&Diff<'a>, Option<&Plan>),
-        granted: &mut Granted<'a>,
+        mut first_plan: Option<Plan>,
+        granted: &mut BTreeSet<usize>,
         applied: &mut Applied,
         activity: &Activity,
     ) -> Result<Vec<Problem>, Error> {
         let (mut max_bytes, mut failures) = (MAX_BATCH_BYTES, 0);
         loop {
-            let remaining;
+            let mut now;
             let (diff, plan) = match first_plan.take() {
-                Some(plan) => (shown, plan),
+                Some(plan) => (self.shown, plan),
                 None => {
-                    let mut now = self.compare(session, activity, "Checking").await?;
-                    let changed = recheck::restrict(&mut now, shown, granted, applied.has_written);
+                    now = self.compare(session, activity, "Checking").await?;
+                    let changed = recheck::restrict(&mut now, self.shown, applied.has_written);
                     if !changed.is_empty() {
                         return Ok(changed);
                     }
-                    remaining = (Job::plan(session, &now).await?, now);
-                    (&remaining.1, &remaining.0)
+                    if applied.signal.is_some() {
+                        recheck::restrict_to_locked(&mut now, granted);
+                    }
+                    (&now, Job::plan(session, &now).await?)
                 }
             };
             if !plan.problems.is_empty() {
-                return Ok(plan.problems.clone());
+                return Ok(plan.problems);
             }
-            let temporary = diff.entries.iter().zip(&plan.temporary).filter(|(_, is)| **is);
-            let temporary = temporary.filter_map(|(entry, _)| entry.saved);
-            granted.extend(temporary.map(|saved| (&*saved.path, saved.acl)));
+            granted.extend(diff.znodes().filter(|at| plan.temporary[*at]));
 
-            let client = &session.client;
-            let mut sender = Sender { client, diff, plan, max_bytes, activity, applied: 0 };
+            let mut sender = Sender {
+                client: &session.client,
+                diff,
+                plan: &plan,
+                spool: &self.spool,
+                has_credentials: self.has_credentials,
+                max_bytes,
+                activity,
+                applied: 0,
+            };
+            let had_written = std::mem::replace(&mut applied.has_written, true);
             let result = sender.send().await;
-            applied.has_written |= sender.applied > 0 || result.is_err();
+            applied.has_written = had_written || sender.applied > 0 || result.is_err();
             applied.was_split |= max_bytes < MAX_BATCH_BYTES && sender.applied > 1;
             failures = if sender.applied > 0 { 1 } else { failures + 1 };
             match result {

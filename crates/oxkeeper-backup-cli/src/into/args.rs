@@ -34,9 +34,13 @@ pub struct IntoArgs {
     #[arg(long, short, requires = "into", help_heading = HEADING)]
     pub yes: bool,
     /// Delete the znodes below PATH that the backup lacks, except ephemeral znodes and their
-    /// ancestors
+    /// ancestors. This implies --overwrite-recreated
     #[arg(long, requires = "into", help_heading = HEADING)]
     pub delete_extra: bool,
+    /// Also restore the data and ACL of znodes that were deleted and created again after the point,
+    /// such as new queue items that have got the numbers of old ones
+    #[arg(long, requires = "into", help_heading = HEADING)]
+    pub overwrite_recreated: bool,
     /// Do not raise sequence counters. Sequential znodes may then get numbers that were used before
     #[arg(long, requires = "into", help_heading = HEADING)]
     pub skip_counters: bool,

@@ -1,21 +1,23 @@
 //! Decides what happens to each znode. Nothing here sends a request.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
 use oxkeeper_admin::migrate::import::hides_digest;
-use oxkeeper_admin::migrate::trees::next_sequence;
 use oxkeeper_client::Acl;
-use oxkeeper_state::{OwnerKind, acl, path};
+use oxkeeper_state::{OwnerKind, acl};
 
 use super::live::{Content, Live, LiveTree};
-use super::saved::Saved;
+use super::saved::{Saved, Subtree};
 
-/// The flags that affect the difference.
+/// The flags and facts that affect the difference.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
     pub delete_extra: bool,
     pub skip_counters: bool,
     pub change_ephemeral_parents: bool,
+    pub overwrite_recreated: bool,
+    /// Whether the servers do not continue the history of the backup. See [`is_other_history`].
+    pub is_other_history: bool,
 }
 
 /// What the restore does with one znode.
@@ -54,116 +56,162 @@ pub enum Reason {
     BelowEphemeral,
     /// It is ephemeral in the backup, but not on the servers.
     WasEphemeral,
+    /// It was created after the point, and only shares its path with the znode of the backup.
+    Recreated,
+    /// One of its ancestors is a sequential znode whose number now belongs to another znode.
+    BelowRecreated,
 }
 
-/// One path that the backup or the servers have.
-#[derive(Clone, Debug)]
-pub struct Entry<'a> {
-    pub path: String,
-    /// The index of the parent's entry, which is always lower.
-    pub parent: Option<usize>,
-    pub saved: Option<&'a Saved<'a>>,
-    pub live: Option<Live>,
+/// The decision about one path.
+#[derive(Clone, Copy, Debug)]
+pub struct Entry {
     pub action: Action,
     /// Whether the live ACL may differ in password hashes that the servers hide.
     pub has_hidden_acl: bool,
     /// How far the sequence counter is below the backup's, once the missing children are created.
     pub counter_gap: u32,
-}
-
-impl Entry<'_> {
-    /// The live znode, if it exists and can be read.
-    pub fn content(&self) -> Option<&Content> {
-        match &self.live {
-            Some(Live::Readable(content)) => Some(content),
-            _ => None,
-        }
-    }
-
-    /// The ACL in the backup. It is empty if the backup lacks the znode.
-    pub fn saved_acl(&self) -> &[Acl] {
-        self.saved.map_or(&[], |saved| saved.acl)
-    }
-
-    /// Whether the znode lies above the subtree.
-    pub fn is_ancestor(&self) -> bool {
-        self.saved.is_some_and(|saved| saved.is_ancestor)
-    }
-
-    /// Whether the backup has it as a container or with a TTL, so that servers may delete it.
-    pub fn can_expire(&self) -> bool {
-        self.saved.is_some_and(|it| matches!(it.kind, OwnerKind::Container | OwnerKind::Ttl { .. }))
-    }
-
-    fn is_ephemeral(&self) -> bool {
-        self.content().is_some_and(|content| content.stat.ephemeral_owner != 0)
-    }
+    /// Whether the znode has a live ephemeral below it.
+    is_above_ephemeral: bool,
 }
 
 /// The backup compared with the servers.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct Diff<'a> {
-    /// All paths, each parent before its children.
-    pub entries: Vec<Entry<'a>>,
-    /// For each entry, whether it has a live ephemeral below it.
-    above_ephemeral: Vec<bool>,
+    pub subtree: &'a Subtree,
+    pub live: LiveTree,
+    /// One entry for each of [`Subtree::paths`], so all differences of a restore use the same indices.
+    pub entries: Vec<Entry>,
+    /// The znodes that only the servers have, sorted by path.
+    extra: Vec<u32>,
     pub options: Options,
 }
 
 impl<'a> Diff<'a> {
-    /// Compares `saved`, a list from [`collect`](super::saved::collect), with the live znodes.
-    pub fn new(saved: &'a [Saved<'a>], live: LiveTree, options: Options) -> Diff<'a> {
-        let entries = merge(saved, live);
-        let mut above_ephemeral = vec![false; entries.len()];
-        for (at, entry) in entries.iter().enumerate().rev() {
-            if let Some(parent) = entry.parent {
-                above_ephemeral[parent] |= above_ephemeral[at] || entry.is_ephemeral();
+    /// Compares the backup with the live znodes.
+    pub fn new(subtree: &'a Subtree, live: LiveTree, options: Options) -> Diff<'a> {
+        let paths = subtree.paths.borrow();
+        let extra = (subtree.saved.len()..paths.len()).filter(|at| live.get(*at).is_some());
+        let mut extra: Vec<_> = extra.map(|at| at as u32).collect();
+        extra.sort_by(|one, other| paths.compare(*one as usize, *other as usize));
+        let entry = Entry {
+            action: Action::Nothing,
+            has_hidden_acl: false,
+            counter_gap: 0,
+            is_above_ephemeral: false,
+        };
+        let mut diff = Diff { subtree, live, entries: vec![entry; paths.len()], extra, options };
+        for at in (0..paths.len()).rev() {
+            if let Some(parent) = paths.parent(at) {
+                diff.entries[parent].is_above_ephemeral |=
+                    diff.entries[at].is_above_ephemeral || diff.is_ephemeral(at);
             }
         }
-        let mut diff = Diff { entries, above_ephemeral, options };
-        for at in 0..diff.entries.len() {
+        for at in 0..paths.len() {
             (diff.entries[at].action, diff.entries[at].has_hidden_acl) = diff.decide(at);
         }
         diff.find_counter_gaps();
         diff
     }
 
+    /// The znodes of the backup and then those that only the servers have, parents first.
+    pub fn znodes(&self) -> impl DoubleEndedIterator<Item = usize> {
+        (0..self.subtree.saved.len()).chain(self.extra.iter().map(|at| *at as usize))
+    }
+
+    /// The action for a znode that the backup has, or that the servers had at this comparison.
+    pub fn known_action(&self, at: usize) -> Option<Action> {
+        (self.saved(at).is_some() || self.live.get(at).is_some()).then(|| self.entries[at].action)
+    }
+
+    pub fn path(&self, at: usize) -> String {
+        self.subtree.path(at)
+    }
+
+    pub fn parent(&self, at: usize) -> Option<usize> {
+        self.subtree.paths.borrow().parent(at)
+    }
+
+    pub fn saved(&self, at: usize) -> Option<&'a Saved> {
+        self.subtree.saved.get(at)
+    }
+
+    /// The live znode, if it exists and can be read.
+    pub fn content(&self, at: usize) -> Option<&Content> {
+        self.live.content(at)
+    }
+
+    /// The ACL in the backup. It is empty if the backup lacks the znode.
+    pub fn saved_acl(&self, at: usize) -> &'a [Acl] {
+        self.saved(at).map_or(&[], |saved| saved.acl.as_slice())
+    }
+
+    /// Whether the znode lies above the subtree.
+    pub fn is_ancestor(&self, at: usize) -> bool {
+        at < self.subtree.top
+    }
+
+    /// Whether the backup has it as a container or with a TTL, so that servers may delete it.
+    pub fn can_expire(&self, at: usize) -> bool {
+        let kind = self.saved(at).map(|saved| saved.kind);
+        matches!(kind, Some(OwnerKind::Container | OwnerKind::Ttl { .. }))
+    }
+
+    /// Whether the live ACL has temporary entries. They are removed whatever the action is.
+    pub fn has_temporary_entry(&self, at: usize) -> bool {
+        self.content(at).is_some_and(|content| content.acl.without_temporary.is_some())
+    }
+
     /// Whether the data and the ACL of an existing znode must stay as they are.
     pub fn is_protected(&self, at: usize) -> bool {
-        self.entries[at].is_ancestor()
-            || (self.above_ephemeral[at] && !self.options.change_ephemeral_parents)
+        self.is_ancestor(at)
+            || (self.entries[at].is_above_ephemeral && !self.options.change_ephemeral_parents)
     }
 
     /// By how much the restore raises the counter of `entry`.
-    pub fn raise(&self, entry: &Entry<'_>) -> u32 {
+    pub fn raise(&self, entry: &Entry) -> u32 {
         if self.options.skip_counters { 0 } else { entry.counter_gap }
     }
 
     /// Whether the restore would write anything.
     pub fn has_changes(&self) -> bool {
-        self.entries.iter().any(|entry| {
+        self.entries.iter().enumerate().any(|(at, entry)| {
             matches!(entry.action, Action::Create | Action::Change { .. } | Action::Delete)
                 || self.raise(entry) > 0
+                || self.has_temporary_entry(at)
         })
+    }
+
+    fn is_ephemeral(&self, at: usize) -> bool {
+        self.content(at).is_some_and(|content| content.is_ephemeral)
+    }
+
+    fn ends_with_sequence_number(&self, at: usize) -> bool {
+        let paths = self.subtree.paths.borrow();
+        paths.name(at).bytes().rev().take_while(u8::is_ascii_digit).count() >= 10
+    }
+
+    /// Whether a live znode stays because it is not the znode of the backup.
+    ///
+    /// In another history no znode is, so an equal path is taken to mean the same thing there. That
+    /// does not hold for a sequential znode, whose name the servers have chosen.
+    fn stays_as_recreated(&self, at: usize, live: &Content) -> bool {
+        let line = std::iter::successors(Some(at), |at| self.parent(*at));
+        let mut line = line.take_while(|at| !self.is_ancestor(*at));
+        !live.is_saved_znode
+            && !self.options.overwrite_recreated
+            && (!self.options.is_other_history || line.any(|at| self.ends_with_sequence_number(at)))
     }
 
     /// Returns the action, and whether hidden hashes have limited the comparison of the ACLs.
     fn decide(&self, at: usize) -> (Action, bool) {
-        let entry = &self.entries[at];
-        let Some(saved) = entry.saved else { return (self.decide_extra(at), false) };
+        let Some(saved) = self.saved(at) else { return (self.decide_extra(at), false) };
         let was_ephemeral = matches!(saved.kind, OwnerKind::Ephemeral(_));
-        let action = match &entry.live {
+        let action = match self.live.get(at) {
             None if was_ephemeral => Action::Omit,
-            None => match entry.parent.map(|parent| self.entries[parent].action) {
-                Some(Action::Unreadable | Action::Unknown) => Action::Unknown,
-                Some(Action::Skip(Reason::Ephemeral | Reason::BelowEphemeral)) => {
-                    Action::Skip(Reason::BelowEphemeral)
-                }
-                _ => Action::Create,
-            },
-            Some(_) if entry.is_ephemeral() && was_ephemeral => Action::Keep(Reason::Ephemeral),
-            Some(_) if entry.is_ephemeral() => Action::Skip(Reason::Ephemeral),
-            Some(_) if saved.is_ancestor => Action::Nothing,
+            None => self.parent(at).map_or(Action::Create, |parent| self.decide_missing(parent)),
+            Some(_) if self.is_ephemeral(at) && was_ephemeral => Action::Keep(Reason::Ephemeral),
+            Some(_) if self.is_ephemeral(at) => Action::Skip(Reason::Ephemeral),
+            Some(_) if self.is_ancestor(at) => Action::Nothing,
             Some(Live::Unreadable) if was_ephemeral => Action::Keep(Reason::Ephemeral),
             Some(Live::Unreadable) => Action::Unreadable,
             Some(_) if was_ephemeral => Action::Skip(Reason::WasEphemeral),
@@ -171,7 +219,9 @@ impl<'a> Diff<'a> {
                 let is_same_acl = same_acl(saved, content);
                 let (data, acl) = (!content.has_saved_data, is_same_acl == Some(false));
                 let action = match data || acl {
+                    // This includes the znodes that an interrupted restore has created.
                     false => Action::Nothing,
+                    true if self.stays_as_recreated(at, content) => Action::Skip(Reason::Recreated),
                     true if self.is_protected(at) => Action::Skip(Reason::AboveEphemeral),
                     true => Action::Change { data, acl },
                 };
@@ -181,15 +231,33 @@ impl<'a> Diff<'a> {
         (action, false)
     }
 
+    /// The action for a child of `parent` that only the backup has.
+    fn decide_missing(&self, parent: usize) -> Action {
+        match self.entries[parent].action {
+            Action::Unreadable | Action::Unknown => Action::Unknown,
+            Action::Skip(Reason::Ephemeral | Reason::BelowEphemeral) => {
+                Action::Skip(Reason::BelowEphemeral)
+            }
+            Action::Skip(Reason::Recreated) if !self.ends_with_sequence_number(parent) => {
+                Action::Create
+            }
+            Action::Skip(Reason::Recreated | Reason::BelowRecreated) => {
+                Action::Skip(Reason::BelowRecreated)
+            }
+            _ => Action::Create,
+        }
+    }
+
     fn decide_extra(&self, at: usize) -> Action {
-        let entry = &self.entries[at];
-        if entry.is_ephemeral() {
+        if self.live.get(at).is_none() {
+            Action::Nothing
+        } else if self.is_ephemeral(at) {
             Action::Keep(Reason::Ephemeral)
         } else if !self.options.delete_extra {
             Action::Keep(Reason::Extra)
-        } else if self.above_ephemeral[at] {
+        } else if self.entries[at].is_above_ephemeral {
             Action::Keep(Reason::AboveEphemeral)
-        } else if entry.content().is_none() {
+        } else if self.content(at).is_none() {
             Action::Unreadable
         } else {
             Action::Delete
@@ -198,76 +266,56 @@ impl<'a> Diff<'a> {
 
     fn find_counter_gaps(&mut self) {
         // Every create counts, so the restored children close a part of the gap by themselves.
-        let mut created = vec![0_u32; self.entries.len()];
-        let mut gets_numbered_child = vec![false; self.entries.len()];
-        for entry in self.entries.iter().filter(|entry| entry.action == Action::Create) {
-            if let Some(parent) = entry.parent {
+        let all = &self.subtree.saved;
+        let mut created = vec![0_u32; all.len()];
+        for at in (0..all.len()).filter(|at| self.entries[*at].action == Action::Create) {
+            if let Some(parent) = self.parent(at) {
                 created[parent] += 1;
-                gets_numbered_child[parent] |= ends_with_sequence_number(&entry.path);
             }
         }
-        for (at, entry) in self.entries.iter_mut().enumerate() {
-            let Some(saved) = entry.saved else { continue };
-            let next = match (entry.action, entry.content()) {
+        for (at, saved) in all.iter().enumerate() {
+            // The only child of an ancestor that the restore can create is the next znode.
+            let gets_numbered_child = || created[at] > 0 && self.ends_with_sequence_number(at + 1);
+            let next = match (self.entries[at].action, self.content(at)) {
                 (Action::Create, _) => 0,
                 // An existing ancestor matters only if it could issue the restored name again.
-                _ if saved.is_ancestor && !gets_numbered_child[at] => continue,
+                _ if self.is_ancestor(at) && !gets_numbered_child() => continue,
                 (
-                    Action::Nothing | Action::Change { .. } | Action::Skip(Reason::AboveEphemeral),
+                    Action::Nothing
+                    | Action::Change { .. }
+                    | Action::Skip(Reason::AboveEphemeral | Reason::Recreated),
                     Some(content),
-                ) => next_sequence(&content.stat),
+                ) => content.next_sequence,
                 _ => continue,
             };
-            entry.counter_gap =
+            self.entries[at].counter_gap =
                 saved.next_sequence.saturating_sub(next.saturating_add(created[at]));
         }
     }
 }
 
-/// Returns one entry for each path: first those of the backup, then the others.
-fn merge<'a>(saved: &'a [Saved<'a>], mut live: LiveTree) -> Vec<Entry<'a>> {
-    let entry = |path, parent, saved, live| Entry {
-        path,
-        parent,
-        saved,
-        live,
-        action: Action::Nothing,
-        has_hidden_acl: false,
-        counter_gap: 0,
-    };
-    let of_backup =
-        |it: &'a Saved<'a>| entry(it.path.clone(), it.parent, Some(it), live.remove(&it.path));
-    let mut entries: Vec<_> = saved.iter().map(of_backup).collect();
-    let mut extra: Vec<_> = live.into_iter().collect();
-    if extra.is_empty() {
-        return entries;
-    }
-    extra.sort_unstable_by(|one, other| one.0.cmp(&other.0));
-    let paths = saved.iter().map(|it| &*it.path).chain(extra.iter().map(|(path, _)| &**path));
-    let index: HashMap<&str, usize> = paths.zip(0..).collect();
-    let parent_of = |path: &str| index.get(path::parent(path)?).copied();
-    let parents: Vec<_> = extra.iter().map(|(path, _)| parent_of(path)).collect();
-    for ((path, live), parent) in extra.into_iter().zip(parents) {
-        entries.push(entry(path, parent, None, Some(live)));
-    }
-    entries
+/// Whether there is proof that the servers do not continue the history of the backup.
+///
+/// Standalone servers and Apache ZooKeeper have no ensemble id, but a znode from before the point
+/// that the backup lacks is proof too. An ensemble that was restored with `--to` has a new id, and is
+/// recognized by its znodes.
+pub fn is_other_history(subtree: &Subtree, live: &LiveTree, has_other_id: bool) -> bool {
+    let all = (0..subtree.paths.borrow().len()).filter_map(|at| live.content(at));
+    let mut old = all.filter(|content| (1..=subtree.zxid).contains(&content.czxid)).peekable();
+    (has_other_id || old.peek().is_some()) && !old.any(|content| content.is_saved_znode)
 }
 
-/// Whether both ACLs have the same entries. `None` if only hidden password hashes could tell.
-fn same_acl(saved: &Saved<'_>, live: &Content) -> Option<bool> {
-    if saved.acl == live.acl || BTreeSet::from_iter(saved.acl) == BTreeSet::from_iter(&live.acl) {
+/// Whether both ACLs have the same entries, apart from temporary ones. `None` if only hidden password
+/// hashes could tell.
+fn same_acl(saved: &Saved, live: &Content) -> Option<bool> {
+    let old = saved.acl.as_slice();
+    let new = live.acl.without_temporary.as_deref().unwrap_or(&live.acl.entries);
+    if old == new || BTreeSet::from_iter(old) == BTreeSet::from_iter(new) {
         return Some(true);
     }
     let redacted = |list| acl::redacted(list).collect::<BTreeSet<_>>();
-    if !live.acl.iter().any(hides_digest) || redacted(saved.acl) != redacted(&live.acl) {
+    if !new.iter().any(hides_digest) || redacted(old) != redacted(new) {
         return Some(false);
     }
-    let stat = &live.stat;
-    let is_untouched =
-        (stat.czxid, stat.ctime, stat.aversion) == (saved.czxid, saved.ctime, saved.aversion);
-    is_untouched.then_some(true)
-}
-
-fn ends_with_sequence_number(path: &str) -> bool {
-    path.bytes().rev().take_while(u8::is_ascii_digit).count() >= 10
+    (live.is_saved_znode && live.aversion == saved.aversion).then_some(true)
 }

@@ -1,19 +1,26 @@
 //! Reads the subtree and its ancestors from the running servers.
 
 use std::collections::{HashMap, VecDeque};
+use std::rc::Rc;
 
-use oxkeeper_admin::migrate::trees::is_system;
+use oxkeeper_admin::migrate::trees::next_sequence;
 use oxkeeper_cli::Activity;
 use oxkeeper_client::{Acl, Client, Error, ErrorCode, Reply, Stat};
 use oxkeeper_data::text::count;
-use oxkeeper_state::{Tree, path};
+use oxkeeper_proto::client::ReadRequest;
+use oxkeeper_proto::{OpCode, Reader};
 
-use super::saved::child_path;
+use super::paths::ROOT;
+use super::saved::{Subtree, is_system};
+use super::temporary;
+use super::value::MAX_SHOWN_BYTES;
 
-/// Maximum number of znodes whose replies are pending. Each reply may have a megabyte of data.
-const WINDOW: usize = 256;
-/// Data of up to this many bytes is shown in the difference. Of longer data only the size is.
-pub const MAX_SHOWN_BYTES: usize = 60;
+/// Maximum number of znodes that are being read at the same time.
+const WINDOW: usize = 512;
+/// No further data is requested while the pending replies are expected to have this many bytes.
+const WINDOW_BYTES: usize = 8 << 20;
+/// The estimated bytes of one name in a list of children.
+const NAME_BYTES: usize = 64;
 
 /// A znode on the servers.
 #[derive(Clone, Debug)]
@@ -23,91 +30,206 @@ pub enum Live {
     Unreadable,
 }
 
-/// What is kept of a live znode. Long data is compared at once and dropped, to bound the memory.
+/// The facts that are kept about a live znode. Its data is compared at once and dropped.
 #[derive(Clone, Debug)]
 pub struct Content {
-    pub stat: Stat,
-    pub acl: Vec<Acl>,
+    pub acl: Rc<LiveAcl>,
+    pub czxid: i64,
+    pub version: i32,
+    pub aversion: i32,
+    pub next_sequence: u32,
+    pub is_ephemeral: bool,
+    /// Whether the transaction that has created the backup's znode has also created this one.
+    pub is_saved_znode: bool,
     /// Whether the data is that of the backup.
     pub has_saved_data: bool,
-    /// The first [`MAX_SHOWN_BYTES`] of the data, or `None` for null.
-    pub data_start: Option<Vec<u8>>,
+    /// The length of the data, or -1 for null.
+    data_length: i32,
+    /// The position of the data in [`LiveTree::short_data`], or `u32::MAX` if it is not there.
+    data_start: u32,
 }
 
-/// The live znodes by path.
-pub type LiveTree = HashMap<String, Live>;
-
-enum Pending {
-    Znode(String, Reply<(Option<Vec<u8>>, Stat)>, Reply<(Vec<Acl>, Stat)>),
-    Children(String, Reply<Vec<String>>),
+/// An ACL on the servers, which all znodes that have it share.
+#[derive(Debug)]
+pub struct LiveAcl {
+    pub entries: Rc<[Acl]>,
+    /// The other entries, if some are temporary entries of a restore.
+    pub without_temporary: Option<Vec<Acl>>,
 }
 
-/// Reads `top`, its ancestors and its descendants after a sync, and compares their data with that
-/// in `backup`. `/zookeeper` is left out.
+/// The live znodes.
+#[derive(Clone, Debug, Default)]
+pub struct LiveTree {
+    /// The znodes by their index in [`Subtree::paths`]. The list ends after the last one.
+    znodes: Vec<Option<Live>>,
+    /// The data that differs from the backup's and is short enough to be shown.
+    short_data: Vec<u8>,
+    acls: HashMap<Rc<[Acl]>, Rc<LiveAcl>>,
+}
+
+impl LiveTree {
+    pub fn get(&self, at: usize) -> Option<&Live> {
+        self.znodes.get(at)?.as_ref()
+    }
+
+    /// The live znode, if it exists and can be read.
+    pub fn content(&self, at: usize) -> Option<&Content> {
+        if let Some(Live::Readable(content)) = self.get(at) { Some(content) } else { None }
+    }
+
+    /// The length of a znode's data unless it is null, and the data if it is short and differs.
+    pub fn data(&self, content: &Content) -> (Option<usize>, Option<&[u8]>) {
+        let (length, start) = (usize::try_from(content.data_length).ok(), content.data_start);
+        let kept = length.filter(|_| start != u32::MAX);
+        (length, kept.map(|length| &self.short_data[start as usize..][..length]))
+    }
+
+    pub fn insert(&mut self, at: usize, live: Live) {
+        if self.znodes.len() <= at {
+            self.znodes.resize(at + 1, None);
+        }
+        self.znodes[at] = Some(live);
+    }
+
+    /// Compares a readable znode with the backup, and adds it.
+    pub fn add(&mut self, subtree: &Subtree, at: usize, data: Option<&[u8]>, head: &Head) {
+        let (saved, (acl, stat)) = (subtree.saved.get(at), head);
+        let has_saved_data = saved.is_some_and(|saved| match data {
+            // No client has chosen between null and empty data for the root.
+            None | Some([]) if at == ROOT => saved.data.length().unwrap_or(0) == 0,
+            _ => saved.data.matches(data),
+        });
+        let mut data_start = u32::MAX;
+        if let Some(short) = data.filter(|data| data.len() <= MAX_SHOWN_BYTES)
+            && saved.is_some()
+            && !has_saved_data
+        {
+            data_start = self.short_data.len().try_into().unwrap_or(u32::MAX);
+            self.short_data.extend_from_slice(short);
+        }
+        let content = Content {
+            acl: self.share(acl),
+            czxid: stat.czxid,
+            version: stat.version,
+            aversion: stat.aversion,
+            next_sequence: next_sequence(stat),
+            is_ephemeral: stat.ephemeral_owner != 0,
+            is_saved_znode: saved
+                .is_some_and(|it| (it.czxid, it.ctime) == (stat.czxid, stat.ctime)),
+            has_saved_data,
+            data_length: data.map_or(-1, |data| data.len() as i32),
+            data_start,
+        };
+        self.insert(at, Live::Readable(content));
+    }
+
+    fn share(&mut self, acl: &[Acl]) -> Rc<LiveAcl> {
+        self.acls.get(acl).cloned().unwrap_or_else(|| {
+            let without_temporary = temporary::removed_from(acl);
+            let shared = Rc::new(LiveAcl { entries: acl.into(), without_temporary });
+            self.acls.insert(Rc::clone(&shared.entries), Rc::clone(&shared));
+            shared
+        })
+    }
+}
+
+/// The reply to getACL. It is requested first, because its stat gives the size of the other replies.
+pub type Head = (Vec<Acl>, Stat);
+
+/// The pending requests for the data and the children of a znode.
+struct Body {
+    at: usize,
+    head: Head,
+    expected_bytes: usize,
+    data: Reply<(Option<Vec<u8>>, Stat)>,
+    /// The encoded names. As separate strings, they would take several times the memory.
+    children: Option<Reply<Vec<u8>>>,
+}
+
+/// Reads the top of `subtree`, its ancestors and its descendants after a sync, and compares their
+/// data with the backup's. `/zookeeper` is left out.
 pub async fn read(
     client: &Client,
-    backup: &Tree,
-    top: &str,
+    subtree: &Subtree,
     (activity, verb): (&Activity, &str),
 ) -> Result<LiveTree, Error> {
+    let top = subtree.path(subtree.top);
     activity.set_message(format!("{verb} {top}"));
     client.sync("/").await?;
-    let upwards = std::iter::successors(Some(top), |it| path::parent(it));
-    let mut todo: Vec<String> = upwards.map(str::to_owned).collect();
-    let (mut found, mut pending) = (LiveTree::new(), VecDeque::new());
+    let mut found = LiveTree::default();
+    found.znodes.reserve_exact(subtree.paths.borrow().len());
+    let mut todo: Vec<u32> = (0..=subtree.top as u32).collect();
+    let (mut heads, mut bodies) = (VecDeque::new(), VecDeque::<Body>::new());
+    let (mut pending_bytes, mut znodes) = (0, 0_u64);
     loop {
         // Refilling in bursts lets the client send many requests with one system call.
-        if pending.len() <= WINDOW / 2 && !todo.is_empty() {
-            let room = WINDOW - pending.len();
-            for path in todo.drain(todo.len().saturating_sub(room)..) {
-                let (data, acl) = (client.get_data(&path, false), client.get_acl(&path));
-                pending.push_back(Pending::Znode(path, data, acl));
+        if heads.len() + bodies.len() <= WINDOW / 2 {
+            for at in todo.drain(todo.len().saturating_sub(WINDOW / 2)..) {
+                let path = subtree.path(at as usize);
+                heads.push_back((at as usize, client.get_acl(&path), path));
             }
         }
-        match pending.pop_front() {
-            None => return Ok(found),
-            Some(Pending::Znode(path, data, acl)) => {
-                let live = match (data.await, acl.await) {
-                    (Ok((data, stat)), Ok((acl, _))) => {
-                        if stat.num_children > 0 && path.len() >= top.len() {
-                            let names = client.get_children(&path, false);
-                            pending.push_back(Pending::Children(path.clone(), names));
-                        }
-                        Live::Readable(content(backup, &path, data.as_deref(), stat, acl))
-                    }
-                    (Err(error), _) | (_, Err(error)) => match error {
-                        Error::Refused(ErrorCode::NoNode) => continue,
-                        Error::Refused(ErrorCode::NoAuth) => Live::Unreadable,
-                        error => return Err(error),
-                    },
-                };
-                found.insert(path, live);
-                if found.len().is_multiple_of(1000) {
-                    let znodes = count(found.len() as u64, "znode");
-                    activity.set_message(format!("{verb} {top}: {znodes}"));
-                }
+        let (at, result) = if pending_bytes < WINDOW_BYTES
+            && let Some((at, head, path)) = heads.pop_front()
+        {
+            let result = head.await.map(|head| {
+                let body = Body::request(client, subtree, at, &path, head);
+                pending_bytes += body.expected_bytes;
+                bodies.push_back(body);
+            });
+            (at, result)
+        } else if let Some(body) = bodies.pop_front() {
+            pending_bytes -= body.expected_bytes;
+            znodes += 1;
+            if znodes.is_multiple_of(1000) {
+                activity.set_message(format!("{verb} {top}: {}", count(znodes, "znode")));
             }
-            Some(Pending::Children(path, names)) => match names.await {
-                Ok(names) => {
-                    let paths = names.iter().map(|name| child_path(&path, name));
-                    todo.extend(paths.filter(|path| !is_system(path)));
-                }
-                Err(Error::Refused(ErrorCode::NoNode)) => drop(found.remove(&path)),
-                Err(Error::Refused(ErrorCode::NoAuth)) => {
-                    found.insert(path, Live::Unreadable);
-                }
-                Err(error) => return Err(error),
-            },
+            (body.at, body.receive(subtree, &mut found, &mut todo).await)
+        } else {
+            return Ok(found);
+        };
+        match result {
+            Ok(()) | Err(Error::Refused(ErrorCode::NoNode)) => {}
+            Err(Error::Refused(ErrorCode::NoAuth)) => found.insert(at, Live::Unreadable),
+            Err(error) => return Err(error),
         }
     }
 }
 
-fn content(backup: &Tree, path: &str, data: Option<&[u8]>, stat: Stat, acl: Vec<Acl>) -> Content {
-    let has_saved_data = backup.lookup(path).is_some_and(|node| match path {
-        // No client has chosen between null and empty data for the root.
-        "/" => backup.data(node).unwrap_or_default() == data.unwrap_or_default(),
-        _ => backup.data(node) == data,
-    });
-    let data_start = data.map(|data| data[..data.len().min(MAX_SHOWN_BYTES)].to_vec());
-    Content { stat, acl, has_saved_data, data_start }
+impl Body {
+    fn request(client: &Client, subtree: &Subtree, at: usize, path: &str, head: Head) -> Body {
+        let names = if at < subtree.top { 0 } else { head.1.num_children.max(0) as usize };
+        let listing = ReadRequest { path: path.into(), watch: false };
+        Body {
+            at,
+            expected_bytes: head.1.data_length.max(0) as usize + names * NAME_BYTES,
+            head,
+            data: client.get_data(path, false),
+            children: (names > 0).then(|| client.request(OpCode::GetChildren, &listing)),
+        }
+    }
+
+    /// Adds the znode to `found`, and its children to `todo`.
+    async fn receive(
+        self,
+        subtree: &Subtree,
+        found: &mut LiveTree,
+        todo: &mut Vec<u32>,
+    ) -> Result<(), Error> {
+        let (data, stat) = self.data.await?;
+        if let Some(children) = self.children {
+            let children = children.await?;
+            let mut names = Reader::new(&children);
+            for _ in 0..names.count(4)?.unwrap_or(0) {
+                let name = names.string()?;
+                if !is_system(self.at, &name) {
+                    todo.push(subtree.paths.borrow_mut().add(self.at, &name) as u32);
+                }
+            }
+        }
+        // Each version must come from the same reply as the value that it guards.
+        let (acl, Stat { aversion, .. }) = self.head;
+        found.add(subtree, self.at, data.as_deref(), &(acl, Stat { aversion, ..stat }));
+        Ok(())
+    }
 }

@@ -4,15 +4,15 @@
 //!
 //! 1. Existing znodes get the backup's ACL, so that restored data is never under a wider one.
 //! 2. Multis create, change and delete znodes, and raise the sequence counters.
-//! 3. Temporary ACL entries are removed.
+//! 3. Temporary ACL entries are removed, including those that an earlier restore has left.
 //!
 //! A temporary entry gives the restoring identity, and no other, access to a znode whose ACL in the
 //! backup would lock the restore out.
 
-use oxkeeper_client::{Acl, CreateMode, ErrorCode, perms};
+use oxkeeper_client::{CreateMode, ErrorCode, perms};
 use oxkeeper_state::OwnerKind;
 
-use super::diff::{Action, Diff, Entry};
+use super::diff::{Action, Diff};
 use super::problem::{Cause, Problem};
 
 /// Maximum size of a multi, in bytes: half of the default `jute.maxbuffer`.
@@ -42,7 +42,7 @@ pub struct Rights {
 /// A write of the second phase, with the index of its entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    Create(usize, CreateMode),
+    Create(usize),
     SetData(usize),
     Delete(usize),
     /// Creates and deletes [`COUNTER_CHILD`] this many times.
@@ -67,7 +67,7 @@ pub struct Plan {
 pub fn needed_permissions(diff: &Diff<'_>) -> Vec<i32> {
     let mut needed = vec![0; diff.entries.len()];
     for (at, entry) in diff.entries.iter().enumerate() {
-        match (entry.action, entry.parent) {
+        match (entry.action, diff.parent(at)) {
             (Action::Create, Some(parent)) => needed[parent] |= perms::CREATE,
             (Action::Delete, Some(parent)) => needed[parent] |= perms::DELETE,
             (Action::Change { data: true, .. }, _) => needed[at] |= perms::WRITE,
@@ -80,41 +80,29 @@ pub fn needed_permissions(diff: &Diff<'_>) -> Vec<i32> {
     needed
 }
 
-/// Returns `saved` with a temporary entry. Servers expand `auth` to the session's identities.
-pub fn with_temporary_entry(saved: &[Acl]) -> Vec<Acl> {
-    saved.iter().cloned().chain([Acl::new(perms::ALL, "auth", "")]).collect()
-}
-
-/// Whether `live` is `saved` with an expanded temporary entry.
-pub fn has_temporary_entry(saved: &[Acl], live: &[Acl]) -> bool {
-    let is_temporary = |entry: &Acl| entry.perms == perms::ALL && entry.id.scheme != "world";
-    live != saved
-        && saved.iter().all(|entry| live.contains(entry))
-        && live.iter().all(|entry| saved.contains(entry) || is_temporary(entry))
-}
-
 impl Plan {
     /// Plans the requests for `diff`.
     pub fn new(diff: &Diff<'_>, rights: &Rights) -> Plan {
         let mut plan = Plan { temporary: vec![false; diff.entries.len()], ..Plan::default() };
-        for (at, needed) in needed_permissions(diff).into_iter().enumerate() {
-            if let Err(cause) = plan.arrange_access(diff, rights, at, needed) {
-                plan.problems.push(Problem::new(&diff.entries[at].path, cause));
+        let needed = needed_permissions(diff);
+        for at in diff.znodes() {
+            if let Err(cause) = plan.arrange_access(diff, rights, at, needed[at]) {
+                plan.problems.push(Problem::new(at, cause));
             }
         }
-        let entries = || diff.entries.iter().enumerate();
+        let entries = || diff.znodes().map(|at| (at, &diff.entries[at]));
         for (at, entry) in entries() {
-            match (entry.action, entry.saved) {
+            match (entry.action, diff.saved(at)) {
                 (Action::Create, Some(saved)) => {
-                    let mode = match saved.kind {
-                        OwnerKind::Container if rights.containers => CreateMode::Container,
-                        OwnerKind::Ttl { ttl_ms } if rights.ttls => CreateMode::Ttl(ttl_ms),
-                        _ => CreateMode::Persistent,
+                    let is_supported = match saved.kind {
+                        OwnerKind::Container => rights.containers,
+                        OwnerKind::Ttl { .. } => rights.ttls,
+                        _ => true,
                     };
-                    if mode == CreateMode::Persistent && entry.can_expire() {
+                    if !is_supported {
                         plan.lost_kinds.push(at);
                     }
-                    plan.steps.push(Step::Create(at, mode));
+                    plan.steps.push(Step::Create(at));
                 }
                 (Action::Change { data: true, .. }, _) => plan.steps.push(Step::SetData(at)),
                 _ => {}
@@ -124,11 +112,21 @@ impl Plan {
         // that is empty between two multis. The data is also back before a long count begins.
         let deleted = entries().rev().filter(|(_, entry)| entry.action == Action::Delete);
         plan.steps.extend(deleted.map(|(at, _)| Step::Delete(at)));
-        let mut raised: Vec<_> = entries().map(|(at, entry)| (diff.raise(entry), at)).collect();
-        raised.retain(|(gap, _)| *gap > 0);
+        let gaps = entries().map(|(at, entry)| (diff.raise(entry), at));
+        let mut raised: Vec<_> = gaps.filter(|(gap, _)| *gap > 0).collect();
         raised.sort_unstable();
         plan.steps.extend(raised.into_iter().map(|(gap, at)| Step::Raise(at, gap)));
         plan
+    }
+
+    /// The mode with which a znode of the backup is created.
+    pub fn mode(&self, diff: &Diff<'_>, at: usize) -> CreateMode {
+        match diff.subtree.saved[at].kind {
+            _ if self.lost_kinds.binary_search(&at).is_ok() => CreateMode::Persistent,
+            OwnerKind::Container => CreateMode::Container,
+            OwnerKind::Ttl { ttl_ms } => CreateMode::Ttl(ttl_ms),
+            _ => CreateMode::Persistent,
+        }
     }
 
     /// Decides which ACL one znode has during the second phase.
@@ -170,7 +168,8 @@ impl Plan {
     /// Whether the whole restore is one transaction, if a multi may have `max_bytes`.
     pub fn is_atomic(&self, diff: &Diff<'_>, max_bytes: usize) -> bool {
         let multis = self.batches(diff, max_bytes).take(2).count();
-        self.set_acls.len() + multis <= 1 && !self.temporary.contains(&true)
+        let removals = diff.znodes().filter(|at| diff.has_temporary_entry(*at)).count();
+        self.set_acls.len() + multis + removals <= 1 && !self.temporary.contains(&true)
     }
 
     /// Splits the steps into multis of at most `max_bytes`. A larger step is a batch by itself.
@@ -207,32 +206,31 @@ impl Plan {
 
     /// The bytes and the operations of a step. For a counter, those of raising it by one.
     fn cost(&self, diff: &Diff<'_>, step: Step) -> (usize, usize) {
-        let entry = &diff.entries[step.entry()];
-        let base = OPERATION_BYTES + entry.path.len();
-        let data = entry.saved.and_then(|saved| saved.data).map_or(0, <[u8]>::len);
+        let path = diff.path(step.entry());
+        let base = OPERATION_BYTES + path.len();
+        let data = diff.saved(step.entry()).and_then(|saved| saved.data.length()).unwrap_or(0);
         match step {
-            Step::Create(at, _) => {
-                let sizes = entry.saved_acl().iter().map(|it| it.id.scheme.len() + it.id.id.len());
+            Step::Create(at) => {
+                let sizes = diff.saved_acl(at).iter().map(|it| it.id.scheme.len() + it.id.id.len());
                 let acl: usize = sizes.map(|size| size + 12).sum();
                 (base + data + acl + usize::from(self.temporary[at]) * TEMPORARY_ENTRY_BYTES, 1)
             }
             Step::SetData(_) => (base + data, 1),
             Step::Delete(_) => (base, 1),
-            Step::Raise(..) => (counter_step_bytes(entry), 2),
+            Step::Raise(..) => (counter_step_bytes(&path), 2),
         }
     }
 }
 
-/// The approximate bytes of the create and the delete that raise the counter of `entry` by one.
-pub fn counter_step_bytes(entry: &Entry<'_>) -> usize {
-    2 * (OPERATION_BYTES + entry.path.len() + COUNTER_CHILD.len())
+/// The approximate bytes of the create and the delete that raise the counter of `path` by one.
+pub fn counter_step_bytes(path: &str) -> usize {
+    2 * (OPERATION_BYTES + path.len() + COUNTER_CHILD.len())
 }
 
 impl Step {
     /// The index of the entry that the step is about.
     pub fn entry(self) -> usize {
-        let (Step::Create(at, _) | Step::SetData(at) | Step::Delete(at) | Step::Raise(at, _)) =
-            self;
+        let (Step::Create(at) | Step::SetData(at) | Step::Delete(at) | Step::Raise(at, _)) = self;
         at
     }
 }

@@ -1,13 +1,14 @@
 //! The reasons why a znode cannot be restored, and what the user can do about them.
 
-use std::fmt;
+use std::{fmt, io};
 
 use oxkeeper_client::{ErrorCode, perms};
 
 /// A znode that stops the restore, or that is not as in the backup afterwards.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Problem {
-    pub path: String,
+    /// The index of the znode.
+    pub at: usize,
     pub cause: Cause,
 }
 
@@ -24,11 +25,13 @@ pub enum Cause {
     TemporaryAcl,
     /// The servers refuse the write for another reason.
     Refused(ErrorCode),
+    /// The data cannot be read from the temporary file.
+    TemporaryFile(io::ErrorKind),
 }
 
 impl Problem {
-    pub fn new(path: &str, cause: Cause) -> Problem {
-        Problem { path: path.to_owned(), cause }
+    pub fn new(at: usize, cause: Cause) -> Problem {
+        Problem { at, cause }
     }
 }
 
@@ -53,6 +56,7 @@ impl Cause {
             Cause::Differs => "differs",
             Cause::TemporaryAcl => "temporary_acl",
             Cause::Refused(_) => "refused",
+            Cause::TemporaryFile(_) => "temporary_file",
         }
     }
 
@@ -68,7 +72,11 @@ impl Cause {
             Cause::Changed | Cause::Differs => {
                 format!("To see the new difference and restore it, {repeat}.")
             }
-            Cause::TemporaryAcl => format!("To remove the entry, {repeat}."),
+            Cause::TemporaryAcl => format!(
+                "To remove the entry, {repeat}. Use the --path and the credentials of the restore \
+                 that has added it, or those of the super user."
+            ),
+            Cause::TemporaryFile(_) => format!("Set TMPDIR to another directory, and {repeat}."),
             Cause::Refused(ErrorCode::InvalidAcl) => {
                 format!("Enable the ACL's authentication scheme on the servers, and {repeat}.")
             }
@@ -103,6 +111,7 @@ impl fmt::Display for Cause {
             Cause::Differs => f.write_str("it differs from the backup when it is read back"),
             Cause::TemporaryAcl => f.write_str("it may still have the temporary ACL entry"),
             Cause::Refused(code) => write!(f, "{code:?}: {code}"),
+            Cause::TemporaryFile(kind) => write!(f, "cannot read the temporary file: {kind}"),
         }
     }
 }

@@ -1,72 +1,63 @@
 //! Compares a later difference with the one that the user has confirmed. Nothing here sends a
 //! request.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeSet;
 
-use oxkeeper_client::Acl;
+use oxkeeper_client::perms;
 
-use super::diff::{Action, Diff, Entry, Reason};
-use super::plan::has_temporary_entry;
+use super::diff::{Action, Diff};
 use super::problem::{Cause, Problem};
-
-/// The znodes that may have a temporary ACL entry, with their ACL in the backup.
-pub type Granted<'a> = BTreeMap<&'a str, &'a [Acl]>;
+use super::rights::of_anyone;
 
 /// Removes from `now` the writes that `shown` does not have. Returns the znodes that `shown` writes
 /// and that another client has changed since.
 ///
 /// A version alone does not reveal a znode that was deleted and created again, so this also
 /// compares the zxid of its creation. `has_written` says that a part of `shown` may be applied.
-pub fn restrict(
-    now: &mut Diff<'_>,
-    shown: &Diff<'_>,
-    granted: &Granted<'_>,
-    has_written: bool,
-) -> Vec<Problem> {
-    let shown = by_path(shown);
+pub fn restrict(now: &mut Diff<'_>, shown: &Diff<'_>, has_written: bool) -> Vec<Problem> {
     let mut problems = Vec::new();
     for at in 0..now.entries.len() {
-        let entry = &now.entries[at];
-        let before = shown.get(&*entry.path).copied();
-        let action = without_temporary_entry(entry, granted);
         let is_parent_deleted =
-            entry.parent.is_some_and(|parent| now.entries[parent].action == Action::Delete);
-        let allowed = match before {
-            Some(before) => allowed(before, entry, action, has_written),
-            None => (!is_parent_deleted).then_some(Action::Nothing),
+            now.parent(at).is_some_and(|parent| now.entries[parent].action == Action::Delete);
+        let allowed = match (shown.known_action(at), now.known_action(at)) {
+            (_, None) => continue,
+            (Some(_), _) => allowed(shown, now, at, has_written),
+            (None, _) => (!is_parent_deleted).then_some(Action::Nothing),
         };
         if allowed.is_none() {
-            problems.push(Problem::new(&entry.path, Cause::Changed));
+            problems.push(Problem::new(at, Cause::Changed));
         }
+        let shown_gap = shown.entries.get(at).map_or(0, |before| before.counter_gap);
         let entry = &mut now.entries[at];
         entry.action = allowed.unwrap_or(Action::Nothing);
-        entry.counter_gap = entry.counter_gap.min(before.map_or(0, |before| before.counter_gap));
+        entry.counter_gap = entry.counter_gap.min(shown_gap);
     }
     problems
 }
 
-/// The action for `entry` if the restore's own temporary ACL entry does not count as a difference.
-fn without_temporary_entry(entry: &Entry<'_>, granted: &Granted<'_>) -> Action {
-    let own = granted.get(&*entry.path).zip(entry.content());
-    match (entry.action, own.filter(|(saved, live)| has_temporary_entry(saved, &live.acl))) {
-        (Action::Change { .. } | Action::Skip(Reason::AboveEphemeral), Some((_, live)))
-            if live.has_saved_data =>
-        {
-            Action::Nothing
+/// Keeps only the writes that destroy nothing, and that a second run could not make once the
+/// temporary entries of the znodes `granted` are gone: their missing children and their counters.
+pub fn restrict_to_locked(now: &mut Diff<'_>, granted: &BTreeSet<usize>) {
+    let mut is_locked = vec![false; now.entries.len()];
+    for at in 0..now.entries.len() {
+        let is_created = now.entries[at].action == Action::Create
+            && now.parent(at).is_some_and(|parent| is_locked[parent]);
+        is_locked[at] = granted.contains(&at)
+            && (is_created || now.has_temporary_entry(at))
+            && of_anyone(now.saved_acl(at)) & perms::ADMIN == 0;
+        if !is_created {
+            now.entries[at].action = Action::Nothing;
         }
-        (Action::Change { .. }, Some(_)) => Action::Change { data: true, acl: false },
-        (action, _) => action,
+        if !is_locked[at] {
+            now.entries[at].counter_gap = 0;
+        }
     }
 }
 
-/// Returns the part of `action` that the user has confirmed, or `None` for a conflict.
-fn allowed(
-    before: &Entry<'_>,
-    now: &Entry<'_>,
-    action: Action,
-    has_written: bool,
-) -> Option<Action> {
-    let stats = before.content().zip(now.content()).map(|(old, new)| (old.stat, new.stat));
+/// Returns the part of a znode's action that the user has confirmed, or `None` for a conflict.
+fn allowed(shown: &Diff<'_>, now: &Diff<'_>, at: usize, has_written: bool) -> Option<Action> {
+    let (before, action) = (&shown.entries[at], now.entries[at].action);
+    let stats = shown.content(at).zip(now.content(at));
     let stats = stats.filter(|(old, new)| old.czxid == new.czxid);
     let same_version = stats.is_some_and(|(old, new)| old.version == new.version);
     let same_aversion = stats.is_some_and(|(old, new)| old.aversion == new.aversion);
@@ -91,19 +82,15 @@ fn allowed(
 /// Checks the difference after the restore. Returns the znodes that are not as planned, and the
 /// number of znodes that could not be read back.
 pub fn confirm(now: &Diff<'_>, shown: &Diff<'_>) -> (Vec<Problem>, usize) {
-    let shown = by_path(shown);
     let (mut problems, mut unconfirmed) = (Vec::new(), 0);
     let mut lacks_child = vec![false; now.entries.len()];
-    for (at, entry) in now.entries.iter().enumerate().rev() {
+    for at in now.znodes().rev() {
+        let entry = &now.entries[at];
         let differs = match entry.action {
             // The servers remove empty containers and expired znodes, as they should.
-            Action::Create => !entry.can_expire() || lacks_child[at],
+            Action::Create => !now.can_expire(at) || lacks_child[at],
             Action::Change { .. } | Action::Delete => true,
-            Action::Skip(_)
-                if shown.get(&*entry.path).map(|it| it.action) != Some(entry.action) =>
-            {
-                true
-            }
+            Action::Skip(_) if shown.known_action(at) != Some(entry.action) => true,
             Action::Unreadable | Action::Unknown => {
                 unconfirmed += 1;
                 false
@@ -111,16 +98,12 @@ pub fn confirm(now: &Diff<'_>, shown: &Diff<'_>) -> (Vec<Problem>, usize) {
             _ => now.raise(entry) > 0,
         };
         if differs {
-            problems.push(Problem::new(&entry.path, Cause::Differs));
-            if let Some(parent) = entry.parent {
+            problems.push(Problem::new(at, Cause::Differs));
+            if let Some(parent) = now.parent(at) {
                 lacks_child[parent] = true;
             }
         }
     }
     problems.reverse();
     (problems, unconfirmed)
-}
-
-fn by_path<'d, 'a>(diff: &'d Diff<'a>) -> HashMap<&'d str, &'d Entry<'a>> {
-    diff.entries.iter().map(|entry| (&*entry.path, entry)).collect()
 }

@@ -7,10 +7,12 @@ use oxkeeper_files::escape::field;
 use oxkeeper_state::{OwnerKind, acl};
 use serde::Serialize;
 
-use super::diff::{Action, Diff, Entry, Reason};
-use super::live::MAX_SHOWN_BYTES;
+use super::diff::{Action, Diff, Reason};
+use super::list::List;
 use super::plan::{MAX_BATCH_BYTES, Plan, counter_step_bytes};
 use super::problem::Problem;
+use super::saved::Subtree;
+use super::value::{MAX_SHOWN_BYTES, Value};
 
 /// The rate that the estimate for raising counters assumes, in sequence numbers per second. It is
 /// about that of Apache ZooKeeper on a busy machine, so that the estimate is rarely too low.
@@ -34,8 +36,8 @@ pub enum Status {
     Restored,
 }
 
-#[derive(Debug, Default, Serialize)]
-pub struct Report {
+#[derive(Default, Serialize)]
+pub struct Report<'a> {
     pub status: Status,
     /// The full path of the subtree.
     pub path: String,
@@ -48,17 +50,17 @@ pub struct Report {
     pub live_ensemble_id: Option<String>,
     /// Whether all changes are one transaction.
     pub atomic: bool,
-    pub create: Vec<Created>,
-    pub change: Vec<Changed>,
-    pub delete: Vec<String>,
+    pub create: List<'a, Created>,
+    pub change: List<'a, Changed>,
+    pub delete: List<'a, String>,
     /// The znodes that only the servers have, and that stay.
-    pub keep: Vec<Left>,
+    pub keep: List<'a, Left>,
     /// The znodes that still differ from the backup afterwards.
-    pub not_restored: Vec<Left>,
+    pub not_restored: List<'a, Left>,
     /// The znodes whose kind differs from the backup afterwards, or may differ.
-    pub kinds: Vec<Kinds>,
+    pub kinds: List<'a, Kinds>,
     /// The sequence counters that are below the backup's.
-    pub counters: Vec<Counter>,
+    pub counters: List<'a, Counter>,
     pub counters_skipped: bool,
     /// The sum of the `steps` of all counters.
     pub counter_steps: u64,
@@ -66,14 +68,14 @@ pub struct Report {
     pub counter_seconds: u64,
     /// An estimate of the bytes that raising them adds to each transaction log.
     pub counter_log_bytes: u64,
-    pub temporary_acls: Vec<String>,
+    pub temporary_acls: List<'a, String>,
     /// The znodes whose ACL could be compared only without its password hashes.
-    pub hidden_acls: Vec<String>,
+    pub hidden_acls: List<'a, String>,
     /// The number of ephemeral znodes of the backup that are not recreated.
     pub backup_ephemerals: u64,
     /// The number of znodes that could not be read back.
     pub unconfirmed: usize,
-    pub problems: Vec<Described>,
+    pub problems: List<'a, Described>,
     pub warnings: Vec<String>,
 }
 
@@ -89,6 +91,8 @@ pub struct Changed {
     pub path: String,
     /// The live data version.
     pub version: i32,
+    /// Whether the restore overwrites another znode than that of the backup, with the same path.
+    pub recreated: bool,
     pub data: Option<Sides<Data>>,
     /// The ACLs, without password hashes.
     pub acl: Option<Sides<Vec<String>>>,
@@ -138,55 +142,53 @@ pub struct Described {
     pub message: String,
 }
 
-impl Report {
+impl<'a> Report<'a> {
     /// Adds the difference and the plan.
-    pub fn describe(&mut self, diff: &Diff<'_>, plan: &Plan) {
+    pub fn describe(&mut self, diff: &'a Diff<'a>, plan: &Plan) {
         self.atomic = plan.is_atomic(diff, MAX_BATCH_BYTES);
         self.counters_skipped = diff.options.skip_counters;
-        for (at, entry) in diff.entries.iter().enumerate() {
-            let path = || entry.path.clone();
-            self.describe_action(entry);
-            if let Some(saved) = entry.saved {
-                let has_lost_kind = plan.lost_kinds.binary_search(&at).is_ok();
-                if let Some(live) = has_lost_kind.then_some("persistent").or(other_kind(entry)) {
-                    self.kinds.push(Kinds { path: path(), backup: kind_name(saved.kind), live });
-                }
-                if entry.counter_gap > 0 {
-                    let (next, steps) = (saved.next_sequence, entry.counter_gap);
-                    self.counters.push(Counter { path: path(), next, steps });
-                    self.counter_steps += u64::from(steps);
-                    self.counter_log_bytes += u64::from(steps) * counter_step_bytes(entry) as u64;
-                }
-            }
-            self.temporary_acls.extend(plan.temporary[at].then(path));
-            self.hidden_acls.extend(entry.has_hidden_acl.then(path));
+        let action = |at: usize| diff.entries[at].action;
+        let with = |wanted| diff.znodes().filter(move |at| action(*at) == wanted);
+        let path = |at| Some(diff.path(at));
+        self.create = List::new(with(Action::Create), |at| {
+            let saved = diff.saved(at)?;
+            let (kind, data) = (kind_name(saved.kind), Data::saved(&saved.data));
+            Some(Created { path: diff.path(at), kind, data })
+        });
+        self.change = List::new(diff.znodes(), |at| changed(diff, at));
+        self.delete = List::new(with(Action::Delete), path);
+        self.keep = List::new(diff.znodes(), move |at| match action(at) {
+            Action::Keep(reason) => Some(Left { path: diff.path(at), reason }),
+            _ => None,
+        });
+        self.not_restored = List::new(diff.znodes(), move |at| match action(at) {
+            Action::Skip(reason) => Some(Left { path: diff.path(at), reason }),
+            _ => None,
+        });
+        let lost_kinds = plan.lost_kinds.clone();
+        self.kinds = List::new(diff.znodes(), move |at| {
+            let has_lost_kind = lost_kinds.binary_search(&at).is_ok();
+            let live = has_lost_kind.then_some("persistent").or(other_kind(diff, at))?;
+            Some(Kinds { path: diff.path(at), backup: kind_name(diff.saved(at)?.kind), live })
+        });
+        self.counters = List::new(diff.znodes(), |at| {
+            let (next, steps) = (diff.saved(at)?.next_sequence, diff.entries[at].counter_gap);
+            (steps > 0).then(|| Counter { path: diff.path(at), next, steps })
+        });
+        for Counter { path, steps, .. } in self.counters.iter() {
+            self.counter_steps += u64::from(steps);
+            self.counter_log_bytes += u64::from(steps) * counter_step_bytes(&path) as u64;
         }
         self.counter_seconds = self.counter_steps.div_ceil(COUNTER_RATE);
+        self.temporary_acls = List::new(diff.znodes().filter(|at| plan.temporary[*at]), path);
+        let hidden = diff.znodes().filter(|at| diff.entries[*at].has_hidden_acl);
+        self.hidden_acls = List::new(hidden, path);
+        self.backup_ephemerals = with(Action::Omit).count() as u64;
     }
 
-    fn describe_action(&mut self, entry: &Entry<'_>) {
-        let path = || entry.path.clone();
-        match (entry.action, entry.saved, entry.content()) {
-            (Action::Create, Some(saved), _) => {
-                let (kind, data) = (kind_name(saved.kind), Data::whole(saved.data));
-                self.create.push(Created { path: path(), kind, data });
-            }
-            (Action::Change { data, acl }, Some(saved), Some(live)) => {
-                let length = live.stat.data_length.try_into().unwrap_or(0);
-                let data = data.then(|| Sides {
-                    live: Data::new(live.data_start.as_deref(), length),
-                    backup: Data::whole(saved.data),
-                });
-                let acl =
-                    acl.then(|| Sides { live: acl_text(&live.acl), backup: acl_text(saved.acl) });
-                self.change.push(Changed { path: path(), version: live.stat.version, data, acl });
-            }
-            (Action::Delete, ..) => self.delete.push(path()),
-            (Action::Keep(reason), ..) => self.keep.push(Left { path: path(), reason }),
-            (Action::Skip(reason), ..) => self.not_restored.push(Left { path: path(), reason }),
-            (Action::Omit, ..) => self.backup_ephemerals += 1,
-            _ => {}
-        }
+    /// The number of recreated znodes that the restore overwrites.
+    pub fn overwritten(&self) -> u64 {
+        self.change.iter().filter(|changed| changed.recreated).count() as u64
     }
 
     /// Adds a warning, and prints it on standard error.
@@ -195,13 +197,16 @@ impl Report {
         self.warnings.push(warning);
     }
 
-    /// Adds the problems that end the restore.
-    pub fn add_problems(&mut self, problems: &[Problem]) {
-        self.problems.extend(problems.iter().map(|Problem { path, cause }| Described {
-            path: path.clone(),
-            cause: cause.name(),
-            message: cause.to_string(),
-        }));
+    /// Records the problems that end the restore.
+    pub fn set_problems(&mut self, subtree: &'a Subtree, problems: Vec<Problem>) {
+        self.problems = List::new(0..problems.len(), move |index| {
+            let Problem { at, cause } = problems[index];
+            Some(Described {
+                path: subtree.path(at),
+                cause: cause.name(),
+                message: cause.to_string(),
+            })
+        });
     }
 
     /// Whether both ensemble ids are known and differ.
@@ -212,25 +217,45 @@ impl Report {
 }
 
 impl Data {
-    fn whole(data: Option<&[u8]>) -> Data {
-        Data::new(data, data.map_or(0, <[u8]>::len))
+    fn saved(value: &Value) -> Data {
+        Data::new((value.length(), value.whole()))
     }
 
-    fn new(start: Option<&[u8]>, length: usize) -> Data {
-        let short = start.filter(|_| length <= MAX_SHOWN_BYTES);
-        let text = short.and_then(|bytes| str::from_utf8(bytes).ok()).map(str::to_owned);
-        Data { bytes: start.map(|_| length), text }
+    fn new((bytes, data): (Option<usize>, Option<&[u8]>)) -> Data {
+        let short = data.filter(|data| data.len() <= MAX_SHOWN_BYTES);
+        Data { bytes, text: short.and_then(|data| str::from_utf8(data).ok()).map(str::to_owned) }
     }
 }
 
+/// The change of an existing znode, if it has one. The removal of temporary ACL entries is one too.
+fn changed(diff: &Diff<'_>, at: usize) -> Option<Changed> {
+    let live = diff.content(at)?;
+    let (data, acl) = match diff.entries[at].action {
+        Action::Change { data, acl } => (data, acl),
+        action if action != Action::Delete && diff.has_temporary_entry(at) => (false, false),
+        _ => return None,
+    };
+    let new_acl = acl.then(|| diff.saved_acl(at)).or(live.acl.without_temporary.as_deref());
+    Some(Changed {
+        path: diff.path(at),
+        version: live.version,
+        recreated: (data || acl) && !live.is_saved_znode,
+        data: diff.saved(at).filter(|_| data).map(|saved| Sides {
+            live: Data::new(diff.live.data(live)),
+            backup: Data::saved(&saved.data),
+        }),
+        acl: new_acl.map(|new| Sides { live: acl_text(&live.acl.entries), backup: acl_text(new) }),
+    })
+}
+
 /// The kind of an existing znode, if it differs from the backup's or may differ.
-fn other_kind(entry: &Entry<'_>) -> Option<&'static str> {
-    let (saved, live) = entry.saved.zip(entry.content())?;
-    match entry.action {
+fn other_kind(diff: &Diff<'_>, at: usize) -> Option<&'static str> {
+    let live = diff.content(at)?;
+    match diff.entries[at].action {
         Action::Skip(Reason::Ephemeral) => Some("ephemeral"),
         Action::Skip(Reason::WasEphemeral) => Some("persistent"),
         // Clients cannot tell containers and TTL znodes from persistent ones.
-        _ if entry.can_expire() && !saved.is_ancestor && saved.czxid != live.stat.czxid => {
+        _ if diff.can_expire(at) && !diff.is_ancestor(at) && !live.is_saved_znode => {
             Some("unknown")
         }
         _ => None,
@@ -258,5 +283,7 @@ fn reason_name<S: serde::Serializer>(reason: &Reason, serializer: S) -> Result<S
         Reason::AboveEphemeral => "above_ephemeral",
         Reason::BelowEphemeral => "below_ephemeral",
         Reason::WasEphemeral => "was_ephemeral",
+        Reason::Recreated => "recreated",
+        Reason::BelowRecreated => "below_recreated",
     })
 }

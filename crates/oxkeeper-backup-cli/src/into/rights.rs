@@ -11,9 +11,10 @@ use oxkeeper_client::{
 };
 use oxkeeper_state::OwnerKind;
 
-use super::diff::{Action, Diff, Entry};
+use super::diff::{Action, Diff};
+use super::paths::child_path;
 use super::plan::{Rights, needed_permissions};
-use super::saved::{CLOSED_ACL, child_path};
+use super::saved::CLOSED_ACL;
 use super::session::is_transient;
 
 /// The name of the znodes in multis that are never applied.
@@ -32,14 +33,14 @@ pub fn of_anyone(acl: &[Acl]) -> i32 {
 /// Asks the servers for the rights that `diff` depends on.
 pub async fn probe(client: &Client, diff: &Diff<'_>) -> Result<Rights, Error> {
     let entries = &diff.entries;
-    let live = |entry: &Entry<'_>| match entry.content() {
-        Some(content) => of_anyone(&content.acl),
-        None if entry.live.is_some() => 0,
+    let live = |at: usize| match diff.content(at) {
+        Some(content) => of_anyone(&content.acl.entries),
+        None if diff.live.get(at).is_some() => 0,
         None => perms::ALL,
     };
     let mut rights = Rights {
-        live: entries.iter().map(live).collect(),
-        saved: entries.iter().map(|entry| of_anyone(entry.saved_acl())).collect(),
+        live: (0..entries.len()).map(live).collect(),
+        saved: (0..entries.len()).map(|at| of_anyone(diff.saved_acl(at))).collect(),
         invalid_acl: vec![false; entries.len()],
         containers: true,
         ttls: true,
@@ -50,8 +51,9 @@ pub async fn probe(client: &Client, diff: &Diff<'_>) -> Result<Rights, Error> {
     }
     probe_admin(client, diff, &needed, &mut rights).await?;
     probe_saved(client, diff, &needed, &mut rights).await?;
-    let created = entries.iter().filter(|entry| entry.action == Action::Create);
-    let kinds = || created.clone().filter_map(|entry| entry.saved).map(|saved| saved.kind);
+    let saved = diff.subtree.saved.iter().zip(entries);
+    let created = saved.filter(|(_, entry)| entry.action == Action::Create);
+    let kinds = || created.clone().map(|(saved, _)| saved.kind);
     if kinds().any(|kind| kind == OwnerKind::Container) {
         rights.containers = supports(client, CreateMode::Container).await?;
     }
@@ -77,13 +79,13 @@ async fn probe_live(
     rights: &mut Rights,
 ) -> Result<(), Error> {
     let open = (0..needed.len()).filter(|at| needed[*at] & bit & !rights.live[*at] != 0);
-    let groups = group(open, |at| diff.entries[at].content().map(|content| &content.acl));
+    let groups = group(open, |at| diff.content(at).map(|content| &content.acl.entries));
     let ask = |at: usize| {
-        let entry = &diff.entries[at];
-        let child = child_path(&entry.path, PROBE);
-        let version = wrong_version(entry.content().map_or(0, |content| content.stat.version));
+        let path = diff.path(at);
+        let child = child_path(&path, PROBE);
+        let version = wrong_version(diff.content(at).map_or(0, |content| content.version));
         let operation = match bit {
-            perms::WRITE => Operation::SetData { path: &entry.path, data: None, version },
+            perms::WRITE => Operation::SetData { path: &path, data: None, version },
             perms::CREATE => create(&child, &*CLOSED_ACL),
             _ => Operation::Delete { path: &child, version },
         };
@@ -112,13 +114,12 @@ async fn probe_admin(
         _ => false,
     };
     let groups = group((0..needed.len()).filter(is_open), |at| {
-        let entry = &diff.entries[at];
-        (entry.content().map(|content| &content.acl), entry.saved_acl())
+        (diff.content(at).map(|content| &content.acl.entries), diff.saved_acl(at))
     });
     let ask = |at: usize| {
-        let entry = &diff.entries[at];
-        let version = wrong_version(entry.content().map_or(0, |content| content.stat.aversion));
-        client.set_acl(&entry.path, entry.saved_acl(), version)
+        let path = diff.path(at);
+        let version = wrong_version(diff.content(at).map_or(0, |content| content.aversion));
+        client.set_acl(&path, diff.saved_acl(at), version)
     };
     let take = |at: usize, refusal| match refusal {
         Some((_, ErrorCode::NoAuth)) => {}
@@ -137,24 +138,24 @@ async fn probe_saved(
 ) -> Result<(), Error> {
     let entries = &diff.entries;
     let can_create = |at: &usize| {
-        entries[*at].live.is_some() && needed[*at] & rights.live[*at] & perms::CREATE != 0
+        diff.live.get(*at).is_some() && needed[*at] & rights.live[*at] & perms::CREATE != 0
     };
     // Without such a parent, only the permissions of `world:anyone` are certain.
     let Some(parent) = (0..needed.len()).find(can_create) else { return Ok(()) };
-    let znode = child_path(&entries[parent].path, PROBE);
+    let znode = child_path(&diff.path(parent), PROBE);
     let child = child_path(&znode, "child");
     let is_open = |at: &usize| {
         let entry = &entries[*at];
         matches!(entry.action, Action::Create | Action::Change { acl: true, .. })
             && (needed[*at] & !rights.saved[*at] != 0
-                || entry.saved_acl().iter().any(|it| it.id.scheme != "world"))
+                || diff.saved_acl(*at).iter().any(|it| it.id.scheme != "world"))
     };
-    let groups = group((0..needed.len()).filter(is_open), |at| entries[at].saved_acl());
+    let groups = group((0..needed.len()).filter(is_open), |at| diff.saved_acl(at));
     // A multi stops at its first failure, so the rarest need comes last.
     let order = [perms::READ, perms::CREATE, perms::DELETE, perms::WRITE];
     let ask = |at: usize| -> Reply<Vec<Outcome>> {
         client.multi(&[
-            create(&znode, entries[at].saved_acl()),
+            create(&znode, diff.saved_acl(at)),
             Operation::Check { path: &znode, version: ANY_VERSION },
             create(&child, &*CLOSED_ACL),
             Operation::Delete { path: &child, version: ANY_VERSION },

@@ -1,27 +1,26 @@
 //! The part of the backup that is restored: the subtree and its ancestors.
 
+use std::cell::RefCell;
 use std::collections::HashMap;
+use std::rc::Rc;
 use std::sync::LazyLock;
 
-use oxkeeper_admin::migrate::trees::is_system;
 use oxkeeper_client::Acl;
-use oxkeeper_state::{NodeId, OwnerKind, State, Tree};
+use oxkeeper_state::stand_in::summary_of;
+use oxkeeper_state::{NodeId, OwnerKind, State};
+
+use super::paths::{Paths, ROOT};
+use super::temporary;
+use super::value::Value;
 
 /// Replaces an ACL that the backup lacks. Only the super user can access such a znode.
 pub static CLOSED_ACL: LazyLock<[Acl; 1]> = LazyLock::new(|| [Acl::new(0, "world", "anyone")]);
-/// Replaces an empty ACL, which allows everything but which no server accepts from a client.
-static OPEN_ACL: LazyLock<Vec<Acl>> = LazyLock::new(Acl::open_unsafe);
 
 /// A znode of the backup.
 #[derive(Clone, Debug)]
-pub struct Saved<'a> {
-    pub path: String,
-    /// The index of its parent in the list of [`collect`]. The root has none.
-    pub parent: Option<usize>,
-    /// Whether it lies above the subtree. It is then created if it is missing, but never changed.
-    pub is_ancestor: bool,
-    pub data: Option<&'a [u8]>,
-    pub acl: &'a [Acl],
+pub struct Saved {
+    pub data: Value,
+    pub acl: Rc<Vec<Acl>>,
     pub kind: OwnerKind,
     pub czxid: i64,
     pub ctime: i64,
@@ -30,64 +29,81 @@ pub struct Saved<'a> {
     pub next_sequence: u32,
 }
 
-/// Lists the ancestors of `top` and its subtree, each parent before its children. `/zookeeper` is
-/// left out.
-pub fn collect(state: &State, top: NodeId) -> Vec<Saved<'_>> {
-    let tree = &state.tree;
-    let saved = |node: NodeId, path: String, parent: Option<usize>, is_ancestor: bool| {
-        let stat = tree.persisted(node);
-        let acl = match state.acls.get(tree.acl(node)) {
-            None => &CLOSED_ACL[..],
-            Some([]) => &OPEN_ACL[..],
-            Some(acl) => acl,
-        };
-        Saved {
-            path,
-            parent,
-            is_ancestor,
-            data: tree.data(node),
-            acl,
-            kind: tree.owner_kind(node),
-            czxid: stat.czxid,
-            ctime: stat.ctime,
-            aversion: stat.aversion,
-            next_sequence: stat.cversion.try_into().unwrap_or(0),
-        }
-    };
-    let mut list = Vec::new();
-    for node in ancestors(tree, top) {
-        list.push(saved(node, tree.path(node), list.len().checked_sub(1), true));
-    }
-    let mut todo = vec![(top, tree.path(top), list.len().checked_sub(1))];
-    while let Some((node, path, parent)) = todo.pop() {
-        let mut children: Vec<_> = tree.children(node).collect();
-        children.sort_unstable_by_key(|(_, name)| *name);
-        for (child, name) in children.into_iter().rev() {
-            let path = child_path(&path, name);
-            if !is_system(&path) {
-                todo.push((child, path, Some(list.len())));
+/// The znodes to restore. All parts of the restore name a znode by its index in `paths`.
+#[derive(Debug)]
+pub struct Subtree {
+    /// The paths of `saved`, followed by those that were only found on the servers.
+    pub paths: RefCell<Paths>,
+    /// The ancestors from the root down, and then the subtree depth first, sorted by name.
+    pub saved: Vec<Saved>,
+    /// The index of the subtree's top. The ancestors before it are created if they are missing,
+    /// but never changed.
+    pub top: usize,
+    /// The last transaction before the restored point.
+    pub zxid: i64,
+}
+
+impl Subtree {
+    /// Copies the subtree of `top` and its ancestors from an abridged tree, without `/zookeeper`.
+    pub fn collect(state: &State, top: NodeId) -> Subtree {
+        let tree = &state.tree;
+        let mut line: Vec<_> = std::iter::successors(Some(top), |it| tree.parent(*it)).collect();
+        let (mut paths, mut acls) = (Paths::new(), HashMap::new());
+        let mut saved = Vec::with_capacity(line.len() + tree.descendants_count(top) as usize);
+        let top = line.len() - 1;
+        let mut todo = Vec::from_iter(line.pop().map(|root| (root, ROOT as u32)));
+        while let Some((node, parent)) = todo.pop() {
+            let at = match saved.is_empty() {
+                true => ROOT,
+                false => paths.add(parent as usize, tree.name(node)),
+            };
+            let (stat, id) = (tree.persisted(node), tree.acl(node));
+            let acl = acls.entry(id).or_insert_with(|| Rc::new(restorable(state.acls.get(id))));
+            saved.push(Saved {
+                data: Value::of_summary(tree.data(node).map(summary_of)),
+                acl: Rc::clone(acl),
+                kind: tree.owner_kind(node),
+                czxid: stat.czxid,
+                ctime: stat.ctime,
+                aversion: stat.aversion,
+                next_sequence: stat.cversion.try_into().unwrap_or(0),
+            });
+            if let Some(towards_top) = line.pop() {
+                todo.push((towards_top, at as u32));
+                continue;
             }
+            let first = todo.len();
+            let children = tree.children(node).filter(|(_, name)| !is_system(at, name));
+            todo.extend(children.map(|(child, _)| (child, at as u32)));
+            todo[first..].sort_unstable_by(|one, other| tree.name(other.0).cmp(tree.name(one.0)));
         }
-        list.push(saved(node, path, parent, false));
+        Subtree { paths: RefCell::new(paths), saved, top, zxid: state.last_zxid().0 }
     }
-    list
+
+    pub fn path(&self, at: usize) -> String {
+        self.paths.borrow().path(at)
+    }
+
+    /// Raises the counter of the znode at `path`, if the backup has it, to `next`.
+    pub fn raise_counter(&mut self, path: &str, next: i32) {
+        if let Some(saved) = self.paths.get_mut().find(path).and_then(|at| self.saved.get_mut(at)) {
+            saved.next_sequence = saved.next_sequence.max(next.try_into().unwrap_or(0));
+        }
+    }
 }
 
-/// The ancestors of `node`, from the root down.
-fn ancestors(tree: &Tree, node: NodeId) -> impl Iterator<Item = NodeId> {
-    let upwards = std::iter::successors(tree.parent(node), |node| tree.parent(*node));
-    upwards.collect::<Vec<_>>().into_iter().rev()
+/// Whether the child `name` of `parent` is `/zookeeper`.
+pub fn is_system(parent: usize, name: &str) -> bool {
+    parent == ROOT && name == "zookeeper"
 }
 
-/// The path of the child `name` of `parent`.
-pub fn child_path(parent: &str, name: &str) -> String {
-    [parent.trim_end_matches('/'), "/", name].concat()
-}
-
-/// Raises the counters of `list` to those in `later`, which maps paths to next sequence numbers.
-pub fn raise_counters(list: &mut [Saved<'_>], later: &HashMap<String, i32>) {
-    for saved in list {
-        let next = later.get(&saved.path).and_then(|next| u32::try_from(*next).ok());
-        saved.next_sequence = saved.next_sequence.max(next.unwrap_or(0));
+/// The ACL that a znode gets if the backup has `stored` for it.
+fn restorable(stored: Option<&[Acl]>) -> Vec<Acl> {
+    match stored {
+        None => CLOSED_ACL.to_vec(),
+        // An empty ACL allows everything, but no server accepts it from a client.
+        Some([]) => Acl::open_unsafe(),
+        // The point may lie within an earlier restore, or after one that was killed.
+        Some(acl) => temporary::removed_from(acl).unwrap_or_else(|| acl.to_vec()),
     }
 }

@@ -8,12 +8,14 @@ use oxkeeper_cli::{Activity, output};
 use oxkeeper_client::{ANY_VERSION, Acl, Client, CreateMode, Error, ErrorCode, Operation};
 use oxkeeper_data::text::grouped;
 
-use super::diff::{Diff, Entry};
-use super::plan::{COUNTER_CHILD, Plan, Step, has_temporary_entry, with_temporary_entry};
+use super::diff::Diff;
+use super::paths::child_path;
+use super::plan::{COUNTER_CHILD, Plan, Step};
 use super::problem::{Cause, Problem};
-use super::recheck::Granted;
 use super::rights::refusal;
-use super::saved::{CLOSED_ACL, child_path};
+use super::saved::{CLOSED_ACL, Subtree};
+use super::spool::Spool;
+use super::temporary;
 
 /// Maximum number of multis whose replies are pending. Other clients' writes queue behind them.
 const MULTI_WINDOW: usize = 4;
@@ -28,6 +30,9 @@ pub struct Sender<'a> {
     pub client: &'a Client,
     pub diff: &'a Diff<'a>,
     pub plan: &'a Plan,
+    pub spool: &'a Spool,
+    /// Whether the session has an identity besides [`temporary::OWN_USER`].
+    pub has_credentials: bool,
     pub max_bytes: usize,
     pub activity: &'a Activity,
     /// The number of requests that the servers have applied.
@@ -47,17 +52,16 @@ impl Sender<'_> {
         let mut problems = Vec::new();
         for some in self.plan.set_acls.chunks(ACL_WINDOW) {
             let ask = |at: &usize| {
-                let entry = &self.diff.entries[*at];
-                let version = entry.content().expect("the znode was read").stat.aversion;
+                let version = self.diff.content(*at).expect("the znode was read").aversion;
                 let temporary = self.temporary_acl(*at);
-                let acl = temporary.as_deref().unwrap_or(entry.saved_acl());
-                self.client.set_acl(&entry.path, acl, version)
+                let acl = temporary.as_deref().unwrap_or(self.diff.saved_acl(*at));
+                self.client.set_acl(&self.diff.path(*at), acl, version)
             };
             let replies: Vec<_> = some.iter().map(ask).collect();
             for (at, reply) in some.iter().zip(replies) {
                 match refusal(reply.await)? {
                     None => self.applied += 1,
-                    Some((_, code)) => problems.push(self.problem(*at, code)),
+                    Some((_, code)) => problems.push(Problem::new(*at, Cause::of(code))),
                 }
             }
             if !problems.is_empty() {
@@ -76,7 +80,10 @@ impl Sender<'_> {
                 && pending.len() < MULTI_WINDOW
                 && let Some(batch) = batches.next()
             {
-                pending.push_back((self.ask(&batch), batch));
+                match self.ask(&batch) {
+                    Ok(answer) => pending.push_back((answer, batch)),
+                    Err(unread) => problem = Some(unread),
+                }
             }
             let Some((answer, batch)) = pending.pop_front() else {
                 return Ok(problem.into_iter().collect());
@@ -88,48 +95,57 @@ impl Sender<'_> {
                 }
                 // Later failures usually follow from the first one.
                 Some((failed, code)) => {
-                    problem.get_or_insert_with(|| self.problem(entry_of(&batch, failed), code));
+                    problem.get_or_insert(Problem::new(entry_of(&batch, failed), Cause::of(code)));
                 }
             }
         }
     }
 
-    fn ask(&self, batch: &[Step]) -> Answer {
-        let entries = &self.diff.entries;
-        // The operations borrow the temporary ACLs and the paths of the counter children.
-        let owned = |step: &Step| match *step {
-            Step::Create(at, _) => (self.temporary_acl(at), String::new()),
-            Step::Raise(at, _) => (None, child_path(&entries[at].path, COUNTER_CHILD)),
-            _ => (None, String::new()),
+    fn ask(&self, batch: &[Step]) -> Result<Answer, Problem> {
+        let diff = self.diff;
+        let version = |at| diff.content(at).expect("the znode was read").version;
+        let data = |at| {
+            let data = self.spool.data(diff.subtree, at);
+            data.map_err(|error| Problem::new(at, Cause::TemporaryFile(error.kind())))
         };
-        let owned: Vec<_> = batch.iter().map(owned).collect();
+        // The operations borrow their paths, their data and the temporary ACLs.
+        let mut owned = Vec::with_capacity(batch.len());
+        for step in batch {
+            let path = diff.path(step.entry());
+            owned.push(match *step {
+                Step::Create(at) => (path, data(at)?, self.temporary_acl(at)),
+                Step::SetData(at) => (path, data(at)?, None),
+                Step::Delete(_) => (path, None, None),
+                Step::Raise(..) => (child_path(&path, COUNTER_CHILD), None, None),
+            });
+        }
         let mut operations = Vec::with_capacity(batch.len());
-        for (step, (temporary, child)) in batch.iter().zip(&owned) {
-            let entry = &entries[step.entry()];
-            let (path, data) = (&*entry.path, entry.saved.and_then(|saved| saved.data));
+        for (step, (path, data, temporary)) in batch.iter().zip(&owned) {
+            let (at, data) = (step.entry(), data.as_deref());
             match *step {
-                Step::Create(_, mode) => {
-                    let acl = temporary.as_deref().unwrap_or(entry.saved_acl());
+                Step::Create(_) => {
+                    let acl = temporary.as_deref().unwrap_or(diff.saved_acl(at));
+                    let mode = self.plan.mode(diff, at);
                     operations.push(Operation::Create { path, data, acl, mode });
                 }
                 Step::SetData(_) => {
-                    operations.push(Operation::SetData { path, data, version: version(entry) });
+                    operations.push(Operation::SetData { path, data, version: version(at) });
                 }
                 Step::Delete(_) => {
-                    operations.push(Operation::Delete { path, version: version(entry) });
+                    operations.push(Operation::Delete { path, version: version(at) });
                 }
                 Step::Raise(_, times) => {
                     let (acl, mode) = (&CLOSED_ACL[..], CreateMode::Persistent);
                     let pair = [
-                        Operation::Create { path: child, data: None, acl, mode },
-                        Operation::Delete { path: child, version: ANY_VERSION },
+                        Operation::Create { path, data: None, acl, mode },
+                        Operation::Delete { path, version: ANY_VERSION },
                     ];
                     (0..times).for_each(|_| operations.extend_from_slice(&pair));
                 }
             }
         }
         // Data near `jute.maxbuffer` fits into a plain request, but not into a multi.
-        match operations[..] {
+        Ok(match operations[..] {
             [Operation::Create { path, data, acl, mode }] => {
                 answer(self.client.create(path, data, acl, mode))
             }
@@ -137,24 +153,17 @@ impl Sender<'_> {
                 answer(self.client.set_data(path, data, version))
             }
             _ => answer(self.client.multi(&operations)),
-        }
+        })
     }
 
     fn temporary_acl(&self, at: usize) -> Option<Vec<Acl>> {
-        self.plan.temporary[at].then(|| with_temporary_entry(self.diff.entries[at].saved_acl()))
-    }
-
-    fn problem(&self, at: usize, code: ErrorCode) -> Problem {
-        Problem::new(&self.diff.entries[at].path, Cause::of(code))
+        let added = || temporary::added_to(self.diff.saved_acl(at), self.has_credentials);
+        self.plan.temporary[at].then(added)
     }
 }
 
 fn answer<T>(reply: impl Future<Output = Result<T, Error>> + 'static) -> Answer {
     Box::pin(async move { refusal(reply.await) })
-}
-
-fn version(entry: &Entry<'_>) -> i32 {
-    entry.content().expect("the znode was read").stat.version
 }
 
 /// Returns the entry that the operation with index `operation` of a batch is about.
@@ -201,27 +210,33 @@ impl Progress {
     }
 }
 
-/// The third phase: removes the temporary ACL entries. It is safe to repeat, and leaves an ACL
-/// alone that another client has set. Returns the znodes that refuse.
-pub async fn revoke(client: &Client, granted: &Granted<'_>) -> Result<Vec<Problem>, Error> {
+/// The third phase: removes the temporary ACL entries of the znodes `granted`. It is safe to repeat,
+/// and keeps the entries that another client has set. Returns the znodes that refuse.
+pub async fn revoke(
+    client: &Client,
+    subtree: &Subtree,
+    granted: &[usize],
+) -> Result<Vec<Problem>, Error> {
+    // The sync also waits for the writes that were pending when a signal arrived.
     client.sync("/").await?;
-    let granted: Vec<_> = granted.iter().collect();
     let mut problems = Vec::new();
     for some in granted.chunks(ACL_WINDOW) {
-        let reads: Vec<_> = some.iter().map(|(path, _)| client.get_acl(path)).collect();
+        let reads: Vec<_> = some.iter().map(|at| client.get_acl(&subtree.path(*at))).collect();
         let mut writes = Vec::new();
-        for ((path, saved), read) in some.iter().zip(reads) {
+        for (at, read) in some.iter().zip(reads) {
             match read.await {
-                Ok((live, stat)) if has_temporary_entry(saved, &live) => {
-                    writes.push((path, client.set_acl(path, saved, stat.aversion)));
+                Ok((live, stat)) => {
+                    if let Some(rest) = temporary::removed_from(&live) {
+                        writes.push((at, client.set_acl(&subtree.path(*at), &rest, stat.aversion)));
+                    }
                 }
                 // A znode that is missing or unreadable has no temporary entry.
                 other => _ = refusal(other)?,
             }
         }
-        for (path, write) in writes {
+        for (at, write) in writes {
             if refusal(write.await)?.is_some_and(|(_, code)| code != ErrorCode::NoNode) {
-                problems.push(Problem::new(path, Cause::TemporaryAcl));
+                problems.push(Problem::new(*at, Cause::TemporaryAcl));
             }
         }
     }

@@ -8,8 +8,8 @@ use oxkeeper_admin::join_all;
 use oxkeeper_client::{Access, Client, ConnectString, Error, ErrorCode, Settings};
 use tokio::time::timeout;
 
-/// The digest user of a restore that has no credentials but may need temporary ACL entries.
-pub const OWN_USER: &str = "oxkeeper-restore";
+use super::temporary::OWN_USER;
+
 /// How long the restore waits for a server after it has lost its connection.
 const RECONNECT_LIMIT: Duration = Duration::from_secs(60);
 /// How often in a row a lost connection may interrupt the same work.

@@ -4,6 +4,7 @@ use oxkeeper_data::text::{count, grouped, size};
 use oxkeeper_files::escape::field;
 
 use super::diff::Reason;
+use super::list::List;
 use super::report::{COUNTER_RATE, Changed, Counter, Created, Data, Kinds, Left, Report};
 
 /// Maximum number of lines of one list. JSON has the complete lists.
@@ -12,7 +13,7 @@ const MAX_LINES: usize = 20;
 const LONG_COUNT_SECONDS: u64 = 10;
 
 /// The difference, list by list.
-pub fn difference(report: &Report) -> String {
+pub fn difference(report: &Report<'_>) -> String {
     let time = report.time.as_ref().map(|time| format!(", {time}")).unwrap_or_default();
     let mut text = format!(
         "Subtree: {}\nBackup:  timeline {}, zxid {}{time}\nServers: {}\n",
@@ -56,7 +57,7 @@ pub fn difference(report: &Report) -> String {
 }
 
 /// What applying the difference means for clients.
-pub fn consequences(report: &Report) -> String {
+pub fn consequences(report: &Report<'_>) -> String {
     let mut lines = vec![""];
     if !report.create.is_empty() {
         lines.push("Created znodes start at version 0, with new zxids and times.");
@@ -81,7 +82,7 @@ pub fn consequences(report: &Report) -> String {
 }
 
 /// The warning for counters that take long to raise, if there are any.
-pub fn counter_warning(report: &Report) -> Option<String> {
+pub fn counter_warning(report: &Report<'_>) -> Option<String> {
     let time = match report.counter_seconds {
         _ if report.counters_skipped => return None,
         ..LONG_COUNT_SECONDS => return None,
@@ -100,8 +101,29 @@ pub fn counter_warning(report: &Report) -> Option<String> {
     ))
 }
 
+/// The warnings about live znodes that only share their path with a znode of the backup.
+pub fn recreated_warnings(report: &Report<'_>) -> Vec<String> {
+    let kept = report.not_restored.iter().filter(|it| it.reason == Reason::Recreated).count();
+    let (overwritten, mut warnings) = (report.overwritten(), Vec::new());
+    if kept > 0 {
+        warnings.push(format!(
+            "the restore leaves out {}. A client or an earlier restore has created another znode \
+             at each of these paths. Pass --overwrite-recreated to replace its data and ACL.",
+            count(kept as u64, "recreated znode")
+        ));
+    }
+    if overwritten > 0 {
+        warnings.push(format!(
+            "the restore overwrites {}. Such a znode only shares its path with the znode of the \
+             backup, and loses its own data and ACL.",
+            count(overwritten, "recreated znode")
+        ));
+    }
+    warnings
+}
+
 /// The last line if there is nothing to write.
-pub fn unchanged(report: &Report) -> String {
+pub fn unchanged(report: &Report<'_>) -> String {
     let is_equal = report.keep.is_empty()
         && report.not_restored.is_empty()
         && report.counters.is_empty()
@@ -111,7 +133,7 @@ pub fn unchanged(report: &Report) -> String {
 }
 
 /// The last lines of a successful restore.
-pub fn restored(report: &Report) -> String {
+pub fn restored(report: &Report<'_>) -> String {
     let counters = if report.counters_skipped { 0 } else { report.counters.len() };
     let mut text = format!(
         "\nRestored {} and read it back: {} created, {} changed, {} deleted, {} raised.\n",
@@ -133,12 +155,12 @@ pub fn restored(report: &Report) -> String {
 }
 
 /// The problems, as indented lines for an error message.
-pub fn problems(report: &Report) -> String {
+pub fn problems(report: &Report<'_>) -> String {
     lines(&report.problems, |it| format!("{}: {}", it.path, it.message))
 }
 
 /// A list under a heading, in which `{}` stands for the number of znodes.
-fn section<T>(heading: &str, items: &[T], line: impl Fn(&T) -> String) -> String {
+fn section<T>(heading: &str, items: &List<'_, T>, line: impl Fn(&T) -> String) -> String {
     if items.is_empty() {
         return String::new();
     }
@@ -147,9 +169,9 @@ fn section<T>(heading: &str, items: &[T], line: impl Fn(&T) -> String) -> String
 }
 
 /// Escapes and indents the first lines of a list. Each begins with a line end.
-fn lines<T>(items: &[T], line: impl Fn(&T) -> String) -> String {
+fn lines<T>(items: &List<'_, T>, line: impl Fn(&T) -> String) -> String {
     let shown = items.iter().take(MAX_LINES);
-    let mut text: String = shown.map(|item| format!("\n  {}", field(&line(item)))).collect();
+    let mut text: String = shown.map(|item| format!("\n  {}", field(&line(&item)))).collect();
     if items.len() > MAX_LINES {
         let more = grouped((items.len() - MAX_LINES) as u64);
         text += &format!("\n  ... and {more} more (-o json lists all)");
@@ -174,6 +196,9 @@ fn changed(changed: &Changed) -> String {
         if sides.live == sides.backup {
             line += " (another password)";
         }
+    }
+    if changed.recreated {
+        line += "  (recreated: this overwrites another znode)";
     }
     line
 }
@@ -201,6 +226,8 @@ fn not_restored(Left { path, reason }: &Left) -> String {
              --change-ephemeral-parents restores it"
         }
         Reason::BelowEphemeral => "one of its ancestors is now an ephemeral znode",
+        Reason::Recreated => "it was created again, and is another znode now",
+        Reason::BelowRecreated => "a sequential znode above it was created again",
         Reason::WasEphemeral => "it is ephemeral in the backup",
         Reason::Ephemeral | Reason::Extra => "it is now an ephemeral znode",
     };
