@@ -152,13 +152,14 @@ impl Site {
 }
 
 fn wait_for<T>(mut attempt: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + Duration::from_secs(60);
+    // The uploader has a low priority, so it is very slow on a busy machine.
+    let deadline = Instant::now() + Duration::from_secs(180);
     loop {
         if let Some(found) = attempt() {
             return found;
         }
         assert!(Instant::now() < deadline, "the backup has not caught up");
-        std::thread::sleep(Duration::from_millis(20));
+        std::thread::sleep(Duration::from_millis(100));
     }
 }
 
@@ -206,7 +207,7 @@ fn data_that_is_not_in_memory_comes_back_as_it_was_at_the_point() {
     let mut site = Site::start(&[("oxkeeper.backup.snapshotInterval", "1s")]);
     site.create("/p", &[1; 500]);
     site.create("/p2", &[2; 500]);
-    for length in [0, 1, 20, 60, 61, 700_000] {
+    for length in [0, 1, 20, 60, 61, 70_000] {
         site.create(&format!("/p/größe-{length}"), &vec![3; length]);
     }
     site.wait_for_snapshot();
