@@ -6,8 +6,8 @@
 //! All of it happens in a copy under `target/mutations`; the sources are only read.
 
 mod backup;
-mod backup_stores;
 mod backup_retention;
+mod backup_stores;
 mod build;
 mod checkers;
 mod copy;
@@ -22,6 +22,7 @@ mod order;
 mod replica;
 mod report;
 mod restore;
+mod restore_into;
 mod snapshots;
 mod state;
 mod status;
@@ -110,6 +111,7 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
         large_sessions::MUTATIONS,
         limits::MUTATIONS,
         restore::MUTATIONS,
+        restore_into::MUTATIONS,
         snapshots::MUTATIONS,
         backup::MUTATIONS,
         backup_stores::MUTATIONS,
