@@ -281,9 +281,10 @@ impl Uploader {
             && (&manifest.writer, manifest.written_ms) != (&known.writer, known.written_ms);
         self.clock.observe(&manifest, now_ms, source.wall_ms());
         timeline.standby.observe(now_ms, &manifest, self.patience_ms(view));
-        let known_end = timeline.end();
+        let has_new_end =
+            manifest.ranges.last().map(|it| it.end) != known.ranges.last().map(|it| it.end);
         (timeline.manifest, timeline.read_ms) = (manifest, Some(now_ms));
-        if !timeline.is_owner() && timeline.end() != known_end {
+        if !timeline.is_owner() && has_new_end {
             timeline.proven = None;
         }
         if has_other_writer {

@@ -7,13 +7,13 @@ use std::io;
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::snapshot_reader::snapshot_files;
-use oxkeeper_storage::{Compression, Disk, DiskFile, Place};
+use oxkeeper_storage::{Compression, Disk, DiskFile, LogReader, Place};
 
 use super::log_tail::{LogTail, Tail};
 use super::snapshot_file;
 use super::view::View;
-use crate::Manifest;
-use crate::manifest::{Range, Recorded};
+use crate::manifest::{End, Range, Recorded};
+use crate::{MAX_RECORD_BYTES, Manifest};
 
 /// The relation between the ensemble ids of a server and of a timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,12 +88,13 @@ impl Proof {
             && origin.is_none_or(|origin| origin.epoch == Some(epoch));
         match tail.read(disk, range.end, range.end.last, 1) {
             Ok(Tail::Diverged) => Proof::Different,
+            _ if has_skipped_transaction(disk, view, range.end) => Proof::Missing,
             Ok(Tail::Continues(batch)) if batch.matched && has_served_together => {
                 Proof::SameEnsemble
             }
             Ok(Tail::Continues(batch)) if batch.matched => Proof::SameHistory,
             _ if kinship == Kinship::Recovered => Proof::Missing,
-            _ if has_same_tree(view, kinship, range) || has_base_file(disk, range) => {
+            _ if has_same_tree(disk, view, kinship, range) || has_base_file(disk, range) => {
                 Proof::SameHistory
             }
             _ => Proof::Missing,
@@ -101,12 +102,26 @@ impl Proof {
     }
 }
 
+/// Whether the log has a transaction where the timeline says that there is none, as after the
+/// election of a clone. This disproves nothing, because Apache ZooKeeper keeps uncommitted records.
+fn has_skipped_transaction<D: Disk>(disk: &D, view: &View, end: End) -> bool {
+    let until = end.through.min(view.position.committed);
+    let next = || {
+        let mut log = LogReader::new(disk.clone(), Zxid(end.last.0 + 1), MAX_RECORD_BYTES).ok()?;
+        Some(log.next_record().ok()??.zxid)
+    };
+    end.last < until && next().is_some_and(|zxid| zxid <= until)
+}
+
 /// Whether the server is known to have had the tree at the end of `range`. This is the only proof
 /// that a member has after it has received a snapshot from its leader.
-fn has_same_tree(view: &View, kinship: Kinship, range: &Range) -> bool {
+fn has_same_tree<D: Disk>(disk: &D, view: &View, kinship: Kinship, range: &Range) -> bool {
     let (position, is_same) = (view.position, kinship == Kinship::Same);
     let has_digest = |recorded: Recorded| {
-        let is_after_election = is_same && position.committed.counter() == 0;
+        // The digest ignores sessions, so it also fits a clone that lacks the last transactions.
+        let is_after_election = is_same
+            && position.committed.counter() == 0
+            && snapshot_files(disk).is_ok_and(|all| all.iter().any(|it| range.end.last <= it.0));
         range.end.last <= recorded.zxid
             && (recorded.zxid == position.committed || is_after_election)
             && recorded.digest.is_some()
