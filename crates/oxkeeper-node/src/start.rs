@@ -10,7 +10,7 @@ use oxkeeper_replica::{ClientPortSettings, Now, Replica, ReplicaConfig, Shared};
 use oxkeeper_state::state::CONFIG_NODE;
 use oxkeeper_storage::identity::{self, RecoveryRequest, Stored};
 use oxkeeper_storage::{Disk, EpochFiles, StorageError};
-use oxkeeper_zab::IdentityAtStart;
+use oxkeeper_zab::{IdentityAtStart, Membership};
 
 use crate::loading::LoadedState;
 use crate::node::Node;
@@ -75,8 +75,8 @@ pub fn start<D: Disk>(
         None => None,
     };
     if let Some(zab) = &mut zab {
-        let has_znodes = has_client_znodes(&shared.state.read());
-        zab.members.identity = Some(read_identity(&disk, EnsembleId(random()), has_znodes, now)?);
+        zab.members.has_znodes = has_client_znodes(&shared.state.read());
+        read_identity(&disk, EnsembleId(random()), now, &mut zab.members)?;
     }
     let ends = LogEnds { proven_from: contiguous_from, last: last.max(Zxid::ZERO) };
     let store = Store::new(disk, store, ends, shared.clone(), random)?;
@@ -97,9 +97,9 @@ pub fn start<D: Disk>(
 fn read_identity<D: Disk>(
     disk: &D,
     fresh: EnsembleId,
-    has_znodes: bool,
     now: Now,
-) -> Result<IdentityAtStart, StorageError> {
+    members: &mut Membership,
+) -> Result<(), StorageError> {
     let stored = match identity::read(disk)? {
         Stored::Identity(identity) => identity,
         Stored::Missing => Identity::default(),
@@ -120,7 +120,10 @@ fn read_identity<D: Disk>(
         );
         identity::remove_request(disk)?;
     }
-    Ok(IdentityAtStart { stored, fresh, recover: request.pending(), has_znodes })
+    members.recover_above = request.pending().unwrap_or(0);
+    members.identity =
+        Some(IdentityAtStart { stored, fresh, recover: request.pending().is_some() });
+    Ok(())
 }
 
 /// The members that the tree names after all that is logged: perhaps a change that is not committed yet, of

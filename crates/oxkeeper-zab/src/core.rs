@@ -247,7 +247,7 @@ impl Core {
         let is_copy = self.current < self.marks.applied().epoch();
         // With a recovery, an operator has decided which data counts.
         let began_empty = theirs.founded && theirs.recovery == 0;
-        self.identities.has_znodes
+        self.members.has_znodes
             && is_unbound
             && own.id != theirs.id
             && began_empty

@@ -25,11 +25,8 @@ pub struct IdentityAtStart {
     pub stored: Identity,
     /// A random id, used if this server has to choose one.
     pub fresh: EnsembleId,
-    /// An operator has run `oxkeeper recover` on this directory. The value is the highest epoch
-    /// that the backup has seen, or 0.
-    pub recover: Option<Epoch>,
-    /// The tree holds znodes of clients, other than ephemeral ones.
-    pub has_znodes: bool,
+    /// An operator has run `oxkeeper recover` on this directory.
+    pub recover: bool,
 }
 
 /// How the history that a TRUNC or SNAP replaces is related to the new one.
@@ -66,8 +63,6 @@ pub struct Identities {
     pub saving: u32,
     /// See [`IdentityAtStart::fresh`].
     pub fresh: EnsembleId,
-    /// See [`IdentityAtStart::has_znodes`].
-    pub has_znodes: bool,
     /// The epoch in which this server, as a leader, took an id that its data may predate, or 0.
     /// Earlier zxids may name other transactions on the other members.
     pub shared_from: Epoch,
@@ -88,7 +83,7 @@ pub struct Identities {
 impl Identities {
     /// `has_transactions`: whether the directory holds, or has acknowledged, any transaction.
     pub fn new(start: Option<IdentityAtStart>, current: Epoch, has_transactions: bool) -> Self {
-        let Some(IdentityAtStart { stored, fresh, has_znodes, .. }) = start else {
+        let Some(IdentityAtStart { stored, fresh, .. }) = start else {
             return Identities::default();
         };
         // The id protects data. A directory without any may join whichever ensemble it finds.
@@ -102,7 +97,7 @@ impl Identities {
             _ => Identity::default(),
         };
         let fresh = EnsembleId(fresh.0.max(1));
-        Identities { enabled: true, own, fresh, has_znodes, ..Default::default() }
+        Identities { enabled: true, own, fresh, ..Default::default() }
     }
 
     /// Whether this server exchanges ensemble ids at all.

@@ -245,7 +245,7 @@ pub enum Input {
 
     // ---- from the operator
     /// The request that `oxkeeper recover` has left on this server's disk, as in
-    /// [`IdentityAtStart::recover`]. It may be repeated.
+    /// [`Membership::recover_above`]. It may be repeated.
     Recovery(Option<Epoch>),
 }
 

@@ -32,6 +32,10 @@ pub struct Membership {
     /// Which ensemble this is, read once by [`Zab::new`](crate::Zab::new). With `None` the server
     /// ignores ensemble ids, as Apache ZooKeeper does.
     pub identity: Option<IdentityAtStart>,
+    /// With [`IdentityAtStart::recover`], the highest epoch that the backup has seen, or 0.
+    pub recover_above: oxkeeper_proto::Epoch,
+    /// Whether the tree held znodes of clients at the start, other than ephemeral ones.
+    pub has_znodes: bool,
     /// Whether this server, while it has no data, may lead or follow a leader that has none either.
     /// It is true by default, and [`Input::MayFound`](crate::Input::MayFound) changes it.
     pub may_found: bool,
@@ -42,7 +46,7 @@ impl Hash for Membership {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let logged = self.logged.as_ref().map(|config| config.version);
         (self.committed.version, self.last_seen().version, logged).hash(hasher);
-        (&self.voted, self.may_found).hash(hasher);
+        (&self.voted, self.has_znodes, self.may_found).hash(hasher);
     }
 }
 
@@ -74,6 +78,8 @@ impl Membership {
             text,
             voted: Voted::default(),
             identity: None,
+            recover_above: 0,
+            has_znodes: false,
             may_found: true,
         }
     }

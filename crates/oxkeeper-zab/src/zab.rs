@@ -118,7 +118,8 @@ impl Zab {
         out: &mut Vec<Output>,
     ) -> Zab {
         let election = Election::new(config.me, config.fast_election);
-        let recover = config.members.identity.as_ref().and_then(|identity| identity.recover);
+        let recover = config.members.identity.as_ref().is_some_and(|identity| identity.recover);
+        let recover = recover.then_some(config.members.recover_above);
         let vote = Vote {
             leader: config.me,
             zxid: history.last_zxid,

@@ -64,12 +64,8 @@ fn a_member_with_the_ensemble_id_is_not_empty_any_more() {
     {
         let mut config = config(3, 3, 0);
         config.members.voted = Voted::new(BTreeSet::from([1, 2, 3]), false);
-        config.members.identity = Some(IdentityAtStart {
-            stored: own.clone(),
-            fresh: EnsembleId(8),
-            recover: None,
-            has_znodes: false,
-        });
+        config.members.identity =
+            Some(IdentityAtStart { stored: own.clone(), fresh: EnsembleId(8), recover: false });
         let mut server = Alone::new(config, 1, 1, &[(1, 1)]);
         assert_eq!(supported_by_an_empty(&mut server, 2), ServerState::Looking);
         let mut notification = vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1);

@@ -235,12 +235,7 @@ impl World {
             };
             // A leader offers heartbeats only to learners that report an identity.
             let fresh = EnsembleId(id as u64);
-            let identity = IdentityAtStart {
-                stored: Default::default(),
-                fresh,
-                recover: None,
-                has_znodes: false,
-            };
+            let identity = IdentityAtStart { stored: Default::default(), fresh, recover: false };
             members.identity = has_failover.then_some(identity);
             let zab = oxkeeper_zab::Config {
                 me: id,

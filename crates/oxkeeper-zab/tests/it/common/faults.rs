@@ -15,12 +15,9 @@ impl World {
             return;
         }
         let Disk { identity, recover, has_znodes, .. } = &server.disk;
-        server.config.members.identity = with_id.then(|| IdentityAtStart {
-            stored: identity.clone(),
-            fresh,
-            recover: recover.then_some(0),
-            has_znodes: *has_znodes,
-        });
+        server.config.members.identity =
+            with_id.then(|| IdentityAtStart { stored: identity.clone(), fresh, recover: *recover });
+        server.config.members.has_znodes = with_id && *has_znodes;
         let (tree, history) = server.disk.start(server.config.commit_log_count);
         if let Some(logged) = tree.iter().rev().find_map(Proposal::members) {
             server.config.members.recover(logged);
