@@ -111,7 +111,7 @@ impl Member {
             source: self.data_dir.display().to_string(),
             zxid: tree.state.last_zxid(),
             time,
-            digest: tree.state.digest(),
+            digest: tree.state.logged_digest(),
             digest_compared: tree.digests_compared > 0,
             znodes,
             ensemble: upload::ensemble_of(&disk)?,

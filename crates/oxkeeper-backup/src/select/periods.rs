@@ -92,6 +92,9 @@ impl Scan<'_> {
             if has_jump || goes_back || is_near {
                 // The failure matters only if the wanted time lies in this segment.
                 let Err(error) = self.open(segment, next_ms) else { continue };
+                if let Some(summary) = segment.object.summary.filter(|it| self.last < it.first) {
+                    self.transaction(summary.first, summary.first_ms);
+                }
                 self.unread = Some(error);
             }
             match has_jump {

@@ -230,7 +230,8 @@ impl Uploader {
             // writes, and it may have to claim the timeline.
             if timeline.writable_ms.is_none() && !view.position.alone {
                 let name = format!("write-probe-{}", self.packer.unique());
-                store.put(&name, b"This object can be deleted.\n".to_vec()).await?;
+                // A nearly full store may accept a smaller object.
+                store.put(&name, timeline.manifest.encode()).await?;
                 // Without the permission to delete, one small object stays.
                 let _ = store.delete(vec![name]).await;
                 timeline.writable_ms = Some(source.mono_ms());

@@ -64,6 +64,7 @@ pub fn store_args(given: &StoreArgs, file: &Path, config: &ServerConfig) -> Opti
     fill(&mut args.credentials_file, &used.credentials_file, &in_file.credentials_file);
     fill(&mut args.ca_file, &used.ca_file, &in_file.ca_file);
     fill(&mut args.age_identity, &used.age_identity_file, &in_file.age_identity_file);
+    fill(&mut args.conditional_put, &Some(used.conditional_put), &Some(in_file.conditional_put));
     args.instance_credentials |= used.instance_credentials && !in_file.instance_credentials;
     Some(args)
 }
@@ -152,6 +153,7 @@ fn flags(args: &StoreArgs, store: &str) -> String {
         ("endpoint", args.endpoint.clone()),
         ("region", args.region.clone()),
         ("credentials-file", path(&args.credentials_file)),
+        ("conditional-put", args.conditional_put.map(|value| value.to_string())),
         ("ca-file", path(&args.ca_file)),
         ("age-identity", path(&args.age_identity)),
     ];
