@@ -93,6 +93,12 @@ impl Clock {
         self.wall_ms += ms;
     }
 
+    /// Removes the offset of the wall clock from those of other machines, before the run begins.
+    pub fn synchronize(&mut self) {
+        self.usual_wall_ms = WALL_MS - (self.mono_us(0) / 1000) as i64;
+        self.set_right();
+    }
+
     /// The wall clock is set right.
     pub fn set_right(&mut self) {
         self.wall_ms = self.usual_wall_ms;
@@ -106,6 +112,12 @@ impl World<'_> {
     /// What a server's process sees.
     pub fn clocks(&self, server: usize) -> Now {
         self.clocks_of(server, self.servers[server].incarnation)
+    }
+
+    /// The time that a server's wall clock would show if it had never jumped, in ms since 1970.
+    pub fn wall_without_jumps_ms(&self, server: usize) -> i64 {
+        let clock = &self.servers[server].clock;
+        clock.usual_wall_ms + (clock.mono_us(self.now) / 1000) as i64
     }
 
     /// What the process sees that is about to start.

@@ -55,6 +55,8 @@ pub enum Feature {
     WideXids,
     /// Applications run the lock, leader latch and queue recipes.
     Recipes,
+    /// As `Uploads`, with clones, clock jumps, and emptied, slow, full and write-once stores.
+    BackupFaults,
 }
 
 impl Feature {
@@ -80,6 +82,7 @@ impl Feature {
         (Feature::KeeperMixed, "keeper-mixed", 25),
         (Feature::WideXids, "wide-xids", 30),
         (Feature::Recipes, "recipes", 20),
+        (Feature::BackupFaults, "backup-faults", 15),
     ];
 
     /// The feature with this name, or an error that lists the names.
@@ -155,6 +158,7 @@ impl Features {
             // A stream of its own leaves the other draws of a seed as they are.
             let number = match feature {
                 Feature::Recipes => Dice::new(seed.rotate_left(9) ^ STREAM).below(100),
+                Feature::BackupFaults => Dice::new(seed.rotate_left(26) ^ !STREAM).below(100),
                 Feature::Uploads => Dice::new(!seed ^ STREAM).below(100),
                 Feature::ElectionHold | Feature::LeaderTimeout => failover_dice.below(100),
                 Feature::Keeper | Feature::KeeperMixed | Feature::WideXids => {
@@ -173,6 +177,9 @@ impl Features {
         }
         if used.contains(&Feature::KeeperMixed) {
             used.insert(Feature::Keeper);
+        }
+        if used.contains(&Feature::BackupFaults) {
+            used.insert(Feature::Uploads);
         }
         // Locks need ephemeral znodes.
         let local =

@@ -13,6 +13,7 @@ use crate::features::{Feature, Features};
 use crate::recipes::plan::{ApplicationPlan, add_applications};
 use crate::server::{MAX_TIMEOUT_MS, MIN_TIMEOUT_MS};
 use crate::shape::Shape;
+use crate::uploads;
 
 /// What an election takes, in µs.
 const ELECTION: u64 = 1_000_000;
@@ -168,6 +169,9 @@ impl Plan {
         if plan.features.has(Feature::Recipes) {
             add_applications(seed, &mut plan);
         }
+        if plan.features.has(Feature::BackupFaults) {
+            uploads::faults::reduce_traffic(seed, &mut plan);
+        }
         if plan.shape.joiners.is_some() {
             // The operator. A disk that breaks its promises while others go is one fault too many.
             plan.clients += 1;
@@ -180,6 +184,9 @@ impl Plan {
         }
         plan.heritage = Heritage::of(seed, &plan);
         plan.strikes = schedule::draw(seed, &mut dice, &plan);
+        if plan.features.has(Feature::BackupFaults) {
+            uploads::faults::add_strikes(seed, &mut plan);
+        }
         plan
     }
 }

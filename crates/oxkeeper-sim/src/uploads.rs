@@ -5,124 +5,95 @@
 //! their own, so they change a run only through the snapshots that they ask for and the logs that
 //! they keep. [`crate::check::uploaded`] judges the result.
 
-mod faulty_store;
+pub(crate) mod agent;
+pub(crate) mod clone;
+pub mod faults;
+pub(crate) mod faulty_store;
+mod member;
+mod operator;
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::fmt;
 use std::pin::Pin;
-use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-use oxkeeper_backup::read::Reader;
 use oxkeeper_backup::store::MemoryStore;
-use oxkeeper_backup::upload::{Position, Role, Settings, Source, Uploader};
-use oxkeeper_backup::verify::{Method, due_chains};
-use oxkeeper_backup::{Catalog, retention};
-use oxkeeper_node::Op;
+use oxkeeper_backup::upload::{Role, Settings};
 use oxkeeper_proto::Zxid;
-use oxkeeper_storage::MemDisk;
-use oxkeeper_storage::Place;
-use oxkeeper_storage::log_hold::{LOG_HOLD, LogHold};
 
-use self::faulty_store::{Condition, Request, SlowStore};
+use self::agent::Agent;
+use self::clone::ClonedServer;
+use self::faulty_store::{Condition, Limits, Request, SlowStore};
+use self::member::Member;
+use crate::check::uploaded::Observations;
 use crate::dice::Dice;
 use crate::features::Feature;
-use crate::violation::{Rule, Violation};
+use crate::plan::Plan;
+use crate::violation::Violation;
 use crate::world::{Event, World};
 
 /// Selects an RNG stream of its own.
 const STREAM: u64 = 0x7570_6c6f_6164_7321;
+/// The rounds that the backup may need after the faults. Taking over after lost races, and giving
+/// up a timeline, take many.
+const SETTLING_ROUNDS: u64 = 150;
 
-/// What can be due for the backup.
+/// A user of the store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Actor {
+    /// The uploader of the server with this index.
+    Member(usize),
+    /// The uploader of a server on a copied disk.
+    Clone,
+    /// The commands that prune and verify.
+    Operator,
+}
+
+impl fmt::Display for Actor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Actor::Member(server) => write!(f, "s{}", server + 1),
+            Actor::Clone => f.write_str("the clone"),
+            Actor::Operator => f.write_str("the operator"),
+        }
+    }
+}
+
+/// An event of the backup.
 #[derive(Clone, Copy, Debug)]
 pub enum UploadEvent {
-    /// An actor continues, unless a later one has replaced it.
-    Poll {
-        /// The index of a server, or the number of servers for the operator.
-        actor: usize,
-    },
-    /// A request takes effect at the store.
-    Arrives {
-        /// Its key in [`Uploads::requests`].
-        request: u64,
-    },
-    /// The answer to a request reaches its actor.
-    Answer {
-        /// Its key in [`Uploads::requests`].
-        request: u64,
-    },
+    /// All uploaders continue. This happens five times in an interval.
+    Tick,
+    /// The operator begins a prune or a verification.
+    Maintain,
+    /// The request with this number takes effect at the store.
+    Arrives(u64),
+    /// The answer to the request with this number reaches its actor.
+    Answer(u64),
     /// The store's condition changes.
     Weather,
 }
 
-/// What an uploader sees of its server, and asks of it.
-#[derive(Debug)]
-struct Window {
-    disk: MemDisk,
-    position: Option<Position>,
-    mono_ms: u64,
-    wall_ms: i64,
-    wants_snapshot: bool,
-    keep_from: Option<Zxid>,
-}
-
-#[derive(Clone)]
-struct SimSource(Rc<RefCell<Window>>);
-
-impl Source for SimSource {
-    type Disk = MemDisk;
-
-    fn disk(&self) -> MemDisk {
-        self.0.borrow().disk.clone()
-    }
-
-    fn position(&mut self) -> Option<Position> {
-        self.0.borrow().position
-    }
-
-    fn request_snapshot(&mut self) {
-        self.0.borrow_mut().wants_snapshot = true;
-    }
-
-    fn keep_logs_from(&mut self, zxid: Zxid) {
-        self.0.borrow_mut().keep_from = Some(zxid);
-    }
-
-    fn mono_ms(&self) -> u64 {
-        self.0.borrow().mono_ms
-    }
-
-    fn wall_ms(&self) -> i64 {
-        self.0.borrow().wall_ms
-    }
-}
-
 type Task<T> = Pin<Box<dyn Future<Output = T>>>;
-
-/// The uploader of one process.
-struct Member {
-    incarnation: u64,
-    source: SimSource,
-    /// The uploader between two steps, and when the next one is due in µs.
-    idle: Option<(Uploader, u64)>,
-    step: Option<Task<(Uploader, u64)>>,
-    role: Role,
-    kept_from: Option<Zxid>,
-}
 
 /// The continuous backup of a run.
 pub struct Uploads {
     /// The objects.
     pub objects: MemoryStore,
-    /// The requests that are on their way or not answered yet.
-    pub requests: BTreeMap<u64, (usize, Request)>,
     /// Whether a member with a damaged log of Apache ZooKeeper's has uploaded. Nothing proves that
     /// such a log is complete where an epoch ends.
     pub has_unproven_source: bool,
     /// The last committed zxid that a recovery has kept, and the first zxid after the recovery.
     pub forgotten: Option<(Zxid, Zxid)>,
-    /// The generation and the last restorable zxid of each timeline when it was last checked.
-    pub checked: BTreeMap<String, (u64, Zxid)>,
+    pub(crate) seen: Observations,
+    pub(crate) clone: Option<ClonedServer>,
+    pub(crate) limits: Limits,
+    /// The last time at which the store was full or not [`Condition::Healthy`], in µs.
+    pub(crate) troubled_at: u64,
+    /// How far back a restore must be possible, in ms.
+    pub(crate) retention_ms: u64,
+    /// The requests that are on their way or not answered yet.
+    requests: BTreeMap<u64, (Actor, Request)>,
     dice: Dice,
     store: SlowStore,
     condition: Condition,
@@ -133,43 +104,84 @@ pub struct Uploads {
     sent: u64,
 }
 
-impl std::fmt::Debug for Uploads {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl fmt::Debug for Uploads {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Uploads").field("condition", &self.condition).finish_non_exhaustive()
     }
 }
 
 impl Uploads {
-    /// The backup of the run `seed`, before anything is uploaded. `time_scale` multiplies its
-    /// intervals.
-    pub fn new(seed: u64, servers: usize, time_scale: u64) -> Uploads {
+    /// The backup of the run `seed`, before anything is uploaded.
+    pub fn new(seed: u64, plan: &Plan) -> Uploads {
         let mut dice = Dice::new(seed ^ STREAM);
-        let settings = Settings {
+        let mut settings = Settings {
             snapshot_log_bytes: dice.pick(&[2_000, 1 << 30]),
             object_bytes: dice.pick(&[1_000, 20_000, 1 << 20]),
             index_entries: dice.pick(&[2, 3, 8]),
             ..Settings::new(
                 String::new(),
                 0,
-                dice.pick(&[150, 400]) * time_scale,
-                dice.pick(&[1_500, 5_000]) * time_scale,
+                dice.pick(&[150, 400]) * plan.time_scale,
+                dice.pick(&[1_500, 5_000]) * plan.time_scale,
             )
         };
+        let is_large = plan.shape.large_values || plan.features.has(Feature::HugeMultis);
+        if is_large && plan.features.has(Feature::BackupFaults) {
+            // A store that stays slow would need hours for thousands of small parts.
+            settings.object_bytes *= 100;
+        }
+        let retention_ms = dice.pick(&[1, 2_000, 5_000, 8_000]) * plan.time_scale;
+        settings.policy.retention_ms = Some(retention_ms);
         Uploads {
             objects: MemoryStore::default(),
-            requests: BTreeMap::new(),
             has_unproven_source: false,
             forgotten: None,
-            checked: BTreeMap::new(),
+            seen: Observations::default(),
+            clone: None,
+            limits: Limits::default(),
+            troubled_at: 0,
+            retention_ms,
+            requests: BTreeMap::new(),
             store: SlowStore::default(),
             condition: Condition::Healthy,
             settings,
             hold_limit: dice.pick(&[0, 50_000, u64::MAX]),
-            members: (0..servers).map(|_| None).collect(),
+            members: (0..plan.servers()).map(|_| None).collect(),
             operator: None,
             sent: 0,
             dice,
         }
+    }
+
+    /// The upload interval in µs.
+    pub(crate) fn interval_us(&self) -> u64 {
+        self.settings.interval_ms * 1000
+    }
+
+    /// The usual time between two uploads in µs: the interval, or five requests of a slow store.
+    pub(crate) fn round_us(&self) -> u64 {
+        self.interval_us().max(5 * self.limits.latency_us)
+    }
+
+    /// The uploader of an actor, if it has one now.
+    pub(crate) fn agent(&self, actor: Actor) -> Option<&Agent> {
+        match actor {
+            Actor::Member(server) => self.members[server].as_ref().map(|member| &member.agent),
+            Actor::Clone => self.clone.as_ref()?.agent.as_ref(),
+            Actor::Operator => None,
+        }
+    }
+
+    /// The actors that can have an uploader.
+    pub(crate) fn servers(&self) -> impl Iterator<Item = Actor> + use<> {
+        (0..self.members.len()).map(Actor::Member).chain([Actor::Clone])
+    }
+
+    /// The members that consider themselves the active uploader, each with its index.
+    pub(crate) fn uploaders(&self) -> impl Iterator<Item = (usize, &Agent)> {
+        (0..self.members.len())
+            .filter_map(|server| Some((server, self.agent(Actor::Member(server))?)))
+            .filter(|(_, agent)| agent.status.role == Role::Uploading)
     }
 }
 
@@ -180,13 +192,20 @@ fn poll<T>(task: &mut Task<T>) -> Poll<T> {
 impl World<'_> {
     /// Starts the actors, if the run has a continuous backup.
     pub fn start_uploads(&mut self) {
-        let Some(uploads) = &self.uploads else { return };
-        // Taking over after lost races, and giving up a timeline, take many intervals.
-        self.plan.give_up += 150 * uploads.settings.interval_ms * 1000;
-        for actor in 0..=self.servers.len() {
-            self.after(300_000, Event::Backup(UploadEvent::Poll { actor }));
+        let Some(uploads) = &mut self.uploads else { return };
+        self.plan.give_up += SETTLING_ROUNDS * uploads.interval_us();
+        let has_faults = self.plan.features.has(Feature::BackupFaults);
+        // The rules about times are only as exact as the clocks agree.
+        if has_faults && !uploads.dice.one_in(4) {
+            self.servers.iter_mut().for_each(|server| server.clock.synchronize());
         }
-        self.after(500_000, Event::Backup(UploadEvent::Weather));
+        let is_reliable = has_faults && uploads.dice.one_in(2);
+        let (interval_ms, retention_ms) = (uploads.settings.interval_ms, uploads.retention_ms);
+        self.note(|| format!("backup: every {interval_ms} ms, kept for {retention_ms} ms"));
+        self.after(0, Event::Backup(UploadEvent::Tick));
+        self.after(300_000, Event::Backup(UploadEvent::Maintain));
+        let first_change = if is_reliable { self.plan.faults_end } else { 500_000 };
+        self.after(first_change, Event::Backup(UploadEvent::Weather));
     }
 
     /// Handles an event of the backup.
@@ -202,169 +221,75 @@ impl World<'_> {
         uploads: &mut Uploads,
         event: UploadEvent,
     ) -> Result<(), Violation> {
+        if uploads.condition != Condition::Healthy || uploads.limits.capacity.is_some() {
+            uploads.troubled_at = self.now;
+        }
         match event {
             UploadEvent::Weather => {
-                uploads.condition = Condition::Healthy;
                 if self.now < self.plan.faults_end {
                     uploads.condition = Condition::draw(&mut uploads.dice);
                     let lasts = uploads.dice.between(200_000, 3_000_000);
                     let lasts = lasts.min(self.plan.faults_end - self.now);
                     self.after(lasts, Event::Backup(UploadEvent::Weather));
+                } else {
+                    (uploads.condition, uploads.limits.capacity) = (Condition::Healthy, None);
                 }
-                self.note(|| format!("the backup store is {:?}", uploads.condition));
+                self.note(|| format!("backup: the store is {:?}", uploads.condition));
+                Ok(())
             }
-            UploadEvent::Arrives { request } => {
+            UploadEvent::Arrives(request) => {
                 let (actor, sent) = uploads.requests.get_mut(&request).expect("it was sent");
-                if let Some(write) = sent.arrive(&uploads.objects) {
-                    self.note(|| format!("the backup store: {write} for actor {}", *actor + 1));
-                }
+                let (actor, change) = (*actor, sent.arrive(&uploads.objects, uploads.limits));
                 uploads.requests.retain(|_, (_, request)| !request.is_done());
+                let Some(change) = change else { return Ok(()) };
+                self.note(|| format!("backup: {change:?} by {actor}"));
+                self.check_store_change(uploads, actor, &change)
             }
-            UploadEvent::Answer { request } => {
+            UploadEvent::Answer(request) => {
                 let (actor, sent) = uploads.requests.get_mut(&request).expect("it was sent");
                 let actor = *actor;
                 sent.answer();
                 uploads.requests.retain(|_, (_, request)| !request.is_done());
-                return self.poll_actor(uploads, actor);
+                self.poll_actor(uploads, actor)
             }
-            UploadEvent::Poll { actor } => {
-                let interval_us = uploads.settings.interval_ms * 1000;
-                let is_operator = actor == self.servers.len();
-                let pause = if is_operator { interval_us * 5 } else { interval_us / 5 };
-                self.after(pause, Event::Backup(event));
-                if is_operator && uploads.operator.is_none() {
-                    uploads.operator = self.maintain(uploads)?;
-                }
-                return self.poll_actor(uploads, actor);
+            UploadEvent::Tick => {
+                self.after(uploads.interval_us() / 5, Event::Backup(event));
+                self.record_moment(uploads);
+                self.use_clone(uploads);
+                uploads.servers().try_for_each(|actor| self.poll_actor(uploads, actor))
+            }
+            UploadEvent::Maintain => {
+                uploads.operator = Some(self.maintain(uploads)?);
+                self.poll_actor(uploads, Actor::Operator)
             }
         }
-        Ok(())
     }
 
-    fn poll_actor(&mut self, uploads: &mut Uploads, actor: usize) -> Result<(), Violation> {
-        if actor < self.servers.len() {
-            self.poll_member(uploads, actor);
-        } else if uploads.operator.as_mut().is_some_and(|task| poll(task).is_ready()) {
-            uploads.operator = None;
+    fn poll_actor(&mut self, uploads: &mut Uploads, actor: Actor) -> Result<(), Violation> {
+        let is_traced = self.trace.recording;
+        let describe = |it: &Uploads| it.agent(actor).filter(|_| is_traced).map(Agent::describe);
+        let before = describe(uploads);
+        match actor {
+            Actor::Member(server) => self.poll_member(uploads, server),
+            Actor::Clone => self.poll_clone(uploads),
+            Actor::Operator => {
+                if uploads.operator.take_if(|task| poll(task).is_ready()).is_some() {
+                    self.after(5 * uploads.round_us(), Event::Backup(UploadEvent::Maintain));
+                }
+            }
+        }
+        if let Some(status) = describe(uploads).filter(|after| Some(after) != before.as_ref()) {
+            self.note(|| format!("backup: {actor} is {status}"));
         }
         for mut request in uploads.store.take_requests() {
-            let (arrives, answered) = request.plan(uploads.condition, &mut uploads.dice);
+            let (arrives, answered) =
+                request.plan(uploads.condition, uploads.limits, &mut uploads.dice);
             uploads.sent += 1;
-            let key = uploads.sent;
-            uploads.requests.insert(key, (actor, request));
-            self.after(arrives, Event::Backup(UploadEvent::Arrives { request: key }));
-            self.after(answered, Event::Backup(UploadEvent::Answer { request: key }));
+            uploads.requests.insert(uploads.sent, (actor, request));
+            self.after(arrives, Event::Backup(UploadEvent::Arrives(uploads.sent)));
+            self.after(answered, Event::Backup(UploadEvent::Answer(uploads.sent)));
         }
-        Ok(())
-    }
-
-    fn poll_member(&mut self, uploads: &mut Uploads, server: usize) {
-        let me = &self.servers[server];
-        let slot = &mut uploads.members[server];
-        slot.take_if(|member| !me.is_running(member.incarnation));
-        let Some(process) = &me.process else { return };
-        let is_observer = process.seen.state == oxkeeper_proto::quorum::ServerState::Observing;
-        let in_memory = is_observer && self.plan.features.has(Feature::InMemoryObservers);
-        if self.now < me.paused_until.max(me.frozen_until).max(me.hangs_until) {
-            return;
-        }
-        let clocks = self.clocks(server);
-        let window = Window {
-            disk: me.disk.mem.clone(),
-            position: oxkeeper_node::backup::position(process.replica()).filter(|_| !in_memory),
-            mono_ms: clocks.mono_ms,
-            wall_ms: clocks.wall_ms,
-            wants_snapshot: false,
-            keep_from: None,
-        };
-        let member = match slot {
-            Some(member) => {
-                *member.source.0.borrow_mut() = window;
-                member
-            }
-            None => {
-                let (name, token) = (format!("s{}", server + 1), uploads.dice.any());
-                let uploader = Uploader::new(Settings { name, token, ..uploads.settings.clone() });
-                slot.insert(Member {
-                    incarnation: me.incarnation,
-                    source: SimSource(Rc::new(RefCell::new(window))),
-                    idle: Some((uploader, self.now)),
-                    step: None,
-                    role: Role::Waiting,
-                    kept_from: None,
-                })
-            }
-        };
-        // A step that asks for no pause is followed by the next one at once.
-        for _ in 0..100 {
-            if let Some((mut uploader, _)) = member.idle.take_if(|(_, due)| *due <= self.now) {
-                let (store, mut source) = (uploads.store.clone(), member.source.clone());
-                member.step = Some(Box::pin(async move {
-                    let pause_ms = uploader.step(&store, &mut source).await;
-                    (uploader, pause_ms)
-                }));
-            }
-            let Some(Poll::Ready((uploader, pause_ms))) = member.step.as_mut().map(poll) else {
-                break;
-            };
-            member.role = uploader.status().role;
-            (member.step, member.idle) = (None, Some((uploader, self.now + pause_ms * 1000)));
-        }
-        assert!(
-            member.idle.as_ref().is_none_or(|(_, due)| self.now < *due),
-            "the uploader of s{} spins",
-            server + 1
-        );
-        let Window { wants_snapshot, keep_from, .. } = *member.source.0.borrow();
-        if let Some(from) = keep_from.filter(|_| member.kept_from != keep_from) {
-            member.kept_from = keep_from;
-            // The file is put in place directly, so that it does not use up the disk's faults.
-            let scratch = MemDisk::new("hold");
-            LogHold { from, limit: uploads.hold_limit }.write(&scratch).expect("it has no faults");
-            let bytes = scratch.bytes(Place::Logs, LOG_HOLD).expect("it was just written");
-            me.disk.mem.put(Place::Logs, LOG_HOLD, &bytes);
-        }
-        uploads.has_unproven_source |=
-            member.role == Role::Uploading && self.has_unproven_log(server);
-        let is_uploading = |it: &&Member| it.role == Role::Uploading && it.step.is_some();
-        if uploads.members.iter().flatten().filter(is_uploading).count() > 1 {
-            self.summary.count_event("two members upload at once");
-        }
-        if wants_snapshot {
-            self.queue_disk(server, [Op::Snapshot]);
-        }
-    }
-
-    /// Begins a prune or a verification of some timeline.
-    fn maintain(&mut self, uploads: &mut Uploads) -> Result<Option<Task<()>>, Violation> {
-        let broken = |error| Rule::Uploaded.broken(format!("the operator finds that {error}"));
-        let Catalog { mut timelines, .. } = Catalog::read(&uploads.objects).map_err(broken)?;
-        if timelines.is_empty() {
-            return Ok(None);
-        }
-        let manifest = timelines.swap_remove(uploads.dice.below(timelines.len() as u64) as usize);
-        let (store, now_ms) = (uploads.store.clone(), self.clocks(0).wall_ms);
-        if uploads.dice.one_in(2) {
-            self.check_uploaded(uploads)?;
-            self.summary.count_event("backup pruned");
-            let keep_from_ms = now_ms - uploads.dice.pick(&[0, 2_000, 8_000]);
-            return Ok(Some(Box::pin(async move {
-                // The store may fail, and the next prune makes up for it.
-                let _ = retention::prune(&store, manifest.timeline, keep_from_ms).await;
-            })));
-        }
-        let reader = Reader::new(&uploads.objects, &manifest);
-        for chain in due_chains(&manifest) {
-            chain.check(reader, Method::Stream).map_err(broken)?;
-        }
-        // Now and then a chain is called damaged, which makes the uploader add a snapshot.
-        let damage = (uploads.dice.one_in(5) && self.now < self.plan.faults_end)
-            .then_some(oxkeeper_backup::Error::Conflict { timeline: 0 });
-        Ok(Some(Box::pin(async move {
-            for chain in due_chains(&manifest) {
-                let result = (Method::Stream, now_ms);
-                let _ = chain.record(&store, manifest.timeline, result, damage.as_ref()).await;
-            }
-        })))
+        self.check_alarms(uploads, actor)?;
+        self.check_status(uploads, actor)
     }
 }

@@ -44,6 +44,16 @@ pub enum Rule {
     Restore,
     /// Every point that a continuous backup can restore is the model's tree at that zxid.
     Uploaded,
+    /// A time that an uploader's status calls restorable can be restored, and equals the model.
+    Restorable,
+    /// A restore of a time gives the state of that time, or is refused because a clock has jumped.
+    PointInTime,
+    /// A clone does not take the timeline to which production uploads.
+    Takeover,
+    /// A prune keeps every point that is within the retention in true time.
+    Retention,
+    /// An uploader reports no problem and begins no further timeline without a cause.
+    FalseAlarm,
     // ---- clients
     /// An acknowledged write survives.
     Durability,

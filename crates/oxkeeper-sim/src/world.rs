@@ -222,10 +222,7 @@ impl<'t> World<'t> {
                 }))
                 .collect(),
             checks: Checks::new(&plan),
-            uploads: plan
-                .features
-                .has(Feature::Uploads)
-                .then(|| Uploads::new(seed, servers, plan.time_scale)),
+            uploads: plan.features.has(Feature::Uploads).then(|| Uploads::new(seed, &plan)),
             plan,
             net: Network::default(),
             conns: BTreeMap::new(),

@@ -480,7 +480,7 @@ impl World<'_> {
         }
         zxids.len() == 1
             && !self.is_reaping()
-            && self.is_uploaded()
+            && self.unfinished_backup().is_none()
             && self.applications().all(|(_, app)| app.is_done)
     }
 
@@ -510,9 +510,7 @@ impl World<'_> {
             };
             text.push_str(&line);
         }
-        if !self.is_uploaded() {
-            text.push_str("the backup lacks the last write");
-        }
+        text.extend(self.unfinished_backup());
         text
     }
 

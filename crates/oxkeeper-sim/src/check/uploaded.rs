@@ -1,93 +1,100 @@
-//! Every point that a continuous backup can restore is the model's tree at that zxid, and the
-//! backup reaches the last write once the faults are over.
+//! The rules of the continuous backup.
 //!
-//! Each chain is replayed. Its transactions must be the committed ones, none missing, and the
-//! replay compares every digest. The whole tree is compared at both ends and at some points between.
+//! | module | rule |
+//! |---|---|
+//! | `chains` | Every timeline holds one history, without a missing transaction. |
+//! | `status` | A time that a status calls restorable can be restored, and equals the model. |
+//! | `times` | A restore of a time gives the state of that time. |
+//! | `changes` | A clone takes no timeline from production, and a prune keeps the retention. |
+//! | `alarms` | Every reported problem has a cause, and the backup is healthy after the faults. |
 
-use oxkeeper_backup::read::Reader;
-use oxkeeper_backup::replay::{Moment, Replay, ReplayOptions};
-use oxkeeper_backup::verify::{Chain, chains};
-use oxkeeper_backup::{Catalog, Manifest};
+mod alarms;
+mod chains;
+mod changes;
+mod status;
+mod times;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use oxkeeper_backup::{Error, Manifest};
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::State;
 
+use self::status::{Claim, FalseClaim};
+use self::times::Moment;
 use crate::check::tree;
-use crate::uploads::Uploads;
-use crate::violation::{Rule, Violation};
+use crate::uploads::clone::FIRST_ZNODE;
+use crate::uploads::{Actor, Uploads};
 use crate::world::World;
 
-/// The whole tree is compared after every transaction whose zxid is a multiple of this.
-const COMPARED_EVERY: i64 = 64;
+/// One of the two histories of a run with a clone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Side {
+    Production,
+    Clone,
+}
+
+impl Side {
+    fn of(actor: Actor) -> Side {
+        if actor == Actor::Clone { Side::Clone } else { Side::Production }
+    }
+}
+
+/// The observations about one timeline.
+struct Timeline {
+    /// The newest manifest.
+    manifest: Manifest,
+    /// The sides that have uploaded to it.
+    writers: BTreeSet<Side>,
+    /// Whether a prune has removed a snapshot.
+    is_pruned: bool,
+}
+
+/// The observations for the rules of the backup. Times are true times in µs.
+#[derive(Default)]
+pub(crate) struct Observations {
+    /// When the operator last called a chain damaged.
+    pub damage_recorded_at: u64,
+    /// The timelines by their ids.
+    timelines: BTreeMap<String, Timeline>,
+    /// The zxid up to which a timeline is known to hold the history of a side.
+    checked: BTreeMap<(String, Side), Zxid>,
+    /// The objects that were deleted from outside.
+    deleted: BTreeSet<String>,
+    /// When that last happened.
+    deleted_at: u64,
+    /// The claims that were found true since an object was last deleted.
+    true_claims: BTreeSet<Claim>,
+    /// The uploaders that have not noticed a deletion yet.
+    false_claims: BTreeMap<Actor, FalseClaim>,
+    moments: Vec<Moment>,
+    /// The largest difference between two wall clocks so far, without their jumps, in ms.
+    skew_ms: i64,
+    /// The timeline to which production uploads over a healthy store, and since when it has.
+    steady: Option<(u32, u64)>,
+    /// The sides that have reported another history.
+    reported_fork: BTreeSet<Side>,
+}
+
+impl Observations {
+    /// Notes that objects were deleted from outside.
+    pub fn deleted(&mut self, now: u64, names: impl IntoIterator<Item = String>) {
+        self.deleted.extend(names);
+        self.deleted_at = now;
+        self.true_claims.clear();
+    }
+
+    /// Whether `error` is about an object that was deleted from outside.
+    pub fn explains(&self, error: &Error) -> bool {
+        matches!(error, Error::Object { name, .. } if self.deleted.contains(name))
+    }
+
+    fn has_deletions(&self) -> bool {
+        !self.deleted.is_empty()
+    }
+}
 
 impl World<'_> {
-    /// Whether the backup, if there is one, can restore the state in which all servers are now.
-    pub fn is_uploaded(&self) -> bool {
-        let Some(uploads) = &self.uploads else { return true };
-        let last = self.checks.clients.history.between(0, i64::MAX).last().map_or(0, |it| it.zxid);
-        Catalog::read(&uploads.objects).is_ok_and(|catalog| {
-            let own = catalog.timelines.iter().filter(|manifest| self.is_modelled(manifest));
-            own.flat_map(Manifest::restorable).any(|range| last <= range.end.through.0)
-        })
-    }
-
-    /// Checks the backup as it is at this moment, if the run has one.
-    pub fn check_backup(&mut self) -> Result<(), Violation> {
-        let Some(mut uploads) = self.uploads.take() else { return Ok(()) };
-        let result = self.check_uploaded(&mut uploads);
-        self.uploads = Some(uploads);
-        result
-    }
-
-    /// Checks every timeline that has changed since the last time.
-    pub fn check_uploaded(&mut self, uploads: &mut Uploads) -> Result<(), Violation> {
-        let broken = |what: String| Rule::Uploaded.broken(what);
-        let catalog = Catalog::read(&uploads.objects).map_err(|error| broken(error.to_string()))?;
-        if let Some((_, error)) = catalog.unreadable.first() {
-            return Err(broken(error.to_string()));
-        }
-        for manifest in &catalog.timelines {
-            let in_timeline = |what| broken(format!("timeline {}: {what}", manifest.timeline));
-            let end = manifest.restorable().next_back().map_or(Zxid(-1), |it| it.end.through);
-            let before = uploads.checked.insert(manifest.id.clone(), (manifest.generation, end));
-            let checked_end = before.map_or(Zxid(-1), |(_, end)| end);
-            if end < checked_end {
-                return Err(in_timeline(format!("it has gone back from {checked_end} to {end}")));
-            }
-            if before.is_none() && manifest.timeline > 1 {
-                let is_expected = self.disaster.is_some() || self.plan.shape.is_standalone();
-                self.summary.count_event(match is_expected {
-                    true => "further backup timeline",
-                    false => "backup timeline split without a recovery",
-                });
-            }
-            for chain in chains(manifest) {
-                let reader = Reader::new(&uploads.objects, manifest);
-                let checked = match checked_end < chain.end || checked_end <= chain.snapshot.zxid {
-                    true => self.check_chain(uploads, manifest, reader, chain),
-                    // Its objects never change, but a prune may have deleted one.
-                    false => (chain.check(reader, oxkeeper_backup::verify::Method::Stream))
-                        .map(drop)
-                        .map_err(|error| error.to_string()),
-                };
-                match checked {
-                    Err(_) if uploads.has_unproven_source => {
-                        self.summary.count_event("backup of a damaged log of Apache's");
-                    }
-                    checked => checked.map_err(in_timeline)?,
-                }
-                if checked_end < chain.snapshot.zxid {
-                    let restarts =
-                        chain.snapshot == chain.range.first() && manifest.gap_ms.is_some();
-                    self.summary.count_event(match restarts {
-                        true => "backup range after a gap",
-                        false => "backup chain compared with the model",
-                    });
-                }
-            }
-        }
-        Ok(())
-    }
-
     /// Whether a timeline belongs to the ensemble that the model describes, and not to one that
     /// empty servers have formed.
     fn is_modelled(&self, manifest: &Manifest) -> bool {
@@ -96,49 +103,32 @@ impl World<'_> {
         })
     }
 
-    fn check_chain(
+    /// Whether a recovery has given up `zxid`, which was committed and may be in the backup.
+    fn is_forgotten(&self, uploads: &Uploads, zxid: Zxid) -> bool {
+        uploads.forgotten.is_some_and(|(kept, next)| kept < zxid && zxid < next)
+            && !self.checks.clients.history.is_state(zxid.0)
+    }
+
+    /// Compares a tree that was restored from `manifest` with the one that `side` had at `zxid`.
+    fn compare_restored(
         &self,
         uploads: &Uploads,
-        manifest: &Manifest,
-        reader: Reader<'_>,
-        Chain { range, snapshot, end }: Chain<'_>,
+        (side, manifest): (Side, &Manifest),
+        state: &State,
+        zxid: Zxid,
     ) -> Result<(), String> {
-        let clients = &self.checks.clients;
-        // A recovery may have given up transactions that were committed, and that the backup has.
-        let is_forgotten = |zxid: Zxid| {
-            uploads.forgotten.is_some_and(|(kept, next)| kept < zxid && zxid < next)
-                && !clients.history.is_state(zxid.0)
-        };
-        let is_known = |zxid| self.is_modelled(manifest) && !is_forgotten(zxid);
-        let compare = |state: &State, zxid: Zxid| match is_known(zxid) {
-            true => tree::difference_at(state, &clients.model, zxid.0)
-                .map_or(Ok(()), |difference| Err(format!("at {zxid}, {difference}"))),
-            false => Ok(()),
-        };
-        let mut result = Ok(());
-        let mut previous = snapshot.zxid;
-        let mut observe = |moment: Moment<'_>, state: &State| {
-            let Moment::After(payload) = moment else { return };
-            let zxid = Zxid(payload.header.zxid);
-            let committed = clients.history.between(previous.0, zxid.0);
-            if result.is_ok() && is_known(zxid) {
-                if is_forgotten(previous) && previous.counter() != 0
-                    || committed.len() != 1
-                    || committed[0].zxid != zxid.0
-                {
-                    result = Err(format!("{zxid} follows {previous}, unlike in the history"));
-                } else if snapshot.exact_from <= zxid && zxid.0 % COMPARED_EVERY == 0 {
-                    result = compare(state, zxid);
-                }
+        let difference = match &uploads.clone {
+            Some(clone) if side == Side::Clone && clone.shared < zxid => {
+                let known = clone.digests.range(..=zxid).next_back();
+                let differs = known.is_some_and(|(_, digest)| *digest != tree::digest(state));
+                differs.then(|| "the tree is not the clone's".to_owned())
             }
-            previous = zxid;
+            _ if state.tree.lookup(FIRST_ZNODE).is_some() => {
+                Some("the tree has the clone's writes".to_owned())
+            }
+            _ if !self.is_modelled(manifest) || self.is_forgotten(uploads, zxid) => None,
+            _ => tree::difference_at(state, &self.checks.clients.model, zxid.0),
         };
-        let text = |error: oxkeeper_backup::Error| error.to_string();
-        let mut replay =
-            Replay::begin(reader, range, snapshot, ReplayOptions::default()).map_err(text)?;
-        replay.advance(snapshot.exact_from, &mut observe).map_err(text)?;
-        compare(replay.state(), snapshot.exact_from)?;
-        replay.advance(end, &mut observe).map_err(text)?;
-        result.and_then(|()| compare(replay.state(), end))
+        difference.map_or(Ok(()), |difference| Err(format!("at {zxid}, {difference}")))
     }
 }

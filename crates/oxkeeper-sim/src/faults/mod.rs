@@ -19,6 +19,7 @@ use std::collections::BTreeSet;
 use crate::backup::BackupAction;
 use crate::net::ConnId;
 use crate::server::Server;
+use crate::uploads::faults::UploadFault;
 use crate::world::{Event, World};
 
 /// One thing that goes wrong.
@@ -30,6 +31,7 @@ pub enum Fault {
     Disk(DiskFault),
     Clock(ClockFault),
     Backup(BackupAction),
+    Upload(UploadFault),
     Recipe(RecipeFault),
     LoseMajority,
 }
@@ -42,6 +44,7 @@ impl Fault {
             Fault::Network(fault) => fault.kind(),
             Fault::Disk(fault) => fault.kind(),
             Fault::Clock(fault) => fault.kind(),
+            Fault::Upload(fault) => fault.kind(),
             Fault::Backup(action) => action.kind(),
             Fault::Recipe(fault) => fault.kind(),
             Fault::LoseMajority => "loss of a majority of disks",
@@ -126,6 +129,7 @@ impl World<'_> {
                 self.faults.clock_jumped = true;
                 self.strike_clock(fault);
             }
+            Fault::Upload(fault) => self.strike_upload(fault),
             Fault::Backup(action) => self.strike_backup(action),
             Fault::Recipe(fault) => self.strike_recipe(fault),
             Fault::LoseMajority => self.lose_majority(),

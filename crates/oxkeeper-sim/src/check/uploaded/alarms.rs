@@ -1,0 +1,135 @@
+//! Every problem and every further timeline has a cause. After the faults, the backup of each
+//! history reaches its last write, and both sides of a fork have reported it.
+
+use oxkeeper_backup::health::Problem;
+use oxkeeper_backup::{Catalog, Manifest};
+use oxkeeper_proto::Zxid;
+
+use super::Side;
+use super::status::Claim;
+use crate::overheard;
+use crate::uploads::{Actor, Uploads};
+use crate::violation::{Rule, Violation};
+use crate::world::World;
+
+/// The problems that must end by themselves once their cause is gone.
+const TRANSIENT: [Problem; 3] = [Problem::NotRestorable, Problem::Behind, Problem::OldSnapshot];
+/// The intervals for which such a problem may outlast its cause.
+const CLEARED_WITHIN_INTERVALS: u64 = 40;
+
+impl World<'_> {
+    /// Whether the run has a second history, or one that its files cannot connect with the first.
+    fn has_other_history(&self, uploads: &Uploads) -> bool {
+        uploads.clone.is_some()
+            || self.disaster.is_some()
+            || uploads.has_unproven_source
+            || !self.checks.clients.restores.is_empty()
+    }
+
+    /// Checks the first manifest of a timeline.
+    pub(super) fn check_new_timeline(
+        &mut self,
+        uploads: &Uploads,
+        manifest: &Manifest,
+    ) -> Result<(), Violation> {
+        if manifest.timeline == 1 {
+            return Ok(());
+        }
+        self.summary.count_event("further backup timeline");
+        match self.has_other_history(uploads) || uploads.seen.has_deletions() {
+            true => Ok(()),
+            false => Err(Rule::FalseAlarm
+                .broken(format!("timeline {} begins without a cause", manifest.timeline))),
+        }
+    }
+
+    /// Checks the warnings and the problems of an actor that has just run.
+    pub(crate) fn check_alarms(
+        &mut self,
+        uploads: &mut Uploads,
+        actor: Actor,
+    ) -> Result<(), Violation> {
+        if let Some(warning) = overheard::take() {
+            self.note(|| format!("backup: {actor} warns: {warning}"));
+            let has_cause = self.has_other_history(uploads)
+                || self.has_wrong_clock(uploads)
+                || uploads.seen.has_deletions()
+                || uploads.limits.is_write_once
+                || uploads.troubled_at > 0;
+            if !has_cause {
+                return Err(Rule::FalseAlarm.broken(format!("{actor} warns: {warning}")));
+            }
+        }
+        let Some(agent) = uploads.agent(actor) else { return Ok(()) };
+        for (problem, message) in &agent.problems {
+            if !self.has_cause(uploads, *problem, agent.hindered_at) {
+                let name = problem.name();
+                return Err(Rule::FalseAlarm.broken(format!("{actor} reports {name}: {message}")));
+            }
+        }
+        if agent.problems.contains_key(&Problem::OtherHistory)
+            && uploads.seen.reported_fork.insert(Side::of(actor))
+            && uploads.seen.reported_fork.len() == 2
+        {
+            self.summary.count_event("fork reported on both sides");
+        }
+        Ok(())
+    }
+
+    fn has_cause(&self, uploads: &Uploads, problem: Problem, hindered_at: u64) -> bool {
+        match problem {
+            Problem::HistoryLost => uploads.seen.has_deletions(),
+            Problem::OtherHistory => self.has_other_history(uploads),
+            Problem::ClockJump => self.has_wrong_clock(uploads),
+            _ if TRANSIENT.contains(&problem) => {
+                let store_at = uploads.troubled_at.max(uploads.seen.damage_recorded_at);
+                let cause_at = store_at.max(hindered_at).max(self.faults.disturbed);
+                self.now < cause_at + CLEARED_WITHIN_INTERVALS * uploads.interval_us()
+                    || uploads.limits.latency_us > 0
+                    || uploads.clone.is_some()
+                    || self.disaster.is_some()
+            }
+            _ => false,
+        }
+    }
+
+    /// Describes what the backup must still achieve before the run can end, if anything.
+    pub fn unfinished_backup(&self) -> Option<String> {
+        let uploads = self.uploads.as_ref()?;
+        for actor in uploads.servers() {
+            let Some(agent) = uploads.agent(actor).filter(|it| it.serves()) else { continue };
+            if uploads.seen.false_claims.contains_key(&actor)
+                || TRANSIENT.iter().any(|problem| agent.problems.contains_key(problem))
+            {
+                return Some(format!("the backup of {actor} is {}", agent.describe()));
+            }
+        }
+        if let Some(clone) = &uploads.clone {
+            // A deletion may have removed all traces of the other side.
+            let reported = &uploads.seen.reported_fork;
+            if reported.len() < 2 && !uploads.seen.has_deletions() {
+                return Some(format!("the backup's fork is reported only by {reported:?}"));
+            }
+            if clone.writes == 0 || !self.restores(uploads, Side::Clone, clone.state.last_zxid()) {
+                return Some("the backup lacks the last write of the clone".to_owned());
+            }
+        }
+        let last = self.checks.clients.history.between(0, i64::MAX).last().map_or(0, |it| it.zxid);
+        let is_done = self.restores(uploads, Side::Production, Zxid(last));
+        (!is_done).then(|| "the backup lacks the last write".to_owned())
+    }
+
+    /// Whether an uploader of `side` rightly says that its backup reaches `last`.
+    fn restores(&self, uploads: &Uploads, side: Side, last: Zxid) -> bool {
+        let is_modelled = |timeline| {
+            Catalog::read(&uploads.objects)
+                .is_ok_and(|all| all.timeline(timeline).is_some_and(|it| self.is_modelled(it)))
+        };
+        let actors = uploads.servers().filter(|actor| Side::of(*actor) == side);
+        actors.filter_map(|actor| Claim::of(uploads, actor)).any(|claim| {
+            last <= claim.zxid
+                && (side == Side::Clone || is_modelled(claim.timeline))
+                && self.restore_claim(uploads, claim).is_ok()
+        })
+    }
+}

@@ -1,0 +1,124 @@
+//! Whenever a status says that a time is restorable, a restore of that time succeeds and equals the
+//! model. Each claim is checked when it appears, and again after every deletion.
+
+use oxkeeper_backup::replay::{ReplayOptions, tree_at};
+use oxkeeper_backup::{Catalog, Until};
+use oxkeeper_proto::Zxid;
+
+use super::Side;
+use super::changes::holds;
+use crate::features::Feature;
+use crate::uploads::{Actor, Uploads};
+use crate::violation::{Rule, Violation};
+use crate::world::World;
+
+/// The rounds within which an uploader that reaches the store must notice a deletion from outside.
+const NOTICED_WITHIN_ROUNDS: u64 = 30;
+/// Runs without `backup-faults` have long chains, so they check only one in this many claims.
+const SAMPLED_ONE_IN: i64 = 7;
+
+/// The last restorable point according to a status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Claim {
+    side: Side,
+    pub timeline: u32,
+    pub zxid: Zxid,
+    time_ms: i64,
+}
+
+impl Claim {
+    pub fn of(uploads: &Uploads, actor: Actor) -> Option<Claim> {
+        let status = &uploads.agent(actor)?.status;
+        let (timeline, zxid, time_ms) = (status.timeline?, status.zxid?, status.complete_ms?);
+        Some(Claim { side: Side::of(actor), timeline, zxid, time_ms })
+    }
+}
+
+/// A status that has been wrong since a deletion from outside. Times are in µs.
+#[derive(Clone, Copy)]
+pub(super) struct FalseClaim {
+    since: u64,
+    checked_at: u64,
+}
+
+impl World<'_> {
+    /// Checks the status of an actor that has just run.
+    pub(crate) fn check_status(
+        &mut self,
+        uploads: &mut Uploads,
+        actor: Actor,
+    ) -> Result<(), Violation> {
+        let checks_all = self.plan.features.has(Feature::BackupFaults);
+        let claim = Claim::of(uploads, actor)
+            .filter(|claim| checks_all || claim.time_ms % SAMPLED_ONE_IN == 0)
+            .filter(|claim| !uploads.seen.true_claims.contains(claim));
+        let known = uploads.seen.false_claims.remove(&actor);
+        let Some(claim) = claim else { return Ok(()) };
+        if let Some(known) = known.filter(|it| self.now < it.checked_at + 2 * uploads.round_us()) {
+            uploads.seen.false_claims.insert(actor, known);
+            return Ok(());
+        }
+        let violation = match self.restore_claim(uploads, claim) {
+            Ok(event) => {
+                self.summary.count_event(event);
+                uploads.seen.true_claims.insert(claim);
+                return Ok(());
+            }
+            Err(violation) => violation,
+        };
+        let hindered_at = uploads.agent(actor).map_or(0, |agent| agent.hindered_at);
+        let since = known.map_or(self.now, |known| known.since);
+        let since = since.max(hindered_at).max(uploads.troubled_at).max(uploads.seen.deleted_at);
+        if uploads.seen.has_deletions()
+            && self.now < since + NOTICED_WITHIN_ROUNDS * uploads.round_us()
+        {
+            uploads.seen.false_claims.insert(actor, FalseClaim { since, checked_at: self.now });
+            return Ok(());
+        }
+        let Claim { timeline, zxid, time_ms, .. } = claim;
+        Err(violation
+            .by(format!("{actor} calls {time_ms} ({zxid}) of timeline {timeline} restorable")))
+    }
+
+    /// Restores a claimed point, and returns the name of the outcome for the summary.
+    pub(super) fn restore_claim(
+        &self,
+        uploads: &Uploads,
+        Claim { side, timeline, zxid, time_ms }: Claim,
+    ) -> Result<&'static str, Violation> {
+        let broken = |what: String| Rule::Restorable.broken(what);
+        let store = &uploads.objects;
+        let catalog = Catalog::read(store).map_err(|error| broken(error.to_string()))?;
+        let manifest = catalog.timeline(timeline).ok_or_else(|| broken("it is gone".to_owned()))?;
+        // The simulated retention is shorter than the time between two looks of a standby.
+        let is_pruned = uploads.seen.timelines[&manifest.id].is_pruned;
+        if is_pruned && !holds(manifest, zxid) && zxid < manifest.highest_zxid() {
+            return Ok("restorable time pruned since");
+        }
+        let has_expired = is_pruned
+            && manifest.restorable().next_back().is_some_and(|it| time_ms < it.first().taken_ms);
+        let select = |until| catalog.select(store, Some(timeline), until);
+        let (point, outcome) = match select(Until::Time(time_ms)) {
+            Ok(point) => {
+                if side == Side::Production {
+                    self.check_point_in_time(uploads, time_ms, point)?;
+                }
+                (Ok(point), "restorable time restored")
+            }
+            Err(_) if has_expired => (select(Until::Zxid(zxid)), "restorable time pruned since"),
+            Err(refusal) if self.may_refuse_time(uploads, &refusal) => {
+                (select(Until::Zxid(zxid)), "ambiguous time restored by zxid")
+            }
+            Err(refusal) => return Err(broken(format!("the time is refused: {refusal:?}"))),
+        };
+        let point = point.map_err(|refusal| broken(format!("the zxid is refused: {refusal:?}")))?;
+        let tree = tree_at(store, point, ReplayOptions::default()).map_err(|it| it.to_string());
+        match tree
+            .and_then(|it| self.compare_restored(uploads, (side, manifest), &it.state, point.zxid))
+        {
+            Ok(()) => Ok(outcome),
+            Err(_) if uploads.has_unproven_source => Ok("backup of a damaged log of Apache's"),
+            Err(what) => Err(broken(what)),
+        }
+    }
+}

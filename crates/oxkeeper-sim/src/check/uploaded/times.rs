@@ -1,0 +1,119 @@
+//! A restore of a time gives a state that production had while a clock showed that time.
+//!
+//! The checker keeps its own record of the clocks and the history, and uses no time of the backup.
+
+use oxkeeper_backup::select::Refusal;
+use oxkeeper_backup::{Catalog, Manifest, Point, Until};
+use oxkeeper_proto::Zxid;
+
+use super::Side;
+use crate::uploads::{Actor, Uploads};
+use crate::violation::{Rule, Violation};
+use crate::world::World;
+
+/// The number of past times that each check of a timeline selects.
+const PROBES: usize = 4;
+/// The size up to which the backup need not tell a jump from the usual differences of clocks.
+pub(super) const TOLERANCE_MS: i64 = 500;
+
+/// The clocks and the history at one true time.
+pub(super) struct Moment {
+    /// The true time in µs.
+    pub at: u64,
+    /// The wall clock of every server, followed by one that never jumps.
+    walls_ms: Vec<i64>,
+    /// Every member that serves has applied this zxid.
+    applied: Zxid,
+    /// No later zxid has been proposed.
+    pub proposed: Zxid,
+}
+
+impl World<'_> {
+    /// Records the clocks and the history, and whether production uploads undisturbed.
+    pub(crate) fn record_moment(&self, uploads: &mut Uploads) {
+        let all = 0..self.servers.len();
+        let usual = all.clone().map(|server| self.wall_without_jumps_ms(server));
+        let skew_ms = usual.clone().max().unwrap_or(0) - usual.clone().min().unwrap_or(0);
+        let walls_ms = all.clone().map(|it| self.clocks(it).wall_ms).chain(usual.take(1)).collect();
+        let own = all.filter(|server| !self.servers[*server].foreign);
+        let agents = own.clone().filter_map(|server| uploads.agent(Actor::Member(server)));
+        let applied = agents.filter_map(|it| Some(it.window.borrow().position?.committed)).min();
+        let last = uploads.seen.moments.last();
+        let applied = applied.or(last.map(|it| it.applied)).unwrap_or_default();
+        let proposed = (own.filter_map(|server| self.servers[server].process.as_ref()))
+            .map(|process| process.queue.appended())
+            .fold(last.map_or(Zxid::ZERO, |it| it.proposed).max(self.checks.committed), Zxid::max);
+        uploads.seen.moments.push(Moment { at: self.now, walls_ms, applied, proposed });
+        uploads.seen.skew_ms = uploads.seen.skew_ms.max(skew_ms);
+        self.follow_production(uploads);
+    }
+
+    /// The precision that the rules demand of times, in ms.
+    pub(super) fn time_slack_ms(&self, uploads: &Uploads) -> i64 {
+        let tolerance_ms = if self.faults.clock_jumped { TOLERANCE_MS } else { 0 };
+        uploads.seen.skew_ms + (uploads.interval_us() / 1000) as i64 + tolerance_ms
+    }
+
+    /// Whether a clock has jumped, or a change of the leader or the uploader can look like a jump.
+    pub(super) fn has_wrong_clock(&self, uploads: &Uploads) -> bool {
+        self.faults.clock_jumped || uploads.seen.skew_ms >= TOLERANCE_MS
+    }
+
+    /// Whether `refusal` is right for a time that a status calls restorable.
+    pub(super) fn may_refuse_time(&self, uploads: &Uploads, refusal: &Refusal) -> bool {
+        self.has_wrong_clock(uploads) && !matches!(refusal, Refusal::Failed(_))
+    }
+
+    /// Selects some times that the clocks have shown, and checks those that are not refused.
+    pub(super) fn check_past_times(
+        &mut self,
+        uploads: &Uploads,
+        catalog: &Catalog,
+        manifest: &Manifest,
+    ) -> Result<(), Violation> {
+        let moments = &uploads.seen.moments;
+        for (nth, moment) in moments.iter().enumerate().rev().step_by(moments.len() / PROBES + 1) {
+            let time_ms = moment.walls_ms[nth % moment.walls_ms.len()];
+            let until = Until::Time(time_ms);
+            if let Ok(point) = catalog.select(&uploads.objects, Some(manifest.timeline), until) {
+                self.check_point_in_time(uploads, time_ms, point)?;
+                self.summary.count_event("past time selected");
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that production had the state `point` at `time_ms`.
+    pub(super) fn check_point_in_time(
+        &self,
+        uploads: &Uploads,
+        time_ms: i64,
+        Point { manifest, zxid, .. }: Point<'_>,
+    ) -> Result<(), Violation> {
+        if !self.is_modelled(manifest)
+            || self.is_forgotten(uploads, zxid)
+            || uploads.seen.timelines[&manifest.id].writers.contains(&Side::Clone)
+        {
+            return Ok(());
+        }
+        let (history, moments) = (&self.checks.clients.history, &uploads.seen.moments);
+        let slack_ms = self.time_slack_ms(uploads);
+        let mut shown = (0..moments.len()).rev().filter(|nth| {
+            moments[*nth].walls_ms.iter().any(|wall_ms| (wall_ms - time_ms).abs() <= slack_ms)
+        });
+        let last_shown = shown.clone().next().map(|nth| moments[nth].applied.to_string());
+        let is_right = shown.any(|nth| {
+            let proposed = moments.get(nth + 1).map_or(zxid, |next| next.proposed);
+            history.between(zxid.0, moments[nth].applied.0).is_empty()
+                && history.between(proposed.0, zxid.0).is_empty()
+        });
+        if is_right {
+            return Ok(());
+        }
+        Err(Rule::PointInTime.broken(format!(
+            "the time {time_ms} selects {zxid} of timeline {}, but clocks showed it at {}",
+            manifest.timeline,
+            last_shown.as_deref().unwrap_or("no zxid")
+        )))
+    }
+}
