@@ -212,6 +212,8 @@ impl Status {
         self.zxid = newest.map(|range| range.end.through);
         // A time from a leader's wrong clock must not make a stale backup look recent.
         self.complete_ms = newest.map(|range| range.to_ms().min(manifest.written_ms));
+        // A range that begins with an old snapshot has no time until its first log.
+        self.complete_ms.take_if(|time_ms| *time_ms <= 0);
         self.verified_ms = verified.map(|verified| verified.time_ms).max();
         self.damaged_chains = manifest.snapshots().filter(|it| it.damage.is_some()).count();
         self.gap_ms = manifest.gap_ms;
