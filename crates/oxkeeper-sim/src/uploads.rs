@@ -17,6 +17,8 @@ use std::fmt;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
+use oxkeeper_backup::Manifest;
+use oxkeeper_backup::age::Ages;
 use oxkeeper_backup::store::MemoryStore;
 use oxkeeper_backup::upload::{Role, Settings};
 use oxkeeper_proto::Zxid;
@@ -101,6 +103,12 @@ pub struct Uploads {
     hold_limit: u64,
     members: Vec<Option<Member>>,
     operator: Option<Task<()>>,
+    /// The ages of snapshots, as the operator has counted them.
+    ages: Ages,
+    /// A manifest and the number of a chain, which the running prune of a full store must delete.
+    must_free: Option<(Manifest, usize)>,
+    /// Whether the store's condition is always [`Condition::Healthy`].
+    is_reliable: bool,
     sent: u64,
 }
 
@@ -148,6 +156,9 @@ impl Uploads {
             hold_limit: dice.pick(&[0, 50_000, u64::MAX]),
             members: (0..plan.servers()).map(|_| None).collect(),
             operator: None,
+            ages: Ages::default(),
+            must_free: None,
+            is_reliable: plan.features.has(Feature::BackupFaults) && dice.one_in(2),
             sent: 0,
             dice,
         }
@@ -199,12 +210,11 @@ impl World<'_> {
         if has_faults && !uploads.dice.one_in(4) {
             self.servers.iter_mut().for_each(|server| server.clock.synchronize());
         }
-        let is_reliable = has_faults && uploads.dice.one_in(2);
+        let first_change = if uploads.is_reliable { self.plan.faults_end } else { 500_000 };
         let (interval_ms, retention_ms) = (uploads.settings.interval_ms, uploads.retention_ms);
         self.note(|| format!("backup: every {interval_ms} ms, kept for {retention_ms} ms"));
         self.after(0, Event::Backup(UploadEvent::Tick));
         self.after(300_000, Event::Backup(UploadEvent::Maintain));
-        let first_change = if is_reliable { self.plan.faults_end } else { 500_000 };
         self.after(first_change, Event::Backup(UploadEvent::Weather));
     }
 
@@ -274,6 +284,7 @@ impl World<'_> {
             Actor::Clone => self.poll_clone(uploads),
             Actor::Operator => {
                 if uploads.operator.take_if(|task| poll(task).is_ready()).is_some() {
+                    self.check_freed(uploads)?;
                     self.after(5 * uploads.round_us(), Event::Backup(UploadEvent::Maintain));
                 }
             }

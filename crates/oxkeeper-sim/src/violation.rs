@@ -50,7 +50,7 @@ pub enum Rule {
     PointInTime,
     /// A clone does not take the timeline to which production uploads.
     Takeover,
-    /// A prune keeps every point that is within the retention in true time.
+    /// A prune keeps every point that is within the retention in true time, and frees a full store.
     Retention,
     /// An uploader reports no problem and begins no further timeline without a cause.
     FalseAlarm,

@@ -63,6 +63,8 @@ pub(crate) struct Observations {
     deleted: BTreeSet<String>,
     /// When that last happened.
     deleted_at: u64,
+    /// The objects of expired chains that a prune has deleted before it could write the manifest.
+    expired: BTreeSet<String>,
     /// The claims that were found true since an object was last deleted.
     true_claims: BTreeSet<Claim>,
     /// The uploaders that have not noticed a deletion yet.
@@ -84,12 +86,18 @@ impl Observations {
         self.true_claims.clear();
     }
 
-    /// Whether `error` is about an object that was deleted from outside.
+    /// Whether `error` is about an object that was deleted from outside, or that has expired.
     pub fn explains(&self, error: &Error) -> bool {
         matches!(error, Error::Object { name, .. } if self.deleted.contains(name))
+            || self.has_expired(error)
     }
 
-    fn has_deletions(&self) -> bool {
+    fn has_expired(&self, error: &Error) -> bool {
+        matches!(error, Error::Object { name, .. } if self.expired.contains(name))
+    }
+
+    /// Whether any object was deleted from outside.
+    pub fn has_deletions(&self) -> bool {
         !self.deleted.is_empty()
     }
 }

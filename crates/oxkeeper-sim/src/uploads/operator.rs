@@ -1,14 +1,58 @@
 //! The prunes and verifications that run in parallel with the uploads.
 
+use oxkeeper_backup::age::Ages;
 use oxkeeper_backup::read::Reader;
-use oxkeeper_backup::verify::{Method, due_chains};
-use oxkeeper_backup::{Catalog, Error, retention};
+use oxkeeper_backup::verify::{Method, chains, due_chains};
+use oxkeeper_backup::{Catalog, Error, Manifest, retention};
 
 use super::{Task, Uploads};
 use crate::violation::{Rule, Violation};
 use crate::world::World;
 
 impl World<'_> {
+    /// Begins a prune on a machine whose wall clock shows `wall_ms`.
+    fn prune(&self, uploads: &mut Uploads, manifest: Manifest, wall_ms: i64) -> Task<()> {
+        // A server counts ages between its prunes, and a command knows only those of the manifest.
+        if uploads.dice.one_in(2) {
+            uploads.ages = Ages::default();
+        }
+        let (store, timeline, mono_ms) =
+            (uploads.store.clone(), manifest.timeline, self.now / 1000);
+        uploads.ages.observe(&manifest, mono_ms);
+        let window = uploads.ages.window(uploads.retention_ms, mono_ms, wall_ms);
+        if uploads.is_reliable && uploads.limits.capacity.is_some() {
+            let kept = retention::plan(&manifest, &window).manifest;
+            let expired = chains(&manifest)
+                .iter()
+                .position(|chain| kept.snapshots().all(|it| it.index != chain.snapshot.index));
+            uploads.must_free = expired.map(|chain| (manifest, chain));
+        }
+        Box::pin(async move {
+            // The store may fail, and the next prune makes up for it.
+            let _ = retention::prune_to(&store, timeline, &window).await;
+        })
+    }
+
+    /// Checks that a prune of a full store, which has just ended, has deleted expired data.
+    pub(super) fn check_freed(&mut self, uploads: &mut Uploads) -> Result<(), Violation> {
+        let Some((manifest, chain)) = uploads.must_free.take() else { return Ok(()) };
+        // Damage can make the chain necessary again, and on a slow store the uploader wins races.
+        if uploads.limits.is_write_once
+            || uploads.limits.latency_us > 0
+            || uploads.seen.has_deletions()
+        {
+            return Ok(());
+        }
+        let chain = chains(&manifest)[chain];
+        if chain.check(Reader::new(&uploads.objects, &manifest), Method::Stream).is_ok() {
+            let zxid = chain.snapshot.zxid;
+            return Err(Rule::Retention
+                .broken(format!("a prune of a full store leaves the expired snapshot {zxid}")));
+        }
+        self.summary.count_event("full store pruned");
+        Ok(())
+    }
+
     /// Begins a prune or a verification of some timeline.
     pub(super) fn maintain(&mut self, uploads: &mut Uploads) -> Result<Task<()>, Violation> {
         let broken = |error| Rule::Uploaded.broken(format!("the operator finds that {error}"));
@@ -22,11 +66,7 @@ impl World<'_> {
         if uploads.dice.one_in(2) {
             self.check_uploaded(uploads)?;
             self.summary.count_event("backup pruned");
-            let keep_from_ms = now_ms - uploads.retention_ms as i64;
-            return Ok(Box::pin(async move {
-                // The store may fail, and the next prune makes up for it.
-                let _ = retention::prune(&store, manifest.timeline, keep_from_ms).await;
-            }));
+            return Ok(self.prune(uploads, manifest, now_ms));
         }
         let reader = Reader::new(&uploads.objects, &manifest);
         for chain in due_chains(&manifest) {

@@ -1,6 +1,8 @@
 //! Judges each manifest at the moment at which it reaches the store.
 
-use oxkeeper_backup::Manifest;
+use oxkeeper_backup::read::Reader;
+use oxkeeper_backup::verify::{Method, chains};
+use oxkeeper_backup::{Catalog, Error, Manifest};
 use oxkeeper_proto::Zxid;
 
 use super::{Side, Timeline};
@@ -15,6 +17,15 @@ const STEADY_INTERVALS: u64 = 14;
 /// Whether a range of `manifest` includes the state after `zxid`.
 pub(super) fn holds(manifest: &Manifest, zxid: Zxid) -> bool {
     manifest.ranges.iter().any(|it| (it.first().exact_from..=it.end.through).contains(&zxid))
+}
+
+/// The first and the last zxid of each range, and the number of its snapshots.
+fn extent(manifest: &Manifest) -> Vec<(Zxid, Zxid, usize)> {
+    manifest
+        .ranges
+        .iter()
+        .map(|it| (it.first().exact_from, it.end.through, it.snapshots.len()))
+        .collect()
 }
 
 impl World<'_> {
@@ -40,7 +51,7 @@ impl World<'_> {
             Change::Create(name, _) if name.contains("/manifests/") => name,
             Change::Delete(names) if names.iter().any(|name| name.contains("/objects/")) => {
                 uploads.seen.true_claims.clear();
-                return Ok(());
+                return self.check_deletion(uploads, names);
             }
             _ => return Ok(()),
         };
@@ -57,15 +68,14 @@ impl World<'_> {
         if !is_next && !uploads.seen.has_deletions() {
             return Ok(());
         }
-        let prunes = actor == Actor::Operator
-            && manifest.snapshots().ne(known.manifest.snapshots())
-            && manifest.swept_below > 0;
+        let prunes = actor == Actor::Operator && extent(&manifest) != extent(&known.manifest);
         let uploads_to_it = actor != Actor::Operator
             && (manifest.writer != known.manifest.writer
                 || manifest.ranges != known.manifest.ranges);
         if is_next && !known.writers.contains(&Side::Clone) {
             if prunes {
-                self.check_retention(uploads, &known.manifest, &manifest)?;
+                let is_removed = |zxid| holds(&known.manifest, zxid) && !holds(&manifest, zxid);
+                self.check_retention(uploads, &manifest, is_removed)?;
             } else if actor == Actor::Clone && uploads_to_it {
                 self.check_takeover(uploads, &manifest)?;
             }
@@ -75,6 +85,42 @@ impl World<'_> {
         known.is_pruned |= prunes;
         if is_next {
             known.manifest = manifest;
+        }
+        Ok(())
+    }
+
+    /// A prune that cannot write the manifest deletes objects first. Checks that they have expired.
+    fn check_deletion(&mut self, uploads: &mut Uploads, names: &[String]) -> Result<(), Violation> {
+        if uploads.troubled_at == 0 {
+            return Ok(());
+        }
+        for manifest in Catalog::read(&uploads.objects).unwrap_or_default().timelines {
+            let (mut broken, mut intact, mut was_broken) = (Vec::new(), Vec::new(), false);
+            for chain in chains(&manifest) {
+                let zxids = chain.snapshot.exact_from..=chain.end;
+                match chain.check(Reader::new(&uploads.objects, &manifest), Method::Stream) {
+                    Err(Error::Object { name, .. }) if names.contains(&name) => broken.push(zxids),
+                    Err(error) if uploads.seen.explains(&error) => was_broken = true,
+                    _ => intact.push(zxids),
+                }
+            }
+            if broken.is_empty() && !was_broken {
+                continue;
+            }
+            let is_removed = |zxid| {
+                broken.iter().any(|it| it.contains(&zxid))
+                    && !intact.iter().any(|it| it.contains(&zxid))
+            };
+            if is_removed(manifest.highest_zxid()) {
+                let number = manifest.timeline;
+                return Err(
+                    Rule::Retention.broken(format!("a prune deletes the end of timeline {number}"))
+                );
+            }
+            if !uploads.seen.timelines[&manifest.id].writers.contains(&Side::Clone) {
+                self.check_retention(uploads, &manifest, is_removed)?;
+            }
+            uploads.seen.expired.extend(names.iter().cloned());
         }
         Ok(())
     }
@@ -102,23 +148,23 @@ impl World<'_> {
     fn check_retention(
         &mut self,
         uploads: &Uploads,
-        before: &Manifest,
-        after: &Manifest,
+        manifest: &Manifest,
+        is_removed: impl Fn(Zxid) -> bool,
     ) -> Result<(), Violation> {
         // A clock may run a tenth too fast.
-        let kept_ms = uploads.retention_ms as i64 * 9 / 10 - self.time_slack_ms(uploads);
+        let kept_ms = uploads.retention_ms as i64 * 9 / 10 - (uploads.interval_us() / 5000) as i64;
         let from = self.now.saturating_add_signed(-1000 * kept_ms);
         let moment = uploads.seen.moments.iter().find(|moment| from <= moment.at);
-        let Some(moment) = moment.filter(|_| self.is_modelled(before)) else { return Ok(()) };
+        let Some(moment) = moment.filter(|_| self.is_modelled(manifest)) else { return Ok(()) };
         self.summary.count_event("prune compared with true time");
         let recent = self.checks.clients.history.between(moment.proposed.0, i64::MAX);
         let mut recent = recent.iter().map(|txn| Zxid(txn.zxid));
-        match recent.rfind(|zxid| holds(before, *zxid) && !holds(after, *zxid)) {
+        match recent.rfind(|zxid| is_removed(*zxid)) {
             None => Ok(()),
             Some(zxid) => Err(Rule::Retention.broken(format!(
                 "a prune with a retention of {} ms removes {zxid} from timeline {}, which is less \
                  than {kept_ms} ms old",
-                uploads.retention_ms, after.timeline
+                uploads.retention_ms, manifest.timeline
             ))),
         }
     }

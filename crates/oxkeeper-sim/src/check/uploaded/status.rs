@@ -2,6 +2,7 @@
 //! model. Each claim is checked when it appears, and again after every deletion.
 
 use oxkeeper_backup::replay::{ReplayOptions, tree_at};
+use oxkeeper_backup::select::Refusal;
 use oxkeeper_backup::{Catalog, Until};
 use oxkeeper_proto::Zxid;
 
@@ -13,9 +14,11 @@ use crate::violation::{Rule, Violation};
 use crate::world::World;
 
 /// The rounds within which an uploader that reaches the store must notice a deletion from outside.
-const NOTICED_WITHIN_ROUNDS: u64 = 30;
+const NOTICED_WITHIN_ROUNDS: u64 = 15;
 /// Runs without `backup-faults` have long chains, so they check only one in this many claims.
 const SAMPLED_ONE_IN: i64 = 7;
+/// The outcome for a claim that a prune has overtaken. Another rule judges that prune.
+const PRUNED: &str = "restorable time pruned since";
 
 /// The last restorable point according to a status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,7 +96,7 @@ impl World<'_> {
         // The simulated retention is shorter than the time between two looks of a standby.
         let is_pruned = uploads.seen.timelines[&manifest.id].is_pruned;
         if is_pruned && !holds(manifest, zxid) && zxid < manifest.highest_zxid() {
-            return Ok("restorable time pruned since");
+            return Ok(PRUNED);
         }
         let has_expired = is_pruned
             && manifest.restorable().next_back().is_some_and(|it| time_ms < it.first().taken_ms);
@@ -105,14 +108,23 @@ impl World<'_> {
                 }
                 (Ok(point), "restorable time restored")
             }
-            Err(_) if has_expired => (select(Until::Zxid(zxid)), "restorable time pruned since"),
+            Err(Refusal::Failed(error)) if uploads.seen.has_expired(&error) => return Ok(PRUNED),
+            Err(_) if has_expired => (select(Until::Zxid(zxid)), PRUNED),
             Err(refusal) if self.may_refuse_time(uploads, &refusal) => {
                 (select(Until::Zxid(zxid)), "ambiguous time restored by zxid")
             }
             Err(refusal) => return Err(broken(format!("the time is refused: {refusal:?}"))),
         };
-        let point = point.map_err(|refusal| broken(format!("the zxid is refused: {refusal:?}")))?;
-        let tree = tree_at(store, point, ReplayOptions::default()).map_err(|it| it.to_string());
+        let point = match point {
+            Err(Refusal::Failed(error)) if uploads.seen.has_expired(&error) => return Ok(PRUNED),
+            point => {
+                point.map_err(|refusal| broken(format!("the zxid is refused: {refusal:?}")))?
+            }
+        };
+        let tree = match tree_at(store, point, ReplayOptions::default()) {
+            Err(error) if uploads.seen.has_expired(&error) => return Ok(PRUNED),
+            tree => tree.map_err(|error| error.to_string()),
+        };
         match tree
             .and_then(|it| self.compare_restored(uploads, (side, manifest), &it.state, point.zxid))
         {

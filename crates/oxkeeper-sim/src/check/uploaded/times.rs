@@ -2,6 +2,7 @@
 //!
 //! The checker keeps its own record of the clocks and the history, and uses no time of the backup.
 
+use oxkeeper_backup::jumps::TOLERANCE_MS;
 use oxkeeper_backup::select::Refusal;
 use oxkeeper_backup::{Catalog, Manifest, Point, Until};
 use oxkeeper_proto::Zxid;
@@ -13,8 +14,6 @@ use crate::world::World;
 
 /// The number of past times that each check of a timeline selects.
 const PROBES: usize = 4;
-/// The size up to which the backup need not tell a jump from the usual differences of clocks.
-pub(super) const TOLERANCE_MS: i64 = 500;
 
 /// The clocks and the history at one true time.
 pub(super) struct Moment {
