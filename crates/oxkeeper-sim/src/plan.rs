@@ -170,7 +170,7 @@ impl Plan {
             add_applications(seed, &mut plan);
         }
         if plan.features.has(Feature::BackupFaults) {
-            uploads::faults::reduce_traffic(seed, &mut plan);
+            uploads::faults::adjust_plan(seed, &mut plan);
         }
         if plan.shape.joiners.is_some() {
             // The operator. A disk that breaks its promises while others go is one fault too many.

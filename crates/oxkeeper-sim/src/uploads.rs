@@ -64,7 +64,7 @@ impl fmt::Display for Actor {
 /// An event of the backup.
 #[derive(Clone, Copy, Debug)]
 pub enum UploadEvent {
-    /// All uploaders continue. This happens five times in an interval.
+    /// All uploaders continue.
     Tick,
     /// The operator begins a prune or a verification.
     Maintain,
@@ -109,6 +109,7 @@ pub struct Uploads {
     must_free: Option<(Manifest, usize)>,
     /// Whether the store's condition is always [`Condition::Healthy`].
     is_reliable: bool,
+    has_synchronized_clocks: bool,
     sent: u64,
 }
 
@@ -158,6 +159,7 @@ impl Uploads {
             operator: None,
             ages: Ages::default(),
             must_free: None,
+            has_synchronized_clocks: faults::has_synchronized_clocks(seed, plan),
             is_reliable: plan.features.has(Feature::BackupFaults) && dice.one_in(2),
             sent: 0,
             dice,
@@ -172,6 +174,11 @@ impl Uploads {
     /// The usual time between two uploads in µs: the interval, or five requests of a slow store.
     pub(crate) fn round_us(&self) -> u64 {
         self.interval_us().max(5 * self.limits.latency_us)
+    }
+
+    /// The time between two runs of an idle uploader, in µs.
+    pub(crate) fn tick_us(&self) -> u64 {
+        (self.interval_us() / 5).max(self.limits.latency_us / 2)
     }
 
     /// The uploader of an actor, if it has one now.
@@ -205,9 +212,7 @@ impl World<'_> {
     pub fn start_uploads(&mut self) {
         let Some(uploads) = &mut self.uploads else { return };
         self.plan.give_up += SETTLING_ROUNDS * uploads.interval_us();
-        let has_faults = self.plan.features.has(Feature::BackupFaults);
-        // The rules about times are only as exact as the clocks agree.
-        if has_faults && !uploads.dice.one_in(4) {
+        if uploads.has_synchronized_clocks {
             self.servers.iter_mut().for_each(|server| server.clock.synchronize());
         }
         let first_change = if uploads.is_reliable { self.plan.faults_end } else { 500_000 };
@@ -263,7 +268,7 @@ impl World<'_> {
                 self.poll_actor(uploads, actor)
             }
             UploadEvent::Tick => {
-                self.after(uploads.interval_us() / 5, Event::Backup(event));
+                self.after(uploads.tick_us(), Event::Backup(event));
                 self.record_moment(uploads);
                 self.use_clone(uploads);
                 uploads.servers().try_for_each(|actor| self.poll_actor(uploads, actor))

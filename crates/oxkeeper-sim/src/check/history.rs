@@ -35,6 +35,11 @@ impl History {
         self.logged.entry(zxid.0).or_insert_with(|| payload.clone());
     }
 
+    /// The highest zxid that was proposed.
+    pub fn last_logged(&self) -> Zxid {
+        Zxid(self.logged.keys().next_back().copied().unwrap_or(self.first))
+    }
+
     /// Payloads of an epoch that are in some log.
     pub fn logged_in(&self, epoch: Epoch) -> Vec<Bytes> {
         let range = Zxid::new(epoch, 0).0..Zxid::new(epoch + 1, 0).0;

@@ -74,6 +74,8 @@ pub(crate) struct Observations {
     skew_ms: i64,
     /// The timeline to which production uploads over a healthy store, and since when it has.
     steady: Option<(u32, u64)>,
+    /// Whether a member has left a timeline that no member could prove to be production's.
+    has_lost_proof: bool,
     /// The sides that have reported another history.
     reported_fork: BTreeSet<Side>,
 }

@@ -63,11 +63,19 @@ impl UploadFault {
     }
 }
 
-/// Gives most runs little traffic, so that they stay cheap.
-pub fn reduce_traffic(seed: u64, plan: &mut Plan) {
-    if !plan.features.has(Feature::Recipes) && !Dice::new(!seed ^ STREAM).one_in(32) {
+/// Whether the wall clocks agree unless they jump. The rules about times are strictest then.
+pub(super) fn has_synchronized_clocks(seed: u64, plan: &Plan) -> bool {
+    plan.features.has(Feature::BackupFaults) && !Dice::new(seed.rotate_left(32) ^ STREAM).one_in(4)
+}
+
+/// Gives most runs clocks that hardly drift, and little traffic so that they stay cheap.
+pub fn adjust_plan(seed: u64, plan: &mut Plan) {
+    if has_synchronized_clocks(seed, plan) {
+        plan.shape.drifts.iter_mut().for_each(|drift| *drift /= 50);
+    }
+    if !plan.features.has(Feature::Recipes) && !Dice::new(!seed ^ STREAM).one_in(64) {
         plan.clients = 2;
-        plan.pause_scale *= 8;
+        plan.pause_scale *= 12;
     }
 }
 

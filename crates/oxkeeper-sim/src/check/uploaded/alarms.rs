@@ -4,10 +4,12 @@
 use oxkeeper_backup::health::Problem;
 use oxkeeper_backup::{Catalog, Manifest};
 use oxkeeper_proto::Zxid;
+use oxkeeper_storage::LogReader;
 
 use super::Side;
 use super::status::Claim;
 use crate::overheard;
+use crate::uploads::agent::Agent;
 use crate::uploads::{Actor, Uploads};
 use crate::violation::{Rule, Violation};
 use crate::world::World;
@@ -16,6 +18,14 @@ use crate::world::World;
 const TRANSIENT: [Problem; 3] = [Problem::NotRestorable, Problem::Behind, Problem::OldSnapshot];
 /// The intervals for which such a problem may outlast its cause.
 const CLEARED_WITHIN_INTERVALS: u64 = 40;
+/// The rounds that a member with proof may need to take over.
+const CONTINUED_WITHIN_ROUNDS: u64 = 10;
+
+/// Whether the log of an uploader's server has the transaction `zxid`, if the log is readable.
+fn has_logged(agent: &Agent, zxid: Zxid) -> Option<bool> {
+    let mut log = LogReader::new(agent.window.borrow().disk.copy(), zxid, usize::MAX >> 1).ok()?;
+    Some(log.next_record().ok()??.zxid == zxid)
+}
 
 impl World<'_> {
     /// Whether the run has a second history, or one that its files cannot connect with the first.
@@ -23,19 +33,42 @@ impl World<'_> {
         uploads.clone.is_some()
             || self.disaster.is_some()
             || uploads.has_unproven_source
+            || uploads.seen.has_lost_proof
             || !self.checks.clients.restores.is_empty()
+    }
+
+    /// Accepts that a member leaves the first timeline if no member that has served for a while can
+    /// continue it: snapshots from leaders and purges may have removed its last transaction.
+    fn note_lost_proof(&mut self, uploads: &mut Uploads) {
+        if self.has_other_history(uploads) {
+            return;
+        }
+        let catalog = Catalog::read(&uploads.objects).unwrap_or_default();
+        let end = catalog.timeline(1).and_then(|it| it.ranges.last()).map(|range| range.end);
+        let has_proof = |agent: &Agent| {
+            agent.hindered_at + CONTINUED_WITHIN_ROUNDS * uploads.round_us() < self.now
+                && (agent.status.timeline == Some(1)
+                    || end.is_some_and(|end| {
+                        end.fingerprint.is_some() && has_logged(agent, end.last) == Some(true)
+                    }))
+        };
+        if !uploads.servers().filter_map(|actor| uploads.agent(actor)).any(has_proof) {
+            self.summary.count_event("no member can prove the backup's timeline");
+            uploads.seen.has_lost_proof = true;
+        }
     }
 
     /// Checks the first manifest of a timeline.
     pub(super) fn check_new_timeline(
         &mut self,
-        uploads: &Uploads,
+        uploads: &mut Uploads,
         manifest: &Manifest,
     ) -> Result<(), Violation> {
         if manifest.timeline == 1 {
             return Ok(());
         }
         self.summary.count_event("further backup timeline");
+        self.note_lost_proof(uploads);
         match self.has_other_history(uploads) || uploads.seen.has_deletions() {
             true => Ok(()),
             false => Err(Rule::FalseAlarm
@@ -59,6 +92,9 @@ impl World<'_> {
             if !has_cause {
                 return Err(Rule::FalseAlarm.broken(format!("{actor} warns: {warning}")));
             }
+        }
+        if uploads.agent(actor).is_some_and(|it| it.problems.contains_key(&Problem::OtherHistory)) {
+            self.note_lost_proof(uploads);
         }
         let Some(agent) = uploads.agent(actor) else { return Ok(()) };
         for (problem, message) in &agent.problems {

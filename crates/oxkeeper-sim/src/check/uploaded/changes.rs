@@ -152,7 +152,7 @@ impl World<'_> {
         is_removed: impl Fn(Zxid) -> bool,
     ) -> Result<(), Violation> {
         // A clock may run a tenth too fast.
-        let kept_ms = uploads.retention_ms as i64 * 9 / 10 - (uploads.interval_us() / 5000) as i64;
+        let kept_ms = uploads.retention_ms as i64 * 9 / 10 - (uploads.tick_us() / 1000) as i64;
         let from = self.now.saturating_add_signed(-1000 * kept_ms);
         let moment = uploads.seen.moments.iter().find(|moment| from <= moment.at);
         let Some(moment) = moment.filter(|_| self.is_modelled(manifest)) else { return Ok(()) };

@@ -3,7 +3,7 @@
 
 use oxkeeper_backup::replay::{ReplayOptions, tree_at};
 use oxkeeper_backup::select::Refusal;
-use oxkeeper_backup::{Catalog, Until};
+use oxkeeper_backup::{Catalog, Point, Until};
 use oxkeeper_proto::Zxid;
 
 use super::Side;
@@ -101,36 +101,28 @@ impl World<'_> {
         let has_expired = is_pruned
             && manifest.restorable().next_back().is_some_and(|it| time_ms < it.first().taken_ms);
         let select = |until| catalog.select(store, Some(timeline), until);
-        let (point, outcome) = match select(Until::Time(time_ms)) {
-            Ok(point) => {
-                if side == Side::Production {
-                    self.check_point_in_time(uploads, time_ms, point)?;
-                }
-                (Ok(point), "restorable time restored")
-            }
-            Err(Refusal::Failed(error)) if uploads.seen.has_expired(&error) => return Ok(PRUNED),
-            Err(_) if has_expired => (select(Until::Zxid(zxid)), PRUNED),
+        let restore = |point: Point<'_>| {
+            let tree = tree_at(store, point, ReplayOptions::default())?;
+            Ok(self.compare_restored(uploads, (side, manifest), &tree.state, point.zxid))
+        };
+        let point = select(Until::Time(time_ms));
+        if let (Ok(point), Side::Production) = (&point, side) {
+            self.check_point_in_time(uploads, time_ms, *point)?;
+        }
+        let by_zxid = || select(Until::Zxid(zxid)).and_then(restore);
+        let (restored, outcome) = match point.and_then(restore) {
+            Err(Refusal::Outside { .. }) if has_expired => (by_zxid(), PRUNED),
             Err(refusal) if self.may_refuse_time(uploads, &refusal) => {
-                (select(Until::Zxid(zxid)), "ambiguous time restored by zxid")
+                (by_zxid(), "ambiguous time restored by zxid")
             }
-            Err(refusal) => return Err(broken(format!("the time is refused: {refusal:?}"))),
+            restored => (restored, "restorable time restored"),
         };
-        let point = match point {
-            Err(Refusal::Failed(error)) if uploads.seen.has_expired(&error) => return Ok(PRUNED),
-            point => {
-                point.map_err(|refusal| broken(format!("the zxid is refused: {refusal:?}")))?
-            }
-        };
-        let tree = match tree_at(store, point, ReplayOptions::default()) {
-            Err(error) if uploads.seen.has_expired(&error) => return Ok(PRUNED),
-            tree => tree.map_err(|error| error.to_string()),
-        };
-        match tree
-            .and_then(|it| self.compare_restored(uploads, (side, manifest), &it.state, point.zxid))
-        {
-            Ok(()) => Ok(outcome),
-            Err(_) if uploads.has_unproven_source => Ok("backup of a damaged log of Apache's"),
-            Err(what) => Err(broken(what)),
+        match restored {
+            Ok(Ok(())) => Ok(outcome),
+            Err(Refusal::Failed(error)) if uploads.seen.has_expired(&error) => Ok(PRUNED),
+            _ if uploads.has_unproven_source => Ok("backup of a damaged log of Apache's"),
+            Ok(Err(difference)) => Err(broken(difference)),
+            Err(refusal) => Err(broken(format!("the restore is refused: {refusal:?}"))),
         }
     }
 }

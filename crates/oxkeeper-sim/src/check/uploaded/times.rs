@@ -14,6 +14,8 @@ use crate::world::World;
 
 /// The number of past times that each check of a timeline selects.
 const PROBES: usize = 4;
+/// An uploader must run for this many moments before and after a jump to notice it.
+const WATCHED_MOMENTS: usize = 15;
 
 /// The clocks and the history at one true time.
 pub(super) struct Moment {
@@ -25,6 +27,21 @@ pub(super) struct Moment {
     applied: Zxid,
     /// No later zxid has been proposed.
     pub proposed: Zxid,
+    /// Whether a member uploads undisturbed.
+    is_watched: bool,
+}
+
+/// Whether a clock showed `time_ms` at moment number `nth`.
+///
+/// Unless an uploader watches it, a forward jump looks exactly like a pause without writes. So does
+/// a new leader whose clock is ahead. The times in between then count as shown.
+fn shows(moments: &[Moment], nth: usize, time_ms: i64, slack_ms: i64) -> bool {
+    let around = |count| &moments[nth.saturating_sub(count)..moments.len().min(nth + count + 1)];
+    let walls_ms = || around(1).iter().flat_map(|moment| &moment.walls_ms);
+    moments[nth].walls_ms.iter().any(|wall_ms| (wall_ms - time_ms).abs() <= slack_ms)
+        || walls_ms().any(|it| *it < time_ms)
+            && walls_ms().any(|it| time_ms < *it)
+            && !around(WATCHED_MOMENTS).iter().all(|moment| moment.is_watched)
 }
 
 impl World<'_> {
@@ -35,22 +52,23 @@ impl World<'_> {
         let skew_ms = usual.clone().max().unwrap_or(0) - usual.clone().min().unwrap_or(0);
         let walls_ms = all.clone().map(|it| self.clocks(it).wall_ms).chain(usual.take(1)).collect();
         let own = all.filter(|server| !self.servers[*server].foreign);
-        let agents = own.clone().filter_map(|server| uploads.agent(Actor::Member(server)));
+        let agents = own.filter_map(|server| uploads.agent(Actor::Member(server)));
         let applied = agents.filter_map(|it| Some(it.window.borrow().position?.committed)).min();
         let last = uploads.seen.moments.last();
         let applied = applied.or(last.map(|it| it.applied)).unwrap_or_default();
-        let proposed = (own.filter_map(|server| self.servers[server].process.as_ref()))
-            .map(|process| process.queue.appended())
-            .fold(last.map_or(Zxid::ZERO, |it| it.proposed).max(self.checks.committed), Zxid::max);
-        uploads.seen.moments.push(Moment { at: self.now, walls_ms, applied, proposed });
-        uploads.seen.skew_ms = uploads.seen.skew_ms.max(skew_ms);
+        let proposed = self.checks.clients.history.last_logged();
         self.follow_production(uploads);
+        let is_watched = uploads.seen.steady.is_some();
+        uploads.seen.moments.push(Moment { at: self.now, walls_ms, applied, proposed, is_watched });
+        uploads.seen.skew_ms = uploads.seen.skew_ms.max(skew_ms);
     }
 
     /// The precision that the rules demand of times, in ms.
     pub(super) fn time_slack_ms(&self, uploads: &Uploads) -> i64 {
         let tolerance_ms = if self.faults.clock_jumped { TOLERANCE_MS } else { 0 };
-        uploads.seen.skew_ms + (uploads.interval_us() / 1000) as i64 + tolerance_ms
+        uploads.seen.skew_ms
+            + (uploads.interval_us().max(uploads.tick_us()) / 1000) as i64
+            + tolerance_ms
     }
 
     /// Whether a clock has jumped, or a change of the leader or the uploader can look like a jump.
@@ -60,7 +78,8 @@ impl World<'_> {
 
     /// Whether `refusal` is right for a time that a status calls restorable.
     pub(super) fn may_refuse_time(&self, uploads: &Uploads, refusal: &Refusal) -> bool {
-        self.has_wrong_clock(uploads) && !matches!(refusal, Refusal::Failed(_))
+        self.has_wrong_clock(uploads)
+            && !matches!(refusal, Refusal::Failed(error) if !uploads.seen.explains(error))
     }
 
     /// Selects some times that the clocks have shown, and checks those that are not refused.
@@ -87,7 +106,7 @@ impl World<'_> {
         &self,
         uploads: &Uploads,
         time_ms: i64,
-        Point { manifest, zxid, .. }: Point<'_>,
+        Point { manifest, zxid, range }: Point<'_>,
     ) -> Result<(), Violation> {
         if !self.is_modelled(manifest)
             || self.is_forgotten(uploads, zxid)
@@ -97,9 +116,8 @@ impl World<'_> {
         }
         let (history, moments) = (&self.checks.clients.history, &uploads.seen.moments);
         let slack_ms = self.time_slack_ms(uploads);
-        let mut shown = (0..moments.len()).rev().filter(|nth| {
-            moments[*nth].walls_ms.iter().any(|wall_ms| (wall_ms - time_ms).abs() <= slack_ms)
-        });
+        let mut shown =
+            (0..moments.len()).rev().filter(|nth| shows(moments, *nth, time_ms, slack_ms));
         let last_shown = shown.clone().next().map(|nth| moments[nth].applied.to_string());
         let is_right = shown.any(|nth| {
             let proposed = moments.get(nth + 1).map_or(zxid, |next| next.proposed);
@@ -110,9 +128,10 @@ impl World<'_> {
             return Ok(());
         }
         Err(Rule::PointInTime.broken(format!(
-            "the time {time_ms} selects {zxid} of timeline {}, but clocks showed it at {}",
+            "the time {time_ms} selects {zxid} of timeline {}, but clocks showed it at {}: {:?}",
             manifest.timeline,
-            last_shown.as_deref().unwrap_or("no zxid")
+            last_shown.as_deref().unwrap_or("no zxid"),
+            range.clock
         )))
     }
 }
