@@ -2,11 +2,14 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod clocks;
 mod clones;
 mod damage;
 mod format;
+mod full_store;
 mod health;
 mod member;
 mod points;
 mod retention;
+mod timeline_choice;
 mod upload;
