@@ -134,6 +134,10 @@ impl Uploads {
                 dice.pick(&[1_500, 5_000]) * plan.time_scale,
             )
         };
+        if plan.features.has(Feature::BackupFaults) && !dice.one_in(3) {
+            // Fewer rounds keep most of these runs cheap.
+            settings.interval_ms = 600 * plan.time_scale;
+        }
         let is_large = plan.shape.large_values || plan.features.has(Feature::HugeMultis);
         if is_large && plan.features.has(Feature::BackupFaults) {
             // A store that stays slow would need hours for thousands of small parts.

@@ -31,3 +31,18 @@ fn the_same_seed_gives_the_same_run_and_another_seed_another() {
     assert_eq!(hash(3), hash(3));
     assert_ne!(hash(3), hash(4));
 }
+
+#[test]
+fn a_backup_stays_restorable_through_clones_and_faults_of_its_store() {
+    let wishes = Wishes { features: [Feature::BackupFaults].into(), ..Wishes::default() };
+    let mut all = oxkeeper_sim::Summary::default();
+    for seed in 0..10 {
+        all +=
+            &run_seed(seed, &wishes, false).map_err(|failure| (seed, failure.violation)).unwrap();
+    }
+    for event in
+        ["restorable time restored", "fork reported on both sides", "prune compared with true time"]
+    {
+        assert!(all.events.contains_key(event), "no run had the event: {event}");
+    }
+}

@@ -74,6 +74,8 @@ pub fn adjust_plan(seed: u64, plan: &mut Plan) {
         plan.shape.drifts.iter_mut().for_each(|drift| *drift /= 50);
     }
     if !plan.features.has(Feature::Recipes) && !Dice::new(!seed ^ STREAM).one_in(64) {
+        // With shorter ticks, pings take half of the time of a run.
+        plan.tick_ms = 200;
         plan.clients = 2;
         plan.pause_scale *= 12;
     }
