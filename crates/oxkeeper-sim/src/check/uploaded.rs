@@ -65,6 +65,8 @@ pub(crate) struct Observations {
     deleted_at: u64,
     /// The objects of expired chains that a prune has deleted before it could write the manifest.
     expired: BTreeSet<String>,
+    /// The objects that prunes have deleted.
+    swept: BTreeSet<String>,
     /// The claims that were found true since an object was last deleted.
     true_claims: BTreeSet<Claim>,
     /// The uploaders that have not noticed a deletion yet.
@@ -72,6 +74,8 @@ pub(crate) struct Observations {
     moments: Vec<Moment>,
     /// The largest difference between two wall clocks so far, without their jumps, in ms.
     skew_ms: i64,
+    /// The amounts by which jumps have made a wall clock wrong so far, in ms.
+    clock_errors_ms: BTreeSet<i64>,
     /// The timeline to which production uploads over a healthy store, and since when it has.
     steady: Option<(u32, u64)>,
     /// Whether a member has left a timeline that no member could prove to be production's.
@@ -84,6 +88,8 @@ impl Observations {
     /// Notes that objects were deleted from outside.
     pub fn deleted(&mut self, now: u64, names: impl IntoIterator<Item = String>) {
         self.deleted.extend(names);
+        // A late request can now bring back an old manifest, which names pruned objects.
+        self.deleted.append(&mut self.swept);
         self.deleted_at = now;
         self.true_claims.clear();
     }

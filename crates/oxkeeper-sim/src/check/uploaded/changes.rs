@@ -51,6 +51,7 @@ impl World<'_> {
             Change::Create(name, _) if name.contains("/manifests/") => name,
             Change::Delete(names) if names.iter().any(|name| name.contains("/objects/")) => {
                 uploads.seen.true_claims.clear();
+                uploads.seen.swept.extend(names.iter().cloned());
                 return self.check_deletion(uploads, names);
             }
             _ => return Ok(()),

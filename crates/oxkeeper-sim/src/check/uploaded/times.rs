@@ -51,6 +51,8 @@ impl World<'_> {
         let usual = all.clone().map(|server| self.wall_without_jumps_ms(server));
         let skew_ms = usual.clone().max().unwrap_or(0) - usual.clone().min().unwrap_or(0);
         let walls_ms = all.clone().map(|it| self.clocks(it).wall_ms).chain(usual.take(1)).collect();
+        let error_ms = |server| self.clocks(server).wall_ms - self.wall_without_jumps_ms(server);
+        uploads.seen.clock_errors_ms.extend(all.clone().map(error_ms));
         let own = all.filter(|server| !self.servers[*server].foreign);
         let agents = own.filter_map(|server| uploads.agent(Actor::Member(server)));
         let applied = agents.filter_map(|it| Some(it.window.borrow().position?.committed)).min();
@@ -116,8 +118,14 @@ impl World<'_> {
         }
         let (history, moments) = (&self.checks.clients.history, &uploads.seen.moments);
         let slack_ms = self.time_slack_ms(uploads);
-        let mut shown =
-            (0..moments.len()).rev().filter(|nth| shows(moments, *nth, time_ms, slack_ms));
+        // An uploader whose clock is set back restates the end of its range on the new clock.
+        let errors_ms =
+            uploads.seen.clock_errors_ms.iter().filter(|_| time_ms == range.complete_ms);
+        let times_ms: Vec<_> =
+            errors_ms.map(|error_ms| time_ms - error_ms).chain([time_ms]).collect();
+        let mut shown = (0..moments.len())
+            .rev()
+            .filter(|nth| times_ms.iter().any(|it| shows(moments, *nth, *it, slack_ms)));
         let last_shown = shown.clone().next().map(|nth| moments[nth].applied.to_string());
         let is_right = shown.any(|nth| {
             let proposed = moments.get(nth + 1).map_or(zxid, |next| next.proposed);
