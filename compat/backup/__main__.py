@@ -16,7 +16,7 @@ from pathlib import Path
 
 import harness
 
-from .bench import damage, lost_disks, outage, overhead, points, size
+from .bench import damage, detection, into_memory, lost_disks, outage, overhead, points, size
 
 BENCHMARKS = {
     "points": points,
@@ -24,7 +24,9 @@ BENCHMARKS = {
     "overhead": overhead,
     "outage": outage,
     "size": size,
+    "into-memory": into_memory,
     "damage": damage,
+    "detection": detection,
 }
 
 

@@ -13,15 +13,17 @@ mod peers;
 mod report;
 mod staging;
 mod target;
+#[cfg(test)]
+mod tests;
 
 use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 use oxkeeper_backup::read::Reader;
-use oxkeeper_backup::replay::{Replayed, znode_count};
+use oxkeeper_backup::replay::znode_count;
 use oxkeeper_backup::restore::{self, EPOCH_MARGIN};
 use oxkeeper_backup::{Catalog, Manifest, Point, Store};
-use oxkeeper_cli::backup::{PointArgs, StoreArgs};
+use oxkeeper_cli::backup::{Backup, PointArgs, StoreArgs};
 use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, out, output, servers};
 use oxkeeper_config::BackupSettings;
 use oxkeeper_config::report::HexZxid;
@@ -53,7 +55,9 @@ epochs above the backup's highest, so zxids never go back.
 
 With --into, the command puts one subtree back into a running ensemble, after showing the \
 difference. It uses ordinary writes, so sessions go on, watches fire, and versions and zxids grow. \
-Ephemeral znodes are neither restored nor changed.
+Ephemeral znodes are neither restored nor changed. A znode that was deleted and created again is \
+another znode, and stays as it is. More than 8 MiB of data pass through a temporary file, whose \
+directory TMPDIR selects.
 
 --bootstrap is for init containers, in which every member runs the command before each start. It \
 succeeds without a change if DIR or the log directory holds data, or if one of --peers serves or has \
@@ -79,7 +83,7 @@ pub struct RestoreArgs {
     /// The dataDir of the new server. It must be missing, or hold no data; it may contain myid
     #[arg(long, value_name = "DIR", help_heading = HEADING)]
     #[arg(conflicts_with_all = ["path", "dry_run", "delete_extra", "skip_counters"])]
-    #[arg(conflicts_with = "change_ephemeral_parents")]
+    #[arg(conflicts_with_all = ["change_ephemeral_parents", "overwrite_recreated"])]
     to: Option<PathBuf>,
     /// The dataLogDir of the new server, to check that it holds no old logs [default: that of
     /// --config, if DIR is its dataDir]
@@ -125,27 +129,15 @@ pub fn run(args: &RestoreArgs) -> Outcome {
     Ok(Verdict::Fine)
 }
 
-/// Builds the tree at the point, and lets [`into::run`] restore a part of it.
+/// Selects the point, and lets [`into::run`] restore a part of its tree.
 fn restore_into(args: &RestoreArgs) -> Outcome {
     args.into.check()?;
     let backup = args.store.open()?;
     let until = args.point.resolve();
-    let catalog = backup.catalog()?;
+    let catalog = catalog(&backup)?;
     let point = backup.select(&catalog, until)?;
-    let tree = backup.read(&catalog, until, args.ignore_mismatches)?;
-    let replayed = Replayed {
-        state: tree.state,
-        snapshot: tree.snapshot,
-        transactions: tree.transactions,
-        time_ms: tree.time_ms,
-        digests_compared: tree.digests_compared,
-        count_compared: tree.count_compared,
-        warnings: Vec::new(),
-    };
-    let (restored, format) =
-        (restore::restored_later(&catalog.timelines, point), args.output.format());
-    let code = into::run(&args.into, &*backup.store, point, &restored, &replayed, format)?;
-    Ok(Verdict::of(code == std::process::ExitCode::SUCCESS))
+    into::run(&args.into, &backup, &catalog, point, args.ignore_mismatches, args.output.format())?;
+    Ok(Verdict::Fine)
 }
 
 /// Restores to `target`. The inner error says why `--bootstrap` has nothing to do.
@@ -156,7 +148,7 @@ fn restore(args: &RestoreArgs, target: &Target) -> Result<Result<Restored, Skipp
     }
     let backup = args.store.open()?;
     let until = args.point.resolve();
-    let catalog = backup.catalog()?;
+    let catalog = catalog(&backup)?;
     let point = backup.select(&catalog, until)?;
     let epoch = epoch(args, &catalog, point)?;
     // With `--bootstrap`, all members must get the same tree, however late they are restored.
@@ -216,12 +208,33 @@ fn restore(args: &RestoreArgs, target: &Target) -> Result<Result<Restored, Skipp
         warnings: earlier.chain(own).collect(),
         next_steps: match args.bootstrap {
             true => Vec::new(),
-            false => report::next_steps(target, belongs_to_root),
+            false => report::next_steps(target, belongs_to_root, &tree.state),
         },
     };
     // The process ends soon, and freeing millions of znodes one by one would take seconds.
     std::mem::forget(tree);
     Ok(Ok(restored))
+}
+
+/// Reads the manifests. Only that of the restored timeline must be readable.
+fn catalog(backup: &Backup) -> Result<Catalog, Failure> {
+    let activity = Activity::start(format!("Reading the manifests of {}", backup.name));
+    let catalog =
+        restore::readable_catalog(&*backup.store).map_err(|error| backup.failure(error))?;
+    drop(activity);
+    for warning in &catalog.warnings {
+        errln!("warning: {warning}. The other copy of this manifest is used instead.");
+    }
+    if let Some((number, error)) = catalog.unreadable.first()
+        && let Some(readable) = catalog.timelines.last().filter(|_| backup.timeline.is_none())
+    {
+        return Err(backup.failure(error.clone()).hint(format!(
+            "Timeline {number} may be the one that you need. To restore another one, name it, \
+             as in --timeline {}.",
+            readable.timeline
+        )));
+    }
+    Ok(catalog)
 }
 
 /// Checks the directories and the peers. Returns why `--bootstrap` has nothing to do, if so.
@@ -318,7 +331,8 @@ fn timeline_warnings(args: &RestoreArgs, catalog: &Catalog, point: Point<'_>) ->
     let (mut warnings, restored) = (Vec::new(), point.manifest);
     for (number, error) in &catalog.unreadable {
         warnings.push(format!(
-            "timeline {number} cannot be read, so its zxids may be above the new ones: {error}"
+            "timeline {number} cannot be read, so its zxids may be above the new ones, and its \
+             sequence numbers may be issued again: {error}"
         ));
     }
     let latest = catalog.timelines.iter().max_by_key(|manifest| manifest.written_ms);

@@ -16,6 +16,7 @@
 //! | [`manifest`] | what a timeline holds |
 //! | [`catalog`] | reads and replaces manifests |
 //! | [`object`] | compresses, encrypts, names and checks objects |
+//! | [`summary`] | describes logs, so that a restore can leave them out |
 //! | [`upload`] | the uploader, and single snapshots |
 //! | [`origin`] | which servers write a timeline |
 //! | [`audit`] | checks that the objects of a chain exist |
@@ -25,10 +26,12 @@
 //! | [`age`] | measures the age of snapshots without a wall clock |
 //! | [`read`] | streams snapshots and transactions from the store |
 //! | [`replay`] | builds the tree at a zxid |
+//! | [`abridge`] | keeps the data of the znodes out of that tree |
 //! | [`restore`] | turns that tree into a data directory |
 //! | [`verify`] | checks chains, and records the result |
 //! | [`retention`] | removes what the retention window no longer needs |
 
+pub mod abridge;
 pub mod age;
 pub mod audit;
 pub mod catalog;
@@ -43,7 +46,10 @@ pub mod replay;
 pub mod restore;
 pub mod retention;
 pub mod select;
+mod sequences;
 pub mod store;
+pub mod summary;
+mod tolerant;
 pub mod upload;
 pub mod verify;
 

@@ -11,7 +11,9 @@
 //! | [`auth`] | identities and schemes |
 //! | [`apply`] | transaction to effects, replay rules |
 //! | [`digest`] | node and tree digests |
+//! | [`charset`] | the digests of Apache ZooKeeper without a UTF-8 locale |
 //! | [`load`], [`database`] | a snapshot, a data directory to a state |
+//! | [`stand_in`] | replacements for data that keep the digests |
 //! | [`walk`] | the state as a snapshot, step by step, while it changes |
 //! | [`watch`] | who is told what |
 //! | [`prepare`] | request to transaction, against all that is proposed but not yet applied |
@@ -26,6 +28,7 @@ pub mod acl;
 pub mod acl_table;
 pub mod apply;
 pub mod auth;
+pub mod charset;
 mod cow_map;
 pub mod database;
 pub mod digest;
@@ -42,8 +45,10 @@ pub mod reply;
 mod restore;
 pub mod serve;
 mod slab;
+pub mod stand_in;
 pub mod state;
 pub mod tree;
+mod ttl_formats;
 pub mod walk;
 pub mod watch;
 mod x500;
@@ -56,4 +61,5 @@ pub use owner::{OwnerKind, OwnerRules};
 pub use restore::RestoreRepairs;
 pub use state::{Options, State};
 pub use tree::{NewNode, NodeId, Tree};
+pub use ttl_formats::OwnerReader;
 pub use walk::{Walk, WalkEnd};

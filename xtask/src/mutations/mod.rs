@@ -6,10 +6,13 @@
 //! All of it happens in a copy under `target/mutations`; the sources are only read.
 
 mod backup;
+mod backup_retention;
+mod backup_stores;
 mod build;
 mod checkers;
 mod copy;
 mod failover;
+mod founding;
 mod keeper;
 mod large_sessions;
 mod limits;
@@ -18,8 +21,11 @@ mod node;
 mod order;
 mod replica;
 mod report;
+mod restore;
+mod restore_into;
 mod snapshots;
 mod state;
+mod status;
 mod storage;
 mod timelines;
 mod zab;
@@ -98,15 +104,21 @@ fn all() -> impl Iterator<Item = &'static Mutation> {
     let others = [
         storage::MUTATIONS,
         state::MUTATIONS,
+        status::MUTATIONS,
         replica::MUTATIONS,
         node::MUTATIONS,
         order::MUTATIONS,
         large_sessions::MUTATIONS,
         limits::MUTATIONS,
+        restore::MUTATIONS,
+        restore_into::MUTATIONS,
         snapshots::MUTATIONS,
         backup::MUTATIONS,
+        backup_stores::MUTATIONS,
+        backup_retention::MUTATIONS,
         failover::MUTATIONS,
         timelines::MUTATIONS,
+        founding::MUTATIONS,
         locks::MUTATIONS,
         keeper::MUTATIONS,
     ];

@@ -233,8 +233,7 @@ impl Uploader {
         }
         if result.is_err() {
             // An outage of the store may also have kept the other members from acting.
-            (timeline.read_ms, timeline.claimed_ms) = (None, None);
-            timeline.gap_since_ms.take_if(|_| timeline.proven.is_none());
+            (timeline.read_ms, timeline.claimed_ms, timeline.writable_ms) = (None, None, None);
         }
         if !timeline.is_active {
             self.job = None;
@@ -258,7 +257,7 @@ impl Uploader {
         manifest.written_ms = wall_ms + i64::from(wall_ms == manifest.written_ms);
         manifest.policy = Some(self.settings.policy.clone());
         let origin = manifest.origin.get_or_insert_default();
-        (origin.site, origin.epoch) = (view.site.clone(), view.position.committed.epoch());
+        (origin.site, origin.epoch) = (view.site.clone(), view.epoch());
         (origin.owner, origin.claimed) = (owner.to_owned(), false);
         self.clock.stamp(manifest, mono_ms, wall_ms);
         let Refusals { copy, delete } = catalog::commit(store, manifest).await?;

@@ -10,6 +10,7 @@ mod full_store;
 mod health;
 mod member;
 mod points;
+mod restore;
 mod retention;
 mod timeline_choice;
 mod upload;

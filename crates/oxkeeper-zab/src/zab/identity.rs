@@ -4,13 +4,14 @@
 
 use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
 use oxkeeper_proto::quorum::{Notification, ServerState};
-use oxkeeper_proto::{ServerId, Zxid};
+use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
 use super::{Role, Zab};
 use crate::election::At;
 use crate::error::Lost;
 use crate::history::HistorySummary;
-use crate::identity::Relation;
+use crate::identity::{RECOVERY_EPOCH_GAP, Relation};
+use crate::links::MAX_EPOCH;
 use crate::{DiskRequest, Output};
 
 impl Zab {
@@ -42,6 +43,12 @@ impl Zab {
     /// Leaders without an ensemble id that the recovery on this server refuses to follow.
     pub fn refused_without_id(&self) -> Vec<ServerId> {
         self.core.identities.refused_leader.into_iter().collect()
+    }
+
+    /// Whether the driver must compare a received tree with this server's own; see
+    /// [`Input::SnapshotUnrelated`](crate::Input::SnapshotUnrelated).
+    pub fn doubts_leader(&self) -> bool {
+        matches!(&self.role, Role::Learning(learner) if learner.doubted(&self.core).is_some())
     }
 
     /// Applies the identity in a notification. Returns false if the election must ignore its vote.
@@ -171,22 +178,23 @@ impl Zab {
     }
 
     /// An operator requests a recovery from this server's history, or has withdrawn the request.
-    pub(super) fn on_recovery(&mut self, requested: bool, out: &mut Vec<Output>) {
-        if requested == self.is_recovering() || !self.core.identities.is_enabled() {
+    pub(super) fn on_recovery(&mut self, request: Option<Epoch>, out: &mut Vec<Output>) {
+        // An epoch that leaves no room for elections would stop the ensemble permanently.
+        let usable = |epoch| if epoch < MAX_EPOCH - 2 * RECOVERY_EPOCH_GAP { epoch } else { 0 };
+        let request = request.map(usable);
+        let in_progress = self.is_recovering().then_some(self.core.identities.used_epoch);
+        if request == in_progress || !self.core.identities.is_enabled() {
             return;
         }
-        if !requested {
+        let Some(used_epoch) = request else {
             tracing::warn!("The request for recovery was withdrawn or has expired");
             return self.end_recovery(out);
-        }
+        };
         if let Err(reason) = self.check_recovery() {
             tracing::info!("Ignoring the request for recovery: {reason}");
             return out.push(Output::Disk(DiskRequest::EndRecovery));
         }
-        let mut identity = Identity { standing: Standing::Confirmed, ..self.identity().clone() };
-        if identity.id == EnsembleId::NONE {
-            identity.id = self.core.identities.fresh;
-        }
+        let identity = self.core.identities.confirmed_alone();
         tracing::warn!(
             "This server is recovering ensemble {} from its own history (last zxid {}). The votes \
              of members without data now count, and members of any other ensemble will set their \
@@ -196,6 +204,7 @@ impl Zab {
         );
         self.core.save_identity(identity, out);
         self.core.identities.own.recovering = true;
+        self.core.identities.used_epoch = used_epoch;
         self.next_vote = None;
         self.end_role(Lost::Recovering, out);
     }
