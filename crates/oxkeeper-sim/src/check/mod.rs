@@ -481,7 +481,7 @@ impl World<'_> {
         }
         zxids.len() == 1
             && !self.is_reaping()
-            && self.is_uploaded()
+            && self.unfinished_backup().is_none()
             && self.applications().all(|(_, app)| app.is_done)
     }
 
@@ -511,9 +511,7 @@ impl World<'_> {
             };
             text.push_str(&line);
         }
-        if !self.is_uploaded() {
-            text.push_str("the backup lacks the last write");
-        }
+        text.extend(self.unfinished_backup());
         text
     }
 

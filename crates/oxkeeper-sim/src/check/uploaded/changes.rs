@@ -1,0 +1,172 @@
+//! Judges each manifest at the moment at which it reaches the store.
+
+use oxkeeper_backup::read::Reader;
+use oxkeeper_backup::verify::{Method, chains};
+use oxkeeper_backup::{Catalog, Error, Manifest};
+use oxkeeper_proto::Zxid;
+
+use super::{Side, Timeline};
+use crate::uploads::faulty_store::Change;
+use crate::uploads::{Actor, Uploads};
+use crate::violation::{Rule, Violation};
+use crate::world::World;
+
+/// After this many intervals of undisturbed uploads, a clone must have seen that production lives.
+const STEADY_INTERVALS: u64 = 14;
+
+/// Whether a range of `manifest` includes the state after `zxid`.
+pub(super) fn holds(manifest: &Manifest, zxid: Zxid) -> bool {
+    manifest.ranges.iter().any(|it| (it.first().exact_from..=it.end.through).contains(&zxid))
+}
+
+/// The first and the last zxid of each range, and the number of its snapshots.
+fn extent(manifest: &Manifest) -> Vec<(Zxid, Zxid, usize)> {
+    manifest
+        .ranges
+        .iter()
+        .map(|it| (it.first().exact_from, it.end.through, it.snapshots.len()))
+        .collect()
+}
+
+impl World<'_> {
+    /// Notes since when production has uploaded to one timeline over a healthy store.
+    pub(super) fn follow_production(&self, uploads: &mut Uploads) {
+        let is_past = |at: u64| at + uploads.interval_us() < self.now;
+        let is_healthy = is_past(uploads.troubled_at) && uploads.limits.latency_us == 0;
+        let timeline = (uploads.uploaders().map(|(_, agent)| agent))
+            .find(|it| is_healthy && is_past(it.hindered_at) && it.status.error.is_none())
+            .and_then(|agent| agent.status.timeline);
+        let steady = uploads.seen.steady.filter(|(known, _)| Some(*known) == timeline);
+        uploads.seen.steady = steady.or(timeline.map(|timeline| (timeline, self.now)));
+    }
+
+    /// Checks a change that `actor` has just made to the store.
+    pub(crate) fn check_store_change(
+        &mut self,
+        uploads: &mut Uploads,
+        actor: Actor,
+        change: &Change,
+    ) -> Result<(), Violation> {
+        let name = match change {
+            Change::Create(name, _) if name.contains("/manifests/") => name,
+            Change::Delete(names) if names.iter().any(|name| name.contains("/objects/")) => {
+                uploads.seen.true_claims.clear();
+                uploads.seen.swept.extend(names.iter().cloned());
+                return self.check_deletion(uploads, names);
+            }
+            _ => return Ok(()),
+        };
+        let manifest = Manifest::decode(name, &uploads.objects.objects.borrow()[name])
+            .map_err(|error| Rule::Uploaded.broken(error.to_string()).by(actor))?;
+        let Some(known) = uploads.seen.timelines.get(&manifest.id) else {
+            self.check_new_timeline(uploads, &manifest).map_err(|it| it.by(actor))?;
+            let (id, writers) = (manifest.id.clone(), [Side::of(actor)].into());
+            uploads.seen.timelines.insert(id, Timeline { manifest, writers, is_pruned: false });
+            return Ok(());
+        };
+        // A late request can write a generation again that was deleted long ago.
+        let is_next = known.manifest.generation < manifest.generation;
+        if !is_next && !uploads.seen.has_deletions() {
+            return Ok(());
+        }
+        let prunes = actor == Actor::Operator && extent(&manifest) != extent(&known.manifest);
+        let uploads_to_it = actor != Actor::Operator
+            && (manifest.writer != known.manifest.writer
+                || manifest.ranges != known.manifest.ranges);
+        if is_next && !known.writers.contains(&Side::Clone) {
+            if prunes {
+                let is_removed = |zxid| holds(&known.manifest, zxid) && !holds(&manifest, zxid);
+                self.check_retention(uploads, &manifest, is_removed)?;
+            } else if actor == Actor::Clone && uploads_to_it {
+                self.check_takeover(uploads, &manifest)?;
+            }
+        }
+        let known = uploads.seen.timelines.get_mut(&manifest.id).expect("it was found above");
+        known.writers.extend(uploads_to_it.then_some(Side::of(actor)));
+        known.is_pruned |= prunes;
+        if is_next {
+            known.manifest = manifest;
+        }
+        Ok(())
+    }
+
+    /// A prune that cannot write the manifest deletes objects first. Checks that they have expired.
+    fn check_deletion(&mut self, uploads: &mut Uploads, names: &[String]) -> Result<(), Violation> {
+        if uploads.troubled_at == 0 {
+            return Ok(());
+        }
+        for manifest in Catalog::read(&uploads.objects).unwrap_or_default().timelines {
+            let (mut broken, mut intact, mut was_broken) = (Vec::new(), Vec::new(), false);
+            for chain in chains(&manifest) {
+                let zxids = chain.snapshot.exact_from..=chain.end;
+                match chain.check(Reader::new(&uploads.objects, &manifest), Method::Stream) {
+                    Err(Error::Object { name, .. }) if names.contains(&name) => broken.push(zxids),
+                    Err(error) if uploads.seen.explains(&error) => was_broken = true,
+                    _ => intact.push(zxids),
+                }
+            }
+            if broken.is_empty() && !was_broken {
+                continue;
+            }
+            let is_removed = |zxid| {
+                broken.iter().any(|it| it.contains(&zxid))
+                    && !intact.iter().any(|it| it.contains(&zxid))
+            };
+            if is_removed(manifest.highest_zxid()) {
+                let number = manifest.timeline;
+                return Err(
+                    Rule::Retention.broken(format!("a prune deletes the end of timeline {number}"))
+                );
+            }
+            if !uploads.seen.timelines[&manifest.id].writers.contains(&Side::Clone) {
+                self.check_retention(uploads, &manifest, is_removed)?;
+            }
+            uploads.seen.expired.extend(names.iter().cloned());
+        }
+        Ok(())
+    }
+
+    /// Checks the first upload of the clone to a timeline of production.
+    fn check_takeover(&mut self, uploads: &Uploads, manifest: &Manifest) -> Result<(), Violation> {
+        let clone = uploads.clone.as_ref().expect("the clone has written");
+        let long_ago = self.now.saturating_sub(STEADY_INTERVALS * uploads.interval_us());
+        if let Some((timeline, since)) = uploads.seen.steady
+            && timeline == manifest.timeline
+            && since <= clone.starts_at.max(long_ago)
+        {
+            return Err(Rule::Takeover.broken(format!(
+                "the clone writes timeline {timeline}, to which production has uploaded since {} \
+                 ms: {:?}",
+                since / 1000,
+                clone.plan
+            )));
+        }
+        self.summary.count_event("clone continues an unattended timeline");
+        Ok(())
+    }
+
+    /// Checks that a prune has kept the transactions that were proposed within the retention.
+    fn check_retention(
+        &mut self,
+        uploads: &Uploads,
+        manifest: &Manifest,
+        is_removed: impl Fn(Zxid) -> bool,
+    ) -> Result<(), Violation> {
+        // A clock may run a tenth too fast.
+        let kept_ms = uploads.retention_ms as i64 * 9 / 10 - (uploads.tick_us() / 1000) as i64;
+        let from = self.now.saturating_add_signed(-1000 * kept_ms);
+        let moment = uploads.seen.moments.iter().find(|moment| from <= moment.at);
+        let Some(moment) = moment.filter(|_| self.is_modelled(manifest)) else { return Ok(()) };
+        self.summary.count_event("prune compared with true time");
+        let recent = self.checks.clients.history.between(moment.proposed.0, i64::MAX);
+        let mut recent = recent.iter().map(|txn| Zxid(txn.zxid));
+        match recent.rfind(|zxid| is_removed(*zxid)) {
+            None => Ok(()),
+            Some(zxid) => Err(Rule::Retention.broken(format!(
+                "a prune with a retention of {} ms removes {zxid} from timeline {}, which is less \
+                 than {kept_ms} ms old",
+                uploads.retention_ms, manifest.timeline
+            ))),
+        }
+    }
+}
