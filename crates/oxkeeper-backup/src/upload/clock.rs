@@ -96,6 +96,11 @@ impl ClockWatch {
         }
     }
 
+    /// Returns the last transaction before the latest jump that is known in any timeline.
+    pub fn last_jump(&self) -> Option<Zxid> {
+        Some(self.leader.as_ref()?.record.jumps.last()?.after)
+    }
+
     /// Takes the log file that is about to be added to the last range of `manifest`.
     pub fn append(&mut self, manifest: &mut Manifest, log: &[u8]) {
         let Some(range) = manifest.ranges.last() else { return };
@@ -219,7 +224,10 @@ impl Leader {
         let fits_own = possible.contains(&now.offset_ms);
         let went_back = match self.record.latest_ms {
             Some(latest_ms) => is_clearly_before(time_ms, latest_ms),
-            None => self.began_complete && time_ms + MAX_LAG_MS < self.began_ms,
+            None => {
+                (self.began_complete || self.complete_ms.is_some())
+                    && time_ms + MAX_LAG_MS < self.began_ms
+            }
         };
         // A member that lags is an explanation only if its own clock is not a better one.
         let is_steady = possible.contains(&self.offset_ms)

@@ -283,8 +283,9 @@ impl Uploader {
         let log_bytes: u64 = later.map(|log| log.file_bytes).sum();
         let age_ms = view.wall_ms.abs_diff(newest.taken_ms);
         newest.damage.is_some()
-            || newest.exact_from < range.end.last && age_ms >= self.settings.snapshot_interval_ms
-            || log_bytes > self.settings.snapshot_log_bytes.max(4 * newest.file_bytes)
+            || newest.exact_from < range.end.last
+                && (age_ms >= self.settings.snapshot_interval_ms
+                    || log_bytes > self.settings.snapshot_log_bytes.max(4 * newest.file_bytes))
     }
 
     /// Begins to upload the newest local snapshot if it is recent enough, or asks for a new one.
@@ -297,7 +298,11 @@ impl Uploader {
     ) -> Result<(), Error> {
         let (disk, now_ms) = (source.disk(), source.mono_ms());
         let lowest = match manifest.ranges.last() {
-            None => Zxid::ZERO,
+            // A new timeline has no record of earlier clock jumps, so it begins after them.
+            None => match self.clock.last_jump().filter(|after| *after < view.position.committed) {
+                Some(after) if source.writes_snapshots_on_request() => Zxid(after.0 + 1),
+                _ => Zxid::ZERO,
+            },
             Some(range) if begins_range => Zxid(range.end.through.0 + 1),
             Some(range) if range.newest().damage.is_some() => {
                 range.newest().zxid.max(*self.repair_from.get_or_insert(range.end.last))

@@ -50,7 +50,7 @@ fn digests_in_ascii_and_latin1_match_unless_the_data_differs() {
         let paths = ["/köln", "/köln/東京", "/köln/plain", "/zookeeper/quota/köln"];
         let changes = [
             set("/köln", &[7; 5000]),
-            Txn::SetAcl { path: "/köln/東京".into(), acl: acl(1).into(), version: 1 },
+            Txn::SetAcl { path: "/köln/東京".into(), acl: acl(1), version: 1 },
             Txn::Multi(vec![delete("/köln/plain"), set("/köln/東京", b"")]),
         ];
         for txn in paths.map(|path| create(OpCode::Create, path, -1)).into_iter().chain(changes) {
