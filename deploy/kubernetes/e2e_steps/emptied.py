@@ -103,7 +103,11 @@ class Release:
         """Replaces the volumes of these pods, and waits until their new servers run."""
         pods = [self.pod(ordinal) for ordinal in ordinals]
         must("delete", "pvc", *(f"datadir-{pod}" for pod in pods), "--wait=false")
-        must("delete", "pod", *pods)
+        uids = ("get", "pod", *pods, "--ignore-not-found", "--no-headers", "-o=custom-columns=:metadata.uid")
+        old = set(must(*uids).split())
+        # kubectl's own wait can hang when a pod of the same name replaces the deleted one.
+        must("delete", "pod", *pods, "--wait=false")
+        wait("the old pods are gone", lambda: old.isdisjoint(must(*uids).split()))
         wait("the emptied pods run", lambda: all(self.shell(one, "zookeeper-ready 2181").ok for one in ordinals))
 
     def observe(self, ordinals: Sequence[int], seconds: float) -> None:
@@ -189,8 +193,9 @@ def standalone(release: Release) -> str:
     must("apply", "-f", "-", stdin=release.helm(["template"], "replicas=3"))
     wait("the new pods run", lambda: all(release.shell(one, "zookeeper-ready 2181").ok for one in (1, 2)))
     release.observe((1, 2), FAULT_S)
-    must("delete", "pod", release.pod(0))
-    release.wait_serving(range(3))
+    must("delete", "pod", release.pod(0), "--wait=false")
+    release.wait_serving((1, 2))
+    release.wait_serving([0])
     return "a standalone server that is scaled to three keeps its data"
 
 
