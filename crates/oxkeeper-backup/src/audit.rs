@@ -1,7 +1,7 @@
-//! Checks that the objects of a chain exist, without downloading its snapshot or its logs.
+//! Checks that the objects of a chain exist, and downloads a few of them in turn.
 //!
 //! A manifest says only what was uploaded. A lifecycle rule or a person can delete objects later.
-//! An audit is cheap enough to repeat every few intervals; [`crate::verify`] checks the contents.
+//! An audit is cheap enough to repeat every few intervals; [`crate::verify`] checks all contents.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +15,11 @@ use crate::{Error, Manifest, Store};
 const INDEXES_PER_STEP: usize = 4;
 /// The number of names that a bucket lists in one request.
 const NAMES_PER_REQUEST: usize = 1_000;
+
+/// Maximum number of objects that one audit downloads as samples.
+const SAMPLES: usize = 8;
+/// The average size of the samples of one audit is limited to this many bytes.
+const SAMPLE_BYTES: u64 = 256 << 10;
 
 /// Returns the first missing object of the chain that begins with snapshot number `snapshot`.
 ///
@@ -49,6 +54,13 @@ pub(crate) struct Audit {
     pub downloads: u64,
     /// The number of list requests that a bucket has needed.
     pub listings: u64,
+    /// Whether samples are downloaded. They reveal objects that were truncated or archived, also
+    /// in an encrypted backup that the server cannot verify.
+    pub takes_samples: bool,
+    /// The name of the last intact sample.
+    sampled: String,
+    /// The bytes of earlier samples that later audits must make up for.
+    sampled_bytes: u64,
 }
 
 impl Audit {
@@ -69,11 +81,14 @@ impl Audit {
         if !unread.is_empty() {
             return Ok(false);
         }
-        self.indexes.retain(|name, _| names.contains(name));
+        self.indexes.retain(|name, _| names.contains_key(name));
         let parts: Vec<Object> = chain.snapshot.index.read_index(store, manifest).await?;
-        names.extend(parts.iter().map(|part| part.path(manifest)));
+        names.extend(parts.into_iter().map(|part| (part.path(manifest), part)));
+        if self.takes_samples {
+            self.sample(store, manifest, &names).await?;
+        }
         let folder_of = |name: &String| Some(name.rsplit_once('/')?.0.to_owned());
-        let folders: BTreeSet<String> = names.iter().filter_map(folder_of).collect();
+        let folders: BTreeSet<String> = names.keys().filter_map(folder_of).collect();
         for folder in folders {
             let listed = store.list(&folder).await?.objects;
             self.listings += (1 + listed.len() / NAMES_PER_REQUEST) as u64;
@@ -82,24 +97,52 @@ impl Audit {
             }
         }
         // A listing on NFS can be stale, so only a failed read proves that an object is missing.
-        for name in names {
+        for name in names.into_keys() {
             store.get(&name).await?;
         }
         Ok(true)
     }
 
-    /// Returns the known names of the chain's logs and indexes, and the indexes still to be read.
+    /// Downloads the next few of `objects` in parallel, and compares their checksums.
+    async fn sample(
+        &mut self,
+        store: &dyn Store,
+        manifest: &Manifest,
+        objects: &BTreeMap<String, Object>,
+    ) -> Result<(), Error> {
+        self.sampled_bytes = self.sampled_bytes.saturating_sub(SAMPLE_BYTES);
+        let (done, next): (Vec<_>, Vec<_>) = objects.iter().partition(|it| *it.0 <= self.sampled);
+        let (mut downloads, mut bytes) = (Vec::new(), self.sampled_bytes);
+        for (name, object) in next.into_iter().chain(done).take(SAMPLES) {
+            if bytes < SAMPLE_BYTES {
+                bytes = bytes.saturating_add(object.bytes);
+                downloads.push((name, object, store.get(name)));
+            }
+        }
+        // After a failure, the next audit begins with the same object.
+        for (name, object, download) in downloads {
+            object.check(manifest, &download.await?)?;
+            self.sampled.clone_from(name);
+            self.sampled_bytes += object.bytes;
+        }
+        Ok(())
+    }
+
+    /// Returns the chain's known logs and indexes by name, and the indexes still to be read.
     fn known_logs(
         &self,
         manifest: &Manifest,
         chain: Chain<'_>,
-    ) -> (BTreeSet<String>, Vec<Segment>) {
-        let (mut names, mut unread) = (BTreeSet::new(), Vec::new());
+    ) -> (BTreeMap<String, Object>, Vec<Segment>) {
+        let (mut names, mut unread) = (BTreeMap::new(), Vec::new());
         let mut open: Vec<&Segment> = chain.range.logs.iter().collect();
         while let Some(segment) = open.pop() {
             let name = segment.object.path(manifest);
             let is_needed = chain.snapshot.zxid < segment.last && segment.after < chain.end;
-            if is_needed && names.insert(name.clone()) && segment.level > 0 {
+            if is_needed
+                && names.insert(name.clone(), segment.object.clone()).is_none()
+                && segment.level > 0
+            {
                 match self.indexes.get(&name) {
                     Some(entries) => open.extend(entries),
                     None => unread.push(segment.clone()),

@@ -153,6 +153,15 @@ impl Object {
         format!("{}/{}", folder(manifest.timeline), self.name)
     }
 
+    /// Compares the length and the checksum of `bytes` with this reference. It needs no key.
+    pub(crate) fn check(&self, manifest: &Manifest, bytes: &[u8]) -> Result<(), Error> {
+        if bytes.len() as u64 != self.bytes || sha256(bytes) != self.sha256 {
+            let difference = self.describe_difference(manifest, bytes);
+            return Err(Error::object(&self.path(manifest), difference));
+        }
+        Ok(())
+    }
+
     /// Checks the bytes that the store has returned for this object, and returns its contents.
     pub fn unpack(
         &self,
@@ -161,9 +170,7 @@ impl Object {
         mut bytes: Vec<u8>,
     ) -> Result<Vec<u8>, Error> {
         let path = self.path(manifest);
-        if bytes.len() as u64 != self.bytes || sha256(&bytes) != self.sha256 {
-            return Err(Error::object(&path, self.describe_difference(manifest, &bytes)));
-        }
+        self.check(manifest, &bytes)?;
         if self.name.ends_with(ENCRYPTED) {
             bytes = store.decrypt(&path, &bytes)?;
         }

@@ -16,6 +16,8 @@ pub struct Origin {
     pub site: Site,
     /// The epoch in which the last uploader served. A standalone server has none of its own.
     pub epoch: Option<Epoch>,
+    /// The last uploader's interval in ms, within which it answers a claim.
+    pub interval_ms: u64,
     /// A random name for the uploaders that are known to belong to one running ensemble. Any other
     /// server that takes over replaces it.
     pub owner: String,

@@ -29,7 +29,8 @@ pub(super) fn describe(name: &str, reporters: &str) -> String {
             "The backup has lost its history",
         ),
         "other_history" => (
-            "has been shared with a server that has another history, such as a clone",
+            "has another history in its store, such as that of a clone, or one that no member could \
+             continue",
             "run `oxkeeper backup list` to see the timelines",
             "The backup has another history",
         ),

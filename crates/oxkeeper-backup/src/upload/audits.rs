@@ -60,6 +60,7 @@ impl Audits {
         if !is_newest && (!is_active || began_ms < self.older.due_ms) {
             return false;
         }
+        self.newest.audit.takes_samples = is_active;
         let mut older = chains(manifest);
         let newest = older.pop().filter(|chain| chain.snapshot.damage.is_none());
         older.retain(|chain| chain.snapshot.damage.is_none());

@@ -8,7 +8,7 @@ use oxkeeper_proto::{Epoch, Zxid};
 
 use super::audits::Audits;
 use super::choice::Neighbors;
-use super::proof::{Kinship, Proof};
+use super::proof::{Kinship, Proof, uploader_epoch};
 use super::standby::Standby;
 use super::uploader::Next;
 use super::view::View;
@@ -20,6 +20,8 @@ use crate::{Error, Manifest, Store, catalog};
 const MAX_DOUBLINGS: u32 = 4;
 /// The number of intervals for which a claim waits. A live uploader sees it within one.
 const CLAIM_INTERVALS: u64 = 3;
+/// The interval of another uploader counts for a claim only up to this many ms.
+const MAX_ANSWER_MS: u64 = 600_000;
 /// A member that does not upload reads the manifest once in this many intervals.
 const READ_INTERVALS: u64 = 6;
 /// The requests between two manifests take at most about as long as this many reads of a manifest.
@@ -32,6 +34,8 @@ pub(super) struct Timeline {
     pub manifest: Manifest,
     /// When it was read or written. `None` if it must be read again before it is used.
     pub read_ms: Option<u64>,
+    /// Why the last attempt to read it has failed, if it has.
+    pub read_error: Option<Error>,
     /// Whether this member uploads.
     pub is_active: bool,
     /// The [`Position::history`] that is proven to be this timeline's. While the server keeps that
@@ -39,6 +43,9 @@ pub(super) struct Timeline {
     pub proven: Option<u64>,
     /// The [`crate::origin::Origin::owner`] that is known to be this member's ensemble.
     pub owner: Option<String>,
+    /// The last [`Manifest::writer`] that was known to be of this ensemble. It stands in for the
+    /// owner in the manifests of earlier releases.
+    own_writer: Option<String>,
     /// The member has found that it cannot continue the last range, and waits for another to do so.
     pub gap_since_ms: Option<u64>,
     /// Since when a claim has had no answer.
@@ -48,7 +55,7 @@ pub(super) struct Timeline {
     pub audits: Audits,
     pub neighbors: Neighbors,
     /// The end of the backup when the member found itself behind it, and since when it has been.
-    behind: Option<(Zxid, u64)>,
+    pub behind: Option<(Zxid, u64)>,
     /// The generation and the local history that were last compared, and when.
     compared: Option<((u64, u64), u64)>,
     /// The different epochs of this server and of a live uploader, and when they were first seen.
@@ -61,10 +68,12 @@ impl Timeline {
         Timeline { manifest, ..Timeline::default() }
     }
 
-    /// Whether the last uploader is known to belong to this member's ensemble. Earlier releases
-    /// record no owner and answer no claim, so only the history can be checked with them.
+    /// Whether the last uploader is known to belong to this member's ensemble.
     fn is_owner(&self) -> bool {
-        self.manifest.origin.as_ref().is_none_or(|it| Some(&it.owner) == self.owner.as_ref())
+        match &self.manifest.origin {
+            Some(origin) => Some(&origin.owner) == self.owner.as_ref(),
+            None => Some(&self.manifest.writer) == self.own_writer.as_ref(),
+        }
     }
 
     pub fn is_claimed(&self) -> bool {
@@ -180,6 +189,9 @@ impl Uploader {
         {
             timeline.owner = Some(origin.owner.clone());
         }
+        if proof == Proof::SameEnsemble {
+            timeline.own_writer = Some(timeline.manifest.writer.clone());
+        }
         Ok(proof == Proof::Different)
     }
 
@@ -198,8 +210,11 @@ impl Uploader {
         let heartbeat_ms = self.settings.heartbeat_ms();
         // While another member uploads in this epoch, lag is by far the likelier cause.
         let is_kin = Kinship::of(view, &timeline.manifest) == Kinship::Same;
-        let is_lagging = (timeline.proven.is_some() || is_kin)
-            && timeline.standby.silence_ms(now_ms) < 2 * heartbeat_ms;
+        let silence_ms = timeline.standby.silence_ms(now_ms);
+        let is_lagging = match timeline.proven {
+            Some(_) => silence_ms < 2 * heartbeat_ms,
+            None => is_kin && end.epoch() == committed.epoch() && silence_ms < heartbeat_ms,
+        };
         let limit_ms = if is_lagging { 10 * heartbeat_ms } else { self.settings.stuck_ms() };
         let is_lost = alone || now_ms >= since_ms + limit_ms;
         // The position may be older than the manifest.
@@ -216,7 +231,9 @@ impl Uploader {
         timeline: &mut Timeline,
     ) -> Result<Option<Next>, Error> {
         let now_ms = source.mono_ms();
-        let claim_ms = CLAIM_INTERVALS * self.settings.interval_ms + self.slow_round_ms;
+        let theirs_ms = timeline.manifest.origin.as_ref().map_or(0, |origin| origin.interval_ms);
+        let interval_ms = theirs_ms.min(MAX_ANSWER_MS).max(self.settings.interval_ms);
+        let claim_ms = CLAIM_INTERVALS * interval_ms + self.slow_round_ms;
         let wait_ms = 2 * self.patience_ms(Some(view));
         if timeline.proven.is_none() {
             timeline.gap_since_ms.get_or_insert(now_ms);
@@ -242,7 +259,8 @@ impl Uploader {
             return Ok(Some(if leaves { Next::Leave } else { Next::Wait }));
         }
         if !timeline.is_owner() {
-            if !timeline.is_claimed() {
+            // An earlier release answers no claim. It shows itself only if it has writes to upload.
+            if !timeline.is_claimed() && timeline.manifest.origin.is_some() {
                 let mut manifest = timeline.manifest.clone();
                 manifest.origin.get_or_insert_default().claimed = true;
                 catalog::commit(store, &mut manifest).await?;
@@ -272,16 +290,22 @@ impl Uploader {
         let expected = known.generation + u64::from(self.conflicts.count > 0);
         let manifest = match catalog::load(store, known.timeline, expected, &mut Vec::new()).await {
             Ok(Some(manifest)) if manifest.id == known.id => manifest,
-            Err(error) if !error.is_damage() => return Err(error),
+            Err(error) if !error.is_damage() => {
+                return Err(timeline.read_error.insert(error).clone());
+            }
             _ => return Ok(Some(Next::Lost)),
         };
         let now_ms = source.mono_ms();
+        timeline.read_error = None;
         self.slow_round_ms =
             (READS_PER_ROUND * (now_ms - began_ms)).min(2 * self.settings.heartbeat_ms());
         let has_other_writer = manifest.writer != self.writer
             && (&manifest.writer, manifest.written_ms) != (&known.writer, known.written_ms);
         self.clock.observe(&manifest, now_ms, source.wall_ms());
         timeline.standby.observe(now_ms, &manifest, self.patience_ms(view));
+        if timeline.is_owner() {
+            timeline.own_writer = Some(known.writer.clone());
+        }
         let has_new_end =
             manifest.ranges.last().map(|it| it.end) != known.ranges.last().map(|it| it.end);
         (timeline.manifest, timeline.read_ms) = (manifest, Some(now_ms));
@@ -316,14 +340,17 @@ impl Uploader {
     /// Whether the process that has just uploaded cannot belong to this server's ensemble. Members
     /// of one ensemble serve in different epochs only for a moment.
     fn is_other_ensemble(&self, view: &View, timeline: &mut Timeline, now_ms: u64) -> bool {
-        let Some(origin) = timeline.manifest.origin.as_ref().filter(|_| !timeline.is_owner())
-        else {
+        if timeline.is_owner() {
             return false;
-        };
-        if view.position.alone {
-            return origin.site.directory != view.site.directory;
         }
-        let epochs = [view.epoch(), origin.epoch];
+        let origin = timeline.manifest.origin.as_ref();
+        if view.position.alone {
+            return origin.is_none_or(|origin| origin.site.directory != view.site.directory);
+        }
+        let epochs = [view.epoch(), uploader_epoch(&timeline.manifest)];
+        if origin.is_none() && epochs[1].is_none() {
+            return false;
+        }
         timeline.other_epoch.take_if(|(earlier, _)| *earlier != epochs);
         let (_, since_ms) = *timeline.other_epoch.get_or_insert((epochs, now_ms));
         epochs[0] != epochs[1] && since_ms + self.settings.stuck_ms() + self.slow_round_ms <= now_ms

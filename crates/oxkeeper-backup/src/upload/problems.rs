@@ -24,6 +24,8 @@ pub(super) struct Health {
     marks: VecDeque<(u64, Zxid)>,
     /// Since when the server has served without a restorable backup.
     unrestorable_ms: Option<u64>,
+    /// Since when the store has refused to return the manifest or the newest chain.
+    unreadable_ms: Option<u64>,
     /// The index of the newest snapshot, and since when its successor has been due.
     snapshot_due: Option<(Object, u64)>,
     /// When a part of a snapshot was last uploaded, or this member last stood by.
@@ -114,11 +116,23 @@ impl Uploader {
         if let Some(damage) = damage.filter(|_| is_current || is_reported) {
             return Some(format!(
                 "The backup is not restorable up to its end, because {damage}. The next snapshot \
-                 repairs it from then on. Run `oxkeeper backup verify --all` to see what is lost"
+                 repairs it from then on, and `oxkeeper backup now` adds one. Run `oxkeeper backup \
+                 verify --all` to see what is lost"
             ));
         }
+        let unread = timeline.and_then(|it| it.read_error.as_ref().or(it.audits.error.as_ref()));
+        self.health.unreadable_ms.take_if(|_| unread.is_none());
+        if let Some(error) = unread
+            && *self.health.unreadable_ms.get_or_insert(now_ms) + self.settings.overdue_ms()
+                <= now_ms
+        {
+            return Some(format!("The backup is not restorable while it cannot be read: {error}"));
+        }
         // A member that is still checking a timeline with a chain knows of no problem yet.
-        let is_checking = timeline.is_some_and(|it| it.manifest.restorable().next().is_some());
+        let is_checking = timeline.is_some_and(|it| {
+            it.manifest.restorable().next().is_some()
+                && (it.proven.is_some() || it.behind.is_none())
+        });
         if is_checking || view.is_none() && self.health.lost.is_none() {
             self.health.unrestorable_ms = None;
             return None;
@@ -148,7 +162,8 @@ impl Uploader {
         // Another member may have uploaded them since this one has read the manifest.
         let known_ms = if timeline.is_active { now_ms } else { timeline.read_ms? };
         let lag_ms = known_ms.saturating_sub(marks.front()?.0);
-        (lag_ms >= self.settings.overdue_ms()).then(|| {
+        let margin_ms = if timeline.is_active { 0 } else { self.slow_round_ms };
+        (lag_ms >= self.settings.overdue_ms() + margin_ms).then(|| {
             format!(
                 "The backup is behind: the writes of the last {} s, after zxid {end}, are not in \
                  the store. Check that the store is reachable and fast enough",

@@ -5,7 +5,7 @@
 
 use std::io;
 
-use oxkeeper_proto::Zxid;
+use oxkeeper_proto::{Epoch, Zxid};
 use oxkeeper_storage::snapshot_reader::snapshot_files;
 use oxkeeper_storage::{Compression, Disk, DiskFile, LogReader, Place};
 
@@ -85,7 +85,7 @@ impl Proof {
         let epoch = range.end.last.epoch();
         let has_served_together = !view.position.alone
             && view.first_epoch <= epoch
-            && origin.is_none_or(|origin| origin.epoch == Some(epoch));
+            && uploader_epoch(manifest) == Some(epoch);
         match tail.read(disk, range.end, range.end.last, 1) {
             Ok(Tail::Diverged) => Proof::Different,
             _ if has_skipped_transaction(disk, view, range.end) => Proof::Missing,
@@ -97,9 +97,31 @@ impl Proof {
             _ if has_same_tree(disk, view, kinship, range) || has_base_file(disk, range) => {
                 Proof::SameHistory
             }
+            _ if kinship == Kinship::Same && has_rejoined_leader(disk, view, manifest) => {
+                Proof::SameHistory
+            }
             _ => Proof::Missing,
         }
     }
+}
+
+/// Returns the epoch of the last uploader. An earlier release shows it only in a complete upload.
+pub(super) fn uploader_epoch(manifest: &Manifest) -> Option<Epoch> {
+    if let Some(origin) = &manifest.origin {
+        return origin.epoch;
+    }
+    let range = manifest.ranges.last()?;
+    range.recorded.filter(|it| it.zxid == range.end.through).map(|it| it.zxid.epoch())
+}
+
+/// Whether the last upload came from this directory in the current epoch, and a snapshot of that
+/// epoch has since replaced the log. An epoch has one leader, and so one history.
+fn has_rejoined_leader<D: Disk>(disk: &D, view: &View, manifest: &Manifest) -> bool {
+    let end = manifest.highest_zxid();
+    let is_own = manifest.origin.as_ref().is_some_and(|it| it.site == view.site);
+    is_own
+        && [uploader_epoch(manifest), view.epoch()] == [Some(end.epoch()); 2]
+        && snapshot_files(disk).is_ok_and(|files| files.iter().any(|(zxid, _)| end < *zxid))
 }
 
 /// Whether the log has a transaction where the timeline says that there is none, as after the

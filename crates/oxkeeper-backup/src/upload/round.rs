@@ -282,7 +282,10 @@ impl Uploader {
         let later = range.logs.iter().filter(|log| newest.zxid <= log.after);
         let log_bytes: u64 = later.map(|log| log.file_bytes).sum();
         let age_ms = view.wall_ms.abs_diff(newest.taken_ms);
-        newest.damage.is_some()
+        // Repairs that are damaged in turn come ever less often, or they would flood the store.
+        let damaged = range.snapshots.iter().rev().take_while(|it| it.damage.is_some()).count();
+        let pause_ms = self.settings.interval_ms * ((1 << damaged.saturating_sub(1).min(20)) - 1);
+        damaged > 0 && age_ms >= pause_ms.min(self.settings.snapshot_interval_ms)
             || newest.exact_from < range.end.last
                 && (age_ms >= self.settings.snapshot_interval_ms
                     || log_bytes > self.settings.snapshot_log_bytes.max(4 * newest.file_bytes))

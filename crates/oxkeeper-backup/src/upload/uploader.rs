@@ -258,6 +258,7 @@ impl Uploader {
         manifest.policy = Some(self.settings.policy.clone());
         let origin = manifest.origin.get_or_insert_default();
         (origin.site, origin.epoch) = (view.site.clone(), view.epoch());
+        origin.interval_ms = self.settings.interval_ms;
         (origin.owner, origin.claimed) = (owner.to_owned(), false);
         self.clock.stamp(manifest, mono_ms, wall_ms);
         let Refusals { copy, delete } = catalog::commit(store, manifest).await?;

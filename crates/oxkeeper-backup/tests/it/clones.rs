@@ -3,8 +3,10 @@
 use oxkeeper_backup::health::Problem;
 use oxkeeper_backup::replay::{ReplayOptions, tree_at};
 use oxkeeper_backup::store::MemoryStore;
-use oxkeeper_backup::{Catalog, Until};
+use oxkeeper_backup::upload::{Settings, Uploader};
+use oxkeeper_backup::{Catalog, Manifest, Until};
 use oxkeeper_proto::txn::CreateMode;
+use oxkeeper_storage::{Disk, Place};
 
 use crate::member::*;
 
@@ -120,4 +122,61 @@ fn a_members_disk_that_runs_standalone_shares_no_timeline_with_the_ensemble() {
     original.work(&store, 3, 1);
     assert_holds(&store, 1, &original);
     assert_holds(&store, 2, &clone);
+}
+
+#[test]
+fn a_clone_with_a_shorter_interval_waits_for_the_answer_of_the_original() {
+    let store = MemoryStore::default();
+    let [mut original, mut clone] = original_and_copy(&store, true, [""; 2]);
+    original.run(&store, 300);
+    clone.uploader = Uploader::new(Settings::new("clone".to_owned(), 2, 100, 20_000));
+    clone.server.write(1);
+    run_all(&mut [&mut clone, &mut original], &store, 5_000);
+    assert_holds(&store, 1, &original);
+    assert_holds(&store, 2, &clone);
+}
+
+#[test]
+fn a_clone_leaves_the_timeline_to_a_busy_server_of_an_earlier_release() {
+    for alone in [false, true] {
+        let store = MemoryStore::default();
+        let [mut original, mut clone] = original_and_copy(&store, alone, ["zk:2888"; 2]);
+        clone.server.create("/clone");
+        for _ in 0..15 {
+            for (name, bytes) in store.objects.borrow_mut().iter_mut() {
+                if name.starts_with("timeline-1/manifest") {
+                    let manifest = Manifest::decode(name, bytes).unwrap();
+                    *bytes = Manifest { origin: None, ..manifest }.encode();
+                }
+            }
+            clone.run(&store, 2_000);
+            original.work(&store, 2, 1);
+        }
+        assert_holds(&store, 1, &original);
+        assert_holds(&store, 2, &clone);
+    }
+}
+
+#[test]
+fn files_from_many_epochs_ago_get_a_backup_soon() {
+    let store = MemoryStore::default();
+    let [mut original, mut restored] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    original.server.enter_epoch(5);
+    original.work(&store, 3, 2);
+    restored.server.now_ms = original.server.now_ms;
+    restored.work(&store, 9, 1);
+    assert_holds(&store, 2, &restored);
+}
+
+#[test]
+fn the_only_uploader_continues_after_a_snapshot_from_the_same_leader() {
+    let store = MemoryStore::default();
+    let [mut member, _] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    let server = &mut member.server;
+    server.commit(server.create_txn("/missed", CreateMode::Persistent), false);
+    server.snapshot();
+    server.disk.remove(Place::Logs, "log.100000001").unwrap();
+    member.uploader = uploader(3);
+    member.work(&store, 10, 1);
+    assert_eq!((manifest(&store, 1).ranges.len(), member.problems()), (2, Vec::new()));
 }

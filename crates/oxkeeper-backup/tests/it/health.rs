@@ -258,3 +258,28 @@ fn a_member_without_proof_does_not_leave_while_the_store_is_full() {
     run_all(&mut [&mut second, &mut first], &store, 10_000);
     assert!(store.objects.borrow().keys().all(|name| name.starts_with("timeline-1/")));
 }
+
+#[test]
+fn truncated_and_unreadable_objects_are_not_restorable() {
+    for unreadable in [".part", "", "nothing"] {
+        let (store, mut member) = backup(5);
+        member.server.writes_snapshots = false;
+        if unreadable == "nothing" {
+            let mut objects = store.objects.borrow_mut();
+            objects.iter_mut().find(|(name, _)| name.contains("/log.")).unwrap().1.clear();
+        }
+        let rule = |kind: &str, name: &str| refuse_if(kind == "get" && name.contains(unreadable));
+        member.run(&Ruled(&store, rule), 11_000);
+        assert_eq!(member.problems(), [Problem::NotRestorable], "{unreadable}");
+    }
+}
+
+#[test]
+fn a_store_that_keeps_losing_snapshots_is_not_flooded() {
+    let (store, mut member) = backup(3);
+    for _ in 0..60 {
+        store.objects.borrow_mut().retain(|name, _| !name.contains(".part"));
+        member.work(&store, 1, 1);
+    }
+    assert!((4..10).contains(&manifest(&store, 1).snapshots().count()));
+}
