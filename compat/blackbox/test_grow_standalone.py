@@ -129,3 +129,32 @@ def test_an_apache_member_of_an_ensemble_that_oxkeeper_founded_is_migrated(site,
     site[0].kind = "oxkeeper"
     site[0].start()
     site.wait_for_data(["/late"])
+
+
+def test_the_old_server_starts_last_with_reconfiguration_enabled(site):
+    run_alone(site[0], "oxkeeper", 0)
+    for server in site:
+        server.settings["reconfigEnabled"] = "true"
+    site.form(site[1:])
+    assert_refuses_until_recovered(site)
+
+
+def test_new_servers_that_have_only_had_sessions_count_as_empty(site):
+    run_alone(site[0], "oxkeeper", 0)
+    for server in site[1:]:
+        run_alone(server, "oxkeeper", 0, znodes=())
+    site.form(site[1:])
+    assert_refuses_until_recovered(site)
+
+
+def test_the_writes_of_a_member_that_ran_standalone_are_kept_and_reported(site):
+    site.form(site[:])
+    write(site[0], "/early")
+    site.wait_for_data(["/early"])
+    for server in site:
+        server.stop()
+    run_alone(site[0], "oxkeeper", 0)
+    site.form(site[1:])
+    site.form(site[:1])
+    until(lambda: "has set aside history" in site.run("status").stdout, LIMIT_S, "status names the history")
+    assert has_in_files(site[0].data, "/precious", "set-aside.*")

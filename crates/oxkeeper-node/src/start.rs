@@ -77,6 +77,8 @@ pub fn start<D: Disk>(
     if let Some(zab) = &mut zab {
         zab.members.has_znodes = has_client_znodes(&shared.state.read());
         read_identity(&disk, EnsembleId(random()), now, &mut zab.members)?;
+    } else {
+        fork_identity(&disk, last)?;
     }
     let ends = LogEnds { proven_from: contiguous_from, last: last.max(Zxid::ZERO) };
     let store = Store::new(disk, store, ends, shared.clone(), random)?;
@@ -132,4 +134,20 @@ fn logged_members(shared: &Shared) -> Option<EnsembleConfig> {
     let state = shared.state.read();
     let node = state.tree.lookup(CONFIG_NODE)?;
     EnsembleConfig::parse(std::str::from_utf8(state.tree.data(node)?).ok()?).ok()
+}
+
+/// Marks the directory of a member that now runs standalone as forked from its ensemble.
+///
+/// It acknowledges writes that the other members lack, under zxids that they may use too. A recovery
+/// number of its own makes a later leader send a snapshot, and keeps the replaced history until an
+/// operator removes it. The number depends only on the epoch, so a restart does not change it.
+fn fork_identity<D: Disk>(disk: &D, last: Zxid) -> Result<(), StorageError> {
+    const STANDALONE: u64 = u64::from_be_bytes(*b"solo\0\0\0\0");
+    let recovery = STANDALONE | u64::from(last.epoch());
+    match identity::read(disk) {
+        Ok(Stored::Identity(own)) if own.confirmed().is_some() && own.recovery != recovery => {
+            identity::save(disk, &Identity { recovery, ..own })
+        }
+        _ => Ok(()),
+    }
 }

@@ -239,20 +239,18 @@ impl Core {
     /// Whether this server has znodes that may be older than the ensemble `theirs`, which began
     /// empty. Such a directory comes from a standalone server or from Apache ZooKeeper.
     pub fn may_predate(&self, theirs: &Identity) -> bool {
-        let own = &self.identities.own;
-        let is_unbound = matches!(own.standing, Standing::Unassigned | Standing::Proposed(_));
-        let has_served_with_others =
-            self.members.voted.ids().iter().any(|id| *id != self.config.me);
         // A member whose first synchronization was interrupted has only a leader's data.
         let is_copy = self.current < self.marks.applied().epoch();
         // With a recovery, an operator has decided which data counts.
         let began_empty = theirs.founded && theirs.recovery == 0;
+        self.has_data_of_its_own() && self.identities.own.id != theirs.id && began_empty && !is_copy
+    }
+
+    /// Whether this server has znodes, but neither an ensemble id nor a record of other members.
+    fn has_data_of_its_own(&self) -> bool {
         self.members.has_znodes
-            && is_unbound
-            && own.id != theirs.id
-            && began_empty
-            && !has_served_with_others
-            && !is_copy
+            && matches!(self.identities.own.standing, Standing::Unassigned | Standing::Proposed(_))
+            && self.members.voted.ids().iter().all(|id| *id == self.config.me)
     }
 
     /// Tells the disk that its history is about to be truncated or replaced.
@@ -319,8 +317,11 @@ impl Core {
         if !before.same_members(members) {
             self.changed = Some(MembersChanged { before, leader });
         }
-        // A quorum of them has been brought up to date.
-        self.members.serve();
+        // A quorum of them has been brought up to date. A server that has only heard of them in a
+        // vote may have other data, and notes them when it is synchronized.
+        if !self.has_data_of_its_own() {
+            self.members.serve();
+        }
         out.push(Output::Members(Box::new(self.members.clone())));
     }
 

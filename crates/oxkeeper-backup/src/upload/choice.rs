@@ -66,7 +66,9 @@ impl Uploader {
         let parent = catalog.timelines.iter().filter(|it| match Kinship::of(view, it) {
             Kinship::Same => true,
             Kinship::Unknown => is_last(it),
-            Kinship::Recovered | Kinship::Foreign => false,
+            // A member that is started standalone gets a recovery number of its own.
+            Kinship::Recovered => view.position.alone,
+            Kinship::Foreign => false,
         });
         let forked_from = parent.max_by_key(|it| is_last(it)).map(|parent| parent.timeline);
         let timeline = self.begin(store, source, view, catalog.highest + 1, forked_from).await?;

@@ -153,8 +153,15 @@ pub async fn connect_to_earlier_members(me: ServerId, mailbox: Arc<Mailbox<Event
         if zab.serving() && zab.members().is_voter(me) {
             zab.members().voters().filter(|id| *id < me).for_each(|id| links.connect(id, None));
         }
+        zab.foreign_members()
+            .into_iter()
+            .map(|(id, _)| id)
+            .filter(|id| *id < me)
+            .collect::<Vec<_>>()
     };
-    while inspect(&mailbox, connect).await.is_some() {
+    while let Some(foreign) = inspect(&mailbox, connect).await {
+        // One that has founded another ensemble learns of the split from this vote.
+        foreign.into_iter().for_each(|id| give(&mailbox, ZabInput::SendVote(id)));
         sleep(CONNECT_INTERVAL).await;
     }
 }

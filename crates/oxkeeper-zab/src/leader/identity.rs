@@ -27,7 +27,9 @@ impl Leader {
             _ if core.current == 0 && core.identities.is_enabled() => Identity {
                 id: core.identities.fresh,
                 standing: Standing::Proposed(0),
-                founded: core.marks.applied() <= Zxid::ZERO,
+                // A standalone server that has only had sessions is as good as empty.
+                founded: core.marks.applied() <= Zxid::ZERO
+                    || core.marks.applied().epoch() == 0 && !core.members.has_znodes,
                 ..Identity::default()
             },
             _ => Identity::default(),

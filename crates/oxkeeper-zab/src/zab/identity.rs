@@ -14,6 +14,9 @@ use crate::identity::{RECOVERY_EPOCH_GAP, Relation};
 use crate::links::MAX_EPOCH;
 use crate::{DiskRequest, Output};
 
+/// With this many servers of other ensembles, no further one outside the configuration is noted.
+const MAX_FOREIGN: usize = 16;
+
 impl Zab {
     /// The id of this server's ensemble, once a quorum has stored it.
     pub fn ensemble_id(&self) -> Option<EnsembleId> {
@@ -73,9 +76,11 @@ impl Zab {
                 self.abandon(from, n, out);
             }
             Relation::Overrules | Relation::Foreign => {
-                // Servers outside the configuration are answered, but not remembered: they can
-                // come under any number of ids.
-                if members.contains(from) {
+                // A server outside a dynamic configuration may have been added before this one
+                // lost its data. Only a few are remembered, because they can come under any id.
+                if members.contains(from)
+                    || members.is_dynamic() && identities.foreign.len() < MAX_FOREIGN
+                {
                     identities.note_foreign(from, theirs.id);
                 }
                 self.answer_foreign(from, n, out);
