@@ -12,7 +12,7 @@ import harness
 import pytest
 
 from . import s3, trees
-from .site import ENSEMBLE_INTERVAL, Backup, Ensemble, Server
+from .site import ENSEMBLE_INTERVAL, Backup, Ensemble, Server, oxkeeper
 from .test_service import Careless, logged, status, until, write
 
 
@@ -103,3 +103,24 @@ def test_uploads_and_prunes_of_one_server_take_turns_without_conditional_puts(tm
         assert len(set(store.written)) == len(store.written)
         backup.run("verify", "--all").ok()
         store.shutdown()
+
+
+def test_recover_offers_the_timeline_of_the_survivor_and_not_that_of_a_clone(backup, tmp_path):
+    original = backup.ensemble(tmp_path / "original", interval=ENSEMBLE_INTERVAL)
+    survivor = next(server for server in original if server is not original.leader())
+    backup.wait_for(write(survivor))
+    survivor.stop()
+    backup.wait_for(write(original.leader()))
+    original.kill_all()
+    clone = Ensemble(["oxkeeper"] * 3, tmp_path / "clone", backup.settings(interval=ENSEMBLE_INTERVAL))
+    for server in clone:
+        shutil.copytree(survivor.data / "version-2", server.data / "version-2", dirs_exist_ok=True)
+    backup.wait_for(write(clone.start().leader()), timeline=2)
+    found = oxkeeper("recover", "--yes", "-o", "json", "--admin", harness.free_port(), survivor.config).ok().json["backup"]
+    assert (found["timeline"], found["newer"]) == (1, True)
+
+
+def test_two_names_of_one_standalone_server_are_no_split(tmp_path):
+    server = Server("oxkeeper", tmp_path).start().wait_serving()
+    names = f"{server.address},{server.address.replace('127.0.0.1', 'localhost')}"
+    oxkeeper("status", "--connect", names, "--admin", harness.free_port()).ok()

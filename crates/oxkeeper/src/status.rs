@@ -99,7 +99,7 @@ async fn watch(inspector: &Arc<Inspector>, format: OutputArgs, pause: Duration) 
         for refresh in 0..REFRESHES_PER_DISCOVERY {
             let overview = Overview::of(&match refresh {
                 0 => inspector.look_with_outsiders(&mut found).await,
-                _ => inspector.look(&found).await,
+                _ => inspector.look_settled(&mut found).await,
             });
             drop(activity.take());
             if is_terminal && !format.is_json() {

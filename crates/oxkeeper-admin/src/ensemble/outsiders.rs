@@ -4,12 +4,16 @@
 //! load balancer, or a server that is joining. It is shown only if it belongs to another history.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 use super::{Ensemble, Inspector, Server};
-use crate::situation::refuses_leader;
+use crate::situation::{Kind, Situation, refuses_leader};
 use crate::tasks::join_all;
+
+/// The time that an election gets to finish between two looks.
+const SETTLE_TIME: Duration = Duration::from_millis(300);
 
 impl Inspector {
     /// As [`Inspector::look`], but also looks for servers with another leader or other data that
@@ -17,10 +21,11 @@ impl Inspector {
     pub async fn look_with_outsiders(self: &Arc<Self>, found: &mut Ensemble) -> Ensemble {
         let named = &self.connect.servers;
         // A single named server is the one that has supplied the member list.
-        let unlisted = (named.iter().cloned().map(Server::at))
+        let unlisted: Vec<_> = (named.iter().cloned().map(Server::at))
             .filter(|server| named.len() > 1 && !has_address_of(found, server))
-            .map(|server| self.clone().introduce(server));
-        let (seen, unlisted) = tokio::join!(self.look(found), join_all(unlisted));
+            .map(|server| self.clone().introduce(server))
+            .collect();
+        let (seen, unlisted) = tokio::join!(self.look_settled(found), join_all(unlisted));
         let seen = Arc::new(seen);
         let doubtful = seen.servers.iter().filter(|server| may_follow_another(server, &seen));
         let asked = (unlisted.into_iter().chain(doubtful.cloned()))
@@ -35,6 +40,21 @@ impl Inspector {
             true => Arc::unwrap_or_clone(seen),
             false => self.look(found).await,
         }
+    }
+
+    /// As [`Inspector::look`], but looks again before it shows a dispute about the leader, because
+    /// answers from before and after an ordinary election seem to be one. It also shows a standalone
+    /// server only once, however many of the named addresses lead to it.
+    pub async fn look_settled(self: &Arc<Self>, found: &mut Ensemble) -> Ensemble {
+        let seen = self.look(found).await;
+        match Situation::of(seen.config.as_ref(), &seen.servers).map(|situation| situation.kind) {
+            Some(Kind::TwoLeaders | Kind::CutOffLeader | Kind::RefusedLeader) => {
+                tokio::time::sleep(SETTLE_TIME).await;
+            }
+            Some(Kind::Split) if found.config.is_none() && remove_aliases(found).await => {}
+            _ => return seen,
+        }
+        self.look(found).await
     }
 
     /// Returns the servers on the side of `server`, or none if that is the side of `seen`.
@@ -64,6 +84,22 @@ impl Inspector {
         let is_rival = server.leads() || refuses_leader(&server, &seen.servers);
         Vec::from_iter((is_foreign || (is_rival && is_unlisted(&server))).then_some(server))
     }
+}
+
+/// Removes the servers whose address resolves to that of an earlier one. Returns whether any did.
+async fn remove_aliases(found: &mut Ensemble) -> bool {
+    let (count, mut known) = (found.servers.len(), Vec::new());
+    for server in std::mem::take(&mut found.servers) {
+        let sockets = match &server.address {
+            Some(address) => oxkeeper_names::resolve(address).await.unwrap_or_default(),
+            None => Vec::new(),
+        };
+        if !sockets.iter().any(|socket| known.contains(socket)) {
+            found.servers.push(server);
+        }
+        known.extend(sockets);
+    }
+    found.servers.len() < count
 }
 
 fn has_address_of(ensemble: &Ensemble, server: &Server) -> bool {

@@ -22,7 +22,7 @@ pub fn read_history(config: &ServerConfig, is_running: bool) -> Result<History, 
     let empty = || {
         Error::failed(format!("{shown} has no data to recover from")).hint(
             "Run this command on a member that still has its data. `oxkeeper status` shows \
-             the zxid of each member.",
+             the zxid of each member. If none has data, use `oxkeeper backup restore`.",
         )
     };
     if ![data.snapshot_dir(), data.txn_log_dir()].iter().any(|dir| has_history(dir)) {

@@ -8,11 +8,12 @@ use oxkeeper_admin::recover::History;
 use oxkeeper_admin::report::HexZxid;
 use oxkeeper_admin::text::quote;
 use oxkeeper_backup::manifest::Range;
-use oxkeeper_backup::{Catalog, Manifest};
+use oxkeeper_backup::{Catalog, Manifest, origin};
 use oxkeeper_cli::backup::StoreArgs;
 use oxkeeper_cli::{Failure, time};
 use oxkeeper_config::{BackupSettings, BackupStoreConfig, ServerConfig};
 use oxkeeper_proto::{Epoch, Zxid};
+use oxkeeper_storage::RealDisk;
 use serde::Serialize;
 
 /// The result of the comparison.
@@ -33,9 +34,9 @@ pub struct Comparison {
     /// The highest epoch of any timeline.
     #[serde(skip)]
     pub highest_epoch: Epoch,
-    /// Whether the timeline has the survivor's ensemble id.
+    /// Whether the timeline is known to be the survivor's.
     #[serde(skip)]
-    has_same_id: bool,
+    is_certain: bool,
 }
 
 /// The flags that open the backup, or `None` if neither `given` nor the server names one.
@@ -87,22 +88,41 @@ pub fn compare(
         error: catalog.unreadable.first().map(|(_, error)| error.to_string()),
         ..Comparison::default()
     };
+    let disk = RealDisk::open_unlocked(&config.data.data_dir, &config.data.log_dir);
+    let remembered = disk.ok().as_ref().and_then(origin::remembered);
+    let own = catalog.timelines.iter().find(|manifest| Some(&manifest.id) == remembered.as_ref());
+    // A clone has the same ensemble id, so a fork counts as certain only if this member has used it.
+    let is_certain = |manifest: &Manifest| match own {
+        Some(own) => own.id == manifest.id,
+        None => has_same_id(manifest, history) && forked_from(manifest).is_none(),
+    };
+    let is_clone = |manifest: &Manifest| {
+        let parent = forked_from(manifest).and_then(|number| catalog.timeline(number));
+        let origins = manifest.origin.as_ref().zip(parent.and_then(|it| it.origin.as_ref()));
+        !is_certain(manifest)
+            && origins.is_some_and(|(fork, parent)| fork.site.is_separate_from(&parent.site))
+    };
     let ends = catalog.timelines.iter().filter_map(|manifest| {
         let range = manifest.restorable().next_back()?;
         let fits = match args.timeline {
             Some(wanted) => manifest.timeline == wanted,
-            None => may_continue(manifest, range, history),
+            None => may_continue(manifest, range, history) && !is_clone(manifest),
         };
         fits.then_some((manifest, range))
     });
     let best = ends.max_by_key(|(manifest, range)| {
-        (newest < range.end.last, has_same_id(manifest, history), range.end.last)
+        (
+            newest < range.end.last,
+            is_certain(manifest),
+            has_same_id(manifest, history),
+            range.end.last,
+        )
     });
     if let Some((manifest, range)) = best {
         comparison.timeline = Some(manifest.timeline);
         comparison.last_zxid = Some(HexZxid(range.end.last));
         comparison.time = Some(time::iso(range.to_ms()));
-        comparison.has_same_id = has_same_id(manifest, history);
+        comparison.is_certain = is_certain(manifest);
         comparison.newer = newest < range.end.last;
         if comparison.newer {
             let flags = format!("--timeline {}{}", manifest.timeline, flags(args, &store));
@@ -126,6 +146,10 @@ fn read(args: StoreArgs, limit: Duration) -> Result<(String, Catalog), Failure> 
     receiver.recv_timeout(limit).map_err(|_| {
         Failure::new(format!("the store did not answer within {limit:?} (--backup-timeout)"))
     })?
+}
+
+fn forked_from(manifest: &Manifest) -> Option<u32> {
+    manifest.origin.as_ref()?.forked_from
 }
 
 fn has_same_id(manifest: &Manifest, history: &History) -> bool {
@@ -188,10 +212,10 @@ impl Comparison {
             ));
         }
         if let Some(end) = self.end().filter(|_| self.newer) {
-            let doubt = match self.has_same_id {
+            let doubt = match self.is_certain {
                 true => "",
                 false => {
-                    " No ensemble id shows that this timeline has the same history, so check it \
+                    " That timeline may hold another history, such as that of a clone, so check it \
                      with `oxkeeper backup list`."
                 }
             };
