@@ -119,3 +119,15 @@ def test_the_entry_of_a_killed_run_is_removed_above_an_ephemeral(case, server_ki
 def test_a_restore_takes_less_memory_than_its_data(tmp_path):
     results = into_memory.measure(argparse.Namespace(znodes=200, bytes=1_000_000, seed=0), tmp_path)
     assert max(mib for _, mib, _ in results) < 150, results
+
+
+def test_a_new_item_that_consists_of_its_children_gets_none_of_the_old_item(case):
+    job = f"{case.top}/job-0000000000"
+    begin = [ops.create(case.top), ops.create(f"{case.top}/job-", flags=ops.SEQUENTIAL), ops.create(f"{job}/done")]
+    case.do(*begin, ops.create(f"{job}/spec", b"old"), ops.create(f"{job}/done/host"))
+    case.mark()
+    case.delete_all()
+    case.do(*begin, ops.create(f"{job}/spec", b"new"))
+    before = case.contents()
+    assert {"path": job, "reason": "recreated"} in case.json("--yes")["not_restored"]
+    assert case.contents() == before

@@ -136,7 +136,10 @@ impl Restore<'_> {
         let reading = (&activity, "Reading");
         let live = session.retry(async |client| live::read(client, subtree, reading).await).await;
         let live = live.map_err(|error| unusable(&report, &error))?;
-        let diff = self.compare(subtree, live, report.is_other_ensemble());
+        // An ensemble that was restored from this backup continues its history under a new id.
+        let mut successors = self.source.restored.iter().filter_map(|it| it.ensemble.as_ref());
+        let is_successor = successors.any(|it| Some(&it.id) == report.live_ensemble_id.as_ref());
+        let diff = self.compare(subtree, live, report.is_other_ensemble() && !is_successor);
         activity.set_message("Checking permissions");
         let plan = Job::plan(session, &diff).await.map_err(|error| unusable(&report, &error))?;
         let mut dialog = Dialog { args: self.args, format: self.format, diff: &diff, report };

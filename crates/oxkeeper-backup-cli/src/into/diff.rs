@@ -72,6 +72,8 @@ pub struct Entry {
     pub counter_gap: u32,
     /// Whether the znode has a live ephemeral below it.
     is_above_ephemeral: bool,
+    /// Whether a persistent live znode below it has other data than in the backup, or is not there.
+    is_above_other_data: bool,
 }
 
 /// The backup compared with the servers.
@@ -98,12 +100,18 @@ impl<'a> Diff<'a> {
             has_hidden_acl: false,
             counter_gap: 0,
             is_above_ephemeral: false,
+            is_above_other_data: false,
         };
         let mut diff = Diff { subtree, live, entries: vec![entry; paths.len()], extra, options };
         for at in (0..paths.len()).rev() {
             if let Some(parent) = paths.parent(at) {
                 diff.entries[parent].is_above_ephemeral |=
                     diff.entries[at].is_above_ephemeral || diff.is_ephemeral(at);
+                let differs = diff.content(at).is_some_and(|content| {
+                    !content.is_ephemeral && (diff.saved(at).is_none() || !content.has_saved_data)
+                });
+                diff.entries[parent].is_above_other_data |=
+                    diff.entries[at].is_above_other_data || differs;
             }
         }
         for at in 0..paths.len() {
@@ -219,6 +227,14 @@ impl<'a> Diff<'a> {
                 let is_same_acl = same_acl(saved, content);
                 let (data, acl) = (!content.has_saved_data, is_same_acl == Some(false));
                 let action = match data || acl {
+                    // A queue item can consist of its children alone.
+                    false
+                        if self.entries[at].is_above_other_data
+                            && self.ends_with_sequence_number(at)
+                            && self.stays_as_recreated(at, content) =>
+                    {
+                        Action::Skip(Reason::Recreated)
+                    }
                     // This includes the znodes that an interrupted restore has created.
                     false => Action::Nothing,
                     true if self.stays_as_recreated(at, content) => Action::Skip(Reason::Recreated),
@@ -233,15 +249,16 @@ impl<'a> Diff<'a> {
 
     /// The action for a child of `parent` that only the backup has.
     fn decide_missing(&self, parent: usize) -> Action {
+        let is_other_item = |at: usize| {
+            self.entries[at].action == Action::Skip(Reason::Recreated)
+                && self.ends_with_sequence_number(at)
+        };
         match self.entries[parent].action {
             Action::Unreadable | Action::Unknown => Action::Unknown,
             Action::Skip(Reason::Ephemeral | Reason::BelowEphemeral) => {
                 Action::Skip(Reason::BelowEphemeral)
             }
-            Action::Skip(Reason::Recreated) if !self.ends_with_sequence_number(parent) => {
-                Action::Create
-            }
-            Action::Skip(Reason::Recreated | Reason::BelowRecreated) => {
+            _ if std::iter::successors(Some(parent), |at| self.parent(*at)).any(is_other_item) => {
                 Action::Skip(Reason::BelowRecreated)
             }
             _ => Action::Create,
