@@ -18,6 +18,48 @@ pub struct LeaderClock {
     pub uploader_ahead_ms: i64,
     /// The jumps, oldest first.
     pub jumps: Vec<Jump>,
+    /// The periods in which transactions arrived clearly later than they were dated, oldest first.
+    /// A clock that is a little behind looks the same as a slow commit, so these are no jumps.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub late: Vec<Late>,
+}
+
+/// A period in which the leader's clock may have been behind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Late {
+    /// The last transaction before the period.
+    #[serde(with = "hex")]
+    pub after: Zxid,
+    /// The time in the first late transaction.
+    pub from_ms: i64,
+    /// When the last one arrived.
+    pub to_ms: i64,
+}
+
+impl LeaderClock {
+    /// Explains why the state `zxid`, which `time_ms` has selected, may not be the one that was meant.
+    pub fn doubt(&self, time_ms: i64, zxid: Zxid) -> Option<String> {
+        let covers = |it: &&Late| (it.from_ms..it.to_ms).contains(&time_ms) && it.after < zxid;
+        if let Some(Late { after, .. }) = self.late.iter().find(covers) {
+            return Some(format!(
+                "the transactions after zxid {after} arrived later than they are dated. If the \
+                 leader's clock was behind, this state includes writes from after the given time"
+            ));
+        }
+        // The sizes may be estimates, so a jump and its reversal need not cancel exactly.
+        let add = |sum: i64, jump: &Jump| match sum.saturating_add(jump.by_ms) {
+            rest if rest.unsigned_abs() <= sum.unsigned_abs() / 2 => 0,
+            sum => sum,
+        };
+        let error_ms = self.jumps.iter().filter(|jump| jump.after < zxid).fold(0, add);
+        (error_ms != 0).then(|| {
+            format!(
+                "the leader's clock jumped by {:+.1} s before this state, and the given time is \
+                 taken as that clock showed it afterwards",
+                error_ms as f64 / 1000.0
+            )
+        })
+    }
 }
 
 /// A step of the leader's clock between two transactions.

@@ -15,7 +15,7 @@ use crate::jumps::{LeaderClock, is_clearly_before};
 use crate::manifest::{End, Range, Snapshot};
 use crate::object::{Object, generation_of};
 use crate::read::children;
-use crate::{Error, Manifest, Store};
+use crate::{Error, Manifest, Store, StoreError};
 
 /// What a prune has done, or would do.
 #[derive(Clone, Debug, Default)]
@@ -174,7 +174,13 @@ pub async fn prune_to(store: &dyn Store, timeline: u32, window: &Window) -> Resu
             written = catalog::update(store, timeline, &mut change).await;
         }
     }
-    let manifest = written?;
+    let manifest = written.map_err(|error| match error {
+        Error::Store(cause) if objects > 0 => Error::Store(StoreError::Failed(format!(
+            "{cause}. Expired objects were deleted all the same ({objects}), but the manifest still \
+             names them. Repeat the same prune when the store accepts writes"
+        ))),
+        error => error,
+    })?;
     objects += sweep(store, &manifest).await?;
     // A store may lock manifests, and the uploader reports that.
     if let Err(error) = catalog::delete_old_generations(store, &manifest).await {

@@ -11,7 +11,7 @@ use oxkeeper_storage::log_file::{HEADER, RECORD_OVERHEAD};
 
 use crate::Manifest;
 use crate::age::Ages;
-use crate::jumps::{Jump, LeaderClock, TOLERANCE_MS, is_clearly_before};
+use crate::jumps::{Jump, Late, LeaderClock, TOLERANCE_MS, is_clearly_before};
 use crate::manifest::Range;
 
 /// The longest time that a transaction is taken to need from the leader to this member, in ms.
@@ -237,6 +237,18 @@ impl Leader {
         let from_ms = self.record.latest_ms.unwrap_or(self.began_ms);
         self.record.latest_ms = self.record.latest_ms.max(Some(time_ms));
         if is_steady && !went_back {
+            if is_clearly_before(highest, self.offset_ms) {
+                let to_ms = now.mono_ms + self.offset_ms;
+                match self
+                    .record
+                    .late
+                    .last_mut()
+                    .filter(|it| (it.from_ms..=it.to_ms).contains(&time_ms))
+                {
+                    Some(late) => late.to_ms = to_ms,
+                    None => self.record.late.push(Late { after, from_ms: time_ms, to_ms }),
+                }
+            }
             return;
         }
         let offset_ms = if fits_own { now.offset_ms } else { lowest };
@@ -259,6 +271,8 @@ impl Leader {
         let jumps = &mut self.record.jumps;
         jumps.retain(|jump| begin <= jump.after);
         jumps.drain(..jumps.len().saturating_sub(MAX_JUMPS));
+        let late = &mut self.record.late;
+        late.drain(..late.len().saturating_sub(MAX_JUMPS));
         let ahead_ms = now.offset_ms - self.offset_ms;
         self.record.uploader_ahead_ms = if ahead_ms > self.margin_ms() { ahead_ms } else { 0 };
         range.clock = self.record.clone();

@@ -322,3 +322,24 @@ fn a_verified_chain_with_a_jump_does_not_answer_for_pruned_times() {
         assert_eq!(run.refusals(&moments[30..40], "pruned"), 10);
     }
 }
+
+#[test]
+fn a_small_or_lasting_step_never_gives_another_state_without_a_warning() {
+    for errors_ms in [(0, -4_000), (3_000, 3_000)] {
+        let mut run = Run::new();
+        let early = run.work(3)[0];
+        run.idle(6_000);
+        let mut moments = vec![(run.machine.true_ms() - 1_000, run.machine.server.last())];
+        run.set_clocks(errors_ms, false);
+        moments.extend(run.work(20));
+        run.idle(15_000);
+        let catalog = Catalog::read(&run.store).unwrap();
+        let answer = |(time_ms, zxid): (i64, Zxid)| {
+            let point = catalog.select(&run.store, None, Until::Time(time_ms)).ok()?;
+            Some((point.zxid == zxid, point.range.clock.doubt(time_ms, point.zxid).is_some()))
+        };
+        assert_eq!(answer(early), Some((true, false)));
+        let answers: Vec<_> = moments.into_iter().filter_map(answer).collect();
+        assert!(answers.contains(&(false, true)) && !answers.contains(&(false, false)));
+    }
+}

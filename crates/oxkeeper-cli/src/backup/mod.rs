@@ -67,7 +67,15 @@ impl Backup {
     pub fn select<'a>(&self, catalog: &'a Catalog, until: Until) -> Result<Point<'a>, Failure> {
         let now_ms = Some(oxkeeper_backup_store::wall_ms());
         let point = catalog.select_at(&*self.store, self.timeline, until, now_ms);
-        point.map_err(|refusal| self.refusal(catalog, until, refusal))
+        let point = point.map_err(|refusal| self.refusal(catalog, until, refusal))?;
+        if let Until::Time(time_ms) = until
+            && let Some(doubt) = point.range.clock.doubt(time_ms, point.zxid)
+        {
+            // A command may select its point more than once.
+            static WARNING: std::sync::Once = std::sync::Once::new();
+            WARNING.call_once(|| errln!("warning: {doubt}. Use --zxid to name an exact state."));
+        }
+        Ok(point)
     }
 
     /// Builds the tree at the point that [`Backup::select`] finds for the same arguments. Shows
