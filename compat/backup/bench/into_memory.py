@@ -5,9 +5,9 @@ restore prints JSON, and reads its result back. One server runs at a time, and h
 """
 
 import argparse
-import os
 import random
 import subprocess
+import sys
 import time
 from pathlib import Path
 
@@ -23,6 +23,12 @@ _TARGET_MIB = 400
 _TOP = "/bench"
 #: Keeps the servers from taking snapshots by themselves.
 _SETTINGS = {"snapCount": 2_000_000_000, "snapSizeLimitInKb": 2_000_000_000, "forceSync": "no"}
+#: Runs a command and prints its peak KiB. A direct child would inherit the far higher peak of this process.
+_LAUNCHER = """
+import resource, subprocess, sys
+subprocess.run(sys.argv[1:], stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, check=True)
+print(resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)
+"""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -89,10 +95,8 @@ def measure(args: argparse.Namespace, directory: Path) -> list[tuple[list[str], 
         words = ["--into", target.address, "--path", _TOP, "--zxid", hex(points[source]), "-o", "json", *flags]
         command = [str(harness.binary()), "backup", "restore", *words, *backup.flags]
         began, variables = time.monotonic(), environment({"TMPDIR": str(directory)})
-        with subprocess.Popen(command, env=variables, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL) as process:
-            _, status, usage = os.wait4(process.pid, 0)
-        assert status == 0, f"the restore from the {source} has failed"
-        results.append(([source, live, f"`{flags[0]}`"], usage.ru_maxrss / 1024, time.monotonic() - began))
+        peak_kib = int(subprocess.check_output([sys.executable, "-c", _LAUNCHER, *command], env=variables))
+        results.append(([source, live, f"`{flags[0]}`"], peak_kib / 1024, time.monotonic() - began))
         progress(f"{source}, {live} tree, {flags[0]}: {results[-1][1]:.0f} MiB")
 
     for source in points:
