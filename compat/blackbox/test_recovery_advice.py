@@ -281,7 +281,7 @@ def test_members_that_all_lack_the_end_of_the_log_start_as_the_warning_says(tmp_
 
 
 def test_a_replaced_history_opens_as_documented(tmp_path, clients):
-    """A directory without an ensemble id is started as a member of an ensemble that has other data."""
+    """A member's directory without an ensemble id is started in an ensemble that has other data."""
     old = filled(tmp_path / "old", clients)
     group = harness.Ensemble(["oxkeeper"] * 3, tmp_path)
     member, *others = group
@@ -289,6 +289,8 @@ def test_a_replaced_history_opens_as_documented(tmp_path, clients):
         server.start()
     clients.open(others[0].wait_serving()).create("/new")
     shutil.copytree(old.data / "version-2", member.data / "version-2")
+    # Without this file, it is the directory of a standalone server, which would refuse the others.
+    shutil.copy(others[0].data / "voters", member.data)
     assert served(member.start(), clients) == ["new"]
 
     warning = next(line for line in member.log_text().splitlines() if "WARN" in line and "set aside" in line)
