@@ -91,11 +91,11 @@ pub fn why_unavailable(server: &Server, servers: &[Server]) -> Option<String> {
             "does not serve: it refuses the leader, whose history is older than its own. Keep its \
              data directory"
         }
-        (_, Some("election")) if server.is_empty() && others_serve => {
+        (None, Some("election")) if server.is_empty() && others_serve => {
             "does not serve: it is empty, and has not found the leader from which it would copy \
              the data. Run `oxkeeper check` on its host, and read its log"
         }
-        (_, Some("election")) if server.is_empty() => {
+        (None, Some("election")) if server.is_empty() => {
             "does not serve: it is empty, and is waiting for a quorum to elect a leader"
         }
         (Some(_), _) => "is cut off from the quorum, and serves read-only clients with old data",
