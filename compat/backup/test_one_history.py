@@ -116,9 +116,7 @@ def test_recover_offers_the_timeline_of_the_survivor_and_not_that_of_a_clone(bac
     for server in clone:
         shutil.copytree(survivor.data / "version-2", server.data / "version-2", dirs_exist_ok=True)
     backup.wait_for(write(clone.start().leader()), timeline=2)
-    found = (
-        oxkeeper("recover", "--yes", "-o", "json", "--admin", harness.free_port(), survivor.config).ok().json["backup"]
-    )
+    found = oxkeeper("recover", "--yes", "-o", "json", survivor.config).ok().json["backup"]
     assert (found["timeline"], found["newer"]) == (1, True)
 
 

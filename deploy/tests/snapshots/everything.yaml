@@ -941,6 +941,88 @@ data:
          "legendFormat": "{{persistentvolumeclaim}}"
         }
        ]
+      },
+      {
+       "id": 17,
+       "title": "Age of the backup",
+       "description": "The time since the last moment that each member knows to be restorable.",
+       "type": "timeseries",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 8,
+        "x": 8,
+        "y": 40
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s",
+         "custom": {
+          "fillOpacity": 5
+         }
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "list",
+         "placement": "bottom"
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "time() - (backup_last_upload_timestamp_seconds{job=\"$job\", namespace=~\"$namespace\"} > 0)",
+         "legendFormat": "{{pod}}"
+        }
+       ]
+      },
+      {
+       "id": 18,
+       "title": "Problems of the backup",
+       "description": "The number of members that report each problem.",
+       "type": "timeseries",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "h": 8,
+        "w": 8,
+        "x": 16,
+        "y": 40
+       },
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "custom": {
+          "fillOpacity": 5
+         }
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "list",
+         "placement": "bottom"
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       },
+       "targets": [
+        {
+         "refId": "A",
+         "expr": "sum by (key) (backup_problem{job=\"$job\", namespace=~\"$namespace\"})",
+         "legendFormat": "{{key}}"
+        }
+       ]
       }
      ]
     }
