@@ -22,6 +22,25 @@ pub struct LeaderClock {
     /// A clock that is a little behind looks the same as a slow commit, so these are no jumps.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub late: Vec<Late>,
+    /// The states around each step of the leader's or an uploader's clock, oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unsteady: Vec<Unsteady>,
+}
+
+/// Consecutive states whose times are uncertain, because a clock has made a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unsteady {
+    /// The last transaction before the step at which the leader's and the uploader's clock agreed.
+    #[serde(with = "hex")]
+    pub from: Zxid,
+    /// A later transaction at which they agreed again, or [`Unsteady::OPEN`].
+    #[serde(with = "hex")]
+    pub before: Zxid,
+}
+
+impl Unsteady {
+    /// The value of `before` until the clocks agree again.
+    pub const OPEN: Zxid = Zxid(i64::MAX);
 }
 
 /// A period in which the leader's clock may have been behind.
@@ -44,6 +63,12 @@ impl LeaderClock {
             return Some(format!(
                 "the transactions after zxid {after} arrived later than they are dated. If the \
                  leader's clock was behind, this state includes writes from after the given time"
+            ));
+        }
+        if self.unsteady.iter().any(|it| (it.from..it.before).contains(&zxid)) {
+            return Some(format!(
+                "a server's clock jumped or was wrong around zxid {zxid}, so this state may be \
+                 from before or after the given time"
             ));
         }
         // The sizes may be estimates, so a jump and its reversal need not cancel exactly.

@@ -141,7 +141,7 @@ fn verified_part(range: &Range, snapshot: &Snapshot) -> Range {
         end: End { last, fingerprint: None, through: last.max(until) },
         complete_ms,
         recorded: range.recorded.filter(|recorded| recorded.zxid <= last.max(until)),
-        clock: LeaderClock { jumps, ..LeaderClock::default() },
+        clock: LeaderClock { jumps, latest_ms: None, uploader_ahead_ms: 0, ..range.clock.clone() },
     }
 }
 

@@ -211,7 +211,10 @@ impl Status {
         let newest = newest.filter(|_| is_intact);
         self.zxid = newest.map(|range| range.end.through);
         // A time from a leader's wrong clock must not make a stale backup look recent.
-        self.complete_ms = newest.map(|range| range.to_ms().min(manifest.written_ms));
+        self.complete_ms = newest.map(|range| range.to_ms()).map(|to_ms| {
+            let is_ahead = crate::jumps::is_clearly_before(manifest.written_ms, to_ms);
+            if is_ahead { manifest.written_ms } else { to_ms }
+        });
         // A range that begins with an old snapshot has no time until its first log.
         self.complete_ms.take_if(|time_ms| *time_ms <= 0);
         self.verified_ms = verified.map(|verified| verified.time_ms).max();

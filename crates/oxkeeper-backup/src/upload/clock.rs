@@ -11,7 +11,7 @@ use oxkeeper_storage::log_file::{HEADER, RECORD_OVERHEAD};
 
 use crate::Manifest;
 use crate::age::Ages;
-use crate::jumps::{Jump, Late, LeaderClock, TOLERANCE_MS, is_clearly_before};
+use crate::jumps::{Jump, Late, LeaderClock, TOLERANCE_MS, Unsteady, is_clearly_before};
 use crate::manifest::Range;
 
 /// The longest time that a transaction is taken to need from the leader to this member, in ms.
@@ -39,6 +39,10 @@ pub(super) struct ClockWatch {
     has_read_log: bool,
     /// The accepted offset of this machine's clock, and the monotonic time at which it last held.
     accepted: Option<(i64, i64)>,
+    /// The offset of this machine's clock at its last reading.
+    offset_ms: Option<i64>,
+    /// Whether a clock has made a step that the record does not show as [`Unsteady`] yet.
+    has_stepped: bool,
 }
 
 /// A reading of this machine's clocks.
@@ -58,6 +62,11 @@ fn limited(time_ms: i64) -> i64 {
     time_ms.clamp(-MAX_TIME_MS, MAX_TIME_MS)
 }
 
+/// Returns whether `record` doubts the last state of `range`, or a later one.
+fn is_unsteady_at_end(record: &LeaderClock, range: &Range) -> bool {
+    record.unsteady.last().is_some_and(|it| range.end.last < it.before)
+}
+
 /// The leader's clock in the last range. It describes committed transactions, so it stays true when
 /// a manifest cannot be written, or when an older release drops the record.
 #[derive(Debug)]
@@ -66,6 +75,8 @@ struct Leader {
     range: (String, u64),
     /// The last transaction that `record` accounts for.
     last: Zxid,
+    /// The last transaction at which the leader's clock agreed with this machine's.
+    agreed: Zxid,
     record: LeaderClock,
     /// The time of the range's first snapshot. The first transaction is compared with it.
     began_ms: i64,
@@ -84,14 +95,34 @@ struct Leader {
     strayed: Option<(i64, i64)>,
 }
 
+/// What the times of transactions show about the clocks, from the best case to the worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Evidence {
+    Agreement,
+    Inconclusive,
+    Step,
+}
+
 impl ClockWatch {
+    /// Takes a reading of this machine's clocks.
+    fn read(&mut self, mono_ms: u64, wall_ms: i64) -> Now {
+        let now = Now::new(mono_ms, wall_ms);
+        let before_ms = self.offset_ms.replace(now.offset_ms);
+        self.has_stepped |= before_ms.is_some_and(|it| (it - now.offset_ms).abs() > TOLERANCE_MS);
+        now
+    }
+
     /// Takes a manifest that was just read from the store.
     pub fn observe(&mut self, manifest: &Manifest, mono_ms: u64, wall_ms: i64) {
-        let now = Now::new(mono_ms, wall_ms);
+        let now = self.read(mono_ms, wall_ms);
+        self.has_stepped |= is_clearly_before(wall_ms, manifest.written_ms);
         self.ages.observe(manifest, mono_ms);
         self.appended.clear();
         if let Some(range) = manifest.ranges.last() {
-            self.leader.take_if(|it| !it.follows(manifest, range) || it.last < range.end.last);
+            let old =
+                self.leader.take_if(|it| !it.follows(manifest, range) || it.last < range.end.last);
+            self.has_stepped |= is_unsteady_at_end(&range.clock, range)
+                || old.is_some_and(|it| is_unsteady_at_end(&it.record, range));
             self.leader.get_or_insert_with(|| Leader::new(manifest, range, now));
         }
     }
@@ -130,19 +161,21 @@ impl ClockWatch {
 
     /// Updates a manifest just before it is written. The write may fail.
     pub fn stamp(&mut self, manifest: &mut Manifest, mono_ms: u64, wall_ms: i64) {
-        let now = Now::new(mono_ms, wall_ms);
+        let now = self.read(mono_ms, wall_ms);
         self.ages.stamp(manifest, mono_ms);
         let Some(range) = manifest.ranges.last() else { return };
-        self.leader.take_if(|it| !it.follows(manifest, range));
+        let old = self.leader.take_if(|it| !it.follows(manifest, range));
+        self.has_stepped |= old.is_some_and(|it| is_unsteady_at_end(&it.record, range));
         let leader = self.leader.get_or_insert_with(|| Leader::new(manifest, range, now));
         let Some((range, earlier)) = manifest.ranges.split_last_mut() else { return };
         if leader.is_exact && (leader.offset_ms - now.offset_ms).abs() <= TOLERANCE_MS {
             leader.offset_ms = now.offset_ms;
         }
         let (new, is_idle) = (leader.last..range.end.last, leader.last == range.end.last);
+        let mut evidence = std::mem::take(&mut self.has_stepped).then_some(Evidence::Step);
         for (after, time_ms) in std::mem::take(&mut self.appended) {
             if new.contains(&after) {
-                leader.note(after, time_ms, now);
+                evidence = evidence.max(Some(leader.note(after, time_ms, now)));
             }
         }
         leader.last = leader.last.max(range.end.last);
@@ -151,8 +184,10 @@ impl ClockWatch {
             if is_idle && leader.is_local && leader.offset_ms != now.offset_ms {
                 // Without writes, no transaction shows that the clock was set again.
                 leader.note(leader.last, self.step_ms + now.offset_ms, now);
+                evidence = Some(Evidence::Step);
             }
         }
+        leader.mark_unsteady(evidence.unwrap_or(Evidence::Inconclusive));
         leader.write(range, now);
         if let Some(before) = earlier.last_mut().filter(|before| before.id != range.id)
             && is_clearly_before(range.first().taken_ms, before.complete_ms)
@@ -164,7 +199,7 @@ impl ClockWatch {
 
     /// Ends a step of the uploader, and describes a clock jump that needs attention.
     pub fn problem(&mut self, _manifest: &Manifest, mono_ms: u64, wall_ms: i64) -> Option<String> {
-        let now = Now::new(mono_ms, wall_ms);
+        let now = self.read(mono_ms, wall_ms);
         (self.step_ms, self.has_read_log) = (now.mono_ms, false);
         let is_reported = |(at_ms, by_ms): &(i64, i64)| {
             now.mono_ms < at_ms + REPORT_MS && by_ms.abs() >= REPORTED_JUMP_MS
@@ -192,6 +227,7 @@ impl Leader {
         Leader {
             range: (manifest.id.clone(), range.id),
             last: range.end.last,
+            agreed: range.end.last,
             record: LeaderClock {
                 latest_ms: range.latest_ms().map(limited),
                 ..range.clock.clone()
@@ -217,7 +253,7 @@ impl Leader {
     }
 
     /// Takes a reading of the leader's clock that follows the transaction `after`.
-    fn note(&mut self, after: Zxid, time_ms: i64, now: Now) {
+    fn note(&mut self, after: Zxid, time_ms: i64, now: Now) -> Evidence {
         let lowest = time_ms - now.mono_ms;
         let highest = self.complete_ms.map_or(2 * MAX_TIME_MS, |at_ms| time_ms - at_ms);
         let possible = lowest - TOLERANCE_MS..=highest + TOLERANCE_MS;
@@ -249,7 +285,8 @@ impl Leader {
                     None => self.record.late.push(Late { after, from_ms: time_ms, to_ms }),
                 }
             }
-            return;
+            let agrees = fits_own && self.is_confirmed;
+            return if agrees { Evidence::Agreement } else { Evidence::Inconclusive };
         }
         let offset_ms = if fits_own { now.offset_ms } else { lowest };
         let (by_ms, exact) = (offset_ms - self.offset_ms, self.is_exact && fits_own);
@@ -262,6 +299,29 @@ impl Leader {
             self.record.latest_ms = Some(time_ms);
             self.is_local = exact;
             self.strayed = (!fits_own).then_some((now.mono_ms, by_ms));
+        }
+        Evidence::Step
+    }
+
+    /// Begins or ends a run of unsteady states, given the evidence of one upload.
+    fn mark_unsteady(&mut self, evidence: Evidence) {
+        let runs = &mut self.record.unsteady;
+        match (evidence, runs.last_mut()) {
+            (Evidence::Inconclusive, _) => {}
+            (Evidence::Agreement, run) => {
+                self.agreed = self.last;
+                if let Some(run) = run {
+                    run.before = run.before.min(self.last);
+                }
+            }
+            (Evidence::Step, Some(run)) if self.agreed <= run.before => run.before = Unsteady::OPEN,
+            (Evidence::Step, _) => {
+                runs.push(Unsteady { from: self.agreed, before: Unsteady::OPEN })
+            }
+        }
+        if runs.len() > MAX_JUMPS {
+            let oldest = runs.remove(0);
+            runs[0].from = oldest.from;
         }
     }
 

@@ -343,3 +343,37 @@ fn a_small_or_lasting_step_never_gives_another_state_without_a_warning() {
         assert!(answers.contains(&(false, true)) && !answers.contains(&(false, false)));
     }
 }
+
+#[test]
+fn only_the_states_around_a_step_of_either_clock_are_doubted() {
+    for (errors, restarts) in faults(DAY_MS) {
+        let (case, mut run) = (format!("{errors:?} {restarts}"), Run::new());
+        let before = run.work(9);
+        run.set_clocks(errors, false);
+        let during = run.work(9);
+        run.set_clocks((0, 0), restarts);
+        let after = run.work(30);
+        let verified = manifest(&run.store, 1);
+        block_on(chains(&verified)[0].record(&run.store, 1, (Method::Stream, 0), None)).unwrap();
+        run.work(130);
+        assert!(run.prune(1) > 0, "{case}");
+        for manifest in [verified, manifest(&run.store, 1)] {
+            let is_doubted =
+                |it: &(i64, Zxid)| manifest.ranges[0].clock.doubt(it.0, it.1).is_some();
+            assert!(before[8..].iter().chain(&during).all(is_doubted), "{case}");
+            assert!(!before[..3].iter().chain(&after[24..]).any(is_doubted), "{case}");
+        }
+    }
+}
+
+#[test]
+fn the_status_names_a_time_of_its_zxid_if_the_leader_is_slightly_ahead() {
+    let mut run = Run::new();
+    run.set_clocks((0, 450), false);
+    for _ in 0..9 {
+        run.work(1);
+        let status = run.uploader.status();
+        let moment = (status.complete_ms.unwrap(), status.zxid.unwrap());
+        assert_eq!(run.refusals(&[moment], "skew"), 0);
+    }
+}

@@ -106,16 +106,17 @@ impl World<'_> {
             Ok(self.compare_restored(uploads, (side, manifest), &tree.state, point.zxid))
         };
         let point = select(Until::Time(time_ms));
-        if let (Ok(point), Side::Production) = (&point, side) {
-            self.check_point_in_time(uploads, time_ms, *point)?;
-        }
+        let warned = match (&point, side) {
+            (Ok(point), Side::Production) => self.check_point_in_time(uploads, time_ms, *point)?,
+            _ => None,
+        };
         let by_zxid = || select(Until::Zxid(zxid)).and_then(restore);
         let (restored, outcome) = match point.and_then(restore) {
             Err(Refusal::Outside { .. }) if has_expired => (by_zxid(), PRUNED),
             Err(refusal) if self.may_refuse_time(uploads, &refusal) => {
                 (by_zxid(), "ambiguous time restored by zxid")
             }
-            restored => (restored, "restorable time restored"),
+            restored => (restored, warned.unwrap_or("restorable time restored")),
         };
         match restored {
             Ok(Ok(())) => Ok(outcome),

@@ -96,25 +96,26 @@ impl World<'_> {
             let time_ms = moment.walls_ms[nth % moment.walls_ms.len()];
             let until = Until::Time(time_ms);
             if let Ok(point) = catalog.select(&uploads.objects, Some(manifest.timeline), until) {
-                self.check_point_in_time(uploads, time_ms, point)?;
-                self.summary.count_event("past time selected");
+                let warned = self.check_point_in_time(uploads, time_ms, point)?;
+                self.summary.count_event(warned.unwrap_or("past time selected"));
             }
         }
         Ok(())
     }
 
-    /// Checks that production had the state `point` at `time_ms`.
+    /// Checks that production had the state `point` at `time_ms`. After a jump, another state is
+    /// allowed if the commands warn of it. The result is then the name of an event for the summary.
     pub(super) fn check_point_in_time(
         &self,
         uploads: &Uploads,
         time_ms: i64,
         Point { manifest, zxid, range }: Point<'_>,
-    ) -> Result<(), Violation> {
+    ) -> Result<Option<&'static str>, Violation> {
         if !self.is_modelled(manifest)
             || self.is_forgotten(uploads, zxid)
             || uploads.seen.timelines[&manifest.id].writers.contains(&Side::Clone)
         {
-            return Ok(());
+            return Ok(None);
         }
         let (history, moments) = (&self.checks.clients.history, &uploads.seen.moments);
         let slack_ms = self.time_slack_ms(uploads);
@@ -133,12 +134,20 @@ impl World<'_> {
                 && history.between(proposed.0, zxid.0).is_empty()
         });
         if is_right {
-            return Ok(());
+            return Ok(None);
+        }
+        if self.faults.clock_jumped && range.clock.doubt(time_ms, zxid).is_some() {
+            return Ok(Some("other state selected with a warning"));
         }
         Err(Rule::PointInTime.broken(format!(
-            "the time {time_ms} selects {zxid} of timeline {}, but clocks showed it at {}: {:?}",
+            "the time {time_ms} selects {zxid} of timeline {}, but clocks showed it at {}. The \
+             range has {} to {}, and the times {} to {}: {:?}",
             manifest.timeline,
             last_shown.as_deref().unwrap_or("no zxid"),
+            range.first().exact_from,
+            range.end.through,
+            range.from_ms(),
+            range.to_ms(),
             range.clock
         )))
     }
