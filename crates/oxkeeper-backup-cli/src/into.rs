@@ -73,6 +73,7 @@ pub fn run(
     ignore_mismatches: bool,
     format: Format,
 ) -> Result<(), Failure> {
+    oxkeeper_host::heap::unmap_large_blocks();
     let source = Source {
         backup,
         point,
@@ -106,6 +107,8 @@ impl Restore<'_> {
             ..Report::default()
         };
         let (mut subtree, snapshot) = self.source.subtree(&connect.chroot, &mut report)?;
+        // The replayed tree is gone, and the large tables that follow cannot reuse its blocks.
+        oxkeeper_host::heap::give_back_free_memory();
         if !self.args.skip_counters {
             self.source.raise_counters(&mut subtree, &mut report)?;
         }

@@ -25,7 +25,7 @@ use crate::server::running::Running;
 pub fn main(args: Vec<String>, format: LogFormat) -> i32 {
     // This comes before the first thread, because it takes some milliseconds once there is one.
     let descriptors = system::provide_descriptors();
-    system::disable_fastbins();
+    oxkeeper_host::heap::disable_fastbins();
     // Anything that is read from here on may hang, so signals must work already.
     let signals = Signals::take_over().map_err(StartError::from);
     let invocation = Invocation::parse(&args);
@@ -62,16 +62,17 @@ fn run(
     // Neither the resources nor the server are dropped. Joining threads and freeing the tree would
     // only delay the exit.
     let mut resources = ManuallyDrop::new(Resources::new(&config, lifecycle.clone(), None, audit)?);
-    let result = Running::start(&resources, config, system::give_back_free_memory).map(|server| {
-        let mut server = ManuallyDrop::new(server);
-        // Ready means that the data is loaded and the ports are open. Waiting for a quorum would
-        // block `systemctl start` on the first server of an ensemble.
-        let ready = || system::notify_systemd(NotifyState::Ready);
-        let code = signals.wait(dump(server.port.clone()), ready);
-        system::notify_systemd(NotifyState::Stopping);
-        server.shut_down(&resources);
-        code
-    });
+    let result = Running::start(&resources, config, oxkeeper_host::heap::give_back_free_memory)
+        .map(|server| {
+            let mut server = ManuallyDrop::new(server);
+            // Ready means that the data is loaded and the ports are open. Waiting for a quorum would
+            // block `systemctl start` on the first server of an ensemble.
+            let ready = || system::notify_systemd(NotifyState::Ready);
+            let code = signals.wait(dump(server.port.clone()), ready);
+            system::notify_systemd(NotifyState::Stopping);
+            server.shut_down(&resources);
+            code
+        });
     resources.abandon();
     result
 }

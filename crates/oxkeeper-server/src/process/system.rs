@@ -1,5 +1,5 @@
-//! Changes the state of the whole process: its resource limits, its environment, its heap, and its
-//! status in systemd.
+//! Changes the state of the whole process: its resource limits, its environment, and its status in
+//! systemd.
 
 use std::io;
 
@@ -27,28 +27,6 @@ pub fn name_krb5_conf(path: &str) {
     // SAFETY: only the threads for signals and for log lines exist this early, and neither calls a
     // C function that reads the environment.
     unsafe { std::env::set_var("KRB5_CONFIG", path) }
-}
-
-/// Makes glibc merge each small block when it is freed. By default it collects them in its fastbins
-/// and merges all at once in some later call, which takes 25 ms after a million watches are removed.
-#[allow(unsafe_code)]
-pub fn disable_fastbins() {
-    // SAFETY: it has no preconditions, and takes the allocator's lock.
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    unsafe {
-        libc::mallopt(libc::M_MXFAST, 0);
-    }
-}
-
-/// Returns the memory that loading has freed to the system. It lies between znodes, where glibc
-/// would keep it. Other threads that allocate wait meanwhile, so do not call this while serving.
-#[allow(unsafe_code)]
-pub fn give_back_free_memory() {
-    // SAFETY: it has no preconditions, and touches no memory that is in use.
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    unsafe {
-        libc::malloc_trim(0);
-    }
 }
 
 /// Reports a change of state to systemd if it has started the process with `Type=notify`.
