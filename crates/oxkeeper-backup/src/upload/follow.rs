@@ -25,7 +25,7 @@ const MAX_ANSWER_MS: u64 = 600_000;
 /// A member that does not upload reads the manifest once in this many intervals.
 const READ_INTERVALS: u64 = 6;
 /// The requests between two manifests take at most about as long as this many reads of a manifest.
-const READS_PER_ROUND: u64 = 6;
+pub(super) const READS_PER_ROUND: u64 = 6;
 
 /// The timeline that a member follows.
 #[derive(Default)]
@@ -41,6 +41,9 @@ pub(super) struct Timeline {
     /// The [`Position::history`] that is proven to be this timeline's. While the server keeps that
     /// history, the member may also go on after a gap.
     pub proven: Option<u64>,
+    /// The only zxid at which the proof holds, if the server has not reached the timeline's last
+    /// epoch. It may still commit a transaction where the timeline says that there is none.
+    proven_only_at: Option<Zxid>,
     /// The [`crate::origin::Origin::owner`] that is known to be this member's ensemble.
     pub owner: Option<String>,
     /// The last [`Manifest::writer`] that was known to be of this ensemble. It stands in for the
@@ -169,6 +172,9 @@ impl Uploader {
             matches!(Kinship::of(view, &timeline.manifest), Kinship::Same | Kinship::Unknown);
         // A snapshot from a leader or a restore may have brought any other history.
         timeline.proven.take_if(|proven| *proven != history);
+        if timeline.proven_only_at.take_if(|zxid| *zxid != committed).is_some() {
+            (timeline.proven, timeline.compared) = (None, None);
+        }
         let subject = (timeline.manifest.generation, history);
         let is_compared = timeline.compared.is_some_and(|(compared, at_ms)| {
             let is_recent = now_ms < at_ms + self.settings.interval_ms / 2;
@@ -184,6 +190,10 @@ impl Uploader {
         }
         timeline.compared = (timeline.end() <= Some(committed)).then_some((subject, now_ms));
         timeline.proven = proof.agrees().then_some(history).or(timeline.proven.filter(|_| is_kin));
+        let through = timeline.manifest.ranges.last().map(|range| range.end.through);
+        if proof.agrees() && Some(committed) < through {
+            timeline.proven_only_at = Some(committed);
+        }
         if let Some(origin) = timeline.manifest.origin.as_ref().filter(|_| proof.agrees())
             && (proof == Proof::SameEnsemble || origin.site.directory == view.site.directory)
         {
@@ -253,7 +263,10 @@ impl Uploader {
                 let _ = store.delete(vec![name]).await;
                 timeline.writable_ms = Some(source.mono_ms());
             }
-            let limit_ms = claim_ms + self.settings.interval_ms;
+            // A claim shows that there is such a member. It may then find a gap, and wait again.
+            let claimant_ms = if timeline.is_claimed() { claim_ms + wait_ms } else { 0 };
+            let round_ms = self.settings.interval_ms.max(self.slow_round_ms);
+            let limit_ms = claim_ms + claimant_ms + round_ms;
             let is_over = timeline.writable_ms.is_none_or(|since_ms| since_ms + limit_ms <= now_ms);
             let leaves = is_over && timeline.compared.is_some();
             return Ok(Some(if leaves { Next::Leave } else { Next::Wait }));

@@ -79,8 +79,12 @@ impl Proof {
             let is_unclaimed = kinship == Kinship::Same || manifest.ensemble.is_none();
             return if is_unclaimed { Proof::SameHistory } else { Proof::Missing };
         };
-        if view.position.committed < range.end.last {
+        let committed = view.position.committed;
+        if committed < range.end.last {
             return Proof::Missing;
+        }
+        if range.end.last < committed && committed < range.end.through && committed.counter() != 0 {
+            return Proof::Different;
         }
         let epoch = range.end.last.epoch();
         let has_served_together = !view.position.alone

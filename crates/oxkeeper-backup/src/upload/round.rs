@@ -4,7 +4,7 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_storage::snapshot_reader::{looks_valid, snapshot_files};
 use oxkeeper_storage::{Disk, DiskFile, Place};
 
-use super::follow::Timeline;
+use super::follow::{READS_PER_ROUND, Timeline};
 use super::log_tail::{Batch, Tail};
 use super::proof::Kinship;
 use super::snapshot_file::{self, SnapshotUpload};
@@ -146,6 +146,10 @@ impl Uploader {
     ) -> Result<Logs, Error> {
         let committed = view.position.committed;
         let began_ms = source.mono_ms();
+        // A slow store would hardly catch up if it spent most of its time on manifests. A claim
+        // must be answered soon, though.
+        let is_claimed = manifest.origin.as_ref().is_some_and(|origin| origin.claimed);
+        let manifest_ms = if is_claimed { 0 } else { self.slow_round_ms / READS_PER_ROUND };
         for _ in 0..MAX_LOGS {
             let Some(range) = manifest.ranges.last() else { return Ok(Logs::Gap) };
             let before = range.end;
@@ -183,7 +187,7 @@ impl Uploader {
                 }
                 return Ok(Logs::Complete);
             }
-            if source.mono_ms() >= began_ms + self.settings.interval_ms {
+            if source.mono_ms() >= began_ms + self.settings.interval_ms.max(manifest_ms) {
                 break;
             }
         }

@@ -180,3 +180,37 @@ fn the_only_uploader_continues_after_a_snapshot_from_the_same_leader() {
     member.work(&store, 10, 1);
     assert_eq!((manifest(&store, 1).ranges.len(), member.problems()), (2, Vec::new()));
 }
+
+#[test]
+fn a_clone_loses_its_proof_when_it_writes_in_an_epoch_that_the_timeline_has_skipped() {
+    for overtakes in [false, true] {
+        let store = MemoryStore::default();
+        let [mut original, mut clone] = original_and_copy(&store, false, ["zk:2888"; 2]);
+        original.server.enter_epoch(3);
+        run_all(&mut [&mut original, &mut clone], &store, 3_000);
+        assert_eq!(clone.uploader.status().timeline, Some(1));
+        clone.server.create("/clone");
+        if overtakes {
+            clone.server.enter_epoch(4);
+        }
+        clone.work(&store, 40, 1);
+        clone.run(&store, 1_000);
+        assert_holds(&store, 1, &original);
+        assert_holds(&store, 2, &clone);
+    }
+}
+
+#[test]
+fn a_member_without_proof_waits_for_a_claimant_that_finds_a_gap() {
+    let store = MemoryStore::default();
+    let [_, mut claimant] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    let server = &mut claimant.server;
+    server.commit(server.create_txn("/missed", CreateMode::Persistent), false);
+    server.snapshot();
+    let mut unproven = Member::new(1, 3);
+    unproven.server.state.set_last_zxid(server.last());
+    unproven.run(&store, 3_000);
+    run_all(&mut [&mut unproven, &mut claimant], &store, 10_000);
+    assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
+    assert_eq!(manifest(&store, 1).ranges.len(), 2);
+}

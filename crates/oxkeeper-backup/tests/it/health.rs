@@ -283,3 +283,20 @@ fn a_store_that_keeps_losing_snapshots_is_not_flooded() {
     }
     assert!((4..10).contains(&manifest(&store, 1).snapshots().count()));
 }
+
+#[test]
+fn a_backlog_reaches_a_slow_store_with_several_logs_for_each_manifest() {
+    let (store, mut member) = backup(3);
+    let (waited_ms, logs) = (member.server.waited_ms.clone(), Cell::new(0));
+    let slow = Ruled(&store, |kind: &str, name: &str| {
+        logs.set(logs.get() + u64::from(kind == "put" && name.contains("/log.")));
+        waited_ms.set(waited_ms.get() + INTERVAL_MS);
+        Ok(())
+    });
+    let before = manifest(&store, 1).generation;
+    (member.uploader, member.server.writes_snapshots) = (uploader(2), false);
+    member.server.write(400);
+    member.run(&slow, 3_000);
+    assert_is_current(&store, &member);
+    assert!(manifest(&store, 1).generation - before < logs.get());
+}
