@@ -390,6 +390,16 @@ impl Core {
         })
     }
 
+    /// Whether the proposed members have no quorum without a new voter whose history is newer than
+    /// this server's. Such a voter neither supports this server nor stands for election.
+    pub fn needs_newer_joiner(&self) -> bool {
+        let may_support = |id| {
+            self.members.committed().is_voter(id)
+                || self.histories.get(&id).is_none_or(|theirs| *theirs <= self.summary())
+        };
+        self.members.proposed().is_some_and(|proposed| !proposed.is_quorum(may_support))
+    }
+
     /// What `server` last told of its history. Serves once: by the next time it must have told anew.
     pub fn take_history(&mut self, server: ServerId) -> Option<HistorySummary> {
         self.histories.remove(&server)

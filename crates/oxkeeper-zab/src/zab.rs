@@ -598,7 +598,8 @@ impl Zab {
     /// acknowledged, if such a quorum elects this server. At first it tries to win theirs, too, which completes
     /// the change; but they may be of no help. True: it waits for them no longer.
     fn forget_members(&mut self, out: &mut Vec<Output>) -> bool {
-        let patient = self.core.now_ms < self.idle_since_ms + FORGET_MS;
+        let patient =
+            self.core.now_ms < self.idle_since_ms + FORGET_MS && !self.core.needs_newer_joiner();
         if patient || !self.core.members.forget_unlogged(self.core.marks.applied()) {
             return false;
         }

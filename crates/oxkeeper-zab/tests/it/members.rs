@@ -193,3 +193,21 @@ fn a_change_that_needs_an_observer_does_not_block_writes_for_ever() {
     };
     assert!(world.settle(20_000, is_decided));
 }
+
+/// The only voter has stored the proposed members, but has failed before it logged the change.
+#[test]
+fn a_change_that_only_the_new_voter_has_logged_does_not_delay_the_election() {
+    use oxkeeper_proto::{Zxid, quorum::NO_VOTE};
+    let version = |version, voters: &[ServerId]| EnsembleConfig { version, ..members(voters, &[]) };
+    for (logged, leader) in [(1, None), (2, Some(1))] {
+        let mut settings = config(1, 1, 0);
+        let proposed = version(0x1_0000_0002, &[1, 2]);
+        settings.members = Membership::dynamic(version(0x1_0000_0000, &[1]), Some(proposed));
+        let mut server = Alone::new(settings, 1, 1, &[(1, 1)]);
+        let notification = vote(ServerState::Looking, NO_VOTE, Zxid::new(1, logged), 1, 1);
+        server.input(Input::Notified { from: 2, notification });
+        server.timeout();
+        server.timeout();
+        assert_eq!(server.zab.leader(), leader);
+    }
+}
