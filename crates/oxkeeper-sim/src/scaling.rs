@@ -75,6 +75,8 @@ pub struct Scaling {
 struct Search {
     waited_ms: u64,
     with_data: BTreeSet<usize>,
+    /// Whether it has found the client port of the standalone server open.
+    has_seen_standalone: bool,
 }
 
 impl World<'_> {
@@ -220,6 +222,20 @@ impl World<'_> {
                 self.zab_input(server, Z::SendVote(other as ServerId + 1));
             }
             pods.push(if search.with_data.contains(&other) { Pod::HasData } else { pod });
+        }
+        search.has_seen_standalone |= self.awaits_member_list()
+            && self.servers[0].is_up()
+            && !self.is_blocked(server, 0, Kind::Client)
+            && !self.is_blocked(0, server, Kind::Client);
+        if self.plan.shape.begins_standalone() && pods[0] == Pod::Down {
+            if search.has_seen_standalone {
+                pods[0] = Pod::Silent;
+            } else if founding::GRACE_MS <= search.waited_ms {
+                // This looks like a first start (`docs/spec/kubernetes.md` 8.6). The pod waits
+                // here, because the runs on hosts cover the ensemble that it would found.
+                self.summary.count_event("empty pod cannot know of the standalone server");
+                pods[0] = Pod::Silent;
+            }
         }
         let (first, dynamic) =
             (self.plan.ensemble.servers.len(), self.plan.shape.joiners.is_some());
