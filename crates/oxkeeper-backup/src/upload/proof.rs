@@ -132,11 +132,13 @@ fn has_rejoined_leader<D: Disk>(disk: &D, view: &View, manifest: &Manifest) -> b
 /// election of a clone. This disproves nothing, because Apache ZooKeeper keeps uncommitted records.
 fn has_skipped_transaction<D: Disk>(disk: &D, view: &View, end: End) -> bool {
     let until = end.through.min(view.position.committed);
-    let next = || {
-        let mut log = LogReader::new(disk.clone(), Zxid(end.last.0 + 1), MAX_RECORD_BYTES).ok()?;
-        Some(log.next_record().ok()??.zxid)
-    };
-    end.last < until && next().is_some_and(|zxid| zxid <= until)
+    end.last < until && first_logged(disk, Zxid(end.last.0 + 1)).is_some_and(|zxid| zxid <= until)
+}
+
+/// Returns the first zxid from `from` on that the log has, if the log is readable.
+fn first_logged<D: Disk>(disk: &D, from: Zxid) -> Option<Zxid> {
+    let mut log = LogReader::new(disk.clone(), from, MAX_RECORD_BYTES).ok()?;
+    Some(log.next_record().ok()??.zxid)
 }
 
 /// Whether the server is known to have had the tree at the end of `range`. This is the only proof
@@ -145,11 +147,17 @@ fn has_same_tree<D: Disk>(disk: &D, view: &View, kinship: Kinship, range: &Range
     let (position, is_same) = (view.position, kinship == Kinship::Same);
     let has_digest = |recorded: Recorded| {
         // The digest ignores sessions, so it also fits a clone that lacks the last transactions.
-        let is_after_election = is_same
-            && position.committed.counter() == 0
-            && snapshot_files(disk).is_ok_and(|all| all.iter().any(|it| range.end.last <= it.0));
-        range.end.last <= recorded.zxid
-            && (recorded.zxid == position.committed || is_after_election)
+        // Its election may even have chosen the recorded epoch.
+        let last = range.end.last;
+        let has_snapshot = snapshot_files(disk).is_ok_and(|all| all.iter().any(|it| last <= it.0));
+        let is_after_election = is_same && position.committed.counter() == 0 && has_snapshot;
+        let is_at_end = recorded.zxid == position.committed
+            && (last == recorded.zxid
+                || last.counter() == 0
+                || has_snapshot
+                || first_logged(disk, last) == Some(last));
+        last <= recorded.zxid
+            && (is_at_end || is_after_election)
             && recorded.digest.is_some()
             && recorded.digest == position.digest
     };

@@ -5,7 +5,7 @@ use oxkeeper_backup::replay::{ReplayOptions, tree_at};
 use oxkeeper_backup::store::MemoryStore;
 use oxkeeper_backup::upload::{Settings, Uploader};
 use oxkeeper_backup::{Catalog, Manifest, Until};
-use oxkeeper_proto::txn::CreateMode;
+use oxkeeper_proto::txn::{CreateMode, Txn};
 use oxkeeper_storage::{Disk, Place};
 
 use crate::member::*;
@@ -213,4 +213,16 @@ fn a_member_without_proof_waits_for_a_claimant_that_finds_a_gap() {
     run_all(&mut [&mut unproven, &mut claimant], &store, 10_000);
     assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
     assert_eq!(manifest(&store, 1).ranges.len(), 2);
+}
+
+#[test]
+fn the_same_epoch_and_digest_prove_nothing_for_a_clone_that_lacks_a_session() {
+    let store = MemoryStore::default();
+    let [mut original, mut clone] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    original.server.commit(Txn::CreateSession { timeout_ms: 4_000 }, true);
+    original.server.enter_epoch(2);
+    original.run(&store, 2_000);
+    assert_eq!(original.uploader.status().zxid, Some(clone.server.last()));
+    clone.run(&store, 2_000);
+    assert_eq!(clone.uploader.status().timeline, None);
 }

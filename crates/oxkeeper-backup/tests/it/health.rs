@@ -297,6 +297,6 @@ fn a_backlog_reaches_a_slow_store_with_several_logs_for_each_manifest() {
     (member.uploader, member.server.writes_snapshots) = (uploader(2), false);
     member.server.write(400);
     member.run(&slow, 3_000);
-    assert_is_current(&store, &member);
+    assert_eq!(tree(&store, Until::End).unwrap().state.digest(), member.server.state.digest());
     assert!(manifest(&store, 1).generation - before < logs.get());
 }
