@@ -296,7 +296,10 @@ fn a_backlog_reaches_a_slow_store_with_several_logs_for_each_manifest() {
     let before = manifest(&store, 1).generation;
     (member.uploader, member.server.writes_snapshots) = (uploader(2), false);
     member.server.write(400);
-    member.run(&slow, 3_000);
+    while manifest(&store, 1).highest_zxid() < member.server.last() {
+        assert!(member.server.now_ms + waited_ms.get() < 300_000);
+        member.server.now_ms += block_on(member.uploader.step(&slow, &mut member.server));
+    }
     assert_eq!(tree(&store, Until::End).unwrap().state.digest(), member.server.state.digest());
     assert!(manifest(&store, 1).generation - before < logs.get());
 }
