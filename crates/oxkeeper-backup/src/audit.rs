@@ -13,6 +13,8 @@ use crate::{Error, Manifest, Store};
 
 /// Maximum number of indexes that one step downloads, so that a step hardly delays an upload.
 const INDEXES_PER_STEP: usize = 4;
+/// While indexes are still unread, the other objects are checked once in this many steps.
+const STEPS_PER_CHECK: u64 = 3;
 /// The number of names that a bucket lists in one request.
 const NAMES_PER_REQUEST: usize = 1_000;
 
@@ -36,6 +38,8 @@ pub async fn missing(
     let chain = Chain { range, snapshot: &range.snapshots[snapshot], end };
     let mut audit = Audit::default();
     loop {
+        // No upload waits here, so the objects are checked only once.
+        audit.steps = 0;
         match audit.step(store, manifest, chain).await {
             Ok(false) => {}
             Ok(true) => return Ok(None),
@@ -50,9 +54,10 @@ pub async fn missing(
 pub(crate) struct Audit {
     /// The entries of the chain's log indexes, which never change, by the name of the index.
     indexes: BTreeMap<String, Vec<Segment>>,
+    steps: u64,
     /// The number of indexes that were downloaded.
     pub downloads: u64,
-    /// The number of list requests that a bucket has needed.
+    /// The number of list requests that a bucket has needed for the last check.
     pub listings: u64,
     /// Whether samples are downloaded. They reveal objects that were truncated or archived, also
     /// in an encrypted backup that the server cannot verify.
@@ -72,13 +77,17 @@ impl Audit {
         manifest: &Manifest,
         chain: Chain<'_>,
     ) -> Result<bool, Error> {
-        let (mut names, unread) = self.known_logs(manifest, chain);
-        for index in unread.iter().take(INDEXES_PER_STEP) {
+        let (mut names, mut unread) = self.known_logs(manifest, chain);
+        for _ in 0..INDEXES_PER_STEP {
+            let Some(index) = unread.first() else { break };
             self.downloads += 1;
-            self.indexes
-                .insert(index.object.path(manifest), children(store, manifest, index).await?);
+            let entries = children(store, manifest, index).await?;
+            self.indexes.insert(index.object.path(manifest), entries);
+            (names, unread) = self.known_logs(manifest, chain);
         }
-        if !unread.is_empty() {
+        // On a slow store the indexes can take long, so the known objects are checked meanwhile.
+        self.steps += 1;
+        if !unread.is_empty() && !self.steps.is_multiple_of(STEPS_PER_CHECK) {
             return Ok(false);
         }
         self.indexes.retain(|name, _| names.contains_key(name));
@@ -89,6 +98,7 @@ impl Audit {
         }
         let folder_of = |name: &String| Some(name.rsplit_once('/')?.0.to_owned());
         let folders: BTreeSet<String> = names.keys().filter_map(folder_of).collect();
+        self.listings = 0;
         for folder in folders {
             let listed = store.list(&folder).await?.objects;
             self.listings += (1 + listed.len() / NAMES_PER_REQUEST) as u64;
@@ -100,7 +110,7 @@ impl Audit {
         for name in names.into_keys() {
             store.get(&name).await?;
         }
-        Ok(true)
+        Ok(unread.is_empty())
     }
 
     /// Downloads the next few of `objects` in parallel, and compares their checksums.

@@ -88,7 +88,6 @@ impl Audits {
             _ => (listings + downloads).max(MIN_INTERVALS),
         };
         schedule.due_ms = schedule.due_ms.max(began_ms + intervals * settings.interval_ms);
-        schedule.audit.listings = 0;
         let has_finding = schedule.finding.is_some();
         if is_newest {
             self.has_result |= result.is_ok();

@@ -103,7 +103,13 @@ impl World<'_> {
         let select = |until| catalog.select(store, Some(timeline), until);
         let restore = |point: Point<'_>| {
             let tree = tree_at(store, point, ReplayOptions::default())?;
-            Ok(self.compare_restored(uploads, (side, manifest), &tree.state, point.zxid))
+            // An election changes no tree, and a clone's election may have chosen the same epoch.
+            let is_claimed_state = point.zxid.counter() == 0
+                && !uploads.seen.timelines[&manifest.id].writers.contains(&Side::Clone)
+                && zxid < point.zxid
+                && self.checks.clients.history.between(zxid.0, point.zxid.0).is_empty();
+            let at = if side == Side::Clone && is_claimed_state { zxid } else { point.zxid };
+            Ok(self.compare_restored(uploads, (side, manifest), &tree.state, at))
         };
         let point = select(Until::Time(time_ms));
         let warned = match (&point, side) {
