@@ -63,6 +63,10 @@ pub(super) struct Timeline {
     compared: Option<((u64, u64), u64)>,
     /// The different epochs of this server and of a live uploader, and when they were first seen.
     other_epoch: Option<([Option<Epoch>; 2], u64)>,
+    /// The server's last zxid, and when it has reached that. A member that is cut off commits nothing.
+    last_commit: (Zxid, u64),
+    /// The end at which a live uploader has stayed although this server is further, and since when.
+    stalled: Option<(Zxid, u64)>,
     standby: Standby,
 }
 
@@ -112,6 +116,9 @@ impl Uploader {
     ) -> Result<Next, Error> {
         let now_ms = source.mono_ms();
         let (patience_ms, interval_ms) = (self.patience_ms(Some(view)), self.settings.interval_ms);
+        if timeline.last_commit.0 != view.position.committed {
+            timeline.last_commit = (view.position.committed, now_ms);
+        }
         let silence_ms = 2 * self.settings.heartbeat_ms();
         if !timeline.is_active {
             timeline.standby.committed(now_ms, view.position.committed, &timeline.manifest);
@@ -223,7 +230,11 @@ impl Uploader {
         let silence_ms = timeline.standby.silence_ms(now_ms);
         let is_lagging = match timeline.proven {
             Some(_) => silence_ms < 2 * heartbeat_ms,
-            None => is_kin && end.epoch() == committed.epoch() && silence_ms < heartbeat_ms,
+            None => {
+                is_kin
+                    && (end.epoch() == committed.epoch() || timeline.last_commit.1 <= since_ms)
+                    && silence_ms < heartbeat_ms
+            }
         };
         let limit_ms = if is_lagging { 10 * heartbeat_ms } else { self.settings.stuck_ms() };
         let is_lost = alone || now_ms >= since_ms + limit_ms;
@@ -360,12 +371,24 @@ impl Uploader {
         if view.position.alone {
             return origin.is_none_or(|origin| origin.site.directory != view.site.directory);
         }
+        // A clone can have elected a leader for the same epoch. Its writes are then never uploaded.
+        let end = timeline.manifest.highest_zxid();
+        let is_stalled =
+            end < view.position.committed && timeline.manifest.snapshot_since.is_none();
+        timeline.stalled.take_if(|(earlier, _)| *earlier != end || !is_stalled);
+        let limit_ms = 2 * self.settings.heartbeat_ms() + self.slow_round_ms;
+        if is_stalled && timeline.stalled.get_or_insert((end, now_ms)).1 + limit_ms <= now_ms {
+            return true;
+        }
         let epochs = [view.epoch(), uploader_epoch(&timeline.manifest)];
         if origin.is_none() && epochs[1].is_none() {
             return false;
         }
         timeline.other_epoch.take_if(|(earlier, _)| *earlier != epochs);
         let (_, since_ms) = *timeline.other_epoch.get_or_insert((epochs, now_ms));
-        epochs[0] != epochs[1] && since_ms + self.settings.stuck_ms() + self.slow_round_ms <= now_ms
+        let may_be_cut_off = epochs[0] < epochs[1] && timeline.last_commit.1 <= since_ms;
+        epochs[0] != epochs[1]
+            && !may_be_cut_off
+            && since_ms + self.settings.stuck_ms() + self.slow_round_ms <= now_ms
     }
 }

@@ -162,7 +162,8 @@ fn has_same_tree<D: Disk>(disk: &D, view: &View, kinship: Kinship, range: &Range
             && recorded.digest == position.digest
     };
     let began_empty = is_same && view.ensemble.as_ref().is_some_and(|ensemble| ensemble.founded);
-    range.recorded.is_some_and(has_digest) || began_empty && range.end.through <= Zxid::new(1, 0)
+    range.recorded.is_some_and(has_digest)
+        || began_empty && range.end.last.counter() == 0 && range.end.through <= Zxid::new(1, 0)
 }
 
 /// Whether `range` consists of a snapshot with the same zxid and uncompressed length as a local file.

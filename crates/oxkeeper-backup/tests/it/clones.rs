@@ -226,3 +226,16 @@ fn the_same_epoch_and_digest_prove_nothing_for_a_clone_that_lacks_a_session() {
     clone.run(&store, 2_000);
     assert_eq!(clone.uploader.status().timeline, None);
 }
+
+#[test]
+fn a_member_that_is_cut_off_in_an_old_epoch_begins_no_timeline() {
+    let store = MemoryStore::default();
+    let [mut cut_off, mut other] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    other.work(&store, 8, 1);
+    cut_off.server.now_ms = other.server.now_ms;
+    for _ in 0..40 {
+        other.server.write(1);
+        run_all(&mut [&mut cut_off, &mut other], &store, 1_000);
+    }
+    assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
+}

@@ -13,6 +13,8 @@ use crate::world::World;
 
 /// After this many intervals of undisturbed uploads, a clone must have seen that production lives.
 const STEADY_INTERVALS: u64 = 14;
+/// A backup that has a backlog must advance within this many rounds.
+const PROGRESS_ROUNDS: u64 = 60;
 
 /// Whether a range of `manifest` includes the state after `zxid`.
 pub(super) fn holds(manifest: &Manifest, zxid: Zxid) -> bool {
@@ -81,10 +83,17 @@ impl World<'_> {
                 self.check_takeover(uploads, &manifest)?;
             }
         }
+        // A slow store gets as long as it needs for a backlog, provided that the backlog shrinks.
+        if uploads.limits.latency_us > 0 && known.manifest.highest_zxid() < manifest.highest_zxid()
+        {
+            self.plan.give_up =
+                self.plan.give_up.max(self.now + PROGRESS_ROUNDS * uploads.round_us());
+        }
         let known = uploads.seen.timelines.get_mut(&manifest.id).expect("it was found above");
         known.writers.extend(uploads_to_it.then_some(Side::of(actor)));
         known.is_pruned |= prunes;
-        if is_next {
+        // A generation that was deleted from outside can be written again with other contents.
+        if known.manifest.generation <= manifest.generation {
             known.manifest = manifest;
         }
         Ok(())

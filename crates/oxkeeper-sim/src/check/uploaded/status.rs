@@ -117,7 +117,12 @@ impl World<'_> {
             _ => None,
         };
         let by_zxid = || select(Until::Zxid(zxid)).and_then(restore);
+        let is_doubted = self.faults.clock_jumped
+            && point.as_ref().is_ok_and(|it| it.range.clock.doubt(time_ms, it.zxid).is_some());
         let (restored, outcome) = match point.and_then(restore) {
+            Ok(Err(_)) if side == Side::Clone && is_doubted => {
+                (by_zxid(), "other state selected with a warning")
+            }
             Err(Refusal::Outside { .. }) if has_expired => (by_zxid(), PRUNED),
             Err(refusal) if self.may_refuse_time(uploads, &refusal) => {
                 (by_zxid(), "ambiguous time restored by zxid")
