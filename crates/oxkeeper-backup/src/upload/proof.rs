@@ -70,6 +70,7 @@ impl Proof {
             let has_left_ensemble = view.position.alone && origin.epoch.is_some();
             has_left_ensemble && origin.site.directory != view.site.directory
                 || origin.site.is_separate_from(&view.site)
+                    && !origin.site.members.iter().any(|it| view.seen_members.contains(it))
         });
         if kinship == Kinship::Foreign || is_separate {
             return Proof::Different;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use oxkeeper_proto::{Epoch, Zxid};
+use oxkeeper_proto::Zxid;
 
 use super::clock::ClockWatch;
 use super::follow::Timeline;
@@ -61,7 +61,7 @@ pub struct Uploader {
     pub(super) health: Health,
     pub(super) status: Status,
     pub(super) problems: Problems,
-    first_epoch: Option<Epoch>,
+    last_view: Option<View>,
     /// No request is made before this time, after a failure.
     retry_ms: u64,
     /// The refusals of the store that have been logged.
@@ -112,7 +112,7 @@ impl Uploader {
             conflicts: Conflicts::default(),
             error: None,
             health: Health::default(),
-            first_epoch: None,
+            last_view: None,
             logged: Refusals::default(),
             rejected: BTreeSet::new(),
             lost_races: 0,
@@ -146,9 +146,9 @@ impl Uploader {
         if began_ms < self.retry_ms {
             return pause_ms;
         }
-        let (view, result) = match View::of(source, self.first_epoch) {
+        let (view, result) = match View::of(source, self.last_view.as_ref()) {
             Ok(view) => {
-                self.first_epoch = view.as_ref().map(|view| view.first_epoch).or(self.first_epoch);
+                self.last_view = view.clone().or(self.last_view.take());
                 let result = self.work(store, source, view.as_ref()).await;
                 (view, result)
             }

@@ -239,3 +239,13 @@ fn a_member_that_is_cut_off_in_an_old_epoch_begins_no_timeline() {
     }
     assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);
 }
+
+#[test]
+fn a_reconfiguration_that_replaces_every_address_keeps_the_timeline() {
+    let store = MemoryStore::default();
+    let [_, mut member] = original_and_copy(&store, false, ["zk:2888"; 2]);
+    member.run(&store, 200);
+    member.server.site.members = vec!["new:2888".to_owned()];
+    member.work(&store, 10, 1);
+    assert_holds(&store, 1, &member);
+}
