@@ -33,13 +33,8 @@ struct Server {
 impl Server {
     fn start(mode: u8) -> Server {
         let settings = ClientPortSettings {
-            server: 1,
-            tick_ms: 2000,
-            min_session_timeout_ms: 4000,
-            max_session_timeout_ms: 40_000,
-            auth: Default::default(),
             limits: LimitSettings { large_threshold: 500, ..LimitSettings::default() },
-            activity: true,
+            ..Default::default()
         };
         let config = ReplicaConfig {
             prepare: PrepareSettings { extended_types: mode & 4 != 0, ..Default::default() },

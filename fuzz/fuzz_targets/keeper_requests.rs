@@ -19,7 +19,9 @@ use oxkeeper_state::State;
 use oxkeeper_state::auth::AuthSettings;
 use oxkeeper_state::prepare::{Prepare, PrepareSettings, Prepared, WriteRequest, keeper_outcome};
 use oxkeeper_state::reply::put_reply;
-use oxkeeper_state::serve::{Dialect, KeeperStream, ReadCall, ReadContext, Served, StreamLimits};
+use oxkeeper_state::serve::{
+    Dialect, KeeperStream, MultiReadLimits, ReadCall, ReadContext, Served, StreamLimits,
+};
 use oxkeeper_state::watch::WatchTable;
 use parking_lot::Mutex;
 
@@ -80,13 +82,14 @@ fuzz_target!(|data: &[u8]| {
     while !pieces.0.is_empty() {
         let (op, session, work) = (pieces.int(), pieces.byte(), pieces.byte());
         let Some(body) = pieces.piece() else { break };
+        let max_response_bytes = if mode & 0x20 == 0 { 1 << 20 } else { 200 };
         let context = ReadContext {
             watcher: session.into(),
             session: session.into(),
             // Only odd sessions are authenticated, so that ACLs refuse some requests.
             ids: &all_ids[..usize::from(session & 1)],
             settings: &auth,
-            reply_limit: if mode & 0x20 == 0 { 1 << 20 } else { 200 },
+            limits: MultiReadLimits { max_ops: 1000, max_response_bytes },
             reads: &(),
         };
         match READS.iter().any(|read| read.code() == op) {
@@ -106,11 +109,11 @@ fuzz_target!(|data: &[u8]| {
 impl<'a> Server<'a> {
     fn read(&mut self, op: i32, body: &'a [u8], context: &ReadContext<'a>, work: usize) {
         let (state, watches, header) = (&self.state, &self.watches, RequestHeader { xid: 1, op });
-        let call = ReadCall { state, watches, header, body, context, max_ops: 1000 };
+        let call = ReadCall { state, watches, header, body, context };
         let (mut whole, mut bounded) = (Vec::new(), Vec::new());
-        assert_eq!(call.serve_in(Dialect::Keeper, usize::MAX, &mut whole).0, Served::Done);
+        assert_eq!(call.serve(Dialect::Keeper, usize::MAX, &mut whole).0, Served::Done);
         assert_eq!(whole[..4], (whole.len() as u32 - 4).to_be_bytes());
-        match call.serve_in(Dialect::Keeper, work, &mut bounded).0 {
+        match call.serve(Dialect::Keeper, work, &mut bounded).0 {
             Served::Done => assert_eq!(bounded, whole),
             served => assert_eq!((served, bounded.len()), (Served::TooCostly, 0)),
         }
@@ -126,7 +129,7 @@ impl<'a> Server<'a> {
         let (state, watches) = (&self.state, &self.watches);
         self.reading.retain_mut(|reading| {
             let Reading { header, body, context, work, .. } = *reading;
-            let call = ReadCall { state, watches, header, body, context: &context, max_ops: 1000 };
+            let call = ReadCall { state, watches, header, body, context: &context };
             let part = reading.read.step(&call, work).expect("the state was not replaced");
             reading.reply.extend(part.bytes);
             if part.is_last {

@@ -14,7 +14,7 @@ use oxkeeper_proto::txn::Payload;
 use oxkeeper_proto::{OpCode, Zxid};
 use oxkeeper_state::State;
 use oxkeeper_state::prepare::{
-    Prepare, PrepareSettings, Prepared, WriteRequest, containers_to_reap, parses,
+    Prepare, PrepareSettings, Prepared, ReapSearch, WriteRequest, parses,
 };
 use oxkeeper_state::reply::put_reply;
 
@@ -59,7 +59,9 @@ fuzz_target!(|data: &[u8]| {
     while !proposed.is_empty() {
         apply_oldest(&mut state, &mut prepare, &mut proposed);
     }
-    let _ = containers_to_reap(&state, 1 << 40, 1, true);
+    let reap =
+        PrepareSettings { reap_never_used_ms: 1, extended_types: true, ..Default::default() };
+    let _ = ReapSearch::begin(&state, 1 << 40, &reap).page(&state, usize::MAX);
     reload(&state);
 });
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::quorum::Notification;
-use oxkeeper_replica::{Client, Input, KeeperSettings, Now, Output, Replica};
+use oxkeeper_replica::{Client, Input, Now, Output, Replica};
 use oxkeeper_zab::{
     CloseReason, DiskRequest, ElectionRequest, Failover, LinkId, LogRead, Membership, PortRequest,
 };
@@ -121,11 +121,6 @@ impl Node {
     /// Replaces the default [`Failover`] of an ensemble member. Call it before the first event.
     pub fn set_failover(&mut self, failover: Failover) {
         self.replica.set_failover(failover);
-    }
-
-    /// See [`Replica::set_keeper_settings`].
-    pub fn set_keeper_settings(&mut self, settings: KeeperSettings) {
-        self.replica.set_keeper_settings(settings);
     }
 
     /// The server as a value.

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Input, Shared};
 use oxkeeper_storage::{
-    CompleteSnapshot, Disk, DiskError, EpochFiles, LogOptions, MarkSync, Purged, Purger, Roll,
-    RollPolicy, StorageError, Synced, TxnLog, identity,
+    CompleteSnapshot, Disk, EpochFiles, LogOptions, MarkSync, Purger, Roll, RollPolicy,
+    StorageError, Synced, TxnLog, identity,
 };
 use oxkeeper_zab::{DiskRequest, Input as Z, Lineage};
 
@@ -32,11 +32,6 @@ pub enum Op<D: Disk> {
     },
     /// Take a snapshot that has everything up to here, soon.
     Snapshot,
-    /// Remove what no start would need. Later appends wait for it, which [`Store::purger`] avoids.
-    Purge {
-        /// `autopurge.snapRetainCount`.
-        retain: usize,
-    },
 }
 
 /// What the queue gives back, at once.
@@ -61,8 +56,6 @@ pub enum Done<D: Disk> {
     },
     /// A reload.
     Reached(Milestone),
-    /// A purge has ended.
-    Purged(Result<Purged, DiskError>),
 }
 
 /// Settings of the log and of snapshots.
@@ -268,15 +261,6 @@ impl<D: Disk> Store<D> {
                     true => self.snapshot_wanted = true,
                     false => self.begin_snapshot(done),
                 }
-                Ok(())
-            }
-            Op::Purge { retain } => {
-                let purged = match oxkeeper_storage::purge(&self.disk, retain) {
-                    // A file that cannot be read or removed is in nobody's way until the next purge.
-                    Err(StorageError::Disk(error)) if !error.op.starts_with("sync") => Err(error),
-                    purged => Ok(purged?),
-                };
-                done(Done::Purged(purged));
                 Ok(())
             }
         }

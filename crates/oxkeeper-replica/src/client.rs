@@ -323,7 +323,7 @@ impl Client {
         let held_ms =
             inner.throttled_since_ms.take().map_or(0, |since_ms| now_us / 1000 - since_ms);
         let too_late = limit_ms > 0 && held_ms > limit_ms;
-        let turn = &mut Turn::of_task(shared.flow_limits());
+        let turn = &mut Turn::of_task(&shared.settings.flow);
         if inner.pending.is_deferred() {
             inner.drain_in_turn(self, shared, &state, now_us, turn);
         }
@@ -444,7 +444,7 @@ impl Client {
         inner.phase = ConnectionPhase::Closing;
         inner.unfinished = None;
         let long_request = inner.long_request.take();
-        let limits = *shared.flow_limits();
+        let limits = shared.settings.flow;
         shared.admission.cancel(&limits, &mut inner.ticket);
         let reservation = inner.pending.abandon(shared);
         if reservation.bytes() > 0 {
@@ -604,7 +604,7 @@ impl Client {
 ///
 /// It takes the id because a [`Client`] that is kept also keeps the capacity of its last requests.
 pub fn remove_some_watches(shared: &Shared, connection: WatcherId) -> bool {
-    let max_paths = (shared.flow_limits().turn_work / work::WATCH).max(1);
+    let max_paths = (shared.settings.flow.turn_work / work::WATCH).max(1);
     shared.watches.lock().unregister_some(connection, max_paths)
 }
 

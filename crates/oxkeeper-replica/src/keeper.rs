@@ -55,18 +55,15 @@ impl KeeperSettings {
     }
 }
 
-/// The settings of a server that was given none.
-pub(crate) static DEFAULT: KeeperSettings = KeeperSettings {
-    enabled: true,
-    availability_zone: String::new(),
-    max_read_ops: None,
-    max_response_bytes: None,
-    advertises_remove_recursive: false,
-};
-
 impl Default for KeeperSettings {
     fn default() -> KeeperSettings {
-        DEFAULT.clone()
+        KeeperSettings {
+            enabled: true,
+            availability_zone: String::new(),
+            max_read_ops: None,
+            max_response_bytes: None,
+            advertises_remove_recursive: false,
+        }
     }
 }
 
@@ -95,7 +92,7 @@ impl SystemPath {
             keeper::AVAILABILITY_ZONE => SystemPath::AvailabilityZone,
             _ => return None,
         };
-        let is_offered = shared.keeper_settings().enabled;
+        let is_offered = shared.settings.keeper.enabled;
         (is_offered && state.tree.lookup(keeper::ROOT).is_none()).then_some(found)
     }
 
@@ -106,7 +103,7 @@ impl SystemPath {
                 let features = shared.keeper_features();
                 let flags = match xid {
                     keeper::ALL_FEATURES_XID => features,
-                    _ => shared.keeper_settings().advertised(features),
+                    _ => shared.settings.keeper.advertised(features),
                 };
                 (flags.data().to_vec(), features)
             }
@@ -118,7 +115,7 @@ impl SystemPath {
                 (limit.to_string().into_bytes(), Features::NONE)
             }
             SystemPath::AvailabilityZone => {
-                (shared.keeper_settings().availability_zone.clone().into_bytes(), Features::NONE)
+                (shared.settings.keeper.availability_zone.clone().into_bytes(), Features::NONE)
             }
         }
     }

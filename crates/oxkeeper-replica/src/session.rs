@@ -213,18 +213,11 @@ impl SessionTracker {
     /// Sessions whose time is up at `now_ms`; they are closing from here on. `heard_ms` tells when a
     /// locally connected client was last heard: such sessions are filed again instead, which spares
     /// the requests themselves any bookkeeping.
-    pub fn expired(
-        &mut self,
-        now_ms: u64,
-        heard_ms: impl Fn(Due) -> Option<u64>,
-    ) -> Vec<SessionId> {
-        self.expired_within(now_ms, usize::MAX, heard_ms, |_| 0)
-    }
-
-    /// As [`Self::expired`], but stops when `budget` is used up; the rest is due a millisecond
+    ///
+    /// It stops when `budget` is used up; the rest is due a millisecond
     /// later. Checking a session costs 1. One that has expired costs more, and 1 for each of its
     /// `ephemerals`.
-    pub fn expired_within(
+    pub fn expired(
         &mut self,
         now_ms: u64,
         mut budget: usize,
@@ -284,9 +277,9 @@ mod tests {
     fn a_silent_session_expires_within_one_tick_after_its_timeout_not_sooner() {
         let mut tracker = SessionTracker::new(1000);
         tracker.insert(1, 5000, None, 300);
-        assert!(tracker.expired(5300, |_| None).is_empty());
+        assert!(tracker.expired(5300, usize::MAX, |_| None, |_| 0).is_empty());
         assert_eq!(tracker.next_deadline(), Some(6000));
-        assert_eq!(tracker.expired(6000, |_| None), [1]);
+        assert_eq!(tracker.expired(6000, usize::MAX, |_| None, |_| 0), [1]);
         assert!(!tracker.touch(1, None, 6000), "a closing session cannot be revived");
     }
 
@@ -294,9 +287,9 @@ mod tests {
     fn a_client_heard_since_is_filed_again() {
         let mut tracker = SessionTracker::new(1000);
         tracker.insert(1, 5000, None, 0);
-        assert!(tracker.expired(6000, |_| Some(2500)).is_empty());
+        assert!(tracker.expired(6000, usize::MAX, |_| Some(2500), |_| 0).is_empty());
         assert_eq!(tracker.next_deadline(), Some(8000));
-        assert_eq!(tracker.expired(8000, |_| Some(2500)), [1]);
+        assert_eq!(tracker.expired(8000, usize::MAX, |_| Some(2500), |_| 0), [1]);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! What connection tasks and the replica task both see.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
 
 use oxkeeper_proto::keeper::Features;
 use oxkeeper_state::State;
@@ -13,7 +13,7 @@ use crate::activity::Activity;
 use crate::admission::Admission;
 use crate::client::budget::OutputBudget;
 use crate::client::statistics::{FrameSizes, Lengths};
-use crate::keeper::{self, KeeperSettings};
+use crate::keeper::KeeperSettings;
 use crate::lease::Lease;
 use crate::limits::{ConnectionThrottle, FlowLimits, LimitSettings};
 use crate::meters::Meters;
@@ -35,6 +35,30 @@ pub struct ClientPortSettings {
     pub limits: LimitSettings,
     /// `oxkeeper.activity`: is the use of the tree counted by namespace?
     pub activity: bool,
+    /// Limits of the back-pressure. Tests lower them, to reach them with small requests.
+    pub flow: FlowLimits,
+    /// Bounds on one step of reaping and of session expiry. Tests lower them too.
+    pub maintenance: MaintenanceLimits,
+    /// Settings of ClickHouse Keeper's extensions.
+    pub keeper: KeeperSettings,
+}
+
+/// The settings of a standalone server with `tickTime=2000`.
+impl Default for ClientPortSettings {
+    fn default() -> Self {
+        ClientPortSettings {
+            server: 1,
+            tick_ms: 2000,
+            min_session_timeout_ms: 4000,
+            max_session_timeout_ms: 40_000,
+            auth: AuthSettings::default(),
+            limits: LimitSettings::DEFAULT,
+            activity: true,
+            flow: FlowLimits::DEFAULT,
+            maintenance: MaintenanceLimits::DEFAULT,
+            keeper: KeeperSettings::default(),
+        }
+    }
 }
 
 /// Bounds on the work that the replica does on its own account in one step. What is left continues
@@ -200,9 +224,6 @@ pub struct Shared {
     outstanding: AtomicI64,
     /// Bounds the bytes of writes and syncs in flight.
     pub(crate) admission: Arc<Admission>,
-    flow_limits: OnceLock<FlowLimits>,
-    maintenance_limits: OnceLock<MaintenanceLimits>,
-    keeper_settings: OnceLock<KeeperSettings>,
     /// Whether the leader is this server, or one that serves ClickHouse Keeper's writes. It changes
     /// only under the write lock.
     leader_serves_keeper_writes: AtomicBool,
@@ -218,7 +239,16 @@ pub struct Shared {
 
 impl Shared {
     /// A server that is not serving yet. `seed` places watches in memory; clients should not know it.
+    ///
+    /// # Panics
+    ///
+    /// If `flow.server_bytes`, or a maintenance limit other than `close_at_once`, is 0.
     pub fn new(state: State, settings: ClientPortSettings, seed: u64) -> Self {
+        let step = settings.maintenance;
+        let work =
+            [step.reap_search, step.reap_deletions, step.expiry_checks, step.close_deletions];
+        assert!(!work.contains(&0), "a limit of 0 would allow no progress");
+        assert!(settings.flow.server_bytes > 0, "a limit of 0 bytes would admit no request");
         let stats = Stats::default();
         stats.reset();
         Shared {
@@ -237,9 +267,6 @@ impl Shared {
             ending: AtomicBool::new(false),
             outstanding: AtomicI64::new(0),
             admission: Arc::default(),
-            flow_limits: OnceLock::new(),
-            maintenance_limits: OnceLock::new(),
-            keeper_settings: OnceLock::new(),
             leader_serves_keeper_writes: AtomicBool::new(false),
             closes_finish: AtomicBool::new(false),
             large_bytes: AtomicI64::new(0),
@@ -247,54 +274,10 @@ impl Shared {
         }
     }
 
-    /// The limits of the back-pressure by bytes.
-    pub fn flow_limits(&self) -> &FlowLimits {
-        self.flow_limits.get().unwrap_or(&FlowLimits::DEFAULT)
-    }
-
-    /// Replaces [`FlowLimits::DEFAULT`], so that tests reach the limits with small requests. Call
-    /// it before the first connection.
-    ///
-    /// # Panics
-    ///
-    /// If it is called twice, or if `server_bytes` is 0.
-    pub fn set_flow_limits(&self, limits: FlowLimits) {
-        assert!(limits.server_bytes > 0, "a limit of 0 bytes would admit no request");
-        self.flow_limits.set(limits).expect("the flow limits are set once");
-    }
-
-    /// The bounds on one step of reaping and of session expiry.
-    pub fn maintenance_limits(&self) -> &MaintenanceLimits {
-        self.maintenance_limits.get().unwrap_or(&MaintenanceLimits::DEFAULT)
-    }
-
-    /// Replaces [`MaintenanceLimits::DEFAULT`], so that tests reach the limits with little data.
-    ///
-    /// # Panics
-    ///
-    /// If it is called twice, or if a limit other than `close_at_once` is 0.
-    pub fn set_maintenance_limits(&self, limits: MaintenanceLimits) {
-        let MaintenanceLimits {
-            reap_search, reap_deletions, expiry_checks, close_deletions, ..
-        } = limits;
-        let least = reap_search.min(reap_deletions).min(expiry_checks).min(close_deletions);
-        assert!(least > 0, "a limit of 0 would allow no progress");
-        self.maintenance_limits.set(limits).expect("the maintenance limits are set once");
-    }
-
-    /// The settings of ClickHouse Keeper's extensions.
-    pub fn keeper_settings(&self) -> &KeeperSettings {
-        self.keeper_settings.get().unwrap_or(&keeper::DEFAULT)
-    }
-
-    pub(crate) fn set_keeper_settings(&self, settings: KeeperSettings) {
-        self.keeper_settings.set(settings).expect("the settings of the extensions are set once");
-    }
-
     /// The features of ClickHouse Keeper that a new connection is offered now.
     pub fn keeper_features(&self) -> Features {
         match self.leader_serves_keeper_writes.load(Ordering::Relaxed) {
-            _ if !self.keeper_settings().enabled => Features::NONE,
+            _ if !self.settings.keeper.enabled => Features::NONE,
             true => Features::ALL,
             false => Features::READS,
         }

@@ -282,9 +282,6 @@ impl World<'_> {
         let Started { shared, mut node, store, epochs } =
             oxkeeper_node::start(disk, loaded, settings, self.clocks_of_next(server))?;
         node.set_failover(self.plan.features.failover(server, self.plan.tick_ms));
-        node.set_keeper_settings(self.plan.features.keeper_settings(server));
-        shared.set_flow_limits(self.plan.features.flow_limits);
-        shared.set_maintenance_limits(self.plan.work.maintenance);
         let queue = Queue::new(store)?;
         self.servers[server].incarnation += 1;
         self.servers[server].durable = last.max(Zxid::ZERO);
@@ -347,6 +344,9 @@ impl World<'_> {
             },
             activity: true,
             limits: self.plan.features.limits.clone(),
+            flow: self.plan.features.flow_limits,
+            maintenance: self.plan.work.maintenance,
+            keeper: self.plan.features.keeper_settings(server),
         }
     }
 

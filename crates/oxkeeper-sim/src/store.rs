@@ -98,7 +98,6 @@ fn phase(op: &Op<FuseDisk>) -> Phase {
         Op::Request(DiskRequest::Reload) => Phase::Reload,
         Op::Request(_) => Phase::Epoch,
         Op::Publish { .. } | Op::Snapshot => Phase::Publication,
-        Op::Purge { .. } => Phase::Purge,
     }
 }
 
@@ -348,11 +347,7 @@ impl World<'_> {
                 let committed = self.checks.clients.history.is_state(zxid.0);
                 self.servers[server].trust.misleading |= !committed;
             }
-            Done::Synced(_)
-            | Done::SnapshotBegun
-            | Done::Outdated
-            | Done::Reached(_)
-            | Done::Purged(_) => {}
+            Done::Synced(_) | Done::SnapshotBegun | Done::Outdated | Done::Reached(_) => {}
         }
     }
 

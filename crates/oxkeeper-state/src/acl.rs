@@ -12,10 +12,6 @@ use oxkeeper_proto::{Encode, ErrorCode};
 use crate::auth::{AuthSettings, Provider};
 use crate::x500;
 
-/// Longest encoded list that [`expand`] accepts, in bytes. A server does not use this limit: it
-/// passes the space that is left in the transaction to [`expand_within`].
-pub const MAX_ACL_BYTES: usize = oxkeeper_proto::jute::DEFAULT_MAX_BUFFER;
-
 /// Does `acl` grant at least one of `wanted` (bits of [`perms`]) to someone with these identities?
 /// An empty list grants everything.
 pub fn permits(settings: &AuthSettings, acl: &[Acl], wanted: i32, ids: &[Id]) -> bool {
@@ -115,18 +111,9 @@ fn parse_ip(text: &str) -> Option<IpAddr> {
 /// Checks the list of a create or setACL and expands it to what is stored.
 ///
 /// Exact duplicates go, `auth` becomes one entry per authenticating identity of the requester.
-/// Errors: `InvalidAcl`, also beyond [`MAX_ACL_BYTES`]; `MarshallingError` for a null id where the
-/// scheme needs one.
+/// Returns `None` as soon as the encoded entries exceed `max_bytes`.
+/// Errors: `InvalidAcl`, or `MarshallingError` for a null id where the scheme needs one.
 pub fn expand(
-    settings: &AuthSettings,
-    entries: Option<&[AclEntry<'_>]>,
-    ids: &[Id],
-) -> Result<Vec<Acl>, ErrorCode> {
-    expand_within(settings, entries, ids, MAX_ACL_BYTES)?.ok_or(ErrorCode::InvalidAcl)
-}
-
-/// Like [`expand`], but returns `None` as soon as the encoded entries exceed `max_bytes`.
-pub fn expand_within(
     settings: &AuthSettings,
     entries: Option<&[AclEntry<'_>]>,
     ids: &[Id],
@@ -258,7 +245,8 @@ mod tests {
     }
 
     fn expand_one(scheme: &'static str, id: Option<&'static str>) -> Result<Vec<Acl>, ErrorCode> {
-        expand(&AuthSettings::default(), Some(&[entry(31, scheme, id)]), &[])
+        expand(&AuthSettings::default(), Some(&[entry(31, scheme, id)]), &[], 1 << 20)
+            .map(Option::unwrap)
     }
 
     #[test]
@@ -326,10 +314,13 @@ mod tests {
     #[test]
     fn invalid_lists_are_refused() {
         let settings = AuthSettings::default();
-        assert_eq!(expand(&settings, None, &[]), Err(ErrorCode::InvalidAcl));
-        assert_eq!(expand(&settings, Some(&[]), &[]), Err(ErrorCode::InvalidAcl));
+        assert_eq!(expand(&settings, None, &[], 1 << 20), Err(ErrorCode::InvalidAcl));
+        assert_eq!(expand(&settings, Some(&[]), &[], 1 << 20), Err(ErrorCode::InvalidAcl));
         let null_scheme = AclEntry { perms: 31, scheme: None, id: Some("x".into()) };
-        assert_eq!(expand(&settings, Some(&[null_scheme]), &[]), Err(ErrorCode::InvalidAcl));
+        assert_eq!(
+            expand(&settings, Some(&[null_scheme]), &[], 1 << 20),
+            Err(ErrorCode::InvalidAcl)
+        );
         for (scheme, id) in [
             ("world", "someone"),
             ("digest", "a:"),
@@ -384,8 +375,11 @@ mod tests {
             Acl { perms: perms::READ, id: eve },
             Acl::new(31, "world", "anyone"),
         ];
-        assert_eq!(expand(&settings, Some(&list), &ids), Ok(expected));
-        assert_eq!(expand(&settings, Some(&list), &[ip("10.0.0.1")]), Err(ErrorCode::InvalidAcl));
+        assert_eq!(expand(&settings, Some(&list), &ids, 1 << 20), Ok(Some(expected)));
+        assert_eq!(
+            expand(&settings, Some(&list), &[ip("10.0.0.1")], 1 << 20),
+            Err(ErrorCode::InvalidAcl)
+        );
     }
 
     #[test]
@@ -394,12 +388,12 @@ mod tests {
         let world = || entry(1, "world", Some("anyone"));
         let digest = || entry(31, "digest", Some("u:hash"));
         let list = [world(), digest(), world(), digest()];
-        let acl = expand(&settings, Some(&list), &[]).unwrap();
+        let acl = expand(&settings, Some(&list), &[], 1 << 20).unwrap().unwrap();
         assert_eq!(acl, [Acl::new(1, "world", "anyone"), Acl::new(31, "digest", "u:hash")]);
 
         let mut long: Vec<_> = (0..40).map(|bits| entry(bits, "world", Some("anyone"))).collect();
         long.extend(long.clone());
-        assert_eq!(expand(&settings, Some(&long), &[]).unwrap().len(), 40);
+        assert_eq!(expand(&settings, Some(&long), &[], 1 << 20).unwrap().unwrap().len(), 40);
 
         let list_for = |ids: &[Id]| {
             let mut out = Vec::new();
@@ -416,7 +410,10 @@ mod tests {
         let ids: Vec<Id> = (0..1000).map(|n| Id::new("digest", format!("u{n}:hash"))).collect();
         let list: Vec<_> = (0..1000).map(|bits| entry(bits, "auth", None)).collect();
         let settings = AuthSettings::default();
-        assert_eq!(expand(&settings, Some(&list), &ids), Err(ErrorCode::InvalidAcl));
-        assert_eq!(expand(&settings, Some(&list[..10]), &ids).unwrap().len(), 10_000);
+        assert_eq!(expand(&settings, Some(&list), &ids, 1 << 20), Ok(None));
+        assert_eq!(
+            expand(&settings, Some(&list[..10]), &ids, 1 << 20).unwrap().unwrap().len(),
+            10_000
+        );
     }
 }

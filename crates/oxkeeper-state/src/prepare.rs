@@ -38,7 +38,7 @@ pub use keeper_results::keeper_outcome;
 use overlay::Overlay;
 use parse::{Operation, parse};
 pub use parse::{makes_ephemeral, parses};
-pub use reap::{ReapSearch, containers_to_reap};
+pub use reap::ReapSearch;
 pub use reconfig::{Members, may_change_members};
 use size::Size;
 
@@ -173,7 +173,8 @@ impl Prepare {
     }
 
     /// Changes a rule; holds for requests prepared from here on.
-    pub fn settings_mut(&mut self) -> &mut PrepareSettings {
+    #[cfg(test)]
+    fn settings_mut(&mut self) -> &mut PrepareSettings {
         &mut self.settings
     }
 

@@ -57,40 +57,10 @@ pub struct ReadContext<'a> {
     pub ids: &'a [Id],
     /// Schemes, super user, `skipACL`.
     pub settings: &'a AuthSettings,
-    /// Maximum size of the data and the child names in the reply to one multiRead, in bytes.
-    pub reply_limit: usize,
+    /// Limits of one multiRead, and of a list with data.
+    pub limits: MultiReadLimits,
     /// Is told what was read.
     pub reads: &'a dyn Reads,
-}
-
-/// Answers a read: appends the notifications it makes (setWatches only) and exactly one reply, whose
-/// zxid is the state's last.
-///
-/// An operation that is no read is answered with -6 and zxid -1; the caller should not ask, and must
-/// close the connection.
-pub fn serve(
-    state: &State,
-    watches: &Mutex<WatchTable>,
-    request: RequestHeader,
-    body: &[u8],
-    context: &ReadContext<'_>,
-    out: &mut Vec<u8>,
-) {
-    let max_ops = MultiReadLimits::default().max_ops;
-    serve_with_max_ops(state, watches, request, body, context, max_ops, out);
-}
-
-/// Like [`serve`], with another [`MultiReadLimits::max_ops`] than the default.
-pub fn serve_with_max_ops(
-    state: &State,
-    watches: &Mutex<WatchTable>,
-    request: RequestHeader,
-    body: &[u8],
-    context: &ReadContext<'_>,
-    max_ops: i64,
-    out: &mut Vec<u8>,
-) {
-    ReadCall { state, watches, header: request, body, context, max_ops }.serve(usize::MAX, out);
 }
 
 /// One read, and everything that it is answered from.
@@ -106,8 +76,6 @@ pub struct ReadCall<'a> {
     pub body: &'a [u8],
     /// The connection that reads.
     pub context: &'a ReadContext<'a>,
-    /// [`MultiReadLimits::max_ops`].
-    pub max_ops: i64,
 }
 
 /// How far [`ReadCall::serve`] has come.
@@ -122,13 +90,12 @@ pub enum Served {
 }
 
 impl ReadCall<'_> {
-    /// Like [`serve`], but for about `limit` units of [`work`] at most. Also returns the work done.
-    pub fn serve(&self, limit: usize, out: &mut Vec<u8>) -> (Served, usize) {
-        self.serve_in(Dialect::ZooKeeper, limit, out)
-    }
-
-    /// Like [`Self::serve`], for a connection that speaks `dialect`.
-    pub fn serve_in(&self, dialect: Dialect, limit: usize, out: &mut Vec<u8>) -> (Served, usize) {
+    /// Answers the read within about `limit` units of [`work`], and also returns the work done.
+    /// Appends the notifications of a setWatches, and one reply with the state's last zxid.
+    ///
+    /// An operation that is no read in `dialect` is answered with -6 and zxid -1. The caller must
+    /// then close the connection.
+    pub fn serve(&self, dialect: Dialect, limit: usize, out: &mut Vec<u8>) -> (Served, usize) {
         let is = |op: OpCode| self.header.op == op.code();
         if is(OpCode::SetWatches) || is(OpCode::SetWatches2) {
             return self.resume(WatchesPosition::default(), limit, out);
@@ -163,11 +130,6 @@ impl ReadCall<'_> {
     }
 }
 
-/// Is this operation answered by [`serve`]?
-pub fn is_read(op: OpCode) -> bool {
-    op.is_read()
-}
-
 /// Appends a reply frame; an error leaves the header alone.
 fn put_reply(
     out: &mut Vec<u8>,
@@ -197,7 +159,6 @@ struct Read<'a> {
     state: &'a State,
     watches: &'a Mutex<WatchTable>,
     context: &'a ReadContext<'a>,
-    max_ops: i64,
     /// The work done so far, and how much is allowed.
     work: Cell<usize>,
     limit: Cell<usize>,
@@ -213,12 +174,11 @@ struct Read<'a> {
 
 impl<'a> Read<'a> {
     fn new(call: &ReadCall<'a>, limit: usize) -> Read<'a> {
-        let ReadCall { state, watches, context, max_ops, .. } = *call;
+        let ReadCall { state, watches, context, .. } = *call;
         Read {
             state,
             watches,
             context,
-            max_ops,
             work: Cell::new(0),
             limit: Cell::new(limit),
             too_costly: Cell::new(false),

@@ -135,7 +135,7 @@ pub const MUTATIONS: &[Mutation] = &[
         edits: &[edit(
             ATTEMPT,
             "entries, ids, self.size.left())?;\n",
-            "entries, ids, self.size.left().min(acl::MAX_ACL_BYTES.saturating_sub(self.size.used())))?;\n",
+            "entries, ids, self.size.left().min(oxkeeper_proto::jute::DEFAULT_MAX_BUFFER.saturating_sub(self.size.used())))?;\n",
         )],
         blind: &[],
         test: Test(

@@ -179,12 +179,17 @@ fn with_snapshots(disk: &MemDisk) -> Started<MemDisk> {
     server
 }
 
+fn purge(server: &Started<MemDisk>) {
+    let mut job = server.store.purger().job(3);
+    while job.step(1).unwrap() == PurgeStep::More {}
+}
+
 #[test]
-fn a_purge_waits_for_its_turn_and_keeps_what_a_start_needs() {
+fn a_purge_keeps_the_files_that_a_start_needs() {
     let disk = MemDisk::new("d");
-    let mut server = with_snapshots(&disk);
+    let server = with_snapshots(&disk);
     let before = names(&disk, "snapshot.").len();
-    run(&mut server, vec![Op::Purge { retain: 3 }]).unwrap();
+    purge(&server);
     assert!(before > 3, "{before}");
     assert_eq!(names(&disk, "snapshot.").len(), 3);
     drop(server);
@@ -198,8 +203,9 @@ fn a_purge_decides_by_what_is_there_when_its_turn_comes() {
     let disk = MemDisk::new("d");
     let mut server = with_snapshots(&disk);
     let cut = Op::Request(DiskRequest::Truncate(Zxid::new(0, 13)));
-    let ops = vec![Op::Purge { retain: 3 }, cut, Op::Purge { retain: 3 }];
-    run(&mut server, ops).unwrap();
+    purge(&server);
+    run(&mut server, vec![cut]).unwrap();
+    purge(&server);
     drop(server);
     // The cut would have needed an older snapshot, which is gone: it was refused.
     let loaded = load_state(&disk, &store_settings().load, &|_| {}).unwrap();

@@ -105,7 +105,7 @@ impl Totals {
             self.in_flight -= 1;
             self.parts -= request.parts();
             request.release_large_bytes(shared);
-            shared.admission.release(shared.flow_limits(), request.reservation());
+            shared.admission.release(&shared.settings.flow, request.reservation());
         }
     }
 }

@@ -162,7 +162,7 @@ impl Inner {
             let out = out.frames();
             let before = out.len();
             let (served, work) = match from {
-                None => call.serve_in(dialect, limit, out),
+                None => call.serve(dialect, limit, out),
                 Some(position) => call.resume(position, limit, out),
             };
             turn.spend(work);
@@ -182,18 +182,17 @@ impl Inner {
         with: impl FnOnce(&ReadCall<'_>, &mut Outgoing) -> T,
     ) -> T {
         let ReadRequest { client, shared, state, header, body } = request;
-        let multi_read = shared.keeper_settings().read_limits(self.dialect(), header.op);
+        let multi_read = shared.settings.keeper.read_limits(self.dialect(), header.op);
         let multi_read = multi_read.unwrap_or(shared.settings.limits.multi_read);
         let context = &ReadContext {
             watcher: client.id,
             session: client.session(),
             ids: &self.ids,
             settings: &shared.settings.auth,
-            reply_limit: multi_read.reply_limit(),
+            limits: multi_read,
             reads: &CountReads(&shared.activity, &self.read),
         };
-        let (watches, max_ops) = (&shared.watches, multi_read.max_ops);
-        with(&ReadCall { state, watches, header, body, context, max_ops }, &mut self.out)
+        with(&ReadCall { state, watches: &shared.watches, header, body, context }, &mut self.out)
     }
 
     /// Begins a long read, unless it must wait for others or for the budget for output. Both wake
@@ -270,7 +269,7 @@ impl Inner {
     pub(super) fn release_stalled_read(&mut self, shared: &Shared) {
         let Some(unfinished) = self.unfinished.as_deref() else { return };
         let is_queued = matches!(unfinished, Unfinished::Queued(_));
-        if self.is_closing() || is_queued && self.out.is_full(shared.flow_limits()) {
+        if self.is_closing() || is_queued && self.out.is_full(&shared.settings.flow) {
             self.unfinished = None;
         }
     }

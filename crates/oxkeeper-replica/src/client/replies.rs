@@ -143,7 +143,7 @@ impl Inner {
 
     /// Like [`Self::drain_in_turn`], in a short turn of its own.
     pub(super) fn drain(&mut self, client: &Client, shared: &Shared, state: &State, now_us: u64) {
-        let turn = &mut Turn::of_replica(shared.flow_limits());
+        let turn = &mut Turn::of_replica(&shared.settings.flow);
         self.drain_in_turn(client, shared, state, now_us, turn);
     }
 
@@ -157,7 +157,7 @@ impl Inner {
         now_us: u64,
         turn: &mut Turn,
     ) {
-        let limits = shared.flow_limits();
+        let limits = &shared.settings.flow;
         let mut together = Together::default();
         self.pending.resume(shared);
         while !self.is_closing() && !self.pending.is_empty() {
@@ -215,7 +215,7 @@ impl Inner {
                 }
             }
             Pending::Read { header, body, expected, .. } => {
-                let was_full = self.out.is_full(shared.flow_limits());
+                let was_full = self.out.is_full(&shared.settings.flow);
                 let read = ReadRequest { client, shared, state, header, body: &body };
                 if state.is_deleting_ephemerals() && read.waits_for_close() {
                     tracing::info!(

@@ -60,7 +60,7 @@ impl Batch<'_> {
         let max_buffer = self.shared.settings.limits.max_buffer;
         let received = inner.stats.received;
         let mut progress = Progress::default();
-        let flow = self.shared.flow_limits();
+        let flow = &self.shared.settings.flow;
         let mut keeps_ticket = false;
         while progress.close.is_none() {
             if let Some(paused) = self.must_pause(inner) {
@@ -142,7 +142,7 @@ impl Batch<'_> {
         // The identities travel to the leader with every request.
         let ids: usize = inner.ids.iter().map(|id| id.scheme.len() + id.id.len()).sum();
         self.reservation = self.shared.admission.reserve(
-            self.shared.flow_limits(),
+            &self.shared.settings.flow,
             frame.len() + ids + REQUEST_OVERHEAD,
             inner.pending.bytes(),
             &mut inner.ticket,
@@ -158,7 +158,7 @@ impl Batch<'_> {
     /// `Some(true)`: wait for a wake-up before taking another frame. `Some(false)`: never take one.
     fn must_pause(&self, inner: &mut Inner) -> Option<bool> {
         let limits = &self.shared.settings.limits;
-        let flow = self.shared.flow_limits();
+        let flow = &self.shared.settings.flow;
         let outstanding = self.shared.outstanding();
         match inner.phase {
             ConnectionPhase::Connecting => Some(true),

@@ -33,7 +33,7 @@ impl Inner {
     ) -> bool {
         let (shared, dialect) = (request.shared, self.dialect());
         let limits = StreamLimits {
-            whole_bytes: shared.flow_limits().output_bytes.saturating_mul(WHOLE_REPLY_OUTPUTS),
+            whole_bytes: shared.settings.flow.output_bytes.saturating_mul(WHOLE_REPLY_OUTPUTS),
             recursive_bytes: shared.settings.limits.multi_read.reply_limit(),
         };
         let read = self.with_call(request, |call, _| KeeperStream::begin(dialect, call, limits));

@@ -42,21 +42,9 @@ impl Connection for Busy {
     }
 }
 
-fn settings() -> ClientPortSettings {
-    ClientPortSettings {
-        server: 1,
-        tick_ms: 2000,
-        min_session_timeout_ms: 4000,
-        max_session_timeout_ms: 40_000,
-        auth: Default::default(),
-        activity: true,
-        limits: Default::default(),
-    }
-}
-
 fn wakes_after_a_write(input: Vec<u8>) -> usize {
     let busy = Arc::new(Busy {
-        shared: Shared::new(State::new(1), settings(), 1),
+        shared: Shared::new(State::new(1), ClientPortSettings::default(), 1),
         client: OnceLock::new(),
         input,
         wakes: AtomicUsize::new(0),
@@ -96,7 +84,7 @@ impl Connection for Idle {
 
 /// A connection with a session, to a server with a node `/a` of 600,000 bytes.
 fn connected() -> (Shared, Arc<Client>) {
-    connected_to(settings())
+    connected_to(ClientPortSettings::default())
 }
 
 fn connected_to(settings: ClientPortSettings) -> (Shared, Arc<Client>) {
@@ -133,7 +121,7 @@ fn request(frames: &mut Vec<u8>, xid: i32, op: OpCode, body: impl FnOnce(&mut Ve
 #[test]
 #[expect(clippy::disallowed_methods, reason = "it is about two threads")]
 fn a_login_does_not_stop_the_replica() {
-    let mut settings = settings();
+    let mut settings = ClientPortSettings::default();
     settings.auth.sasl_logins = true;
     let (shared, client) = connected_to(settings);
     let mut frame = Vec::new();

@@ -557,9 +557,9 @@ impl Replica {
                 None => self.leases.timeout_start_ms(&due, self.shared.settings.tick_ms),
             },
         };
-        let budget = self.shared.maintenance_limits().expiry_checks;
+        let budget = self.shared.settings.maintenance.expiry_checks;
         let ephemerals = |session| self.shared.state.read().ephemerals_count_of(session);
-        for session in self.tracker.expired_within(now.mono_ms, budget, heard, ephemerals) {
+        for session in self.tracker.expired(now.mono_ms, budget, heard, ephemerals) {
             tracing::info!(
                 session = format_args!("{session:#x}"),
                 "A session expired, because its client sent nothing within the session timeout"

@@ -100,7 +100,7 @@ impl Replica {
     ) -> Option<Proposal> {
         let state = self.shared.state.read();
         let ephemerals = state.ephemerals_count_of(session);
-        if ephemerals <= self.shared.maintenance_limits().close_at_once
+        if ephemerals <= self.shared.settings.maintenance.close_at_once
             || state.session(session).is_none()
             || state.is_ending(session)
             || self.prepare.is_closing(session)
@@ -195,7 +195,7 @@ impl Replica {
     /// Whether the work ends a session with ephemerals, and must wait until earlier closes are done.
     /// Many sessions that close together would otherwise pause the server like one large session.
     pub(super) fn exceeds_close_limits(&self, work: &Work) -> bool {
-        let close_at_once = self.shared.maintenance_limits().close_at_once;
+        let close_at_once = self.shared.settings.maintenance.close_at_once;
         let max_ephemerals = match self.closes.at_once {
             Some((_, in_flight)) if close_at_once / IN_FLIGHT_DIVISOR < in_flight => 0,
             _ if MAX_ENDING_SESSIONS <= self.closes.sessions.len() => close_at_once,
@@ -271,7 +271,7 @@ impl Replica {
             self.close_session_for(now, session, cxid, out);
             return Some(now.mono_ms + 1);
         };
-        let max = self.shared.maintenance_limits().close_deletions.saturating_mul(factor);
+        let max = self.shared.settings.maintenance.close_deletions.saturating_mul(factor);
         let state = self.shared.state.read();
         let step = self.prepare.continue_close(&state, (session, cursor), max, zxid, now.wall_ms);
         drop(state);

@@ -6,22 +6,9 @@
 
 use oxkeeper_proto::keeper::Features;
 
-use super::{Mode, Replica};
-use crate::keeper::KeeperSettings;
+use super::Replica;
 
 impl Replica {
-    /// Replaces the default [`KeeperSettings`]. Call it before the first input and connection.
-    ///
-    /// # Panics
-    ///
-    /// If it is called twice.
-    pub fn set_keeper_settings(&mut self, settings: KeeperSettings) {
-        if let Mode::Ensemble(zab) = &mut self.mode {
-            zab.set_keeper_writes(settings.enabled);
-        }
-        self.shared.set_keeper_settings(settings);
-    }
-
     /// Adapts the feature flags to the role that begins.
     pub(super) fn update_keeper_offer(&mut self, leading: bool) {
         let served = leading || self.zab().is_some_and(|zab| zab.leader_serves_keeper_writes());

@@ -84,8 +84,8 @@ impl Replica {
     pub(super) fn expire_local_sessions(&mut self, now: Now) {
         let sessions = &self.sessions;
         let heard = |due: Due| sessions.get(&due.session).map(|client| client.heard_ms());
-        let budget = self.shared.maintenance_limits().expiry_checks;
-        for session in self.local.expired_within(now.mono_ms, budget, heard, |_| 0) {
+        let budget = self.shared.settings.maintenance.expiry_checks;
+        for session in self.local.expired(now.mono_ms, budget, heard, |_| 0) {
             tracing::info!(
                 session = format_args!("{session:#x}"),
                 "A local session expired, because its client sent nothing within the session \

@@ -56,7 +56,7 @@ impl Replica {
             self.next_reap_ms = now.mono_ms + self.shared.settings.tick_ms;
             return;
         }
-        let limits = *self.shared.maintenance_limits();
+        let limits = self.shared.settings.maintenance;
         self.find_candidates(now, &limits);
         self.delete_candidates(now, &limits, out);
         self.next_reap_ms = if !self.proposes() {

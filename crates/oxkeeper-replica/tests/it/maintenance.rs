@@ -38,9 +38,7 @@ impl Server {
             tick_ms: 1000,
             min_session_timeout_ms: 2000,
             max_session_timeout_ms: 20_000,
-            auth: Default::default(),
-            activity: true,
-            limits: Default::default(),
+            ..Default::default()
         };
         let config = ReplicaConfig {
             prepare: PrepareSettings { extended_types: true, ..Default::default() },

@@ -419,7 +419,6 @@ impl Answers {
                 }
             }
             Done::Reached(milestone) => self.timer.reached(milestone),
-            Done::Purged(result) => purge::log_result(result),
         }
     }
 

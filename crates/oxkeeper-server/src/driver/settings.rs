@@ -6,7 +6,10 @@ use std::time::Duration;
 use oxkeeper_node::{LoadSettings, NodeSettings, SnapshotSettings, StoreSettings};
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
-use oxkeeper_replica::{Audit, ClientPortSettings, EnsembleRules, NewSessions, ReplicaConfig};
+use oxkeeper_replica::shared::MaintenanceLimits;
+use oxkeeper_replica::{
+    Audit, ClientPortSettings, EnsembleRules, FlowLimits, NewSessions, ReplicaConfig,
+};
 use oxkeeper_state::prepare::PrepareSettings;
 use oxkeeper_state::{Options, OwnerRules};
 use oxkeeper_storage::{LoadOptions, LogOptions, OnLostTail};
@@ -134,6 +137,9 @@ fn client_port_settings(config: &ServerConfig) -> ClientPortSettings {
         auth: config.security.auth.clone(),
         activity: config.activity,
         limits: config.clients.limits.clone(),
+        flow: FlowLimits::DEFAULT,
+        maintenance: MaintenanceLimits::DEFAULT,
+        keeper: config.keeper.clone(),
     }
 }
 

@@ -439,7 +439,7 @@ impl ServerView for View<'_> {
         if is_hidden {
             Features::NONE
         } else {
-            shared.keeper_settings().advertised(shared.keeper_features())
+            shared.settings.keeper.advertised(shared.keeper_features())
         }
     }
 

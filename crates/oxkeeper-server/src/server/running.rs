@@ -190,7 +190,6 @@ impl Prepared {
         if let Some(quorum) = &config.quorum {
             node.set_failover(quorum.failover);
         }
-        node.set_keeper_settings(config.keeper.clone());
         let mailbox = Arc::new(Mailbox::default());
         let (election, peers) =
             join_ensemble(resources, &config, &transports, &load, &mailbox, founding)?.unzip();

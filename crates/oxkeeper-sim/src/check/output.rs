@@ -7,7 +7,6 @@ use std::collections::VecDeque;
 
 use oxkeeper_proto::OpCode;
 use oxkeeper_proto::client::XID_NOTIFICATION;
-use oxkeeper_state::serve::is_read;
 
 use crate::violation::{Rule, Violation};
 
@@ -66,7 +65,7 @@ impl Replies {
             }
             match self.unanswered.pop_front() {
                 Some(OpCode::GetData) => (bytes, last) = (bytes + last, frame.len()),
-                Some(op) if is_read(op) => {}
+                Some(op) if op.is_read() => {}
                 _ => (bytes, last) = (0, 0),
             }
         }

@@ -99,7 +99,7 @@ impl Attempt<'_> {
         entries: Option<&[AclEntry<'_>]>,
     ) -> Result<Vec<Acl>, ErrorCode> {
         let (auth, ids) = (&self.settings.auth, self.request.ids);
-        let expanded = acl::expand_within(auth, entries, ids, self.size.left())?;
+        let expanded = acl::expand(auth, entries, ids, self.size.left())?;
         expanded.ok_or_else(|| self.size.refuse(Excess::Acl))
     }
 

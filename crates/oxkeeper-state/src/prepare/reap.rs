@@ -86,16 +86,3 @@ impl ReapSearch {
             && is_due(state.tree.owner_kind(node), &stat, self.began_ms, self.never_used_ms)
     }
 }
-
-/// Returns the sorted paths that a whole [`ReapSearch`] finds. `now_ms` is the leader's wall clock,
-/// and the other arguments are as in [`PrepareSettings`].
-pub fn containers_to_reap(
-    state: &State,
-    now_ms: i64,
-    never_used_ms: i64,
-    extended_types: bool,
-) -> Vec<String> {
-    let settings =
-        PrepareSettings { reap_never_used_ms: never_used_ms, extended_types, ..Default::default() };
-    ReapSearch::begin(state, now_ms, &settings).page(state, usize::MAX).items
-}

@@ -69,7 +69,8 @@ pub(super) fn has_reply_limit(op: i32) -> bool {
 impl Read<'_> {
     /// The bytes of names, stats and data that the reply to `op` may have.
     fn max_payload(&self, op: OpCode) -> usize {
-        let limit = if has_reply_limit(op.code()) { self.context.reply_limit } else { usize::MAX };
+        let limit =
+            if has_reply_limit(op.code()) { self.context.limits.reply_limit() } else { usize::MAX };
         limit.min(MAX_REPLY_BYTES)
     }
 
@@ -131,7 +132,7 @@ impl Read<'_> {
             self.spend(work::REQUEST);
             self.afford(0)?;
             reads.push(decode_read(kind, r)?);
-            if exceeds(reads.len(), self.max_ops) {
+            if exceeds(reads.len(), self.context.limits.max_ops) {
                 return Err(ErrorCode::BadArguments);
             }
         }

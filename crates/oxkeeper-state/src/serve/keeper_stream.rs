@@ -131,7 +131,7 @@ impl KeeperStream {
         }
         let (view, acls) = (self.view.clone(), self.acls.clone());
         let is_limited = has_reply_limit(call.header.op);
-        let max_payload = if is_limited { call.context.reply_limit } else { usize::MAX };
+        let max_payload = if is_limited { call.context.limits.reply_limit() } else { usize::MAX };
         let mut step = ListStep {
             state: call.state,
             view: &mut view.lock(),
@@ -172,7 +172,7 @@ impl KeeperStream {
             } else {
                 match (self.next_read(call, step)?, self.pass) {
                     (None, _) => part.is_last = self.end_pass(call, step),
-                    (Some(read), Pass::Check) => self.check(&read, call.max_ops)?,
+                    (Some(read), Pass::Check) => self.check(&read, call.context.limits.max_ops)?,
                     (Some(read), Pass::Watch) => self.watch(&read, call, step, part),
                     (Some(read), _) => self.results.put(&read, step, call.context.reads)?,
                 }

@@ -108,7 +108,7 @@ impl LongRead {
             gaps.clear();
         }
         let is_limited = has_reply_limit(call.header.op);
-        let max_payload = if is_limited { call.context.reply_limit } else { usize::MAX };
+        let max_payload = if is_limited { call.context.limits.reply_limit() } else { usize::MAX };
         let bulk: usize = gaps.iter().map(|gap| 4 + estimate(call.state, gap)).sum();
         let estimate = outline.len() + bulk.min(max_payload).min(MAX_ESTIMATE);
         LongRead {

@@ -38,7 +38,7 @@ impl MultiReadLimits {
     pub const DEFAULT: MultiReadLimits =
         MultiReadLimits { max_ops: 1000, max_response_bytes: 64 << 20 };
 
-    /// [`Self::max_response_bytes`] as a [`super::ReadContext::reply_limit`].
+    /// [`Self::max_response_bytes`] as a size, which is `usize::MAX` if there is no limit.
     pub fn reply_limit(&self) -> usize {
         let limit = usize::try_from(self.max_response_bytes).ok();
         limit.filter(|limit| 0 < *limit).unwrap_or(usize::MAX)
@@ -131,8 +131,7 @@ impl Read<'_> {
         r: &mut Reader<'_>,
         out: &mut Vec<u8>,
     ) -> Result<(), ErrorCode> {
-        let max_response_bytes = i64::try_from(self.context.reply_limit).unwrap_or(i64::MAX);
-        let limits = MultiReadLimits { max_ops: self.max_ops, max_response_bytes };
+        let limits = self.context.limits;
         let (before, mut payload) = (out.len(), 0);
         let parts = limits.parse(r)?;
         if self.limit.get() < usize::MAX {

@@ -72,12 +72,13 @@ impl World {
             session: SESSION,
             ids: &self.ids,
             settings: &self.settings,
-            reply_limit: self.multi_read.reply_limit(),
+            limits: self.multi_read,
             reads: &(),
         };
         let mut out = b"before".to_vec();
-        let (header, max_ops) = (RequestHeader { xid, op }, self.multi_read.max_ops);
-        serve_with_max_ops(&self.state, &self.watches, header, body, &context, max_ops, &mut out);
+        let (state, watches, header) = (&self.state, &self.watches, RequestHeader { xid, op });
+        let call = ReadCall { state, watches, header, body, context: &context };
+        call.serve(Dialect::ZooKeeper, usize::MAX, &mut out);
         assert_eq!(&out[..6], b"before", "output is only appended");
         out.split_off(6)
     }

@@ -8,10 +8,8 @@ use oxkeeper_node::{
 };
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::quorum::Notification;
-use oxkeeper_replica::limits::LimitSettings;
 use oxkeeper_replica::{Client, Now};
 use oxkeeper_state::Options;
-use oxkeeper_state::auth::AuthSettings;
 use oxkeeper_state::prepare::PrepareSettings;
 use oxkeeper_storage::{Compression, Disk, LoadOptions, LogOptions, MemDisk, Place};
 use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership};
@@ -40,15 +38,7 @@ pub fn server(disk: &MemDisk, zab: Option<oxkeeper_zab::Config>) -> Started<MemD
     let loaded = load_state(disk, &store_settings().load, &|_| {}).unwrap();
     let settings = NodeSettings {
         store: store_settings(),
-        clients: oxkeeper_replica::ClientPortSettings {
-            server: 1,
-            tick_ms: 2000,
-            min_session_timeout_ms: 4000,
-            max_session_timeout_ms: 40_000,
-            auth: AuthSettings::default(),
-            activity: true,
-            limits: LimitSettings::default(),
-        },
+        clients: oxkeeper_replica::ClientPortSettings::default(),
         replica: oxkeeper_replica::ReplicaConfig {
             prepare: PrepareSettings::default(),
             reap_interval_ms: 60_000,

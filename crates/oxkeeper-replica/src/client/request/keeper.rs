@@ -67,7 +67,7 @@ impl Batch<'_> {
 
     #[inline]
     fn keeper_handshake(&self, inner: &Inner, frame: &[u8]) -> Option<Handshake> {
-        let is_due = inner.phase == ConnectionPhase::New && self.shared.keeper_settings().enabled;
+        let is_due = inner.phase == ConnectionPhase::New && self.shared.settings.keeper.enabled;
         is_due.then(|| Handshake::of(frame)).flatten()
     }
 
@@ -135,7 +135,7 @@ impl Batch<'_> {
     ) -> (OpCode, WriteCost) {
         let may_extend = op == OpCode::Multi && inner.features == Features::ALL;
         let extended = if may_extend { OpCode::KeeperMulti } else { op };
-        let enough = self.shared.flow_limits().turn_work / work::REQUEST;
+        let enough = self.shared.settings.flow.turn_work / work::REQUEST;
         let cost = WriteCost::of(&self.state.tree, extended, body, enough);
         self.turn.spend(cost.znodes.min(enough));
         (if cost.uses_keeper { extended } else { op }, cost)

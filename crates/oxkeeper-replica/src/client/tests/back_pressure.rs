@@ -108,9 +108,7 @@ impl Peer {
 }
 
 fn small_server() -> Shared {
-    let (shared, _) = connected();
-    shared.set_flow_limits(SMALL);
-    shared
+    connected_to(ClientPortSettings { flow: SMALL, ..Default::default() }).0
 }
 
 pub(super) fn set_data(shared: &Shared, bytes: usize) {
@@ -198,9 +196,9 @@ fn a_connection_with_full_output_passes_its_turn_on() {
 
 #[test]
 fn large_reads_behind_a_write_are_answered_as_the_client_reads() {
-    let (shared, _) = connected();
     // Only the output limits the reads here, and not the end of a turn.
-    shared.set_flow_limits(FlowLimits { turn_work: usize::MAX / 2, ..FlowLimits::DEFAULT });
+    let flow = FlowLimits { turn_work: usize::MAX / 2, ..FlowLimits::DEFAULT };
+    let (shared, _) = connected_to(ClientPortSettings { flow, ..Default::default() });
     let mut peer = Peer::new(&shared, 2);
     peer.send(1, OpCode::SetData, 0).send(900, OpCode::GetData, 0).run(&shared);
     peer.complete(&shared, 1);

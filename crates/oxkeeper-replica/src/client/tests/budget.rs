@@ -6,21 +6,19 @@ use oxkeeper_state::serve::MultiReadLimits;
 
 use super::back_pressure::{Peer, set_data};
 use super::*;
-use crate::limits::FlowLimits;
 
 /// The size of `/a`.
 const NODE: usize = 600_000;
 
 /// A server whose budget is exhausted by two replies of three times [`NODE`].
 fn server() -> Shared {
-    let mut settings = settings();
+    let mut settings = ClientPortSettings::default();
     settings.limits.unsent_output_bytes = 4 * NODE;
     settings.limits.multi_read =
         MultiReadLimits { max_ops: 9, max_response_bytes: 3 * NODE as i64 };
-    let (shared, _) = connected_to(settings);
     // No read is answered in steps.
-    shared.set_flow_limits(FlowLimits { turn_work: usize::MAX / 2, ..FlowLimits::DEFAULT });
-    shared
+    settings.flow.turn_work = usize::MAX / 2;
+    connected_to(settings).0
 }
 
 fn multi_read(peer: &mut Peer, reads: usize) -> &mut Peer {

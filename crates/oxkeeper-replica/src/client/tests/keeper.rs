@@ -77,7 +77,7 @@ fn only_keepers_multi_read_may_be_longer_than_jute_maxbuffer() {
 
 #[test]
 fn a_small_multi_read_is_answered_while_unread_replies_exhaust_the_budget() {
-    let mut settings = settings();
+    let mut settings = ClientPortSettings::default();
     settings.limits.unsent_output_bytes = 1 << 20;
     let (shared, _) = connected_to(settings);
     let ask = |id, op: OpCode, reads| {

@@ -14,8 +14,8 @@ const NOTIFICATION: i32 = -1;
 
 /// A server on which `/a` has this many children.
 fn server(children: usize) -> Shared {
-    let (shared, _) = connected();
-    shared.set_flow_limits(FlowLimits { turn_work: TURN_WORK, ..FlowLimits::DEFAULT });
+    let flow = FlowLimits { turn_work: TURN_WORK, ..FlowLimits::DEFAULT };
+    let (shared, _) = connected_to(ClientPortSettings { flow, ..Default::default() });
     (0..children).for_each(|n| create(&shared, None, &format!("/a/{n:04}")));
     shared
 }

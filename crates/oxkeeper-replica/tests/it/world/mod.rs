@@ -13,7 +13,6 @@ use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::identity::EnsembleId;
 use oxkeeper_proto::quorum::{Notification, Packet, PacketKind};
 use oxkeeper_proto::{Epochs, ServerId, SessionId, Zxid};
-use oxkeeper_replica::shared::MaintenanceLimits;
 use oxkeeper_replica::{
     Client, ClientPortSettings, EnsembleRules, Input, NewSessions, Now, Output, Replica,
     ReplicaConfig, Service, Shared,
@@ -186,9 +185,7 @@ impl World {
             tick_ms: TICK_MS,
             min_session_timeout_ms: 400,
             max_session_timeout_ms: 100_000,
-            auth: Default::default(),
-            activity: true,
-            limits: Default::default(),
+            ..Default::default()
         };
         let mut config = ReplicaConfig {
             prepare: Default::default(),
@@ -220,11 +217,10 @@ impl World {
         let history = server.disk.history();
         let mut state = disk::tree(&server.disk.log);
         state.set_last_zxid(history.last_zxid);
-        let shared = Arc::new(Shared::new(*state, settings, 1));
         if let Some(close_at_once) = close_at_once {
-            let limits = MaintenanceLimits { close_at_once, ..MaintenanceLimits::DEFAULT };
-            shared.set_maintenance_limits(limits);
+            settings.maintenance.close_at_once = close_at_once;
         }
+        let shared = Arc::new(Shared::new(*state, settings, 1));
         let mut out = Vec::new();
         server.replica = Some(if voters == 0 {
             Replica::solo(shared, config, now, &mut out)
@@ -256,9 +252,6 @@ impl World {
             let epochs = Epochs { accepted: server.disk.accepted, current: server.disk.current };
             Replica::member(shared, config, zab, epochs, history, now, &mut out)
         });
-        if let Some(replica) = &mut server.replica {
-            replica.set_keeper_settings(oxkeeper_replica::KeeperSettings::default());
-        }
         if let Some(replica) = server.replica.as_mut().filter(|_| has_failover) {
             replica.set_failover(Failover { hold_ms: 2_000, leader_timeout_ms: 300 });
         }

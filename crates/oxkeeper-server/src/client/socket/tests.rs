@@ -14,16 +14,7 @@ use crate::net::stream::Stream;
 
 /// A client whose handshake is answered; the answer is its output.
 fn client_with_output() -> Arc<Client> {
-    let settings = ClientPortSettings {
-        server: 1,
-        tick_ms: 2000,
-        min_session_timeout_ms: 4000,
-        max_session_timeout_ms: 40_000,
-        auth: Default::default(),
-        activity: true,
-        limits: Default::default(),
-    };
-    let shared = Arc::new(Shared::new(State::new(1), settings, 1));
+    let shared = Arc::new(Shared::new(State::new(1), ClientPortSettings::default(), 1));
     let config = ReplicaConfig {
         prepare: Default::default(),
         reap_interval_ms: 60_000,

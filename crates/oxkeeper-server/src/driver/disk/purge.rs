@@ -69,7 +69,7 @@ fn run_paced(
 }
 
 /// Logs how a purge has ended.
-pub(super) fn log_result(result: Result<Purged, DiskError>) {
+fn log_result(result: Result<Purged, DiskError>) {
     match result {
         Ok(purged) => tracing::info!(
             target: TARGET,

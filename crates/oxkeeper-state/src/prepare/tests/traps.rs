@@ -7,7 +7,7 @@ use oxkeeper_proto::{Acl, Encode, ErrorCode, OpCode};
 use super::world::*;
 use crate::Outcome;
 use crate::auth::digest_identity;
-use crate::prepare::{PrepareSettings, Prepared, SessionCheck, containers_to_reap, parses};
+use crate::prepare::{PrepareSettings, Prepared, ReapSearch, SessionCheck, parses};
 
 fn failed(code: ErrorCode) -> Outcome {
     Outcome::Failed(code.code())
@@ -750,9 +750,7 @@ fn trap_43_a_container_is_reaped_once_used_and_a_ttl_counts_from_mtime() {
     let mut world = World::new();
     world.run(OpCode::CreateContainer, &create("/c", None, 4));
     world.run(OpCode::CreateTtl, &create_ttl("/t", 5, 1000));
-    let due = |world: &World, after_ms| {
-        containers_to_reap(&world.state, world.time_ms + after_ms, 0, true)
-    };
+    let due = |world: &World, after_ms| to_reap(world, world.time_ms + after_ms, 0, true);
     assert!(due(&world, 0).is_empty(), "never used");
     world.make("/c/x");
     assert!(due(&world, 0).is_empty(), "in use");
@@ -762,7 +760,7 @@ fn trap_43_a_container_is_reaped_once_used_and_a_ttl_counts_from_mtime() {
     world.time_ms += 2000;
     world.run(OpCode::SetData, &set_data("/t", None, -1));
     assert_eq!(due(&world, 900), ["/c"], "setData refreshes mtime");
-    assert_eq!(containers_to_reap(&world.state, i64::MAX, 0, false), ["/c"]);
+    assert_eq!(to_reap(&world, i64::MAX, 0, false), ["/c"]);
 
     // What changed since is found out when the deletion is prepared.
     let reap = |world: &mut World, path: &str| {
@@ -785,9 +783,14 @@ fn never_used_containers_are_reaped_when_that_is_configured() {
     let settings = PrepareSettings { reap_never_used_ms: 500, ..Default::default() };
     let mut world = World::with_settings(settings);
     world.run(OpCode::CreateContainer, &create("/c", None, 4));
-    assert!(containers_to_reap(&world.state, world.time_ms + 400, 500, false).is_empty());
-    assert_eq!(containers_to_reap(&world.state, world.time_ms + 501, 500, false), ["/c"]);
+    assert!(to_reap(&world, world.time_ms + 400, 500, false).is_empty());
+    assert_eq!(to_reap(&world, world.time_ms + 501, 500, false), ["/c"]);
     world.time_ms += 600;
     let body = oxkeeper_proto::Encode::to_bytes(&"/c".to_owned());
     assert!(matches!(world.prepare(0, 20, &body), Prepared::Txn(_)));
+}
+
+fn to_reap(world: &World, now: i64, reap_never_used_ms: i64, extended_types: bool) -> Vec<String> {
+    let settings = PrepareSettings { reap_never_used_ms, extended_types, ..Default::default() };
+    ReapSearch::begin(&world.state, now, &settings).page(&world.state, usize::MAX).items
 }

@@ -8,7 +8,7 @@ use super::*;
 impl World {
     fn keeper_read(&self, op: OpCode, body: &[u8], limit: usize) -> Option<Vec<u8>> {
         let mut out = Vec::new();
-        let serve = |call: &ReadCall<'_>| call.serve_in(Dialect::Keeper, limit, &mut out);
+        let serve = |call: &ReadCall<'_>| call.serve(Dialect::Keeper, limit, &mut out);
         let (served, _) = self.with_call(op, body, serve);
         (served == Served::Done).then_some(out)
     }

@@ -14,12 +14,12 @@ impl World {
             session: SESSION,
             ids: &self.ids,
             settings: &self.settings,
-            reply_limit: self.multi_read.reply_limit(),
+            limits: self.multi_read,
             reads: &(),
         };
-        let (state, watches, max_ops) = (&self.state, &self.watches, self.multi_read.max_ops);
+        let (state, watches) = (&self.state, &self.watches);
         let header = RequestHeader { xid: 9, op: op.code() };
-        with(&ReadCall { state, watches, header, body, context: &context, max_ops })
+        with(&ReadCall { state, watches, header, body, context: &context })
     }
 
     pub(super) fn delete(&mut self, path: &str) {
@@ -84,12 +84,14 @@ fn a_read_that_exceeds_its_limit_gives_up_early_and_has_no_effect() {
     let world = crowded();
     for (op, body) in costly_reads() {
         let mut out = Vec::new();
-        let (served, work) = world.with_call(op, &body, |call| call.serve(50, &mut out));
+        let (served, work) =
+            world.with_call(op, &body, |call| call.serve(Dialect::ZooKeeper, 50, &mut out));
         assert_eq!(served, Served::TooCostly, "{op:?}");
         assert!(work <= 60 && out.is_empty() && world.watches.lock().is_empty(), "{op:?}");
     }
     for (op, body) in costly_reads() {
-        let (served, work) = world.with_call(op, &body, |call| call.serve(5000, &mut Vec::new()));
+        let (served, work) = world
+            .with_call(op, &body, |call| call.serve(Dialect::ZooKeeper, 5000, &mut Vec::new()));
         assert!(served == Served::Done && work >= 100, "{op:?}: {work}");
     }
 }
@@ -104,7 +106,8 @@ fn long_names_and_large_data_count_as_work() {
         (OpCode::MultiRead, multi_read(&[(8, "/")])),
         (OpCode::MultiRead, multi_read(&[(4, "/big")])),
     ] {
-        let (served, _) = world.with_call(op, &body, |call| call.serve(50, &mut Vec::new()));
+        let (served, _) =
+            world.with_call(op, &body, |call| call.serve(Dialect::ZooKeeper, 50, &mut Vec::new()));
         assert_eq!(served, Served::TooCostly);
     }
 }
