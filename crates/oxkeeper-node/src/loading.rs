@@ -50,12 +50,12 @@ pub enum Milestone {
 }
 
 /// A database that tells when its snapshot was complete.
-struct Watched<'a> {
+struct ReportingDatabase<'a> {
     database: StateDatabase,
     snapshot_read: &'a dyn Fn(),
 }
 
-impl SnapshotSink for Watched<'_> {
+impl SnapshotSink for ReportingDatabase<'_> {
     fn session(&mut self, id: i64, timeout_ms: i32) {
         self.database.session(id, timeout_ms);
     }
@@ -77,7 +77,7 @@ impl SnapshotSink for Watched<'_> {
     }
 }
 
-impl Database for Watched<'_> {
+impl Database for ReportingDatabase<'_> {
     fn snapshot_loaded(
         &mut self,
         zxid: Zxid,
@@ -109,7 +109,7 @@ pub fn load_state<D: Disk>(
 ) -> Result<LoadedState, StorageError> {
     reached(Milestone::Begun);
     let snapshot_read = || reached(Milestone::SnapshotRead);
-    let make = || Watched {
+    let make = || ReportingDatabase {
         database: StateDatabase::new(settings.seed, settings.state),
         snapshot_read: &snapshot_read,
     };

@@ -17,10 +17,10 @@ use crate::port::{Port, PortEvent, RoleId};
 use crate::stream::TreeStream;
 
 /// Few proposals under way, few replies: handled at once, without waiting for more.
-pub const FEW: usize = 8;
+pub const LIGHT_LOAD: usize = 8;
 
 /// So many replies are written at once; with more, others share the work.
-const AT_ONCE: usize = 256;
+const MAX_DIRECT_REPLIES: usize = 256;
 
 /// What reaches a node.
 #[derive(Debug)]
@@ -101,7 +101,7 @@ pub struct Node {
     requests: Vec<DiskRequest>,
     clients: Vec<Arc<Client>>,
     notified: Vec<Arc<Client>>,
-    calm: bool,
+    lightly_loaded: bool,
 }
 
 impl Node {
@@ -114,7 +114,7 @@ impl Node {
             requests: Vec::new(),
             clients: Vec::new(),
             notified: Vec::new(),
-            calm: false,
+            lightly_loaded: false,
         }
     }
 
@@ -129,8 +129,8 @@ impl Node {
     }
 
     /// Few proposals are under way: batches would be small anyway.
-    pub fn is_calm(&self) -> bool {
-        self.calm
+    pub fn is_lightly_loaded(&self) -> bool {
+        self.lightly_loaded
     }
 
     /// When [`Node::finish`] must be called at the latest, in monotonic ms.
@@ -163,7 +163,7 @@ impl Node {
             self.replica.on_timeout(now, &mut self.outputs);
         }
         self.replica.finish(now, &mut self.outputs);
-        self.calm = self.replica.outstanding_proposals() <= FEW;
+        self.lightly_loaded = self.replica.outstanding_proposals() <= LIGHT_LOAD;
         self.perform(driver);
     }
 
@@ -173,17 +173,17 @@ impl Node {
             driver.performing(&output);
             match output {
                 Output::Disk(request) => self.requests.push(request),
-                Output::Port(request) => self.at_port(request, driver),
+                Output::Port(request) => self.perform_port(request, driver),
                 Output::Wake(client) => self.clients.push(client),
                 Output::Notify(client) => self.notified.push(client),
-                Output::Election(request) => at_election(request, driver),
+                Output::Election(request) => perform_election(request, driver),
                 Output::ReadLog(read) => driver.read_log(read),
                 Output::Members(members) => driver.members(&members),
             }
         }
         self.outputs = outputs;
         // Somebody waits for a reply; nobody for the COMMITs, as a rule.
-        if self.calm && self.clients.len() <= FEW {
+        if self.lightly_loaded && self.clients.len() <= LIGHT_LOAD {
             self.clients.drain(..).for_each(|client| driver.reply(&client));
         }
         // Proposals leave before the own disk begins, so that all disks work at the same time.
@@ -192,7 +192,9 @@ impl Node {
             driver.disk(&mut self.requests);
         }
         match self.clients.len() {
-            ..=AT_ONCE => self.clients.drain(..).for_each(|client| driver.reply(&client)),
+            ..=MAX_DIRECT_REPLIES => {
+                self.clients.drain(..).for_each(|client| driver.reply(&client))
+            }
             _ => self.clients.drain(..).for_each(|client| driver.reply_later(client)),
         }
         self.notified.drain(..).for_each(|client| driver.reply_later(client));
@@ -200,7 +202,7 @@ impl Node {
         self.port.flush_informs(driver);
     }
 
-    fn at_port(&mut self, request: PortRequest, driver: &mut impl Driver) {
+    fn perform_port(&mut self, request: PortRequest, driver: &mut impl Driver) {
         let Node { replica, port, .. } = self;
         match request {
             PortRequest::ConnectLeader(server) => driver.dial(port.next_role(), server),
@@ -242,7 +244,7 @@ fn ends_role(output: &Output) -> bool {
     matches!(output, Output::Port(PortRequest::CloseLeader | PortRequest::StopListening))
 }
 
-fn at_election(request: ElectionRequest, driver: &mut impl Driver) {
+fn perform_election(request: ElectionRequest, driver: &mut impl Driver) {
     match request {
         ElectionRequest::Notify { to, notification } => driver.notify(to, notification),
         ElectionRequest::Connect => driver.connect_election(),

@@ -78,8 +78,8 @@ impl PortEvent {
     }
 }
 
-/// Most room that proposals find.
-const MOST_USUAL: usize = 1 << 20;
+/// Most next that proposals find.
+const MAX_RESERVED_BYTES: usize = 1 << 20;
 
 /// What several observers are told, in one buffer for all: there may be many of them.
 #[derive(Debug, Default)]
@@ -98,8 +98,8 @@ pub(crate) struct Port {
     ended: bool,
     to_leader: Vec<u8>,
     to_learners: BTreeMap<LinkId, Vec<u8>>,
-    /// Bytes that a learner was told at once lately: proposals find room for as many.
-    usual: usize,
+    /// Bytes that a learner was told at once lately: proposals find next for as many.
+    typical_bytes: usize,
     informs: Informs,
     /// zxid of the SNAP packet whose stream is arriving.
     snap_zxid: Zxid,
@@ -135,9 +135,9 @@ impl Port {
 
     /// Collects a proposal for a learner.
     pub fn propose(&mut self, link: LinkId, proposal: &Proposal, driver: &mut impl Driver) {
-        let usual = self.usual;
+        let typical_bytes = self.typical_bytes;
         let out = self.buffer_of(link, driver);
-        out.reserve(usual.saturating_sub(out.len()));
+        out.reserve(typical_bytes.saturating_sub(out.len()));
         put_payload_packet(out, PacketKind::Proposal, proposal.zxid, &proposal.payload);
     }
 
@@ -186,11 +186,13 @@ impl Port {
     pub fn flush(&mut self, driver: &mut impl Driver) {
         if !self.to_leader.is_empty() {
             // The next ones are about as long.
-            let room = Vec::with_capacity(self.to_leader.len().min(MOST_USUAL / 16));
-            driver.send_to_leader(std::mem::replace(&mut self.to_leader, room));
+            let next = Vec::with_capacity(self.to_leader.len().min(MAX_RESERVED_BYTES / 16));
+            driver.send_to_leader(std::mem::replace(&mut self.to_leader, next));
         }
         while let Some((link, packets)) = self.to_learners.pop_first() {
-            self.usual = packets.len().clamp(self.usual - self.usual / 8, MOST_USUAL);
+            self.typical_bytes = packets
+                .len()
+                .clamp(self.typical_bytes - self.typical_bytes / 8, MAX_RESERVED_BYTES);
             driver.send_to_learner(link, packets);
         }
     }

@@ -34,7 +34,7 @@ pub struct StepSize {
 
 impl StepSize {
     /// Some ten µs under the lock; writes that a disk likes.
-    pub const USUAL: StepSize = StepSize { nodes: 256, bytes: 32 * 1024, chunk: 256 * 1024 };
+    pub const DEFAULT: StepSize = StepSize { nodes: 256, bytes: 32 * 1024, chunk: 256 * 1024 };
 }
 
 /// What a step has come to.
@@ -68,7 +68,7 @@ pub enum Purpose {
     /// To shorten the next start.
     Periodic,
     /// To be the whole history: the tree came from the leader.
-    Adoption,
+    Install,
 }
 
 struct Begun<D: Disk> {
@@ -152,7 +152,7 @@ impl<D: Disk> SnapshotJob<D> {
     /// Writes all of it at once.
     pub fn run(mut self) -> Result<SnapshotStep<D>, StorageError> {
         loop {
-            match self.step(StepSize::USUAL)? {
+            match self.step(StepSize::DEFAULT)? {
                 SnapshotStep::More => {}
                 end => return Ok(end),
             }
@@ -166,7 +166,7 @@ impl<D: Disk> SnapshotJob<D> {
         };
         let create = match self.purpose {
             Purpose::Periodic => SnapshotWriter::create,
-            Purpose::Adoption => SnapshotWriter::create_adopted,
+            Purpose::Install => SnapshotWriter::create_adopted,
         };
         let writer = create(self.disk.clone(), walk.zxid(), self.settings.compression)?;
         let chunk = Vec::with_capacity(size.chunk + 2 * size.bytes);

@@ -191,7 +191,7 @@ impl<D: Disk> Store<D> {
 
     /// Carries out everything in `ops`. Appends that follow each other become durable together; what is
     /// between them waits for those before it.
-    pub fn carry_out(
+    pub fn execute(
         &mut self,
         ops: impl IntoIterator<Item = Op<D>>,
         done: &mut impl FnMut(Done<D>),
@@ -208,7 +208,7 @@ impl<D: Disk> Store<D> {
                     if std::mem::take(&mut appended) {
                         self.sync(done)?;
                     }
-                    self.other(op, done)?;
+                    self.execute_one(op, done)?;
                 }
             }
         }
@@ -231,7 +231,11 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    fn other(&mut self, op: Op<D>, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
+    fn execute_one(
+        &mut self,
+        op: Op<D>,
+        done: &mut impl FnMut(Done<D>),
+    ) -> Result<(), StorageError> {
         match op {
             Op::Request(
                 request @ (DiskRequest::Truncate(_)
@@ -274,7 +278,7 @@ impl<D: Disk> Store<D> {
         let mut answer = |input| done(Done::Input(Input::Zab(input)));
         match request {
             DiskRequest::Append(proposal) => {
-                // Appends are taken together by `carry_out`.
+                // Appends are taken together by `execute`.
                 self.log.append(proposal.zxid, &proposal.payload)?;
                 self.sync(done)?;
             }
@@ -324,7 +328,7 @@ impl<D: Disk> Store<D> {
         self.history.0 += 1;
         self.replacing = false;
         done(Done::SnapshotBegun);
-        let SnapshotStep::Complete(complete) = self.snapshot(Purpose::Adoption).run()? else {
+        let SnapshotStep::Complete(complete) = self.snapshot(Purpose::Install).run()? else {
             panic!("nobody replaces the state while the role waits for its snapshot");
         };
         let (zxid, replaced) = (complete.zxid(), self.log.appended());

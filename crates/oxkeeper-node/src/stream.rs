@@ -6,7 +6,7 @@ use std::sync::Arc;
 use oxkeeper_replica::{Shared, StateId};
 use oxkeeper_state::Walk;
 
-use crate::snapshot::begin_walk;
+use crate::snapshot::{StepSize, begin_walk};
 
 /// What a step has come to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub enum StreamStep {
 pub struct TreeStream {
     shared: Arc<Shared>,
     /// The state that is to be sent.
-    of: StateId,
+    state_id: StateId,
     /// See [`TreeStream::imitate_fuzzy`].
     fuzzy: bool,
     /// Once it has begun.
@@ -39,15 +39,13 @@ impl std::fmt::Debug for TreeStream {
 }
 
 /// Nodes looked at, and bytes made, under one hold of the read lock.
-const STEP: (u32, usize) = (512, 64 * 1024);
-/// Bytes of one chunk.
-const CHUNK: usize = 256 * 1024;
+const SIZE: StepSize = StepSize { nodes: 512, bytes: 64 * 1024, chunk: 256 * 1024 };
 
 impl TreeStream {
     /// Of the state that was `of` when the SNAP packet was made. It is read from when the first chunk is
     /// asked for, so the tree is exact at the packet's zxid or at a later one.
-    pub fn new(shared: Arc<Shared>, of: StateId) -> TreeStream {
-        TreeStream { shared, of, fuzzy: false, walk: None }
+    pub fn new(shared: Arc<Shared>, state_id: StateId) -> TreeStream {
+        TreeStream { shared, state_id, fuzzy: false, walk: None }
     }
 
     /// Makes the stream fuzzy, for tests; see [`Walk::imitate_fuzzy`]. Call it before the first step.
@@ -58,8 +56,8 @@ impl TreeStream {
     /// Appends some hundred KiB to `out`.
     pub fn next_chunk(&mut self, out: &mut Vec<u8>) -> StreamStep {
         let start = out.len();
-        while out.len() - start < CHUNK {
-            match self.step(STEP.0, STEP.1, out) {
+        while out.len() - start < SIZE.chunk {
+            match self.step(SIZE.nodes, SIZE.bytes, out) {
                 StreamStep::More => {}
                 end => return end,
             }
@@ -70,7 +68,7 @@ impl TreeStream {
     /// Appends what `nodes` nodes or table entries make, or about `bytes`.
     pub fn step(&mut self, nodes: u32, bytes: usize, out: &mut Vec<u8>) -> StreamStep {
         let state = self.shared.state.read();
-        if self.shared.state_id() != self.of {
+        if self.shared.state_id() != self.state_id {
             return StreamStep::Outdated;
         }
         let walk = self.walk.get_or_insert_with(|| begin_walk(&state, self.fuzzy));

@@ -18,11 +18,11 @@ use parking_lot::RwLock;
 use crate::summary::{Group, Summary};
 
 /// Namespaces that are told apart: anybody may make new ones.
-const MOST: usize = 256;
+const MAX_NAMESPACES: usize = 256;
 /// The name of all that come later.
 pub const OTHERS: &str = "*";
 /// Bytes of a stat, which a reply holds beside data and names.
-const STAT: usize = 68;
+const STAT_BYTES: usize = 68;
 
 /// Use of the tree since the start.
 #[derive(Debug)]
@@ -91,7 +91,7 @@ impl Activity {
     pub fn namespaces(&self) -> Vec<Arc<Namespace>> {
         let named = self.namespaces.read();
         let mut all: Vec<_> = named.values().cloned().collect();
-        if all.len() == MOST {
+        if all.len() == MAX_NAMESPACES {
             all.push(self.others.clone());
         }
         all
@@ -126,7 +126,7 @@ impl Activity {
             return known.clone();
         }
         let mut namespaces = self.namespaces.write();
-        if namespaces.len() == MOST && !namespaces.contains_key(name) {
+        if namespaces.len() == MAX_NAMESPACES && !namespaces.contains_key(name) {
             return self.others.clone();
         }
         namespaces.entry(name.into()).or_insert_with(|| Namespace::new(name)).clone()
@@ -150,7 +150,7 @@ impl Operations {
     }
 
     /// Enters them.
-    pub fn enter(&self, activity: &Activity) {
+    pub fn flush(&self, activity: &Activity) {
         for (total, &count) in activity.operations.iter().zip(&self.0) {
             if count > 0 {
                 total.fetch_add(count.into(), Ordering::Relaxed);
@@ -175,7 +175,7 @@ impl Tally {
         };
         if !self.namespace.borrow().as_ref().is_some_and(is_in) {
             let Some(name) = namespace(path) else { return };
-            self.enter(of);
+            self.flush(of);
             *self.namespace.borrow_mut() = Some(activity.find(name));
         }
         let mut group = self.group.get();
@@ -183,20 +183,20 @@ impl Tally {
         self.group.set(group);
     }
 
-    fn enter(&self, of: fn(&Namespace) -> &Summary) {
+    fn flush(&self, of: fn(&Namespace) -> &Summary) {
         if let Some(namespace) = &*self.namespace.borrow() {
             of(namespace).record_group(&self.group.take());
         }
     }
 
     /// Enters the reads.
-    pub fn enter_reads(&self) {
-        self.enter(|namespace| &namespace.read);
+    pub fn flush_reads(&self) {
+        self.flush(|namespace| &namespace.read);
     }
 
     /// Enters the writes.
-    pub fn enter_writes(&self) {
-        self.enter(|namespace| &namespace.written);
+    pub fn flush_writes(&self) {
+        self.flush(|namespace| &namespace.written);
     }
 }
 
@@ -207,7 +207,7 @@ impl Reads for CountReads<'_> {
     fn read(&self, path: &str, bytes: usize) {
         let CountReads(activity, tally) = *self;
         if activity.by_namespace {
-            tally.add(activity, path, bytes + STAT, |namespace| &namespace.read);
+            tally.add(activity, path, bytes + STAT_BYTES, |namespace| &namespace.read);
         }
     }
 }
@@ -248,8 +248,8 @@ mod tests {
         for (path, bytes) in [("/a/x", 10), ("/a", 0), ("/b", 5), ("/", 7)] {
             reads.read(path, bytes);
         }
-        tally.enter_reads();
-        tally.enter_reads();
+        tally.flush_reads();
+        tally.flush_reads();
         let read = |at: usize| activity.namespaces()[at].read.read();
         assert_eq!((read(0).count, read(0).sum), (2, 4 + 10 + 68 + 2 + 68));
         assert_eq!((read(1).count, read(1).sum, read(1).min), (1, 2 + 5 + 68, 75));
@@ -259,9 +259,9 @@ mod tests {
     #[test]
     fn beyond_so_many_namespaces_all_are_one() {
         let activity = Activity::new(true);
-        (0..MOST + 50).for_each(|n| activity.over_quota(&format!("/n{n}/x")));
+        (0..MAX_NAMESPACES + 50).for_each(|n| activity.over_quota(&format!("/n{n}/x")));
         let namespaces = activity.namespaces();
-        assert_eq!(namespaces.len(), MOST + 1);
+        assert_eq!(namespaces.len(), MAX_NAMESPACES + 1);
         let others = namespaces.last().unwrap();
         assert_eq!((&*others.name, others.over_quota.load(Ordering::Relaxed)), (OTHERS, 50));
     }
@@ -273,7 +273,7 @@ mod tests {
             operations.add(op);
         }
         let activity = Activity::new(true);
-        operations.enter(&activity);
+        operations.flush(&activity);
         let counted: Vec<_> = activity.operations().filter(|(_, count)| *count > 0).collect();
         assert_eq!(counted, [("op_count_create", 2), ("op_count_get_data", 1)]);
     }

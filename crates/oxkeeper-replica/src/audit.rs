@@ -13,12 +13,12 @@ use oxkeeper_proto::client::{EventKind, Id};
 use oxkeeper_state::Outcome;
 use oxkeeper_state::apply::{Change, Changes};
 
-use crate::meters::Meters;
+use crate::metrics::Metrics;
 
 /// Keeps the audit log. The replica task waits for it: nothing here may block.
 pub trait Audit: fmt::Debug + Send + Sync {
     /// Takes an event. False: there is no room, and the event is lost.
-    fn tell(&self, event: AuditEvent) -> bool;
+    fn record(&self, event: AuditEvent) -> bool;
 }
 
 /// Something that the audit log tells of.
@@ -49,16 +49,16 @@ pub enum AuditEvent {
 }
 
 /// Tells the audit log; what it has no room for is counted.
-pub(crate) fn tell(audit: &dyn Audit, meters: &Meters, event: AuditEvent) {
-    if !audit.tell(event) {
-        meters.audit_events_lost.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+pub(crate) fn record(audit: &dyn Audit, metrics: &Metrics, event: AuditEvent) {
+    if !audit.record(event) {
+        metrics.audit_events_lost.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
     }
 }
 
 /// Tells of the nodes that go with a session, and passes all changes on.
 pub(crate) struct Deletions<'a> {
     pub audit: &'a dyn Audit,
-    pub meters: &'a Meters,
+    pub metrics: &'a Metrics,
     pub session: SessionId,
     pub changes: &'a mut dyn Changes,
 }
@@ -67,7 +67,7 @@ impl Changes for Deletions<'_> {
     fn changed(&mut self, change: &Change<'_>) {
         if change.kind == EventKind::NodeDeleted {
             let (session, path) = (self.session, change.path.to_owned());
-            tell(self.audit, self.meters, AuditEvent::EphemeralDeleted { session, path });
+            record(self.audit, self.metrics, AuditEvent::EphemeralDeleted { session, path });
         }
         if self.changes.interested() {
             self.changes.changed(change);

@@ -57,7 +57,9 @@ use wake::{Wake, Written};
 use wide_xids::WideXids;
 
 /// Most identities of a connection, and most bytes of them together.
-const MOST_IDS: (usize, usize) = (256, 64 << 10);
+const MAX_IDS: usize = 256;
+/// Maximum total size of the identities of one connection, in bytes.
+const MAX_ID_BYTES: usize = 64 << 10;
 
 /// What [`Client::on_input`] did.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -179,7 +181,7 @@ pub trait Connection: Send + Sync {
         0
     }
     /// Gives back room that nothing lies in.
-    fn rest(&self) {}
+    fn shrink(&self) {}
     /// Frees a buffer that may be so large that the caller should not wait for it.
     fn free(&self, _buffer: Vec<u8>) {}
 }
@@ -322,7 +324,7 @@ impl Client {
         let limit_ms = shared.settings.limits.throttled_op_wait_ms;
         let held_ms =
             inner.throttled_since_ms.take().map_or(0, |since_ms| now_us / 1000 - since_ms);
-        let too_late = limit_ms > 0 && held_ms > limit_ms;
+        let waited_too_long = limit_ms > 0 && held_ms > limit_ms;
         let turn = &mut Turn::of_task(&shared.settings.flow);
         if inner.pending.is_deferred() {
             inner.drain_in_turn(self, shared, &state, now_us, turn);
@@ -333,7 +335,7 @@ impl Client {
             shared,
             state: &state,
             now_us,
-            too_late,
+            waited_too_long,
             inputs,
             turn,
             reads: 0,
@@ -343,9 +345,9 @@ impl Client {
         };
         let mut progress = batch.take(&mut inner, buf);
         progress.paused |= inner.has_more_output();
-        inner.read.enter_reads();
+        inner.read.flush_reads();
         inner.out.measure(shared);
-        inner.wake.looked(progress.paused);
+        inner.wake.set_paused(progress.paused);
         inner.close_if_view_is_lost(self, &state);
         inner.release_stalled_read(shared);
         // Short turns add up, because a task whose input never ends would never wait otherwise.
@@ -433,13 +435,13 @@ impl Client {
 
     /// The connection task has ended: what was not answered never will be.
     pub fn disconnected(&self, shared: &Shared) {
-        self.disconnected_but_for_watches(shared);
+        self.disconnected_keeping_watches(shared);
         shared.watches.lock().unregister(self.id);
     }
 
     /// Like [`Self::disconnected`], for a caller that goes on to call [`remove_some_watches`]
     /// until that returns true.
-    pub fn disconnected_but_for_watches(&self, shared: &Shared) {
+    pub fn disconnected_keeping_watches(&self, shared: &Shared) {
         let mut inner = self.inner.lock();
         inner.phase = ConnectionPhase::Closing;
         inner.unfinished = None;
@@ -575,12 +577,12 @@ impl Client {
 
     /// Gives back the room that a burst of requests has left. To be called now and then: who is busy makes new
     /// room, and hardly notices.
-    pub fn rest(&self) {
+    pub fn shrink(&self) {
         let mut inner = self.inner.lock();
-        inner.out.rest();
-        inner.pending.rest();
+        inner.out.shrink();
+        inner.pending.shrink();
         drop(inner);
-        self.connection.rest();
+        self.connection.shrink();
     }
 
     /// Whether the connection has requests that it answers only when it is woken.
@@ -619,7 +621,7 @@ impl Inner {
         let ends = self.lease_timeout_ms.is_some_and(has_ended) && !self.is_closing();
         if ends {
             self.phase = ConnectionPhase::Closing;
-            shared.meters.session_lease_disconnects_total.fetch_add(1, Ordering::Relaxed);
+            shared.metrics.session_lease_disconnects_total.fetch_add(1, Ordering::Relaxed);
         }
         ends
     }
@@ -653,7 +655,7 @@ impl Inner {
     }
 
     /// More identities. A connection never loses one. They are copied, compared and sent with every write: a client that
-    /// wants more than [`MOST_IDS`] is turned away.
+    /// wants more than [`MAX_IDS`] is turned away.
     fn grant(
         &mut self,
         client: WatcherId,
@@ -664,15 +666,14 @@ impl Inner {
         if new.is_empty() {
             return Ok(());
         }
-        let (most, most_bytes) = MOST_IDS;
         // A leader refuses a forwarded identity that is longer than its record limit.
-        let most_bytes = most_bytes.min(shared.settings.limits.max_buffer.max(1024));
+        let max_bytes = MAX_ID_BYTES.min(shared.settings.limits.max_buffer.max(1024));
         let bytes: usize =
             self.ids.iter().chain(&new).map(|id| id.scheme.len() + id.id.len()).sum();
-        if most < self.ids.len() + new.len() || most_bytes < bytes {
+        if MAX_IDS < self.ids.len() + new.len() || max_bytes < bytes {
             return Err(format!(
-                "a connection may have at most {most} authenticated identities, with {most_bytes} \
-                 bytes in total"
+                "a connection may have at most {MAX_IDS} authenticated identities, with \
+                 {max_bytes} bytes in total"
             ));
         }
         Arc::make_mut(&mut self.ids).extend(new);

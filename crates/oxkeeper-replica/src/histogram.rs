@@ -4,10 +4,10 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Buckets of one power of two.
-const FINE: usize = 4;
+const SUB_BUCKETS: usize = 4;
 /// Times up to 2^25 us, half a minute, are told apart.
 const OCTAVES: usize = 25;
-const BUCKETS: usize = FINE * OCTAVES;
+const BUCKETS: usize = SUB_BUCKETS * OCTAVES;
 
 /// Counts times since the start. A record is two relaxed additions.
 #[derive(Debug)]
@@ -82,31 +82,31 @@ impl Times {
     /// Limits in seconds, and how many took no longer: for each power of two.
     pub fn cumulative(&self) -> impl Iterator<Item = (f64, u64)> + '_ {
         (2..=OCTAVES).map(|octaves| {
-            let below = octaves * FINE;
+            let below = octaves * SUB_BUCKETS;
             (end(below) as f64 / 1e6, self.buckets[..below].iter().sum())
         })
     }
 }
 
-/// Times from 0 to [`FINE`] us have a bucket each, then the leading bits decide. What is exactly as long as a limit is
+/// Times from 0 to [`SUB_BUCKETS`] us have a bucket each, then the leading bits decide. What is exactly as long as a limit is
 /// below it, as Prometheus wants it.
 fn bucket(us: u64) -> usize {
     let us = us.saturating_sub(1);
-    if us < FINE as u64 {
+    if us < SUB_BUCKETS as u64 {
         return us as usize;
     }
-    let octave = (us.ilog2() - FINE.ilog2()) as usize;
-    let fine = (us >> octave) as usize % FINE;
-    ((octave + 1) * FINE + fine).min(BUCKETS - 1)
+    let octave = (us.ilog2() - SUB_BUCKETS.ilog2()) as usize;
+    let sub_bucket = (us >> octave) as usize % SUB_BUCKETS;
+    ((octave + 1) * SUB_BUCKETS + sub_bucket).min(BUCKETS - 1)
 }
 
 /// The longest time in the buckets before this one, in us.
 fn end(bucket: usize) -> u64 {
-    if bucket <= FINE {
+    if bucket <= SUB_BUCKETS {
         return bucket as u64;
     }
-    let octave = bucket / FINE - 1;
-    ((FINE + bucket % FINE) as u64) << octave
+    let octave = bucket / SUB_BUCKETS - 1;
+    ((SUB_BUCKETS + bucket % SUB_BUCKETS) as u64) << octave
 }
 
 #[cfg(test)]

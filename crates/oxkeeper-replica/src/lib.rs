@@ -21,7 +21,7 @@
 //! | [`solo`] | the sequencer of a standalone server |
 //! | [`limits`] | throttles of the client port |
 //! | `admission` | back-pressure by bytes on writes and syncs |
-//! | [`meters`], [`summary`], [`histogram`] | counters and distributions for operators |
+//! | [`metrics`], [`summary`], [`histogram`] | counters and distributions for operators |
 //! | [`activity`] | who uses which part of the tree |
 //! | [`audit`] | what the audit log is told |
 
@@ -34,7 +34,7 @@ pub mod keeper;
 mod lease;
 pub mod limits;
 pub mod lineage;
-pub mod meters;
+pub mod metrics;
 pub mod replica;
 pub mod session;
 pub mod shared;
@@ -47,7 +47,7 @@ pub use client::{Client, Connection, Login, Progress};
 pub use histogram::Histogram;
 pub use keeper::KeeperSettings;
 pub use limits::FlowLimits;
-pub use meters::Meters;
+pub use metrics::Metrics;
 pub use replica::{EnsembleRules, Input, NewSessions, Now, Output, Replica, ReplicaConfig};
 pub use shared::{ClientPortSettings, Service, Shared, StateId};
 pub use summary::Summary;

@@ -413,7 +413,7 @@ impl Replica {
             (false, Some(since_ms)) => {
                 self.looking_since_ms = None;
                 self.elected_ms = now.mono_ms;
-                self.shared.meters.election_time.record(now.mono_ms.saturating_sub(since_ms));
+                self.shared.metrics.election_time.record(now.mono_ms.saturating_sub(since_ms));
                 if self.service == Service::ReadOnly {
                     self.stop_serving(now);
                 }

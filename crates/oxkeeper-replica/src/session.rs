@@ -57,8 +57,8 @@ pub struct SessionTracker {
     tick_ms: u64,
     sessions: Map<SessionId, Session>,
     buckets: BTreeMap<u64, BTreeSet<SessionId>>,
-    /// Those that have turned to another server since the start: where they were before may not know it.
-    turned: BTreeSet<SessionId>,
+    /// Those that have resumed to another server since the start: where they were before may not know it.
+    resumed: BTreeSet<SessionId>,
     /// When to continue a check for expiry that has used up its budget.
     resume_ms: u64,
 }
@@ -71,7 +71,7 @@ impl SessionTracker {
             tick_ms,
             sessions: Map::default(),
             buckets: BTreeMap::new(),
-            turned: BTreeSet::new(),
+            resumed: BTreeSet::new(),
             resume_ms: 0,
         }
     }
@@ -80,7 +80,7 @@ impl SessionTracker {
     pub fn reset(&mut self, sessions: impl Iterator<Item = (SessionId, i32)>, now_ms: u64) {
         self.sessions.clear();
         self.buckets.clear();
-        self.turned.clear();
+        self.resumed.clear();
         for (session, timeout_ms) in sessions {
             self.insert(session, timeout_ms, None, now_ms);
         }
@@ -125,8 +125,8 @@ impl SessionTracker {
     /// Forgets a session; its closeSession was applied.
     pub fn remove(&mut self, id: SessionId) {
         if let Some(session) = self.sessions.remove(&id) {
-            unfile(&mut self.buckets, session.deadline_ms, id);
-            self.turned.remove(&id);
+            remove_from_bucket(&mut self.buckets, session.deadline_ms, id);
+            self.resumed.remove(&id);
         }
     }
 
@@ -142,7 +142,7 @@ impl SessionTracker {
         session.touched_ms = session.touched_ms.max(heard_ms);
         let deadline_ms = ((heard_ms + session.timeout_ms) / tick_ms + 1) * tick_ms;
         if session.deadline_ms < deadline_ms {
-            unfile(&mut self.buckets, session.deadline_ms, id);
+            remove_from_bucket(&mut self.buckets, session.deadline_ms, id);
             session.deadline_ms = deadline_ms;
             self.buckets.entry(deadline_ms).or_default().insert(id);
         }
@@ -153,13 +153,13 @@ impl SessionTracker {
     pub fn set_owner(&mut self, id: SessionId, owner: Owner) {
         if let Some(session) = self.sessions.get_mut(&id) {
             session.owner = Some(owner);
-            self.turned.insert(id);
+            self.resumed.insert(id);
         }
     }
 
-    /// Sessions that have turned to another server than this one.
-    pub fn turned_from(&self, server: Owner) -> impl Iterator<Item = SessionId> + '_ {
-        self.turned.iter().copied().filter(move |id| self.owner(*id) != Some(server))
+    /// Sessions that have resumed to another server than this one.
+    pub fn moved_from(&self, server: Owner) -> impl Iterator<Item = SessionId> + '_ {
+        self.resumed.iter().copied().filter(move |id| self.owner(*id) != Some(server))
     }
 
     /// Is it known here?
@@ -195,7 +195,7 @@ impl SessionTracker {
         session.closed_by_client = true;
         let was_open = !std::mem::replace(&mut session.closing, true);
         if was_open {
-            unfile(&mut self.buckets, session.deadline_ms, id);
+            remove_from_bucket(&mut self.buckets, session.deadline_ms, id);
         }
         was_open
     }
@@ -260,7 +260,11 @@ impl SessionTracker {
     }
 }
 
-fn unfile(buckets: &mut BTreeMap<u64, BTreeSet<SessionId>>, deadline_ms: u64, id: SessionId) {
+fn remove_from_bucket(
+    buckets: &mut BTreeMap<u64, BTreeSet<SessionId>>,
+    deadline_ms: u64,
+    id: SessionId,
+) {
     if let Some(bucket) = buckets.get_mut(&deadline_ms) {
         bucket.remove(&id);
         if bucket.is_empty() {

@@ -16,7 +16,7 @@ use crate::client::statistics::{FrameSizes, Lengths};
 use crate::keeper::KeeperSettings;
 use crate::lease::Lease;
 use crate::limits::{ConnectionThrottle, FlowLimits, LimitSettings};
-use crate::meters::Meters;
+use crate::metrics::Metrics;
 
 /// Settings of the client port.
 #[derive(Clone, Debug)]
@@ -205,7 +205,7 @@ pub struct Shared {
     /// Counters of the client port that the four-letter words show.
     pub stats: Stats,
     /// Everything else that is counted.
-    pub meters: Meters,
+    pub metrics: Metrics,
     /// Who uses which part of the tree.
     pub activity: Activity,
     /// Limits how long sessions are served without contact with the ensemble.
@@ -219,7 +219,7 @@ pub struct Shared {
     /// A [`Service`].
     service: AtomicU8,
     /// The process ends: nobody is served again.
-    ending: AtomicBool,
+    shutting_down: AtomicBool,
     /// Requests taken from clients and not answered yet.
     outstanding: AtomicI64,
     /// Bounds the bytes of writes and syncs in flight.
@@ -260,11 +260,11 @@ impl Shared {
             lease: Lease::unlimited(settings.tick_ms),
             settings,
             stats,
-            meters: Meters::default(),
+            metrics: Metrics::default(),
             serving_since_ms: AtomicU64::new(0),
             state_id: AtomicU64::new(0),
             service: AtomicU8::new(Service::None as u8),
-            ending: AtomicBool::new(false),
+            shutting_down: AtomicBool::new(false),
             outstanding: AtomicI64::new(0),
             admission: Arc::default(),
             leader_serves_keeper_writes: AtomicBool::new(false),
@@ -296,7 +296,7 @@ impl Shared {
 
     /// Who is served now?
     pub fn service(&self) -> Service {
-        if self.ending.load(Ordering::Acquire) {
+        if self.shutting_down.load(Ordering::Acquire) {
             return Service::None;
         }
         match self.service.load(Ordering::Acquire) {
@@ -308,12 +308,12 @@ impl Shared {
 
     /// From now on no new client is served, whatever the replica is about to say.
     pub fn shut_down(&self) {
-        self.ending.store(true, Ordering::Release);
+        self.shutting_down.store(true, Ordering::Release);
     }
 
     /// Has [`Self::shut_down`] been called?
     pub fn is_shutting_down(&self) -> bool {
-        self.ending.load(Ordering::Acquire)
+        self.shutting_down.load(Ordering::Acquire)
     }
 
     /// Which state this is. Stable while the state is locked.

@@ -3,11 +3,11 @@
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 /// Buckets of one power of two: a quantile is off by at most 1/16.
-const FINE: usize = 8;
+const SUB_BUCKETS: usize = 8;
 /// Values up to 2^36 ms (two years) are told apart; larger ones count as that.
 const OCTAVES: usize = 34;
-/// Buckets: one for each value below [`FINE`], then [`FINE`] for each power of two.
-const BUCKETS: usize = FINE * OCTAVES;
+/// Buckets: one for each value below [`SUB_BUCKETS`], then [`SUB_BUCKETS`] for each power of two.
+const BUCKETS: usize = SUB_BUCKETS * OCTAVES;
 /// Parts of the window; [`Summary::rotate`] drops the oldest.
 pub const PARTS: usize = 5;
 
@@ -164,23 +164,23 @@ fn clear(part: &[AtomicU64; BUCKETS]) {
     part.iter().for_each(|bucket| bucket.store(0, Ordering::Relaxed));
 }
 
-/// The bucket of a value: values below [`FINE`] have one each, then the leading bits decide.
+/// The bucket of a value: values below [`SUB_BUCKETS`] have one each, then the leading bits decide.
 fn bucket(value: u64) -> usize {
-    if value < FINE as u64 {
+    if value < SUB_BUCKETS as u64 {
         return value as usize;
     }
-    let octave = (value.ilog2() - FINE.ilog2()) as usize;
-    let fine = (value >> octave) as usize % FINE;
-    ((octave + 1) * FINE + fine).min(BUCKETS - 1)
+    let octave = (value.ilog2() - SUB_BUCKETS.ilog2()) as usize;
+    let sub_bucket = (value >> octave) as usize % SUB_BUCKETS;
+    ((octave + 1) * SUB_BUCKETS + sub_bucket).min(BUCKETS - 1)
 }
 
 /// A value in the middle of a bucket.
 fn middle(bucket: usize) -> u64 {
-    if bucket < FINE {
+    if bucket < SUB_BUCKETS {
         return bucket as u64;
     }
-    let octave = bucket / FINE - 1;
-    let low = ((FINE + bucket % FINE) as u64) << octave;
+    let octave = bucket / SUB_BUCKETS - 1;
+    let low = ((SUB_BUCKETS + bucket % SUB_BUCKETS) as u64) << octave;
     low + ((1 << octave) - 1) / 2
 }
 

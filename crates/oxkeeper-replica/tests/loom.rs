@@ -220,14 +220,14 @@ impl Connection {
     fn on_input(&self, input: &mut u32) -> bool {
         let mut inner = self.inner();
         if inner.closing {
-            inner.wake.looked(false);
+            inner.wake.set_paused(false);
             return false;
         }
         let taken = (*input).min(self.course.in_flight - inner.pending);
         *input -= taken;
         inner.pending += taken;
         let paused = *input > 0;
-        inner.wake.looked(paused);
+        inner.wake.set_paused(paused);
         drop(inner);
         if taken > 0 {
             self.requests.change(|requests| requests.arrived += taken);

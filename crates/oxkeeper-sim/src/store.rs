@@ -281,7 +281,7 @@ impl World<'_> {
         let publishes = matches!(ops.first(), Some(Op::Publish { .. }));
         let backup = queue.backup.running.take_if(|_| publishes);
         let mut all = Vec::new();
-        let result = queue.store.carry_out(ops, &mut |done| all.push(done));
+        let result = queue.store.execute(ops, &mut |done| all.push(done));
         queue.published = backup.zip(all.iter().find_map(|done| match done {
             Done::Published { name, .. } => Some(name.clone()),
             _ => None,

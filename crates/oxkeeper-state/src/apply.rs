@@ -128,8 +128,8 @@ struct Context<'a> {
 
 impl State {
     /// These transactions are about to be applied: several together take less time if all are named before.
-    pub fn bring_near<'a, 'b: 'a>(&self, next: impl Iterator<Item = &'a Payload<'b>>) {
-        self.tree.bring_near(next.filter_map(|payload| payload.txn.path()));
+    pub fn prefetch<'a, 'b: 'a>(&self, next: impl Iterator<Item = &'a Payload<'b>>) {
+        self.tree.prefetch(next.filter_map(|payload| payload.txn.path()));
     }
 
     /// Applies a committed transaction, and tells `changes` of each changed node.
@@ -398,7 +398,7 @@ impl State {
         let mut outcomes = Vec::new();
         for batch in txns.chunks(PREFETCHED) {
             if txns.len() > PREFETCHED {
-                self.tree.bring_near(batch.iter().filter_map(Txn::path));
+                self.tree.prefetch(batch.iter().filter_map(Txn::path));
             }
             for txn in batch {
                 let outcome = self.apply_txn(txn, context);

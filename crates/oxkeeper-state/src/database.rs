@@ -157,7 +157,7 @@ impl Database for StateDatabase {
 
     fn expect(&self, next: &mut dyn Iterator<Item = &Payload<'_>>) {
         if let Stage::Loaded(state) = &self.stage {
-            state.bring_near(next);
+            state.prefetch(next);
         }
     }
 }

@@ -7,11 +7,11 @@
 //! Source: `docs/spec/client-protocol.md` 7 to 9, 11, 14; `docs/spec/storage-formats.md` 3, 9.
 
 mod attempt;
+mod audit;
 mod close;
 mod close_steps;
 mod cost;
 mod create;
-mod deeds;
 mod keeper;
 mod keeper_results;
 mod overlay;
@@ -31,9 +31,9 @@ use oxkeeper_proto::{Decode, ErrorCode, OpCode, SessionId, Zxid};
 use crate::State;
 use crate::auth::AuthSettings;
 use attempt::Attempt;
+pub use audit::{AuditRecord, audit_records};
 pub use close_steps::CloseCursor;
 pub use cost::WriteCost;
-pub use deeds::{Deed, deeds};
 pub use keeper_results::keeper_outcome;
 use overlay::Overlay;
 use parse::{Operation, parse};

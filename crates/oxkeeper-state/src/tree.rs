@@ -178,7 +178,7 @@ impl Tree {
 
     /// Reads what transactions about these paths will read. Waits for memory overlap here, step by step for many
     /// nodes; those of transactions that are applied one after the other do not.
-    pub(crate) fn bring_near<'a>(&self, paths: impl Iterator<Item = &'a str>) {
+    pub(crate) fn prefetch<'a>(&self, paths: impl Iterator<Item = &'a str>) {
         let mut last = ("", Some(Tree::ROOT));
         let keys = paths.filter_map(|path| {
             let (parent, name) = cut_last(path)?;

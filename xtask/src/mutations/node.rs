@@ -26,8 +26,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A stream whose tree is replaced under it never comes to its end.",
         edits: &[edit(
             STREAM,
-            "        if self.shared.state_id() != self.of {\n",
-            "        if self.shared.state_id() != self.of && bytes == 0 {\n",
+            "        if self.shared.state_id() != self.state_id {\n",
+            "        if self.shared.state_id() != self.state_id && bytes == 0 {\n",
         )],
         blind: &[],
         test: node("a_stream_whose_tree_is_replaced_under_it_never_comes_to_its_end"),

@@ -30,7 +30,7 @@ fn run(
     ops: Vec<Op<MemDisk>>,
 ) -> Result<(Vec<String>, Vec<oxkeeper_node::SnapshotJob<MemDisk>>), StorageError> {
     let (mut texts, mut jobs) = (Vec::new(), Vec::new());
-    started.store.carry_out(ops, &mut |done| match done {
+    started.store.execute(ops, &mut |done| match done {
         Done::Input(Input::Zab(Z::Flushed(zxid))) => texts.push(format!("flushed {zxid}")),
         Done::Input(Input::Zab(Z::AcceptedEpochSaved(epoch))) => {
             texts.push(format!("accepted {epoch}"));

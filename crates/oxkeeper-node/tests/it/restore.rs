@@ -22,7 +22,7 @@ fn restore(server: &mut Started<MemDisk>, zxid: Zxid) -> Vec<DiskRequest> {
 }
 
 /// Carries out `ops`, any snapshot that they begin, and gives the answers to the node.
-fn carry_out(server: &mut Started<MemDisk>, mut ops: Vec<Op<MemDisk>>) {
+fn execute(server: &mut Started<MemDisk>, mut ops: Vec<Op<MemDisk>>) {
     while !ops.is_empty() {
         let Started { store, node, .. } = server;
         let batch = std::mem::take(&mut ops);
@@ -35,7 +35,7 @@ fn carry_out(server: &mut Started<MemDisk>, mut ops: Vec<Op<MemDisk>>) {
             }
             _ => {}
         };
-        store.carry_out(batch, &mut done).unwrap();
+        store.execute(batch, &mut done).unwrap();
     }
 }
 
@@ -44,7 +44,7 @@ fn a_standalone_server_goes_on_in_an_epoch_above_the_backups() {
     let disk = MemDisk::new("d");
     let mut server = solo(&disk);
     let requests = restore(&mut server, Zxid::new(70, 9));
-    carry_out(&mut server, requests.into_iter().map(Op::Request).collect());
+    execute(&mut server, requests.into_iter().map(Op::Request).collect());
     assert!(server.node.replica().is_serving());
     assert_eq!(solo(&disk).shared.state.read().last_zxid(), Zxid::new(71, 0));
 }
@@ -54,7 +54,7 @@ fn a_second_restore_does_not_disturb_the_one_in_progress() {
     let mut server = solo(&MemDisk::new("d"));
     let requests = restore(&mut server, Zxid::new(3, 1));
     assert!(restore(&mut server, Zxid::new(9, 1)).is_empty());
-    carry_out(&mut server, requests.into_iter().map(Op::Request).collect());
+    execute(&mut server, requests.into_iter().map(Op::Request).collect());
     assert!(server.node.replica().is_serving());
     assert_eq!(server.node.replica().restored(), Restored::Done);
     assert_eq!(server.shared.state.read().last_zxid().epoch(), 4);
@@ -68,9 +68,9 @@ fn a_snapshot_that_is_ahead_of_the_log_and_the_epoch_files_does_not_prevent_a_st
     let epochs = EpochFiles::new(disk.clone());
     epochs.load(Zxid::ZERO).unwrap();
     let before = [DiskRequest::SaveAcceptedEpoch(5), DiskRequest::SaveCurrentEpoch(2)];
-    carry_out(&mut server, before.map(Op::Request).into());
+    execute(&mut server, before.map(Op::Request).into());
     server.shared.state.write().set_last_zxid(Zxid::new(5, 8));
-    carry_out(&mut server, vec![Op::Snapshot]);
+    execute(&mut server, vec![Op::Snapshot]);
     let loaded = load_state(&disk, &common::store_settings().load, &|_| {}).unwrap();
     assert_eq!(loaded.history.last_zxid, Zxid::new(5, 8));
     assert_eq!(epochs.load(loaded.history.last_zxid).unwrap(), Epochs { accepted: 5, current: 5 });
@@ -81,9 +81,6 @@ fn a_leaders_tree_is_not_published_among_the_files_of_the_history_that_it_replac
     let disk = MemDisk::new("d");
     let mut server = solo(&disk);
     server.shared.state.write().set_last_zxid(Zxid::new(0, 8));
-    carry_out(
-        &mut server,
-        vec![Op::Request(DiskRequest::Replacing(Lineage::Unknown)), Op::Snapshot],
-    );
+    execute(&mut server, vec![Op::Request(DiskRequest::Replacing(Lineage::Unknown)), Op::Snapshot]);
     assert_eq!(names(&disk, "snapshot."), ["snapshot.0"]);
 }

@@ -15,15 +15,15 @@ use crate::shared::Shared;
 
 /// A client with this many bytes of [unpaced](Outgoing::unpaced_len) output is a slow reader. The
 /// output of all slow readers together is bounded.
-pub const MUCH: usize = 1 << 20;
+pub const SLOW_READER_BYTES: usize = 1 << 20;
 /// A client with more bytes of unpaced output than this is closed. Twice `jute.maxbuffer` applies
 /// instead if that is more.
-const LIMIT: usize = 64 << 20;
+const MAX_UNPACED_BYTES: usize = 64 << 20;
 /// Bytes of a reply before its body: the length prefix, xid, zxid and error code.
 pub(super) const REPLY_HEAD: usize = 20;
 
 /// Most room that is made before it is needed.
-const MOST_USUAL: usize = 16 << 10;
+const MAX_RESERVED_BYTES: usize = 16 << 10;
 
 /// Encoded frames that nobody has taken yet.
 #[derive(Debug, Default)]
@@ -32,7 +32,7 @@ pub(super) struct Outgoing {
     /// How much of it the statistics of sizes know of.
     measured: usize,
     /// Bytes that were taken last: new room is made for as many.
-    usual: usize,
+    typical_bytes: usize,
     /// How many of `bytes` are replies to reads that back-pressure has let through.
     paced: usize,
     /// Output that precedes `bytes`. It is never empty.
@@ -149,7 +149,7 @@ impl Outgoing {
     }
 
     /// Gives back the room if nothing is in it.
-    pub fn rest(&mut self) {
+    pub fn shrink(&mut self) {
         if self.bytes.is_empty() {
             self.bytes = Vec::new();
         }
@@ -162,7 +162,8 @@ impl Outgoing {
 
     /// Has it left more unread than another notification or answer is worth?
     pub fn is_too_long(&self, shared: &Shared) -> bool {
-        self.unpaced_len() > LIMIT.max(shared.settings.limits.max_buffer.saturating_mul(2))
+        self.unpaced_len()
+            > MAX_UNPACED_BYTES.max(shared.settings.limits.max_buffer.saturating_mul(2))
     }
 
     /// Swaps the bytes into `into`, which must be empty. A backlog is taken first, in parts.
@@ -170,7 +171,7 @@ impl Outgoing {
         debug_assert!(into.is_empty());
         self.written();
         if let Some(backlog) = &mut self.backlog {
-            backlog.take(into, MUCH);
+            backlog.take(into, SLOW_READER_BYTES);
             if backlog.is_empty() {
                 into.extend_from_slice(&self.bytes);
                 let taken = Taken { charge: std::mem::take(&mut self.charge), unpaced: 0 };
@@ -179,7 +180,7 @@ impl Outgoing {
             return;
         }
         if !self.bytes.is_empty() {
-            self.usual = self.bytes.len().min(MOST_USUAL);
+            self.typical_bytes = self.bytes.len().min(MAX_RESERVED_BYTES);
         }
         if !self.charge.is_empty() {
             let unpaced = self.unpaced_len();
@@ -254,7 +255,7 @@ impl Outgoing {
         if let Some(len) = part.first_chunk().filter(|_| !self.is_in_frame()) {
             let mut sizes = FrameSizes::default();
             sizes.add(u32::from_be_bytes(*len) as usize, false);
-            shared.meters.response_bytes.fetch_add(sizes.replies, Ordering::Relaxed);
+            shared.metrics.response_bytes.fetch_add(sizes.replies, Ordering::Relaxed);
             shared.stats.responses(&sizes);
             self.held.get_or_insert_default().is_in_frame = true;
         }
@@ -276,7 +277,7 @@ impl Outgoing {
     /// For those who append whole frames themselves.
     pub fn frames(&mut self) -> &mut Vec<u8> {
         if self.bytes.is_empty() {
-            self.bytes.reserve(self.usual);
+            self.bytes.reserve(self.typical_bytes);
         }
         &mut self.bytes
     }
@@ -288,7 +289,7 @@ impl Outgoing {
         if let Some(held) = &mut self.held {
             new += held.bytes.len() - std::mem::replace(&mut held.measured, held.bytes.len());
         }
-        if MUCH <= self.unread() {
+        if SLOW_READER_BYTES <= self.unread() {
             shared.unread.fetch_add(new, Ordering::Relaxed);
         }
         self.record_sizes(shared);
@@ -297,13 +298,13 @@ impl Outgoing {
     fn record_sizes(&mut self, shared: &Shared) {
         let mut new = &self.bytes[self.measured..];
         let mut sizes = FrameSizes::default();
-        while let Some((len, behind)) = new.split_first_chunk::<4>() {
-            let (frame, behind) = behind.split_at(u32::from_be_bytes(*len) as usize);
+        while let Some((len, rest)) = new.split_first_chunk::<4>() {
+            let (frame, rest) = rest.split_at(u32::from_be_bytes(*len) as usize);
             sizes.add(frame.len(), frame.starts_with(&XID_NOTIFICATION.to_be_bytes()));
-            new = behind;
+            new = rest;
         }
         if sizes.replies > 0 {
-            shared.meters.response_bytes.fetch_add(sizes.replies, Ordering::Relaxed);
+            shared.metrics.response_bytes.fetch_add(sizes.replies, Ordering::Relaxed);
         }
         shared.stats.responses(&sizes);
         self.measured = self.bytes.len();
@@ -317,7 +318,7 @@ mod tests {
     #[test]
     fn a_notification_takes_little_room_however_long_the_last_replies_were() {
         let mut out = Outgoing::default();
-        out.frames().resize(MOST_USUAL, 0);
+        out.frames().resize(MAX_RESERVED_BYTES, 0);
         out.take(&mut Vec::new());
         out.put_notification(Zxid::ZERO, EventKind::NodeDataChanged, "/watched");
         let len = out.unpaced_len();

@@ -14,7 +14,7 @@ use crate::limits::FlowLimits;
 use crate::shared::Shared;
 
 /// Requests of one connection that may wait for an answer before it is not read any more.
-const LIMIT: usize = 4096;
+const MAX_REQUESTS: usize = 4096;
 
 /// A request that is not answered yet.
 #[derive(Debug)]
@@ -138,7 +138,7 @@ impl RequestQueue {
     /// Whether the connection must wait before it takes another request. The operations of its
     /// multis are limited because the replica prepares, and later applies, all of them in one step.
     pub fn is_full(&self, limits: &FlowLimits) -> bool {
-        LIMIT <= self.requests.len()
+        MAX_REQUESTS <= self.requests.len()
             || limits.connection_bytes <= self.totals.bytes
             || limits.turn_work < self.totals.parts * work::REQUEST
     }
@@ -149,7 +149,7 @@ impl RequestQueue {
     }
 
     /// Gives back the room if nobody waits.
-    pub fn rest(&mut self) {
+    pub fn shrink(&mut self) {
         if self.requests.is_empty() {
             self.requests = VecDeque::new();
         }

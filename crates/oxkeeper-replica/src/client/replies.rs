@@ -50,12 +50,12 @@ impl Client {
             }
             _ => return inner.out_of_order(self, format_args!("the write with xid {xid}")),
         };
-        if says_moved(outcome) {
+        if is_session_moved(outcome) {
             inner.phase = ConnectionPhase::Closing;
             return;
         }
-        shared.meters.updatelatency.record(ms_between(since_us, now_us));
-        shared.meters.write_latency.record(now_us.saturating_sub(since_us), 1);
+        shared.metrics.updatelatency.record(ms_between(since_us, now_us));
+        shared.metrics.write_latency.record(now_us.saturating_sub(since_us), 1);
         inner.pending.pop(shared);
         put_reply(inner.out.frames(), xid, state.last_zxid(), op, outcome);
         inner.answered(shared, state.last_zxid(), since_us, now_us);
@@ -120,7 +120,7 @@ fn ms_between(since_us: u64, now_us: u64) -> u64 {
 }
 
 /// Did the request reach the leader from a server that its session has left?
-fn says_moved(outcome: &Outcome) -> bool {
+fn is_session_moved(outcome: &Outcome) -> bool {
     let moved = ErrorCode::SessionMoved.code();
     match outcome {
         Outcome::Failed(code) => *code == moved,
@@ -158,7 +158,7 @@ impl Inner {
         turn: &mut Turn,
     ) {
         let limits = &shared.settings.flow;
-        let mut together = Together::default();
+        let mut group = ReplyGroup::default();
         self.pending.resume(shared);
         while !self.is_closing() && !self.pending.is_empty() {
             if self.out.is_full(limits) && !self.pending.has_in_flight() {
@@ -175,12 +175,12 @@ impl Inner {
                 break;
             }
             turn.spend(work::REQUEST);
-            if since_us != together.since_us {
-                together.enter(shared, now_us);
-                together = Together { since_us, ..Together::default() };
+            if since_us != group.since_us {
+                group.flush(shared, now_us);
+                group = ReplyGroup { since_us, ..ReplyGroup::default() };
             }
-            together.requests += 1;
-            together.reads += u64::from(is_read);
+            group.requests += 1;
+            group.reads += u64::from(is_read);
             let latency_ms = ms_between(since_us, now_us);
             self.stats.answered(state.last_zxid(), now_us / 1000, latency_ms);
             if self.out.is_too_long(shared) {
@@ -188,10 +188,10 @@ impl Inner {
             }
         }
         if self.has_more_output() {
-            self.wake.looked(true);
+            self.wake.set_paused(true);
         }
-        together.enter(shared, now_us);
-        self.read.enter_reads();
+        group.flush(shared, now_us);
+        self.read.flush_reads();
         self.out.measure(shared);
     }
 
@@ -259,7 +259,7 @@ impl Inner {
     }
 
     fn answered(&mut self, shared: &Shared, zxid: Zxid, since_us: u64, now_us: u64) {
-        Together { since_us, requests: 1, reads: 0 }.enter(shared, now_us);
+        ReplyGroup { since_us, requests: 1, reads: 0 }.flush(shared, now_us);
         self.stats.answered(zxid, now_us / 1000, ms_between(since_us, now_us));
     }
 }
@@ -288,16 +288,16 @@ impl Outgoing {
 /// Requests that came together and are answered together. Counted at once: all connections have one set of counters,
 /// which processors would take from each other for each of them.
 #[derive(Default)]
-struct Together {
+struct ReplyGroup {
     since_us: u64,
     requests: u64,
     /// Of these.
     reads: u64,
 }
 
-impl Together {
-    fn enter(&self, shared: &Shared, now_us: u64) {
-        let Together { since_us, requests, reads } = *self;
+impl ReplyGroup {
+    fn flush(&self, shared: &Shared, now_us: u64) {
+        let ReplyGroup { since_us, requests, reads } = *self;
         if requests == 0 {
             return;
         }
@@ -306,8 +306,8 @@ impl Together {
         shared.stats.sent.fetch_add(requests, Ordering::Relaxed);
         shared.stats.answered(latency_ms, requests);
         if reads > 0 {
-            shared.meters.readlatency.record_many(latency_ms, reads);
-            shared.meters.read_latency.record(now_us.saturating_sub(since_us), reads);
+            shared.metrics.readlatency.record_many(latency_ms, reads);
+            shared.metrics.read_latency.record(now_us.saturating_sub(since_us), reads);
         }
     }
 }

@@ -36,7 +36,7 @@ pub(super) struct Batch<'a> {
     /// When the bytes were there.
     pub now_us: u64,
     /// What is in the buffer has waited longer than `throttled_op_wait_time`.
-    pub too_late: bool,
+    pub waited_too_long: bool,
     pub inputs: &'a mut Vec<Input>,
     /// Bounds the work of this call.
     pub turn: &'a mut Turn,
@@ -119,17 +119,17 @@ impl Batch<'_> {
         }
         progress.login = self.login.take();
         progress.reads = self.reads;
-        let meters = &self.shared.meters;
-        meters.readlatency.record_many(0, self.reads);
+        let metrics = &self.shared.metrics;
+        metrics.readlatency.record_many(0, self.reads);
         let stats = &self.shared.stats;
         if self.reads > 0 {
             stats.sent.fetch_add(self.reads, Ordering::Relaxed);
             stats.answered(0, self.reads);
         }
-        self.operations.enter(&self.shared.activity);
+        self.operations.flush(&self.shared.activity);
         if progress.consumed > 0 {
             stats.received.fetch_add(inner.stats.received - received, Ordering::Relaxed);
-            meters.bytes_received_count.fetch_add(progress.consumed as u64, Ordering::Relaxed);
+            metrics.bytes_received_count.fetch_add(progress.consumed as u64, Ordering::Relaxed);
         }
         if inner.is_closing() {
             progress.consumed = buf.len();
@@ -171,7 +171,7 @@ impl Batch<'_> {
                 let throttled =
                     limits.throttle_max_requests > 0 && outstanding >= limits.throttle_max_requests;
                 if throttled {
-                    count(&self.shared.meters.request_throttle_wait_count);
+                    count(&self.shared.metrics.request_throttle_wait_count);
                     inner.throttled_since_ms.get_or_insert(self.now_ms());
                 }
                 let full = inner.pending.is_full(flow)
@@ -195,10 +195,10 @@ impl Batch<'_> {
     }
 
     fn connect(&mut self, inner: &mut Inner, frame: &[u8]) -> Result<(), String> {
-        let meters = &self.shared.meters;
+        let metrics = &self.shared.metrics;
         let service = self.shared.service();
         if service == Service::None {
-            count(&meters.cnxn_closed_without_zk_server_running);
+            count(&metrics.cnxn_closed_without_zk_server_running);
             return Err(
                 "this server is not serving clients: it is starting, has no quorum, or leads with \
                  leaderServes=no"
@@ -213,10 +213,10 @@ impl Batch<'_> {
                         not allow read-only connections"
                 .to_owned());
         }
-        count(&meters.connection_request_count);
+        count(&metrics.connection_request_count);
         self.operations.add(OpCode::CreateSession);
         if request.session != 0 {
-            count(&meters.connection_revalidate_count);
+            count(&metrics.connection_revalidate_count);
         }
         let settings = &self.shared.settings;
         let weight = match (settings.limits.connection_weights, request.session) {
@@ -225,7 +225,7 @@ impl Batch<'_> {
             (true, _) => settings.limits.connection_weight_renewed,
         };
         if !self.shared.connection_throttle.lock().take(self.now_ms(), weight) {
-            count(&meters.connection_drop_count);
+            count(&metrics.connection_drop_count);
             return Err("the connection throttle refused the session request \
                         (connection_throttle_tokens)"
                 .to_owned());
@@ -274,14 +274,14 @@ impl Batch<'_> {
             && !self.shared.settings.auth.enforcement_met(&inner.ids)
         {
             let code = ErrorCode::SessionClosedRequireAuth;
-            self.decided(inner, Pending::Failed { xid: header.xid, code, close: true });
+            self.queue_reply(inner, Pending::Failed { xid: header.xid, code, close: true });
             return Ok(());
         }
         let always = [OpCode::Ping, OpCode::CloseSession, OpCode::Auth, OpCode::Sasl];
-        if self.too_late && !always.contains(&op) {
-            count(&self.shared.meters.throttled_ops);
+        if self.waited_too_long && !always.contains(&op) {
+            count(&self.shared.metrics.throttled_ops);
             let code = ErrorCode::ThrottledOp;
-            self.decided(inner, Pending::Failed { xid: header.xid, code, close: false });
+            self.queue_reply(inner, Pending::Failed { xid: header.xid, code, close: false });
             return Ok(());
         }
         match op {
@@ -302,7 +302,7 @@ impl Batch<'_> {
             op if op.is_read() => self.read(inner, header, body),
             op if op.needs_quorum() && self.shared.service() == Service::ReadOnly => {
                 let code = ErrorCode::NotReadOnly;
-                self.decided(inner, Pending::Failed { xid: header.xid, code, close: false });
+                self.queue_reply(inner, Pending::Failed { xid: header.xid, code, close: false });
             }
             OpCode::Sync => self.sync(inner, header, body),
             OpCode::CloseSession => return self.write(inner, header.xid, op, body),
@@ -345,7 +345,7 @@ impl Batch<'_> {
     }
 
     /// Queues a reply that is decided already, behind whatever is in flight.
-    fn decided(&mut self, inner: &mut Inner, reply: Pending) {
+    fn queue_reply(&mut self, inner: &mut Inner, reply: Pending) {
         self.shared.add_outstanding(1);
         inner.pending.push(self.now_us, reply);
         inner.drain_in_turn(self.client, self.shared, self.state, self.now_us, self.turn);
@@ -353,7 +353,7 @@ impl Batch<'_> {
 
     fn unknown(&mut self, inner: &mut Inner, header: RequestHeader) {
         let code = ErrorCode::Unimplemented;
-        self.decided(inner, Pending::Failed { xid: header.xid, code, close: true });
+        self.queue_reply(inner, Pending::Failed { xid: header.xid, code, close: true });
     }
 
     fn auth(
@@ -373,13 +373,13 @@ impl Batch<'_> {
         };
         if scheme.as_deref() == Some("ensemble") {
             let named = settings.ensemble_names.as_ref().is_some_and(|names| !names.is_empty());
-            let meters = &self.shared.meters;
+            let metrics = &self.shared.metrics;
             count(match &found {
-                Err(_) => &meters.ensemble_auth_fail,
+                Err(_) => &metrics.ensemble_auth_fail,
                 Ok(_) if named && auth.is_some_and(|name| !name.is_empty()) => {
-                    &meters.ensemble_auth_success
+                    &metrics.ensemble_auth_success
                 }
-                Ok(_) => &meters.ensemble_auth_skip,
+                Ok(_) => &metrics.ensemble_auth_skip,
             });
         }
         match found {
@@ -387,11 +387,11 @@ impl Batch<'_> {
                 inner
                     .grant(self.client.id, self.shared, granted)
                     .map_err(|error| format!("the auth request was refused: {error}"))?;
-                self.decided(inner, Pending::Authed { xid });
+                self.queue_reply(inner, Pending::Authed { xid });
             }
             Err(AuthFailed::Refused) => {
                 let code = ErrorCode::AuthFailed;
-                self.decided(inner, Pending::Failed { xid, code, close: true });
+                self.queue_reply(inner, Pending::Failed { xid, code, close: true });
             }
             Err(failed @ AuthFailed::OtherEnsemble) => {
                 return Err(format!("the auth request was refused: {failed}"));
@@ -403,7 +403,7 @@ impl Batch<'_> {
     fn sync(&mut self, inner: &mut Inner, header: RequestHeader, body: &[u8]) {
         let Ok(path) = Reader::new(body).opt_string() else {
             let code = ErrorCode::MarshallingError;
-            self.decided(inner, Pending::Failed { xid: header.xid, code, close: false });
+            self.queue_reply(inner, Pending::Failed { xid: header.xid, code, close: false });
             return;
         };
         self.shared.add_outstanding(1);
@@ -439,7 +439,7 @@ impl Batch<'_> {
             && in_flight.fetch_add(large, Ordering::Relaxed) + large > limits.large_max_bytes
         {
             in_flight.fetch_sub(large, Ordering::Relaxed);
-            count(&self.shared.meters.large_requests_rejected);
+            count(&self.shared.metrics.large_requests_rejected);
             return Err(format!(
                 "a request of {len} bytes would raise the total size of the large requests in \
                  progress above largeRequestMaxBytes={}",

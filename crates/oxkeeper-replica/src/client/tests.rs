@@ -159,7 +159,7 @@ fn what_a_burst_has_left_is_given_back() {
     written.clear();
     client.take_output(&mut written);
     assert!(client.memory() > idle + 10_000);
-    client.rest();
+    client.shrink();
     assert_eq!(client.memory(), idle);
 }
 
@@ -175,7 +175,7 @@ fn a_client_has_as_many_identities_as_it_can_use_and_no_more() {
         });
         client.on_input(&shared, &frame, 0, &mut Vec::new()).close
     };
-    for user in 1..MOST_IDS.0 {
+    for user in 1..MAX_IDS {
         assert_eq!(log_in(user.to_string()), None);
         assert_eq!(log_in("1".to_owned()), None, "nothing new");
     }

@@ -44,7 +44,7 @@ impl Wake {
     }
 
     /// The task has taken what input it could. `paused`: it waits to be woken before it takes more.
-    pub fn looked(&mut self, paused: bool) {
+    pub fn set_paused(&mut self, paused: bool) {
         self.paused = paused;
     }
 

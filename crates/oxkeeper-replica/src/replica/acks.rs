@@ -7,7 +7,7 @@ use oxkeeper_proto::{ServerId, Zxid};
 use oxkeeper_zab::{Input, LinkId, Zab};
 
 use super::Now;
-use crate::meters::Meters;
+use crate::metrics::Metrics;
 use crate::summary::Summary;
 
 /// Whoever has not acknowledged by then is slow enough to be waited for in the next sample again.
@@ -40,7 +40,7 @@ impl Timed {
     }
 
     /// Looks for acknowledgements in what comes in.
-    pub fn look(&mut self, input: &Input, zab: &Zab, now: Now, meters: &Meters) {
+    pub fn look(&mut self, input: &Input, zab: &Zab, now: Now, metrics: &Metrics) {
         let (who, zxid) = match input {
             Input::Flushed(zxid) => (None, *zxid),
             Input::FromLearner(link, Packet { kind, zxid, .. })
@@ -58,7 +58,7 @@ impl Timed {
         let took_ms = now.mono_ms.saturating_sub(self.since_ms);
         let server = match who {
             None => {
-                meters.proposal_ack_creation_latency.record(took_ms);
+                metrics.proposal_ack_creation_latency.record(took_ms);
                 zab.leader().filter(|_| zab.state() == ServerState::Leading)
             }
             Some(link) => {
@@ -67,7 +67,7 @@ impl Timed {
             }
         };
         if let Some(server) = server {
-            record(&mut meters.ack_latency.write(), server, took_ms);
+            record(&mut metrics.ack_latency.write(), server, took_ms);
         }
     }
 }

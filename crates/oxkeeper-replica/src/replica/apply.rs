@@ -17,7 +17,7 @@ use super::{Mode, Now, Replica};
 use crate::activity::CountWrites;
 use crate::audit::{self, AuditEvent, Deletions};
 use crate::client::Client;
-use crate::meters::Meters;
+use crate::metrics::Metrics;
 
 /// Transactions applied before readers get a turn: bounds how long a read can wait.
 const SLICE: usize = 64;
@@ -29,7 +29,7 @@ const FEW: usize = 4;
 /// How long transactions took from their proposal to here. Neighbours most often took as long: they are
 /// recorded together.
 struct Latencies<'a> {
-    meters: &'a Meters,
+    metrics: &'a Metrics,
     leading: bool,
     took_ms: u64,
     /// So many took as long, and are not recorded yet.
@@ -47,10 +47,10 @@ impl Latencies<'_> {
 
     /// Records those that are not yet; to be called at the end.
     fn record(&self) {
-        self.meters.propagation_latency.record_many(self.took_ms, self.times);
+        self.metrics.propagation_latency.record_many(self.took_ms, self.times);
         match self.leading {
-            true => self.meters.proposal_latency.record_many(self.took_ms, self.times),
-            false => self.meters.commit_propagation_latency.record_many(self.took_ms, self.times),
+            true => self.metrics.proposal_latency.record_many(self.took_ms, self.times),
+            false => self.metrics.commit_propagation_latency.record_many(self.took_ms, self.times),
         }
     }
 }
@@ -84,12 +84,12 @@ impl Replica {
         let leading = self.is_serving() && self.leading() && matches!(self.mode, Mode::Ensemble(_));
         if matches!(self.mode, Mode::Ensemble(_)) {
             let commits = match leading {
-                true => &shared.meters.commit_count,
-                false => &shared.meters.learner_commit_received_count,
+                true => &shared.metrics.commit_count,
+                false => &shared.metrics.learner_commit_received_count,
             };
             commits.fetch_add(proposals.len() as u64, Ordering::Relaxed);
         }
-        let mut latencies = Latencies { meters: &shared.meters, leading, took_ms: 0, times: 0 };
+        let mut latencies = Latencies { metrics: &shared.metrics, leading, took_ms: 0, times: 0 };
         for slice in slices(&proposals) {
             let payloads = slice.iter().map(|proposal| {
                 Payload::decode(&proposal.payload)
@@ -103,7 +103,7 @@ impl Replica {
                 shared.next_state_id();
             }
             if payloads.len() > FEW {
-                state.bring_near(payloads.iter());
+                state.prefetch(payloads.iter());
             }
             for payload in &payloads {
                 let time_ms = self.apply(now, &mut state, payload);
@@ -114,7 +114,7 @@ impl Replica {
             }
         }
         latencies.record();
-        self.written.enter_writes();
+        self.written.flush_writes();
         if let Some(last) = proposals.last() {
             self.prepare.applied(last.zxid);
         }
@@ -199,7 +199,7 @@ impl Replica {
         let Some(audit) = &self.config.audit else { return };
         let peer = client.peer.ip();
         let event = AuditEvent::Write { session, peer, ids, op, body, outcome };
-        audit::tell(&**audit, &self.shared.meters, event);
+        audit::record(&**audit, &self.shared.metrics, event);
     }
 
     /// The state's part: its watches fire while it is locked, so that nobody sees a change untold.
@@ -232,19 +232,19 @@ impl Replica {
                     || is_step(state, &payload.header) =>
             {
                 let session = payload.header.client_id;
-                let (audit, meters) = (&**audit, &shared.meters);
-                let mut changes = Deletions { audit, meters, session, changes: &mut notifier };
+                let (audit, metrics) = (&**audit, &shared.metrics);
+                let mut changes = Deletions { audit, metrics, session, changes: &mut notifier };
                 state.apply(payload, &mut changes, answers)
             }
             _ => state.apply(payload, &mut notifier, answers),
         };
         drop(watches);
-        let meters = &shared.meters;
+        let metrics = &shared.metrics;
         let summaries = [
-            &meters.node_created_watch_count,
-            &meters.node_deleted_watch_count,
-            &meters.node_changed_watch_count,
-            &meters.node_children_watch_count,
+            &metrics.node_created_watch_count,
+            &metrics.node_deleted_watch_count,
+            &metrics.node_changed_watch_count,
+            &metrics.node_children_watch_count,
         ];
         for (summary, fired) in summaries.into_iter().zip(fired).filter(|(_, fired)| *fired > 0) {
             summary.record(fired);

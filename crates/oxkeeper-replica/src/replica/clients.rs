@@ -447,7 +447,7 @@ impl Replica {
         body: &[u8],
         zxid: Zxid,
     ) -> Result<Proposal, ErrorCode> {
-        self.shared.meters.prep_processor_request_queued.fetch_add(1, Ordering::Relaxed);
+        self.shared.metrics.prep_processor_request_queued.fetch_add(1, Ordering::Relaxed);
         if op == OpCode::CloseSession.code()
             && let Some(beginning) = self.begin_close_in_steps(now, from, zxid)
         {
@@ -537,7 +537,7 @@ impl Replica {
                 let links = voters.map(|learner| learner.link);
                 Timed::begin(&mut self.timed, proposal.zxid, now, links);
                 self.lag.proposed(&proposal, zab.queue_limit(), now.mono_ms);
-                self.shared.meters.proposal_count.fetch_add(1, Ordering::Relaxed);
+                self.shared.metrics.proposal_count.fetch_add(1, Ordering::Relaxed);
                 self.zab_input(now, oxkeeper_zab::Input::Propose(proposal), out);
             }
         }
@@ -564,7 +564,7 @@ impl Replica {
                 session = format_args!("{session:#x}"),
                 "A session expired, because its client sent nothing within the session timeout"
             );
-            self.shared.meters.stale_sessions_expired.fetch_add(1, Ordering::Relaxed);
+            self.shared.metrics.stale_sessions_expired.fetch_add(1, Ordering::Relaxed);
             self.admit(now, Work::Expire(session), out);
         }
     }

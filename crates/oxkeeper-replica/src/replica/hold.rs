@@ -98,7 +98,7 @@ impl Replica {
         if held {
             self.close_left_connections();
             self.requeue_unanswered(now);
-            self.shared.meters.election_holds_total.fetch_add(1, Ordering::Relaxed);
+            self.shared.metrics.election_holds_total.fetch_add(1, Ordering::Relaxed);
         }
     }
 
@@ -116,7 +116,7 @@ impl Replica {
     }
 
     fn count_disconnects(&self, connections: usize) {
-        let counter = &self.shared.meters.election_hold_disconnects_total;
+        let counter = &self.shared.metrics.election_hold_disconnects_total;
         counter.fetch_add(connections as u64, Ordering::Relaxed);
     }
 }

@@ -260,7 +260,7 @@ impl Replica {
                 crate::lease::ENDED
             );
         }
-        let counter = &self.shared.meters.session_lease_disconnects_total;
+        let counter = &self.shared.metrics.session_lease_disconnects_total;
         counter.fetch_add(ended.len() as u64, Ordering::Relaxed);
         ended.into_iter().for_each(|(session, _)| self.let_go(session));
     }

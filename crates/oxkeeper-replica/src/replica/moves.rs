@@ -99,7 +99,7 @@ impl Replica {
 
     /// Tells a learner of this leader about all sessions that were resumed elsewhere in this role.
     pub(super) fn send_all_turned(&mut self, now: Now, link: LinkId, out: &mut Vec<Output>) {
-        let sessions: Vec<_> = self.tracker.turned_from(Owner::Learner(link)).collect();
+        let sessions: Vec<_> = self.tracker.moved_from(Owner::Learner(link)).collect();
         let per_packet = self.shared.settings.limits.max_buffer / size_of::<SessionId>();
         for sessions in sessions.chunks(per_packet.max(1)) {
             let mut data = Vec::new();

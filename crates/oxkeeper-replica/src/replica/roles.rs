@@ -45,10 +45,10 @@ impl Replica {
             return self.on_grant(*from, grant);
         }
         if let oxkeeper_zab::Input::FromLeader(packet) = &input {
-            let meters = &self.shared.meters;
+            let metrics = &self.shared.metrics;
             if let Some(PacketKind::Proposal | PacketKind::Inform) = packet.known_kind() {
                 Timed::begin(&mut self.timed, packet.zxid, now, std::iter::empty());
-                meters.learner_proposal_received_count.fetch_add(1, Ordering::Relaxed);
+                metrics.learner_proposal_received_count.fetch_add(1, Ordering::Relaxed);
             }
         }
         if let oxkeeper_zab::Input::FromLearner(link, packet) = &input
@@ -57,7 +57,7 @@ impl Replica {
             return;
         }
         if let (Some(timed), Mode::Ensemble(zab)) = (&mut self.timed, &self.mode) {
-            timed.look(&input, zab, now, &self.shared.meters);
+            timed.look(&input, zab, now, &self.shared.metrics);
         }
         let answers_ping = matches!(&input, oxkeeper_zab::Input::FromLearner(_, packet)
             if packet.known_kind() == Some(PacketKind::Ping));
@@ -265,14 +265,14 @@ impl Replica {
 
     /// How long clients of this member had to wait for it.
     fn measure_start(&self, now: Now, leading: bool) {
-        let meters = &self.shared.meters;
+        let metrics = &self.shared.metrics;
         let unavailable_ms = now.mono_ms.saturating_sub(self.unavailable_since_ms);
-        meters.unavailable_time.record(unavailable_ms);
+        metrics.unavailable_time.record(unavailable_ms);
         let sync_ms = now.mono_ms.saturating_sub(self.elected_ms);
         match self.mode_name() {
-            _ if leading => meters.leader_unavailable_time.record(unavailable_ms),
-            Some("observer") => meters.observer_sync_time.record(sync_ms),
-            _ => meters.follower_sync_time.record(sync_ms),
+            _ if leading => metrics.leader_unavailable_time.record(unavailable_ms),
+            Some("observer") => metrics.observer_sync_time.record(sync_ms),
+            _ => metrics.follower_sync_time.record(sync_ms),
         }
     }
 
@@ -356,7 +356,7 @@ impl Replica {
         if request.session == PROBE_SESSION {
             return self.on_probe(now, link, data, out);
         }
-        self.shared.meters.revalidate_count.fetch_add(1, Ordering::Relaxed);
+        self.shared.metrics.revalidate_count.fetch_add(1, Ordering::Relaxed);
         let session = request.session;
         if !self.leading() {
             self.revalidating.entry(session).or_default().push(Revalidating::Observer(link));

@@ -11,16 +11,16 @@ use oxkeeper_state::watch::WatcherId;
 
 use crate::Map;
 use crate::client::Client;
-use crate::client::output::MUCH;
+use crate::client::output::SLOW_READER_BYTES;
 use crate::shared::Shared;
 
-/// Most bytes that all with `MUCH` unread may have together when they are counted; they are when so much has come
+/// Most bytes that all with `SLOW_READER_BYTES` unread may have together when they are counted; they are when so much has come
 /// again.
 pub const LIMIT: usize = 128 << 20;
 
 /// What counts towards [`LIMIT`], in bytes.
 pub fn unread<'a>(clients: impl Iterator<Item = &'a Arc<Client>>) -> usize {
-    clients.map(|client| client.unread()).filter(|unread| MUCH <= *unread).sum()
+    clients.map(|client| client.unread()).filter(|unread| SLOW_READER_BYTES <= *unread).sum()
 }
 
 /// Counts if it is time to. Returns those that are cut off; they are to be woken.
@@ -30,7 +30,7 @@ pub(super) fn cut_off(shared: &Shared, clients: &Map<WatcherId, Arc<Client>>) ->
     }
     shared.unread.store(0, Ordering::Relaxed);
     let unread = clients.values().map(|client| (client.unread(), client));
-    let mut slow: Vec<_> = unread.filter(|(unread, _)| MUCH <= *unread).collect();
+    let mut slow: Vec<_> = unread.filter(|(unread, _)| SLOW_READER_BYTES <= *unread).collect();
     slow.sort_by_key(|(unread, _)| *unread);
     let mut total: usize = slow.iter().map(|(unread, _)| unread).sum();
     let mut gone = Vec::new();

@@ -110,7 +110,7 @@ impl AuditLog {
 }
 
 impl Audit for AuditLog {
-    fn tell(&self, event: AuditEvent) -> bool {
+    fn record(&self, event: AuditEvent) -> bool {
         let size = OVERHEAD
             + match &event {
                 AuditEvent::Write { body, .. } => body.len(),
@@ -186,7 +186,7 @@ mod tests {
         let path = dir.path().join("audit.log");
         let log = log(&path);
         log.started(true);
-        (0..1000).for_each(|i| assert!(log.tell(deleted(format!("/e-{i}")))));
+        (0..1000).for_each(|i| assert!(log.record(deleted(format!("/e-{i}")))));
         log.stopping();
         log.finish();
         let text = std::fs::read_to_string(path).unwrap();
@@ -203,9 +203,9 @@ mod tests {
         let path = dir.path().join("audit.log");
         let log = log(&path);
         log.backlog.bytes.store(LIMIT + 1, Ordering::Relaxed);
-        assert!(!log.tell(deleted("/lost".to_owned())));
+        assert!(!log.record(deleted("/lost".to_owned())));
         log.backlog.bytes.store(0, Ordering::Relaxed);
-        assert!(log.tell(deleted("/kept".to_owned())));
+        assert!(log.record(deleted("/kept".to_owned())));
         log.finish();
         let text = std::fs::read_to_string(path).unwrap();
         assert!(text.contains("znode=/kept") && !text.contains("znode=/lost"), "{text}");

@@ -138,9 +138,9 @@ impl<'a> Task<'a> {
         let (written, complete) = self.write()?;
         if progress.reads > 0 {
             let took_us = self.port.clock.mono_us() - since_us;
-            self.port.shared.meters.read_latency.record(took_us, progress.reads);
+            self.port.shared.metrics.read_latency.record(took_us, progress.reads);
             if progress.login.is_none() {
-                self.port.shared.meters.state_lock_hold.record(since_us + took_us, took_us);
+                self.port.shared.metrics.state_lock_hold.record(since_us + took_us, took_us);
             }
         }
         if !complete {

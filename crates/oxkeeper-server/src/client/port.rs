@@ -164,7 +164,7 @@ impl ClientPort {
             if limit.admits(PortKind::Client, &socket) {
                 self.clone().accepted(socket, peer, acceptor.clone(), closer.clone());
             } else {
-                self.shared.meters.connection_rejected.fetch_add(1, Ordering::Relaxed);
+                self.shared.metrics.connection_rejected.fetch_add(1, Ordering::Relaxed);
                 refusals.log(format_args!("/{peer} was refused because of {limit}"));
             }
         };
@@ -184,7 +184,7 @@ impl ClientPort {
         let client = Arc::new(Client::new(id, peer, self.clock.mono_ms(), socket.clone()));
         let registered = self.connections.lock().insert(&client, secure, &self.limits);
         if let Err(LimitReached(limit)) = registered {
-            self.shared.meters.connection_rejected.fetch_add(1, Ordering::Relaxed);
+            self.shared.metrics.connection_rejected.fetch_add(1, Ordering::Relaxed);
             self.refused(peer.ip(), limit);
             return;
         }
@@ -257,7 +257,7 @@ impl ClientPort {
         };
         entries.shaking_hands.fetch_sub(shaking_hands, Ordering::Relaxed);
         let stream = entered.ok_or(CloseReason::NoSession)?.inspect_err(|_| {
-            count(&self.shared.meters.unsuccessful_handshake);
+            count(&self.shared.metrics.unsuccessful_handshake);
             count(&entries.unproven);
         })?;
         if stream.is_plain() {
@@ -299,7 +299,7 @@ impl ClientPort {
         if !self.connections.lock().remove(client) {
             return;
         }
-        client.disconnected_but_for_watches(&self.shared);
+        client.disconnected_keeping_watches(&self.shared);
         self.mailbox.push(Event::input(Input::Disconnected(client.clone())));
         if !remove_some_watches(&self.shared, client.id) {
             let (id, shared) = (client.id, self.shared.clone());
@@ -324,8 +324,8 @@ impl ClientPort {
             ticks.tick().await;
             for client in self.idle() {
                 if client.session() == 0 {
-                    let meters = &self.shared.meters;
-                    meters.sessionless_connections_expired.fetch_add(1, Ordering::Relaxed);
+                    let metrics = &self.shared.metrics;
+                    metrics.sessionless_connections_expired.fetch_add(1, Ordering::Relaxed);
                 }
                 client.close();
                 client.wake();
@@ -339,7 +339,7 @@ impl ClientPort {
             sleep(SHRINK_EVERY).await;
             let clients: Vec<_> = self.connections.lock().clients().cloned().collect();
             for some in clients.chunks(SHRINK_AT_ONCE) {
-                some.iter().for_each(|client| client.rest());
+                some.iter().for_each(|client| client.shrink());
                 yield_now().await;
             }
         }

@@ -90,7 +90,7 @@ impl Connection for Socket {
         large_buffers::free(buffer);
     }
 
-    fn rest(&self) {
+    fn shrink(&self) {
         if let Some(mut writer) = self.writer.try_lock()
             && writer.output.is_empty()
         {

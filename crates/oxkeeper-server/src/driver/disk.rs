@@ -360,7 +360,7 @@ impl LogThread {
                 Job::Stop => None,
             });
             let out = &mut self.out;
-            self.store.carry_out(ops, &mut |done| out.done(done))?;
+            self.store.execute(ops, &mut |done| out.done(done))?;
         }
         Ok(())
     }

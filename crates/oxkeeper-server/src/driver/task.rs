@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use oxkeeper_node::node::FEW;
+use oxkeeper_node::node::LIGHT_LOAD;
 use oxkeeper_node::{Node, PortEvent, RoleId, TreeStream};
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::HostPort;
@@ -30,14 +30,14 @@ use crate::quorum::election_links::ElectionLinks;
 use crate::quorum::peers::{Peers, Port};
 
 /// Looks at a server, quickly.
-pub type Look = Box<dyn FnOnce(&Replica, &IoHandles) + Send>;
+pub type Query = Box<dyn FnOnce(&Replica, &IoHandles) + Send>;
 
 /// What reaches the replica task.
 pub enum Event {
     /// For the node.
     Node(oxkeeper_node::Event),
     /// A look at the replica and its learners, for operators.
-    Query(Look),
+    Query(Query),
     /// End the thread.
     Stop,
 }
@@ -57,7 +57,9 @@ impl Event {
     fn is_little(&self) -> bool {
         use oxkeeper_node::Event as N;
         match self {
-            Event::Node(N::Port { event, .. }) => event.packets().is_some_and(|few| few <= FEW),
+            Event::Node(N::Port { event, .. }) => {
+                event.packets().is_some_and(|count| count <= LIGHT_LOAD)
+            }
             Event::Node(N::Input(_)) | Event::Query(_) => !self.is_long(),
             Event::Stop => false,
         }
@@ -85,8 +87,8 @@ pub struct Driver {
     clock: Clock,
     /// What the node reaches.
     io: IoHandles,
-    /// [`Node::is_calm`], for those who stand in.
-    calm: Arc<AtomicBool>,
+    /// [`Node::is_lightly_loaded`], for those who stand in.
+    lightly_loaded: Arc<AtomicBool>,
     /// The end has been asked for, and comes at this time at the latest.
     ends_by: Option<Instant>,
     /// Whether the server was in read-only mode after the last step.
@@ -137,9 +139,10 @@ impl ReplicaTask {
         mailbox: Arc<Mailbox<Event>>,
         lifecycle: Arc<Lifecycle>,
     ) -> ReplicaTask {
-        let calm = driver.calm.clone();
+        let lightly_loaded = driver.lightly_loaded.clone();
         let driver = Arc::new(Mutex::new(Some(driver)));
-        let runner = InlineRunner { driver: driver.clone(), calm, lifecycle: lifecycle.clone() };
+        let runner =
+            InlineRunner { driver: driver.clone(), lightly_loaded, lifecycle: lifecycle.clone() };
         mailbox.represent(Box::new(runner));
         let task = tokio::spawn({
             let (driver, mailbox, lifecycle) = (driver.clone(), mailbox.clone(), lifecycle.clone());
@@ -202,16 +205,16 @@ async fn run(driver: &SharedDriver, mailbox: &Mailbox<Event>, lifecycle: &Lifecy
 /// Does the replica task's work on the log thread while the task sleeps.
 struct InlineRunner {
     driver: SharedDriver,
-    /// [`Driver::calm`].
-    calm: Arc<AtomicBool>,
+    /// [`Driver::lightly_loaded`].
+    lightly_loaded: Arc<AtomicBool>,
     lifecycle: Arc<Lifecycle>,
 }
 
 impl StandIn<Event> for InlineRunner {
     /// With more proposals under way, larger batches save more than hand-overs cost.
     fn may(&self, items: &[Event]) -> bool {
-        let calm = self.calm.load(Ordering::Relaxed);
-        calm && items.len() <= FEW && items.iter().all(Event::is_little)
+        let lightly_loaded = self.lightly_loaded.load(Ordering::Relaxed);
+        lightly_loaded && items.len() <= LIGHT_LOAD && items.iter().all(Event::is_little)
     }
 
     fn run(&self, items: &mut Vec<Event>) -> Option<Instant> {
@@ -235,7 +238,7 @@ impl Driver {
             node,
             clock,
             io,
-            calm: Arc::default(),
+            lightly_loaded: Arc::default(),
             ends_by: None,
             read_only: false,
             last_step_us: 0,
@@ -254,7 +257,7 @@ impl Driver {
         for event in events.drain(..) {
             match event {
                 Event::Node(event) => self.node.handle(now, event),
-                Event::Query(look) => look(self.node.replica(), &self.io),
+                Event::Query(query) => query(self.node.replica(), &self.io),
                 Event::Stop => {
                     self.ends_by = Some(Instant::now() + HANDOVER_LIMIT);
                     let handover = oxkeeper_node::Event::Input(Input::Handover(None));
@@ -264,12 +267,12 @@ impl Driver {
         }
         self.node.finish(now, &mut self.io);
         let took_us = self.clock.mono_us() - now.mono_us;
-        self.node.replica().shared().meters.state_lock_hold.record(now.mono_us + took_us, took_us);
+        self.node.replica().shared().metrics.state_lock_hold.record(now.mono_us + took_us, took_us);
         self.last_step_us = took_us;
         self.log_read_only_mode();
         // Nobody stands in for a task that is about to end.
-        let calm = self.node.is_calm() && self.ends_by.is_none();
-        self.calm.store(calm, Ordering::Relaxed);
+        let lightly_loaded = self.node.is_lightly_loaded() && self.ends_by.is_none();
+        self.lightly_loaded.store(lightly_loaded, Ordering::Relaxed);
         let in_time = |by: Instant| Instant::now() < by;
         self.ends_by.is_none_or(|by| in_time(by) && self.node.replica().gives_way())
     }

@@ -236,7 +236,7 @@ impl Inspector {
     /// Moves the windows of all summaries on.
     pub fn rotate(&self, port: &ClientPort) {
         port.shared.activity.rotate();
-        port.shared.meters.rotate();
+        port.shared.metrics.rotate();
         self.disk.summaries().iter().for_each(|(_, summary)| summary.rotate());
     }
 
@@ -615,7 +615,7 @@ impl ServerView for View<'_> {
         self.port.shared.stats.reset();
         // Whoever scrapes counters relies on their going on.
         if !self.prometheus() {
-            self.port.shared.meters.reset();
+            self.port.shared.metrics.reset();
             self.port.shared.activity.reset();
             self.inspector.disk.reset();
         }

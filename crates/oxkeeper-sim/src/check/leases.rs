@@ -63,7 +63,7 @@ impl ProcessLease {
 impl Process {
     /// The number of connections that it has closed at the end of their lease.
     pub fn lease_disconnects(&self) -> u64 {
-        self.shared.meters.session_lease_disconnects_total.load(Ordering::Relaxed)
+        self.shared.metrics.session_lease_disconnects_total.load(Ordering::Relaxed)
     }
 }
 

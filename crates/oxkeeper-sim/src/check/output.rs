@@ -69,7 +69,7 @@ impl Replies {
                 _ => (bytes, last) = (0, 0),
             }
         }
-        if bytes <= limit || !self.unanswered.iter().all(|op| is_read(*op)) {
+        if bytes <= limit || !self.unanswered.iter().all(|op| op.is_read()) {
             return Ok(());
         }
         Err(Rule::Bounds.broken(format!(

@@ -323,7 +323,7 @@ impl World<'_> {
             let client = &accepted.client;
             self.trace.line(self.now, || format!("s{} has closed {client:?}", server + 1));
             self.checks.clients.lives.ended(id);
-            client.disconnected_but_for_watches(&process.shared);
+            client.disconnected_keeping_watches(&process.shared);
             if !remove_some_watches(&process.shared, id) {
                 process.unwatching.push(id);
             }

@@ -132,7 +132,7 @@ impl World<'_> {
             Arc::new(Shared::new(state, self.client_port_settings(server), 11)),
             self.store_settings().snapshot,
             HistoryId::default(),
-            Purpose::Adoption,
+            Purpose::Install,
         );
         let Ok(SnapshotStep::Complete(complete)) = job.run() else {
             panic!("nobody else has the state, and the disk is whole");

@@ -212,7 +212,7 @@ impl Prepare {
         assert!(!deletes.is_empty(), "a delete is waiting, and each one fits into a transaction");
         for batch in deletes.chunks(PREFETCHED) {
             let mut paths = batch.iter().filter_map(Txn::path);
-            state.tree.bring_near(paths.clone());
+            state.tree.prefetch(paths.clone());
             let found = paths.any(|path| self.overlay.exists(state, path));
             assert!(!found, "a repeated delete finds no znode");
         }

@@ -145,7 +145,7 @@ impl Read<'_> {
             if index.is_multiple_of(PREFETCHED)
                 && let Some(next) = reads.get(index..index + PREFETCHED)
             {
-                self.state.tree.bring_near(next.iter().map(|read| &*read.path));
+                self.state.tree.prefetch(next.iter().map(|read| &*read.path));
             }
             let start = out.len();
             MultiHeader { kind: read.op.code(), done: false, err: 0 }.encode(out);

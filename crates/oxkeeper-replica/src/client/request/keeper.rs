@@ -109,7 +109,7 @@ impl Batch<'_> {
         assert!(inner.pending.is_empty(), "the request has waited for all earlier replies");
         let (data, features) = path.answer(self.shared, xid);
         if inner.features == Features::NONE && features != Features::NONE {
-            count(&self.shared.meters.keeper_connections_total);
+            count(&self.shared.metrics.keeper_connections_total);
         }
         if inner.features == Features::NONE || features == Features::ALL {
             inner.features = features;

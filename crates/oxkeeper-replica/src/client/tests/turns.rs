@@ -252,7 +252,7 @@ fn the_watches_of_a_closed_connection_are_removed_in_turns() {
     let mut peer = Peer::new(&shared, 2);
     set_watches(&mut peer, 500);
     turns(&shared, &mut peer);
-    peer.client.disconnected_but_for_watches(&shared);
+    peer.client.disconnected_keeping_watches(&shared);
     let unfinished = (0..).take_while(|_| !remove_some_watches(&shared, 2)).count();
     assert_eq!(unfinished + 1, 500_usize.div_ceil(TURN_WORK / work::WATCH));
     assert!(shared.watches.lock().is_empty());

@@ -7,7 +7,7 @@ use oxkeeper_proto::client::Id;
 use oxkeeper_proto::{ServerId, SessionId};
 use oxkeeper_replica::AuditEvent;
 use oxkeeper_state::auth::{AuthSettings, ip_identity, user_name};
-use oxkeeper_state::prepare::deeds;
+use oxkeeper_state::prepare::audit_records;
 use serde_json::Map;
 use tracing::Level;
 
@@ -132,20 +132,20 @@ pub(super) fn of_event(event: AuditEvent, auth: &AuthSettings, server: &str) -> 
         }
         AuditEvent::Write { session, peer, ids, op, body, outcome } => {
             let (user, ip) = (users(auth, &ids), ip_identity(peer).id);
-            let entry = |deed: oxkeeper_state::prepare::Deed| {
-                let verdict = if deed.done { Verdict::Success } else { Verdict::Failure };
+            let entry = |record: oxkeeper_state::prepare::AuditRecord| {
+                let verdict = if record.done { Verdict::Success } else { Verdict::Failure };
                 let fields = vec![
                     ("session", Some(session_text(session))),
                     ("user", user.clone()),
                     ("ip", Some(ip.to_string())),
-                    ("operation", Some(deed.operation.to_owned())),
-                    ("znode", deed.znode),
-                    ("znode_type", deed.znode_type.map(str::to_owned)),
-                    ("acl", deed.acl),
+                    ("operation", Some(record.operation.to_owned())),
+                    ("znode", record.znode),
+                    ("znode_type", record.znode_type.map(str::to_owned)),
+                    ("acl", record.acl),
                 ];
                 Entry::new(verdict, fields)
             };
-            deeds(op, &body, &outcome).into_iter().map(entry).collect()
+            audit_records(op, &body, &outcome).into_iter().map(entry).collect()
         }
     }
 }

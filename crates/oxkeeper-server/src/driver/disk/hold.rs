@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use oxkeeper_replica::meters::RecentMax;
+use oxkeeper_replica::metrics::RecentMax;
 
 /// The value of [`LongestHold::begun_us`] between two holds.
 const IDLE: u64 = u64::MAX;

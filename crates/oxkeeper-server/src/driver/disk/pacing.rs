@@ -67,7 +67,7 @@ impl Pacer {
         let mut pauses = Pauses::new(self.min_pause);
         let complete = loop {
             let begun = Instant::now();
-            match job.step(StepSize::USUAL)? {
+            match job.step(StepSize::DEFAULT)? {
                 SnapshotStep::More => {
                     let now = logged();
                     let has_writes = std::mem::replace(&mut before, now) != now;

@@ -175,7 +175,7 @@ impl View<'_> {
         let disk = &self.inspector.disk;
         let mut push = |name, value| metrics.push(Metric::counter(name, value));
         let (mut commits, mut operations) = (0, 0);
-        for (name, value) in shared.meters.counters() {
+        for (name, value) in shared.metrics.counters() {
             if matches!(name, "commit_count" | "learner_commit_received_count") {
                 commits += value;
             }
@@ -204,11 +204,11 @@ impl View<'_> {
     }
 
     fn summaries(&self, metrics: &mut Vec<Metric>) {
-        let meters = &self.port.shared.meters;
+        let replica = &self.port.shared.metrics;
         let disk = &self.inspector.disk;
         let others = [
             // A proposal is committed by the acknowledgement that completes its quorum.
-            ("quorum_ack_latency", &meters.proposal_latency),
+            ("quorum_ack_latency", &replica.proposal_latency),
             ("sync_processor_queue_flush_time_ms", &disk.fsynctime),
             ("restore_time", &self.inspector.admin.restore_time),
         ];
@@ -220,13 +220,13 @@ impl View<'_> {
             let label = label.map(|server| server.to_string());
             metrics.push(Metric { label, ..Metric::new(name, value) });
         };
-        for (name, summary) in meters.summaries().chain(disk.summaries()).chain(others) {
+        for (name, summary) in replica.summaries().chain(disk.summaries()).chain(others) {
             push(name, summary.read(), None);
         }
         let syncing = self.role.syncing;
         push("inflight_diff_count", once(syncing.diff + syncing.trunc), None);
         push("inflight_snap_count", once(syncing.snap), None);
-        for (server, summary) in meters.ack_latency.read().iter() {
+        for (server, summary) in replica.ack_latency.read().iter() {
             push("ack_latency", summary.read(), Some(*server));
         }
         for (server, queued) in &self.role.queues {
@@ -276,14 +276,14 @@ impl View<'_> {
         let now_us = self.inspector.clock.mono_us();
         push(
             "state_lock_hold_seconds_max",
-            self.port.shared.meters.state_lock_hold.read_us(now_us),
+            self.port.shared.metrics.state_lock_hold.read_us(now_us),
         );
         push("log_thread_hold_seconds_max", self.inspector.disk.log_thread_hold.read_us());
     }
 
     fn histograms(&self, metrics: &mut Vec<Metric>) {
         let fsync = [("fsync", &self.inspector.disk.fsync)];
-        for (name, histogram) in self.port.shared.meters.histograms().chain(fsync) {
+        for (name, histogram) in self.port.shared.metrics.histograms().chain(fsync) {
             metrics.push(Metric::new(name, MetricValue::Times(Box::new(histogram.read()))));
         }
     }

@@ -5,7 +5,7 @@ use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Stat};
 
 use super::world::*;
 use crate::Outcome;
-use crate::prepare::{PrepareSettings, Prepared, WriteCost, deeds, keeper_outcome};
+use crate::prepare::{PrepareSettings, Prepared, WriteCost, audit_records, keeper_outcome};
 
 type Request = (OpCode, Vec<u8>);
 
@@ -143,7 +143,7 @@ fn a_multi_has_one_result_for_each_operation() {
     let removed = done(OpCode::RemoveRecursive, "/a", &["/a/b", "/a"]);
     let created = done(OpCode::CreateIfNotExists, "/a", &["/a"]);
     assert_eq!(outcome, Outcome::Multi(vec![removed, Outcome::Deleted, created]));
-    let audited = deeds(OpCode::KeeperMulti.code(), &multi(&parts), &outcome);
+    let audited = audit_records(OpCode::KeeperMulti.code(), &multi(&parts), &outcome);
     let audited: Vec<_> = audited.iter().map(|it| (it.operation, it.znode.as_deref())).collect();
     let expected = [("delete", "/a/b"), ("delete", "/a"), ("delete", "/c"), ("create", "/a")];
     assert_eq!(audited, expected.map(|(operation, path)| (operation, Some(path))));

@@ -234,7 +234,7 @@ pub(super) async fn shed_connections(
             shed += 1;
         }
     }
-    running.port.shared.meters.connections_shed.fetch_add(shed, Ordering::Relaxed);
+    running.port.shared.metrics.connections_shed.fetch_add(shed, Ordering::Relaxed);
     tracing::info!(
         "Closed {shed} client connections for the command shed_connections ({percentage}% \
          requested)"

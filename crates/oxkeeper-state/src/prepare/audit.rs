@@ -12,7 +12,7 @@ use crate::Outcome;
 
 /// One operation of a client, done or refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Deed {
+pub struct AuditRecord {
     /// Apache's name for it.
     pub operation: &'static str,
     /// The node; none for what has failed as a whole.
@@ -25,47 +25,52 @@ pub struct Deed {
     pub done: bool,
 }
 
-/// The deeds of a write request with this outcome, in its order. Of a multi there is one for each part, or a
+/// The records of a write request with this outcome, in its order. Of a multi there is one for each part, or a
 /// single one if it has failed. None for what changes no node, and for what cannot be read.
-pub fn deeds(op: i32, body: &[u8], outcome: &Outcome) -> Vec<Deed> {
+pub fn audit_records(op: i32, body: &[u8], outcome: &Outcome) -> Vec<AuditRecord> {
     match (parse(op, body), outcome) {
-        (Ok(Operation::Multi(parts)), Outcome::Multi(outcomes)) => {
-            parts.iter().zip(outcomes).flat_map(|(part, outcome)| deeds_of(part, outcome)).collect()
+        (Ok(Operation::Multi(parts)), Outcome::Multi(outcomes)) => parts
+            .iter()
+            .zip(outcomes)
+            .flat_map(|(part, outcome)| records_of(part, outcome))
+            .collect(),
+        (Ok(Operation::Multi(_) | Operation::BadMulti), _) => {
+            vec![AuditRecord::failed("multiOperation")]
         }
-        (Ok(Operation::Multi(_) | Operation::BadMulti), _) => vec![Deed::failed("multiOperation")],
-        (Ok(operation), outcome) => deeds_of(&operation, outcome),
+        (Ok(operation), outcome) => records_of(&operation, outcome),
         (Err(_), _) => Vec::new(),
     }
 }
 
-impl Deed {
-    fn failed(operation: &'static str) -> Deed {
-        Deed { operation, znode: None, znode_type: None, acl: None, done: false }
+impl AuditRecord {
+    fn failed(operation: &'static str) -> AuditRecord {
+        AuditRecord { operation, znode: None, znode_type: None, acl: None, done: false }
     }
 }
 
 /// One of Keeper's writes has an entry for each znode that it has created or deleted, or a single
 /// one if it has failed.
-fn deeds_of(operation: &Operation<'_>, outcome: &Outcome) -> Vec<Deed> {
+fn records_of(operation: &Operation<'_>, outcome: &Outcome) -> Vec<AuditRecord> {
     let Operation::Keeper(write) = operation else {
-        return deed(operation, outcome).into_iter().collect();
+        return plain_record(operation, outcome).into_iter().collect();
     };
     let (operation, znode_type) = match write {
         KeeperWrite::CheckNotExists(_) | KeeperWrite::CheckStat(..) => return Vec::new(),
         KeeperWrite::CreateIfNotExists(create) => ("create", znode_type(create.flags)),
         KeeperWrite::RemoveRecursive { .. } | KeeperWrite::TryRemove(_) => ("delete", None),
     };
-    let of = |znode, done| Deed { operation, znode: Some(znode), znode_type, acl: None, done };
+    let of =
+        |znode, done| AuditRecord { operation, znode: Some(znode), znode_type, acl: None, done };
     match outcome {
         Outcome::Keeper { changed, .. } => changed.iter().map(|it| of(it.clone(), true)).collect(),
         _ => vec![of(write.path().to_string(), false)],
     }
 }
 
-fn deed(operation: &Operation<'_>, outcome: &Outcome) -> Option<Deed> {
+fn plain_record(operation: &Operation<'_>, outcome: &Outcome) -> Option<AuditRecord> {
     let done = !matches!(outcome, Outcome::Failed(_));
     let path = |path: &Option<Cow<'_, str>>| path.as_deref().map(str::to_owned);
-    let of = |operation, znode| Deed { operation, znode, znode_type: None, acl: None, done };
+    let of = |operation, znode| AuditRecord { operation, znode, znode_type: None, acl: None, done };
     Some(match operation {
         Operation::Create(Create { path: asked, flags, .. }) => {
             let znode = match outcome {
@@ -73,13 +78,13 @@ fn deed(operation: &Operation<'_>, outcome: &Outcome) -> Option<Deed> {
                 Outcome::Created { path, .. } => Some(path.clone()),
                 _ => path(asked),
             };
-            Deed { znode_type: znode_type(*flags), ..of("create", znode) }
+            AuditRecord { znode_type: znode_type(*flags), ..of("create", znode) }
         }
         Operation::Delete { path: asked, .. } => of("delete", path(asked)),
         Operation::SetData { path: asked, .. } => of("setData", path(asked)),
         Operation::SetAcl { path, acl, .. } => {
             let acl = Some(acl_text(acl.as_deref().unwrap_or_default()));
-            Deed { acl, ..of("setAcl", Some(path.to_string())) }
+            AuditRecord { acl, ..of("setAcl", Some(path.to_string())) }
         }
         Operation::Reconfig => of("reconfig", done.then(|| "/zookeeper/config".to_owned())),
         _ => return None,
@@ -146,11 +151,11 @@ mod tests {
     #[test]
     fn a_created_node_has_its_number_and_a_refused_one_the_name_that_was_asked_for() {
         let op = OpCode::Create.code();
-        let deed = &deeds(op, &create(3), &created("/a-0000000007"))[0];
-        assert_eq!(deed.znode.as_deref(), Some("/a-0000000007"));
-        assert_eq!((deed.znode_type, deed.done), (Some("ephemeral_sequential"), true));
-        let deed = &deeds(op, &create(0), &FAILED)[0];
-        assert_eq!((deed.znode.as_deref(), deed.done), (Some("/a-"), false));
+        let record = &audit_records(op, &create(3), &created("/a-0000000007"))[0];
+        assert_eq!(record.znode.as_deref(), Some("/a-0000000007"));
+        assert_eq!((record.znode_type, record.done), (Some("ephemeral_sequential"), true));
+        let record = &audit_records(op, &create(0), &FAILED)[0];
+        assert_eq!((record.znode.as_deref(), record.done), (Some("/a-"), false));
     }
 
     #[test]
@@ -163,11 +168,12 @@ mod tests {
         MultiHeader::END.encode(&mut multi);
         let op = OpCode::Multi.code();
         let outcome = Outcome::Multi(vec![created("/a-1"), created("/a-2")]);
-        let made: Vec<_> = deeds(op, &multi, &outcome).into_iter().map(|deed| deed.znode).collect();
+        let made: Vec<_> =
+            audit_records(op, &multi, &outcome).into_iter().map(|record| record.znode).collect();
         assert_eq!(made, [Some("/a-1".to_owned()), Some("/a-2".to_owned())]);
-        let failed = [Deed::failed("multiOperation")];
-        assert_eq!(deeds(op, &multi, &Outcome::MultiFailed(vec![0, -110])), failed);
-        assert_eq!(deeds(op, b"nonsense", &FAILED), failed);
+        let failed = [AuditRecord::failed("multiOperation")];
+        assert_eq!(audit_records(op, &multi, &Outcome::MultiFailed(vec![0, -110])), failed);
+        assert_eq!(audit_records(op, b"nonsense", &FAILED), failed);
     }
 
     #[test]
@@ -180,13 +186,13 @@ mod tests {
         let acl =
             vec![entry(31, "digest", "ben:GnIFqmuceuc/72KWrVhTHjDv9u4="), entry(1, "ip", "::1")];
         let body = SetAclRequest { path: "/a".into(), acl: Some(acl), version: -1 }.to_bytes();
-        let deed = &deeds(OpCode::SetAcl.code(), &body, &FAILED)[0];
-        assert_eq!(deed.acl.as_deref(), Some("digest:ben:x:cdrwa,ip:::1:r"));
+        let record = &audit_records(OpCode::SetAcl.code(), &body, &FAILED)[0];
+        assert_eq!(record.acl.as_deref(), Some("digest:ben:x:cdrwa,ip:::1:r"));
     }
 
     #[test]
     fn what_changes_no_node_is_not_told() {
-        assert_eq!(deeds(OpCode::CloseSession.code(), &[], &Outcome::SessionClosed), []);
-        assert_eq!(deeds(OpCode::SetData.code(), b"x", &FAILED), []);
+        assert_eq!(audit_records(OpCode::CloseSession.code(), &[], &Outcome::SessionClosed), []);
+        assert_eq!(audit_records(OpCode::SetData.code(), b"x", &FAILED), []);
     }
 }

@@ -15,7 +15,7 @@ use crate::summary::Summary;
 
 pub use recent_max::RecentMax;
 
-macro_rules! meters {
+macro_rules! metrics {
     (
         counters { $($(#[$counter_doc:meta])* $counter:ident,)* }
         summaries { $($(#[$summary_doc:meta])* $summary:ident,)* }
@@ -23,7 +23,7 @@ macro_rules! meters {
     ) => {
         /// What happened since the start, or the last reset. Times are in ms.
         #[derive(Debug, Default)]
-        pub struct Meters {
+        pub struct Metrics {
             $($(#[$counter_doc])* pub $counter: AtomicU64,)*
             $($(#[$summary_doc])* pub $summary: Summary,)*
             $($(#[$histogram_doc])* pub $histogram: Histogram,)*
@@ -34,7 +34,7 @@ macro_rules! meters {
             pub state_lock_hold: RecentMax,
         }
 
-        impl Meters {
+        impl Metrics {
             /// Names and values of the counters.
             pub fn counters(&self) -> impl Iterator<Item = (&'static str, u64)> {
                 [$((stringify!($counter), self.$counter.load(Ordering::Relaxed)),)*].into_iter()
@@ -67,7 +67,7 @@ macro_rules! meters {
     };
 }
 
-meters! {
+metrics! {
     counters {
         /// Events that the audit log has no room for.
         audit_events_lost,
