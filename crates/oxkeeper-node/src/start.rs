@@ -53,7 +53,8 @@ pub fn start<D: Disk>(
     settings: NodeSettings,
     now: Now,
 ) -> Result<Started<D>, StorageError> {
-    let LoadedState { state, history, contiguous_from, needs_snapshot, .. } = loaded;
+    let LoadedState { state, history, contiguous_from, needs_snapshot, replayed: _, warnings: _ } =
+        loaded;
     let NodeSettings { store, clients, replica, mut zab, watch_seed, mut random } = settings;
     let shared = Arc::new(Shared::new(state, clients, watch_seed));
     if needs_snapshot {

@@ -159,7 +159,7 @@ impl State {
     fn apply_txn(&mut self, txn: &Txn<'_>, context: &mut Context<'_>) -> Outcome {
         match txn {
             Txn::Create(create) => self.create(create, context),
-            Txn::Delete { path, .. } => self.delete(context.zxid, path, context.changes),
+            Txn::Delete { op: _, path } => self.delete(context.zxid, path, context.changes),
             Txn::SetData { op, path, data, version } => {
                 match (op, self.set_data(path, *data, *version, context)) {
                     (OpCode::Reconfig, Outcome::DataSet(stat)) => {
@@ -170,7 +170,7 @@ impl State {
                 }
             }
             Txn::SetAcl { path, acl, version } => self.set_acl(path, acl, *version, context),
-            Txn::Check { .. } => Outcome::Checked,
+            Txn::Check { path: _, version: _ } => Outcome::Checked,
             Txn::Multi(txns) => self.multi(txns, context),
             Txn::CreateSession { timeout_ms } => {
                 self.sessions.insert(context.header.client_id, *timeout_ms);

@@ -177,6 +177,9 @@ fn scope_of_read(op: i32) -> Option<Scope> {
         Op::Exists | Op::GetData | Op::GetAcl => Some(Scope::Children),
         Op::GetChildren | Op::GetChildren2 | Op::FilteredList => Some(Scope::Children),
         Op::GetAllChildrenNumber | Op::ListWithData | Op::ListRecursive => Some(Scope::Subtree),
-        _ => None,
+        Op::AddWatch | Op::CheckWatches | Op::RemoveWatches => None,
+        Op::SetWatches | Op::SetWatches2 | Op::Ping | Op::WhoAmI => None,
+        // A getEphemerals lists only those of its own session. A multiRead is checked part by part.
+        Op::GetEphemerals | Op::MultiRead | crate::serve::not_a_read!() => None,
     }
 }

@@ -59,7 +59,14 @@ fn put_part(out: &mut Vec<u8>, outcome: &Outcome) {
         Outcome::Checked => OpCode::Check,
         Outcome::Keeper { op, .. } => *op,
         Outcome::Failed(code) => return put_error_part(out, *code),
-        _ => OpCode::Delete,
+        Outcome::Deleted => OpCode::Delete,
+        // No multi of a client has these outcomes. They get a result without a body.
+        Outcome::Reconfigured(..)
+        | Outcome::AclSet(_)
+        | Outcome::Multi(_)
+        | Outcome::MultiFailed(_)
+        | Outcome::SessionCreated { .. }
+        | Outcome::SessionClosed => OpCode::Delete,
     };
     MultiHeader { kind: kind.code(), done: false, err: 0 }.encode(out);
     match outcome {

@@ -35,6 +35,20 @@ pub use long_read::{LongRead, Step, estimate_names};
 pub use multi_read::MultiReadLimits;
 pub use set_watches::WatchesPosition;
 
+/// A pattern for all operations but the reads. Unlike `_`, it does not match a new operation.
+#[rustfmt::skip]
+macro_rules! not_a_read {
+    () => {
+        OpCode::Create | OpCode::Create2 | OpCode::CreateContainer | OpCode::CreateTtl
+            | OpCode::Delete | OpCode::DeleteContainer | OpCode::SetData | OpCode::SetAcl
+            | OpCode::Check | OpCode::Multi | OpCode::Reconfig | OpCode::Sync | OpCode::Handover
+            | OpCode::Auth | OpCode::Sasl | OpCode::CreateSession | OpCode::CloseSession
+            | OpCode::CheckNotExists | OpCode::CreateIfNotExists | OpCode::RemoveRecursive
+            | OpCode::CheckStat | OpCode::TryRemove | OpCode::KeeperMulti | OpCode::Error
+    };
+}
+pub(crate) use not_a_read;
+
 /// Is told what was read.
 pub trait Reads {
     /// The znode at `path`, with so many bytes of data or names of children.
@@ -268,8 +282,11 @@ impl<'a> Read<'a> {
                 self.who_am_i(out);
                 Ok(())
             }
-            // Ping, which has neither body nor result.
-            _ => Ok(()),
+            OpCode::Ping => Ok(()),
+            // The callers have dealt with these.
+            OpCode::SetWatches | OpCode::SetWatches2 | not_a_read!() => {
+                Err(ErrorCode::Unimplemented)
+            }
         }
     }
 

@@ -43,7 +43,10 @@ impl Pending {
     fn reservation(&self) -> Reservation {
         match self {
             Pending::Write { reservation, .. } | Pending::Sync { reservation, .. } => *reservation,
-            _ => Reservation::default(),
+            Pending::Read { .. }
+            | Pending::Failed { .. }
+            | Pending::Authed { .. }
+            | Pending::Ended { .. } => Reservation::default(),
         }
     }
 
@@ -159,7 +162,10 @@ impl RequestQueue {
     pub fn memory(&self) -> usize {
         let body = |waiting: &Waiting| match &waiting.request {
             Pending::Sync { body, .. } | Pending::Read { body, .. } => body.len(),
-            _ => 0,
+            Pending::Write { .. }
+            | Pending::Failed { .. }
+            | Pending::Authed { .. }
+            | Pending::Ended { .. } => 0,
         };
         let bodies = self.requests.iter().map(body).sum::<usize>();
         self.requests.capacity() * size_of::<Waiting>() + bodies

@@ -107,7 +107,9 @@ impl Inner {
             Some(Unfinished::SetWatches(at)) => self.read_within_turn(request, Some(at), turn),
             Some(Unfinished::Queued(position)) => self.begin_long_read(request, position, turn),
             Some(Unfinished::Stream(stream)) => self.continue_stream(request, stream, turn),
-            Some(running) => self.continue_long_read(request, running, turn),
+            Some(running @ Unfinished::Running { .. }) => {
+                self.continue_long_read(request, running, turn)
+            }
         };
         self.stats.reads += u64::from(done);
         done

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use oxkeeper_proto::client::{AuthRequest, ConnectRequest, RequestHeader};
 use oxkeeper_proto::jute::put_java_string;
-use oxkeeper_proto::{Decode, DecodeError, Encode, ErrorCode, OpCode, Reader};
+use oxkeeper_proto::{Decode, DecodeError, Encode, ErrorCode, OpClass, OpCode, Reader};
 use oxkeeper_state::State;
 use oxkeeper_state::auth::{AuthFailed, authenticate};
 use oxkeeper_state::prepare::WriteCost;
@@ -265,14 +265,12 @@ impl Batch<'_> {
             return Ok(());
         };
         self.operations.add(op);
-        if !matches!(op, OpCode::Auth | OpCode::Sasl) {
+        if op.class() != OpClass::Auth {
             self.client.heard_ms.store(self.now_ms(), Ordering::Relaxed);
             inner.stats.last_op = header.op;
             inner.stats.last_cxid = header.xid;
         }
-        if !matches!(op, OpCode::Auth | OpCode::Sasl)
-            && !self.shared.settings.auth.enforcement_met(&inner.ids)
-        {
+        if op.class() != OpClass::Auth && !self.shared.settings.auth.enforcement_met(&inner.ids) {
             let code = ErrorCode::SessionClosedRequireAuth;
             self.queue_reply(inner, Pending::Failed { xid: header.xid, code, close: true });
             return Ok(());
@@ -284,9 +282,8 @@ impl Batch<'_> {
             self.queue_reply(inner, Pending::Failed { xid: header.xid, code, close: false });
             return Ok(());
         }
-        match op {
-            OpCode::Auth => return self.auth(inner, header, body),
-            OpCode::Sasl => {
+        match op.class() {
+            OpClass::Auth if op == OpCode::Sasl => {
                 let token = Reader::new(body)
                     .buffer()
                     .map_err(|error| format!("the SASL request is malformed: {error}"))?;
@@ -299,16 +296,18 @@ impl Batch<'_> {
                     inner.put_sasl_reply(header.xid, 0, None);
                 }
             }
-            op if op.is_read() => self.read(inner, header, body),
-            op if op.needs_quorum() && self.shared.service() == Service::ReadOnly => {
+            OpClass::Auth => return self.auth(inner, header, body),
+            OpClass::Read => self.read(inner, header, body),
+            OpClass::Write | OpClass::Leader if self.shared.service() == Service::ReadOnly => {
                 let code = ErrorCode::NotReadOnly;
                 self.queue_reply(inner, Pending::Failed { xid: header.xid, code, close: false });
             }
-            OpCode::Sync => self.sync(inner, header, body),
-            OpCode::CloseSession => return self.write(inner, header.xid, op, body),
-            op if op.needs_quorum() => return self.write(inner, header.xid, op, body),
+            OpClass::Leader if op == OpCode::Sync => self.sync(inner, header, body),
+            OpClass::Write | OpClass::Leader | OpClass::Close => {
+                return self.write(inner, header.xid, op, body);
+            }
             // Only the server may ask for it (CVE-2026-79993). Apache ZooKeeper sends no reply.
-            OpCode::DeleteContainer => {
+            OpClass::Internal if op == OpCode::DeleteContainer => {
                 tracing::warn!(
                     "Closing {:?}: it sent deleteContainer, which only the server itself may use",
                     self.client
@@ -316,7 +315,7 @@ impl Batch<'_> {
                 inner.phase = ConnectionPhase::Closing;
             }
             // Other internal operations, and a check outside a multi.
-            _ => self.unknown(inner, header),
+            OpClass::Internal => self.unknown(inner, header),
         }
         Ok(())
     }

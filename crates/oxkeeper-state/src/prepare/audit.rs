@@ -87,7 +87,13 @@ fn plain_record(operation: &Operation<'_>, outcome: &Outcome) -> Option<AuditRec
             AuditRecord { acl, ..of("setAcl", Some(path.to_string())) }
         }
         Operation::Reconfig => of("reconfig", done.then(|| "/zookeeper/config".to_owned())),
-        _ => return None,
+        Operation::Check { .. }
+        | Operation::Keeper(_)
+        | Operation::Multi(_)
+        | Operation::DeleteContainer { .. }
+        | Operation::BadMulti
+        | Operation::CreateSession { .. }
+        | Operation::CloseSession => return None,
     })
 }
 

@@ -112,7 +112,14 @@ impl Prepare {
                 KeeperWrite::CheckStat(check, _) => sees(&check.path, Scope::Children),
                 KeeperWrite::TryRemove(delete) => sees(&delete.path, Scope::Children),
             },
-            _ => false,
+            Operation::SetData { path: None, .. }
+            | Operation::Delete { path: None, .. }
+            | Operation::Check { path: None, .. }
+            | Operation::DeleteContainer { .. }
+            | Operation::BadMulti
+            | Operation::Reconfig
+            | Operation::CreateSession { .. }
+            | Operation::CloseSession => false,
         }
     }
 }

@@ -71,6 +71,30 @@ impl Operation<'_> {
                 | Operation::Check { path: None, .. }
         )
     }
+
+    fn makes_ephemeral(&self) -> bool {
+        match self {
+            // Flag 1 is ephemeral, and flag 3 is ephemeral and sequential.
+            Operation::Create(Create { op, flags, .. }) => {
+                matches!((op, flags), (OpCode::Create | OpCode::Create2, 1 | 3))
+            }
+            Operation::Keeper(write) => match write {
+                KeeperWrite::CreateIfNotExists(create) => create.flags == 1,
+                KeeperWrite::CheckNotExists(_) | KeeperWrite::CheckStat(..) => false,
+                KeeperWrite::RemoveRecursive { .. } | KeeperWrite::TryRemove(_) => false,
+            },
+            Operation::Multi(parts) => parts.iter().any(Operation::makes_ephemeral),
+            Operation::Delete { .. }
+            | Operation::SetData { .. }
+            | Operation::SetAcl { .. }
+            | Operation::Check { .. }
+            | Operation::DeleteContainer { .. }
+            | Operation::BadMulti
+            | Operation::Reconfig
+            | Operation::CreateSession { .. }
+            | Operation::CloseSession => false,
+        }
+    }
 }
 
 /// Does the body of a write parse? A learner answers -5 itself when it does not, as the leader would
@@ -81,21 +105,7 @@ pub fn parses(op: i32, body: &[u8]) -> bool {
 
 /// Does the request create an ephemeral, alone or among others?
 pub fn makes_ephemeral(op: i32, body: &[u8]) -> bool {
-    /// Of plain creates: ephemeral, and ephemeral with a number.
-    const FLAGS: [i32; 2] = [1, 3];
-    let is_one = |operation: &Operation<'_>| {
-        let plain = |op| matches!(op, OpCode::Create | OpCode::Create2);
-        match operation {
-            Operation::Create(create) => plain(create.op) && FLAGS.contains(&create.flags),
-            Operation::Keeper(KeeperWrite::CreateIfNotExists(create)) => create.flags == 1,
-            _ => false,
-        }
-    };
-    match parse(op, body) {
-        Ok(Operation::Multi(parts)) => parts.iter().any(is_one),
-        Ok(operation) => is_one(&operation),
-        Err(_) => false,
-    }
+    parse(op, body).is_ok_and(|operation| operation.makes_ephemeral())
 }
 
 /// Decodes a request. `Unimplemented`: no write.

@@ -42,7 +42,7 @@ impl Dialect {
             Dialect::Keeper => {
                 MultiHeader { kind: op.code(), done: false, err: code.code() }.encode(out);
             }
-            _ => put_error_part(out, code.code()),
+            Dialect::ZooKeeper | Dialect::ExtendedZooKeeper => put_error_part(out, code.code()),
         }
     }
 }
