@@ -4,8 +4,8 @@ use oxkeeper_backup::replay::znode_count;
 use oxkeeper_backup::upload::Position;
 use oxkeeper_replica::Replica;
 
-/// The position of a server that serves. Without a quorum, its tree may hold transactions that
-/// were never committed.
+/// Returns how far the history is committed, or `None` unless the server serves an exact tree.
+/// Without a quorum, its tree may hold transactions that were never committed.
 pub fn position(replica: &Replica) -> Option<Position> {
     let shared = replica.shared();
     let state = shared.state.read();

@@ -10,7 +10,7 @@ pub const LISTEN_MS: u64 = 3_000;
 /// How long a majority of empty pods waits for the pods that do not run, in ms.
 pub const GRACE_MS: u64 = 10_000;
 
-/// The knowledge that an empty pod has of one pod of its StatefulSet.
+/// The state of one pod of the StatefulSet, as an empty pod sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pod {
     /// It is connected, and has said that it has no data.
@@ -32,7 +32,7 @@ pub enum Decision {
     Join,
     /// The pods that have not answered may hold an ensemble's data.
     AwaitAnswers,
-    /// Nothing speaks against a new ensemble, but other pods get more time to appear.
+    /// A new ensemble would be allowed, but the other pods get more time to appear.
     AwaitLatePods,
 }
 

@@ -1,22 +1,23 @@
-//! One server between its cores and its surroundings. The production server and the simulator run this
-//! same code: the one adds sockets, threads and clocks ([`Driver`]), the other faults, checks and a
-//! workload.
+//! Connects one server's replica to its disk and its peers.
 //!
-//! | module | what it holds |
+//! The real server and the simulator both run this code, through the [`Driver`] trait. The server
+//! adds sockets, threads and clocks. The simulator adds faults, checks and a workload.
+//!
+//! | module | job |
 //! |---|---|
-//! | [`node`] | the replica, who gets its outputs, and in which order |
-//! | [`port`] | the quorum port: which role an event belongs to, packets collected per link |
-//! | [`outbox`] | the bounded queue of data that waits to be written to a peer |
-//! | [`store`] | the disk queue: log, epoch files, cuts, reloads, what is published and purged |
-//! | [`snapshot`] | a snapshot of a tree that goes on changing, in steps |
-//! | [`stream`] | the tree on its way to a learner, in steps |
-//! | [`loading`] | a data directory to a state and a history |
-//! | [`old_proposals`] | what a learner far behind lacks |
-//! | [`backup`] | how far a backup may read the log |
-//! | [`founding`] | whether a pod without data may help to found an ensemble |
-//! | [`start`](mod@start) | all of it, from a loaded directory |
+//! | [`node`] | runs the replica, and passes its outputs to the driver in the right order |
+//! | [`port`] | drops quorum port events of ended roles, and buffers the packets of each link |
+//! | [`outbox`] | bounds the data that waits to be written to a peer |
+//! | [`store`] | orders appends, epoch files, truncations, reloads and snapshots on the disk |
+//! | [`snapshot`] | writes a snapshot in steps while the tree changes |
+//! | [`stream`] | encodes the tree for a learner in steps |
+//! | [`loading`] | loads the state and the history from a data directory |
+//! | [`old_proposals`] | reads the log for a learner that is far behind |
+//! | [`backup`] | reports how far a backup may read the log |
+//! | [`founding`] | decides whether a pod without data may help to found an ensemble |
+//! | [`start`](mod@start) | assembles a server from a loaded directory |
 //!
-//! Nothing here knows a socket, a thread or a clock; files are those of a [`oxkeeper_storage::Disk`].
+//! This crate uses no socket, thread or clock. It reaches files through [`oxkeeper_storage::Disk`].
 
 pub mod backup;
 pub mod founding;

@@ -1,4 +1,4 @@
-//! Start-up, and starting over after TRUNC: the data directory to a state and a history.
+//! Loads the state and the history from the data directory, at startup and after a TRUNC.
 
 use oxkeeper_proto::snapshot::{Database, DigestCheck, NodeRecord, SnapshotDigest, SnapshotSink};
 use oxkeeper_proto::txn::Payload;
@@ -10,46 +10,46 @@ use oxkeeper_zab::{History, Proposal};
 /// How a data directory is read.
 #[derive(Clone, Copy, Debug)]
 pub struct LoadSettings {
-    /// What is accepted.
+    /// The loader's limits, and the kinds of damage that it tolerates.
     pub options: LoadOptions,
-    /// Where entries lie in memory; see [`State::new`].
+    /// The seed of the state's hash tables; see [`State::new`].
     pub seed: u64,
-    /// Digests and owner rules.
+    /// Whether digests are computed, and how `ephemeralOwner` is interpreted.
     pub state: Options,
 }
 
-/// A loaded directory.
+/// The result of loading a data directory.
 #[derive(Debug)]
 pub struct LoadedState {
     /// The state after the last logged transaction.
     pub state: State,
-    /// Its zxid and the newest proposals.
+    /// The last logged zxid and the newest proposals.
     pub history: History,
-    /// From here to its zxid the log on disk has every transaction, for sure.
+    /// The log on disk is known to have no gap from this zxid to its end.
     pub contiguous_from: Zxid,
     /// The caller must write a snapshot before it serves.
     pub needs_snapshot: bool,
-    /// Transactions replayed on top of the snapshot.
+    /// The number of transactions that were replayed on top of the snapshot.
     pub replayed: u64,
-    /// For the operator.
+    /// Problems that did not prevent the load, for the caller to log.
     pub warnings: Vec<String>,
 }
 
-/// How far a load has come, for those who measure.
+/// The progress of a load. The driver uses it to time the phases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Milestone {
-    /// It begins.
+    /// The load begins.
     Begun,
-    /// The snapshot is read.
+    /// The snapshot has been read.
     SnapshotRead,
-    /// The log behind it, too.
+    /// The log after the snapshot has been replayed, which completes the load.
     Loaded {
-        /// Transactions replayed.
+        /// The number of replayed transactions.
         replayed: u64,
     },
 }
 
-/// A database that tells when its snapshot was complete.
+/// Wraps a database, and calls `snapshot_read` when the snapshot has been loaded.
 struct ReportingDatabase<'a> {
     database: StateDatabase,
     snapshot_read: &'a dyn Fn(),
@@ -101,7 +101,7 @@ impl Database for ReportingDatabase<'_> {
     }
 }
 
-/// Loads the newest valid snapshot and the log behind it.
+/// Loads the newest valid snapshot and replays the log after it. Reports progress to `reached`.
 pub fn load_state<D: Disk>(
     disk: &D,
     settings: &LoadSettings,
@@ -131,7 +131,7 @@ pub fn load_state<D: Disk>(
     })
 }
 
-/// What the log has as the protocol wants it.
+/// Converts a logged transaction to a Zab proposal.
 pub(crate) fn proposal(logged: LoggedTxn) -> Proposal {
     Proposal { zxid: logged.zxid, payload: logged.payload }
 }

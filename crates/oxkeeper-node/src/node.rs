@@ -1,7 +1,7 @@
-//! The replica and who gets its outputs, in which order.
+//! Runs the replica, and passes its outputs to the driver in the right order.
 //!
-//! [`Node::handle`] everything that has arrived, then [`Node::finish`] once. One such step makes at most
-//! one write to each peer, one batch for the disk, and one wake-up of each client concerned.
+//! Call [`Node::handle`] for each event that has arrived, and then [`Node::finish`] once. Such a
+//! step makes at most one write to each peer, one batch for the disk, and one wake-up per client.
 
 use std::sync::Arc;
 
@@ -16,22 +16,22 @@ use oxkeeper_zab::{
 use crate::port::{Port, PortEvent, RoleId};
 use crate::stream::TreeStream;
 
-/// Few proposals under way, few replies: handled at once, without waiting for more.
+/// Up to this many proposals or replies are a light load, which is handled without batching.
 pub const LIGHT_LOAD: usize = 8;
 
-/// So many replies are written at once; with more, others share the work.
+/// Maximum number of clients to which a step writes directly. With more, their own tasks write.
 const MAX_DIRECT_REPLIES: usize = 256;
 
-/// What reaches a node.
+/// An event that the driver passes to a node.
 #[derive(Debug)]
 pub enum Event {
-    /// For the replica: from the disk, the election port, or clients.
+    /// An input for the replica from the disk, the election port or a client.
     Input(Input),
-    /// From the quorum port.
+    /// An event on the quorum port.
     Port {
-        /// In which it happened; see [`Driver::dial`] and [`Driver::listen`].
+        /// The role that the event belongs to; see [`Driver::dial`] and [`Driver::listen`].
         role: RoleId,
-        /// What happened.
+        /// The event itself.
         event: PortEvent,
     },
 }
@@ -41,62 +41,62 @@ pub enum Event {
 const _: () = assert!(size_of::<Event>() <= 128 && size_of::<Input>() <= 112);
 const _: () = assert!(size_of::<Output>() <= 112 && size_of::<oxkeeper_zab::Output>() <= 112);
 
-/// What a node asks of its surroundings. Nothing here may block.
+/// The I/O that the server or the simulator performs for a node. No method may block.
 pub trait Driver {
-    /// This output is about to be performed: for those who watch.
+    /// Is called before each output is performed, so that the driver can observe it.
     fn performing(&mut self, _output: &Output) {}
 
-    /// Send a notification on the election port.
+    /// Sends a notification on the election port.
     fn notify(&mut self, to: ServerId, notification: Notification);
-    /// Connect to every member that has no election connection.
+    /// Connects to every member that has no election connection.
     fn connect_election(&mut self);
 
-    /// The members are these from now on, or are about to be.
+    /// Reports a new membership, which is either in effect or about to take effect.
     fn members(&mut self, members: &Membership);
 
-    /// Connect to this leader's quorum port; replaces what was dialled or listened to before.
+    /// Connects to the leader's quorum port. This replaces any earlier leader link or listener.
     fn dial(&mut self, role: RoleId, leader: ServerId);
-    /// The same for this member's observer master port.
+    /// Like [`Self::dial`], but connects to the observer master port of the follower `master`.
     fn dial_master(&mut self, role: RoleId, master: ServerId);
-    /// Close the connection to the leader, or give up connecting.
+    /// Closes the connection to the leader, or stops trying to connect.
     fn hang_up(&mut self);
-    /// Send encoded packets to the leader.
+    /// Sends encoded packets to the leader.
     fn send_to_leader(&mut self, packets: Vec<u8>);
 
-    /// Open the quorum port for learners; replaces what was dialled or listened to before.
+    /// Opens the quorum port for learners. This replaces any earlier leader link or listener.
     fn listen(&mut self, role: RoleId);
-    /// Open the observer master port, beside the connection to the leader.
+    /// Opens the observer master port, and keeps the connection to the leader.
     fn listen_for_observers(&mut self, role: RoleId);
-    /// Close the port for learners and all links to them.
+    /// Closes the port for learners and all links to them.
     fn stop_listening(&mut self);
-    /// Send encoded packets to a learner.
+    /// Sends encoded packets to a learner.
     fn send_to_learner(&mut self, link: LinkId, packets: Vec<u8>);
-    /// Send the same encoded packets to several learners.
+    /// Sends the same encoded packets to several learners.
     fn send_to_learners(&mut self, links: &[LinkId], packets: Bytes) {
         links.iter().for_each(|link| self.send_to_learner(*link, packets.to_vec()));
     }
-    /// Send a tree, with the signature behind it, to a learner; what is sent later waits.
+    /// Sends a snapshot stream and then its signature to a learner. Later packets wait for both.
     fn stream(&mut self, link: LinkId, tree: TreeStream);
-    /// Close a learner's link.
+    /// Closes a learner's link.
     fn close_learner(&mut self, link: LinkId, reason: &CloseReason);
 
-    /// Queue work for the disk, in order, leaving `requests` empty.
+    /// Queues `requests` for the disk in order, and leaves the vector empty.
     fn disk(&mut self, requests: &mut Vec<DiskRequest>);
-    /// Read old proposals ([`OldProposals`](crate::OldProposals)); the answer is a `LogRead`.
+    /// Reads [`OldProposals`](crate::OldProposals), and later answers with Zab's input `LogRead`.
     fn read_log(&mut self, read: LogRead);
 
-    /// Put a client's reply into its socket, now.
+    /// Writes a client's output to its socket now.
     fn reply(&mut self, client: &Arc<Client>);
-    /// The same, when others have had their turn.
+    /// Has a client's output written later, outside this step.
     fn reply_later(&mut self, client: Arc<Client>);
 }
 
-/// One server.
+/// One server's replica, and the buffers that batch its outputs.
 #[derive(Debug)]
 pub struct Node {
     replica: Replica,
     port: Port,
-    /// Of the replica, not performed yet.
+    /// The replica's outputs that have not been performed yet.
     outputs: Vec<Output>,
     requests: Vec<DiskRequest>,
     clients: Vec<Arc<Client>>,
@@ -105,7 +105,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// A server whose start has left these outputs; the first [`Node::finish`] performs them.
+    /// Wraps a new replica. The first [`Node::finish`] performs the `outputs` of its constructor.
     pub fn new(replica: Replica, outputs: Vec<Output>) -> Node {
         Node {
             replica,
@@ -123,12 +123,12 @@ impl Node {
         self.replica.set_failover(failover);
     }
 
-    /// The server as a value.
+    /// The server's state machine.
     pub fn replica(&self) -> &Replica {
         &self.replica
     }
 
-    /// Few proposals are under way: batches would be small anyway.
+    /// Whether so few proposals are outstanding that waiting for a larger batch would gain nothing.
     pub fn is_lightly_loaded(&self) -> bool {
         self.lightly_loaded
     }
@@ -138,10 +138,10 @@ impl Node {
         self.replica.next_timeout()
     }
 
-    /// Takes one event.
+    /// Passes one event to the replica. Its outputs are performed by [`Node::finish`].
     pub fn handle(&mut self, now: Now, event: Event) {
         let Node { replica, port, outputs, .. } = self;
-        // Whether the role goes on.
+        // Handles one input, and returns whether the current role continues.
         let mut take = |input| {
             let before = outputs.len();
             replica.handle(now, input, outputs);
@@ -157,7 +157,7 @@ impl Node {
         }
     }
 
-    /// Handles what is due, applies what was committed, and performs everything that follows.
+    /// Fires due timers, applies committed transactions, and performs all outputs of the step.
     pub fn finish(&mut self, now: Now, driver: &mut impl Driver) {
         if self.next_timeout().is_some_and(|at| at <= now.mono_ms) {
             self.replica.on_timeout(now, &mut self.outputs);
@@ -182,11 +182,11 @@ impl Node {
             }
         }
         self.outputs = outputs;
-        // Somebody waits for a reply; nobody for the COMMITs, as a rule.
+        // Under light load replies go first: clients wait for them, but rarely for the COMMITs.
         if self.lightly_loaded && self.clients.len() <= LIGHT_LOAD {
             self.clients.drain(..).for_each(|client| driver.reply(&client));
         }
-        // Proposals leave before the own disk begins, so that all disks work at the same time.
+        // Proposals are sent before the local append, so that all disks work in parallel.
         self.port.flush(driver);
         if !self.requests.is_empty() {
             driver.disk(&mut self.requests);
@@ -198,7 +198,7 @@ impl Node {
             _ => self.clients.drain(..).for_each(|client| driver.reply_later(client)),
         }
         self.notified.drain(..).for_each(|client| driver.reply_later(client));
-        // Nobody waits for an observer.
+        // INFORM packets go last, because no commit waits for an observer.
         self.port.flush_informs(driver);
     }
 
@@ -238,8 +238,8 @@ impl Node {
     }
 }
 
-/// A role has ended. The next one may have begun in the same step, so what else the ended one's link or
-/// listener tells in that step must not reach it.
+/// Whether `output` ends a role. The next role may begin in the same step, and must not receive the
+/// remaining events of the old role's link or listener.
 fn ends_role(output: &Output) -> bool {
     matches!(output, Output::Port(PortRequest::CloseLeader | PortRequest::StopListening))
 }

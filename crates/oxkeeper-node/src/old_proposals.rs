@@ -1,4 +1,4 @@
-//! Old proposals from the log, for a learner that is further behind than memory reaches.
+//! Reads proposals from the log for a learner that is behind the proposals cached in memory.
 //! Source: `docs/spec/quorum-protocol.md` 10.4.
 
 use std::sync::Arc;
@@ -11,36 +11,36 @@ use oxkeeper_zab::Proposal;
 
 use crate::loading::proposal;
 
-/// Old proposals for one learner are not worth more memory than this, in bytes.
+/// Maximum bytes of proposals that are read for one learner. Beyond this it gets a snapshot.
 const MAX_BYTES: usize = 256 << 20;
 
-/// Reads a log that goes on growing, beside the queue that writes it. Clones are the same.
+/// Reads the log in parallel with the disk queue that appends to it. Clones share their state.
 #[derive(Clone, Debug)]
 pub struct OldProposals<D> {
     disk: D,
-    /// From this zxid on the log on disk has every transaction, for sure.
+    /// The log on disk is known to have no gap from this zxid on.
     proven_from: Arc<AtomicI64>,
     /// `snapshotSizeFactor`.
     factor: f64,
-    /// Longest payload, in bytes.
+    /// Maximum size of a transaction, in bytes.
     record_limit: usize,
 }
 
 impl<D: Disk> OldProposals<D> {
-    /// The log of `disk`. `factor`: `snapshotSizeFactor`. `record_limit`: longest payload, in bytes.
+    /// Creates a reader for the log on `disk`.
     pub(crate) fn new(disk: D, proven_from: Zxid, factor: f64, record_limit: usize) -> Self {
         let proven_from = Arc::new(AtomicI64::new(proven_from.0));
         OldProposals { disk, proven_from, factor, record_limit }
     }
 
-    /// The history was replaced or read anew: from here on the log is proven.
+    /// Records that the log has no gap from `zxid` on, after the history was replaced or reloaded.
     pub(crate) fn prove_from(&self, zxid: Zxid) {
         self.proven_from.store(zxid.0, Ordering::Release);
     }
 
-    /// What a learner that has everything up to `from` lacks, up to `to` at least; `None` if a snapshot
-    /// serves it better. Starts with the last proposal at or below `from`, as the choice between DIFF
-    /// and TRUNC needs it.
+    /// Returns the proposals after `from`, up to at least `to`, or `None` if the learner should get
+    /// a snapshot. The result starts with the last zxid at or below `from`, without its payload,
+    /// because the choice between DIFF and TRUNC needs it.
     pub fn read(&self, from: Zxid, to: Zxid) -> Option<Vec<Proposal>> {
         let span = match self.span(from, to) {
             Ok(span) => span?,

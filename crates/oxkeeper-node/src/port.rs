@@ -1,4 +1,5 @@
-//! The quorum port: at most one leader link and one listener at a time, one buffer per link and step.
+//! The node's side of the quorum port. It has at most one leader link and one listener at a time,
+//! and collects the packets of a step in one buffer per link.
 
 use std::collections::BTreeMap;
 
@@ -10,23 +11,24 @@ use oxkeeper_zab::{Input as Z, LinkId, Proposal};
 
 use crate::node::Driver;
 
-/// A role that this server has taken since its process began: following one leader, or leading. A role
-/// dials once, listens once, or does both; what its link or listener tells is told with its id, and means nothing to a
-/// later one.
+/// Identifies one role of this process: a period of leading, or of following one leader.
+///
+/// A role connects at most once and listens at most once. The events of its link and listener carry
+/// its id, so that a later role can ignore them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RoleId(u64);
 
-/// What happened on the quorum port, in one role.
+/// An event on the quorum port. It belongs to one role.
 pub enum PortEvent {
-    /// The connection to the leader stands.
+    /// The connection to the leader is established.
     LeaderConnected,
     /// Packets of the leader, in order. SNAP is the last of its batch; its stream follows.
     FromLeader(Vec<Packet>),
-    /// The stream behind a SNAP packet is arriving.
+    /// More of the snapshot stream that follows a SNAP packet has arrived.
     SnapshotProgress,
-    /// It was read to its end, its signature is right.
+    /// The whole snapshot stream has arrived, and its signature is correct.
     SnapshotReceived(Box<StateLoader>),
-    /// The connection could not be made, or ended. The last event of its role.
+    /// The connection to the leader has failed or ended. This is the last event of its role.
     LeaderClosed,
     /// The port cannot be opened.
     ListenFailed,
@@ -36,11 +38,11 @@ pub enum PortEvent {
     FromLearner(LinkId, Vec<Packet>),
     /// The socket has taken more of a snapshot stream.
     SnapshotStreamed {
-        /// To which learner.
+        /// The learner's link.
         link: LinkId,
-        /// Bytes so far.
+        /// The bytes of the stream that were sent so far.
         bytes: u64,
-        /// That was all.
+        /// Whether the stream is complete.
         ended: bool,
     },
     /// A learner's link ended. The last event of that link.
@@ -67,7 +69,7 @@ impl std::fmt::Debug for PortEvent {
 }
 
 impl PortEvent {
-    /// How many packets it brings; `None` for what links do otherwise.
+    /// The number of packets in the event, or `None` if it is not an arrival of packets.
     pub fn packets(&self) -> Option<usize> {
         match self {
             PortEvent::FromLeader(packets) | PortEvent::FromLearner(_, packets) => {
@@ -78,13 +80,13 @@ impl PortEvent {
     }
 }
 
-/// Most next that proposals find.
+/// Maximum capacity that is reserved in advance in a learner's buffer.
 const MAX_RESERVED_BYTES: usize = 1 << 20;
 
-/// What several observers are told, in one buffer for all: there may be many of them.
+/// Buffered INFORM packets. All observers share one buffer, because there may be many of them.
 #[derive(Debug, Default)]
 struct Informs {
-    /// Ascending.
+    /// The links that receive the packets, in ascending order.
     links: Vec<LinkId>,
     packets: Vec<u8>,
 }
@@ -92,13 +94,13 @@ struct Informs {
 /// Connections to the leader or from learners, as the node sees them.
 #[derive(Debug, Default)]
 pub(crate) struct Port {
-    /// The present or last role: events of an earlier one are stale.
+    /// The current or last role. Events of earlier roles are ignored.
     role: RoleId,
-    /// It is over, although no other has dialed or listened yet.
+    /// Whether `role` has ended. It is reset when the next role connects or listens.
     ended: bool,
     to_leader: Vec<u8>,
     to_learners: BTreeMap<LinkId, Vec<u8>>,
-    /// Bytes that a learner was told at once lately: proposals find next for as many.
+    /// The size of recent writes to a learner. A buffer for proposals reserves this capacity.
     typical_bytes: usize,
     informs: Informs,
     /// zxid of the SNAP packet whose stream is arriving.
@@ -106,34 +108,34 @@ pub(crate) struct Port {
 }
 
 impl Port {
-    /// A role begins; what an earlier one's link or listener tells is stale from now on.
+    /// Begins a role. Events of earlier roles are ignored from now on.
     pub fn next_role(&mut self) -> RoleId {
         self.role.0 += 1;
         self.ended = false;
         self.role
     }
 
-    /// The present role.
+    /// The current role.
     pub fn role(&self) -> RoleId {
         self.role
     }
 
-    /// The role is over: what its link or listener tells is stale from now on.
+    /// Ends the current role. Its remaining events are ignored.
     pub fn end_role(&mut self) {
         self.ended = true;
     }
 
-    /// Collects a packet for the leader.
+    /// Buffers a packet for the leader.
     pub fn send_to_leader(&mut self, packet: &Packet) {
         packet.encode(&mut self.to_leader);
     }
 
-    /// Collects a packet for a learner.
+    /// Buffers a packet for a learner.
     pub fn send_to_learner(&mut self, link: LinkId, packet: &Packet, driver: &mut impl Driver) {
         packet.encode(self.buffer_of(link, driver));
     }
 
-    /// Collects a proposal for a learner.
+    /// Buffers a proposal for a learner.
     pub fn propose(&mut self, link: LinkId, proposal: &Proposal, driver: &mut impl Driver) {
         let typical_bytes = self.typical_bytes;
         let out = self.buffer_of(link, driver);
@@ -141,7 +143,7 @@ impl Port {
         put_payload_packet(out, PacketKind::Proposal, proposal.zxid, &proposal.payload);
     }
 
-    /// Where packets for a learner are collected, behind all that it was told before.
+    /// Returns a learner's buffer. Its buffered INFORM packets are sent first, to keep the order.
     fn buffer_of(&mut self, link: LinkId, driver: &mut impl Driver) -> &mut Vec<u8> {
         let Informs { links, packets } = &self.informs;
         if !packets.is_empty() && links.binary_search(&link).is_ok() {
@@ -150,7 +152,7 @@ impl Port {
         self.to_learners.entry(link).or_default()
     }
 
-    /// Collects a committed proposal for observers.
+    /// Buffers a committed proposal as an INFORM packet for the observers on `links`.
     pub fn inform(&mut self, links: Vec<LinkId>, proposal: &Proposal, driver: &mut impl Driver) {
         if self.informs.links != links {
             self.flush_informs(driver);
@@ -158,7 +160,7 @@ impl Port {
         }
         let Informs { links, packets } = &mut self.informs;
         if packets.is_empty() && !self.to_learners.is_empty() {
-            // What each was told before goes before.
+            // The packets that are already buffered for these observers must precede the INFORM.
             for link in links {
                 if let Some(before) = self.to_learners.remove(link) {
                     driver.send_to_learner(*link, before);
@@ -168,7 +170,7 @@ impl Port {
         put_payload_packet(packets, PacketKind::Inform, proposal.zxid, &proposal.payload);
     }
 
-    /// Sends what observers are told.
+    /// Sends the buffered INFORM packets to the observers.
     pub fn flush_informs(&mut self, driver: &mut impl Driver) {
         if !self.informs.packets.is_empty() {
             let packets = std::mem::take(&mut self.informs.packets);
@@ -176,16 +178,16 @@ impl Port {
         }
     }
 
-    /// Sends everything that has been collected.
+    /// Sends all buffered packets.
     pub fn flush_all(&mut self, driver: &mut impl Driver) {
         self.flush(driver);
         self.flush_informs(driver);
     }
 
-    /// Sends what has been collected, but for what observers are told: one buffer per link.
+    /// Sends the buffered packets, one write per link. INFORM packets wait for `flush_informs`.
     pub fn flush(&mut self, driver: &mut impl Driver) {
         if !self.to_leader.is_empty() {
-            // The next ones are about as long.
+            // The next batch probably has a similar size.
             let next = Vec::with_capacity(self.to_leader.len().min(MAX_RESERVED_BYTES / 16));
             driver.send_to_leader(std::mem::replace(&mut self.to_leader, next));
         }
@@ -197,8 +199,8 @@ impl Port {
         }
     }
 
-    /// What an event means to the replica; nothing if its role is over. `take` says whether the role goes on
-    /// behind an input.
+    /// Converts an event to inputs for the replica and passes them to `take`, which returns whether
+    /// the role continues. Inputs of a role that has ended are dropped.
     pub fn inputs(&mut self, role: RoleId, event: PortEvent, mut take: impl FnMut(Input) -> bool) {
         if role != self.role {
             return;
@@ -232,7 +234,7 @@ impl Port {
                 }
             },
             PortEvent::LeaderClosed => take(Input::Zab(Z::LeaderClosed)),
-            // Without the port this server cannot lead; another one will. A follower goes on without observers.
+            // A leader without its port steps down. A follower continues without observers.
             PortEvent::ListenFailed => take(Input::Zab(Z::StepDown)),
             PortEvent::LearnerConnected(link) => take(Input::Zab(Z::LearnerConnected(link))),
             PortEvent::FromLearner(link, packets) => {

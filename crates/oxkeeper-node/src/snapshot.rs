@@ -21,40 +21,40 @@ pub struct SnapshotSettings {
     pub last_zxid_section: bool,
 }
 
-/// How much one step does.
+/// Limits on one step of a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub struct StepSize {
-    /// Nodes looked at under one hold of the read lock, at most.
+    /// Maximum number of znodes that are visited each time that the read lock is taken.
     pub nodes: u32,
-    /// Bytes made under one hold of the read lock, about.
+    /// Approximate number of bytes that are encoded each time that the read lock is taken.
     pub bytes: usize,
-    /// Bytes that go to the disk at once, about.
+    /// Approximate number of bytes in one write.
     pub chunk: usize,
 }
 
 impl StepSize {
-    /// Some ten µs under the lock; writes that a disk likes.
+    /// Holds the lock for tens of microseconds, and writes chunks that are efficient for a disk.
     pub const DEFAULT: StepSize = StepSize { nodes: 256, bytes: 32 * 1024, chunk: 256 * 1024 };
 }
 
-/// What a step has come to.
+/// The result of one step of a snapshot.
 #[derive(Debug)]
 pub enum SnapshotStep<D: Disk> {
     /// There is more to write.
     More,
-    /// Written and durable, but without its name; see [`CompleteSnapshot::publish`].
+    /// The file is durable, but lacks its final name; see [`CompleteSnapshot::publish`].
     Complete(Box<CompleteSnapshot<D>>),
     /// The snapshot is given up: the state was replaced meanwhile, or it changed so much faster
     /// than the file was written that the pre-images exceeded their memory limit.
     Outdated,
 }
 
-/// A snapshot being written. Nothing is touched before the first step.
+/// A snapshot in progress. It uses neither the state nor the disk before its first step.
 pub struct SnapshotJob<D: Disk> {
     disk: D,
     shared: Arc<Shared>,
     settings: SnapshotSettings,
-    /// The history when it was asked for.
+    /// The store's history at the time when the snapshot was requested.
     history: HistoryId,
     purpose: Purpose,
     /// See [`SnapshotJob::imitate_fuzzy`].
@@ -62,19 +62,19 @@ pub struct SnapshotJob<D: Disk> {
     begun: Option<Begun<D>>,
 }
 
-/// What a snapshot is for.
+/// The reason for writing a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// To shorten the next start.
+    /// The snapshot shortens the log replay at the next start.
     Periodic,
-    /// To be the whole history: the tree came from the leader.
+    /// The snapshot replaces the whole history, because the tree came from a leader or a restore.
     Install,
 }
 
 struct Begun<D: Disk> {
     walk: Walk,
     writer: SnapshotWriter<D>,
-    /// Of the state that is walked.
+    /// The id of the state on which the walk began.
     state: StateId,
     chunk: Vec<u8>,
 }
@@ -86,7 +86,7 @@ impl<D: Disk> std::fmt::Debug for SnapshotJob<D> {
 }
 
 impl<D: Disk> SnapshotJob<D> {
-    /// A snapshot of the state in `shared`, asked for in this history of the store.
+    /// Prepares a snapshot of the state in `shared`. `history` is the store's current history.
     pub fn new(
         disk: D,
         shared: Arc<Shared>,
@@ -103,12 +103,12 @@ impl<D: Disk> SnapshotJob<D> {
         self.fuzzy = true;
     }
 
-    /// Goes with the outcome to [`Op::Publish`](crate::Op::Publish).
+    /// The history id to pass to [`Op::Publish`](crate::Op::Publish) when the job has ended.
     pub fn history(&self) -> HistoryId {
         self.history
     }
 
-    /// Writes a piece. After anything but [`SnapshotStep::More`] the job is over.
+    /// Writes the next chunk. Any result other than [`SnapshotStep::More`] ends the job.
     pub fn step(&mut self, size: StepSize) -> Result<SnapshotStep<D>, StorageError> {
         let begun = match &mut self.begun {
             Some(begun) => begun,
@@ -142,14 +142,14 @@ impl<D: Disk> SnapshotJob<D> {
             if done {
                 return self.complete();
             }
-            // The caller may pause between steps, which would let a backlog grow.
+            // The caller may pause between steps, which would let the backlog of pre-images grow.
             if !begun.walk.has_backlog() {
                 return Ok(SnapshotStep::More);
             }
         }
     }
 
-    /// Writes all of it at once.
+    /// Writes the whole snapshot without pausing.
     pub fn run(mut self) -> Result<SnapshotStep<D>, StorageError> {
         loop {
             match self.step(StepSize::DEFAULT)? {
@@ -187,7 +187,7 @@ impl<D: Disk> SnapshotJob<D> {
     }
 }
 
-/// Begins a walk whose pre-images cannot exhaust the server's memory.
+/// Begins a walk over the tree, with a memory limit on the old znode versions that it keeps.
 pub(crate) fn begin_walk(state: &State, fuzzy: bool) -> Walk {
     let mut walk = Walk::begin(state);
     walk.limit_memory(Walk::usual_memory_limit(state));
@@ -204,7 +204,7 @@ fn sections(walk: &Walk, state: &State, with_last_zxid: bool) -> Sections {
         version: DIGEST_VERSION,
         tree: tree as i64,
     });
-    // Never the last zxid alone: no Apache server could read that.
+    // Apache ZooKeeper cannot read a last-zxid section unless a digest section precedes it.
     let last_zxid = (with_last_zxid && digest.is_some()).then_some(end.last_zxid);
     Sections { digest, last_zxid }
 }

@@ -1,4 +1,4 @@
-//! From a loaded directory to a node and its disk queue.
+//! Assembles a node and its disk queue from a loaded data directory.
 
 use std::sync::Arc;
 
@@ -17,36 +17,36 @@ use crate::node::Node;
 use crate::snapshot::{Purpose, SnapshotJob, SnapshotStep};
 use crate::store::{HistoryId, LogEnds, Store, StoreSettings};
 
-/// Everything a server is told at its start.
+/// The settings with which a server starts.
 pub struct NodeSettings {
-    /// Of the disk queue.
+    /// Settings of the disk queue.
     pub store: StoreSettings,
-    /// Of the client port.
+    /// Settings of the client port.
     pub clients: ClientPortSettings,
-    /// Of the replica.
+    /// Settings of the replica.
     pub replica: ReplicaConfig,
-    /// Of an ensemble's member; `None`: standalone.
+    /// Settings of an ensemble member, or `None` for a standalone server.
     pub zab: Option<oxkeeper_zab::Config>,
-    /// Places watches in memory; clients should not know it.
+    /// The hash seed of the watch table. Clients must not know it, or they could force collisions.
     pub watch_seed: u64,
-    /// Random numbers, for thresholds that should differ between members.
+    /// Returns random numbers, for a new ensemble id and to vary the members' snapshot thresholds.
     pub random: Box<dyn FnMut() -> u64 + Send>,
 }
 
-/// A server that has not run yet.
+/// The parts of a server that is ready for its first event.
 #[derive(Debug)]
 pub struct Started<D: Disk> {
-    /// What connections and the replica both see.
+    /// The data that connections share with the replica.
     pub shared: Arc<Shared>,
-    /// The server as a value.
+    /// The node that runs the replica.
     pub node: Node,
-    /// Its disk queue.
+    /// The disk queue.
     pub store: Store<D>,
-    /// Of an ensemble's member.
+    /// The stored epochs of an ensemble member, or `None` for a standalone server.
     pub epochs: Option<Epochs>,
 }
 
-/// Makes a server of what [`load_state`](crate::load_state) has read.
+/// Assembles a server from the result of [`load_state`](crate::load_state).
 pub fn start<D: Disk>(
     disk: D,
     loaded: LoadedState,
@@ -129,8 +129,8 @@ fn read_identity<D: Disk>(
     Ok(())
 }
 
-/// The members that the tree names after all that is logged: perhaps a change that is not committed yet, of
-/// which no quorum may be forgotten.
+/// Returns the members in `/zookeeper/config` after the whole log was replayed. They may come from
+/// an uncommitted reconfig, whose quorum must still be respected after a restart.
 fn logged_members(shared: &Shared) -> Option<EnsembleConfig> {
     let state = shared.state.read();
     let node = state.tree.lookup(CONFIG_NODE)?;
@@ -139,9 +139,10 @@ fn logged_members(shared: &Shared) -> Option<EnsembleConfig> {
 
 /// Marks the directory of a member that now runs standalone as forked from its ensemble.
 ///
-/// It acknowledges writes that the other members lack, under zxids that they may use too. A recovery
-/// number of its own makes a later leader send a snapshot, and keeps the replaced history until an
-/// operator removes it. The number depends only on the epoch, so a restart does not change it.
+/// It acknowledges writes that the other members lack, under zxids that they may use too. A
+/// recovery number of its own makes a later leader send a snapshot, and keeps the replaced history
+/// until an operator removes it. The number depends only on the epoch, so a restart does not change
+/// it.
 fn fork_identity<D: Disk>(disk: &D, last: Zxid) -> Result<(), StorageError> {
     const STANDALONE: u64 = u64::from_be_bytes(*b"solo\0\0\0\0");
     let recovery = STANDALONE | u64::from(last.epoch());

@@ -1,7 +1,7 @@
-//! The disk queue of one server: everything whose order against the log matters.
+//! The disk queue of one server. It executes all operations that must be ordered with log appends.
 //!
-//! One [`Store`] per process, used by one thread at a time. A failure means that nobody knows what the
-//! disk holds: the process must end, and only a restart reads it back.
+//! A server has one [`Store`], which one thread uses at a time. After an error the content of the
+//! disk is unknown, so the server must end. Only a restart reads the disk again.
 //! Source: `docs/spec/operations.md` 9.3.
 
 use std::sync::Arc;
@@ -18,43 +18,43 @@ use crate::loading::{LoadSettings, Milestone, load_state};
 use crate::old_proposals::OldProposals;
 use crate::snapshot::{Purpose, SnapshotJob, SnapshotSettings, SnapshotStep};
 
-/// Work for the queue, carried out in order.
+/// An operation for the disk queue. Operations are executed in order.
 #[derive(Debug)]
 pub enum Op<D: Disk> {
-    /// Of the protocol.
+    /// A request of the replica.
     Request(DiskRequest),
-    /// A periodic snapshot has ended: give it its name, unless the history was replaced since.
+    /// Gives a finished periodic snapshot its final name, unless the history was replaced since.
     Publish {
-        /// [`SnapshotJob::history`].
+        /// The value of [`SnapshotJob::history`].
         history: HistoryId,
-        /// Nothing, if it was given up.
+        /// The finished snapshot, or `None` if it was abandoned.
         complete: Option<Box<CompleteSnapshot<D>>>,
     },
-    /// Take a snapshot that has everything up to here, soon.
+    /// Starts a snapshot of the current state, as soon as no other snapshot is running.
     Snapshot,
 }
 
-/// What the queue gives back, at once.
+/// A result of the disk queue. Each is reported at once, without waiting for the rest of the batch.
 #[derive(Debug)]
 pub enum Done<D: Disk> {
-    /// For the replica.
+    /// An input for the replica.
     Input(Input),
-    /// What was appended is durable; the `Flushed` that says so has been given.
+    /// The statistics of an fsync of the log. Its `Flushed` input has already been reported.
     Synced(Synced),
-    /// The snapshot under way is of no use: its history was replaced.
+    /// A periodic snapshot was discarded, because it was abandoned or its history was replaced.
     Outdated,
-    /// A periodic snapshot is due: step it to its end, beside the queue, then queue [`Op::Publish`].
+    /// A periodic snapshot is due. Run it in parallel with the queue, then queue [`Op::Publish`].
     TakeSnapshot(SnapshotJob<D>),
-    /// A snapshot that the protocol waits for begins.
+    /// The queue begins to write a snapshot that the replica waits for.
     SnapshotBegun,
-    /// A snapshot has its name.
+    /// A snapshot is durable under its final name.
     Published {
-        /// Its zxid.
+        /// The snapshot's zxid.
         zxid: Zxid,
-        /// Its name.
+        /// The snapshot's file name.
         name: String,
     },
-    /// A reload.
+    /// A reload of the data directory has made progress.
     Reached(Milestone),
 }
 
@@ -77,17 +77,17 @@ pub struct StoreSettings {
     pub load: LoadSettings,
 }
 
-/// What the log on disk has of the history.
+/// The range of the history that the log on disk covers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LogEnds {
-    /// From here on the log has every transaction, for sure.
+    /// The log is known to have no gap from this zxid on.
     pub proven_from: Zxid,
     /// The history's last zxid.
     pub last: Zxid,
 }
 
-/// Tells the histories on a disk apart: another one begins with each cut, load and snapshot from a leader.
-/// A periodic snapshot of an earlier one must not become part of it.
+/// Identifies the history on the disk. It changes with each truncation, reload and installed
+/// snapshot. A periodic snapshot that began in an earlier history must not be published.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HistoryId(u64);
 
@@ -102,14 +102,14 @@ pub struct Store<D: Disk> {
     old_proposals: OldProposals<D>,
     purger: Purger<D>,
     snapshot_running: bool,
-    /// Another one is to follow it.
+    /// Whether another snapshot must start when the running one ends.
     snapshot_wanted: bool,
     history: HistoryId,
     /// How the history that replaces this one is related to it, as the protocol said last.
     lineage: oxkeeper_storage::Lineage,
     /// The tree in memory may belong to another history than the files do.
     replacing: bool,
-    /// For thresholds that should differ between members.
+    /// Randomizes the snapshot thresholds, so that members do not all take a snapshot at once.
     random: Box<dyn FnMut() -> u64 + Send>,
 }
 
@@ -121,7 +121,7 @@ impl<D: Disk> std::fmt::Debug for Store<D> {
 }
 
 impl<D: Disk> Store<D> {
-    /// A queue on the history that was loaded.
+    /// Opens the log to continue the loaded history.
     pub(crate) fn new(
         disk: D,
         settings: StoreSettings,
@@ -159,7 +159,7 @@ impl<D: Disk> Store<D> {
         })
     }
 
-    /// Reads old proposals, beside the queue.
+    /// Returns a reader of old proposals, which runs in parallel with the queue.
     pub fn old_proposals(&self) -> OldProposals<D> {
         self.old_proposals.clone()
     }
@@ -169,7 +169,7 @@ impl<D: Disk> Store<D> {
         self.purger.clone()
     }
 
-    /// Makes the log's mark durable, beside the queue; to be called once a second.
+    /// Returns a handle that fsyncs the durable watermark outside the queue. Use it once a second.
     pub fn mark_sync(&self) -> Result<MarkSync<D>, StorageError> {
         MarkSync::open(&self.disk)
     }
@@ -179,18 +179,18 @@ impl<D: Disk> Store<D> {
         self.disk.clone()
     }
 
-    /// The last zxid taken for the log, durable or not.
+    /// The zxid of the last append, which may not be durable yet.
     pub fn appended(&self) -> Zxid {
         self.log.appended()
     }
 
-    /// Bytes of records in the present log file.
+    /// Bytes of records in the current log file.
     pub fn log_file_len(&self) -> u64 {
         self.log.file_len()
     }
 
-    /// Carries out everything in `ops`. Appends that follow each other become durable together; what is
-    /// between them waits for those before it.
+    /// Executes `ops` in order. Consecutive appends share one fsync. Any other operation begins
+    /// only when the appends before it are durable.
     pub fn execute(
         &mut self,
         ops: impl IntoIterator<Item = Op<D>>,
@@ -218,8 +218,8 @@ impl<D: Disk> Store<D> {
         self.roll_if_due(done)
     }
 
-    /// Does a little of what later appends would have to do; false: nothing is left to do. For moments
-    /// when the queue is empty.
+    /// Does one step of preallocating the log, which later appends would otherwise have to do. Call
+    /// it while the queue is empty. Returns false if nothing is left to do.
     pub fn prepare(&mut self) -> Result<bool, StorageError> {
         self.log.prepare()
     }
@@ -278,7 +278,7 @@ impl<D: Disk> Store<D> {
         let mut answer = |input| done(Done::Input(Input::Zab(input)));
         match request {
             DiskRequest::Append(proposal) => {
-                // Appends are taken together by `execute`.
+                // `execute` batches appends itself, so this is only a fallback.
                 self.log.append(proposal.zxid, &proposal.payload)?;
                 self.sync(done)?;
             }
@@ -323,7 +323,7 @@ impl<D: Disk> Store<D> {
         Ok(())
     }
 
-    /// A snapshot that must be durable before the protocol goes on: the tree came from the leader.
+    /// Installs the tree in memory as the new history. The replica waits until it is durable.
     fn save_snapshot(&mut self, done: &mut impl FnMut(Done<D>)) -> Result<(), StorageError> {
         self.history.0 += 1;
         self.replacing = false;
@@ -400,7 +400,7 @@ impl<D: Disk> Store<D> {
 }
 
 fn published<D: Disk>(zxid: Zxid, name: String, done: &mut impl FnMut(Done<D>)) {
-    // Apache ZooKeeper's line, which scripts wait for.
+    // Scripts wait for this log line of Apache ZooKeeper.
     tracing::info!("Snapshotting: {zxid} to {name}");
     done(Done::Published { zxid, name });
 }

@@ -1,4 +1,4 @@
-//! The tree on its way to a learner: snapshot body bytes, made in small steps under the state's read
+//! Encodes the tree as the snapshot stream for a learner, in short steps under the state's read
 //! lock. Source: `docs/spec/quorum-protocol.md` 10.6.
 
 use std::sync::Arc;
@@ -8,16 +8,16 @@ use oxkeeper_state::Walk;
 
 use crate::snapshot::{StepSize, begin_walk};
 
-/// What a step has come to.
+/// The result of one step of a snapshot stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StreamStep {
-    /// There is more.
+    /// More bytes follow.
     More,
-    /// That was all; the signature follows.
+    /// The stream is complete. The caller sends the signature next.
     End,
-    /// The state was replaced, or has taken in what no quorum vouches for. What was sent must not be
-    /// completed: the learner would take transactions for committed that a later leader may cut.
-    /// A stream also ends this way if it is so slow that its pre-images exceed their memory limit.
+    /// The state was replaced, or has applied uncommitted proposals. The stream must not be
+    /// completed, or the learner would treat transactions as committed that a later leader may
+    /// truncate. A stream also ends this way if its pre-images exceed their memory limit.
     Outdated,
 }
 
@@ -28,7 +28,7 @@ pub struct TreeStream {
     state_id: StateId,
     /// See [`TreeStream::imitate_fuzzy`].
     fuzzy: bool,
-    /// Once it has begun.
+    /// The walk over the tree, which the first step begins.
     walk: Option<Walk>,
 }
 
@@ -38,22 +38,22 @@ impl std::fmt::Debug for TreeStream {
     }
 }
 
-/// Nodes looked at, and bytes made, under one hold of the read lock.
+/// Limits the work under the read lock, and the size of a chunk.
 const SIZE: StepSize = StepSize { nodes: 512, bytes: 64 * 1024, chunk: 256 * 1024 };
 
 impl TreeStream {
-    /// Of the state that was `of` when the SNAP packet was made. It is read from when the first chunk is
-    /// asked for, so the tree is exact at the packet's zxid or at a later one.
+    /// Prepares a stream of the state that had `state_id` when the SNAP packet was made. The walk
+    /// begins with the first chunk, so the tree is exact at the packet's zxid or at a later one.
     pub fn new(shared: Arc<Shared>, state_id: StateId) -> TreeStream {
         TreeStream { shared, state_id, fuzzy: false, walk: None }
     }
 
-    /// Makes the stream fuzzy, for tests; see [`Walk::imitate_fuzzy`]. Call it before the first step.
+    /// Makes the stream fuzzy for tests; see [`Walk::imitate_fuzzy`]. Call it before any step.
     pub fn imitate_fuzzy(&mut self) {
         self.fuzzy = true;
     }
 
-    /// Appends some hundred KiB to `out`.
+    /// Appends the next chunk of about 256 KiB to `out`.
     pub fn next_chunk(&mut self, out: &mut Vec<u8>) -> StreamStep {
         let start = out.len();
         while out.len() - start < SIZE.chunk {
@@ -65,7 +65,7 @@ impl TreeStream {
         StreamStep::More
     }
 
-    /// Appends what `nodes` nodes or table entries make, or about `bytes`.
+    /// Appends at most `nodes` znodes or table entries, and stops after about `bytes` bytes.
     pub fn step(&mut self, nodes: u32, bytes: usize, out: &mut Vec<u8>) -> StreamStep {
         let state = self.shared.state.read();
         if self.shared.state_id() != self.state_id {

@@ -1,8 +1,8 @@
-//! Who uses which part of the tree, and how much: the metrics per namespace, and `oxkeeper top`.
+//! Counts operations and the traffic of each namespace, for the metrics and `oxkeeper top`.
 //!
-//! A namespace is the first part of a path. Connections gather what they read and enter it once a batch, so
-//! that a read costs some nanoseconds; writes are entered by the one thread that applies them.
-//! Source: `docs/spec/operations.md` 3.6, 4.4.
+//! A namespace is the first component of a path. Each connection counts its reads locally and
+//! flushes them once per batch, so counting a read costs only nanoseconds. Writes are counted by
+//! the thread that applies them. Source: `docs/spec/operations.md` 3.6, 4.4.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -17,31 +17,31 @@ use parking_lot::RwLock;
 
 use crate::summary::{Group, Summary};
 
-/// Namespaces that are told apart: anybody may make new ones.
+/// Maximum number of namespaces that are counted separately, because any client can create more.
 const MAX_NAMESPACES: usize = 256;
-/// The name of all that come later.
+/// The name under which all namespaces beyond the limit are counted together.
 pub const OTHERS: &str = "*";
-/// Bytes of a stat, which a reply holds beside data and names.
+/// Bytes of the stat that a reply has in addition to its data or child names.
 const STAT_BYTES: usize = 68;
 
-/// Use of the tree since the start.
+/// Counts of operations and of the traffic of each namespace since the server started.
 #[derive(Debug)]
 pub struct Activity {
-    /// `oxkeeper.activity`: are namespaces looked at?
+    /// `oxkeeper.activity`: whether traffic is counted for each namespace.
     pub by_namespace: bool,
     namespaces: RwLock<BTreeMap<Box<str>, Arc<Namespace>>>,
     others: Arc<Namespace>,
     operations: [AtomicU64; OpCode::ALL.len()],
 }
 
-/// Use of one namespace, in bytes of paths, data and names, as the reference counts them.
+/// The traffic of one namespace, in bytes of paths, data and names, as Apache ZooKeeper counts it.
 #[derive(Debug)]
 pub struct Namespace {
-    /// Without slash.
+    /// The first component of the paths, without the slash.
     pub name: Box<str>,
-    /// Of each read by a client of this server.
+    /// The sizes of the reads by clients of this server.
     pub read: Summary,
-    /// Of each change of a znode, whoever made it.
+    /// The sizes of the changes to znodes, by clients of any server.
     pub written: Summary,
     /// Writes that this server refused because of a quota.
     pub over_quota: AtomicU64,
@@ -66,7 +66,7 @@ fn namespace(path: &str) -> Option<&str> {
 }
 
 impl Activity {
-    /// Nothing has happened.
+    /// Creates counters that are all zero.
     pub fn new(by_namespace: bool) -> Activity {
         Activity {
             by_namespace,
@@ -76,7 +76,7 @@ impl Activity {
         }
     }
 
-    /// Names and numbers of the operations that clients of this server have asked for.
+    /// Returns the metric name of each operation, and how often this server's clients sent it.
     pub fn operations(&self) -> impl Iterator<Item = (&'static str, u64)> + '_ {
         let mut counts = BTreeMap::new();
         for (op, count) in OpCode::ALL.iter().zip(&self.operations) {
@@ -97,7 +97,7 @@ impl Activity {
         all
     }
 
-    /// Moves the windows of all summaries on.
+    /// Advances the sliding windows of all summaries.
     pub fn rotate(&self) {
         for namespace in self.namespaces() {
             namespace.read.rotate();
@@ -105,7 +105,7 @@ impl Activity {
         }
     }
 
-    /// Forgets the namespaces, as the reference's default metrics provider does on `srst`.
+    /// Forgets the namespaces, as Apache ZooKeeper's default metrics provider does on `srst`.
     pub fn reset(&self) {
         self.namespaces.write().clear();
         for summary in [&self.others.read, &self.others.written] {
@@ -114,7 +114,7 @@ impl Activity {
         self.others.over_quota.store(0, Ordering::Relaxed);
     }
 
-    /// A write on this path was refused because of a quota.
+    /// Counts a write on `path` that was refused because of a quota.
     pub fn over_quota(&self, path: &str) {
         if let Some(name) = namespace(path) {
             self.find(name).over_quota.fetch_add(1, Ordering::Relaxed);
@@ -133,7 +133,7 @@ impl Activity {
     }
 }
 
-/// Operations of one batch.
+/// The number of requests in one batch, for each operation.
 #[derive(Debug)]
 pub(crate) struct Operations([u32; OpCode::ALL.len()]);
 
@@ -144,12 +144,12 @@ impl Default for Operations {
 }
 
 impl Operations {
-    /// One more.
+    /// Counts one request.
     pub fn add(&mut self, op: OpCode) {
         self.0[op.index()] += 1;
     }
 
-    /// Enters them.
+    /// Adds the counts to the server's totals.
     pub fn flush(&self, activity: &Activity) {
         for (total, &count) in activity.operations.iter().zip(&self.0) {
             if count > 0 {
@@ -159,8 +159,8 @@ impl Operations {
     }
 }
 
-/// What one connection, or the application of transactions, has used and not entered yet. Most often the next
-/// path is of the same namespace.
+/// Traffic that a connection or the replica has counted and not yet flushed to its [`Namespace`].
+/// It covers one namespace at a time, because consecutive paths usually share theirs.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
     namespace: RefCell<Option<Arc<Namespace>>>,
@@ -189,12 +189,12 @@ impl Tally {
         }
     }
 
-    /// Enters the reads.
+    /// Adds the counted traffic to the reads of its namespace.
     pub fn flush_reads(&self) {
         self.flush(|namespace| &namespace.read);
     }
 
-    /// Enters the writes.
+    /// Adds the counted traffic to the writes of its namespace.
     pub fn flush_writes(&self) {
         self.flush(|namespace| &namespace.written);
     }

@@ -41,7 +41,7 @@ impl Reservation {
 /// A connection's position in the queue for the main pool.
 pub(crate) struct Ticket {
     bytes: usize,
-    /// The bytes are reserved for the connection. Changes only while the queue is locked.
+    /// Whether the bytes are reserved for the connection. Changes only while the queue is locked.
     granted: AtomicBool,
     connection: Arc<dyn Connection>,
 }

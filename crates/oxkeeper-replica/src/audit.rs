@@ -1,6 +1,6 @@
-//! What the audit log is told: who changed what, and what came of it.
+//! Events for the audit log: which client changed which znode, and with what result.
 //!
-//! The replica hands over what it has, in the order of the transactions; lines are made of it elsewhere.
+//! The replica reports raw events in transaction order, and the server formats them as lines.
 //! Source: `docs/spec/operations.md` 7.3.
 
 use std::fmt;
@@ -15,47 +15,47 @@ use oxkeeper_state::apply::{Change, Changes};
 
 use crate::metrics::Metrics;
 
-/// Keeps the audit log. The replica task waits for it: nothing here may block.
+/// The receiver of audit events. The replica task calls it, so it must not block.
 pub trait Audit: fmt::Debug + Send + Sync {
-    /// Takes an event. False: there is no room, and the event is lost.
+    /// Queues an event. Returns false if the queue is full and the event is lost.
     fn record(&self, event: AuditEvent) -> bool;
 }
 
-/// Something that the audit log tells of.
+/// An event for the audit log.
 #[derive(Debug)]
 pub enum AuditEvent {
-    /// A client of this server has asked for a change, and a transaction has decided.
+    /// The transaction of a local client's write was applied, whether the write succeeded or not.
     Write {
-        /// The client's.
+        /// The client's session.
         session: SessionId,
-        /// Where it is.
+        /// The client's address.
         peer: IpAddr,
-        /// Who it was when it asked.
+        /// The client's identities when it sent the request.
         ids: Arc<Vec<Id>>,
-        /// Operation number.
+        /// The request's opcode.
         op: i32,
-        /// Request record.
+        /// The request's encoded body.
         body: Bytes,
-        /// What came of it.
+        /// The result of the transaction.
         outcome: Outcome,
     },
-    /// A session has ended, and this node of it with it.
+    /// An ephemeral znode was deleted because its session has ended.
     EphemeralDeleted {
-        /// The session.
+        /// The session that owned the znode.
         session: SessionId,
-        /// The node.
+        /// The znode's path.
         path: String,
     },
 }
 
-/// Tells the audit log; what it has no room for is counted.
+/// Passes an event to the audit log, and counts it as lost if the log's queue is full.
 pub(crate) fn record(audit: &dyn Audit, metrics: &Metrics, event: AuditEvent) {
     if !audit.record(event) {
         metrics.audit_events_lost.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
     }
 }
 
-/// Tells of the nodes that go with a session, and passes all changes on.
+/// Audits the deletion of a closed session's ephemerals, and forwards all changes to `changes`.
 pub(crate) struct Deletions<'a> {
     pub audit: &'a dyn Audit,
     pub metrics: &'a Metrics,

@@ -1,15 +1,15 @@
-//! One client connection: handshake, the order of its requests, and its output.
+//! One client connection: its handshake, the order of its requests, and its output.
 //!
-//! The connection task calls [`Client::on_input`] with the bytes it has; the replica answers through
-//! `establish`, `complete`, `complete_sync`, `fail` and `notify`. Both sides append to one output, which
-//! the task, or whoever replies in its stead ([`wake`]), takes with [`Client::take_output`] and writes
-//! with one call.
+//! The connection's task passes received bytes to [`Client::on_input`]. The replica answers through
+//! `establish`, `complete`, `complete_sync`, `fail` and `notify`. Both append to one output buffer.
+//! The task, or the replica's thread (see [`wake`]), takes that buffer with [`Client::take_output`]
+//! and writes it with one system call.
 //!
-//! A request that cannot be answered at once (a write, a sync, or a read behind one) waits in a queue,
-//! whose front is a write or sync in flight. When that completes, the reads behind it are answered
-//! before any later write of the session is applied, and as fast as the client reads (`replies`).
-//! The work of one call is bounded (`turn`), and a costly read takes several calls (`reads`).
-//! Source: `docs/spec/client-protocol.md` 2, 3.
+//! A request that cannot be answered at once (a write, a sync, or a read after one) waits in a
+//! queue, whose front is a write or sync in flight. When that completes, the reads after it are
+//! answered before any later write of the session is applied, and as fast as the client reads
+//! (`replies`). The work of one call is bounded (`turn`), and a costly read takes several calls
+//! (`reads`). Source: `docs/spec/client-protocol.md` 2, 3.
 
 mod backlog;
 mod barrier;
@@ -56,15 +56,15 @@ use turn::Turn;
 use wake::{Wake, Written};
 use wide_xids::WideXids;
 
-/// Most identities of a connection, and most bytes of them together.
+/// Maximum number of identities of one connection.
 const MAX_IDS: usize = 256;
 /// Maximum total size of the identities of one connection, in bytes.
 const MAX_ID_BYTES: usize = 64 << 10;
 
-/// What [`Client::on_input`] did.
+/// The result of [`Client::on_input`].
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// Bytes of the input that are done with.
+    /// The number of input bytes that were handled, which the caller must discard.
     pub consumed: usize,
     /// The consumed bytes are a part of a long request instead of whole frames. Call
     /// [`Client::on_input`] again within a second even without input, so that it notices a stall.
@@ -73,37 +73,37 @@ pub struct Progress {
     /// the way, or its turn is over. Call [`Client::on_input`] again after taking output, and when
     /// woken.
     pub paused: bool,
-    /// Close at once, in plain words why. Output already queued is not sent.
+    /// If set, the reason to close the connection at once, without sending its queued output.
     pub close: Option<String>,
-    /// Requests for data that were answered.
+    /// The number of reads that were answered immediately.
     pub reads: u64,
-    /// A token of a SASL exchange. Nothing more is read until [`Client::on_login`] has the answer to it, which may
-    /// take a while: whoever finds it must not hold up others.
+    /// A SASL token for the caller to evaluate. No input is taken until [`Client::on_login`] has
+    /// the result. The evaluation may be slow, so it must not block other connections.
     pub login: Option<Vec<u8>>,
 }
 
-/// What a token of a SASL exchange has come to.
+/// The result of evaluating a client's SASL token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Login {
-    /// The exchange goes on with this.
+    /// The exchange continues with this challenge.
     Continues(Vec<u8>),
-    /// The client is who it says it is.
+    /// The client is authenticated.
     Done {
-        /// The last word to it, if there is one.
+        /// The final token for the client, if there is one.
         token: Option<Vec<u8>>,
-        /// What it has gained.
+        /// The identities that the client has gained.
         ids: Vec<Id>,
     },
-    /// It is not, or could not prove it.
+    /// The authentication has failed.
     Failed,
 }
 
-/// How far a connection has come.
+/// The phase of a connection, from its handshake to its close.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ConnectionPhase {
     /// The ConnectRequest has not arrived.
     New,
-    /// It has; the answer is on its way. Input waits.
+    /// The ConnectRequest waits for the replica's answer. No further input is taken meanwhile.
     Connecting,
     /// Requests are served.
     Established,
@@ -133,7 +133,7 @@ struct Inner {
     /// client until it has finished them.
     abandoned: Option<Box<Abandoned>>,
     ids: Arc<Vec<Id>>,
-    /// The xid of a SASL request that is being answered elsewhere.
+    /// The xid of the SASL request whose token the driver is evaluating.
     login: Option<i32>,
     /// Since when input has been held back by the request throttle.
     throttled_since_ms: Option<u64>,
@@ -145,7 +145,7 @@ struct Inner {
     /// Present if the handshake has asked for 64-bit xids.
     wide_xids: Option<Box<WideXids>>,
     stats: ClientStats,
-    /// What was read and is not entered into [`Shared::activity`] yet.
+    /// The read traffic that has not been flushed to [`Shared::activity`] yet.
     read: Tally,
 }
 
@@ -153,11 +153,11 @@ struct Inner {
 pub struct Client {
     /// Identifies the connection, also as the owner of watches. Never reused within a process.
     pub id: WatcherId,
-    /// The other end.
+    /// The client's address.
     pub peer: SocketAddr,
     heard_ms: AtomicU64,
     session: AtomicI64,
-    /// The session about which the leader was asked for it; 0: none.
+    /// The session that the leader was asked to revalidate for this connection, or 0.
     pub(crate) revalidates: AtomicI64,
     timeout_ms: AtomicI32,
     inner: Mutex<Inner>,
@@ -174,13 +174,13 @@ pub trait Connection: Send + Sync {
     /// Asks the connection's task to let all other tasks run before it next calls
     /// [`Client::on_input`]. It is called from within that function.
     fn end_turn(&self) {}
-    /// Takes the client's output and writes what the socket takes at once.
+    /// Takes the client's output, and writes as much as the socket accepts without blocking.
     fn write(&self, client: &Client) -> Written;
-    /// Bytes of output that were taken and are not written, and room for more.
+    /// The capacity of the connection's write buffer in bytes, including unwritten output.
     fn memory(&self) -> usize {
         0
     }
-    /// Gives back room that nothing lies in.
+    /// Frees unused buffer capacity.
     fn shrink(&self) {}
     /// Frees a buffer that may be so large that the caller should not wait for it.
     fn free(&self, _buffer: Vec<u8>) {}
@@ -193,7 +193,7 @@ impl fmt::Debug for Client {
 }
 
 impl Client {
-    /// A connection just accepted.
+    /// Creates the state of a newly accepted connection.
     pub fn new(
         id: WatcherId,
         peer: SocketAddr,
@@ -273,17 +273,17 @@ impl Client {
         }
     }
 
-    /// Numbers for operators.
+    /// The connection's statistics, as `cons` shows them.
     pub fn stats(&self) -> ClientStats {
         self.inner.lock().stats.clone()
     }
 
-    /// Requests not answered yet.
+    /// The number of requests that are not answered yet.
     pub fn queued(&self) -> usize {
         self.inner.lock().pending.len()
     }
 
-    /// Starts counting anew (`crst`).
+    /// Resets the connection's statistics (`crst`).
     pub fn reset_stats(&self) {
         self.inner.lock().stats.reset();
     }
@@ -303,11 +303,11 @@ impl Client {
         self.inner.lock().wide_xids.is_some()
     }
 
-    // ---- for the connection's task
+    // ---- Called by the connection's task
 
-    /// Takes whole frames from `buf`; answers what can be answered, and appends the rest to `inputs`
-    /// for the replica, in order. If that is too much work for one turn, it pauses and wakes the
-    /// connection.
+    /// Handles the whole frames in `buf`. Answers the requests that it can, and appends the others
+    /// to `inputs` for the replica, in order. If that is too much work for one turn, it pauses and
+    /// wakes the connection.
     pub fn on_input(
         self: &Arc<Self>,
         shared: &Shared,
@@ -315,7 +315,7 @@ impl Client {
         now_us: u64,
         inputs: &mut Vec<Input>,
     ) -> Progress {
-        // Lock order: state before client. Held for the whole turn.
+        // The state must be locked before the client. Both locks are held for the whole turn.
         let state = shared.state.read();
         let mut inner = self.inner.lock();
         if inner.ends_with_lease(shared, now_us / 1000) {
@@ -350,7 +350,7 @@ impl Client {
         inner.wake.set_paused(progress.paused);
         inner.close_if_view_is_lost(self, &state);
         inner.release_stalled_read(shared);
-        // Short turns add up, because a task whose input never ends would never wait otherwise.
+        // The work of short turns is summed, or a task with endless input would never yield.
         inner.worked += turn.spent();
         if turn.is_interrupted() || turn.limit() <= inner.worked {
             inner.worked = 0;
@@ -362,8 +362,8 @@ impl Client {
         progress
     }
 
-    /// The client has proved who it is before it said anything: by its certificate. The error says why it cannot be
-    /// served as that.
+    /// Adds the identities from the client's TLS certificate, before its first request. Returns the
+    /// reason as an error if they exceed the limits on identities.
     pub fn grant(&self, shared: &Shared, ids: Vec<Id>) -> Result<(), String> {
         self.inner.lock().grant(self.id, shared, ids)
     }
@@ -374,7 +374,8 @@ impl Client {
     ///
     /// If no token waits for its answer.
     pub fn on_login(&self, shared: &Shared, login: Login) {
-        // The replica holds both state and watches when it wants a client; a login holds the client when it wants watches.
+        // The replica locks the watches and then a client, and a login does the reverse. Holding
+        // the state's lock excludes the replica, and so prevents a deadlock.
         let _state = shared.state.read();
         let mut inner = self.inner.lock();
         let xid = inner.login.take().expect("a login is answered once, after its token");
@@ -400,8 +401,8 @@ impl Client {
         }
     }
 
-    /// Moves the output to `into` (which must be empty; its capacity is reused). True: close the
-    /// connection once it is written.
+    /// Moves the output to `into`, which must be empty and whose capacity is reused. Returns true
+    /// if the connection must be closed once this output is written.
     ///
     /// The output counts towards the [`budget`] until [`Self::output_written`] or the next call.
     pub fn take_output(&self, into: &mut Vec<u8>) -> bool {
@@ -418,7 +419,7 @@ impl Client {
         self.inner.lock().out.written();
     }
 
-    /// Whether the connection is charged in the [`budget`], so that closing it would make room.
+    /// Whether the connection counts towards the [`budget`], so that closing it would free some.
     pub fn has_large_output(&self) -> bool {
         self.inner.lock().out.is_charged()
     }
@@ -433,14 +434,14 @@ impl Client {
         self.inner.lock().long_request.as_ref().is_some_and(|it| it.share.delays_others())
     }
 
-    /// The connection task has ended: what was not answered never will be.
+    /// Drops the unanswered requests, output and watches of a connection whose task has ended.
     pub fn disconnected(&self, shared: &Shared) {
         self.disconnected_keeping_watches(shared);
         shared.watches.lock().unregister(self.id);
     }
 
-    /// Like [`Self::disconnected`], for a caller that goes on to call [`remove_some_watches`]
-    /// until that returns true.
+    /// Like [`Self::disconnected`], but leaves the watches. The caller must then call
+    /// [`remove_some_watches`] until that returns true.
     pub fn disconnected_keeping_watches(&self, shared: &Shared) {
         let mut inner = self.inner.lock();
         inner.phase = ConnectionPhase::Closing;
@@ -459,14 +460,14 @@ impl Client {
         shared.output_budget.forget(self.id);
     }
 
-    // ---- for everybody
+    // ---- Called from any thread
 
     /// Closes once the queued output is written.
     pub fn close(&self) {
         self.inner.lock().phase = ConnectionPhase::Closing;
     }
 
-    /// Is the connection to be closed?
+    /// Whether the connection closes once its output is written.
     pub fn is_closing(&self) -> bool {
         self.inner.lock().is_closing()
     }
@@ -477,14 +478,14 @@ impl Client {
         self.inner.lock().closed_by_ending_session
     }
 
-    /// Makes the connection task look at its output.
+    /// Wakes the connection's task, so that it writes the output and continues with its input.
     pub fn wake(&self) {
         self.inner.lock().wake.woken();
         self.connection.wake();
     }
 
-    /// As [`Self::wake`], but writes the output at once and wakes the task only if more is to do: it
-    /// costs the caller a system call, and spares the client the time until the task runs.
+    /// Writes the output from the calling thread, and wakes the task only if work is left. Compared
+    /// with [`Self::wake`], this costs a system call, but the client need not wait for the task.
     pub fn write(&self) {
         let written = self.connection.write(self);
         let mut inner = self.inner.lock();
@@ -496,14 +497,14 @@ impl Client {
         }
     }
 
-    // ---- for the replica
+    // ---- Called by the replica
 
-    /// True: the caller must [wake](Self::wake) it, or [write](Self::write), at the end of its batch.
+    /// Returns true once per batch. The caller must then call [`Self::wake`] or [`Self::write`].
     pub(crate) fn needs_wake(&self) -> bool {
         self.inner.lock().wake.claim()
     }
 
-    /// Answers the handshake: the session is (again) served here.
+    /// Accepts the handshake, for a new or a resumed session.
     pub(crate) fn establish(
         &self,
         shared: &Shared,
@@ -530,7 +531,7 @@ impl Client {
         shared.stats.sent.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// The session is global, so the connection must end with the lease for this timeout.
+    /// Closes the connection when the lease for `timeout_ms` ends. Global sessions need this.
     pub(crate) fn require_lease(&self, timeout_ms: i32) {
         self.inner.lock().lease_timeout_ms = Some(timeout_ms);
     }
@@ -541,7 +542,7 @@ impl Client {
         inner.lease_timeout_ms.filter(|_| !inner.is_closing())
     }
 
-    /// Answers the handshake: the session has expired, or the password is wrong. Closes.
+    /// Refuses the handshake and closes, because the session has expired or the password is wrong.
     pub(crate) fn refuse(&self, read_only: bool) {
         let mut inner = self.inner.lock();
         if inner.phase == ConnectionPhase::Connecting {
@@ -554,7 +555,7 @@ impl Client {
     /// Queues a notification. A client that has left too much unread is closed instead.
     pub(crate) fn notify(&self, shared: &Shared, zxid: Zxid, kind: EventKind, path: &str) {
         let mut inner = self.inner.lock();
-        // Nothing follows the reply that ends a connection, or its being replaced by another one.
+        // A connection that has had its final reply, or was replaced, gets no more output.
         if inner.is_closing() {
             return;
         }
@@ -568,15 +569,15 @@ impl Client {
         shared.stats.sent.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Bytes that the connection takes here, but for its socket.
+    /// The memory that the connection uses, in bytes, without the kernel's socket buffers.
     pub fn memory(&self) -> usize {
         let inner = self.inner.lock();
         let queues = inner.out.capacity() + inner.pending.memory();
         size_of::<Client>() + queues + self.connection.memory()
     }
 
-    /// Gives back the room that a burst of requests has left. To be called now and then: who is busy makes new
-    /// room, and hardly notices.
+    /// Frees the buffer capacity that a burst of requests has left. Call it periodically. A busy
+    /// connection allocates its buffers again, which costs little.
     pub fn shrink(&self) {
         let mut inner = self.inner.lock();
         inner.out.shrink();
@@ -595,7 +596,7 @@ impl Client {
         self.inner.lock().out.unread()
     }
 
-    /// Closes without sending what is unread.
+    /// Closes the connection and discards its unsent output.
     pub(crate) fn cut_off(&self) {
         self.inner.lock().cut_off();
     }
@@ -629,7 +630,7 @@ impl Inner {
     fn dialect(&self) -> Dialect {
         match self.read_only_byte {
             _ if self.features == Features::NONE => Dialect::ZooKeeper,
-            // ClickHouse sends true, or in older versions nothing.
+            // ClickHouse sends `readOnly=true`, and its older versions omit the field.
             Some(false) => Dialect::ExtendedZooKeeper,
             _ => Dialect::Keeper,
         }
@@ -654,8 +655,8 @@ impl Inner {
         self.out.has_backlog() || self.pending.is_deferred() && !self.is_closing()
     }
 
-    /// More identities. A connection never loses one. They are copied, compared and sent with every write: a client that
-    /// wants more than [`MAX_IDS`] is turned away.
+    /// Adds identities, which a connection never loses. They are copied, compared and sent with
+    /// every write, so exceeding [`MAX_IDS`] or [`MAX_ID_BYTES`] is an error.
     fn grant(
         &mut self,
         client: WatcherId,
@@ -683,7 +684,7 @@ impl Inner {
         Ok(())
     }
 
-    /// SASL is not answered in turn: its clients hold back everything else.
+    /// Appends a SASL reply without queuing it. Clients hold back other requests during a login.
     fn put_sasl_reply(&mut self, xid: i32, err: i32, token: Option<&[u8]>) {
         self.out.put_reply(ReplyHeader { xid, zxid: 0, err }, |out| token.encode(out));
     }

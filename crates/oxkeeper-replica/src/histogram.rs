@@ -1,15 +1,15 @@
-//! Distributions of short times, which the reference counts in whole milliseconds: for percentiles over any window that
-//! Prometheus is asked for.
+//! Histograms of durations in microseconds, where Apache ZooKeeper has only whole milliseconds.
+//! Prometheus can compute percentiles over any time window from them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Buckets of one power of two.
+/// The number of buckets for each power of two.
 const SUB_BUCKETS: usize = 4;
-/// Times up to 2^25 us, half a minute, are told apart.
+/// The number of powers of two that the buckets cover. Longer durations go into the last bucket.
 const OCTAVES: usize = 25;
 const BUCKETS: usize = SUB_BUCKETS * OCTAVES;
 
-/// Counts times since the start. A record is two relaxed additions.
+/// Counts durations since the start. Recording one costs two relaxed atomic additions.
 #[derive(Debug)]
 pub struct Histogram {
     sum_us: AtomicU64,
@@ -23,14 +23,14 @@ impl Default for Histogram {
 }
 
 impl Histogram {
-    /// So many took this long.
+    /// Records a duration of `us` microseconds, `times` times.
     pub fn record(&self, us: u64, times: u64) {
         let us = us.min(u32::MAX.into());
         self.sum_us.fetch_add(us * times, Ordering::Relaxed);
         self.buckets[bucket(us)].fetch_add(times, Ordering::Relaxed);
     }
 
-    /// Everything at this moment.
+    /// Returns a copy of the current counts.
     pub fn read(&self) -> Times {
         Times {
             sum_us: self.sum_us.load(Ordering::Relaxed),
@@ -47,17 +47,17 @@ pub struct Times {
 }
 
 impl Times {
-    /// Number of times.
+    /// The number of recorded durations.
     pub fn count(&self) -> u64 {
         self.buckets.iter().sum()
     }
 
-    /// Their sum in seconds.
+    /// The sum of the durations, in seconds.
     pub fn sum(&self) -> f64 {
         self.sum_us as f64 / 1e6
     }
 
-    /// Number, sum and percentiles in us, for who asks once.
+    /// The count, and the sum and percentiles in microseconds, for outputs without buckets.
     pub fn in_short(&self) -> [(&'static str, u64); 5] {
         [
             ("cnt", self.count()),
@@ -68,7 +68,7 @@ impl Times {
         ]
     }
 
-    /// In us, at most a quarter too long; 0 without any.
+    /// Returns a percentile in microseconds, at most 25 % too high, or 0 if nothing was recorded.
     fn percentile(&self, thousandths: u64) -> u64 {
         let rank = (self.count() * thousandths).div_ceil(1000).max(1);
         let mut seen = 0;
@@ -79,7 +79,7 @@ impl Times {
         found.map_or(0, |bucket| end(bucket + 1))
     }
 
-    /// Limits in seconds, and how many took no longer: for each power of two.
+    /// For each power of two, returns the bound in seconds and the number of durations up to it.
     pub fn cumulative(&self) -> impl Iterator<Item = (f64, u64)> + '_ {
         (2..=OCTAVES).map(|octaves| {
             let below = octaves * SUB_BUCKETS;
@@ -88,8 +88,8 @@ impl Times {
     }
 }
 
-/// Times from 0 to [`SUB_BUCKETS`] us have a bucket each, then the leading bits decide. What is exactly as long as a limit is
-/// below it, as Prometheus wants it.
+/// Returns the bucket of a duration. Up to [`SUB_BUCKETS`] µs each value has its own, and above
+/// that the leading bits decide. Upper bounds are inclusive, as Prometheus requires.
 fn bucket(us: u64) -> usize {
     let us = us.saturating_sub(1);
     if us < SUB_BUCKETS as u64 {
@@ -100,7 +100,7 @@ fn bucket(us: u64) -> usize {
     ((octave + 1) * SUB_BUCKETS + sub_bucket).min(BUCKETS - 1)
 }
 
-/// The longest time in the buckets before this one, in us.
+/// The inclusive upper bound of the bucket before `bucket`, in microseconds.
 fn end(bucket: usize) -> u64 {
     if bucket <= SUB_BUCKETS {
         return bucket as u64;

@@ -26,8 +26,8 @@ pub struct KeeperSettings {
     pub advertises_remove_recursive: bool,
 }
 
-/// Keeper's form of multiRead may be this long even if `jute.maxbuffer` is lower. ClickHouse does not
-/// split a multiRead, so reads that work one by one would otherwise fail.
+/// Keeper's form of multiRead may be this long even if `jute.maxbuffer` is lower. ClickHouse does
+/// not split a multiRead, so reads that work one by one would otherwise fail.
 pub(crate) const MAX_MULTI_READ_BYTES: usize = 128 << 20;
 /// The default limit of the data and names in one reply to ClickHouse.
 const MAX_RESPONSE_BYTES: i64 = 1 << 30;
@@ -42,8 +42,8 @@ impl KeeperSettings {
         }
     }
 
-    /// The limits of the read `op`, if they are not those of Apache ZooKeeper's multiRead. Oxkeeper's
-    /// tools rely on the refusal of a large list with data, so only ClickHouse gets a larger one.
+    /// Returns the limits of the read `op`, if they differ from those of ZooKeeper's multiRead.
+    /// Only ClickHouse gets larger lists with data, because Oxkeeper's tools rely on their refusal.
     #[inline]
     pub(crate) fn read_limits(&self, dialect: Dialect, op: i32) -> Option<MultiReadLimits> {
         let applies = dialect != Dialect::ZooKeeper && op == OpCode::MultiRead.code()
@@ -110,7 +110,7 @@ impl SystemPath {
             // Version 2 stands for the filtered list and multiRead.
             SystemPath::ApiVersion => (b"2".to_vec(), Features::READS),
             SystemPath::MaxRequestSize => {
-                // ClickHouse applies this one limit to reads and writes, so it must be the higher one.
+                // ClickHouse applies this limit to both reads and writes, so report the higher one.
                 let limit = shared.settings.limits.max_buffer.max(MAX_MULTI_READ_BYTES);
                 (limit.to_string().into_bytes(), Features::NONE)
             }

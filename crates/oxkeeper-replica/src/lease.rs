@@ -7,8 +7,8 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// Durations are rounded down to a tick divided by this, so that the leases of many different
-/// session timeouts end together, in one pass over the connections.
+/// Lease durations are rounded down to this fraction of a tick, so that the leases of many
+/// different session timeouts end together, in one pass over the connections.
 const STEPS_PER_TICK: u64 = 20;
 
 /// The cause of a disconnect at the end of the lease, for the log.
@@ -57,8 +57,8 @@ impl Lease {
     pub fn duration_ms(&self, timeout_ms: i32) -> u64 {
         // A shorter lease could end between two renewals.
         let timeout_ms = u64::from(timeout_ms.unsigned_abs()).max(2 * self.tick_ms);
-        // The rest is the client's time to move. Without the extension, a third of the timeout may
-        // have passed since its last ping.
+        // The client needs the rest of its timeout to move to another server. Without the
+        // extension, a third of the timeout may already have passed since its last ping.
         let ms = match self.is_extended() {
             true => timeout_ms * 2 / 3,
             false => timeout_ms / 2,

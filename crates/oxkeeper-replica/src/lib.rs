@@ -1,29 +1,29 @@
-//! One server as a value: the Zab state machine, the replicated state, and the order of its clients'
-//! requests. Sockets, files, clocks and threads belong to the driver (the server, or the simulator).
+//! One server's state machine: Zab, the replicated state, and the order of its clients' requests.
+//! Sockets, files, clocks and threads belong to the driver, which is the server or the simulator.
 //!
-//! Two entry points share a [`Shared`] part:
+//! There are two entry points, which communicate through [`Shared`]:
 //!
-//! - a connection task gives bytes to its [`Client`]: reads are answered on the spot under the state's
-//!   read lock, everything else becomes an [`Input`] for the replica task;
-//! - the replica task gives inputs to the [`Replica`], performs its [`Output`]s, and lets it apply
-//!   what has been committed, in batches, under the state's write lock.
+//! - A connection's task passes bytes to its [`Client`]. Reads are answered at once under the
+//!   state's read lock. Other requests become an [`Input`] for the replica task.
+//! - The replica task passes inputs to the [`Replica`] and performs its [`Output`]s. The replica
+//!   applies committed transactions in batches, under the state's write lock.
 //!
-//! Lock order: state, then one client, then watches. (The replica, alone under the state's write lock,
-//! takes watches before clients.) A notification is queued on its connection while the write lock is
-//! held, so no reader sees a change before its watchers are told.
+//! Locks are taken in this order: the state, one client, the watches. The replica takes the watches
+//! before clients, which is safe under the write lock. It also queues notifications under that
+//! lock, so no client can read a change before its watchers are notified.
 //!
 //! | module | what it holds |
 //! |---|---|
 //! | [`client`] | one connection: handshake, request order, output |
-//! | [`shared`] | what connections and the replica both see |
+//! | [`shared`] | the data that connections share with the replica |
 //! | [`replica`] | inputs, outputs, roles, application of commits |
 //! | [`session`] | who owns a session and when it expires |
 //! | [`solo`] | the sequencer of a standalone server |
 //! | [`limits`] | throttles of the client port |
 //! | `admission` | back-pressure by bytes on writes and syncs |
 //! | [`metrics`], [`summary`], [`histogram`] | counters and distributions for operators |
-//! | [`activity`] | who uses which part of the tree |
-//! | [`audit`] | what the audit log is told |
+//! | [`activity`] | counts of operations, and the traffic of each namespace |
+//! | [`audit`] | events for the audit log |
 
 pub mod activity;
 mod admission;

@@ -2,7 +2,7 @@
 
 use oxkeeper_state::serve::MultiReadLimits;
 
-/// Limits, with the reference's names and defaults.
+/// The configurable limits of the client port, with Apache ZooKeeper's names and defaults.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LimitSettings {
     /// `jute.maxbuffer`: longest frame in bytes.
@@ -13,7 +13,7 @@ pub struct LimitSettings {
     pub throttle_max_requests: i64,
     /// `throttled_op_wait_time` in ms: a request that waited longer fails with -127; 0 is off.
     pub throttled_op_wait_ms: u64,
-    /// `largeRequestThreshold` in bytes: what counts as large; -1 is off.
+    /// `largeRequestThreshold`: a write above this many bytes counts as large; -1 is off.
     pub large_threshold: i64,
     /// `largeRequestMaxBytes`: large requests in flight, in bytes, before a connection is closed.
     pub large_max_bytes: i64,
@@ -25,9 +25,9 @@ pub struct LimitSettings {
     pub connection_fill_count: i64,
     /// `connection_throttle_weight_enabled`.
     pub connection_weights: bool,
-    /// Weight of a new session.
+    /// The tokens that a new session takes from the connection throttle.
     pub connection_weight_new: i64,
-    /// Weight of a session that goes on.
+    /// The tokens that a resumed session takes from the connection throttle.
     pub connection_weight_renewed: i64,
     /// `multiRead.maxOps` and `multiRead.maxResponseBytes`.
     pub multi_read: MultiReadLimits,
@@ -61,7 +61,7 @@ impl Default for LimitSettings {
     }
 }
 
-/// Limits of the back-pressure by bytes and by work. A connection that reaches one waits; it is not closed.
+/// Limits of the back-pressure by bytes and by work. A connection that reaches one only waits.
 ///
 /// A server has at most `server_bytes + light_server_bytes` and one more request in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,9 +78,9 @@ pub struct FlowLimits {
     /// Bytes of unread output above which a connection's reads wait. A write also waits while the
     /// replies to the reads before it are expected to be larger than this.
     pub output_bytes: usize,
-    /// Units of [`work`](oxkeeper_state::serve::work) after which a connection lets the others have
-    /// a turn. A read that needs more is answered in steps, and a write waits while the reads before
-    /// it are expected to need more. A connection also waits while its multis in flight need more.
+    /// Units of [`work`](oxkeeper_state::serve::work) after which a connection yields to others. A
+    /// read that needs more is answered in steps. A write waits while the reads before it are
+    /// expected to need more, and a connection waits while its multis in flight need more.
     pub turn_work: usize,
 }
 
@@ -107,7 +107,7 @@ pub struct ConnectionThrottle {
 }
 
 impl ConnectionThrottle {
-    /// A full bucket.
+    /// Creates a throttle whose bucket is full.
     pub fn new(settings: &LimitSettings) -> Self {
         ConnectionThrottle {
             tokens: settings.connection_tokens,

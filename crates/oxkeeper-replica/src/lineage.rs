@@ -1,21 +1,21 @@
-//! Tells from two trees that their histories began separately.
+//! Detects whether two trees come from unrelated histories.
 //!
-//! The directory of Apache ZooKeeper has no ensemble id, and every new ensemble uses the same zxids.
+//! A directory of Apache ZooKeeper has no ensemble id, and every new ensemble uses the same zxids.
 //! Only the znodes show whether such a directory belongs to a leader's ensemble.
 //! Source: `docs/spec/quorum-protocol.md` 4.3.
 
 use oxkeeper_state::{NodeId, State, Tree};
 
-/// Whether the tree holds a znode of a client that outlives its session.
+/// Whether a client has created a top-level znode that is not ephemeral.
 pub fn has_client_znodes(state: &State) -> bool {
     top_level(state).any(|(node, _)| state.session(state.tree.owner(node)).is_none())
 }
 
 /// Whether `theirs` cannot be a later state of the history that has led to `ours`.
 ///
-/// The trees must have no session and no top-level znode in common, because the end of our log may
-/// be uncommitted. A later state would then have deleted every top-level znode that `ours` has ever
-/// had, and its root records how many were deleted, and when the last one was.
+/// One common session or top-level znode counts as related, because the end of our log may be
+/// uncommitted. Without any, a later state must have deleted every top-level znode that `ours` ever
+/// had. The stat of its root shows whether it has deleted that many, and late enough.
 pub fn are_unrelated(ours: &State, theirs: &State) -> bool {
     let creation = |state: &State, node| {
         let stat = state.tree.persisted(node);

@@ -1,6 +1,6 @@
-//! Counters and distributions of what clients and the protocol bring, with the reference's names.
+//! Counters and distributions of client and quorum traffic, with Apache ZooKeeper's metric names.
 //!
-//! Updated once a batch where requests come in batches, else with relaxed atomics; nothing here locks.
+//! They are relaxed atomics. Where requests come in batches, they are updated once per batch.
 
 mod recent_max;
 
@@ -21,16 +21,16 @@ macro_rules! metrics {
         summaries { $($(#[$summary_doc:meta])* $summary:ident,)* }
         histograms { $($(#[$histogram_doc:meta])* $histogram:ident,)* }
     ) => {
-        /// What happened since the start, or the last reset. Times are in ms.
+        /// The replica's metrics since the start or the last reset. Summaries of times are in ms.
         #[derive(Debug, Default)]
         pub struct Metrics {
             $($(#[$counter_doc])* pub $counter: AtomicU64,)*
             $($(#[$summary_doc])* pub $summary: Summary,)*
             $($(#[$histogram_doc])* pub $histogram: Histogram,)*
-            /// From a proposal to its acknowledgement by a server, in ms; of one proposal at a time.
+            /// The time from a proposal to each server's ACK, sampled one proposal at a time.
             pub ack_latency: RwLock<BTreeMap<ServerId, Summary>>,
-            /// The longest use of [`crate::Shared::state`]. The driver records it, because the
-            /// cores have no clock.
+            /// The longest time for which [`crate::Shared::state`] was locked. The driver records
+            /// it, because the cores have no clock.
             pub state_lock_hold: RecentMax,
         }
 
@@ -50,7 +50,7 @@ macro_rules! metrics {
                 [$((stringify!($histogram), &self.$histogram),)*].into_iter()
             }
 
-            /// Starts anew; histograms never do.
+            /// Resets all metrics except the histograms.
             pub fn reset(&self) {
                 $(self.$counter.store(0, Ordering::Relaxed);)*
                 $(self.$summary.reset();)*
@@ -58,7 +58,7 @@ macro_rules! metrics {
                 self.state_lock_hold.reset();
             }
 
-            /// Moves the windows of all summaries on.
+            /// Advances the sliding windows of all summaries.
             pub fn rotate(&self) {
                 $(self.$summary.rotate();)*
                 self.ack_latency.read().values().for_each(Summary::rotate);
@@ -69,11 +69,11 @@ macro_rules! metrics {
 
 metrics! {
     counters {
-        /// Events that the audit log has no room for.
+        /// Audit events that were dropped because the audit log's queue was full.
         audit_events_lost,
         /// Bytes of frames from clients.
         bytes_received_count,
-        /// Connections that asked for a session while none was served.
+        /// Connections that asked for a session while this server was not serving.
         cnxn_closed_without_zk_server_running,
         /// Commits of this leader.
         commit_count,
@@ -86,13 +86,13 @@ metrics! {
         election_hold_disconnects_total,
         /// Connections closed because their sessions could soon have expired at another server.
         session_lease_disconnects_total,
-        /// Logins of clients that know the ensemble's name.
+        /// Auth requests of the `ensemble` scheme that named this ensemble.
         ensemble_auth_success,
-        /// Those of clients that name another.
+        /// Auth requests of the `ensemble` scheme that named another ensemble.
         ensemble_auth_fail,
-        /// Those that say nothing of it, or ask a server that has no name.
+        /// Auth requests of the `ensemble` scheme for which the client or the server had no name.
         ensemble_auth_skip,
-        /// Session requests refused for lack of a token.
+        /// Session requests that the connection throttle refused.
         connection_drop_count,
         /// Connections refused by `maxClientCnxns` and `maxCnxns`.
         connection_rejected,
@@ -100,7 +100,7 @@ metrics! {
         connections_shed,
         /// Session requests.
         connection_request_count,
-        /// Requests to go on with a session.
+        /// Requests to resume a session.
         connection_revalidate_count,
         /// Requests refused because of `largeRequestMaxBytes`.
         large_requests_rejected,
@@ -116,23 +116,23 @@ metrics! {
         request_throttle_wait_count,
         /// Bytes of replies, without length prefixes.
         response_bytes,
-        /// Questions of learners about sessions, answered by this leader.
+        /// REVALIDATE requests of learners that this leader has answered.
         revalidate_count,
         /// Connections closed because no session was made in time.
         sessionless_connections_expired,
         /// Sessions that this server expired.
         stale_sessions_expired,
-        /// Operations answered by "throttled".
+        /// Requests that failed with `ThrottledOp`.
         throttled_ops,
         /// TLS handshakes of clients that failed.
         unsuccessful_handshake,
     }
     summaries {
-        /// From the loss of a role to the next leader's election.
+        /// The time from the end of a role to the election of the next leader.
         election_time,
-        /// From the election to service, on a follower.
+        /// The time from an election until this server serves as a follower.
         follower_sync_time,
-        /// Time without service, when this server leads afterwards.
+        /// The duration of each outage after which this server leads.
         leader_unavailable_time,
         /// Watches fired by a change of data.
         node_changed_watch_count,
@@ -142,27 +142,27 @@ metrics! {
         node_created_watch_count,
         /// Watches fired by a deletion.
         node_deleted_watch_count,
-        /// From the election to service, on an observer.
+        /// The time from an election until this server serves as an observer.
         observer_sync_time,
-        /// From the proposal to its application here (by the wall clocks of both servers).
+        /// The time from a proposal until it is applied here, by the wall clocks of both servers.
         propagation_latency,
-        /// From the proposal to its commit by a quorum, on a leader.
+        /// The time from a proposal to its commit, on a leader.
         proposal_latency,
-        /// Reads of local clients.
+        /// The latency of the reads of this server's clients.
         readlatency,
-        /// Time without service.
+        /// The duration of each period in which this server did not serve.
         unavailable_time,
-        /// Writes of local clients.
+        /// The latency of the writes of this server's clients.
         updatelatency,
-        /// From a proposal, made or received here, to this server's own acknowledgement; of one at a time.
+        /// The time from making or receiving a proposal to our own ACK, sampled one at a time.
         proposal_ack_creation_latency,
-        /// From the proposal to its commit, on a learner.
+        /// The time from a proposal to its commit, on a learner.
         commit_propagation_latency,
     }
     histograms {
-        /// From a request for data to the answer.
+        /// The time from the arrival of a read to its reply.
         read_latency,
-        /// From a write to the answer.
+        /// The time from the arrival of a write to its reply.
         write_latency,
     }
 }

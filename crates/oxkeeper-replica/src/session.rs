@@ -1,7 +1,8 @@
-//! Who owns a session and when it expires. Lives on the leader and on a standalone server.
+//! Tracks the owner and the expiry of sessions. The leader or a standalone server tracks the global
+//! sessions, and each server tracks its local ones.
 //!
-//! Deadlines are buckets of one tick: a silent session expires between its timeout and its timeout
-//! plus one tick after its last sign of life, never sooner.
+//! Deadlines are rounded up to buckets of one tick. A session therefore expires up to one tick
+//! later than its timeout after the last heartbeat, and never sooner.
 //! Source: `docs/spec/client-protocol.md` 2.8, 2.9.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +12,7 @@ use oxkeeper_zab::LinkId;
 
 use crate::Map;
 
-/// Ending a session, with its log line and its proposal, costs as much as checking this many.
+/// Expiring a session, with its log line and proposal, costs as much as this many expiry checks.
 const EXPIRY_COST: usize = 8;
 
 /// The server that a session's client is connected to.
@@ -19,7 +20,7 @@ const EXPIRY_COST: usize = 8;
 pub enum Owner {
     /// This server.
     Local,
-    /// The learner behind this link.
+    /// The learner that is connected through this link.
     Learner(LinkId),
 }
 
@@ -41,7 +42,7 @@ struct Session {
     timeout_ms: u64,
     /// The last heartbeat that was reported to the tracker.
     touched_ms: u64,
-    /// Bucket it is filed in; the real deadline may be later if the client was heard since.
+    /// The session's expiry bucket. The real deadline is later if the client was heard since.
     deadline_ms: u64,
     /// `None` after a leader change, until the first request or revalidation.
     owner: Option<Owner>,
@@ -57,14 +58,14 @@ pub struct SessionTracker {
     tick_ms: u64,
     sessions: Map<SessionId, Session>,
     buckets: BTreeMap<u64, BTreeSet<SessionId>>,
-    /// Those that have resumed to another server since the start: where they were before may not know it.
+    /// Sessions that were resumed since the last reset. Their previous servers may not know that.
     resumed: BTreeSet<SessionId>,
     /// When to continue a check for expiry that has used up its budget.
     resume_ms: u64,
 }
 
 impl SessionTracker {
-    /// No sessions; buckets of `tick_ms`.
+    /// Creates an empty tracker whose expiry buckets are `tick_ms` apart.
     pub fn new(tick_ms: u64) -> Self {
         assert!(tick_ms > 0, "the configuration refuses tickTime 0");
         SessionTracker {
@@ -76,7 +77,7 @@ impl SessionTracker {
         }
     }
 
-    /// Starts afresh with these sessions, each with a full timeout and no owner.
+    /// Replaces all sessions with `sessions`, each with a full timeout and no owner.
     pub fn reset(&mut self, sessions: impl Iterator<Item = (SessionId, i32)>, now_ms: u64) {
         self.sessions.clear();
         self.buckets.clear();
@@ -91,7 +92,7 @@ impl SessionTracker {
         self.sessions.len()
     }
 
-    /// No sessions?
+    /// Whether no session is tracked.
     pub fn is_empty(&self) -> bool {
         self.sessions.is_empty()
     }
@@ -130,7 +131,7 @@ impl SessionTracker {
         }
     }
 
-    /// A sign of life at `heard_ms`. Unknown and closing sessions are left alone.
+    /// Records a heartbeat at `heard_ms`. Returns false if the session is unknown or closing.
     pub fn touch(&mut self, id: SessionId, timeout_ms: Option<i32>, heard_ms: u64) -> bool {
         let tick_ms = self.tick_ms;
         let Some(session) = self.sessions.get_mut(&id).filter(|session| !session.closing) else {
@@ -149,7 +150,7 @@ impl SessionTracker {
         true
     }
 
-    /// Records who serves the session now (a resume, or a revalidation through a learner).
+    /// Records the session's new owner after it was resumed here or revalidated by a learner.
     pub fn set_owner(&mut self, id: SessionId, owner: Owner) {
         if let Some(session) = self.sessions.get_mut(&id) {
             session.owner = Some(owner);
@@ -157,12 +158,12 @@ impl SessionTracker {
         }
     }
 
-    /// Sessions that have resumed to another server than this one.
+    /// Returns the sessions that were resumed since the last reset and are not owned by `server`.
     pub fn moved_from(&self, server: Owner) -> impl Iterator<Item = SessionId> + '_ {
         self.resumed.iter().copied().filter(move |id| self.owner(*id) != Some(server))
     }
 
-    /// Is it known here?
+    /// Whether the session is tracked.
     pub fn contains(&self, id: SessionId) -> bool {
         self.sessions.contains_key(&id)
     }
@@ -172,8 +173,8 @@ impl SessionTracker {
         self.sessions.get(&id)?.owner
     }
 
-    /// May a request of this session, arriving through `from`, go on? The first one after a leader
-    /// change settles the owner.
+    /// Checks that the session is open and that `from` owns it. After a leader change, the first
+    /// request determines the owner.
     pub fn check(&mut self, id: SessionId, from: Owner) -> Result<(), ErrorCode> {
         match self.sessions.get_mut(&id) {
             None => Err(ErrorCode::SessionExpired),
@@ -205,18 +206,17 @@ impl SessionTracker {
         self.sessions.get(&id).is_some_and(|session| session.closing && !session.closed_by_client)
     }
 
-    /// When [`Self::expired`] must be asked next.
+    /// When [`Self::expired`] must be called next, in monotonic ms.
     pub fn next_deadline(&self) -> Option<u64> {
         self.buckets.first_key_value().map(|(deadline, _)| self.resume_ms.max(*deadline))
     }
 
-    /// Sessions whose time is up at `now_ms`; they are closing from here on. `heard_ms` tells when a
-    /// locally connected client was last heard: such sessions are filed again instead, which spares
-    /// the requests themselves any bookkeeping.
+    /// Returns the sessions that have expired at `now_ms`, and marks them as closing. `heard_ms`
+    /// may report a later heartbeat, which moves the session to a later bucket instead. The
+    /// requests of local clients therefore need not update the tracker.
     ///
-    /// It stops when `budget` is used up; the rest is due a millisecond
-    /// later. Checking a session costs 1. One that has expired costs more, and 1 for each of its
-    /// `ephemerals`.
+    /// It stops when `budget` is used up, and the rest is due a millisecond later. Checking a
+    /// session costs 1. An expired session costs more, plus 1 for each of its `ephemerals`.
     pub fn expired(
         &mut self,
         now_ms: u64,

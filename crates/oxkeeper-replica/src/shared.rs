@@ -1,4 +1,4 @@
-//! What connection tasks and the replica task both see.
+//! The data that the connection tasks share with the replica task.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64, AtomicUsize, Ordering};
@@ -21,19 +21,19 @@ use crate::metrics::Metrics;
 /// Settings of the client port.
 #[derive(Clone, Debug)]
 pub struct ClientPortSettings {
-    /// This server's id; 1 names a standalone server in session ids.
+    /// This server's id, which is a part of its session ids. A standalone server uses 1.
     pub server: i64,
-    /// Unit of session expiry, in ms.
+    /// `tickTime`: the granularity of session expiry, in ms.
     pub tick_ms: u64,
     /// Shortest session timeout granted, in ms.
     pub min_session_timeout_ms: i32,
     /// Longest session timeout granted, in ms.
     pub max_session_timeout_ms: i32,
-    /// Schemes, super user, `skipACL`.
+    /// The authentication schemes, the super user and `skipACL`.
     pub auth: AuthSettings,
-    /// Throttles.
+    /// The configurable limits and throttles.
     pub limits: LimitSettings,
-    /// `oxkeeper.activity`: is the use of the tree counted by namespace?
+    /// `oxkeeper.activity`: whether traffic is counted for each namespace.
     pub activity: bool,
     /// Limits of the back-pressure. Tests lower them, to reach them with small requests.
     pub flow: FlowLimits,
@@ -61,8 +61,8 @@ impl Default for ClientPortSettings {
     }
 }
 
-/// Bounds on the work that the replica does on its own account in one step. What is left continues
-/// a millisecond later, so that clients are served in between.
+/// Bounds on the replica's background work in one step. The remaining work continues a millisecond
+/// later, so that clients are served in between.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MaintenanceLimits {
     /// Maximum number of container and TTL znodes that are checked for reaping.
@@ -74,7 +74,7 @@ pub struct MaintenanceLimits {
     pub expiry_checks: usize,
     /// Maximum number of ephemerals of a session that is closed by a single transaction.
     pub close_at_once: usize,
-    /// Maximum number of ephemerals of a larger session whose deletion is proposed.
+    /// Maximum number of ephemerals that one step deletes for a session above `close_at_once`.
     pub close_deletions: usize,
 }
 
@@ -104,24 +104,24 @@ pub struct Stats {
     pub latency_min_ms: AtomicU64,
     /// Largest latency in ms.
     pub latency_max_ms: AtomicU64,
-    /// Bytes of the last frame sent to an established client, without its length prefix; -1: none yet.
+    /// Bytes of the last reply or notification, without its length prefix, or -1 before the first.
     pub response_last: AtomicI64,
-    /// Bytes of the smallest; -1: none yet.
+    /// Bytes of the smallest reply or notification, or -1 before the first.
     pub response_min: AtomicI64,
-    /// Bytes of the largest; -1: none yet.
+    /// Bytes of the largest reply or notification, or -1 before the first.
     pub response_max: AtomicI64,
     /// Bytes of all notifications, without length prefixes.
     pub notification_bytes: AtomicU64,
 }
 
 impl Stats {
-    /// Records so many answered requests.
+    /// Records `requests` answered requests with the same latency.
     pub fn answered(&self, latency_ms: u64, requests: u64) {
         self.answered.fetch_add(requests, Ordering::Relaxed);
         if latency_ms > 0 {
             self.latency_sum_ms.fetch_add(latency_ms * requests, Ordering::Relaxed);
         }
-        // Plain stores race only with each other; losing one extreme for a moment harms nobody.
+        // Concurrent stores may lose a minimum or maximum, which is acceptable for statistics.
         if latency_ms < self.latency_min_ms.load(Ordering::Relaxed) {
             self.latency_min_ms.store(latency_ms, Ordering::Relaxed);
         }
@@ -130,7 +130,7 @@ impl Stats {
         }
     }
 
-    /// Records frames. As with latencies, an extreme may be lost for a moment.
+    /// Records the sizes of sent frames. Concurrent calls may lose a minimum or maximum.
     pub fn responses(&self, sizes: &FrameSizes) {
         let Lengths { last, min, max } = sizes.lengths;
         if last < 0 {
@@ -149,7 +149,7 @@ impl Stats {
         }
     }
 
-    /// Starts counting anew.
+    /// Resets all counters.
     pub fn reset(&self) {
         for counter in [
             &self.received,
@@ -172,18 +172,18 @@ impl Stats {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Service {
-    /// None: it has no role.
+    /// The server serves no clients, for example because it has no role.
     #[default]
     None,
-    /// Those that only read, from what it has: it has found no leader for a while
+    /// The server has had no leader for a while, and serves read-only clients from its own tree
     /// (`docs/spec/client-protocol.md` 17.1).
     ReadOnly,
-    /// All.
+    /// The server serves all clients.
     Full,
 }
 
-/// Tells the states of a process apart: another one begins when the whole state is replaced, and when a
-/// proposal is applied that no quorum vouches for. A walk over the tree must not go on in another state.
+/// Identifies a generation of the state. It changes when the whole state is replaced, and when an
+/// uncommitted proposal is applied. A walk over the tree must stop when it changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StateId(u64);
 
@@ -204,9 +204,9 @@ pub struct Shared {
     pub settings: ClientPortSettings,
     /// Counters of the client port that the four-letter words show.
     pub stats: Stats,
-    /// Everything else that is counted.
+    /// All other counters and distributions.
     pub metrics: Metrics,
-    /// Who uses which part of the tree.
+    /// Counts of operations, and the traffic of each namespace.
     pub activity: Activity,
     /// Limits how long sessions are served without contact with the ensemble.
     pub(crate) lease: Lease,
@@ -214,11 +214,11 @@ pub struct Shared {
     serving_since_ms: AtomicU64,
     /// Token bucket in front of new sessions.
     pub connection_throttle: Mutex<ConnectionThrottle>,
-    /// Changes only under the write lock.
+    /// The current [`StateId`]. It changes only under the state's write lock.
     state_id: AtomicU64,
-    /// A [`Service`].
+    /// The current [`Service`], as a number.
     service: AtomicU8,
-    /// The process ends: nobody is served again.
+    /// Whether the server is shutting down, and will never serve again.
     shutting_down: AtomicBool,
     /// Requests taken from clients and not answered yet.
     outstanding: AtomicI64,
@@ -233,12 +233,13 @@ pub struct Shared {
     pub output_budget: Arc<OutputBudget>,
     /// Bytes of large requests in flight.
     pub(crate) large_bytes: AtomicI64,
-    /// Bytes that clients with much unread have been told since all were counted.
+    /// Bytes that were queued for slow readers since their total was last checked.
     pub(crate) unread: AtomicUsize,
 }
 
 impl Shared {
-    /// A server that is not serving yet. `seed` places watches in memory; clients should not know it.
+    /// Creates the shared part of a server that does not serve yet. `seed` is the hash seed of the
+    /// watch table, which clients must not know.
     ///
     /// # Panics
     ///
@@ -283,7 +284,7 @@ impl Shared {
         }
     }
 
-    /// Returns the previous value. The lock ensures that no connection is still being promised that.
+    /// Returns the previous value. The write lock waits for connections that are advertising it.
     pub(crate) fn set_leader_serves_keeper_writes(&self, serves: bool) -> bool {
         let _state = self.state.write();
         self.leader_serves_keeper_writes.swap(serves, Ordering::Relaxed)
@@ -294,7 +295,7 @@ impl Shared {
         self.admission.bytes()
     }
 
-    /// Who is served now?
+    /// Which clients the server serves now.
     pub fn service(&self) -> Service {
         if self.shutting_down.load(Ordering::Acquire) {
             return Service::None;
@@ -306,22 +307,22 @@ impl Shared {
         }
     }
 
-    /// From now on no new client is served, whatever the replica is about to say.
+    /// Stops serving new clients for good, even if the replica begins another role.
     pub fn shut_down(&self) {
         self.shutting_down.store(true, Ordering::Release);
     }
 
-    /// Has [`Self::shut_down`] been called?
+    /// Whether [`Self::shut_down`] has been called.
     pub fn is_shutting_down(&self) -> bool {
         self.shutting_down.load(Ordering::Acquire)
     }
 
-    /// Which state this is. Stable while the state is locked.
+    /// The id of the current state. It does not change while the state is locked.
     pub fn state_id(&self) -> StateId {
         StateId(self.state_id.load(Ordering::Acquire))
     }
 
-    /// What was walked before has nothing to do with what follows.
+    /// Changes the state's id, which invalidates all walks over the tree that are in progress.
     pub(crate) fn next_state_id(&self) {
         self.state_id.fetch_add(1, Ordering::AcqRel);
     }

@@ -2,17 +2,17 @@
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
-/// Buckets of one power of two: a quantile is off by at most 1/16.
+/// The number of buckets for each power of two. A quantile is thus off by at most 1/16.
 const SUB_BUCKETS: usize = 8;
-/// Values up to 2^36 ms (two years) are told apart; larger ones count as that.
+/// The buckets cover values up to 2^36 (two years in ms). Larger values go into the last bucket.
 const OCTAVES: usize = 34;
-/// Buckets: one for each value below [`SUB_BUCKETS`], then [`SUB_BUCKETS`] for each power of two.
+/// One bucket for each value below [`SUB_BUCKETS`], and then that many for each power of two.
 const BUCKETS: usize = SUB_BUCKETS * OCTAVES;
-/// Parts of the window; [`Summary::rotate`] drops the oldest.
+/// The number of parts of the sliding window. [`Summary::rotate`] drops the oldest.
 pub const PARTS: usize = 5;
 
-/// Values, most often milliseconds: number, sum, extremes since the last [`Summary::reset`], quantiles
-/// of the window. A record costs a few relaxed atomic operations.
+/// A distribution, usually of milliseconds: the count, sum and extremes since [`Summary::reset`],
+/// and quantiles over a sliding window. Recording costs a few relaxed atomic operations.
 pub struct Summary {
     count: AtomicU64,
     sum: AtomicU64,
@@ -24,7 +24,7 @@ pub struct Summary {
     window: Box<[[AtomicU64; BUCKETS]; PARTS]>,
 }
 
-/// Values that are recorded together: all count, one of them stands for all in the quantiles.
+/// Values that are recorded in one update. For the quantiles, all of them count as the last one.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Group {
     count: u64,
@@ -35,7 +35,7 @@ pub struct Group {
 }
 
 impl Group {
-    /// One more value.
+    /// Adds one value to the group.
     pub fn add(&mut self, value: u64) {
         self.min = if self.count == 0 { value } else { self.min.min(value) };
         self.max = self.max.max(value);
@@ -48,19 +48,19 @@ impl Group {
 /// A summary at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Distribution {
-    /// Values since the last reset.
+    /// The number of values since the last reset.
     pub count: u64,
-    /// Their sum.
+    /// The sum of the values.
     pub sum: u64,
-    /// The smallest; 0 without any.
+    /// The smallest value, or 0 if there is none.
     pub min: u64,
-    /// The largest; 0 without any.
+    /// The largest value, or 0 if there is none.
     pub max: u64,
-    /// Quantiles of the window, as asked for; `None` if it is empty.
+    /// The [`QUANTILES`] of the sliding window, or `None` if the window is empty.
     pub quantiles: [Option<u64>; 5],
 }
 
-/// What [`Distribution::quantiles`] are, in thousandths.
+/// The quantiles that [`Distribution::quantiles`] reports, in thousandths.
 pub const QUANTILES: [u64; 5] = [500, 900, 950, 990, 999];
 
 impl Default for Summary {
@@ -83,18 +83,18 @@ impl std::fmt::Debug for Summary {
 }
 
 impl Summary {
-    /// One value.
+    /// Records one value.
     pub fn record(&self, value: u64) {
         self.record_many(value, 1);
     }
 
-    /// The same value several times.
+    /// Records the same value `times` times.
     pub fn record_many(&self, value: u64, times: u64) {
         let sum = value.saturating_mul(times);
         self.record_group(&Group { count: times, sum, min: value, max: value, last: value });
     }
 
-    /// Several values.
+    /// Records a group of values in one update.
     pub fn record_group(&self, group: &Group) {
         let Group { count, sum, min, max, last } = *group;
         if count == 0 {
@@ -104,7 +104,7 @@ impl Summary {
         if sum > 0 {
             self.sum.fetch_add(sum, Ordering::Relaxed);
         }
-        // As with other extremes, two threads may lose one of theirs for a moment.
+        // Concurrent stores may lose a minimum or maximum, which is acceptable for statistics.
         if min < self.min.load(Ordering::Relaxed) {
             self.min.store(min, Ordering::Relaxed);
         }
@@ -115,14 +115,14 @@ impl Summary {
         self.window[part][bucket(last)].fetch_add(count, Ordering::Relaxed);
     }
 
-    /// Forgets the oldest part of the window. Without it the window has no end.
+    /// Drops the oldest part of the window. If this is never called, quantiles cover all values.
     pub fn rotate(&self) {
         let next = (self.part.load(Ordering::Relaxed) + 1) % PARTS;
         clear(&self.window[next]);
         self.part.store(next, Ordering::Relaxed);
     }
 
-    /// Starts anew.
+    /// Forgets all values.
     pub fn reset(&self) {
         self.count.store(0, Ordering::Relaxed);
         self.sum.store(0, Ordering::Relaxed);
@@ -131,7 +131,7 @@ impl Summary {
         self.window.iter().for_each(clear);
     }
 
-    /// Everything at this moment. Values recorded meanwhile may be half in it.
+    /// Returns the current distribution. A concurrently recorded value may be partly included.
     pub fn read(&self) -> Distribution {
         let mut totals = [0; BUCKETS];
         for part in self.window.iter() {
@@ -164,7 +164,8 @@ fn clear(part: &[AtomicU64; BUCKETS]) {
     part.iter().for_each(|bucket| bucket.store(0, Ordering::Relaxed));
 }
 
-/// The bucket of a value: values below [`SUB_BUCKETS`] have one each, then the leading bits decide.
+/// Returns a value's bucket. Values below [`SUB_BUCKETS`] have their own, and above that the
+/// leading bits decide.
 fn bucket(value: u64) -> usize {
     if value < SUB_BUCKETS as u64 {
         return value as usize;

@@ -1,6 +1,6 @@
-//! The wake-ups of a connection under every order in which its threads can run: `loom` tries them one by
-//! one. A connection's task, the replica's thread and a client are played here in as few lines as they
-//! can be; who wakes whom is decided by the same [`Wake`] as in the server.
+//! Uses `loom` to check that no interleaving of threads loses a connection's wake-up. The
+//! connection's task, the replica's thread and the client are minimal models, but they use the same
+//! [`Wake`] as the server.
 #![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
 
 use loom::sync::{Arc, Condvar, Mutex, MutexGuard};
@@ -8,7 +8,7 @@ use loom::thread;
 use oxkeeper_replica::Written;
 use oxkeeper_replica::client::wake::Wake;
 
-/// Something that threads wait for.
+/// A value whose changes a thread can wait for.
 struct Waited<T> {
     value: Mutex<T>,
     changed: Condvar,
@@ -24,7 +24,7 @@ impl<T> Waited<T> {
         self.changed.notify_all();
     }
 
-    /// Waits until `take` finds what it looks for.
+    /// Waits until `take` returns `Some`.
     fn wait<R>(&self, mut take: impl FnMut(&mut T) -> Option<R>) -> R {
         let mut value = self.value.lock().unwrap();
         loop {
@@ -51,16 +51,16 @@ enum End {
 struct Course {
     /// Requests that the client sends at once.
     requests: u32,
-    /// Requests that may be in flight; the task pauses then.
+    /// The number of requests in flight at which the task pauses.
     in_flight: u32,
     /// Replies that the socket takes before the client reads.
     room: u32,
     end: End,
-    /// Does the replica write replies itself?
+    /// Whether the replica writes replies itself instead of waking the task.
     direct: bool,
 }
 
-/// What the client's lock guards.
+/// The state that the client's lock guards.
 #[derive(Default)]
 struct Inner {
     wake: Wake,
@@ -76,7 +76,7 @@ struct Writer {
     closing: bool,
 }
 
-/// What the task sleeps on: a wake-up, which is not lost if it comes before the sleep, or the input's end.
+/// The events that end the task's sleep. A wake-up that comes before the sleep is not lost.
 #[derive(Default)]
 struct Alarm {
     woken: bool,
@@ -94,9 +94,9 @@ struct Connection {
     inner: Mutex<Inner>,
     writer: Mutex<Writer>,
     alarm: Waited<Alarm>,
-    /// To the replica.
+    /// The requests that the task has passed to the replica.
     requests: Waited<Requests>,
-    /// To the client.
+    /// The number of replies that the client has received.
     replies: Waited<u32>,
 }
 
@@ -144,13 +144,13 @@ impl Connection {
         }
     }
 
-    /// `Client::wake`.
+    /// Models `Client::wake`.
     fn wake(&self) {
         self.inner().wake.woken();
         self.ring();
     }
 
-    /// `Client::write`.
+    /// Models `Client::write`.
     fn reply(&self) {
         let written = match self.writer.try_lock() {
             Err(_) => Written::NotAll,
@@ -168,7 +168,7 @@ impl Connection {
         }
     }
 
-    /// Returns how many replies the socket took: what was left before goes first.
+    /// Writes leftover output and then new output. Returns how many replies the socket accepted.
     fn write_what_goes(&self, writer: &mut Writer) -> u32 {
         let left = self.write_taken(writer);
         if writer.output > 0 {
@@ -216,7 +216,7 @@ impl Connection {
         self.requests.change(|requests| requests.disconnected = true);
     }
 
-    /// True: paused.
+    /// Models `Client::on_input`. Returns whether the task has paused.
     fn on_input(&self, input: &mut u32) -> bool {
         let mut inner = self.inner();
         if inner.closing {
@@ -235,7 +235,7 @@ impl Connection {
         paused
     }
 
-    /// Writes everything; the client reads as fast as that needs. True: the connection ends.
+    /// Writes all output while the client reads. Returns the number of replies, and `closing`.
     fn write(&self) -> (u32, bool) {
         let mut written = 0;
         loop {
@@ -249,10 +249,10 @@ impl Connection {
     }
 }
 
-/// After a lost wake-up the task would sleep for ever: loom calls that a deadlock.
+/// Checks one scenario. A lost wake-up leaves the task asleep, which loom reports as a deadlock.
 fn run(course: Course) {
     let mut model = loom::model::Builder::new();
-    // Threads are interrupted so often at most; every lost wake-up known here needs one or two.
+    // Three preemptions suffice: every known lost wake-up needs only one or two.
     model.preemption_bound = Some(3);
     model.check(move || {
         let connection = Connection::new(course);

@@ -26,8 +26,8 @@ const ERROR: i32 = -1;
 const NO_NODE: i32 = -101;
 
 /// Loads a recorded directory whose log lacks its first `lost` transactions. The others are moved
-/// to the start of epoch 2, so that their zxids show no gap. With `after_error`, they follow a failed
-/// transaction, which has no digest.
+/// to the start of epoch 2, so that their zxids show no gap. With `after_error`, they follow a
+/// failed transaction, which has no digest.
 fn load_without(lost: usize, after_error: bool) -> Result<LoadedState, StorageError> {
     let recorded = MemDisk::new("recorded");
     recorded.put(Place::Logs, "log.100000001", recorded!("log.100000001"));

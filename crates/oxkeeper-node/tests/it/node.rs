@@ -1,4 +1,4 @@
-//! The disk queue, and streams of a tree, on a disk in memory.
+//! Tests of the disk queue and of snapshot streams, on an in-memory disk.
 
 use oxkeeper_node::{Done, Op, SnapshotStep, Started, StepSize, StreamStep, load_state};
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn, TxnHeader};
@@ -24,7 +24,7 @@ fn append(counter: u32) -> Op<MemDisk> {
     Op::Request(DiskRequest::Append(proposal(counter)))
 }
 
-/// Carries out `ops`; what came back, as text, and the snapshots that were asked for.
+/// Executes `ops`. Returns their results as text, and the snapshot jobs that they started.
 fn run(
     started: &mut Started<MemDisk>,
     ops: Vec<Op<MemDisk>>,
@@ -84,7 +84,7 @@ fn a_snapshot_whose_tree_is_replaced_under_it_is_given_up() {
 #[test]
 fn a_stream_whose_tree_is_replaced_under_it_never_comes_to_its_end() {
     let mut server = solo(&MemDisk::new("d"));
-    // Simulator seed 7007767: a stream whose first piece was not asked for yet began with the new tree.
+    // Simulator seed 7007767: a stream that had not made its first step sent the new tree.
     for steps in [0, 1] {
         let of = server.shared.state_id();
         let mut stream = oxkeeper_node::TreeStream::new(server.shared.clone(), of);
@@ -150,7 +150,7 @@ fn a_snapshot_does_not_pause_while_it_has_a_backlog() {
     create_large_znodes(&server, 6);
     let mut job = run(&mut server, vec![Op::Snapshot]).unwrap().1.pop().unwrap();
     let one_znode = StepSize { nodes: 1, bytes: 1, chunk: 1 };
-    // The two entries of the ACL table, and the root.
+    // These steps write the two entries of the ACL table, and the root.
     for _ in 0..3 {
         assert!(matches!(job.step(one_znode).unwrap(), SnapshotStep::More));
     }
@@ -197,7 +197,7 @@ fn a_purge_keeps_the_files_that_a_start_needs() {
     assert_eq!(loaded.history.last_zxid, Zxid::new(0, 24));
 }
 
-/// Between a purge and the next a cut may take the snapshots that the first one counted on.
+/// A truncation between two purges could remove the snapshots that the first purge relied on.
 #[test]
 fn a_purge_decides_by_what_is_there_when_its_turn_comes() {
     let disk = MemDisk::new("d");
@@ -207,7 +207,7 @@ fn a_purge_decides_by_what_is_there_when_its_turn_comes() {
     run(&mut server, vec![cut]).unwrap();
     purge(&server);
     drop(server);
-    // The cut would have needed an older snapshot, which is gone: it was refused.
+    // The truncation was refused, because it needs an older snapshot that was purged.
     let loaded = load_state(&disk, &store_settings().load, &|_| {}).unwrap();
     assert_eq!(loaded.history.last_zxid, Zxid::new(0, 24));
 }

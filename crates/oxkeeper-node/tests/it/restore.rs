@@ -21,7 +21,7 @@ fn restore(server: &mut Started<MemDisk>, zxid: Zxid) -> Vec<DiskRequest> {
     calls.requests
 }
 
-/// Carries out `ops`, any snapshot that they begin, and gives the answers to the node.
+/// Executes `ops` and any snapshot that they start, and passes the results to the node.
 fn execute(server: &mut Started<MemDisk>, mut ops: Vec<Op<MemDisk>>) {
     while !ops.is_empty() {
         let Started { store, node, .. } = server;

@@ -52,8 +52,9 @@ fn step(node: &mut Node, calls: &mut Calls, events: Vec<Event>) {
     node.finish(NOW, calls);
 }
 
-/// The others vote already while this server still follows. Its role ends at a packet, and the election with
-/// it: the new role has not dialed, so nothing that is left in the step can be from its leader.
+/// The other servers already vote while this one still follows. A bad packet ends its role, and the
+/// election completes at once. The new role has not connected yet, so no remaining event of the
+/// step can come from its leader.
 #[test]
 fn what_an_ended_roles_link_tells_does_not_reach_the_role_that_began_in_the_same_step() {
     let (mut node, mut calls) = (member(), Calls::default());

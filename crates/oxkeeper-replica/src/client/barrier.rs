@@ -18,7 +18,7 @@ impl Client {
         self.inner.lock().awaits_barrier
     }
 
-    /// Begins or ends that wait. After ending it, the caller must wake the connection.
+    /// Sets [`Self::awaits_barrier`]. After clearing it, the caller must wake the connection.
     pub(crate) fn set_awaits_barrier(&self, awaits: bool) {
         self.inner.lock().awaits_barrier = awaits;
     }

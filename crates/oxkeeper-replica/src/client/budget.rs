@@ -110,7 +110,7 @@ impl Charge {
         self.bytes == 0
     }
 
-    /// Notes that the buffer has `bytes` now, whether or not the budget has room for them.
+    /// Sets the charge to the buffer's size of `bytes`, even if that exceeds the budget.
     pub fn set(&mut self, budget: &Arc<OutputBudget>, bytes: usize) {
         let bytes = if bytes < LARGE_OUTPUT { 0 } else { bytes };
         if bytes > self.bytes {

@@ -9,12 +9,12 @@ use oxkeeper_state::{State, Tree};
 /// Bytes of a reply without data: the length prefix, the header and a stat, rounded up.
 const FIXED_BYTES: usize = 100;
 
-/// What a read is expected to take.
+/// The expected cost of a read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Estimate {
     /// Bytes of its reply.
     pub bytes: usize,
-    /// Units of [`work`], not counting the copying of `bytes`. `None` if that is not cheap to tell.
+    /// Units of [`work`], without copying `bytes`, or `None` if there is no cheap estimate.
     pub work: Option<usize>,
 }
 

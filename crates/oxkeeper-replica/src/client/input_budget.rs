@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::Connection;
 
-/// The sum at which requests wait.
+/// The total bytes of long requests at which all but the oldest wait.
 const LIMIT: usize = 64 << 20;
 /// A request of up to this many bytes waits only at twice [`LIMIT`], so that the longest requests
 /// cannot keep it waiting.

@@ -1,4 +1,4 @@
-//! The frames of one connection that are on their way out.
+//! The output buffer of one connection, and the accounting of its size.
 
 use std::sync::atomic::Ordering;
 
@@ -22,16 +22,16 @@ const MAX_UNPACED_BYTES: usize = 64 << 20;
 /// Bytes of a reply before its body: the length prefix, xid, zxid and error code.
 pub(super) const REPLY_HEAD: usize = 20;
 
-/// Most room that is made before it is needed.
+/// Maximum capacity that an empty output buffer reserves in advance.
 const MAX_RESERVED_BYTES: usize = 16 << 10;
 
-/// Encoded frames that nobody has taken yet.
+/// Encoded frames that the connection's writer has not taken yet.
 #[derive(Debug, Default)]
 pub(super) struct Outgoing {
     bytes: Vec<u8>,
-    /// How much of it the statistics of sizes know of.
+    /// How many of `bytes` are already counted in the statistics of frame sizes.
     measured: usize,
-    /// Bytes that were taken last: new room is made for as many.
+    /// The size of the last output that was taken. An empty buffer reserves this capacity.
     typical_bytes: usize,
     /// How many of `bytes` are replies to reads that back-pressure has let through.
     paced: usize,
@@ -39,8 +39,8 @@ pub(super) struct Outgoing {
     backlog: Option<Box<Backlog>>,
     /// Bytes that were reserved for the next reply.
     reserved: usize,
-    /// Bytes that were reserved for replies which came out shorter. A refused multiRead has taken
-    /// their time and their memory, so they count as output until the output is taken.
+    /// Bytes by which replies were shorter than their reservations. A refused multiRead has still
+    /// cost the time and memory for them, so they count as output until the output is taken.
     dropped: usize,
     /// The share of this output in the budget.
     charge: Charge,
@@ -53,7 +53,7 @@ pub(super) struct Outgoing {
 #[derive(Debug, Default)]
 struct Held {
     bytes: Vec<u8>,
-    /// How many of them [`Outgoing::measure`] has seen.
+    /// How many of `bytes` [`Outgoing::measure`] has counted.
     measured: usize,
     /// Whether the output ends with a part of the read's reply.
     is_in_frame: bool,
@@ -79,13 +79,13 @@ impl Outgoing {
         self.unpaced_len() + self.taken.unpaced
     }
 
-    /// Bytes that nobody has taken yet, as the budget counts them.
+    /// Bytes that the writer has not taken yet, as the budget counts them.
     fn queued(&self) -> usize {
         self.bytes.len() + self.dropped + self.backlog_bytes() + self.held_bytes()
     }
 
-    /// Makes room in the budget for a reply of about `bytes`. Returns false if the reply must wait;
-    /// `client` is woken when it need not any more.
+    /// Reserves about `bytes` in the output budget for a reply. Returns false if the reply must
+    /// wait. In that case `client` is woken when the budget has capacity again.
     pub fn reserve(&mut self, shared: &Shared, client: &Client, bytes: usize) -> bool {
         let total = self.queued() + bytes;
         if total < LARGE_OUTPUT {
@@ -97,7 +97,7 @@ impl Outgoing {
         granted
     }
 
-    /// The reply for which [`Self::reserve`] has made room is not built now.
+    /// Cancels the last [`Self::reserve`], because its reply is not built now.
     pub fn cancel_reservation(&mut self) {
         self.reserved = 0;
     }
@@ -113,7 +113,7 @@ impl Outgoing {
         !self.charge.is_empty() || !self.taken.charge.is_empty()
     }
 
-    /// The writer has freed what it had taken.
+    /// Releases the charge for the output that the writer has written and freed.
     pub fn written(&mut self) {
         self.taken = Taken::default();
     }
@@ -143,24 +143,24 @@ impl Outgoing {
         (self.measured, self.paced) = (0, 0);
     }
 
-    /// Room that is kept for more.
+    /// The bytes that the buffers occupy, including unused capacity.
     pub fn capacity(&self) -> usize {
         self.bytes.capacity() + self.backlog_bytes() + self.held_bytes()
     }
 
-    /// Gives back the room if nothing is in it.
+    /// Frees the buffer if it is empty.
     pub fn shrink(&mut self) {
         if self.bytes.is_empty() {
             self.bytes = Vec::new();
         }
     }
 
-    /// Has the client left so much unread that its requests must wait?
+    /// Whether so much output is unsent that the client's requests must wait.
     pub fn is_full(&self, limits: &FlowLimits) -> bool {
         self.bytes.len() + self.dropped > limits.output_bytes || self.has_backlog()
     }
 
-    /// Has it left more unread than another notification or answer is worth?
+    /// Whether so much [unpaced](Self::unpaced_len) output is unsent that the client is closed.
     pub fn is_too_long(&self, shared: &Shared) -> bool {
         self.unpaced_len()
             > MAX_UNPACED_BYTES.max(shared.settings.limits.max_buffer.saturating_mul(2))
@@ -190,24 +190,24 @@ impl Outgoing {
         (self.measured, self.paced, self.dropped) = (0, 0, 0);
     }
 
-    /// Nobody will read it. What the writer has taken stays charged, because it is still in memory.
+    /// Drops the output. The part that the writer has taken is still in memory, and stays charged.
     pub fn discard(&mut self) {
         let taken = Taken { charge: std::mem::take(&mut self.taken.charge), unpaced: 0 };
         *self = Outgoing { taken, ..Outgoing::default() };
     }
 
-    /// Answers a handshake. Such answers are not among the sizes, in the reference neither.
+    /// Appends the response to a handshake. As in Apache ZooKeeper, the size statistics omit it.
     pub fn put_connect_response(&mut self, response: &ConnectResponse) {
         put_frame(&mut self.bytes, |out| response.encode(out));
         self.measured = self.bytes.len();
     }
 
-    /// A reply with nothing behind its header.
+    /// Appends a reply without a body.
     pub fn put_header(&mut self, header: ReplyHeader) {
         self.put_reply(header, |_| {});
     }
 
-    /// A reply, its body written by `body`.
+    /// Appends a reply whose body is written by `body`.
     pub fn put_reply(&mut self, header: ReplyHeader, body: impl FnOnce(&mut Vec<u8>)) {
         put_frame(self.frames(), |out| {
             header.encode(out);
@@ -215,7 +215,8 @@ impl Outgoing {
         });
     }
 
-    /// A watch has fired. No room is made for more: thousands of connections may be told at once.
+    /// Appends a watch notification. It reserves no extra capacity, because thousands of
+    /// connections may be notified at once.
     pub fn put_notification(&mut self, zxid: Zxid, kind: EventKind, path: &str) {
         let out = self.held.as_mut().map_or(&mut self.bytes, |held| &mut held.bytes);
         put_notification(out, zxid, kind, path);
@@ -274,7 +275,7 @@ impl Outgoing {
         self.held.get_or_insert_default().bytes.extend_from_slice(notifications);
     }
 
-    /// For those who append whole frames themselves.
+    /// Returns the buffer, to which the caller must append only whole frames.
     pub fn frames(&mut self) -> &mut Vec<u8> {
         if self.bytes.is_empty() {
             self.bytes.reserve(self.typical_bytes);
@@ -282,7 +283,7 @@ impl Outgoing {
         &mut self.bytes
     }
 
-    /// Tells the statistics of the frames that were appended since the last time: once per batch.
+    /// Counts the newly appended frames in the budget and the statistics. Call it once per batch.
     pub fn measure(&mut self, shared: &Shared) {
         self.charge.set(&shared.output_budget, self.queued());
         let mut new = self.bytes.len() - self.measured;

@@ -13,29 +13,30 @@ use crate::admission::Reservation;
 use crate::limits::FlowLimits;
 use crate::shared::Shared;
 
-/// Requests of one connection that may wait for an answer before it is not read any more.
+/// A connection with this many unanswered requests takes no more input.
 const MAX_REQUESTS: usize = 4096;
 
 /// A request that is not answered yet.
 #[derive(Debug)]
 pub(super) enum Pending {
-    /// In flight through the replica. `parts` is [`WriteCost::znodes`](oxkeeper_state::prepare::WriteCost).
+    /// A write that the replica is handling. `large` is its share of `largeRequestMaxBytes`, and
+    /// `parts` is [`WriteCost::znodes`](oxkeeper_state::prepare::WriteCost).
     Write { xid: i32, op: i32, large: i64, parts: u32, reservation: Reservation },
-    /// In flight through the replica; its reply echoes the path.
+    /// A sync that the replica is handling. `body` is the path that its reply echoes.
     Sync { xid: i32, body: Box<[u8]>, reservation: Reservation },
-    /// Waits for what is before it. `expected` is the estimated size of its reply and `work` that
-    /// of its work. Both are 0 until a write or sync follows it.
+    /// A read that waits for earlier requests. `expected` estimates the size of its reply, and
+    /// `work` its cost. Both are 0 until a write or sync follows it.
     Read { header: RequestHeader, body: Box<[u8]>, expected: usize, work: usize },
-    /// Decided already; waits for what is before it.
+    /// An error reply that waits for earlier replies.
     Failed { xid: i32, code: ErrorCode, close: bool },
-    /// An auth reply; waits for what is before it.
+    /// The reply to a successful auth request, which waits for earlier replies.
     Authed { xid: i32 },
-    /// The session has ended with this request; waits for what is before it.
+    /// The reply to the closeSession of a local session, which waits for earlier replies.
     Ended { xid: i32 },
 }
 
 impl Pending {
-    /// Only the replica can answer it.
+    /// Whether the request waits for a result from the replica.
     fn is_in_flight(&self) -> bool {
         matches!(self, Pending::Write { .. } | Pending::Sync { .. })
     }
@@ -71,10 +72,10 @@ impl Pending {
     }
 }
 
-/// A request and when it came.
+/// A queued request and its arrival time.
 #[derive(Debug)]
 pub(super) struct Waiting {
-    /// Arrival, in monotonic us.
+    /// The arrival time, in monotonic microseconds.
     pub since_us: u64,
     pub request: Pending,
 }
@@ -151,14 +152,14 @@ impl RequestQueue {
         self.totals.in_flight > 0
     }
 
-    /// Gives back the room if nobody waits.
+    /// Frees the queue's capacity if it is empty.
     pub fn shrink(&mut self) {
         if self.requests.is_empty() {
             self.requests = VecDeque::new();
         }
     }
 
-    /// Bytes of all of them.
+    /// The bytes that the queue and the bodies of its requests occupy.
     pub fn memory(&self) -> usize {
         let body = |waiting: &Waiting| match &waiting.request {
             Pending::Sync { body, .. } | Pending::Read { body, .. } => body.len(),
@@ -194,12 +195,12 @@ impl RequestQueue {
         Some(waiting)
     }
 
-    /// The front, if nothing is needed to answer it but its turn.
+    /// Removes the first request, unless it waits for a result from the replica.
     pub fn pop_decided(&mut self, shared: &Shared) -> Option<Waiting> {
         if self.front()?.request.is_in_flight() { None } else { self.pop(shared) }
     }
 
-    /// Returns a read that [`Self::pop_decided`] has removed, and that is not answered yet.
+    /// Puts a read back at the front, if it could not be answered after [`Self::pop_decided`].
     pub fn put_back(&mut self, waiting: Waiting) {
         let Pending::Read { body, expected, work, .. } = &waiting.request else {
             unreachable!("only a read can be left unanswered")
@@ -219,7 +220,7 @@ impl RequestQueue {
                 break;
             }
             if state.has_ending_sessions() && matches!(request, Pending::Read { .. }) {
-                // The read may have to wait for the close, which it cannot with a write behind it.
+                // The read may have to wait for an ending session, so no write may follow it yet.
                 return false;
             }
             if let Pending::Read { header, body, expected: expected @ 0, work } = request {
@@ -235,8 +236,8 @@ impl RequestQueue {
         self.totals.fit(limits)
     }
 
-    /// The write `xid` needs the replica no more: it is answered with this, in its turn. Returns
-    /// whether there is such a write.
+    /// Replaces the write `xid` with `answer`, which is sent after the earlier replies. Returns
+    /// whether the queue has such a write.
     #[must_use]
     pub fn decide(&mut self, shared: &Shared, xid: i32, answer: Pending) -> bool {
         let mut requests = self.requests.iter_mut().map(|waiting| &mut waiting.request);

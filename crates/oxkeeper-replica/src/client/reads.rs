@@ -197,8 +197,8 @@ impl Inner {
         with(&ReadCall { state, watches: &shared.watches, header, body, context }, &mut self.out)
     }
 
-    /// Begins a long read, unless it must wait for others or for the budget for output. Both wake
-    /// the connection.
+    /// Begins a long read, unless it must wait for other long reads or for the output budget. The
+    /// connection is woken when either wait ends.
     fn begin_long_read(
         &mut self,
         request: ReadRequest<'_>,
@@ -266,8 +266,8 @@ impl Inner {
         }
     }
 
-    /// Gives up what other connections wait for, if this one cannot use it: it is closing, or its
-    /// long read cannot begin before the client has read its output.
+    /// Drops an unfinished read that would block other connections without making progress: either
+    /// the connection is closing, or the read cannot begin until the client reads its output.
     pub(super) fn release_stalled_read(&mut self, shared: &Shared) {
         let Some(unfinished) = self.unfinished.as_deref() else { return };
         let is_queued = matches!(unfinished, Unfinished::Queued(_));

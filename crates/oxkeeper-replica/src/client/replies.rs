@@ -5,9 +5,9 @@
 //!
 //! - If another write or sync follows them, they are answered at once, because they must not see
 //!   that write. It was admitted only because they were expected to be small and cheap.
-//! - Otherwise they are answered while the output and the server's budget for output have capacity,
-//!   and the [turn](super::turn) lasts. The rest is deferred, and the connection's task answers it.
-//!   The connection takes no input meanwhile, so no later write of the session can be applied first.
+//! - Otherwise they are answered while the output and the server's output budget have capacity, and
+//!   the [turn](super::turn) lasts. The rest is deferred to the connection's task. That takes no
+//!   input meanwhile, so no later write of the session can be applied first.
 
 use std::sync::atomic::Ordering;
 
@@ -28,8 +28,8 @@ use super::{Client, ConnectionPhase, Inner};
 use crate::shared::Shared;
 
 impl Client {
-    /// The write `xid` was applied: answers it and the reads behind it. `outcome` `SessionMoved`
-    /// closes instead.
+    /// Answers the applied write `xid` and the reads after it. If the outcome is `SessionMoved`, it
+    /// closes the connection instead.
     pub(crate) fn complete(
         &self,
         shared: &Shared,
@@ -65,7 +65,7 @@ impl Client {
         inner.drain(self, shared, state, now_us);
     }
 
-    /// The oldest sync is done: answers it and the reads behind it.
+    /// Answers the oldest sync, which has completed, and the reads after it.
     pub(crate) fn complete_sync(&self, shared: &Shared, state: &State, now_us: u64) {
         let mut inner = self.inner.lock();
         if inner.is_closing() {
@@ -85,7 +85,7 @@ impl Client {
         inner.drain(self, shared, state, now_us);
     }
 
-    /// The replica refused the write `xid` without a transaction. Answered in its turn.
+    /// Fails the write `xid` without a transaction. The reply keeps its place in the order.
     pub(crate) fn fail(
         &self,
         shared: &Shared,
@@ -97,7 +97,7 @@ impl Client {
         self.decide(shared, state, xid, Pending::Failed { xid, code, close: false }, now_us);
     }
 
-    /// Its session has ended with the request `xid`, and nobody else has to know. Answered in its turn.
+    /// Answers the closeSession `xid` of a local session in order. It needs no transaction.
     pub(crate) fn end(&self, shared: &Shared, state: &State, xid: i32, now_us: u64) {
         self.decide(shared, state, xid, Pending::Ended { xid }, now_us);
     }
@@ -114,12 +114,12 @@ impl Client {
     }
 }
 
-/// As the reference counts: between two readings of a clock of whole ms.
+/// The latency as Apache ZooKeeper counts it: both times are first rounded down to whole ms.
 fn ms_between(since_us: u64, now_us: u64) -> u64 {
     (now_us / 1000).saturating_sub(since_us / 1000)
 }
 
-/// Did the request reach the leader from a server that its session has left?
+/// Whether the leader refused the request because its session has moved to another server.
 fn is_session_moved(outcome: &Outcome) -> bool {
     let moved = ErrorCode::SessionMoved.code();
     match outcome {
@@ -269,15 +269,15 @@ impl Outgoing {
     pub(super) fn admits_read(&mut self, request: ReadRequest<'_>, dialect: Dialect) -> bool {
         let ReadRequest { client, shared, state, header: RequestHeader { op, .. }, body } = request;
         let bytes = match OpCode::from_code(op) {
-            // Its reply may be so large that it is reserved before it is built. Otherwise each
-            // thread could build one at the moment when the budget has room.
+            // A multiRead's reply may be huge, so it is reserved before it is built. Otherwise all
+            // threads could build one at the same moment and exceed the budget.
             Some(OpCode::MultiRead) if dialect == Dialect::ZooKeeper => {
                 shared.settings.limits.multi_read.estimate_reply(state, body)
             }
             _ if !shared.output_budget.is_exhausted() => return true,
             // It is answered at once only if it is small. Otherwise it waits as a long read.
             _ if request.is_unpredictable(dialect) => 0,
-            // A client that reconnects must not wait. These replies are about as long as their requests.
+            // A reconnecting client must not wait, and these replies are about the request's size.
             Some(OpCode::SetWatches | OpCode::SetWatches2 | OpCode::WhoAmI) => 0,
             _ => estimate::of_read(state, op, body, 0).map_or(LARGE_OUTPUT, |read| read.bytes),
         };
@@ -285,13 +285,13 @@ impl Outgoing {
     }
 }
 
-/// Requests that came together and are answered together. Counted at once: all connections have one set of counters,
-/// which processors would take from each other for each of them.
+/// Requests that arrived together and are answered together. They are counted in one update,
+/// because all connections share the counters, and CPUs would contend for them on every request.
 #[derive(Default)]
 struct ReplyGroup {
     since_us: u64,
     requests: u64,
-    /// Of these.
+    /// How many of the requests are reads.
     reads: u64,
 }
 

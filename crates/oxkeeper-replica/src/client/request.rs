@@ -1,4 +1,4 @@
-//! One call of [`Client::on_input`](super::Client::on_input): frames to replies, queue and inputs.
+//! Parses a connection's input. Each request is answered, queued, or passed to the replica.
 
 mod keeper;
 pub(super) mod long;
@@ -28,21 +28,21 @@ use crate::shared::{Service, Shared};
 /// Bytes that a request in flight takes in addition to its frame and identities, roughly.
 const REQUEST_OVERHEAD: usize = 100;
 
-/// One call of [`Client::on_input`].
+/// The state of one call of [`Client::on_input`].
 pub(super) struct Batch<'a> {
     pub client: &'a Arc<Client>,
     pub shared: &'a Shared,
     pub state: &'a State,
-    /// When the bytes were there.
+    /// The arrival time of the input, in monotonic microseconds.
     pub now_us: u64,
-    /// What is in the buffer has waited longer than `throttled_op_wait_time`.
+    /// Whether the input has waited longer than `throttled_op_wait_time`.
     pub waited_too_long: bool,
     pub inputs: &'a mut Vec<Input>,
     /// Bounds the work of this call.
     pub turn: &'a mut Turn,
-    /// Reads answered on the spot.
+    /// The number of reads that were answered immediately.
     pub reads: u64,
-    /// What was asked for.
+    /// The number of requests for each operation.
     pub operations: Operations,
     /// See [`Progress::login`].
     pub login: Option<Vec<u8>>,
@@ -55,7 +55,7 @@ impl Batch<'_> {
         self.now_us / 1000
     }
 
-    /// Takes the whole frames of `buf`, as far as they may be taken now.
+    /// Handles the whole frames in `buf`, until the connection must pause or close.
     pub fn take(mut self, inner: &mut Inner, buf: &[u8]) -> Progress {
         let max_buffer = self.shared.settings.limits.max_buffer;
         let received = inner.stats.received;
@@ -82,12 +82,13 @@ impl Batch<'_> {
                 }
                 Ok(Some(frame)) => {
                     if !inner.pending.is_empty() && self.reads_system_path(inner, frame) {
-                        // The answer changes the meaning of later requests, but not of queued ones.
+                        // This read can enable Keeper's features, which queued requests must not
+                        // see.
                         progress.paused = true;
                         break;
                     }
                     if goes_to_replica(inner, frame) {
-                        // The queued reads could not be deferred with this request behind them.
+                        // Reads cannot be deferred once a write follows them, so they must fit now.
                         if !inner.pending.replies_fit(self.state, flow) {
                             progress.paused = true;
                             break;
@@ -155,7 +156,8 @@ impl Batch<'_> {
         self.reservation.take().expect("a write or sync has reserved its bytes")
     }
 
-    /// `Some(true)`: wait for a wake-up before taking another frame. `Some(false)`: never take one.
+    /// Returns `None` if another frame may be taken, `Some(true)` if the connection must wait to be
+    /// woken, and `Some(false)` if it is closing.
     fn must_pause(&self, inner: &mut Inner) -> Option<bool> {
         let limits = &self.shared.settings.limits;
         let flow = &self.shared.settings.flow;
@@ -182,7 +184,7 @@ impl Batch<'_> {
         }
     }
 
-    /// Handles one frame. `Err`: close at once, why.
+    /// Handles one frame. An error is the reason to close the connection at once.
     fn frame(&mut self, inner: &mut Inner, frame: &[u8]) -> Result<(), String> {
         inner.stats.received += 1;
         if inner.phase == ConnectionPhase::New {
@@ -292,7 +294,7 @@ impl Batch<'_> {
                     inner.login = Some(header.xid);
                     self.login = Some(token.to_vec());
                 } else {
-                    // The exchange ends with a null token, and nothing is gained.
+                    // Without SASL, a null token ends the exchange and no identity is granted.
                     inner.put_sasl_reply(header.xid, 0, None);
                 }
             }
@@ -343,7 +345,7 @@ impl Batch<'_> {
         }
     }
 
-    /// Queues a reply that is decided already, behind whatever is in flight.
+    /// Queues a reply that needs nothing from the replica, after the earlier requests.
     fn queue_reply(&mut self, inner: &mut Inner, reply: Pending) {
         self.shared.add_outstanding(1);
         inner.pending.push(self.now_us, reply);
@@ -406,7 +408,7 @@ impl Batch<'_> {
             return;
         };
         self.shared.add_outstanding(1);
-        // The reply echoes the path, as it was understood.
+        // The reply echoes the path as it was decoded, and not its raw bytes.
         let mut echo = Vec::new();
         match path {
             Some(path) => put_java_string(&mut echo, &path),
@@ -485,13 +487,13 @@ fn goes_to_replica(inner: &Inner, frame: &[u8]) -> bool {
         && op.is_some_and(|op| op.needs_quorum() || op == OpCode::CloseSession)
 }
 
-/// One more.
+/// Increments a counter.
 fn count(counter: &AtomicU64) {
     counter.fetch_add(1, Ordering::Relaxed);
 }
 
-/// The first whole frame of `buf`, without its length prefix. `Err`: a length that closes the
-/// connection.
+/// Returns the first frame of `buf` without its length prefix, once it is complete. The error is a
+/// negative or excessive length, which closes the connection.
 fn next_frame(buf: &[u8], max_buffer: usize) -> Result<Option<&[u8]>, i32> {
     let Some((prefix, rest)) = buf.split_first_chunk::<4>() else { return Ok(None) };
     let len = i32::from_be_bytes(*prefix);

@@ -1,8 +1,8 @@
-//! What operators see of a connection, and the sizes of frames and proposals.
+//! Statistics of one connection, and of the sizes of frames and proposals.
 
 use oxkeeper_proto::Zxid;
 
-/// Numbers of one connection (`cons`) since they were last reset.
+/// The statistics of one connection since their last reset, as `cons` shows them.
 #[derive(Clone, Debug)]
 pub struct ClientStats {
     /// Frames received.
@@ -19,15 +19,15 @@ pub struct ClientStats {
     pub established_ms: u64,
     /// When the last reply was made, monotonic ms.
     pub last_response_ms: u64,
-    /// From the arrival of a request to its reply.
+    /// The times from the arrival of a request to its reply.
     pub latency: Latency,
-    /// Reads since the connection was made. Survives a reset, as the numbers below.
+    /// The number of reads since the connection was made. Survives a reset.
     pub reads: u64,
-    /// Bytes of the answers to them.
+    /// Bytes of the replies to reads. Survives a reset.
     pub read_bytes: u64,
-    /// Writes.
+    /// The number of writes. Survives a reset.
     pub writes: u64,
-    /// Bytes of these requests.
+    /// Bytes of the write requests. Survives a reset.
     pub written_bytes: u64,
 }
 
@@ -51,7 +51,7 @@ impl Default for ClientStats {
 }
 
 impl ClientStats {
-    /// Starts counting anew (`crst`).
+    /// Resets the statistics (`crst`).
     pub(super) fn reset(&mut self) {
         *self = ClientStats {
             established_ms: self.established_ms,
@@ -63,7 +63,7 @@ impl ClientStats {
         };
     }
 
-    /// A request was answered.
+    /// Records a reply.
     pub(super) fn answered(&mut self, zxid: Zxid, now_ms: u64, latency_ms: u64) {
         self.sent += 1;
         self.last_zxid = zxid.0;
@@ -75,18 +75,18 @@ impl ClientStats {
 /// Latencies of the requests of one connection, in ms.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Latency {
-    /// Of the last request.
+    /// The latency of the last request.
     pub last_ms: u64,
-    /// The smallest; 0 before the first request.
+    /// The smallest latency, or 0 before the first request.
     pub min_ms: u64,
-    /// The largest.
+    /// The largest latency.
     pub max_ms: u64,
     sum_ms: u64,
     requests: u64,
 }
 
 impl Latency {
-    /// One more request.
+    /// Records the latency of one request.
     pub fn record(&mut self, latency_ms: u64) {
         self.last_ms = latency_ms;
         self.min_ms = if self.requests == 0 { latency_ms } else { self.min_ms.min(latency_ms) };
@@ -101,14 +101,14 @@ impl Latency {
     }
 }
 
-/// Lengths of what was made so far, in bytes; -1 before the first.
+/// The last, smallest and largest of a series of lengths, in bytes. All are -1 at first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lengths {
-    /// Of the last.
+    /// The last length.
     pub last: i64,
-    /// Of the smallest.
+    /// The smallest length.
     pub min: i64,
-    /// Of the largest.
+    /// The largest length.
     pub max: i64,
 }
 
@@ -119,7 +119,7 @@ impl Default for Lengths {
 }
 
 impl Lengths {
-    /// One more.
+    /// Records one length.
     pub fn record(&mut self, len: usize) {
         self.last = len as i64;
         self.min = if self.min < 0 { self.last } else { self.min.min(self.last) };
@@ -130,7 +130,7 @@ impl Lengths {
 /// Lengths of a batch of frames, without their length prefixes.
 #[derive(Debug, Default)]
 pub struct FrameSizes {
-    /// Of all of them.
+    /// The lengths of replies and notifications together.
     pub lengths: Lengths,
     /// Bytes of notifications.
     pub notifications: u64,
@@ -139,7 +139,7 @@ pub struct FrameSizes {
 }
 
 impl FrameSizes {
-    /// One more frame.
+    /// Records one frame.
     pub fn add(&mut self, len: usize, notification: bool) {
         match notification {
             true => self.notifications += len as u64,

@@ -71,8 +71,8 @@ impl Inner {
         false
     }
 
-    /// Closes the connection if the tree has given up the view of its read. A client that does not
-    /// read would otherwise keep the memory of that view.
+    /// Closes the connection if the tree has dropped the consistent view that its long read uses. A
+    /// client that does not read would otherwise keep the memory of that view.
     pub(super) fn close_if_view_is_lost(&mut self, client: &Client, state: &State) {
         if let Some(Unfinished::Stream(stream)) = self.unfinished.as_deref()
             && stream.read.is_lost(state)

@@ -20,7 +20,7 @@ use oxkeeper_state::State;
 use super::*;
 use crate::shared::ClientPortSettings;
 
-/// A socket that takes everything. While it does, the task looks at its input, and pauses.
+/// A socket that accepts all output. During each write, the task handles `input` and pauses.
 struct Busy {
     shared: Shared,
     client: OnceLock<Arc<Client>>,
@@ -71,7 +71,7 @@ fn connect() -> Vec<u8> {
     connect
 }
 
-/// A client whose output nobody takes.
+/// A socket that accepts no output.
 struct Idle;
 
 impl Connection for Idle {
@@ -117,7 +117,7 @@ fn request(frames: &mut Vec<u8>, xid: i32, op: OpCode, body: impl FnOnce(&mut Ve
     });
 }
 
-/// The replica holds state and watches, and tells the client of a change; the login wants to register it.
+/// The replica holds the watches and notifies a client, while that client's login needs them.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "it is about two threads")]
 fn a_login_does_not_stop_the_replica() {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const PERIOD_US: u64 = 10_000_000;
 /// Number of periods in the window, including the current one.
 const PERIODS: usize = 7;
-/// Low bits of a slot that hold the duration. Longer ones than 2^34 us (4.8 hours) count as that.
+/// The low bits of a slot that hold the duration, which is capped at 2^34 µs (4.8 hours).
 const DURATION_BITS: u32 = 34;
 const MAX_DURATION_US: u64 = (1 << DURATION_BITS) - 1;
 

@@ -88,7 +88,7 @@ impl Server {
 
 #[test]
 fn reaping_keeps_the_configured_rate_also_with_late_timers() {
-    // Each takes 3,000 deletions; the last column is how many milliseconds that must take.
+    // Each case makes 3,000 deletions. The last column is the expected duration in ms.
     for (per_minute, late_ms, expected_ms) in
         [(60, 0, 2_999_000), (10_000, 1, 17_994), (90_000, 0, 1999), (6_000_000, 1, 30)]
     {

@@ -1,9 +1,9 @@
-//! Recorded courses of events: each file in `scenarios/` is a script, a line `----`, and what clients and
-//! servers saw. `UPDATE=1 cargo test -p oxkeeper-replica --test it scenarios::` records them
-//! again; read the diff.
+//! Golden scenarios. Each file in `scenarios/` has a script, a line `----`, and the events that
+//! clients and servers saw. To record them again, run this command and review the diff:
+//! `UPDATE=1 cargo test -p oxkeeper-replica --test it scenarios::`
 //!
-//! Zxids are written `epoch.counter`. What servers say to each other is told only where a client is
-//! concerned; `oxkeeper-zab` has scenarios of its own.
+//! Zxids are written as `epoch.counter`. Packets between servers appear only where they concern a
+//! client, because `oxkeeper-zab` has scenarios of its own.
 
 #![allow(clippy::disallowed_methods, reason = "it reads recorded files, or how much to run")]
 
@@ -17,9 +17,9 @@ fn number<T: std::str::FromStr>(word: &str) -> T {
     word.parse().ok().expect("a number")
 }
 
-/// The first line of a script: `solo`, or `ensemble n [leader-does-not-serve] [snapshots] [local-sessions]
-/// [observers n] [masters] [queue-limit bytes] [max-buffer bytes] [read-only] [reconfig]
-/// [failover [except id]] [last-counter n] [close-at-once n]`.
+/// Parses the first line of a script: `solo`, or `ensemble n [leader-does-not-serve] [snapshots]
+/// [local-sessions] [observers n] [masters] [queue-limit bytes] [max-buffer bytes] [read-only]
+/// [reconfig] [failover [except id]] [last-counter n] [close-at-once n]`.
 pub fn rules(line: &str) -> Rules {
     let words: Vec<&str> = line.split(' ').collect();
     let after = |word| words.iter().position(|it| *it == word).map(|at| words[at + 1]);
@@ -43,12 +43,11 @@ pub fn rules(line: &str) -> Rules {
 
 /// Runs one line of a script.
 ///
-/// For servers: `start|crash|isolate|hold|release|stall|flow|mute|unmute|freeze|thaw [ids]`, `heal`,
-/// `settle`,
-/// `pass ms`, `handover from to`, `syncs late|arrive`. For a client: `name connects|resumes id
-/// [timeout]`, `name resumes id as other`, `name guesses id as other` (with a wrong password),
-/// `name counts from xid`, `name vanishes`, `name dawdles`, or `name: requests` (see
-/// `world/client.rs`).
+/// For servers: `start|crash|isolate|hold|release|stall|flow|mute|unmute|freeze|thaw [ids]`,
+/// `heal`, `settle`, `pass ms`, `handover from to`, `syncs late|arrive`. For a client: `name
+/// connects|resumes id [timeout]`, `name resumes id as other`, `name guesses id as other` (with a
+/// wrong password), `name counts from xid`, `name vanishes`, `name dawdles`, or `name: requests`
+/// (see `world/client.rs`).
 pub fn command(world: &mut World, line: &str) {
     world.lines.push(format!("> {line}"));
     if let Some((name, requests)) = line.split_once(": ") {

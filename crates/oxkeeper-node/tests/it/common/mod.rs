@@ -1,4 +1,4 @@
-//! A server on a disk in memory, and a driver that only takes notes.
+//! A server on an in-memory disk, and a driver that only records calls.
 
 use std::sync::Arc;
 
@@ -59,7 +59,7 @@ pub fn names(disk: &MemDisk, prefix: &str) -> Vec<String> {
     names.filter(|name| name.starts_with(prefix)).collect()
 }
 
-/// Remembers whom the node has called, and what it has asked of its disk.
+/// Records the node's connection attempts and disk requests.
 #[derive(Default)]
 pub struct Calls {
     pub dialed: Vec<(RoleId, ServerId)>,

@@ -29,8 +29,8 @@ impl Inner {
     }
 }
 
-/// Returns the frame at the start of `buf`, or `Some(None)` until it has arrived, unless it is
-/// longer than [`MAX_MULTI_READ_BYTES`] or turns out to be no multiRead.
+/// Returns the frame at the start of `buf`, or `Some(None)` while it is incomplete. Returns `None`
+/// if it is longer than [`MAX_MULTI_READ_BYTES`] or is not a multiRead.
 #[cold]
 fn long_request<'b>(inner: &Inner, buf: &'b [u8]) -> Option<Option<&'b [u8]>> {
     let frame = next_frame(buf, MAX_MULTI_READ_BYTES).ok()?;
@@ -46,7 +46,7 @@ impl Batch<'_> {
         self.shared.settings.limits.max_buffer + extra
     }
 
-    /// Like [`next_frame`], but allows for the bytes that Keeper's handshake, xids and multiRead add.
+    /// Like [`next_frame`], but allows the extra bytes of Keeper's handshake, xids and multiRead.
     #[inline]
     pub(super) fn next_request<'b>(
         &self,
@@ -104,7 +104,7 @@ impl Batch<'_> {
             .is_ok_and(|(_, op, body)| SystemPath::of(self.shared, self.state, op, body).is_some())
     }
 
-    /// Answers a getData of such a path, and keeps the promise that the answer makes.
+    /// Answers a getData of a [`SystemPath`], and enables the features that the answer advertises.
     pub(super) fn read_system_path(&mut self, inner: &mut Inner, xid: i32, path: SystemPath) {
         assert!(inner.pending.is_empty(), "the request has waited for all earlier replies");
         let (data, features) = path.answer(self.shared, xid);
@@ -125,7 +125,7 @@ impl Batch<'_> {
     }
 
     /// Returns the operation as the leader must see it, and its cost. A multi with Keeper's writes
-    /// gets a number of its own, because the leader must refuse them in the multis of other clients.
+    /// gets its own opcode, because the leader must refuse them in the multis of other clients.
     #[inline]
     pub(super) fn classify_write(
         &mut self,

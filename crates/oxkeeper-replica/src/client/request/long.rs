@@ -10,8 +10,8 @@ use super::{Batch, split_request};
 use crate::client::input_budget::Share;
 use crate::client::{Inner, Progress};
 
-/// While other long requests wait, a client is closed if it sends nothing of its own for this long.
-/// It is half of the time for which ClickHouse waits for a reply.
+/// A client is closed if its long request stalls for this long while other long requests wait. This
+/// is half of the time for which ClickHouse waits for a reply.
 const STALL_LIMIT_MS: u64 = 5000;
 
 /// A long request, from its first bytes until it is answered.

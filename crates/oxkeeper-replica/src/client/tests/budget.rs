@@ -132,8 +132,8 @@ fn a_waiting_read_is_never_answered_after_the_server_has_stopped_serving() {
     assert_eq!(shared.outstanding(), 0);
 }
 
-/// Such a request costs as much as its limit, though its reply is short. A batch of them must not
-/// hold the lock of the state for the sum of their times.
+/// A refused multiRead costs as much as its size limit, although its reply is short. A batch of
+/// them must not hold the state's lock for the sum of their times.
 #[test]
 fn a_refused_multi_read_fills_the_output_like_the_reply_that_it_dropped() {
     let shared = server();

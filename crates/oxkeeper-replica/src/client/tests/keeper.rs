@@ -106,7 +106,7 @@ fn a_small_multi_read_is_answered_while_unread_replies_exhaust_the_budget() {
 fn replies_and_notifications_have_64_bit_xids_after_such_a_handshake() {
     let (shared, _) = connected();
     let client = Arc::new(Client::new(2, ([127, 0, 0, 1], 1).into(), 0, Arc::new(Idle)));
-    // As ClickHouse sends it, with a length prefix that leaves out the byte after the version.
+    // ClickHouse sends a length prefix that leaves out the byte after the version.
     let plain = connect();
     let handshake = [&[0, 0, 0, 45, 0, 0, 0, 11, 0], &plain[8..], &[1]].concat();
     let consumed = |input: &[u8]| client.on_input(&shared, input, 0, &mut Vec::new()).consumed;

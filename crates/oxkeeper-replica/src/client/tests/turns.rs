@@ -236,7 +236,7 @@ fn set_watches_takes_turns_and_reports_missed_events_before_new_ones() {
     set_watches(&mut peer, 500);
     peer.run(&shared);
     assert!((1..=TURN_WORK / work::WATCH).contains(&shared.watches.lock().watch_count()));
-    // The first has its watch already, and the second has none yet.
+    // The watch on `/w0000` is already set, and the one on `/w0400` is not.
     create(&shared, Some(&peer), "/w0000");
     create(&shared, Some(&peer), "/w0400");
     assert_eq!(peer.receive(), []);

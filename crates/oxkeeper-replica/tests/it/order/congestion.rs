@@ -34,7 +34,7 @@ fn assert_no_role_ended(world: &World) {
 
 #[test]
 fn a_burst_waits_for_slow_disks() {
-    // The quorum, the leader, and a follower that the quorum does not need.
+    // The slow disks are both followers', the leader's, or that of a follower outside the quorum.
     for slow in ["1 2", "3", "2"] {
         for server in [1, 3, 4] {
             let mut world = with_client(SMALL_QUEUES, server);

@@ -190,7 +190,7 @@ fn a_member_without_heartbeats_restores_the_timing_of_sync_limit() {
 
 #[test]
 fn after_a_silent_leader_no_session_expires_before_sync_limit_and_its_timeout() {
-    // In the last two, the final leader has restarted and has never suspected the silent one.
+    // In the last two cases, the final leader has restarted and never suspected the silent one.
     for election in [
         "pass 900",
         "pass 700 | handover 2 1 | pass 200",
@@ -219,7 +219,7 @@ fn after_a_killed_leader_a_session_expires_after_its_timeout() {
 #[test]
 fn a_leader_that_freezes_while_it_synchronizes_members_is_replaced_as_quickly() {
     for joining in [
-        // The member gets no packet at all; it waits for its disk; no member is synchronized.
+        // In these cases, member 1 gets no packet, its disk is stalled, or both followers' are.
         "crash 1 | stall 1 | start 1",
         "crash 1 | A: set /a new | hold 1 | start 1",
         "crash | hold 1 2 | start",

@@ -25,7 +25,7 @@ fn a_member_that_is_cut_off_leaves_its_client_time_to_move() {
     let members = [(DIRECT, 1, 190), (DIRECT, 4, 190), (MASTERS, 4, 90), ("ensemble 3", 1, 190)];
     for (rules, member, move_ms) in members {
         for fault in ["mute X", "mute X | stall X"] {
-            // The first time shifts the session against the ticks at which sessions expire.
+            // `start_ms` shifts the session against the ticks at which sessions expire.
             for (start_ms, idle_ms) in [(0, 10), (40, 190), (140, 190), (190, 190), (190, 100)] {
                 let case = format!("{rules}, {member}, {fault}, {start_ms}, {idle_ms}");
                 let mut world = start(rules);

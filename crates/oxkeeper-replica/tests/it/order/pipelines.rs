@@ -13,7 +13,7 @@ const ANSWERS: [&str; 5] =
 fn a_leadership_transfer_keeps_the_order_of_syncs_and_writes() {
     for server in 1..=4 {
         let mut world = with_client("ensemble 3 observers 1", server);
-        // The held disks keep the leader draining while the pipeline is sent.
+        // Stalled disks keep the leader from finishing the transfer while the pipeline is sent.
         run(&mut world, "B connects 3 | hold 1 2 | B: create /b b | handover 3 2");
         run(&mut world, &format!("{PIPELINE} | release 1 2 | settle"));
         assert_eq!(world.replica(2).mode_name(), Some("leader"));

@@ -12,7 +12,7 @@ fn a_server_without_a_leader_serves_no_fuzzy_tree() {
         let mut world = with_client("ensemble 3 read-only", 1);
         run(&mut world, "isolate 1");
         if fuzzy {
-            // As after a start from a snapshot that ends beyond the log.
+            // This imitates a start from a fuzzy snapshot that ends beyond the log.
             world.replica(1).shared().state.write().expect_digest(Zxid::new(1, 99), 0);
         }
         run(&mut world, "pass 3000");

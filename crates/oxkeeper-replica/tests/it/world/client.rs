@@ -1,4 +1,4 @@
-//! A client: its requests in words, and in words what it receives.
+//! A scripted client. It encodes requests from text, and describes the frames that it receives.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use oxkeeper_replica::{Client, Connection, Written};
 
 use super::words::show;
 
-/// The world runs the task itself.
+/// A connection that ignores wake-ups, because the [`super::World`] runs its task.
 pub struct Scheduled;
 
 impl Connection for Scheduled {
@@ -28,7 +28,7 @@ impl Connection for Scheduled {
 pub struct Open {
     pub client: Arc<Client>,
     pub server: ServerId,
-    /// Arrived, not consumed.
+    /// Bytes that the server has received and not yet consumed.
     pub input: Vec<u8>,
     /// Requests that wait for their replies.
     waiting: VecDeque<(i32, String)>,
@@ -45,7 +45,7 @@ impl Open {
 pub struct Someone {
     pub open: Option<Open>,
     pub session: SessionId,
-    /// Shows a wrong password.
+    /// Whether the client sends a wrong session password.
     pub guesses: bool,
     seen: Zxid,
     xid: i32,
@@ -87,7 +87,7 @@ impl Someone {
         }
     }
 
-    /// What these bytes say, frame by frame.
+    /// Returns a line of text for each frame in `bytes`.
     pub fn receive(&mut self, mut bytes: &[u8]) -> Vec<String> {
         let mut lines = Vec::new();
         while let Some((len, rest)) = bytes.split_first_chunk::<4>() {
@@ -149,9 +149,9 @@ fn content(words: &str, mut reader: Reader<'_>) -> String {
     }
 }
 
-/// `create|set path data [ephemeral]`, `get|exists|ls path [watch]`, `delete path`, `sync`, `ping`, `close`,
-/// `nonsense`, `malformed` (a setData without a body), `fill path bytes` (a setData of that size),
-/// `badmulti`, `handover`.
+/// Encodes one of these requests: `create|set path data [ephemeral]`, `get|exists|ls path [watch]`,
+/// `delete path`, `sync`, `ping`, `close`, `nonsense`, `malformed` (a setData without a body),
+/// `fill path bytes` (a setData of that size), `remove id` (a reconfig), `badmulti`, `handover`.
 fn request(words: &str) -> (i32, Vec<u8>) {
     let mut words = words.split(' ');
     let (name, path) = (words.next().unwrap_or_default(), words.next().unwrap_or("/"));

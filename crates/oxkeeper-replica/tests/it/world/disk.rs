@@ -1,4 +1,4 @@
-//! A server's disk: what is durable, and what is queued for it.
+//! A simulated disk, with its durable content and its queue of operations.
 
 use std::collections::VecDeque;
 
@@ -23,14 +23,14 @@ pub enum DiskOp {
 pub struct Disk {
     pub accepted: Epoch,
     pub current: Epoch,
-    /// Snapshot and log in one.
+    /// All durable transactions, whether a real server would have them in a snapshot or a log.
     pub log: Vec<Proposal>,
     pub queue: VecDeque<DiskOp>,
-    /// It does not work for now.
+    /// Whether the disk is stalled, so that its queue is not executed.
     pub held: bool,
 }
 
-/// The tree that these transactions make.
+/// Builds a state by applying `proposals`.
 pub fn tree(proposals: &[Proposal]) -> Box<State> {
     let mut state = State::new(1);
     for proposal in proposals {
@@ -46,7 +46,7 @@ impl Disk {
         History { last_zxid, recent: self.log.clone(), lost_tail: None }
     }
 
-    /// Logged or about to be, up to here.
+    /// Returns the logged and the queued proposals up to `to`.
     pub fn known(&self, to: Zxid) -> Vec<Proposal> {
         let queued = self.queue.iter().filter_map(|op| match op {
             DiskOp::Append(proposal) => Some(proposal),
@@ -55,7 +55,7 @@ impl Disk {
         self.log.iter().chain(queued).filter(|proposal| proposal.zxid <= to).cloned().collect()
     }
 
-    /// Everything after `from` and up to `to`, behind the last record at or before `from`.
+    /// Returns the logged proposals up to `to`, starting with the last one at or before `from`.
     pub fn read(&self, from: Zxid, to: Zxid) -> Option<Vec<Proposal>> {
         let first = self.log.iter().rposition(|proposal| proposal.zxid <= from)?;
         let read = self.log[first..].iter().take_while(|proposal| proposal.zxid <= to);

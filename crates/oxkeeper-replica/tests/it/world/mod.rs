@@ -1,5 +1,5 @@
-//! Replicas with links, disks and clients, all in memory. Nothing happens by itself: a script says what
-//! clients ask for and what breaks; then everything happens that can, in one fair order.
+//! Replicas with links, disks and clients, all in memory. A script sends requests and injects
+//! faults. After each of its commands, all pending events run in one fixed, fair order.
 
 pub mod client;
 pub mod disk;
@@ -28,12 +28,12 @@ use words::{line, show};
 
 const TICK_MS: u64 = 200;
 
-/// Of a whole world.
+/// The configuration of a [`World`].
 pub struct Rules {
-    /// Members; 0 is one standalone server.
+    /// The number of voting members, or 0 for a standalone server.
     pub voters: i64,
     pub leader_serves: bool,
-    /// Learners always get the tree.
+    /// Learners always synchronize by SNAP.
     pub snapshots: bool,
     /// Sessions are local, until they make an ephemeral.
     pub local_sessions: bool,
@@ -51,7 +51,7 @@ pub struct Rules {
     pub reconfig: bool,
     /// The members hold their clients through elections, and exchange heartbeats.
     pub failover: bool,
-    /// A member that does neither.
+    /// A member to which `failover` does not apply.
     pub without_failover: Option<ServerId>,
     /// Replaces the default of `Limits::last_counter`.
     pub last_counter: Option<u32>,
@@ -59,10 +59,10 @@ pub struct Rules {
     pub close_at_once: Option<usize>,
 }
 
-/// What travels on a quorum link.
+/// A message on a quorum link.
 enum Message {
     Packet(Packet),
-    /// The tree behind a SNAP packet, as the transactions that made it.
+    /// The snapshot that follows a SNAP packet, represented by the transactions that built it.
     Tree(Vec<Proposal>),
     Closed,
 }
@@ -82,12 +82,12 @@ struct Server {
     disk: Disk,
     listening: bool,
     my_link: Option<LinkId>,
-    /// A leader it tries to connect to, and the tries left.
+    /// The leader to which the server is connecting, and the number of attempts left.
     connecting: Option<(ServerId, u32)>,
     reads: VecDeque<(LinkId, Zxid, Zxid)>,
-    /// The transactions of a tree that was received.
+    /// The transactions of the last snapshot that the server received.
     received: Vec<Proposal>,
-    /// The role that was last told of.
+    /// The last role that was written to the transcript.
     role: String,
 }
 
@@ -101,7 +101,7 @@ pub struct World {
     last_vote: BTreeMap<(ServerId, ServerId), Notification>,
     met: BTreeSet<(ServerId, ServerId)>,
     cut: BTreeSet<(ServerId, ServerId)>,
-    /// What their leader sends is under way for now.
+    /// Learners that receive no packets from their leader for now.
     stalled: BTreeSet<ServerId>,
     /// Learners whose packets do not reach their leader for now.
     muted: BTreeSet<ServerId>,
@@ -110,7 +110,7 @@ pub struct World {
     /// While set, SYNC packets are kept here instead of being delivered.
     late_syncs: Option<Vec<(LinkId, Packet)>>,
     clients: BTreeMap<String, Someone>,
-    /// Whose task is slow to hand on what it has taken from its connection, and what that is.
+    /// The client whose requests are kept in `late` instead of reaching the replica.
     dawdling: Option<String>,
     late: Vec<(ServerId, Input)>,
     next_client: u64,
@@ -361,7 +361,7 @@ impl World {
         }
     }
 
-    /// Election connections follow the network.
+    /// Opens and closes election connections to match the servers that can reach each other.
     fn meet(&mut self) {
         let ids = self.ids();
         for (&a, &b) in ids.iter().flat_map(|a| ids.iter().map(move |b| (a, b))) {
@@ -551,14 +551,14 @@ impl World {
         self.clients.get_mut(name).expect("a known client").count_from(xid);
     }
 
-    /// `name` knows what `other` knows of its session, or `guesses` its password.
+    /// Gives client `name` the session of `other`, with a wrong password if `guesses` is set.
     pub fn pose(&mut self, name: &str, other: &str, guesses: bool) {
         let session = self.clients[other].session;
         let someone = self.clients.entry(name.to_owned()).or_default();
         (someone.session, someone.guesses) = (session, guesses);
     }
 
-    /// The task of its connection keeps what it takes from it, until somebody else has connected.
+    /// Delays the client's requests between its task and the replica, until a client connects.
     pub fn dawdle(&mut self, name: &str) {
         self.dawdling = Some(name.to_owned());
     }
@@ -620,7 +620,7 @@ impl World {
         }
     }
 
-    /// Whose connection this is; that of a client that has left it is nobody's.
+    /// Returns the name of the client that uses this connection, unless it has left it.
     fn name_of(&self, client: &Client) -> Option<String> {
         let is_it = |someone: &Someone| {
             someone.open.as_ref().is_some_and(|open| open.client.id == client.id)
@@ -628,9 +628,9 @@ impl World {
         self.clients.iter().find(|(_, someone)| is_it(someone)).map(|(name, _)| name.clone())
     }
 
-    // ---- what happens
+    // ---- event loop
 
-    /// Everything that can happen now.
+    /// Runs all events that are possible without advancing the time.
     pub fn run(&mut self) {
         for _ in 0..100_000 {
             if !self.step() {
@@ -743,7 +743,7 @@ impl World {
         due.inspect(|id| self.timeout(*id)).is_some()
     }
 
-    /// Attempts wait for everything else, so that a leader can open its port.
+    /// Makes one connection attempt. These run last, so that a leader can open its port first.
     fn connect_learners(&mut self) -> bool {
         let trying = self.servers.iter().find_map(|(id, server)| Some((*id, server.connecting?)));
         let Some((learner, (leader, tries))) = trying else { return false };
@@ -767,7 +767,7 @@ impl World {
         true
     }
 
-    /// Lets `ms` pass, or less if `done`. False: it was never done.
+    /// Advances the time by `ms`, or until `done` holds. Returns whether `done` held.
     pub fn pass(&mut self, ms: u64, done: impl Fn(&World) -> bool) -> bool {
         let end_ms = self.now_ms + ms;
         loop {
@@ -784,7 +784,7 @@ impl World {
         false
     }
 
-    /// Has everyone who is up a role?
+    /// Whether all running servers serve.
     pub fn all_have_roles(&self) -> bool {
         let mut up = self.servers.values().filter_map(|server| server.replica.as_ref());
         up.all(Replica::is_serving)

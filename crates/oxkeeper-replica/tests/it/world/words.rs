@@ -1,4 +1,4 @@
-//! What happens, in words.
+//! Formats the replicas' outputs for the transcript of a scenario.
 
 use oxkeeper_proto::quorum::{PacketKind, Request};
 use oxkeeper_proto::{OpCode, Zxid};
@@ -9,7 +9,7 @@ pub fn show(zxid: Zxid) -> String {
     if zxid.0 < 0 { "-".to_owned() } else { format!("{}.{}", zxid.epoch(), zxid.counter()) }
 }
 
-/// What is worth telling: the disk, and what is asked of a leader.
+/// Describes a disk request or a request to the leader. Other outputs are left out.
 pub fn line(output: &Output) -> Option<String> {
     Some(match output {
         Output::Disk(DiskRequest::Append(proposal)) => format!("logs {}", show(proposal.zxid)),
