@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_are_entered_by_namespace_as_the_reference_counts_them() {
+    fn reads_are_counted_by_namespace_as_in_apache_zookeeper() {
         let (activity, tally) = (Activity::new(true), Tally::default());
         let reads = CountReads(&activity, &tally);
         for (path, bytes) in [("/a/x", 10), ("/a", 0), ("/b", 5), ("/", 7)] {
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn beyond_so_many_namespaces_all_are_one() {
+    fn namespaces_beyond_the_limit_are_counted_together() {
         let activity = Activity::new(true);
         (0..MAX_NAMESPACES + 50).for_each(|n| activity.over_quota(&format!("/n{n}/x")));
         let namespaces = activity.namespaces();

@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_heard_since_is_filed_again() {
+    fn a_later_heartbeat_moves_a_session_to_a_later_bucket() {
         let mut tracker = SessionTracker::new(1000);
         tracker.insert(1, 5000, None, 0);
         assert!(tracker.expired(6000, usize::MAX, |_| Some(2500), |_| 0).is_empty());

@@ -48,13 +48,13 @@ enum End {
 }
 
 #[derive(Clone, Copy)]
-struct Course {
+struct Scenario {
     /// Requests that the client sends at once.
     requests: u32,
     /// The number of requests in flight at which the task pauses.
     in_flight: u32,
     /// Replies that the socket takes before the client reads.
-    room: u32,
+    capacity: u32,
     end: End,
     /// Whether the replica writes replies itself instead of waking the task.
     direct: bool,
@@ -72,7 +72,7 @@ struct Inner {
 #[derive(Default)]
 struct Writer {
     output: u32,
-    room: u32,
+    capacity: u32,
     closing: bool,
 }
 
@@ -90,7 +90,7 @@ struct Requests {
 }
 
 struct Connection {
-    course: Course,
+    scenario: Scenario,
     inner: Mutex<Inner>,
     writer: Mutex<Writer>,
     alarm: Waited<Alarm>,
@@ -101,11 +101,11 @@ struct Connection {
 }
 
 impl Connection {
-    fn new(course: Course) -> Arc<Connection> {
+    fn new(scenario: Scenario) -> Arc<Connection> {
         Arc::new(Connection {
-            course,
+            scenario,
             inner: Mutex::default(),
-            writer: Mutex::new(Writer { room: course.room, ..Writer::default() }),
+            writer: Mutex::new(Writer { capacity: scenario.capacity, ..Writer::default() }),
             alarm: Waited::new(Alarm::default()),
             requests: Waited::new(Requests::default()),
             replies: Waited::new(0),
@@ -116,14 +116,14 @@ impl Connection {
         self.inner.lock().unwrap()
     }
 
-    fn ring(&self) {
+    fn signal(&self) {
         self.alarm.change(|alarm| alarm.woken = true);
     }
 
     // ---- the replica's thread
 
     fn replica(&self) {
-        for request in 1..=self.course.requests {
+        for request in 1..=self.scenario.requests {
             let arrived = self.requests.wait(|requests| {
                 let arrived = requests.arrived > 0;
                 requests.arrived -= u32::from(arrived);
@@ -135,19 +135,19 @@ impl Connection {
             let mut inner = self.inner();
             inner.pending -= 1;
             inner.out += 1;
-            let closes_session = self.course.end == End::Session;
-            inner.closing |= closes_session && request == self.course.requests;
+            let closes_session = self.scenario.end == End::Session;
+            inner.closing |= closes_session && request == self.scenario.requests;
             let claimed = inner.wake.claim();
             drop(inner);
             assert!(claimed, "every batch of this replica has one reply");
-            if self.course.direct { self.reply() } else { self.wake() }
+            if self.scenario.direct { self.reply() } else { self.wake() }
         }
     }
 
     /// Models `Client::wake`.
     fn wake(&self) {
         self.inner().wake.woken();
-        self.ring();
+        self.signal();
     }
 
     /// Models `Client::write`.
@@ -155,7 +155,7 @@ impl Connection {
         let written = match self.writer.try_lock() {
             Err(_) => Written::NotAll,
             Ok(mut writer) => {
-                self.write_what_goes(&mut writer);
+                self.try_write(&mut writer);
                 if writer.output == 0 { Written::All } else { Written::NotAll }
             }
         };
@@ -164,12 +164,12 @@ impl Connection {
         let wake = inner.wake.written(written, closing);
         drop(inner);
         if wake {
-            self.ring();
+            self.signal();
         }
     }
 
     /// Writes leftover output and then new output. Returns how many replies the socket accepted.
-    fn write_what_goes(&self, writer: &mut Writer) -> u32 {
+    fn try_write(&self, writer: &mut Writer) -> u32 {
         let left = self.write_taken(writer);
         if writer.output > 0 {
             return left;
@@ -182,9 +182,9 @@ impl Connection {
     }
 
     fn write_taken(&self, writer: &mut Writer) -> u32 {
-        let taken = writer.output.min(writer.room);
+        let taken = writer.output.min(writer.capacity);
         writer.output -= taken;
-        writer.room -= taken;
+        writer.capacity -= taken;
         if taken > 0 {
             self.replies.change(|replies| *replies += taken);
         }
@@ -194,7 +194,7 @@ impl Connection {
     // ---- the connection's task
 
     fn task(&self) {
-        let mut input = self.course.requests;
+        let mut input = self.scenario.requests;
         loop {
             let paused = self.on_input(&mut input);
             let (written, closing) = self.write();
@@ -223,7 +223,7 @@ impl Connection {
             inner.wake.set_paused(false);
             return false;
         }
-        let taken = (*input).min(self.course.in_flight - inner.pending);
+        let taken = (*input).min(self.scenario.in_flight - inner.pending);
         *input -= taken;
         inner.pending += taken;
         let paused = *input > 0;
@@ -240,28 +240,28 @@ impl Connection {
         let mut written = 0;
         loop {
             let mut writer = self.writer.lock().unwrap();
-            written += self.write_what_goes(&mut writer);
+            written += self.try_write(&mut writer);
             if writer.output == 0 {
                 return (written, writer.closing);
             }
-            writer.room += 1;
+            writer.capacity += 1;
         }
     }
 }
 
 /// Checks one scenario. A lost wake-up leaves the task asleep, which loom reports as a deadlock.
-fn run(course: Course) {
+fn run(scenario: Scenario) {
     let mut model = loom::model::Builder::new();
     // Three preemptions suffice: every known lost wake-up needs only one or two.
     model.preemption_bound = Some(3);
     model.check(move || {
-        let connection = Connection::new(course);
+        let connection = Connection::new(scenario);
         let (task, replica) = (connection.clone(), connection.clone());
         let task = thread::spawn(move || task.task());
         let replica = thread::spawn(move || replica.replica());
-        match course.end {
+        match scenario.end {
             End::Client => {
-                connection.replies.wait(|replies| (*replies == course.requests).then_some(()));
+                connection.replies.wait(|replies| (*replies == scenario.requests).then_some(()));
                 connection.alarm.change(|alarm| alarm.end_of_input = true);
             }
             End::Session => {}
@@ -272,14 +272,14 @@ fn run(course: Course) {
         }
         task.join().unwrap();
         replica.join().unwrap();
-        if course.end == End::Session {
-            connection.replies.wait(|replies| (*replies == course.requests).then_some(()));
+        if scenario.end == End::Session {
+            connection.replies.wait(|replies| (*replies == scenario.requests).then_some(()));
         }
     });
 }
 
-const DIRECT: Course =
-    Course { requests: 2, in_flight: 1, room: u32::MAX, end: End::Client, direct: true };
+const DIRECT: Scenario =
+    Scenario { requests: 2, in_flight: 1, capacity: u32::MAX, end: End::Client, direct: true };
 
 #[test]
 fn a_task_that_pauses_while_its_output_is_written_is_woken() {
@@ -288,31 +288,31 @@ fn a_task_that_pauses_while_its_output_is_written_is_woken() {
 
 #[test]
 fn replies_that_nobody_waits_for_need_no_wake_up() {
-    run(Course { in_flight: 2, ..DIRECT });
+    run(Scenario { in_flight: 2, ..DIRECT });
 }
 
 #[test]
 fn what_the_socket_does_not_take_at_once_is_written_by_the_task() {
-    run(Course { in_flight: 2, room: 0, ..DIRECT });
+    run(Scenario { in_flight: 2, capacity: 0, ..DIRECT });
 }
 
 #[test]
 fn a_connection_whose_socket_is_full_ends_all_the_same() {
-    run(Course { in_flight: 2, room: 0, end: End::Session, ..DIRECT });
-    run(Course { requests: 1, room: 0, end: End::Server, ..DIRECT });
+    run(Scenario { in_flight: 2, capacity: 0, end: End::Session, ..DIRECT });
+    run(Scenario { requests: 1, capacity: 0, end: End::Server, ..DIRECT });
 }
 
 #[test]
 fn a_woken_task_writes_all_replies() {
-    run(Course { direct: false, ..DIRECT });
+    run(Scenario { direct: false, ..DIRECT });
 }
 
 #[test]
-fn the_end_of_a_session_ends_its_connection_behind_the_last_reply() {
-    run(Course { end: End::Session, ..DIRECT });
+fn the_end_of_a_session_ends_its_connection_after_the_last_reply() {
+    run(Scenario { end: End::Session, ..DIRECT });
 }
 
 #[test]
 fn a_server_that_shuts_down_ends_the_connection() {
-    run(Course { requests: 1, end: End::Server, ..DIRECT });
+    run(Scenario { requests: 1, end: End::Server, ..DIRECT });
 }

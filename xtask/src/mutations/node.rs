@@ -63,7 +63,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "|_| history == self.history || !self.snapshot_running",
         )],
         blind: &[],
-        test: node("a_snapshot_of_a_history_that_was_replaced_gets_no_name"),
+        test: node("a_snapshot_of_a_replaced_history_is_not_published"),
         expected: "Digest",
     },
     Mutation {
@@ -77,7 +77,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "",
         )],
         blind: &[],
-        test: node("what_was_appended_is_durable_before_anything_behind_it_begins"),
+        test: node("appends_are_durable_before_a_later_operation_begins"),
         expected: "CommittedHistory, Durability",
     },
 ];

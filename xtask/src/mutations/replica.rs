@@ -11,7 +11,7 @@ const ROLES: &str = "crates/oxkeeper-replica/src/replica/roles.rs";
 const SOLO: &str = "crates/oxkeeper-replica/src/solo.rs";
 
 /// All recorded courses: the one that differs is named in the output.
-const COURSES: Test = Test("replica", "scenarios", "every_recorded_course_is_taken_again");
+const COURSES: Test = Test("replica", "scenarios", "every_scenario_matches_its_recording");
 
 pub const MUTATIONS: &[Mutation] = &[
     Mutation {

@@ -8,7 +8,7 @@ use oxkeeper_state::State;
 use oxkeeper_storage::{MemDisk, PurgeStep, StorageError};
 use oxkeeper_zab::{DiskRequest, History, Input as Z, Proposal};
 
-use crate::common::{NOW, names, solo, store_settings};
+use crate::common::{NOW, names, standalone, store_settings};
 
 /// A transaction that changes nothing.
 fn proposal(counter: u32) -> Proposal {
@@ -46,25 +46,25 @@ fn run(
 }
 
 #[test]
-fn what_was_appended_is_durable_before_anything_behind_it_begins() {
-    let mut server = solo(&MemDisk::new("d"));
+fn appends_are_durable_before_a_later_operation_begins() {
+    let mut server = standalone(&MemDisk::new("d"));
     let save = Op::Request(DiskRequest::SaveAcceptedEpoch(3));
     let (texts, _) = run(&mut server, vec![append(1), append(2), save, append(3)]).unwrap();
     assert_eq!(texts, ["flushed 0x2", "accepted 3", "flushed 0x3"]);
 }
 
 #[test]
-fn a_snapshot_of_a_history_that_was_replaced_gets_no_name() {
+fn a_snapshot_of_a_replaced_history_is_not_published() {
     let disk = MemDisk::new("d");
-    let mut server = solo(&disk);
+    let mut server = standalone(&disk);
     let (_, mut jobs) = run(&mut server, (1..=4).map(append).collect()).unwrap();
     server.shared.state.write().set_last_zxid(Zxid::new(0, 4));
     let job = jobs.pop().expect("snapCount is reached");
     let history = job.history();
     let SnapshotStep::Complete(complete) = job.run().unwrap() else { panic!("not complete") };
-    let cut = Op::Request(DiskRequest::Truncate(Zxid::new(0, 2)));
+    let truncate = Op::Request(DiskRequest::Truncate(Zxid::new(0, 2)));
     let publish = Op::Publish { history, complete: Some(complete) };
-    let (texts, _) = run(&mut server, vec![cut, publish]).unwrap();
+    let (texts, _) = run(&mut server, vec![truncate, publish]).unwrap();
     assert_eq!(texts, ["reloaded 0x2"]);
     assert_eq!(names(&disk, "snapshot."), ["snapshot.0"]);
 }
@@ -72,7 +72,7 @@ fn a_snapshot_of_a_history_that_was_replaced_gets_no_name() {
 #[test]
 fn a_snapshot_whose_tree_is_replaced_under_it_is_given_up() {
     let disk = MemDisk::new("d");
-    let mut server = solo(&disk);
+    let mut server = standalone(&disk);
     let (_, mut jobs) = run(&mut server, (1..=4).map(append).collect()).unwrap();
     let mut job = jobs.pop().expect("snapCount is reached");
     let small = StepSize { nodes: 1, bytes: 1, chunk: 1 };
@@ -83,7 +83,7 @@ fn a_snapshot_whose_tree_is_replaced_under_it_is_given_up() {
 
 #[test]
 fn a_stream_whose_tree_is_replaced_under_it_never_comes_to_its_end() {
-    let mut server = solo(&MemDisk::new("d"));
+    let mut server = standalone(&MemDisk::new("d"));
     // Simulator seed 7007767: a stream that had not made its first step sent the new tree.
     for steps in [0, 1] {
         let of = server.shared.state_id();
@@ -131,7 +131,7 @@ fn delete_large_znodes(server: &Started<MemDisk>, count: usize) {
 
 #[test]
 fn a_stalled_stream_or_snapshot_is_given_up_before_it_holds_a_copy_of_a_large_tree() {
-    let mut server = solo(&MemDisk::new("d"));
+    let mut server = standalone(&MemDisk::new("d"));
     create_large_znodes(&server, 70);
     let mut job = run(&mut server, vec![Op::Snapshot]).unwrap().1.pop().unwrap();
     let mut stream =
@@ -146,7 +146,7 @@ fn a_stalled_stream_or_snapshot_is_given_up_before_it_holds_a_copy_of_a_large_tr
 
 #[test]
 fn a_snapshot_does_not_pause_while_it_has_a_backlog() {
-    let mut server = solo(&MemDisk::new("d"));
+    let mut server = standalone(&MemDisk::new("d"));
     create_large_znodes(&server, 6);
     let mut job = run(&mut server, vec![Op::Snapshot]).unwrap().1.pop().unwrap();
     let one_znode = StepSize { nodes: 1, bytes: 1, chunk: 1 };
@@ -165,7 +165,7 @@ fn a_snapshot_does_not_pause_while_it_has_a_backlog() {
 
 /// A server with 24 transactions, and a snapshot every few of them.
 fn with_snapshots(disk: &MemDisk) -> Started<MemDisk> {
-    let mut server = solo(disk);
+    let mut server = standalone(disk);
     for round in 0..6 {
         let appends = (1..=4).map(|n| append(round * 4 + n)).collect();
         let (_, jobs) = run(&mut server, appends).unwrap();
@@ -199,12 +199,12 @@ fn a_purge_keeps_the_files_that_a_start_needs() {
 
 /// A truncation between two purges could remove the snapshots that the first purge relied on.
 #[test]
-fn a_purge_decides_by_what_is_there_when_its_turn_comes() {
+fn a_truncation_between_two_purges_leaves_a_loadable_history() {
     let disk = MemDisk::new("d");
     let mut server = with_snapshots(&disk);
-    let cut = Op::Request(DiskRequest::Truncate(Zxid::new(0, 13)));
+    let truncate = Op::Request(DiskRequest::Truncate(Zxid::new(0, 13)));
     purge(&server);
-    run(&mut server, vec![cut]).unwrap();
+    run(&mut server, vec![truncate]).unwrap();
     purge(&server);
     drop(server);
     // The truncation was refused, because it needs an older snapshot that was purged.
@@ -218,8 +218,8 @@ fn a_purge_in_progress_does_not_remove_the_snapshot_that_a_truncation_has_left()
     let mut server = with_snapshots(&disk);
     let mut purge = server.store.purger().job(3);
     assert_eq!(purge.step(1).unwrap(), PurgeStep::More);
-    let cut = Op::Request(DiskRequest::Truncate(Zxid::new(0, 13)));
-    assert_eq!(run(&mut server, vec![cut]).unwrap().0, ["reloaded 0xd"]);
+    let truncate = Op::Request(DiskRequest::Truncate(Zxid::new(0, 13)));
+    assert_eq!(run(&mut server, vec![truncate]).unwrap().0, ["reloaded 0xd"]);
     assert!((0..100).any(|_| purge.step(1).unwrap() != PurgeStep::More));
     assert_eq!(names(&disk, "snapshot."), ["snapshot.4", "snapshot.8", "snapshot.c"]);
 }
@@ -230,8 +230,8 @@ fn a_purge_removes_nothing_after_a_truncation_has_failed_halfway() {
     let mut server = with_snapshots(&disk);
     let mut purge = server.store.purger().job(3);
     disk.fail_sync(1);
-    let cut = Op::Request(DiskRequest::Truncate(Zxid::new(0, 13)));
-    assert!(run(&mut server, vec![cut]).is_err());
+    let truncate = Op::Request(DiskRequest::Truncate(Zxid::new(0, 13)));
+    assert!(run(&mut server, vec![truncate]).is_err());
     let before = names(&disk, "snapshot.");
     assert!((0..100).all(|_| purge.step(1).unwrap() == PurgeStep::More));
     assert_eq!(names(&disk, "snapshot."), before);
@@ -240,7 +240,7 @@ fn a_purge_removes_nothing_after_a_truncation_has_failed_halfway() {
 #[test]
 fn large_tables_are_written_in_bounded_steps() {
     let disk = MemDisk::new("d");
-    let mut server = solo(&disk);
+    let mut server = standalone(&disk);
     for session in 1..=5_000 {
         let txn = Txn::CreateSession { timeout_ms: 4000 };
         let header =

@@ -9,7 +9,7 @@ use oxkeeper_storage::{EpochFiles, MemDisk};
 use oxkeeper_zab::{DiskRequest, Lineage};
 
 use crate::common;
-use crate::common::{Calls, NOW, names, solo};
+use crate::common::{Calls, NOW, names, standalone};
 
 /// Starts the restore of a backup that was taken at `zxid`. Returns the work for the disk.
 fn restore(server: &mut Started<MemDisk>, zxid: Zxid) -> Vec<DiskRequest> {
@@ -42,16 +42,16 @@ fn execute(server: &mut Started<MemDisk>, mut ops: Vec<Op<MemDisk>>) {
 #[test]
 fn a_standalone_server_goes_on_in_an_epoch_above_the_backups() {
     let disk = MemDisk::new("d");
-    let mut server = solo(&disk);
+    let mut server = standalone(&disk);
     let requests = restore(&mut server, Zxid::new(70, 9));
     execute(&mut server, requests.into_iter().map(Op::Request).collect());
     assert!(server.node.replica().is_serving());
-    assert_eq!(solo(&disk).shared.state.read().last_zxid(), Zxid::new(71, 0));
+    assert_eq!(standalone(&disk).shared.state.read().last_zxid(), Zxid::new(71, 0));
 }
 
 #[test]
 fn a_second_restore_does_not_disturb_the_one_in_progress() {
-    let mut server = solo(&MemDisk::new("d"));
+    let mut server = standalone(&MemDisk::new("d"));
     let requests = restore(&mut server, Zxid::new(3, 1));
     assert!(restore(&mut server, Zxid::new(9, 1)).is_empty());
     execute(&mut server, requests.into_iter().map(Op::Request).collect());
@@ -64,7 +64,7 @@ fn a_second_restore_does_not_disturb_the_one_in_progress() {
 #[test]
 fn a_snapshot_that_is_ahead_of_the_log_and_the_epoch_files_does_not_prevent_a_start() {
     let disk = MemDisk::new("d");
-    let mut server = solo(&disk);
+    let mut server = standalone(&disk);
     let epochs = EpochFiles::new(disk.clone());
     epochs.load(Zxid::ZERO).unwrap();
     let before = [DiskRequest::SaveAcceptedEpoch(5), DiskRequest::SaveCurrentEpoch(2)];
@@ -79,7 +79,7 @@ fn a_snapshot_that_is_ahead_of_the_log_and_the_epoch_files_does_not_prevent_a_st
 #[test]
 fn a_leaders_tree_is_not_published_among_the_files_of_the_history_that_it_replaces() {
     let disk = MemDisk::new("d");
-    let mut server = solo(&disk);
+    let mut server = standalone(&disk);
     server.shared.state.write().set_last_zxid(Zxid::new(0, 8));
     execute(&mut server, vec![Op::Request(DiskRequest::Replacing(Lineage::Unknown)), Op::Snapshot]);
     assert_eq!(names(&disk, "snapshot."), ["snapshot.0"]);

@@ -56,7 +56,7 @@ fn step(node: &mut Node, calls: &mut Calls, events: Vec<Event>) {
 /// election completes at once. The new role has not connected yet, so no remaining event of the
 /// step can come from its leader.
 #[test]
-fn what_an_ended_roles_link_tells_does_not_reach_the_role_that_began_in_the_same_step() {
+fn events_of_an_ended_role_do_not_reach_the_role_that_began_in_the_same_step() {
     let (mut node, mut calls) = (member(), Calls::default());
     let found = [(2, ServerState::Following), (3, ServerState::Leading)];
     let found = found.map(|(from, state)| vote(from, state, 7)).into();
@@ -66,15 +66,15 @@ fn what_an_ended_roles_link_tells_does_not_reach_the_role_that_began_in_the_same
     step(&mut node, &mut calls, early);
 
     let wrong = Packet::bare(PacketKind::UpToDate, Zxid(-1));
-    let behind = Packet::bare(PacketKind::Commit, Zxid::new(1, 1));
-    let told = [
+    let later = Packet::bare(PacketKind::Commit, Zxid::new(1, 1));
+    let events = [
         PortEvent::LeaderConnected,
-        PortEvent::FromLeader(vec![wrong, behind.clone()]),
-        PortEvent::FromLeader(vec![behind]),
+        PortEvent::FromLeader(vec![wrong, later.clone()]),
+        PortEvent::FromLeader(vec![later]),
         PortEvent::LeaderClosed,
     ];
-    let told = told.map(|event| Event::Port { role: first, event }).into();
-    step(&mut node, &mut calls, told);
+    let events = events.map(|event| Event::Port { role: first, event }).into();
+    step(&mut node, &mut calls, events);
     assert_eq!(calls.hung_up, 1, "one role has ended");
     let [_, (second, 3)] = calls.dialed[..] else { panic!("{:?}", calls.dialed) };
     assert_ne!(first, second);

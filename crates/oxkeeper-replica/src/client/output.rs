@@ -317,7 +317,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_notification_takes_little_room_however_long_the_last_replies_were() {
+    fn a_notification_reserves_little_capacity_after_long_replies() {
         let mut out = Outgoing::default();
         out.frames().resize(MAX_RESERVED_BYTES, 0);
         out.take(&mut Vec::new());

@@ -143,7 +143,7 @@ fn a_login_does_not_stop_the_replica() {
 }
 
 #[test]
-fn what_a_burst_has_left_is_given_back() {
+fn shrink_frees_the_capacity_that_a_burst_has_left() {
     let (shared, client) = connected();
     let idle = client.memory();
     let mut frames = Vec::new();

@@ -77,10 +77,10 @@ pub fn command(world: &mut World, line: &str) {
         ["settle"] => assert!(world.pass(60_000, World::all_have_roles), "nobody serves"),
         ["pass", ms] => drop(world.pass(number(ms), |_| false)),
         [name, "vanishes"] => world.vanish(name),
-        [name, "dawdles"] => world.dawdle(name),
+        [name, "dawdles"] => world.delay_inputs(name),
         [name, "counts", "from", xid] => world.count_from(name, number(xid)),
         [name, how @ ("resumes" | "guesses"), id, "as", other] => {
-            world.pose(name, other, how == "guesses");
+            world.share_session(name, other, how == "guesses");
             world.connect(name, number(id), true, 30_000);
         }
         [name, how @ ("connects" | "resumes"), id, ref timeout @ ..] => {
@@ -100,7 +100,7 @@ fn record(script: &str) -> String {
 }
 
 #[test]
-fn every_recorded_course_is_taken_again() {
+fn every_scenario_matches_its_recording() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
     let update = std::env::var_os("UPDATE").is_some();
     let mut names: Vec<_> = std::fs::read_dir(&folder)

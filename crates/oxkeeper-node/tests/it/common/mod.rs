@@ -29,7 +29,7 @@ pub fn store_settings() -> StoreSettings {
 pub const NOW: Now = Now::from_ms(1, 1_700_000_000_000);
 
 /// A standalone server on `disk`.
-pub fn solo(disk: &MemDisk) -> Started<MemDisk> {
+pub fn standalone(disk: &MemDisk) -> Started<MemDisk> {
     server(disk, None)
 }
 

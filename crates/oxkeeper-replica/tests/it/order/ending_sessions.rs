@@ -7,7 +7,7 @@ use crate::world::World;
 const THREE: &str = "ensemble 3 failover close-at-once 0";
 const NOTHING: [&str; 0] = [];
 /// Client A is at a standalone server, at the leader, and at a follower.
-const PLACES: [(&str, i64); 3] = [("solo close-at-once 0", 1), (THREE, 3), (THREE, 1)];
+const SETUPS: [(&str, i64); 3] = [("solo close-at-once 0", 1), (THREE, 3), (THREE, 1)];
 
 /// Returns a world in which A waits to create `/e`, an ephemeral of an ending session. B and C are
 /// at the same server. The deletes begin only when time passes.
@@ -24,7 +24,7 @@ fn with_waiting_write(rules: &str, server: i64) -> World {
 
 #[test]
 fn other_sessions_write_sync_and_connect_meanwhile() {
-    for (rules, server) in PLACES {
+    for (rules, server) in SETUPS {
         let mut world = with_waiting_write(rules, server);
         run(&mut world, &format!("B: set /a b; sync / | D connects {server}"));
         assert_eq!(heard(&mut world, "B"), ["set /a b -> ok", "sync / -> ok"]);
@@ -36,7 +36,7 @@ fn other_sessions_write_sync_and_connect_meanwhile() {
 
 #[test]
 fn later_writes_of_the_same_session_keep_their_order() {
-    for (rules, server) in PLACES {
+    for (rules, server) in SETUPS {
         let mut world = with_waiting_write(rules, server);
         run(&mut world, "A: set /a new | B: get /a | pass 50");
         assert_eq!(heard(&mut world, "B"), ["get /a -> \"old\""]);

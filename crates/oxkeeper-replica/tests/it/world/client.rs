@@ -12,7 +12,7 @@ use oxkeeper_proto::jute::{put_bool, put_buffer, put_int, put_string, put_vec};
 use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, Reader, ServerId, SessionId, Zxid};
 use oxkeeper_replica::{Client, Connection, Written};
 
-use super::words::show;
+use super::transcript::show;
 
 /// A connection that ignores wake-ups, because the [`super::World`] runs its task.
 pub struct Scheduled;
@@ -42,7 +42,7 @@ impl Open {
 }
 
 #[derive(Default)]
-pub struct Someone {
+pub struct ScriptedClient {
     pub open: Option<Open>,
     pub session: SessionId,
     /// Whether the client sends a wrong session password.
@@ -51,7 +51,7 @@ pub struct Someone {
     xid: i32,
 }
 
-impl Someone {
+impl ScriptedClient {
     pub fn connect(&mut self, open: Open, resume: bool, timeout_ms: i32) {
         let session = if resume { self.session } else { 0 };
         let mut password = session_password(session);

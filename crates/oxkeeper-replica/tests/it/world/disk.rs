@@ -62,7 +62,7 @@ impl Disk {
         Some(read.cloned().collect())
     }
 
-    pub fn carry_out(&mut self, op: DiskOp) -> Input {
+    pub fn execute(&mut self, op: DiskOp) -> Input {
         match op {
             DiskOp::Append(proposal) => {
                 let zxid = proposal.zxid;

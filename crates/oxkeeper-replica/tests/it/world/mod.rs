@@ -3,7 +3,7 @@
 
 pub mod client;
 pub mod disk;
-pub mod words;
+pub mod transcript;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -22,9 +22,9 @@ use oxkeeper_zab::{
     Membership, PortRequest, Proposal,
 };
 
-use client::{Open, Scheduled, Someone};
+use client::{Open, Scheduled, ScriptedClient};
 use disk::{Disk, DiskOp};
-use words::{line, show};
+use transcript::{line, show};
 
 const TICK_MS: u64 = 200;
 
@@ -99,7 +99,7 @@ pub struct World {
     next_link: LinkId,
     votes: BTreeMap<(ServerId, ServerId), Notification>,
     last_vote: BTreeMap<(ServerId, ServerId), Notification>,
-    met: BTreeSet<(ServerId, ServerId)>,
+    election_links: BTreeSet<(ServerId, ServerId)>,
     cut: BTreeSet<(ServerId, ServerId)>,
     /// Learners that receive no packets from their leader for now.
     stalled: BTreeSet<ServerId>,
@@ -109,9 +109,9 @@ pub struct World {
     frozen: BTreeSet<ServerId>,
     /// While set, SYNC packets are kept here instead of being delivered.
     late_syncs: Option<Vec<(LinkId, Packet)>>,
-    clients: BTreeMap<String, Someone>,
+    clients: BTreeMap<String, ScriptedClient>,
     /// The client whose requests are kept in `late` instead of reaching the replica.
-    dawdling: Option<String>,
+    delayed_client: Option<String>,
     late: Vec<(ServerId, Input)>,
     next_client: u64,
     woken: VecDeque<Arc<Client>>,
@@ -138,14 +138,14 @@ impl World {
             next_link: 1,
             votes: BTreeMap::new(),
             last_vote: BTreeMap::new(),
-            met: BTreeSet::new(),
+            election_links: BTreeSet::new(),
             cut: BTreeSet::new(),
             stalled: BTreeSet::new(),
             muted: BTreeSet::new(),
             frozen: BTreeSet::new(),
             late_syncs: None,
             clients: BTreeMap::new(),
-            dawdling: None,
+            delayed_client: None,
             late: Vec::new(),
             next_client: 1,
             woken: VecDeque::new(),
@@ -256,7 +256,7 @@ impl World {
             replica.set_failover(Failover { hold_ms: 2_000, leader_timeout_ms: 300 });
         }
         self.perform(id, out);
-        self.meet();
+        self.update_election_links();
     }
 
     /// Ends the process; what was not flushed is lost, and the clients notice.
@@ -267,11 +267,11 @@ impl World {
         self.server(id).disk.queue.clear();
         self.votes.retain(|(from, to), _| *from != id && *to != id);
         self.break_links(|link| link.learner == id || link.leader == id);
-        for someone in self.clients.values_mut() {
-            someone.open.take_if(|open| open.server == id);
+        for scripted in self.clients.values_mut() {
+            scripted.open.take_if(|open| open.server == id);
         }
         self.note(format!("{id} crashes"));
-        self.meet();
+        self.update_election_links();
     }
 
     pub fn isolate(&mut self, id: ServerId) {
@@ -279,12 +279,12 @@ impl World {
         self.cut.extend(others.iter().map(|other| (id.min(*other), id.max(*other))));
         self.votes.retain(|(from, to), _| *from != id && *to != id);
         self.break_links(|link| link.learner == id || link.leader == id);
-        self.meet();
+        self.update_election_links();
     }
 
     pub fn heal(&mut self) {
         self.cut.clear();
-        self.meet();
+        self.update_election_links();
     }
 
     pub fn hold(&mut self, id: ServerId, held: bool) {
@@ -362,20 +362,20 @@ impl World {
     }
 
     /// Opens and closes election connections to match the servers that can reach each other.
-    fn meet(&mut self) {
+    fn update_election_links(&mut self) {
         let ids = self.ids();
         for (&a, &b) in ids.iter().flat_map(|a| ids.iter().map(move |b| (a, b))) {
             let up = self.can_talk(a, b);
-            if a == b || up == self.met.contains(&(a, b)) {
+            if a == b || up == self.election_links.contains(&(a, b)) {
                 continue;
             }
             if up {
-                self.met.insert((a, b));
+                self.election_links.insert((a, b));
                 if let Some(last) = self.last_vote.get(&(a, b)) {
                     self.votes.insert((a, b), last.clone());
                 }
             } else {
-                self.met.remove(&(a, b));
+                self.election_links.remove(&(a, b));
             }
             self.zab(a, Z::ElectionLink { peer: b, up });
         }
@@ -528,21 +528,21 @@ impl World {
         let (id, now_ms) = (self.next_client, self.now_ms);
         self.next_client += 1;
         let client = Arc::new(Client::new(id, peer, now_ms, Arc::new(Scheduled)));
-        let someone = self.clients.entry(name.to_owned()).or_default();
-        let old = someone.open.take();
-        someone.connect(Open::new(client, server), resume, timeout_ms);
+        let scripted = self.clients.entry(name.to_owned()).or_default();
+        let old = scripted.open.take();
+        scripted.connect(Open::new(client, server), resume, timeout_ms);
         // The client has a new connection; the server still has the old one.
         drop(old);
         self.task(name);
-        self.go_on();
+        self.deliver_late_inputs();
     }
 
     pub fn send(&mut self, name: &str, requests: &str) {
-        let someone = self.clients.get_mut(name).expect("a known client");
-        if someone.open.is_none() {
+        let scripted = self.clients.get_mut(name).expect("a known client");
+        if scripted.open.is_none() {
             return self.note(format!("{name} is not connected"));
         }
-        someone.send(requests);
+        scripted.send(requests);
         self.task(name);
     }
 
@@ -552,34 +552,34 @@ impl World {
     }
 
     /// Gives client `name` the session of `other`, with a wrong password if `guesses` is set.
-    pub fn pose(&mut self, name: &str, other: &str, guesses: bool) {
+    pub fn share_session(&mut self, name: &str, other: &str, guesses: bool) {
         let session = self.clients[other].session;
-        let someone = self.clients.entry(name.to_owned()).or_default();
-        (someone.session, someone.guesses) = (session, guesses);
+        let scripted = self.clients.entry(name.to_owned()).or_default();
+        (scripted.session, scripted.guesses) = (session, guesses);
     }
 
     /// Delays the client's requests between its task and the replica, until a client connects.
-    pub fn dawdle(&mut self, name: &str) {
-        self.dawdling = Some(name.to_owned());
+    pub fn delay_inputs(&mut self, name: &str) {
+        self.delayed_client = Some(name.to_owned());
     }
 
-    fn go_on(&mut self) {
-        self.dawdling = None;
+    fn deliver_late_inputs(&mut self) {
+        self.delayed_client = None;
         let late = std::mem::take(&mut self.late);
         late.into_iter().for_each(|(server, input)| self.input(server, input));
     }
 
     /// The connection breaks.
     pub fn vanish(&mut self, name: &str) {
-        let someone = self.clients.get_mut(name).expect("a known client");
-        let open = someone.open.take().expect("the client is connected");
+        let scripted = self.clients.get_mut(name).expect("a known client");
+        let open = scripted.open.take().expect("the client is connected");
         self.disconnected(open);
     }
 
     /// The connection breaks, and the replica hears of it only when another client connects.
     pub fn vanish_unnoticed(&mut self, name: &str) {
-        let someone = self.clients.get_mut(name).expect("a known client");
-        let open = someone.open.take().expect("the client is connected");
+        let scripted = self.clients.get_mut(name).expect("a known client");
+        let open = scripted.open.take().expect("the client is connected");
         open.client.disconnected(self.replica(open.server).shared());
         self.late.push((open.server, Input::Disconnected(open.client)));
     }
@@ -593,24 +593,24 @@ impl World {
     /// The task of a connection runs once.
     fn task(&mut self, name: &str) {
         let now_ms = self.now_ms;
-        let someone = self.clients.get_mut(name).expect("a known client");
-        let Some(open) = &mut someone.open else { return };
+        let scripted = self.clients.get_mut(name).expect("a known client");
+        let Some(open) = &mut scripted.open else { return };
         let (client, server) = (open.client.clone(), open.server);
         let Some(replica) = &self.servers[&server].replica else { return };
         let (mut inputs, mut output) = (Vec::new(), Vec::new());
         let progress = client.on_input(replica.shared(), &open.input, now_ms * 1000, &mut inputs);
         open.input.drain(..progress.consumed);
         let closing = client.take_output(&mut output);
-        let mut lines = someone.receive(&output);
+        let mut lines = scripted.receive(&output);
         if let Some(reason) = &progress.close {
             lines.push(format!("is cut off: {reason}"));
         } else if closing {
             lines.push("is closed".to_owned());
         }
         let ended = closing || progress.close.is_some();
-        let open = if ended { someone.open.take() } else { None };
+        let open = if ended { scripted.open.take() } else { None };
         lines.into_iter().for_each(|line| self.note(format!("{name} {line}")));
-        if self.dawdling.as_deref() == Some(name) {
+        if self.delayed_client.as_deref() == Some(name) {
             self.late.extend(inputs.into_iter().map(|input| (server, input)));
         } else {
             inputs.into_iter().for_each(|input| self.input(server, input));
@@ -622,10 +622,10 @@ impl World {
 
     /// Returns the name of the client that uses this connection, unless it has left it.
     fn name_of(&self, client: &Client) -> Option<String> {
-        let is_it = |someone: &Someone| {
-            someone.open.as_ref().is_some_and(|open| open.client.id == client.id)
+        let is_it = |scripted: &ScriptedClient| {
+            scripted.open.as_ref().is_some_and(|open| open.client.id == client.id)
         };
-        self.clients.iter().find(|(_, someone)| is_it(someone)).map(|(name, _)| name.clone())
+        self.clients.iter().find(|(_, scripted)| is_it(scripted)).map(|(name, _)| name.clone())
     }
 
     // ---- event loop
@@ -655,7 +655,7 @@ impl World {
         }
         self.deliver_to_leader()
             || self.deliver_to_learner()
-            || self.work_of_disks()
+            || self.run_disks()
             || self.timeouts()
             || self.connect_learners()
     }
@@ -710,13 +710,13 @@ impl World {
         false
     }
 
-    fn work_of_disks(&mut self) -> bool {
+    fn run_disks(&mut self) -> bool {
         for id in self.ids() {
             let disk = &mut self.server(id).disk;
             if !disk.held
                 && let Some(op) = disk.queue.pop_front()
             {
-                let answer = disk.carry_out(op);
+                let answer = disk.execute(op);
                 if let Input::Zab(Z::Flushed(zxid)) = &answer {
                     self.note(format!("{id} has {} on disk", show(*zxid)));
                 }
