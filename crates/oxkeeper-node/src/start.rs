@@ -139,10 +139,9 @@ fn logged_members(shared: &Shared) -> Option<EnsembleConfig> {
 
 /// Marks the directory of a member that now runs standalone as forked from its ensemble.
 ///
-/// It acknowledges writes that the other members lack, under zxids that they may use too. A
-/// recovery number of its own makes a later leader send a snapshot, and keeps the replaced history
-/// until an operator removes it. The number depends only on the epoch, so a restart does not change
-/// it.
+/// It acknowledges writes that the other members lack, under zxids that they may use too. Its own
+/// recovery number makes a later leader send a snapshot, and keeps the replaced history until an
+/// operator removes it. The number depends only on the epoch, so a restart does not change it.
 fn fork_identity<D: Disk>(disk: &D, last: Zxid) -> Result<(), StorageError> {
     const STANDALONE: u64 = u64::from_be_bytes(*b"solo\0\0\0\0");
     let recovery = STANDALONE | u64::from(last.epoch());

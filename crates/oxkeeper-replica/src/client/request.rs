@@ -82,8 +82,7 @@ impl Batch<'_> {
                 }
                 Ok(Some(frame)) => {
                     if !inner.pending.is_empty() && self.reads_system_path(inner, frame) {
-                        // This read can enable Keeper's features, which queued requests must not
-                        // see.
+                        // This read enables Keeper's features, but only for later requests.
                         progress.paused = true;
                         break;
                     }

@@ -219,7 +219,7 @@ fn after_a_killed_leader_a_session_expires_after_its_timeout() {
 #[test]
 fn a_leader_that_freezes_while_it_synchronizes_members_is_replaced_as_quickly() {
     for joining in [
-        // In these cases, member 1 gets no packet, its disk is stalled, or both followers' are.
+        // The cases: member 1 gets no packet; its disk is stalled; both followers' disks are.
         "crash 1 | stall 1 | start 1",
         "crash 1 | A: set /a new | hold 1 | start 1",
         "crash | hold 1 2 | start",
