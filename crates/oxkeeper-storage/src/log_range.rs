@@ -8,7 +8,7 @@ use crate::disk::{Disk, DiskFile, Place};
 use crate::error::StorageError;
 use crate::load::LoggedTxn;
 use crate::log_reader::{LogReader, files_from, log_files};
-use crate::seams::{Seam, Seams};
+use crate::seams::{Continuity, Seams};
 use crate::snapshot_reader::{looks_valid, snapshot_files};
 
 /// Whether sending the log from a learner's zxid `from` costs less than a snapshot: the log files
@@ -86,13 +86,17 @@ pub fn read_range<D: Disk>(
         }
         let Some(before) = previous.replace(zxid) else { return Ok(None) };
         bytes += record.payload.len();
-        let joined = if proven_from <= before && (in_log || zxid.is_next(before)) {
-            // A file may be gone since.
-            let seam = || seams.seam(before, zxid, record.begins, record.before);
-            zxid.may_follow(before)
-                && (before.epoch() == zxid.epoch() || !matches!(seam(), Seam::Torn(_)))
-        } else {
-            seams.joins(before, zxid, record.begins, record.before)
+        let continuity = match seams.continuity(before, &record) {
+            // A standalone Apache server has overflowed its counter into the next epoch. A DIFF
+            // needs the same proof there as at any other change of epoch.
+            Continuity::Proven if zxid.counter() == 0 => seams.across_epochs(before, &record),
+            continuity => continuity,
+        };
+        let joined = match continuity {
+            Continuity::Proven => true,
+            Continuity::Unproven => proven_from <= before && (in_log || zxid.is_next(before)),
+            // This overrides `proven_from`, because a file may have been lost since then.
+            Continuity::Gap(_) => false,
         };
         if !joined || bytes > max_bytes {
             return Ok(None);

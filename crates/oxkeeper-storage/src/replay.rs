@@ -16,7 +16,7 @@ use crate::error::{LogProblem, StorageError};
 use crate::load::{LoadOptions, LoggedTxn};
 use crate::log_batch::{Batch, for_each_batch};
 use crate::log_reader::{LogReader, LogRecord};
-use crate::seams::{Seam, Seams};
+use crate::seams::{Continuity, Seams};
 use crate::tail;
 
 /// Transactions that the database learns of before the first of them is applied.
@@ -111,14 +111,13 @@ impl<'a> Replay<'a> {
         database.expect(&mut payloads.iter().flatten());
         for ((payload, record), number) in payloads.iter().zip(batch.records(first)).zip(first..) {
             let record = &record;
-            if !record.zxid.may_follow(self.last) {
-                return Err(hole(record, self.last, None));
-            }
-            let enters_epoch =
-                self.last.epoch() != record.zxid.epoch() && !record.zxid.is_next(self.last);
-            let seam = if enters_epoch { self.noted(record)? } else { Seam::Proven };
+            let is_proven = match self.seams.continuity(self.last, record) {
+                Continuity::Proven => true,
+                Continuity::Unproven => false,
+                Continuity::Gap(known) => return Err(hole(record, self.last, known)),
+            };
             let digest = self.apply(record, payload, database)?;
-            if enters_epoch && !self.cross(disk, record, seam, digest)? {
+            if !is_proven && !self.cross(disk, record, digest)? {
                 self.recent.clear();
                 self.recent_skipped = number;
             }
@@ -132,14 +131,6 @@ impl<'a> Replay<'a> {
             self.replayed += 1;
         }
         Ok(())
-    }
-
-    /// What `seams` says; a contradiction is an error.
-    fn noted(&self, record: &LogRecord<'_>) -> Result<Seam, StorageError> {
-        match self.seams.seam(self.last, record.zxid, record.begins, record.before) {
-            Seam::Torn(said) => Err(hole(record, self.last, Some(said))),
-            seam => Ok(seam),
-        }
     }
 
     fn apply(
@@ -174,12 +165,10 @@ impl<'a> Replay<'a> {
         &mut self,
         disk: &D,
         record: &LogRecord<'_>,
-        seam: Seam,
         digest: DigestCheck,
     ) -> Result<bool, StorageError> {
         // Sessions are not in the digest: it cannot speak for what a lost snapshot had in this place.
-        let equal = digest == DigestCheck::Equal && !self.had_snapshot_before(record.zxid);
-        if seam == Seam::Proven || equal {
+        if digest == DigestCheck::Equal && !self.had_snapshot_before(record.zxid) {
             return Ok(true);
         }
         if digest == DigestCheck::Unequal && self.digests_agree {

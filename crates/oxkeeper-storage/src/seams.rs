@@ -12,7 +12,7 @@ use oxkeeper_proto::Zxid;
 use crate::acknowledged::{self, Found};
 use crate::disk::{Disk, DiskError, Place};
 use crate::epochs::current_epoch;
-use crate::log_reader::log_files;
+use crate::log_reader::{LogRecord, log_files};
 use crate::own_file::{self, Content};
 use crate::{StorageError, names};
 
@@ -25,15 +25,16 @@ const MAX_ENTRIES: usize = 4096;
 /// Maximum number of entries of purged logs that one log roll drops. Each costs a system call.
 const MAX_DROPPED_PER_ROLL: usize = 64;
 
-/// What is known about how a record of a later epoch follows the one before it.
+/// Whether a log record directly follows a given transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Seam {
-    /// Nothing is missing between them.
+pub enum Continuity {
+    /// No transaction is missing between them.
     Proven,
-    /// Another transaction was there before it.
-    Torn(Zxid),
-    /// Nothing.
-    Unknown,
+    /// The record begins an epoch, and nothing shows how the previous epoch ended. The caller must
+    /// find other evidence, such as a digest.
+    Unproven,
+    /// Transactions are missing. Holds one that is known to have preceded the record, if any.
+    Gap(Option<Zxid>),
 }
 
 /// The file: first zxid of a log to the zxid before it.
@@ -116,32 +117,34 @@ impl Seams {
         Ok(())
     }
 
-    /// Whether `found`, the first record of its epoch, follows `previous`. `file`: the first zxid of
-    /// the log it is in; `before`: the record before it in that file.
-    pub fn seam(&self, previous: Zxid, found: Zxid, file: Zxid, before: Option<Zxid>) -> Seam {
-        if before.is_none() && file < found {
-            // Every writer names a log by its first record: that one is gone.
-            return Seam::Torn(file);
-        }
-        let Some(noted) = self.0.get(&file).copied() else { return Seam::Unknown };
-        let said = before.unwrap_or(noted);
-        if said == previous || (previous.counter() == 0 && said < previous) {
-            // Counter 0 is no transaction: a snapshot of a leader that had proposed nothing yet.
-            Seam::Proven
-        } else if said.epoch() == found.epoch() {
-            // The log began on such a snapshot; what was before it is not known.
-            Seam::Unknown
+    /// Decides whether `record` directly follows the transaction or snapshot `previous`.
+    pub fn continuity(&self, previous: Zxid, record: &LogRecord<'_>) -> Continuity {
+        if record.zxid.is_next(previous) {
+            Continuity::Proven
+        } else if record.zxid.may_follow(previous) {
+            self.across_epochs(previous, record)
         } else {
-            Seam::Torn(said)
+            Continuity::Gap(None)
         }
     }
 
-    /// Whether nothing is missing between two records that follow each other in the log, by their
-    /// numbers and by what is noted.
-    pub fn joins(&self, previous: Zxid, found: Zxid, file: Zxid, before: Option<Zxid>) -> bool {
-        found.may_follow(previous)
-            && (previous.epoch() == found.epoch()
-                || self.seam(previous, found, file, before) == Seam::Proven)
+    /// Decides whether `record`, the first of its epoch, directly follows `previous`.
+    pub(crate) fn across_epochs(&self, previous: Zxid, record: &LogRecord<'_>) -> Continuity {
+        if record.before.is_none() && record.begins < record.zxid {
+            // Every writer names a log after its first record, so that record is missing.
+            return Continuity::Gap(Some(record.begins));
+        }
+        let Some(before_file) = self.0.get(&record.begins) else { return Continuity::Unproven };
+        let expected = record.before.unwrap_or(*before_file);
+        if expected == previous || (previous.counter() == 0 && expected < previous) {
+            // Counter 0 names the snapshot of a leader that had proposed nothing yet.
+            Continuity::Proven
+        } else if expected.epoch() == record.zxid.epoch() {
+            // The log began after a snapshot with counter 0, whose last transaction is unknown.
+            Continuity::Unproven
+        } else {
+            Continuity::Gap(Some(expected))
+        }
     }
 }
 

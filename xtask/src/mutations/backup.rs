@@ -14,7 +14,11 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A backup holds only transactions that are committed.",
         edits: &[
             edit(LOG_TAIL, "            if committed < zxid {\n", "            if false {\n"),
-            edit(LOG_TAIL, "if committed <= end.through && (", "if false && ("),
+            edit(
+                LOG_TAIL,
+                "self.committed <= end.through && (",
+                "false && self.committed <= end.through && (",
+            ),
             edit(POSITION, "(is_serving && state", "((is_serving || true) && state"),
         ],
         blind: &[],
@@ -26,7 +30,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A backup never continues its log across transactions that only a snapshot has.",
         edits: &[
-            edit(LOG_TAIL, "Seam::Torn(_) => false,", "Seam::Torn(_) => true,"),
+            edit(LOG_TAIL, "Gap(_) => false,", "Gap(known) => known.is_some(),"),
             edit(
                 LOG_TAIL,
                 "self.snapshots.iter().any(|zxid| after < *zxid && *zxid <= until)",
@@ -34,8 +38,8 @@ pub const MUTATIONS: &[Mutation] = &[
             ),
             edit(
                 LOG_TAIL,
-                "has_end && evidence.never_had",
-                "(has_end || true) && evidence.never_had",
+                "self.has_end && evidence.never_had",
+                "(self.has_end || true) && evidence.never_had",
             ),
         ],
         blind: &[],

@@ -169,8 +169,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A start refuses a log in which a transaction is missing.",
         edits: &[edit(
             REPLAY,
-            "            if !record.zxid.may_follow(self.last) {\n",
-            "            if record.zxid <= self.last {\n",
+            "Continuity::Proven => true,",
+            "Continuity::Proven | Continuity::Gap(None) => true,",
         )],
         blind: &[],
         test: rules("zookeeper_3642_a_hole_anywhere_in_what_is_replayed_is_fatal"),
@@ -244,8 +244,9 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "The log from before a SNAP is not joined to the log behind it in a DIFF.",
         edits: &[edit(
             LOG_RANGE,
-            "            seams.joins(before, zxid, record.begins, record.before)\n",
-            "            zxid.may_follow(before)\n",
+            "Continuity::Proven => true,",
+            "Continuity::Proven => true,\n\
+             _ if before < proven_from || !in_log => zxid.may_follow(before),",
         )],
         blind: &[],
         test: Test(
@@ -280,11 +281,7 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "log-begins-later-than-its-name",
         bugs: &[],
         rule: "A log whose first record is not the one in its name has lost what was there.",
-        edits: &[edit(
-            SEAMS,
-            "        if before.is_none() && file < found {\n",
-            "        if before.is_none() && found < file {\n",
-        )],
+        edits: &[edit(SEAMS, "record.begins < record.zxid", "record.zxid < record.begins")],
         blind: &[],
         test: Test(
             "storage",
@@ -299,8 +296,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "What was purged since the log was proven is not bridged by its numbers.",
         edits: &[edit(
             LOG_RANGE,
-            "        let joined = if proven_from <= before && (in_log || zxid.is_next(before)) {\n",
-            "        let joined = if proven_from <= before {\n",
+            "proven_from <= before && (in_log || zxid.is_next(before)),",
+            "proven_from <= before,",
         )],
         blind: &[],
         test: Test("storage", "seams", "what_was_purged_since_the_proof_is_not_bridged"),

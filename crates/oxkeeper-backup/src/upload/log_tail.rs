@@ -7,9 +7,9 @@ use oxkeeper_proto::txn::TxnHeader;
 use oxkeeper_proto::{Decode, Epoch, Zxid};
 use oxkeeper_storage::acknowledged::{self, Found};
 use oxkeeper_storage::log_file::{HEADER, put_record};
-use oxkeeper_storage::seams::{Seam, Seams};
+use oxkeeper_storage::seams::{Continuity, Seams};
 use oxkeeper_storage::snapshot_reader::snapshot_files;
-use oxkeeper_storage::{Disk, LogReader};
+use oxkeeper_storage::{Disk, LogReader, LogRecord};
 
 use crate::manifest::End;
 use crate::{Error, MAX_RECORD_BYTES};
@@ -112,99 +112,44 @@ impl LogTail {
         committed: Zxid,
         max_bytes: usize,
     ) -> Result<Tail, Error> {
-        let snapshots = snapshot_files(disk)?.into_iter().map(|(zxid, _)| zxid).collect();
-        let evidence = Evidence { seams: Seams::read_current(disk)?, snapshots };
-        // How far the log must reach. It is read first, because the log grows meanwhile.
-        let durable = match acknowledged::read(disk)? {
-            Found::Mark(mark) => mark.zxid,
-            _ => Zxid::ZERO,
-        };
-        let mut batch =
-            Batch { log: Vec::new(), first: start.last, latest_ms: 0, end: start, matched: false };
-        // Whether the local history is known to have the state at the end of the batch.
-        let mut has_end = evidence.has_snapshot(Zxid(start.last.0 - 1), start.through);
-        // Whether Oxkeeper wrote the last record. It removes its logs when they become obsolete.
-        let mut is_own = false;
-        let stop = |batch: Batch| match batch.log.is_empty() {
-            true => Tail::Gap,
-            false => Tail::Continues(batch),
-        };
-        loop {
-            let end = batch.end;
-            if committed <= end.through && (batch.matched || !batch.log.is_empty()) {
-                return Ok(Tail::Continues(batch));
-            }
+        let mut scan = Scan::new(disk, start, committed)?;
+        while !scan.is_complete() {
             let record = match reader.next_record() {
                 Ok(Some(record)) => record,
-                Ok(None) => break,
+                Ok(None) => return Ok(scan.finish_at_end_of_log()),
                 // The server may be writing the record right now.
-                Err(_) if !batch.log.is_empty() => return Ok(Tail::Continues(batch)),
+                Err(_) if !scan.batch.log.is_empty() => break,
                 Err(error) => return Err(error.into()),
             };
             let zxid = record.zxid;
+            let bookmark = Some((record.begins, record.offset, zxid));
+            scan.is_own = scan.evidence.seams.has_file(record.begins);
             if zxid <= start.last {
-                self.bookmark = Some((record.begins, record.offset, zxid));
-                is_own = evidence.seams.has_file(record.begins);
-                if zxid == start.last {
-                    if start.fingerprint.is_some_and(|it| it != fingerprint(record.payload)) {
-                        return Ok(Tail::Diverged);
-                    }
-                    (has_end, batch.matched) = (true, start.fingerprint.is_some());
-                    batch.end.fingerprint = Some(fingerprint(record.payload));
+                self.bookmark = bookmark;
+                if zxid == start.last && !scan.match_end(&record) {
+                    return Ok(Tail::Diverged);
                 }
                 continue;
             }
-            let follows = end.through < zxid
-                && (zxid.is_next(end.last)
-                    || zxid.is_next(end.through)
-                    || zxid.may_follow(end.last)
-                        && match evidence.seams.seam(end.last, zxid, record.begins, record.before) {
-                            Seam::Proven => true,
-                            Seam::Torn(_) => false,
-                            Seam::Unknown => {
-                                has_end && evidence.never_had_snapshot(end.through, zxid)
-                            }
-                        });
-            if !follows {
-                return Ok(stop(batch));
+            if !scan.is_continued_by(&record) {
+                return Ok(scan.finish_at_gap());
             }
             if committed < zxid {
                 if committed.counter() == 0 {
-                    batch.end.through = end.through.max(committed);
+                    scan.extend_to_committed();
                 }
-                return Ok(Tail::Continues(batch));
+                break;
             }
-            is_own = evidence.seams.has_file(record.begins);
-            if !is_own && !self.is_committed(disk, zxid, committed, &evidence)? {
-                return Ok(stop(batch));
+            if !scan.is_own && !self.is_committed(disk, zxid, committed, &scan.evidence)? {
+                return Ok(scan.finish_at_gap());
             }
-            if batch.log.is_empty() {
-                batch.log.extend_from_slice(&HEADER);
-                batch.first = zxid;
-            }
-            put_record(&mut batch.log, record.payload);
-            let time_ms = TxnHeader::from_bytes(record.payload).map_or(0, |it| it.time_ms);
-            batch.latest_ms = batch.latest_ms.max(time_ms);
-            let fingerprint = Some(fingerprint(record.payload));
-            batch.end = End { last: zxid, fingerprint, through: zxid };
-            self.bookmark = Some((record.begins, record.offset, zxid));
-            has_end = true;
-            if batch.log.len() >= max_bytes {
-                return Ok(Tail::Continues(batch));
+            scan.push(&record);
+            self.bookmark = bookmark;
+            if scan.batch.log.len() >= max_bytes {
+                break;
             }
         }
-        // The log ends before `committed`. It lags, an epoch has just begun, a snapshot has
-        // replaced the history, or the disk has lost the end of the log.
-        let through = batch.end.through;
-        let is_whole = durable <= through || !is_own && evidence.seams == Seams::default();
-        let begins_epoch = committed.counter() == 0 && has_end && is_whole;
-        if evidence.has_snapshot(through, committed) && !(begins_epoch && is_own) {
-            return Ok(stop(batch));
-        }
-        if begins_epoch {
-            batch.end.through = through.max(committed);
-        }
-        Ok(Tail::Continues(batch))
+        Ok(Tail::Continues(scan.batch))
     }
 
     /// Whether the record `zxid` in a log of Apache ZooKeeper is certain to be committed.
@@ -236,6 +181,98 @@ impl LogTail {
         let is_intact = evidence.never_had_snapshot(last, Zxid(next.0 - 1));
         self.intact_epoch = is_intact.then_some(zxid.epoch());
         Ok(is_intact)
+    }
+}
+
+/// One pass over the log, which collects a batch.
+struct Scan {
+    evidence: Evidence,
+    committed: Zxid,
+    /// How far the log must reach. It is read before the records, because the log grows meanwhile.
+    durable: Zxid,
+    batch: Batch,
+    /// Whether the local history is known to have the state at the end of the batch.
+    has_end: bool,
+    /// Whether Oxkeeper wrote the last record. It removes its logs when they become obsolete.
+    is_own: bool,
+}
+
+impl Scan {
+    fn new<D: Disk>(disk: &D, end: End, committed: Zxid) -> Result<Scan, Error> {
+        let snapshots = snapshot_files(disk)?.into_iter().map(|(zxid, _)| zxid).collect();
+        let evidence = Evidence { seams: Seams::read_current(disk)?, snapshots };
+        let durable = match acknowledged::read(disk)? {
+            Found::Mark(mark) => mark.zxid,
+            Found::Missing | Found::Damaged => Zxid::ZERO,
+        };
+        let batch = Batch { log: Vec::new(), first: end.last, latest_ms: 0, end, matched: false };
+        let has_end = evidence.has_snapshot(Zxid(end.last.0 - 1), end.through);
+        Ok(Scan { evidence, committed, durable, batch, has_end, is_own: false })
+    }
+
+    /// Whether the batch reaches `committed`, and the log has confirmed or continued the range.
+    fn is_complete(&self) -> bool {
+        let Batch { end, matched, log, .. } = &self.batch;
+        self.committed <= end.through && (*matched || !log.is_empty())
+    }
+
+    /// Compares the range's last transaction with its local record. Returns false if they differ.
+    fn match_end(&mut self, record: &LogRecord<'_>) -> bool {
+        let local = fingerprint(record.payload);
+        let uploaded = self.batch.end.fingerprint.replace(local);
+        (self.has_end, self.batch.matched) = (true, uploaded.is_some());
+        uploaded.is_none_or(|uploaded| uploaded == local)
+    }
+
+    /// Whether `record` is certain to be the next transaction after the batch.
+    fn is_continued_by(&self, record: &LogRecord<'_>) -> bool {
+        let (end, evidence, zxid) = (self.batch.end, &self.evidence, record.zxid);
+        let follows_last = match evidence.seams.continuity(end.last, record) {
+            Continuity::Proven => true,
+            Continuity::Unproven => self.has_end && evidence.never_had_snapshot(end.through, zxid),
+            Continuity::Gap(_) => false,
+        };
+        end.through < zxid && (follows_last || zxid.is_next(end.through))
+    }
+
+    fn push(&mut self, record: &LogRecord<'_>) {
+        let (batch, zxid) = (&mut self.batch, record.zxid);
+        if batch.log.is_empty() {
+            batch.log.extend_from_slice(&HEADER);
+            batch.first = zxid;
+        }
+        put_record(&mut batch.log, record.payload);
+        let time_ms = TxnHeader::from_bytes(record.payload).map_or(0, |it| it.time_ms);
+        batch.latest_ms = batch.latest_ms.max(time_ms);
+        let fingerprint = Some(fingerprint(record.payload));
+        batch.end = End { last: zxid, fingerprint, through: zxid };
+        self.has_end = true;
+    }
+
+    /// Notes that no transaction lies between the batch and `committed`, which begins an epoch.
+    fn extend_to_committed(&mut self) {
+        self.batch.end.through = self.batch.end.through.max(self.committed);
+    }
+
+    /// Returns the transactions before a gap, if there are any. The next read reports the gap.
+    fn finish_at_gap(self) -> Tail {
+        if self.batch.log.is_empty() { Tail::Gap } else { Tail::Continues(self.batch) }
+    }
+
+    /// Handles a log that ends before `committed`. It lags, an epoch has just begun, a snapshot
+    /// has replaced the history, or the disk has lost the end of the log.
+    fn finish_at_end_of_log(mut self) -> Tail {
+        let through = self.batch.end.through;
+        let only_apache_logs = self.evidence.seams == Seams::default();
+        let is_whole = self.durable <= through || only_apache_logs;
+        let begins_epoch = self.committed.counter() == 0 && self.has_end && is_whole;
+        if self.evidence.has_snapshot(through, self.committed) && !(begins_epoch && self.is_own) {
+            return self.finish_at_gap();
+        }
+        if begins_epoch {
+            self.extend_to_committed();
+        }
+        Tail::Continues(self.batch)
     }
 }
 
