@@ -13,7 +13,8 @@ use crate::log_file::DEFAULT_RECORD_LIMIT;
 use crate::log_reader::LogReader;
 use crate::lost_tail::EndOfHistory;
 use crate::names;
-use crate::replay::Replay;
+use crate::read_only_disk::ReadOnlyDisk;
+use crate::replay::{Replay, Until};
 use crate::seams::Seams;
 use crate::snapshot_reader::{SnapshotInfo, looks_valid, read_snapshot, snapshot_files};
 
@@ -118,16 +119,8 @@ pub fn load<D: Disk, T: Database>(
     let mut warnings = Vec::new();
     let epoch = current_epoch(disk)?.unwrap_or(0);
     let mut base = find_base(disk, options, epoch, initialize, &mut make, &mut warnings)?;
-    let Known { mark, seams } = Known::read(disk, epoch, &mut warnings)?;
-
-    let skipped = base.skipped.iter().map(|skip| skip.zxid).collect();
-    let mut replay = Replay::new(options, &seams, base.zxid, skipped);
-    let from = Zxid(base.zxid.0.saturating_add(1));
-    let mut reader = LogReader::new(disk.clone(), from, options.record_limit)?;
-    let replayed = replay.run(disk, &mut reader, &mut base.database);
-    base.is_bridged(&replay, replayed)?;
-    warnings.append(&mut replay.warnings);
-    let end = EndOfHistory { disk, options, reader: &reader, mark, epoch, last: replay.last };
+    let mut unbounded = Until::new(Zxid(i64::MAX));
+    let (mut replay, end) = base.replay(disk, options, epoch, &mut unbounded, &mut warnings)?;
     let lost_tail = end.settle(&mut warnings)?;
     Ok(Loaded {
         database: base.database,
@@ -140,6 +133,27 @@ pub fn load<D: Disk, T: Database>(
         replayed: replay.replayed,
         warnings,
     })
+}
+
+/// Loads the file `snapshot` into `database`, and replays the log up to `until` with the same
+/// checks as [`load`]. The log must lead past the `skipped` snapshots, which are newest first.
+pub fn load_until(
+    disk: &ReadOnlyDisk,
+    options: &LoadOptions,
+    snapshot: &str,
+    skipped: &[String],
+    until: &mut Until,
+    database: impl Database,
+) -> Result<(), StorageError> {
+    let epoch = current_epoch(disk)?.unwrap_or(0);
+    let skipped = skipped.iter().filter_map(|name| {
+        let (zxid, path) = (names::snapshot_zxid(name)?, disk.path(Place::Snapshots, name));
+        Some(Skipped { zxid, path, why: "it was skipped".to_owned(), tried: false })
+    });
+    let mut base = try_snapshot(disk, options, snapshot, database)?;
+    base.skipped = skipped.collect();
+    let (replay, end) = base.replay(disk, options, epoch, until, &mut Vec::new())?;
+    if replay.stopped { Ok(()) } else { end.check() }
 }
 
 /// What this server noted about its log, if that still holds.
@@ -262,7 +276,28 @@ struct Base<T> {
     skipped: Vec<Skipped>,
 }
 
-impl<T> Base<T> {
+impl<T: Database> Base<T> {
+    /// Applies the log to the database. The caller must still check the end of the history.
+    fn replay<'a, D: Disk>(
+        &mut self,
+        disk: &'a D,
+        options: &'a LoadOptions,
+        epoch: Epoch,
+        until: &mut Until,
+        warnings: &mut Vec<String>,
+    ) -> Result<(Replay<'a>, EndOfHistory<'a, D>), StorageError> {
+        let Known { mark, seams } = Known::read(disk, epoch, warnings)?;
+        let skipped = self.skipped.iter().map(|skip| skip.zxid).collect();
+        let mut replay = Replay::new(options, seams, self.zxid, skipped);
+        let from = Zxid(self.zxid.0.saturating_add(1));
+        let mut reader = LogReader::new(disk.clone(), from, options.record_limit)?;
+        let replayed = replay.run(disk, &mut reader, &mut self.database, until);
+        self.is_bridged(&replay, replayed)?;
+        warnings.append(&mut replay.warnings);
+        let end = EndOfHistory { disk, options, reader, mark, epoch, last: replay.last };
+        Ok((replay, end))
+    }
+
     /// After the replay: the log has led past every newer snapshot, and nothing is missing before it.
     fn is_bridged(
         &self,
@@ -275,7 +310,7 @@ impl<T> Base<T> {
             (Err(StorageError::Hole { previous, found, .. }), _) if *previous < newest.zxid => {
                 (*previous, Some(*found))
             }
-            (Ok(()), _) if replay.last < newest.zxid => (replay.last, None),
+            (Ok(()), _) if !replay.stopped && replay.last < newest.zxid => (replay.last, None),
             _ => return replayed,
         };
         Err(StorageError::Unbridged {
@@ -297,19 +332,15 @@ fn find_base<D: Disk, T: Database>(
     make: &mut impl FnMut() -> T,
     warnings: &mut Vec<String>,
 ) -> Result<Base<T>, StorageError> {
-    if let Some((database, info)) = finish_adoption(disk, options, epoch, make, warnings)? {
-        let zxid = info.zxid;
-        let snapshot = Some(info);
-        return Ok(Base { database, snapshot, zxid, needs_snapshot: false, skipped: Vec::new() });
+    if let Some(base) = finish_adoption(disk, options, epoch, make, warnings)? {
+        return Ok(base);
     }
     let mut skipped = Vec::new();
     let found = newest_snapshot(disk, options, make, &mut skipped)?;
     let skips = skipped.iter().map(|skip| format!("Skipped a snapshot: {}.", skip.why));
     warnings.extend(skips);
-    if let Some((database, info)) = found {
-        let zxid = info.zxid;
-        let snapshot = Some(info);
-        return Ok(Base { database, snapshot, zxid, needs_snapshot: false, skipped });
+    if let Some(base) = found {
+        return Ok(Base { skipped, ..base });
     }
     if skipped.iter().any(|skip| skip.tried) {
         let problems = skipped.into_iter().filter(|skip| skip.tried).map(|skip| skip.why).collect();
@@ -333,9 +364,9 @@ fn finish_adoption<D: Disk, T: Database>(
     epoch: Epoch,
     make: &mut impl FnMut() -> T,
     warnings: &mut Vec<String>,
-) -> Result<Option<(T, SnapshotInfo)>, StorageError> {
+) -> Result<Option<Base<T>>, StorageError> {
     let Some(adoption) = Adoption::interrupted(disk)? else { return Ok(None) };
-    match try_snapshot(disk, options, &adoption.snapshot, make) {
+    match try_snapshot(disk, options, &adoption.snapshot, make()) {
         Ok(loaded) => {
             MarkWriter::open(disk, adoption.zxid, epoch)?.set(adoption.zxid, epoch)?;
             adoption.finish(disk)?;
@@ -360,7 +391,7 @@ fn newest_snapshot<D: Disk, T: Database>(
     options: &LoadOptions,
     make: &mut impl FnMut() -> T,
     skipped: &mut Vec<Skipped>,
-) -> Result<Option<(T, SnapshotInfo)>, StorageError> {
+) -> Result<Option<Base<T>>, StorageError> {
     let mut tried = 0;
     for (zxid, name) in snapshot_files(disk)? {
         let path = disk.path(Place::Snapshots, &name);
@@ -373,7 +404,7 @@ fn newest_snapshot<D: Disk, T: Database>(
             break;
         }
         tried += 1;
-        match try_snapshot(disk, options, &name, make) {
+        match try_snapshot(disk, options, &name, make()) {
             Ok(loaded) => return Ok(Some(loaded)),
             Err(error) if is_damage(&error) => {
                 skipped.push(Skipped { zxid, path, why: error.to_string(), tried: true });
@@ -398,18 +429,16 @@ fn try_snapshot<D: Disk, T: Database>(
     disk: &D,
     options: &LoadOptions,
     name: &str,
-    make: &mut impl FnMut() -> T,
-) -> Result<(T, SnapshotInfo), StorageError> {
-    let mut database = make();
+    mut database: T,
+) -> Result<Base<T>, StorageError> {
     let info = read_snapshot(disk, name, &mut database, options.record_limit)?;
-    match database.snapshot_loaded(info.zxid, info.digest) {
-        Ok(()) => Ok((database, info)),
-        Err(reason) => Err(StorageError::Snapshot {
-            file: disk.path(Place::Snapshots, name),
-            offset: info.len,
-            problem: SnapshotProblem::State(reason),
-        }),
-    }
+    database.snapshot_loaded(info.zxid, info.digest).map_err(|reason| StorageError::Snapshot {
+        file: disk.path(Place::Snapshots, name),
+        offset: info.len,
+        problem: SnapshotProblem::State(reason),
+    })?;
+    let (zxid, snapshot) = (info.zxid, Some(info));
+    Ok(Base { database, snapshot, zxid, needs_snapshot: false, skipped: Vec::new() })
 }
 
 /// The zxid at which a history without a snapshot starts.

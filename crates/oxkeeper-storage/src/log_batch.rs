@@ -1,5 +1,6 @@
 //! Records copied out of the log, some hundred at a time: a long log is read on one thread and applied on another.
 
+use std::ops::ControlFlow;
 use std::sync::mpsc::sync_channel;
 
 use oxkeeper_proto::Zxid;
@@ -108,12 +109,11 @@ impl Batch {
 /// Gives all that `reader` has to `apply`, in order, up to the first error of either.
 pub(crate) fn for_each_batch<D: Disk>(
     reader: &mut LogReader<D>,
-    mut apply: impl FnMut(Batch) -> Result<(), StorageError>,
+    mut apply: impl FnMut(Batch) -> Result<ControlFlow<()>, StorageError>,
 ) -> Result<(), StorageError> {
     let mut apply = |mut batch: Batch| {
         let (error, last) = (batch.error.take(), batch.is_last());
-        apply(batch)?;
-        error.map_or(Ok(last), Err)
+        if apply(batch)?.is_break() { Ok(true) } else { error.map_or(Ok(last), Err) }
     };
     for _ in 0..ALONE {
         if apply(Batch::read(reader))? {
@@ -132,6 +132,11 @@ pub(crate) fn for_each_batch<D: Disk>(
                 }
             }
         });
-        batches.into_iter().try_for_each(|batch| apply(batch).map(|_| ()))
+        for batch in batches {
+            if apply(batch)? {
+                break;
+            }
+        }
+        Ok(())
     })
 }

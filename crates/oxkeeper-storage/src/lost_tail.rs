@@ -52,7 +52,7 @@ impl fmt::Display for LostTail {
 pub(crate) struct EndOfHistory<'a, D: Disk> {
     pub disk: &'a D,
     pub options: &'a LoadOptions,
-    pub reader: &'a LogReader<D>,
+    pub reader: LogReader<D>,
     /// The mark, unless another program has used the directory since.
     pub mark: Option<Mark>,
     /// currentEpoch.
@@ -65,13 +65,7 @@ impl<D: Disk> EndOfHistory<'_, D> {
     /// Owns the end, if nothing that was acknowledged is missing. Else refuses, or sets the damaged
     /// end aside and returns the last zxid that is lost, as `options` say.
     pub fn settle(&self, warnings: &mut Vec<String>) -> Result<Option<Zxid>, StorageError> {
-        let behind = match self.reader.newest_end() {
-            None => None,
-            Some((name, end)) => {
-                let limit = self.options.record_limit;
-                tail::look_behind(self.disk, name, *end, self.last, limit)?
-            }
-        };
+        let behind = self.look_behind()?;
         let lost = self.lost_to(behind.as_ref());
         if let Some(to) = lost {
             self.go_on_without(to, behind.as_ref(), warnings)?;
@@ -80,6 +74,19 @@ impl<D: Disk> EndOfHistory<'_, D> {
         self.own(behind.is_some() && lost.is_none())?;
         self.remove_empty_newest(warnings)?;
         Ok(lost.filter(|_| self.options.on_lost_tail == OnLostTail::Report))
+    }
+
+    /// Fails if transactions are missing from the end of the log. Changes no file.
+    pub fn check(&self) -> Result<(), StorageError> {
+        let behind = self.look_behind()?;
+        let Some(to) = self.lost_to(behind.as_ref()) else { return Ok(()) };
+        Err(StorageError::LostTail(self.describe(to, behind.as_ref())))
+    }
+
+    fn look_behind(&self) -> Result<Option<Behind>, StorageError> {
+        let Some((name, end)) = self.reader.newest_end() else { return Ok(None) };
+        let file = self.disk.open(Place::Logs, name)?;
+        tail::look_behind_in(file, *end, self.last, self.options.record_limit)
     }
 
     /// The last zxid that was there, if it is above the last one that is.

@@ -13,28 +13,47 @@ use crate::error::StorageError;
 use crate::real_disk::{RealDisk, RealFile};
 
 /// Directories that are read, also those of a server that runs.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct ReadOnlyDisk {
     disk: RealDisk,
     /// What would have another name by now, and under which it is; none: it would be gone.
     names: Arc<Mutex<Names>>,
+    /// If set, these names replace the listing of the log directory.
+    logs: Option<Vec<String>>,
+    listener: Option<ReadListener>,
 }
+
+/// Is called with the length of each read.
+pub type ReadListener = Arc<Mutex<dyn Fn(u64) + Send>>;
 
 type Names = HashMap<(Place, String), Option<String>>;
 
 /// A file of a [`ReadOnlyDisk`].
-#[derive(Debug)]
 pub struct ReadOnlyFile {
     /// None: made here, so that there is nothing in it.
     file: Option<RealFile>,
     path: String,
+    listener: Option<ReadListener>,
 }
 
 impl ReadOnlyDisk {
     /// Opens existing directories: the configured ones, without `version-2`.
     pub fn open(data_dir: &Path, log_dir: &Path) -> Result<Self, StorageError> {
         let disk = RealDisk::open_unlocked(data_dir, log_dir)?;
-        Ok(ReadOnlyDisk { disk, names: Arc::default() })
+        Ok(ReadOnlyDisk { disk, names: Arc::default(), logs: None, listener: None })
+    }
+
+    /// Opens directories of any name, so that files can be read after they were copied out of
+    /// `version-2`. The log directory appears to hold only `logs`.
+    pub fn with_logs(
+        snapshot_dir: &Path,
+        log_dir: &Path,
+        mut logs: Vec<String>,
+        listener: Option<ReadListener>,
+    ) -> Self {
+        logs.sort_unstable();
+        let disk = RealDisk::at(snapshot_dir, log_dir, true);
+        ReadOnlyDisk { disk, names: Arc::default(), logs: Some(logs), listener }
     }
 
     fn names(&self) -> MutexGuard<'_, Names> {
@@ -70,7 +89,10 @@ impl Disk for ReadOnlyDisk {
 
     fn list(&self, place: Place) -> Result<Vec<String>, DiskError> {
         let names = self.names();
-        let mut list = self.disk.list(place)?;
+        let mut list = match &self.logs {
+            Some(logs) if place == Place::Logs => logs.clone(),
+            _ => self.disk.list(place)?,
+        };
         list.retain(|name| !names.contains_key(&self.key(place, name)));
         let (here, _) = self.key(place, "");
         let new = names.iter().filter(|((at, _), real)| *at == here && real.is_some());
@@ -85,7 +107,8 @@ impl Disk for ReadOnlyDisk {
             return Err(DiskError::new("open", self.path(place, name), source));
         };
         let file = self.disk.open(place, &real)?;
-        Ok(ReadOnlyFile { path: file.path().to_owned(), file: Some(file) })
+        let listener = self.listener.clone();
+        Ok(ReadOnlyFile { path: file.path().to_owned(), file: Some(file), listener })
     }
 
     fn open_for_write(&self, place: Place, name: &str) -> Result<ReadOnlyFile, DiskError> {
@@ -94,7 +117,7 @@ impl Disk for ReadOnlyDisk {
 
     fn create(&self, place: Place, name: &str) -> Result<ReadOnlyFile, DiskError> {
         self.name(place, name, None);
-        Ok(ReadOnlyFile { path: self.path(place, name), file: None })
+        Ok(ReadOnlyFile { path: self.path(place, name), file: None, listener: None })
     }
 
     fn rename(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
@@ -128,7 +151,11 @@ impl DiskFile for ReadOnlyFile {
     }
 
     fn read_at(&self, buf: &mut [u8], offset: u64) -> Result<usize, DiskError> {
-        self.file.as_ref().map_or(Ok(0), |file| file.read_at(buf, offset))
+        let len = self.file.as_ref().map_or(Ok(0), |file| file.read_at(buf, offset))?;
+        if let Some(listener) = &self.listener {
+            listener.lock().unwrap_or_else(PoisonError::into_inner)(len as u64);
+        }
+        Ok(len)
     }
 
     fn write_at(&self, _: &[u8], _: u64) -> Result<(), DiskError> {
@@ -163,7 +190,7 @@ mod tests {
         disk.remove(Place::Logs, "b").unwrap();
         disk.create(Place::Logs, "new").unwrap().write_at(b"x", 0).unwrap();
         assert_eq!(disk.list(Place::Snapshots).unwrap(), ["c"]);
-        assert!(disk.open(Place::Logs, "a").unwrap_err().is_not_found());
+        assert!(disk.open(Place::Logs, "a").is_err_and(|error| error.is_not_found()));
         let mut bytes = [0; 4];
         assert_eq!(disk.open(Place::Logs, "c").unwrap().read_at(&mut bytes, 0).unwrap(), 1);
         assert_eq!(bytes[0], b'a');

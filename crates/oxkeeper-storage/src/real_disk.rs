@@ -68,6 +68,19 @@ impl RealDisk {
         Self::with_locks(data_dir, log_dir, false)
     }
 
+    /// Uses exactly these directories, without `version-2`, checks or locks.
+    pub(crate) fn at(snapshots: &Path, logs: &Path, syncs_directories: bool) -> Self {
+        RealDisk(Arc::new(Directories {
+            snapshots: snapshots.to_owned(),
+            logs: logs.to_owned(),
+            log_parent: logs.to_owned(),
+            one_directory: snapshots == logs,
+            syncs_directories,
+            _locks: Vec::new(),
+            unlinking: Mutex::default(),
+        }))
+    }
+
     fn with_locks(data_dir: &Path, log_dir: &Path, lock: bool) -> Result<Self, StorageError> {
         let (snapshots, logs) = (data_dir.join(VERSION), log_dir.join(VERSION));
         let one_directory = match (snapshots.canonicalize(), logs.canonicalize()) {

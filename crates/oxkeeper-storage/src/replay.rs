@@ -5,10 +5,11 @@
 //! anything the record is taken, as Apache takes it, and remembered as unproven.
 
 use std::collections::VecDeque;
+use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use oxkeeper_proto::snapshot::{Database, DigestCheck};
-use oxkeeper_proto::txn::Payload;
+use oxkeeper_proto::txn::{Payload, TxnHeader};
 use oxkeeper_proto::{DecodeError, Zxid};
 
 use crate::disk::Disk;
@@ -21,6 +22,40 @@ use crate::tail;
 
 /// Transactions that the database learns of before the first of them is applied.
 const AT_ONCE: usize = 64;
+/// The number of transactions after a change of epoch in which a bounded replay looks for a digest.
+const PROOF_TRANSACTIONS: u8 = 2;
+
+/// The bound of [`load_until`](crate::load::load_until), and what the replay found beyond it.
+#[derive(Debug)]
+pub struct Until {
+    zxid: Zxid,
+    /// Whether the database is at exactly `zxid`.
+    is_reached: bool,
+    /// The first transaction after the bound.
+    pub next: Option<TxnHeader>,
+    /// The number of transactions after the bound that were applied. If the bound lies between two
+    /// epochs, only digests of the new one can show that the end of the old one is not missing.
+    pub overshot: u8,
+}
+
+impl Until {
+    /// Ends a replay after the transaction `zxid`.
+    pub fn new(zxid: Zxid) -> Until {
+        Until { zxid, is_reached: false, next: None, overshot: 0 }
+    }
+
+    /// Notes the next transaction, and returns whether the replay ends without applying it.
+    fn stops_at(&mut self, header: TxnHeader) -> bool {
+        if header.zxid <= self.zxid.0 {
+            self.is_reached = header.zxid == self.zxid.0;
+            return false;
+        }
+        self.next.get_or_insert(header);
+        let stops = self.is_reached || self.overshot == PROOF_TRANSACTIONS;
+        self.overshot += u8::from(!stops);
+        stops
+    }
+}
 
 /// A seam at which transactions may be missing.
 #[derive(Clone, Copy, Debug)]
@@ -34,11 +69,13 @@ pub(crate) struct Unproven {
 /// What a replay has come to.
 pub(crate) struct Replay<'a> {
     options: &'a LoadOptions,
-    seams: &'a Seams,
+    seams: Seams,
     /// What newer snapshots are known to hold, though they cannot be read.
     snapshots: Vec<Zxid>,
     /// Last zxid of the history so far.
     pub last: Zxid,
+    /// Whether the replay has stopped at its bound, before the end of the log.
+    pub stopped: bool,
     /// Transactions applied.
     pub replayed: u64,
     /// From here to `last` every transaction is in the log, for sure.
@@ -57,17 +94,13 @@ pub(crate) struct Replay<'a> {
 
 impl<'a> Replay<'a> {
     /// Stands at `last`, the zxid of the snapshot; `snapshots` are newer ones that were passed over.
-    pub fn new(
-        options: &'a LoadOptions,
-        seams: &'a Seams,
-        last: Zxid,
-        snapshots: Vec<Zxid>,
-    ) -> Self {
+    pub fn new(options: &'a LoadOptions, seams: Seams, last: Zxid, snapshots: Vec<Zxid>) -> Self {
         Replay {
             options,
             seams,
             snapshots,
             last,
+            stopped: false,
             replayed: 0,
             contiguous_from: last,
             unproven: None,
@@ -85,18 +118,23 @@ impl<'a> Replay<'a> {
         disk: &D,
         reader: &mut LogReader<D>,
         database: &mut impl Database,
+        until: &mut Until,
     ) -> Result<(), StorageError> {
         self.digests_agree = database.began_empty();
+        until.is_reached = self.last == until.zxid;
         for_each_batch(reader, |batch| {
             let mut payloads = Vec::with_capacity(AT_ONCE);
             for first in (0..batch.len()).step_by(AT_ONCE) {
                 payloads.clear();
                 let records = batch.records(first).take(AT_ONCE);
                 payloads.extend(records.map(|record| Payload::decode(record.payload)));
-                self.apply_some(disk, (&batch, first), &payloads, database)?;
+                self.apply_some(disk, (&batch, first), &payloads, database, until)?;
+                if self.stopped {
+                    return Ok(ControlFlow::Break(()));
+                }
             }
             self.remember(batch);
-            Ok(())
+            Ok(ControlFlow::Continue(()))
         })
     }
 
@@ -107,6 +145,7 @@ impl<'a> Replay<'a> {
         (batch, first): (&Batch, usize),
         payloads: &[Result<Payload<'_>, DecodeError>],
         database: &mut impl Database,
+        until: &mut Until,
     ) -> Result<(), StorageError> {
         database.expect(&mut payloads.iter().flatten());
         for ((payload, record), number) in payloads.iter().zip(batch.records(first)).zip(first..) {
@@ -116,6 +155,10 @@ impl<'a> Replay<'a> {
                 Continuity::Unproven => false,
                 Continuity::Gap(known) => return Err(hole(record, self.last, known)),
             };
+            if payload.as_ref().is_ok_and(|payload| until.stops_at(payload.header)) {
+                self.stopped = true;
+                break;
+            }
             let digest = self.apply(record, payload, database)?;
             if !is_proven && !self.cross(disk, record, digest)? {
                 self.recent.clear();

@@ -23,7 +23,7 @@ const fn rules(name: &'static str) -> Test {
 
 /// An older snapshot is taken wherever the log ends.
 const NO_BRIDGE: Edit =
-    edit(LOAD, "    base.is_bridged(&replay, replayed)?;\n", "    replayed?;\n");
+    edit(LOAD, "    self.is_bridged(&replay, replayed)?;\n", "    replayed?;\n");
 
 pub const MUTATIONS: &[Mutation] = &[
     Mutation {

@@ -7,9 +7,9 @@ use std::time::UNIX_EPOCH;
 use oxkeeper_proto::txn::TxnHeader;
 use oxkeeper_proto::{Decode, Zxid};
 use oxkeeper_storage::log_file::{LogFile, Step};
-use oxkeeper_storage::{LogReader, StorageError};
+use oxkeeper_storage::read_only_disk::ReadListener;
+use oxkeeper_storage::{LogReader, ReadOnlyDisk, StorageError};
 
-use super::disk::Selection;
 use crate::files::{Kind, directory_of, in_directory};
 use crate::progress::{NoProgress, Progress, TrackedFile};
 use crate::{Error, MAX_RECORD_BYTES};
@@ -101,7 +101,7 @@ impl Files {
     /// The first transaction in the logs that is later than `zxid`.
     pub(super) fn first_after(&self, zxid: Zxid) -> Result<Option<TxnHeader>, StorageError> {
         let from = Zxid(zxid.0.saturating_add(1));
-        let mut reader = LogReader::new(self.select(zxid), from, MAX_RECORD_BYTES)?;
+        let mut reader = LogReader::new(self.select(zxid, None), from, MAX_RECORD_BYTES)?;
         Ok(reader.next_record()?.and_then(|record| TxnHeader::from_bytes(record.payload).ok()))
     }
 
@@ -111,16 +111,12 @@ impl Files {
         &self.logs[begun.saturating_sub(1)..]
     }
 
-    /// Selects the logs after `zxid`, and no snapshot.
-    pub(super) fn select(&self, zxid: Zxid) -> Selection {
+    /// Opens the directories with only the logs after `zxid`.
+    pub(super) fn select(&self, zxid: Zxid, listener: Option<ReadListener>) -> ReadOnlyDisk {
         let snapshot_dir = directory_of(self.newest_snapshot());
         let log_dir = self.logs.first().map_or(snapshot_dir, |(_, log)| directory_of(log));
-        Selection {
-            snapshot_dir: snapshot_dir.to_owned(),
-            log_dir: log_dir.to_owned(),
-            logs: self.logs_after(zxid).iter().map(|(_, path)| file_name(path)).collect(),
-            ..Selection::default()
-        }
+        let logs = self.logs_after(zxid).iter().map(|(_, path)| file_name(path)).collect();
+        ReadOnlyDisk::with_logs(snapshot_dir, log_dir, logs, listener)
     }
 
     /// Passes the header of each transaction in all logs to `visit`, once and in order. Damage

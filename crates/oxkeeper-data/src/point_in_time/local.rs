@@ -5,11 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
 use oxkeeper_proto::Zxid;
-use oxkeeper_storage::StorageError;
 use oxkeeper_storage::error::LogProblem;
 use oxkeeper_storage::snapshot_reader::looks_valid;
+use oxkeeper_storage::{ReadOnlyDisk, StorageError};
 
-use super::disk::Selection;
 use super::files::{Files, file_name, is_older_than};
 use super::replay::{Replay, SnapshotEnd};
 use super::{Position, ReadError, TreeAt, Until};
@@ -126,16 +125,16 @@ fn locate(
 impl Search<'_> {
     /// Replays from the snapshot `path`, which is named after `zxid`.
     fn attempt(&mut self, zxid: Zxid, path: &Path) -> Result<Attempt, ReadError> {
-        let selection = self.select(zxid, path);
-        if !looks_valid(&selection, &file_name(path)).map_err(Error::from)? {
+        let (disk, name) = (self.select(zxid, path), file_name(path));
+        if !looks_valid(&disk, &name).map_err(Error::from)? {
             self.damage.push(format!("{} is truncated, unfinished or no snapshot", path.display()));
             return Ok(Attempt::Unusable);
         }
-        let (mut replay, error) = Replay::run(&selection, self.bound);
+        let (mut replay, error) = Replay::run(&disk, &name, &self.skipped, self.bound);
         match (replay.snapshot_end, error) {
             (Some(end), _) if self.bound < end => return Ok(Attempt::Unusable),
-            (_, Some(StorageError::AllSnapshotsBad { problems, .. })) => {
-                self.damage.extend(problems);
+            (_, Some(error @ StorageError::Snapshot { .. })) => {
+                self.damage.push(error.to_string());
                 return Ok(Attempt::Unusable);
             }
             (_, Some(error)) if !self.is_harmless(&replay, &error) => {
@@ -163,16 +162,12 @@ impl Search<'_> {
         Ok(self.judge(replay, zxid, path))
     }
 
-    fn select(&self, zxid: Zxid, snapshot: &Path) -> Selection {
+    fn select(&self, zxid: Zxid, snapshot: &Path) -> ReadOnlyDisk {
         let logs = self.files.logs_after(zxid).iter().filter(|(first, _)| *first <= self.bound);
         let paths = logs.map(|(_, path)| path.as_path()).chain([snapshot]);
         let len = paths.filter_map(|path| Some(path.metadata().ok()?.len())).sum();
-        Selection {
-            snapshot: Some(file_name(snapshot)),
-            skipped: self.skipped.clone(),
-            listener: Some(Arc::new(Mutex::new(counter(self.progress, &self.files.source, len)))),
-            ..self.files.select(zxid)
-        }
+        let listener = counter(self.progress, &self.files.source, len);
+        self.files.select(zxid, Some(Arc::new(Mutex::new(listener))))
     }
 
     /// Whether `error` leaves the tree at the point intact.

@@ -3,7 +3,6 @@
 //! Every command that needs such a tree calls [`read`], whether the history is in a data directory
 //! or in a backup.
 
-mod disk;
 mod files;
 mod local;
 mod replay;

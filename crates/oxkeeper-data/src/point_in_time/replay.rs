@@ -1,7 +1,7 @@
 //! Replays one snapshot and the logs after it up to a zxid.
 //!
 //! The server's own loader does the work, so that a hole in the logs is found by the same rules
-//! as in a start. The replay is stopped by refusing the first transaction after the point.
+//! as in a start.
 
 use std::path::Path;
 
@@ -9,17 +9,14 @@ use oxkeeper_proto::snapshot::{Database, DigestCheck, NodeRecord, SnapshotDigest
 use oxkeeper_proto::txn::{DIGEST_VERSION, Payload};
 use oxkeeper_proto::{Acl, Zxid};
 use oxkeeper_state::StateDatabase;
-use oxkeeper_storage::{LoadOptions, StorageError};
+use oxkeeper_storage::{LoadOptions, ReadOnlyDisk, StorageError, Until, load_until};
 
 use super::Position;
-use super::disk::Selection;
 use crate::progress::NoProgress;
 use crate::{MAX_RECORD_BYTES, snapshot};
 
 /// The mzxid of this znode is the version of the configuration, which is no transaction's zxid.
 const CONFIG: &str = "/zookeeper/config";
-/// The number of transactions after a change of epoch in which the loader looks for a digest.
-const PROOF_TRANSACTIONS: u8 = 2;
 
 /// Finds the last transaction whose effects may be in a snapshot.
 #[derive(Default)]
@@ -79,17 +76,20 @@ pub(super) struct Replay {
     pub last: Position,
     /// The transaction at which the replay was stopped.
     pub next: Option<Position>,
-    /// The number of transactions after the bound that were applied. If a new epoch follows the
-    /// bound, only its digests can show that the end of the old one is not missing.
+    /// The number of transactions after the bound that were applied. See [`Until::overshot`].
     pub overshot: u8,
     pub transactions: u64,
     pub digests_compared: u64,
 }
 
 impl Replay {
-    /// Loads the snapshot of `selection`, and applies its logs up to `bound`. The error is `None`
-    /// if the replay has reached the end of the logs, and may be about a part after the bound.
-    pub fn run(selection: &Selection, bound: Zxid) -> (Replay, Option<StorageError>) {
+    /// Loads `snapshot`, and applies the logs up to `bound`. An error may be about a later part.
+    pub fn run(
+        disk: &ReadOnlyDisk,
+        snapshot: &str,
+        skipped: &[String],
+        bound: Zxid,
+    ) -> (Replay, Option<StorageError>) {
         let mut replay = Replay {
             database: StateDatabase::with_unknown_settings(),
             bound,
@@ -107,9 +107,9 @@ impl Replay {
             recent: 0,
             ..LoadOptions::default()
         };
-        let mut unused = Some(&mut replay);
-        let make = || unused.take().expect("a selection has only one readable snapshot");
-        let error = oxkeeper_storage::load(selection, &options, make).err();
+        let mut until = Until::new(bound);
+        let error = load_until(disk, &options, snapshot, skipped, &mut until, &mut replay).err();
+        (replay.next, replay.overshot) = (until.next.map(Position::of), until.overshot);
         (replay, error)
     }
 }
@@ -159,12 +159,6 @@ impl Database for &mut Replay {
         if position.zxid <= self.bound {
             self.last = position;
             self.transactions += 1;
-        } else {
-            self.next.get_or_insert(position);
-            if self.last.zxid == self.bound || self.overshot == PROOF_TRANSACTIONS {
-                return Err("it is after the requested point".to_owned());
-            }
-            self.overshot += 1;
         }
         let check = self.database.apply(payload, bytes)?;
         self.digests_compared += u64::from(check != DigestCheck::NotCompared);

@@ -4,12 +4,11 @@ use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, ErrorKind};
 use std::path::Path;
-use std::sync::{Arc, Mutex};
 
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
-use super::{Directories, RealDisk};
+use super::RealDisk;
 use crate::disk::{Disk, DiskError, DiskFile, Place};
 
 /// A feature that a volume lacks. The server runs without it.
@@ -80,15 +79,7 @@ pub(super) fn sync_parent(directory: &Path) -> io::Result<()> {
 ///
 /// Returns the first failure that would also stop a server.
 pub fn probe(directory: &Path) -> Result<Vec<Limitation>, DiskError> {
-    let disk = RealDisk(Arc::new(Directories {
-        snapshots: directory.to_owned(),
-        logs: directory.to_owned(),
-        log_parent: directory.to_owned(),
-        one_directory: true,
-        syncs_directories: super::sync_directory(directory)?,
-        _locks: Vec::new(),
-        unlinking: Mutex::default(),
-    }));
+    let disk = RealDisk::at(directory, directory, super::sync_directory(directory)?);
     // A process id would not be unique among containers.
     let unique = RandomState::new().hash_one(0);
     let names = [1, 2].map(|number| format!(".oxkeeper-check-{unique:x}-{number}"));
