@@ -56,12 +56,9 @@ pub mod verify;
 pub use catalog::Catalog;
 pub use error::Error;
 pub use manifest::Manifest;
+pub use oxkeeper_storage::MAX_RECORD_BYTES;
 pub use select::{Point, Until};
 pub use store::{Store, StoreError};
 
 /// The version of the format that this release writes, and the newest one that it reads.
 pub const FORMAT_VERSION: u32 = 1;
-
-/// Maximum length of a transaction, string or buffer, in bytes. It is far above any usual
-/// `jute.maxbuffer`, because readers do not know the server's setting.
-pub const MAX_RECORD_BYTES: usize = 256 << 20;

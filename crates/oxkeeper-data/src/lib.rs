@@ -45,7 +45,4 @@ pub mod text;
 pub mod znode_history;
 
 pub use error::Error;
-
-/// Maximum length of a string or buffer in a file, in bytes. It is far above any usual
-/// `jute.maxbuffer`, because the tools do not know the server's setting.
-pub const MAX_RECORD_BYTES: usize = 256 << 20;
+pub use oxkeeper_storage::MAX_RECORD_BYTES;

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 
 use oxkeeper_proto::Zxid;
 
-use crate::disk::{Disk, DiskError, Place};
+use crate::disk::{Disk, DiskError, Place, ignore_missing};
 use crate::epochs::current_epoch;
 use crate::error::StorageError;
 use crate::log_reader::log_files;
@@ -61,8 +61,9 @@ impl Adoption {
         let mut order_matters = true;
         let mut unsynced = BTreeSet::new();
         for name in &self.removes {
-            let place = place_of(name);
-            remove(disk, place, name)?;
+            let place = names::place_of(name);
+            // A purge may have removed the file already.
+            ignore_missing(disk.remove(place, name))?;
             if order_matters {
                 disk.sync_dir(place)?;
             } else {
@@ -73,7 +74,7 @@ impl Adoption {
             order_matters &= names::log_zxid(name).is_none_or(|first| self.zxid < first);
         }
         unsynced.into_iter().try_for_each(|place| disk.sync_dir(place))?;
-        remove(disk, Place::Logs, SEAMS)?;
+        ignore_missing(disk.remove(Place::Logs, SEAMS))?;
         disk.sync_dir(Place::Logs)?;
         forget(disk)?;
         Ok(())
@@ -116,7 +117,7 @@ impl Adoption {
 
 /// Forgets an adoption.
 pub(crate) fn forget<D: Disk>(disk: &D) -> Result<(), DiskError> {
-    remove(disk, Place::Snapshots, ADOPTING)?;
+    ignore_missing(disk.remove(Place::Snapshots, ADOPTING))?;
     disk.sync_dir(Place::Snapshots)
 }
 
@@ -130,16 +131,4 @@ fn all_but<D: Disk>(disk: &D, kept: &str, zxid: Zxid) -> Result<Vec<String>, Sto
     let newest_logs_first = log_files(disk)?.into_iter().rev();
     let all = snapshots.into_iter().chain(newest_logs_first).chain(older);
     Ok(all.map(|(_, name)| name).collect())
-}
-
-fn place_of(name: &str) -> Place {
-    if names::log_zxid(name).is_some() { Place::Logs } else { Place::Snapshots }
-}
-
-/// Removes a file that a purge may have removed already.
-fn remove<D: Disk>(disk: &D, place: Place, name: &str) -> Result<(), DiskError> {
-    match disk.remove(place, name) {
-        Err(error) if error.is_not_found() => Ok(()),
-        result => result,
-    }
 }

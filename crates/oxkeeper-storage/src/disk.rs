@@ -114,6 +114,25 @@ pub trait Disk: Clone + Send {
     }
 }
 
+/// Syncs the snapshot directory and, if it is a different one, the log directory.
+pub(crate) fn sync_both<D: Disk>(disk: &D) -> Result<(), DiskError> {
+    disk.sync_dir(Place::Snapshots)?;
+    if disk.one_directory() { Ok(()) } else { disk.sync_dir(Place::Logs) }
+}
+
+/// Treats "file not found" as success.
+pub(crate) fn ignore_missing(result: Result<(), DiskError>) -> Result<(), DiskError> {
+    result.or_else(|error| if error.is_not_found() { Ok(()) } else { Err(error) })
+}
+
+/// Removes a file durably, if it exists.
+pub(crate) fn remove_durably<D: Disk>(disk: &D, place: Place, name: &str) -> Result<(), DiskError> {
+    match disk.remove(place, name) {
+        Ok(()) => disk.sync_dir(place),
+        failed => ignore_missing(failed),
+    }
+}
+
 /// Copies a file within a directory. The name is durable after the next [`Disk::sync_dir`].
 pub(crate) fn copy_file<D: Disk>(
     disk: &D,

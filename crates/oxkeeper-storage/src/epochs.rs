@@ -6,7 +6,7 @@ use oxkeeper_proto::{Epoch, Epochs, Zxid};
 
 pub use self::prepared::EpochPreparer;
 use crate::acknowledged;
-use crate::disk::{Disk, DiskFile, Place, read_small, write_atomically};
+use crate::disk::{Disk, DiskFile, Place, ignore_missing, read_small, write_atomically};
 use crate::error::{EpochProblem, StorageError};
 use crate::log_writer::TxnLog;
 
@@ -113,10 +113,7 @@ impl<D: Disk> EpochFiles<D> {
         }
         self.disk.sync_dir(Place::Snapshots)?;
         // The announcement has served.
-        match self.disk.remove(Place::Snapshots, CURRENT_TMP) {
-            Err(error) if !error.is_not_found() => Err(error.into()),
-            _ => Ok(()),
-        }
+        Ok(ignore_missing(self.disk.remove(Place::Snapshots, CURRENT_TMP))?)
     }
 
     /// Writes the epoch whose history is about to be logged beside currentEpoch. A crash before

@@ -19,7 +19,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use oxkeeper_proto::Epoch;
 use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
 
-use crate::disk::{Disk, Place};
+use crate::disk::{Disk, Place, remove_durably};
 use crate::error::StorageError;
 use crate::own_file::{self, Content};
 use crate::real_disk::RealDisk;
@@ -137,11 +137,7 @@ pub fn write_request<D: Disk>(disk: &D, now_ms: i64, above: Epoch) -> Result<(),
 
 /// Removes the file `recover`, durably, if it exists.
 pub fn remove_request<D: Disk>(disk: &D) -> Result<(), StorageError> {
-    match disk.remove(Place::Snapshots, RECOVERY_REQUEST) {
-        Ok(()) => Ok(disk.sync_dir(Place::Snapshots)?),
-        Err(error) if error.is_not_found() => Ok(()),
-        Err(error) => Err(error.into()),
-    }
+    Ok(remove_durably(disk, Place::Snapshots, RECOVERY_REQUEST)?)
 }
 
 /// Requests a recovery from the server of `snapshot_dir` (`<dataDir>/version-2`), which may be

@@ -83,3 +83,7 @@ pub use roll::{Roll, RollPolicy};
 pub use snapshot_reader::{SnapshotDigest, SnapshotInfo, read_snapshot};
 pub use snapshot_writer::{CompleteSnapshot, Sections, SnapshotWriter};
 pub use tail::{Behind, look_behind_in};
+
+/// Maximum length of a transaction, string or buffer, in bytes, for readers that do not know the
+/// server's `jute.maxbuffer`. It is far above any usual setting, and a reader may buffer this much.
+pub const MAX_RECORD_BYTES: usize = 256 << 20;

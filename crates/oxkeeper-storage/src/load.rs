@@ -6,7 +6,7 @@ use oxkeeper_proto::{Epoch, Zxid};
 
 use crate::acknowledged::{self, Found, Mark, MarkWriter};
 use crate::adoption::{self, Adoption};
-use crate::disk::{Disk, DiskFile, Place};
+use crate::disk::{Disk, DiskFile, Place, ignore_missing, remove_durably, sync_both};
 use crate::epochs::current_epoch;
 use crate::error::{SnapshotProblem, StorageError};
 use crate::log_file::DEFAULT_RECORD_LIMIT;
@@ -15,7 +15,7 @@ use crate::lost_tail::EndOfHistory;
 use crate::names;
 use crate::read_only_disk::ReadOnlyDisk;
 use crate::replay::{Replay, Until};
-use crate::seams::Seams;
+use crate::seams::{SEAMS, Seams};
 use crate::snapshot_reader::{SnapshotInfo, looks_valid, read_snapshot, snapshot_files};
 
 /// Most snapshots that are tried, newest first.
@@ -115,7 +115,9 @@ pub fn load<D: Disk, T: Database>(
     check_directories(disk)?;
     let initialize = disk.take_initialize()?;
     remove_temporary(disk)?;
-    sync_names(disk)?;
+    // The previous process may have renamed a file without syncing the directory. This process
+    // relies on the new file, so a power loss must not bring the old one back.
+    sync_both(disk)?;
     let mut warnings = Vec::new();
     let epoch = current_epoch(disk)?.unwrap_or(0);
     let mut base = find_base(disk, options, epoch, initialize, &mut make, &mut warnings)?;
@@ -193,13 +195,13 @@ impl Known {
                 warnings.push(format!(
                     "{} is damaged. No data is lost, but while this server leads, members that \
                      are far behind may be synchronized with a snapshot instead of the log.",
-                    disk.path(Place::Logs, crate::seams::SEAMS)
+                    disk.path(Place::Logs, SEAMS)
                 ));
                 None
             }
         };
         if seams.is_none() {
-            Seams::remove(disk)?;
+            remove_durably(disk, Place::Logs, SEAMS)?;
         }
         if mark.is_none() && found != Found::Missing {
             disk.remove(Place::Logs, acknowledged::ACKNOWLEDGED)?;
@@ -235,24 +237,10 @@ fn remove_temporary<D: Disk>(disk: &D) -> Result<(), StorageError> {
     for place in [Place::Snapshots, Place::Logs] {
         for name in disk.list(place)? {
             if name.starts_with(names::TEMPORARY) {
-                match disk.remove(place, &name) {
-                    // In a running server, the thread that wrote it has renamed or removed it.
-                    Err(error) if error.is_not_found() => {}
-                    removed => removed?,
-                }
+                // In a running server, the thread that wrote it has renamed or removed it.
+                ignore_missing(disk.remove(place, &name))?;
             }
         }
-    }
-    Ok(())
-}
-
-/// A dead process may have given a file its name and not come to sync the directory, or failed to. The
-/// start reads what stands under that name and builds on it: a loss of power must not bring the file of
-/// before back.
-fn sync_names<D: Disk>(disk: &D) -> Result<(), StorageError> {
-    disk.sync_dir(Place::Snapshots)?;
-    if !disk.one_directory() {
-        disk.sync_dir(Place::Logs)?;
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use crate::log_file::{LogFile, Step};
 use crate::log_reader::{LogReader, log_files};
 use crate::names::TEMPORARY;
 use crate::set_aside::{self, Cause, Replacement};
-use crate::snapshot_reader::{looks_valid, snapshot_files};
+use crate::snapshot_reader::{newest_valid, snapshot_files};
 use crate::tail::last_byte;
 
 /// What a cut has left.
@@ -32,14 +32,7 @@ pub(crate) fn truncate<D: Disk>(
     mark: &mut MarkWriter<D>,
 ) -> Result<Truncated, StorageError> {
     let snapshots = snapshot_files(disk)?;
-    let mut base = None;
-    for (at, name) in snapshots.iter().filter(|(at, _)| *at <= zxid) {
-        if looks_valid(disk, name)? {
-            base = Some(*at);
-            break;
-        }
-    }
-    let Some(base) = base else {
+    let Some((base, _)) = newest_valid(disk, zxid)? else {
         let reason = "no snapshot at or before that zxid is left".to_owned();
         return Err(StorageError::CannotTruncate { zxid, reason });
     };

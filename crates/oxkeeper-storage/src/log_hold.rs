@@ -11,7 +11,7 @@
 
 use oxkeeper_proto::Zxid;
 
-use crate::disk::{Disk, DiskError, Place};
+use crate::disk::{Disk, DiskError, Place, ignore_missing};
 use crate::own_file::{self, Content};
 
 /// Name of the file, next to the logs.
@@ -47,9 +47,6 @@ impl LogHold {
 
     /// Removes the file if it exists.
     pub fn remove<D: Disk>(disk: &D) -> Result<(), DiskError> {
-        match disk.remove(Place::Logs, LOG_HOLD) {
-            Err(error) if error.is_not_found() => Ok(()),
-            removed => removed,
-        }
+        ignore_missing(disk.remove(Place::Logs, LOG_HOLD))
     }
 }

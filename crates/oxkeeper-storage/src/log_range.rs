@@ -9,7 +9,7 @@ use crate::error::StorageError;
 use crate::load::LoggedTxn;
 use crate::log_reader::{LogReader, files_from, log_files};
 use crate::seams::{Continuity, Seams};
-use crate::snapshot_reader::{looks_valid, snapshot_files};
+use crate::snapshot_reader::newest_valid;
 
 /// Whether sending the log from a learner's zxid `from` costs less than a snapshot: the log files
 /// after the one that contains `from` are together at most `factor` (`snapshotSizeFactor`) times as
@@ -21,14 +21,8 @@ pub fn log_diff_allowed<D: Disk>(disk: &D, from: Zxid, factor: f64) -> Result<bo
     if factor == 0.0 {
         return Ok(true);
     }
-    let mut snapshot_len = None;
-    for (_, name) in snapshot_files(disk)? {
-        if looks_valid(disk, &name)? {
-            snapshot_len = Some(disk.open(Place::Snapshots, &name)?.len()?);
-            break;
-        }
-    }
-    let Some(snapshot_len) = snapshot_len else { return Ok(false) };
+    let Some((_, snapshot)) = newest_valid(disk, Zxid(i64::MAX))? else { return Ok(false) };
+    let snapshot_len = disk.open(Place::Snapshots, &snapshot)?.len()?;
     let mut log_len = 0_u64;
     for (_, name) in files_from(log_files(disk)?, Zxid(from.0.saturating_add(1))).iter().skip(1) {
         log_len = log_len.saturating_add(disk.open(Place::Logs, name)?.len()?);

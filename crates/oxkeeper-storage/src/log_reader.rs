@@ -216,12 +216,7 @@ impl<D: Disk> LogReader<D> {
 /// The end may be bytes that a dead process wrote and never synced, or, after a failed sync, bytes
 /// that the kernel shows although the disk does not have them. A server that votes or leads with
 /// them must own them first. `end`: where the records end.
-pub fn settle<D: Disk>(disk: &D, name: &str, end: u64, cut: bool) -> Result<(), StorageError> {
-    settle_with_limit(disk, name, end, cut, DEFAULT_RECORD_LIMIT)
-}
-
-/// As [`settle`], for a log whose last record may be as long as `record_limit`.
-pub(crate) fn settle_with_limit<D: Disk>(
+pub(crate) fn sync_tail<D: Disk>(
     disk: &D,
     name: &str,
     end: u64,

@@ -10,7 +10,7 @@ use crate::disk::{Disk, DiskFile, Place};
 use crate::error::StorageError;
 use crate::load::{LoadOptions, OnLostTail};
 use crate::log_file::{BATCH_LIMIT, EndOfLog, RECORD_OVERHEAD};
-use crate::log_reader::{LogReader, settle_with_limit};
+use crate::log_reader::{LogReader, sync_tail};
 use crate::names;
 use crate::tail::{self, Behind};
 
@@ -218,7 +218,7 @@ impl<D: Disk> EndOfHistory<'_, D> {
             .unfinished()
             .iter()
             .any(|unfinished| unfinished.newest && unfinished.end == EndOfLog::Torn);
-        settle_with_limit(self.disk, name, *end, torn || torn_record, self.options.record_limit)
+        sync_tail(self.disk, name, *end, torn || torn_record, self.options.record_limit)
     }
 
     fn remove_empty_newest(&self, warnings: &mut Vec<String>) -> Result<(), StorageError> {
@@ -234,6 +234,6 @@ fn why(end: EndOfLog) -> &'static str {
     match end {
         EndOfLog::Torn => "was never written completely",
         EndOfLog::NoEndByte => "has no end marker",
-        _ => "is truncated",
+        EndOfLog::Cut | EndOfLog::EndOfFile | EndOfLog::Padding => "is truncated",
     }
 }

@@ -115,6 +115,24 @@ impl MemDisk {
         if powered { Ok(()) } else { Err(no_power(op, self.path(place, name))) }
     }
 
+    /// Takes the name `from` away from the file `name`, and gives it the name `to`.
+    fn relink(
+        &self,
+        op: &'static str,
+        place: Place,
+        name: &str,
+        from: Option<&str>,
+        to: Option<&str>,
+    ) -> Result<(), DiskError> {
+        self.change(op, place, name)?;
+        let missing = self.error(op, place, name, io::ErrorKind::NotFound);
+        let mut inner = self.lock();
+        let directory = inner.directory(place);
+        let inode = *directory.visible.get(name).ok_or(missing)?;
+        directory.change(Rename { from: from.map(Into::into), to: to.map(Into::into), inode });
+        Ok(())
+    }
+
     fn file(&self, place: Place, name: &str, inode: usize, created: bool) -> MemFile {
         let path = self.path(place, name);
         let incarnation = self.lock().incarnation;
@@ -193,27 +211,11 @@ impl Disk for MemDisk {
     }
 
     fn rename(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
-        self.change("rename", place, from)?;
-        let mut inner = self.lock();
-        let directory = inner.directory(place);
-        let Some(&inode) = directory.visible.get(from) else {
-            drop(inner);
-            return Err(self.error("rename", place, from, io::ErrorKind::NotFound));
-        };
-        directory.change(Rename { from: Some(from.into()), to: Some(to.into()), inode });
-        Ok(())
+        self.relink("rename", place, from, Some(from), Some(to))
     }
 
     fn remove(&self, place: Place, name: &str) -> Result<(), DiskError> {
-        self.change("remove", place, name)?;
-        let mut inner = self.lock();
-        let directory = inner.directory(place);
-        let Some(&inode) = directory.visible.get(name) else {
-            drop(inner);
-            return Err(self.error("remove", place, name, io::ErrorKind::NotFound));
-        };
-        directory.change(Rename { from: Some(name.into()), to: None, inode });
-        Ok(())
+        self.relink("remove", place, name, Some(name), None)
     }
 
     fn sync_dir(&self, place: Place) -> Result<(), DiskError> {
@@ -235,15 +237,7 @@ impl Disk for MemDisk {
     }
 
     fn link(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
-        self.change("link", place, from)?;
-        let mut inner = self.lock();
-        let directory = inner.directory(place);
-        let Some(&inode) = directory.visible.get(from) else {
-            drop(inner);
-            return Err(self.error("link", place, from, io::ErrorKind::NotFound));
-        };
-        directory.change(Rename { from: None, to: Some(to.into()), inode });
-        Ok(())
+        self.relink("link", place, from, None, Some(to))
     }
 
     fn take_initialize(&self) -> Result<bool, DiskError> {

@@ -6,6 +6,7 @@ use crate::acknowledged::ACKNOWLEDGED;
 use crate::adoption::ADOPTING;
 use crate::backup_timeline::BACKUP_TIMELINE;
 use crate::container::Compression;
+use crate::disk::Place;
 use crate::log_hold::LOG_HOLD;
 use crate::seams::SEAMS;
 
@@ -46,6 +47,11 @@ pub fn shell_word(path: &str) -> String {
     let path = if path.starts_with('-') { format!("./{path}") } else { path.to_owned() };
     let plain = path.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+:@,".contains(c));
     if plain { path } else { format!("'{}'", path.replace('\'', r"'\''")) }
+}
+
+/// Returns the directory in which the log or snapshot `name` belongs.
+pub(crate) fn place_of(name: &str) -> Place {
+    if log_zxid(name).is_some() { Place::Logs } else { Place::Snapshots }
 }
 
 /// The zxid in a log's name, or `None` if the name is not a log's.

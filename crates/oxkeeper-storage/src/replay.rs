@@ -12,7 +12,7 @@ use oxkeeper_proto::snapshot::{Database, DigestCheck};
 use oxkeeper_proto::txn::{Payload, TxnHeader};
 use oxkeeper_proto::{DecodeError, Zxid};
 
-use crate::disk::Disk;
+use crate::disk::{Disk, Place};
 use crate::error::{LogProblem, StorageError};
 use crate::load::{LoadOptions, LoggedTxn};
 use crate::log_batch::{Batch, for_each_batch};
@@ -224,7 +224,8 @@ impl<'a> Replay<'a> {
         if record.before.is_none()
             && let Some((name, end)) = record.earlier
             && let limit = self.options.record_limit
-            && let Some(behind) = tail::look_behind(disk, name, *end, self.last, limit)?
+            && let file = disk.open(Place::Logs, name)?
+            && let Some(behind) = tail::look_behind_in(file, *end, self.last, limit)?
             && behind.first < record.zxid
         {
             return Err(hole(record, self.last, Some(behind.last)));

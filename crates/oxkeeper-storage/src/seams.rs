@@ -69,15 +69,6 @@ impl Seams {
         self.0.contains_key(&first)
     }
 
-    /// Forgets everything, durably.
-    pub fn remove<D: Disk>(disk: &D) -> Result<(), DiskError> {
-        match disk.remove(Place::Logs, SEAMS) {
-            Err(error) if error.is_not_found() => Ok(()),
-            Err(error) => Err(error),
-            Ok(()) => disk.sync_dir(Place::Logs),
-        }
-    }
-
     /// Notes that `first` follows `previous`, forgets some purged logs, and writes the file. It is
     /// durable after the next sync of the directory. The work does not depend on the number of logs.
     pub fn begin_file<D: Disk>(

@@ -24,11 +24,11 @@ pub(crate) use self::evidence::Replacement;
 use self::evidence::Survey;
 use self::note::Note;
 pub use self::note::{Cause, Evidence};
-use crate::disk::{Disk, DiskError, DiskFile, Place, copy_bytes};
+use crate::disk::{Disk, DiskError, DiskFile, Place, copy_bytes, ignore_missing, sync_both};
 use crate::error::StorageError;
 use crate::lineage::Lineage;
 use crate::log_reader::{files_from, log_files};
-use crate::names::{self, SET_ASIDE, TEMPORARY};
+use crate::names::{self, SET_ASIDE, TEMPORARY, place_of};
 use crate::real_disk::RealDisk;
 use crate::snapshot_reader::{looks_valid, snapshot_files};
 
@@ -337,20 +337,4 @@ fn parse(name: &str) -> Option<(u64, &str)> {
 
 fn is_data_file(name: &str) -> bool {
     !name.contains('/') && names::log_zxid(name).or(names::snapshot_zxid(name)).is_some()
-}
-
-fn place_of(name: &str) -> Place {
-    if names::log_zxid(name).is_some() { Place::Logs } else { Place::Snapshots }
-}
-
-fn sync_both<D: Disk>(disk: &D) -> Result<(), DiskError> {
-    disk.sync_dir(Place::Snapshots)?;
-    if disk.one_directory() { Ok(()) } else { disk.sync_dir(Place::Logs) }
-}
-
-fn ignore_missing(result: Result<(), DiskError>) -> Result<(), DiskError> {
-    match result {
-        Err(error) if error.is_not_found() => Ok(()),
-        result => result,
-    }
 }

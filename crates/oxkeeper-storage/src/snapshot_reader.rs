@@ -10,8 +10,8 @@ use crate::container::{Compression, GZIP_MAGIC, SNAPPY_MAGIC, Unpacker};
 use crate::decoded_ahead::decode_ahead;
 use crate::disk::{Disk, DiskError, DiskFile, Place, read_small};
 use crate::error::{SnapshotProblem, StorageError};
-use crate::names;
 use crate::snapshot_writer::HEADER;
+use crate::{MAX_RECORD_BYTES, names};
 
 /// How much is read and decoded at once, in bytes.
 const CHUNK: usize = 1 << 20;
@@ -25,10 +25,6 @@ const LONG: usize = 8;
 const DIGEST: usize = 20;
 /// Longest tail after the first seal that is looked at: sections of old digest versions vary.
 const TAIL_LIMIT: usize = 256;
-
-/// Longest string or buffer that is believed when a snapshot is only checked: a window as long is
-/// held in memory.
-const WHOLE_LIMIT: usize = 256 << 20;
 
 pub use oxkeeper_proto::snapshot::SnapshotDigest;
 
@@ -57,6 +53,19 @@ pub fn snapshot_files<D: Disk>(disk: &D) -> Result<Vec<(Zxid, String)>, StorageE
     files.sort();
     files.reverse();
     Ok(files)
+}
+
+/// Finds the newest snapshot at or below `zxid` that [looks valid](looks_valid).
+pub(crate) fn newest_valid<D: Disk>(
+    disk: &D,
+    zxid: Zxid,
+) -> Result<Option<(Zxid, String)>, StorageError> {
+    for (at, name) in snapshot_files(disk)? {
+        if at <= zxid && looks_valid(disk, &name)? {
+            return Ok(Some((at, name)));
+        }
+    }
+    Ok(None)
 }
 
 /// The quick check: whether a file may be a complete snapshot (6.3).
@@ -108,17 +117,14 @@ fn read_file<D: Disk>(
     max_len: usize,
 ) -> Result<SnapshotInfo, StorageError> {
     let path = disk.path(Place::Snapshots, name);
-    let open = || -> Result<_, StorageError> {
-        let source = FileSource { file: disk.open(Place::Snapshots, name)?, offset: 0 };
-        Ok(Unpacker::new(Compression::of_name(name), source))
-    };
-    let source = open()?;
+    let source = FileSource { file: disk.open(Place::Snapshots, name)?, offset: 0 };
+    let source = Unpacker::new(Compression::of_name(name), source);
     if disk.open(Place::Snapshots, name)?.len()? < LARGE {
         return read_stream(source, &path, sink, max_len);
     }
     match decode_ahead(sink, |packer| read_stream(source, &path, packer, max_len)) {
         Ok(result) => result,
-        Err(mut refused) => read_stream(open()?, &path, &mut refused, max_len),
+        Err(mut refused) => read_in_order(disk, name, &mut refused, max_len),
     }
 }
 
@@ -138,11 +144,12 @@ fn too_long_or<D: Disk>(
     else {
         return Ok(error);
     };
-    let Some(len) = usize::try_from(*len).ok().filter(|len| limit < *len && *len <= WHOLE_LIMIT)
+    let Some(len) =
+        usize::try_from(*len).ok().filter(|len| limit < *len && *len <= MAX_RECORD_BYTES)
     else {
         return Ok(error);
     };
-    match read_file(disk, name, &mut Nowhere, WHOLE_LIMIT) {
+    match read_file(disk, name, &mut Nowhere, MAX_RECORD_BYTES) {
         Ok(_) => {
             let (file, offset) = (file.clone(), *offset);
             let problem = SnapshotProblem::TooLong { len, limit };

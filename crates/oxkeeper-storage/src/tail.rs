@@ -36,17 +36,6 @@ pub struct Behind {
     pub end: u64,
 }
 
-/// As [`look_behind_in`], in the log `name`.
-pub fn look_behind<D: Disk>(
-    disk: &D,
-    name: &str,
-    end: u64,
-    last: Zxid,
-    limit: usize,
-) -> Result<Option<Behind>, StorageError> {
-    look_behind_in(disk.open(Place::Logs, name)?, end, last, limit)
-}
-
 /// Looks through a log from `end`, where its records end with `last` at the latest, for whole records
 /// of later transactions. One pass; zeros cost next to nothing.
 pub fn look_behind_in<F: DiskFile>(

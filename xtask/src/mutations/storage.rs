@@ -93,7 +93,7 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "start-trusts-names-that-are-not-durable",
         bugs: &[],
         rule: "A start builds only on names that are durable.",
-        edits: &[edit(LOAD, "    sync_names(disk)?;\n", "    let _ = sync_names::<D>;\n")],
+        edits: &[edit(LOAD, "    sync_both(disk)?;\n", "    let _ = sync_both::<D>;\n")],
         blind: &[],
         test: Test(
             "storage",

@@ -9,7 +9,7 @@
 use oxkeeper_proto::Epoch;
 
 use super::{ACCEPTED, CURRENT, EpochFiles, LIMIT, text};
-use crate::disk::{Disk, DiskError, DiskFile, Place, read_small};
+use crate::disk::{Disk, DiskError, DiskFile, Place, ignore_missing, read_small};
 use crate::error::StorageError;
 use crate::names::TEMPORARY;
 
@@ -61,11 +61,8 @@ impl<D: Disk> EpochPreparer<D> {
                 // The file is left if its epoch was skipped. If this fails, a start removes it.
                 let _ = self.files.disk.remove(Place::Snapshots, &prepared_name(name, earlier));
             }
-            match self.write(&prepared_name(name, next), next) {
-                // The log thread removes temporary files when it loads the history again.
-                Err(error) if error.is_not_found() => {}
-                written => written?,
-            }
+            // The log thread removes temporary files when it loads the history again.
+            ignore_missing(self.write(&prepared_name(name, next), next))?;
         }
         Ok(())
     }

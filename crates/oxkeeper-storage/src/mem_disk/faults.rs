@@ -315,11 +315,6 @@ impl MemDisk {
         inner.faults = Faults::default();
     }
 
-    /// Whether the `initialize` marker is there.
-    pub fn has_initialize(&self) -> bool {
-        self.lock().initialize
-    }
-
     /// Another disk with what reads of this one show.
     pub fn copy(&self) -> MemDisk {
         let inner = self.lock();

@@ -17,7 +17,7 @@ use crate::epochs::current_epoch;
 use crate::error::StorageError;
 use crate::lineage::Lineage;
 use crate::log_reader::LogReader;
-use crate::snapshot_reader::{looks_valid, read_in_order, snapshot_files};
+use crate::snapshot_reader::{newest_valid, read_in_order};
 use crate::snapshot_writer::Stamp;
 
 /// `oxkeeper recover` continues at least this many epochs above the history that it overrules.
@@ -114,21 +114,18 @@ struct OldHistory {
 impl OldHistory {
     fn read<D: Disk>(disk: &D, new: &Replacement<'_>) -> Result<Self, StorageError> {
         let mut old = OldHistory::default();
-        let mut snapshot = None;
-        for (zxid, name) in snapshot_files(disk)? {
-            if looks_valid(disk, &name)? {
-                let stamp = Stamp::of(&disk.open(Place::Snapshots, &name)?)?;
-                old.fingerprint.update(stamp.as_str().as_bytes());
-                (old.snapshot, old.last, snapshot) = (zxid, zxid, Some(name));
-                break;
-            }
+        let snapshot = newest_valid(disk, Zxid(i64::MAX))?;
+        if let Some((zxid, name)) = &snapshot {
+            let stamp = Stamp::of(&disk.open(Place::Snapshots, name)?)?;
+            old.fingerprint.update(stamp.as_str().as_bytes());
+            (old.snapshot, old.last) = (*zxid, *zxid);
         }
         match old.read_log(disk, new) {
             // A damaged log is a reason to keep the files, not to refuse the leader's history.
             Err(StorageError::Log { .. }) => old.has_records = true,
             result => result?,
         }
-        let Some(name) = snapshot else { return Ok(old) };
+        let Some((_, name)) = snapshot else { return Ok(old) };
         // The log has the latest time. Without one, only the whole snapshot can tell it. The same
         // holds for the latest change in a snapshot that is ahead of the new history.
         let is_ahead = new.zxid < old.snapshot;
@@ -175,7 +172,14 @@ impl OldHistory {
                 self.root_creates = self.root_creates.max(create.parent_cversion);
             }
             Txn::Multi(parts) => parts.iter().for_each(|part| self.count_root_creates(part)),
-            _ => {}
+            Txn::Create(_)
+            | Txn::Delete { .. }
+            | Txn::SetData { .. }
+            | Txn::SetAcl { .. }
+            | Txn::Check { .. }
+            | Txn::CreateSession { .. }
+            | Txn::CloseSession { .. }
+            | Txn::Error(_) => {}
         }
     }
 
@@ -237,7 +241,11 @@ impl Tail {
             self.looks_committed |= match &payload.txn {
                 Txn::Create(create) => create.mode != CreateMode::Ephemeral,
                 Txn::CloseSession { .. } | Txn::Multi(_) | Txn::Error(_) => false,
-                _ => true,
+                Txn::Delete { .. }
+                | Txn::SetData { .. }
+                | Txn::SetAcl { .. }
+                | Txn::Check { .. }
+                | Txn::CreateSession { .. } => true,
             };
         }
     }

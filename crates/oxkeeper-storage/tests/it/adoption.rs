@@ -10,12 +10,8 @@ use oxkeeper_storage::{
 use crate::common;
 use crate::common::{
     Dice, append, data_files, digested, load_state, open_log, payload, put_log, put_snapshot,
-    snapshot,
+    snapshot, z,
 };
-
-fn z(epoch: u32, counter: u32) -> Zxid {
-    Zxid::new(epoch, counter)
-}
 
 fn adopt(disk: &MemDisk, last: Zxid, zxid: Zxid) {
     open_log(disk, last).adopt(snapshot(disk, zxid)).unwrap();

@@ -9,16 +9,14 @@ use oxkeeper_storage::{
     OnLostTail, Place, StorageError, TxnLog,
 };
 
-use crate::common::{Dice, append, data_files, load_state, load_with, open_log, payload, put_log};
-use crate::common::{put_snapshot, snapshot, try_snapshot};
+use crate::common::{
+    Dice, append, data_files, load_state, load_with, open_log, payload, put_log, z,
+};
+use crate::common::{put_snapshot, snapshot, try_snapshot, z};
 
 /// Bytes of a header, and of a record as [`append`] writes them.
 const HEADER: usize = 16;
 const RECORD: usize = 73;
-
-fn z(epoch: u32, counter: u32) -> Zxid {
-    Zxid::new(epoch, counter)
-}
 
 fn load_as(disk: &MemDisk, on_lost_tail: OnLostTail) -> Result<(State, Loaded<()>), StorageError> {
     load_with(disk, &LoadOptions { on_lost_tail, ..LoadOptions::default() })

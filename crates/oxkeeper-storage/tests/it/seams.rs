@@ -8,12 +8,8 @@ use oxkeeper_storage::{
     read_range,
 };
 
-use crate::common::{Dice, append, digested, load_state, load_with, open_log, payload, put_log};
-use crate::common::{put_snapshot, snapshot};
-
-fn z(epoch: u32, counter: u32) -> Zxid {
-    Zxid::new(epoch, counter)
-}
+use crate::common::{Dice, append, digested, load_state, load_with, open_log, payload, put_log, z};
+use crate::common::{put_snapshot, snapshot, z};
 
 fn records(zxids: impl IntoIterator<Item = Zxid>) -> Vec<Vec<u8>> {
     zxids.into_iter().map(|zxid| payload(zxid, 60, 9)).collect()

@@ -8,11 +8,7 @@ use oxkeeper_storage::{
     CompleteSnapshot, Compression, Disk, Lineage, MemDisk, Place, SnapshotWriter, TxnLog, purge,
 };
 
-use crate::common::{Dice, data_files, load_state, open_log, put_snapshot, snapshot};
-
-fn z(epoch: u32, counter: u32) -> Zxid {
-    Zxid::new(epoch, counter)
-}
+use crate::common::{Dice, data_files, load_state, open_log, put_snapshot, snapshot, z};
 
 fn encode(zxid: Zxid, txn: Txn<'_>) -> Vec<u8> {
     let (time_ms, kind) = (i64::from(zxid.counter()), txn.kind());

@@ -15,6 +15,10 @@ use oxkeeper_storage::{
 };
 use serde_json::Value;
 
+pub fn z(epoch: u32, counter: u32) -> Zxid {
+    Zxid::new(epoch, counter)
+}
+
 pub fn vectors() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/vectors/storage")
 }
