@@ -8,6 +8,7 @@ use libfuzzer_sys::fuzz_target;
 use oxkeeper_fuzz::Pieces;
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::{Options, StateDatabase};
+use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::log_file::{HEADER, put_record};
 use oxkeeper_storage::{
     LoadOptions, LogOptions, MemDisk, OnLostTail, Place, TxnLog, load, log_diff_allowed, read_range,
@@ -52,5 +53,5 @@ fuzz_target!(|data: &[u8]| {
     assert_eq!(again.database.into_state().digest(), state.digest());
     let mut log = TxnLog::open(disk, LogOptions::default(), loaded.last_zxid)
         .expect("what loads can be gone on with");
-    let _ = log.truncate(Zxid(loaded.last_zxid.0 / 2));
+    let _ = log.truncate(Zxid(loaded.last_zxid.0 / 2), Unknown);
 });

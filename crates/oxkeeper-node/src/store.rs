@@ -12,7 +12,7 @@ use oxkeeper_storage::{
     CompleteSnapshot, Disk, DiskError, EpochFiles, LogOptions, MarkSync, Purged, Purger, Roll,
     RollPolicy, StorageError, Synced, TxnLog, identity,
 };
-use oxkeeper_zab::{DiskRequest, Input as Z, Lineage};
+use oxkeeper_zab::{DiskRequest, HistoryRelation, Input as Z};
 
 use crate::loading::{LoadSettings, Milestone, load_state};
 use crate::old_proposals::OldProposals;
@@ -113,7 +113,8 @@ pub struct Store<D: Disk> {
     snapshot_wanted: bool,
     history: HistoryId,
     /// How the history that replaces this one is related to it, as the protocol said last.
-    lineage: oxkeeper_storage::Lineage,
+    /// It outlives a reload, because a snapshot follows each truncation of the same history.
+    lineage: HistoryRelation,
     /// The tree in memory may belong to another history than the files do.
     replacing: bool,
     /// For thresholds that should differ between members.
@@ -160,7 +161,7 @@ impl<D: Disk> Store<D> {
             snapshot_running: false,
             snapshot_wanted: false,
             history: HistoryId::default(),
-            lineage: oxkeeper_storage::Lineage::Unknown,
+            lineage: HistoryRelation::Unknown,
             replacing: false,
             random,
         })
@@ -304,7 +305,7 @@ impl<D: Disk> Store<D> {
                 answer(Z::CurrentEpochSaved(epoch));
             }
             DiskRequest::SaveSnapshot => self.save_snapshot(done)?,
-            DiskRequest::Truncate(zxid) => match self.log.truncate(zxid) {
+            DiskRequest::Truncate(zxid) => match self.log.truncate(zxid, self.lineage) {
                 Ok(_) => self.reload(done)?,
                 Err(error @ StorageError::CannotTruncate { .. }) => {
                     tracing::warn!("{error}. Asking the leader for a snapshot instead");
@@ -318,12 +319,7 @@ impl<D: Disk> Store<D> {
                 answer(Z::IdentitySaved);
             }
             DiskRequest::Replacing(lineage) => {
-                self.lineage = match lineage {
-                    Lineage::Same => oxkeeper_storage::Lineage::Same,
-                    Lineage::Unknown => oxkeeper_storage::Lineage::Unknown,
-                    Lineage::Overruled => oxkeeper_storage::Lineage::Foreign,
-                };
-                self.log.set_lineage(self.lineage);
+                self.lineage = lineage;
                 self.replacing = true;
             }
             DiskRequest::EndRecovery => identity::remove_request(&self.disk)?,
@@ -344,8 +340,8 @@ impl<D: Disk> Store<D> {
             panic!("nobody replaces the state while the role waits for its snapshot");
         };
         let (zxid, replaced) = (complete.zxid(), self.log.appended());
-        let name = self.log.adopt(*complete)?;
-        if replaced != zxid || self.lineage != oxkeeper_storage::Lineage::Same {
+        let name = self.log.adopt(*complete, self.lineage)?;
+        if replaced != zxid || self.lineage != HistoryRelation::Same {
             self.old_proposals.prove_from(zxid);
         }
         published(zxid, name, done);
@@ -368,8 +364,6 @@ impl<D: Disk> Store<D> {
         };
         let last = loaded.history.last_zxid;
         self.log = TxnLog::open(self.disk.clone(), self.settings.log.clone(), last)?;
-        // A snapshot follows each truncation, and replaces the rest of the same history.
-        self.log.set_lineage(self.lineage);
         self.old_proposals.prove_from(loaded.contiguous_from);
         done(Done::Input(Input::Reloaded(Box::new(loaded.state), loaded.history)));
         Ok(())

@@ -29,6 +29,31 @@ impl std::fmt::Display for EnsembleId {
     }
 }
 
+/// How a history that a TRUNC or SNAP replaces is related to the new one. It decides how much of
+/// the old history is set aside instead of deleted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum HistoryRelation {
+    /// Both have the same confirmed ensemble id.
+    Same,
+    /// One of them has no confirmed id, as when the leader is Apache ZooKeeper.
+    Unknown,
+    /// The old history belongs to another ensemble, has a digest mismatch, or is overruled by a
+    /// recovery or a restore. All of it is kept.
+    Foreign,
+}
+
+impl HistoryRelation {
+    /// Returns the value of the key `lineage` in files and in JSON.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            HistoryRelation::Same => "same",
+            HistoryRelation::Unknown => "unknown",
+            HistoryRelation::Foreign => "foreign",
+        }
+    }
+}
+
 /// How firmly a server's history is tied to its ensemble id.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Standing {

@@ -3,10 +3,10 @@
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::payload_zxid;
 
+use crate::HistoryRelation;
 use crate::acknowledged::MarkWriter;
 use crate::disk::{Disk, DiskFile, Place, copy_bytes};
 use crate::error::{LogProblem, StorageError};
-use crate::lineage::Lineage;
 use crate::log_file::{LogFile, Step};
 use crate::log_reader::{LogReader, log_files};
 use crate::names::TEMPORARY;
@@ -28,7 +28,7 @@ pub(crate) fn truncate<D: Disk>(
     disk: &D,
     zxid: Zxid,
     record_limit: usize,
-    lineage: Lineage,
+    lineage: HistoryRelation,
     mark: &mut MarkWriter<D>,
 ) -> Result<Truncated, StorageError> {
     let snapshots = snapshot_files(disk)?;

@@ -17,12 +17,12 @@ use std::time::Duration;
 use oxkeeper_proto::txn::payload_zxid;
 use oxkeeper_proto::{Epoch, Zxid};
 
+use crate::HistoryRelation;
 use crate::acknowledged::MarkWriter;
 use crate::adoption::Adoption;
 use crate::disk::{Disk, DiskError, DiskFile, Place};
 use crate::epochs::current_epoch;
 use crate::error::StorageError;
-use crate::lineage::Lineage;
 use crate::log_cut::{self, Truncated};
 use crate::log_file::{BATCH_LIMIT, DEFAULT_RECORD_LIMIT, HEADER, RECORD_OVERHEAD, put_record};
 use crate::names;
@@ -94,7 +94,6 @@ pub struct TxnLog<D: Disk> {
     synced: Zxid,
     mark: MarkWriter<D>,
     seams: Seams,
-    lineage: Lineage,
     /// The first failure. Whatever the disk holds after it is unknown, so nothing is tried again.
     poisoned: Option<StorageError>,
 }
@@ -132,20 +131,8 @@ impl<D: Disk> TxnLog<D> {
             synced: last,
             mark,
             seams,
-            lineage: Lineage::default(),
             poisoned: None,
         })
-    }
-
-    /// Says how this history relates to the leader's, for every later [`TxnLog::truncate`] and
-    /// [`TxnLog::adopt`]. A log that was just opened assumes [`Lineage::Unknown`].
-    pub fn set_lineage(&mut self, lineage: Lineage) {
-        self.lineage = lineage;
-    }
-
-    /// The lineage that the next TRUNC or SNAP will assume.
-    pub fn lineage(&self) -> Lineage {
-        self.lineage
     }
 
     /// The last zxid appended, durable or not.
@@ -252,10 +239,14 @@ impl<D: Disk> TxnLog<D> {
     /// `zxid` is left to replay from, or no record of it. Every step is durable before the next,
     /// newest first, so a crash between them leaves a history without holes that the leader cuts
     /// again. Load again afterwards, and open a new log.
-    pub fn truncate(&mut self, zxid: Zxid) -> Result<Truncated, StorageError> {
+    pub fn truncate(
+        &mut self,
+        zxid: Zxid,
+        lineage: HistoryRelation,
+    ) -> Result<Truncated, StorageError> {
         self.roll()?;
         let limit = self.options.record_limit;
-        match log_cut::truncate(&self.disk, zxid, limit, self.lineage, &mut self.mark) {
+        match log_cut::truncate(&self.disk, zxid, limit, lineage, &mut self.mark) {
             Ok(cut) => {
                 self.begin_at(cut.last);
                 self.seams.prune(&self.disk).map_err(|error| self.poison(error))?;
@@ -273,9 +264,13 @@ impl<D: Disk> TxnLog<D> {
     /// it. If the log ends with the snapshot's zxid, and there is no evidence that the histories
     /// differ, nothing is removed. A crash leaves the old history or the new one, which the next
     /// [`load`](crate::load::load) completes. What was appended and not synced is forgotten.
-    pub fn adopt(&mut self, snapshot: CompleteSnapshot<D>) -> Result<String, StorageError> {
+    pub fn adopt(
+        &mut self,
+        snapshot: CompleteSnapshot<D>,
+        lineage: HistoryRelation,
+    ) -> Result<String, StorageError> {
         self.check_poison()?;
-        let differs = self.set_aside_for(&snapshot).map_err(|error| self.poison(error))?;
+        let differs = self.set_aside_for(&snapshot, lineage).map_err(|error| self.poison(error))?;
         let same = snapshot.zxid() == self.synced && self.batch.is_empty() && !differs;
         let adopted = if same { self.publish(snapshot) } else { self.replace_history(snapshot) };
         adopted.map_err(|error| self.poison(error))
@@ -283,7 +278,11 @@ impl<D: Disk> TxnLog<D> {
 
     /// Sets the history aside if need be. Returns whether there is evidence that `snapshot` belongs
     /// to a different history.
-    fn set_aside_for(&mut self, snapshot: &CompleteSnapshot<D>) -> Result<bool, StorageError> {
+    fn set_aside_for(
+        &mut self,
+        snapshot: &CompleteSnapshot<D>,
+        lineage: HistoryRelation,
+    ) -> Result<bool, StorageError> {
         // An entry shares the bytes of the present file, so later records go into a new one.
         if let Some(open) = self.file.take().filter(|_| !self.options.force_sync) {
             open.file.sync()?;
@@ -292,7 +291,7 @@ impl<D: Disk> TxnLog<D> {
             cause: Cause::Snap,
             zxid: snapshot.zxid(),
             snapshot: Some(snapshot.temporary_name()),
-            lineage: self.lineage,
+            lineage,
             record_limit: self.options.record_limit,
         };
         Ok(set_aside::keep(&self.disk, &replacement)?.is_some_and(|entry| entry.needs_attention()))

@@ -24,9 +24,9 @@ pub(crate) use self::evidence::Replacement;
 use self::evidence::Survey;
 use self::note::Note;
 pub use self::note::{Cause, Evidence};
+use crate::HistoryRelation;
 use crate::disk::{Disk, DiskError, DiskFile, Place, copy_bytes, ignore_missing, sync_both};
 use crate::error::StorageError;
-use crate::lineage::Lineage;
 use crate::log_reader::{files_from, log_files};
 use crate::names::{self, SET_ASIDE, TEMPORARY, place_of};
 use crate::real_disk::RealDisk;
@@ -64,7 +64,7 @@ pub struct Entry {
     /// The zxid of the leader's snapshot, or the one to which the log was truncated.
     pub replaced_by: Zxid,
     /// What was known about the two histories.
-    pub lineage: Lineage,
+    pub lineage: HistoryRelation,
     /// Why the new history probably lacks committed writes; `None` for a routine entry.
     pub evidence: Option<Evidence>,
     /// Identifies the history, so that a repeated attempt does not set it aside twice.
@@ -246,7 +246,7 @@ fn log_new<D: Disk>(disk: &D, entry: &Entry) {
 /// counted apart, so the former never push out the latter.
 fn prune<D: Disk>(disk: &D, entries: &[Entry]) -> Result<(), StorageError> {
     // The first history that a leader without an id replaced is the one that nothing vouches for.
-    let first_unknown = entries.iter().find(|entry| entry.lineage == Lineage::Unknown);
+    let first_unknown = entries.iter().find(|entry| entry.lineage == HistoryRelation::Unknown);
     let is_routine = |entry: &&Entry| !entry.needs_attention() && Some(*entry) != first_unknown;
     for (cause, kept) in [(Cause::Trunc, MAX_ROUTINE_TRUNCS), (Cause::Snap, MAX_ROUTINE_SNAPS)] {
         let routine = entries.iter().filter(is_routine).filter(|entry| entry.cause == Some(cause));
@@ -289,7 +289,7 @@ fn without_note<D: Disk>(disk: &D, number: u64) -> Result<Option<Entry>, Storage
         time_ms: None,
         cause: None,
         replaced_by: Zxid::ZERO,
-        lineage: Lineage::Unknown,
+        lineage: HistoryRelation::Unknown,
         evidence: Some(Evidence::UnreadableNote),
         fingerprint: 0,
     }))

@@ -13,7 +13,7 @@ use oxkeeper_proto::{Epoch, Epochs, ServerId, Zxid};
 use crate::error::Lost;
 use crate::failover::Failover;
 use crate::history::{CommittedLog, HistorySummary};
-use crate::identity::{Identities, Lineage};
+use crate::identity::{HistoryRelation, Identities};
 use crate::queue::Unflushed;
 use crate::watermarks::Watermarks;
 use crate::{Config, DiskRequest, Effect, History, Input, LinkId, Membership, Output, Proposal};
@@ -254,7 +254,7 @@ impl Core {
     }
 
     /// Tells the disk that its history is about to be truncated or replaced.
-    pub fn replacing(&self, lineage: Lineage, out: &mut Vec<Output>) {
+    pub fn replacing(&self, lineage: HistoryRelation, out: &mut Vec<Output>) {
         if self.identities.is_enabled() {
             out.push(Output::Disk(DiskRequest::Replacing(lineage)));
         }

@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use oxkeeper_proto::identity::HistoryRelation;
 use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{Encode, Epoch, ServerId, Zxid};
@@ -27,18 +28,6 @@ pub struct IdentityAtStart {
     pub fresh: EnsembleId,
     /// An operator has run `oxkeeper recover` on this directory.
     pub recover: bool,
-}
-
-/// How the history that a TRUNC or SNAP replaces is related to the new one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Lineage {
-    /// Both have the same confirmed ensemble id.
-    Same,
-    /// One of them has no confirmed id.
-    Unknown,
-    /// The old history is known to differ: an operator has overruled it by a recovery or a restore,
-    /// or its digests do not match the leader's.
-    Overruled,
 }
 
 /// What a peer's identity means for this server.

@@ -40,7 +40,7 @@ pub use election::Vote;
 pub use error::{CloseReason, Lost, Misbehaved};
 pub use failover::{Failover, UNSOLICITED};
 pub use history::HistorySummary;
-pub use identity::{IdentityAtStart, Lineage, RECOVERY_EPOCH_GAP};
+pub use identity::{HistoryRelation, IdentityAtStart, RECOVERY_EPOCH_GAP};
 pub use learner::SyncKind;
 pub use links::{LearnerStatus, SyncCounts};
 pub use membership::Membership;

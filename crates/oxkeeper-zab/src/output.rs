@@ -8,7 +8,7 @@ use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{Notification, Packet};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
-use crate::{CloseReason, Lineage, LinkId, Membership, Proposal};
+use crate::{CloseReason, HistoryRelation, LinkId, Membership, Proposal};
 
 /// What must be done, in order.
 #[derive(Clone, Debug)]
@@ -136,7 +136,7 @@ pub enum DiskRequest {
     SaveIdentity(Identity),
     /// The history is about to be truncated or replaced by one with this lineage. It decides what is
     /// set aside, and snapshots that are being written are of no use. No answer.
-    Replacing(Lineage),
+    Replacing(HistoryRelation),
     /// Remove the request of `oxkeeper recover`. No answer.
     EndRecovery,
 }

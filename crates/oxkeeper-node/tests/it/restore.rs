@@ -6,7 +6,7 @@ use oxkeeper_replica::Input;
 use oxkeeper_replica::replica::Restored;
 use oxkeeper_state::State;
 use oxkeeper_storage::{EpochFiles, MemDisk};
-use oxkeeper_zab::{DiskRequest, Lineage};
+use oxkeeper_zab::{DiskRequest, HistoryRelation};
 
 use crate::common;
 use crate::common::{Calls, NOW, names, solo};
@@ -83,7 +83,7 @@ fn a_leaders_tree_is_not_published_among_the_files_of_the_history_that_it_replac
     server.shared.state.write().set_last_zxid(Zxid::new(0, 8));
     carry_out(
         &mut server,
-        vec![Op::Request(DiskRequest::Replacing(Lineage::Unknown)), Op::Snapshot],
+        vec![Op::Request(DiskRequest::Replacing(HistoryRelation::Unknown)), Op::Snapshot],
     );
     assert_eq!(names(&disk, "snapshot."), ["snapshot.0"]);
 }

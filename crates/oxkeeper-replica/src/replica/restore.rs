@@ -5,7 +5,7 @@
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::State;
-use oxkeeper_zab::{DiskRequest, Lineage};
+use oxkeeper_zab::{DiskRequest, HistoryRelation};
 
 use super::{Mode, Now, Output, Replica};
 use crate::solo::Solo;
@@ -54,7 +54,7 @@ impl Replica {
         self.replace_state(*state);
         self.mode = Mode::Solo(Solo::new(zxid));
         self.restored = Restored::Saving;
-        out.push(Output::Disk(DiskRequest::Replacing(Lineage::Overruled)));
+        out.push(Output::Disk(DiskRequest::Replacing(HistoryRelation::Foreign)));
         out.push(Output::Disk(DiskRequest::SaveSnapshot));
     }
 

@@ -12,7 +12,7 @@ use oxkeeper_proto::quorum::{
 use oxkeeper_proto::{Decode, ErrorCode, OpCode, SessionId, Zxid};
 use oxkeeper_state::State;
 use oxkeeper_state::prepare::{Prepare, SessionCheck};
-use oxkeeper_zab::{DiskRequest, Effect, Lineage, LinkId, PortRequest};
+use oxkeeper_zab::{DiskRequest, Effect, HistoryRelation, LinkId, PortRequest};
 
 use super::acks::Timed;
 use super::clients::Requester;
@@ -118,7 +118,7 @@ impl Replica {
                         DiskRequest::Replacing(lineage)
                             if self.shared.state.read().first_digest_mismatch().is_some() =>
                         {
-                            *lineage = Lineage::Overruled;
+                            *lineage = HistoryRelation::Foreign;
                         }
                         _ => {}
                     }

@@ -1,7 +1,7 @@
 //! Decides whether a history that is about to be replaced must be set aside, and whether there is
 //! evidence that the new history lacks committed writes.
 //!
-//! A server does not record which transactions were committed, and under [`Lineage::Unknown`] equal
+//! A server does not record which transactions were committed, and under [`HistoryRelation::Unknown`] equal
 //! zxids need not mean equal transactions. So the evidence is circumstantial. Without any, the
 //! history is still set aside, but as a routine entry that later ones push out.
 
@@ -12,10 +12,10 @@ use oxkeeper_proto::txn::{CreateMode, Payload, Txn};
 use oxkeeper_proto::{Acl, Epoch, Zxid};
 
 use super::note::{Cause, Evidence};
+use crate::HistoryRelation;
 use crate::disk::{Disk, Place, read_small};
 use crate::epochs::current_epoch;
 use crate::error::StorageError;
-use crate::lineage::Lineage;
 use crate::log_reader::LogReader;
 use crate::snapshot_reader::{newest_valid, read_in_order};
 use crate::snapshot_writer::Stamp;
@@ -33,7 +33,7 @@ pub(crate) struct Replacement<'a> {
     pub zxid: Zxid,
     /// The present file name of the leader's snapshot, for a SNAP.
     pub snapshot: Option<&'a str>,
-    pub lineage: Lineage,
+    pub lineage: HistoryRelation,
     pub record_limit: usize,
 }
 
@@ -52,7 +52,7 @@ impl Survey {
         if !old.has_records && last <= Zxid::ZERO && !old.has_znodes {
             return Ok(None);
         }
-        let foreign = new.lineage == Lineage::Foreign;
+        let foreign = new.lineage == HistoryRelation::Foreign;
         if new.cause == Cause::Trunc && last <= new.zxid && !foreign {
             return Ok(None);
         }
@@ -60,7 +60,7 @@ impl Survey {
         let new_epoch = new.zxid.max(Zxid::ZERO).epoch().max(accepted_epoch(disk)?);
         // A snapshot named after the start of an epoch has no transaction of that epoch.
         let only_named_later = old.snapshot.counter() == 0
-            && (new.lineage == Lineage::Same || old.snapshot_changed <= new.zxid);
+            && (new.lineage == HistoryRelation::Same || old.snapshot_changed <= new.zxid);
         let evidence = if foreign {
             Some(Evidence::Foreign)
         } else if new_epoch.saturating_sub(old_epoch) >= RECOVERY_EPOCH_GAP && last != new.zxid {
@@ -68,14 +68,14 @@ impl Survey {
         } else if old.tail.looks_committed || new.zxid < old.snapshot && !only_named_later {
             // A snapshot holds applied transactions, and only committed ones are applied.
             Some(Evidence::CommittedTail)
-        } else if new.lineage == Lineage::Unknown && old.is_unrelated_to(disk, new)? {
+        } else if new.lineage == HistoryRelation::Unknown && old.is_unrelated_to(disk, new)? {
             Some(Evidence::UnrelatedTree)
         } else {
             None
         };
         // Within one ensemble an epoch has one leader, whose later state contains its earlier one.
         let continued = last <= new.zxid && last.max(Zxid::ZERO).epoch() == new.zxid.epoch();
-        if new.lineage == Lineage::Same && continued && evidence.is_none() {
+        if new.lineage == HistoryRelation::Same && continued && evidence.is_none() {
             return Ok(None);
         }
         let fingerprint = std::mem::take(&mut old.fingerprint).finalize();
@@ -129,7 +129,7 @@ impl OldHistory {
         // The log has the latest time. Without one, only the whole snapshot can tell it. The same
         // holds for the latest change in a snapshot that is ahead of the new history.
         let is_ahead = new.zxid < old.snapshot;
-        let whole = (!old.has_records || is_ahead) && new.lineage == Lineage::Unknown;
+        let whole = (!old.has_records || is_ahead) && new.lineage == HistoryRelation::Unknown;
         let read = visit(disk, &name, new.record_limit, |node| {
             let changed = Zxid(node.stat.mzxid.max(node.stat.pzxid));
             old.snapshot_changed = old.snapshot_changed.max(changed);

@@ -3,8 +3,8 @@
 use oxkeeper_proto::Zxid;
 
 use super::{Entry, is_data_file};
+use crate::HistoryRelation;
 use crate::disk::{Disk, DiskError, Place};
-use crate::lineage::Lineage;
 use crate::names;
 use crate::own_file::{self, Content};
 
@@ -33,7 +33,7 @@ impl Cause {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Evidence {
-    /// The caller knew it: [`Lineage::Foreign`].
+    /// The caller knew it: [`HistoryRelation::Foreign`].
     Foreign,
     /// The leader's epoch is as far ahead as only `oxkeeper recover` puts it.
     Recovered,
@@ -73,7 +73,7 @@ pub(super) struct Note {
     pub cause: Cause,
     /// Where the new history ends.
     pub zxid: Zxid,
-    pub lineage: Lineage,
+    pub lineage: HistoryRelation,
     pub evidence: Option<Evidence>,
     pub last: Zxid,
     pub fingerprint: u32,
@@ -125,7 +125,7 @@ impl Note {
             }
         };
         let (cause, lineage) = (value("cause")?, value("lineage")?);
-        let lineages = [Lineage::Same, Lineage::Unknown, Lineage::Foreign];
+        let lineages = [HistoryRelation::Same, HistoryRelation::Unknown, HistoryRelation::Foreign];
         Some(Note {
             cause: [Cause::Trunc, Cause::Snap].into_iter().find(|known| known.as_str() == cause)?,
             zxid: Zxid(hex("replaced-by")?.cast_signed()),

@@ -3,6 +3,7 @@
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::{Options, State};
+use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::{
     Compression, Disk, DiskFile, EpochFiles, MemDisk, Place, SnapshotWriter, StorageError,
 };
@@ -14,7 +15,7 @@ use crate::common::{
 };
 
 fn adopt(disk: &MemDisk, last: Zxid, zxid: Zxid) {
-    open_log(disk, last).adopt(snapshot(disk, zxid)).unwrap();
+    open_log(disk, last).adopt(snapshot(disk, zxid), Unknown).unwrap();
 }
 
 /// snapshot.0 and the log from 1.1 to 1.5, in epoch 1.
@@ -50,7 +51,7 @@ fn the_mark_tells_of_an_adopted_snapshot_only_when_its_name_is_durable() {
         let complete = snapshot(&disk, z(4, 100));
         let mut log = open_log(&disk, z(1, 5));
         disk.fail_sync(failing);
-        if log.adopt(complete).is_ok() {
+        if log.adopt(complete, Unknown).is_ok() {
             continue;
         }
         disk.kill();
@@ -198,7 +199,7 @@ fn a_read_error_in_a_cut_or_a_purge_or_the_epochs_is_an_error_of_the_disk() {
         old_history(&disk);
         let mut log = open_log(&disk, z(1, 5));
         disk.fail_read(nth);
-        let result = log.truncate(z(1, 4)).map(|_| ());
+        let result = log.truncate(z(1, 4), Unknown).map(|_| ());
         if disk.read_fault_pending() {
             break;
         }
@@ -260,7 +261,7 @@ fn adopt_until(two_directories: bool, zxid: Zxid, nth: u64) -> (MemDisk, bool) {
     let mut log = open_log(&disk, z(1, 5));
     let snapshot = snapshot(&disk, zxid);
     disk.lose_power_at(nth);
-    let done = log.adopt(snapshot).is_ok();
+    let done = log.adopt(snapshot, Unknown).is_ok();
     assert_ne!(done, disk.has_lost_power());
     (disk, done)
 }

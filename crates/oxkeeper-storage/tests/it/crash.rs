@@ -2,6 +2,7 @@
 //! written, and no hole.
 
 use oxkeeper_proto::{Epochs, Zxid};
+use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::{Disk, EpochFiles, LogOptions, MemDisk, Place, TxnLog, names};
 use proptest::prelude::*;
 
@@ -166,14 +167,14 @@ proptest! {
         let cut = Zxid(cut.min(count));
         // Somewhere on the way a sync fails, and the machine with it.
         disk.fail_sync(1 + dice.below(6));
-        let finished = log.truncate(cut).is_ok();
+        let finished = log.truncate(cut, Unknown).is_ok();
         disk.crash(|n| dice.below(n));
         let (_, loaded) = load_state(&disk).unwrap();
         prop_assert!(cut <= loaded.last_zxid && loaded.last_zxid.0 <= count);
         if finished {
             prop_assert_eq!(loaded.last_zxid, cut);
         }
-        let again = open_log(&disk, loaded.last_zxid).truncate(cut).unwrap();
+        let again = open_log(&disk, loaded.last_zxid).truncate(cut, Unknown).unwrap();
         prop_assert_eq!(again.last, cut);
         disk.crash(|n| dice.below(n));
         prop_assert_eq!(load_state(&disk).unwrap().1.last_zxid, cut);

@@ -3,6 +3,7 @@
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::State;
+use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::log_file::put_record;
 use oxkeeper_storage::{
     Disk, DiskFile, EpochFiles, LoadOptions, Loaded, LogOptions, LostTail, MarkSync, MemDisk,
@@ -201,7 +202,7 @@ fn a_removed_snapshot_is_made_up_for_by_the_log_or_noticed() {
     assert_eq!(load_state(&disk).unwrap().1.last_zxid, Zxid(200));
     // An adopted one is all there is.
     let disk = member();
-    open_log(&disk, Zxid(200)).adopt(snapshot(&disk, z(4, 100))).unwrap();
+    open_log(&disk, Zxid(200)).adopt(snapshot(&disk, z(4, 100)), Unknown).unwrap();
     disk.remove(Place::Snapshots, "snapshot.400000064").unwrap();
     assert_eq!(refusal(&disk).to, z(4, 100));
     append(&disk, z(4, 100), [z(5, 1)]);
@@ -376,7 +377,7 @@ fn a_cut_lowers_the_mark_before_the_log() {
         let mut disk = member();
         let mut log = open_log(&disk, Zxid(200));
         disk.lose_power_at(nth);
-        let done = log.truncate(Zxid(150)).is_ok();
+        let done = log.truncate(Zxid(150), Unknown).is_ok();
         disk.crash(|n| dice.below(n));
         let (_, loaded) = load_state(&disk).unwrap_or_else(|error| panic!("{nth}: {error}"));
         let whole = if done { Zxid(150) } else { Zxid(200) };
@@ -387,7 +388,7 @@ fn a_cut_lowers_the_mark_before_the_log() {
     }
     // And from then on it counts again.
     let disk = member();
-    open_log(&disk, Zxid(200)).truncate(Zxid(150)).unwrap();
+    open_log(&disk, Zxid(200)).truncate(Zxid(150), Unknown).unwrap();
     append(&disk, Zxid(150), [Zxid(151)]);
     disk.remove(Place::Logs, "log.97").unwrap();
     assert_eq!(refusal(&disk).to, Zxid(151));
@@ -490,7 +491,7 @@ impl Life {
                     self.files.announce_current(adopted.epoch())?;
                     // What was acknowledged goes with a history that is not the leader's.
                     self.acknowledged = log.synced().min(adopted);
-                    log.adopt(try_snapshot(&self.disk, adopted)?)?;
+                    log.adopt(try_snapshot(&self.disk, adopted)?, Unknown)?;
                     self.acknowledged = adopted;
                     self.files.save_current(adopted.epoch(), &mut log)?;
                 }
@@ -498,7 +499,7 @@ impl Life {
                     log.sync()?;
                     let cut = Zxid(at.0 - dice.below(2) as i64);
                     self.acknowledged = cut.min(log.synced());
-                    match log.truncate(cut) {
+                    match log.truncate(cut, Unknown) {
                         Err(StorageError::CannotTruncate { .. }) => {}
                         result => drop(result?),
                     }

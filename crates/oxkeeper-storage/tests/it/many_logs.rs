@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use oxkeeper_proto::Zxid;
+use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::seams::Seams;
 use oxkeeper_storage::{Disk, DiskError, LogOptions, MemDisk, Place, TxnLog, names, purge};
 
@@ -98,7 +99,7 @@ fn a_running_server_forgets_the_seams_of_purged_and_truncated_logs() {
     purge(&disk, 3).unwrap();
     (101..=102).for_each(|zxid| begin_log(&mut log, zxid));
     assert!(!noted(1) && !noted(89) && noted(90));
-    log.truncate(Zxid(95)).unwrap();
+    log.truncate(Zxid(95), Unknown).unwrap();
     begin_log(&mut log, 96);
     assert!(noted(96) && !noted(97));
 }
@@ -110,7 +111,7 @@ fn a_leaders_snapshot_replaces_many_logs_with_as_few_syncs_as_a_few_logs() {
         put_snapshot(&disk, Zxid(count - 1));
         let (mut log, complete) = (open_log(&disk, Zxid(count)), snapshot(&disk, Zxid(1_000)));
         let before = disk.counters().syncs;
-        log.adopt(complete).unwrap();
+        log.adopt(complete, Unknown).unwrap();
         assert_eq!(data_files(&disk), [names::snapshot(Zxid(1_000), Default::default())]);
         disk.counters().syncs - before
     };
@@ -124,7 +125,7 @@ fn an_interrupted_installation_leaves_no_hole_after_the_snapshot() {
         let (mut disk, mut dice) = (logs(8), Dice(seed));
         let (mut log, complete) = (open_log(&disk, Zxid(8)), snapshot(&disk, Zxid(4)));
         disk.lose_power_at(nth);
-        let _ = log.adopt(complete);
+        let _ = log.adopt(complete, Unknown);
         disk.crash(|n| dice.below(n));
         let later = (4..=8).map(|zxid| disk.bytes(Place::Logs, &names::log(Zxid(zxid))).is_some());
         assert!(later.is_sorted_by(|earlier, later| earlier >= later), "{nth}");

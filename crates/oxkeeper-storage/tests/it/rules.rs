@@ -1,6 +1,7 @@
 //! One test per rule of files that was broken somewhere before.
 
 use oxkeeper_proto::{Epochs, Zxid};
+use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::error::{EpochProblem, LogProblem};
 use oxkeeper_storage::log_file::{DEFAULT_RECORD_LIMIT, HEADER, put_record};
 use oxkeeper_storage::{
@@ -439,7 +440,8 @@ fn log_end(disk: &MemDisk, name: &str) -> usize {
 fn a_cut_gives_the_recorded_directory() {
     let trunc = vectors().join("ensemble-3.9.5-trunc");
     let (before, after) = (disk_of(&trunc.join("before")), disk_of(&trunc.join("after")));
-    let cut = open_log(&before, Zxid(0x1_0000_0018)).truncate(Zxid(0x1_0000_0017)).unwrap();
+    let cut =
+        open_log(&before, Zxid(0x1_0000_0018)).truncate(Zxid(0x1_0000_0017), Unknown).unwrap();
     assert_eq!((cut.last, cut.removed), (Zxid(0x1_0000_0017), vec![]));
     let name = "log.100000017";
     assert_eq!(before.bytes(Place::Logs, name), after.bytes(Place::Logs, name));
@@ -450,7 +452,7 @@ fn a_cut_removes_newer_logs_and_newer_snapshots() {
     let disk = history(30, &[10, 20]);
     put_snapshot(&disk, Zxid(12));
     put_snapshot(&disk, Zxid(25));
-    let cut = open_log(&disk, Zxid(30)).truncate(Zxid(15)).unwrap();
+    let cut = open_log(&disk, Zxid(30)).truncate(Zxid(15), Unknown).unwrap();
     assert_eq!(cut.last, Zxid(15));
     assert_eq!(cut.removed, ["snapshot.19", "log.15"]);
     assert_eq!(load_state(&disk).unwrap().1.last_zxid, Zxid(15));
@@ -464,10 +466,10 @@ fn a_cut_without_a_base_changes_nothing() {
     disk.remove(Place::Snapshots, "snapshot.0").unwrap();
     put_snapshot(&disk, Zxid(20));
     let before = logs(&disk);
-    let error = open_log(&disk, Zxid(30)).truncate(Zxid(15)).unwrap_err();
+    let error = open_log(&disk, Zxid(30)).truncate(Zxid(15), Unknown).unwrap_err();
     assert_eq!(error.exit_code(), 13);
     assert_eq!(logs(&disk), before);
-    let error = open_log(&MemDisk::new("empty"), Zxid(30)).truncate(Zxid(15)).unwrap_err();
+    let error = open_log(&MemDisk::new("empty"), Zxid(30)).truncate(Zxid(15), Unknown).unwrap_err();
     assert_eq!(error.exit_code(), 13);
 }
 
@@ -476,7 +478,7 @@ fn a_snapshot_from_the_leader_replaces_the_history() {
     let disk = history(30, &[10]);
     put_snapshot(&disk, Zxid(28));
     put_snapshot(&disk, Zxid(25));
-    open_log(&disk, Zxid(30)).adopt(snapshot(&disk, Zxid(25))).unwrap();
+    open_log(&disk, Zxid(30)).adopt(snapshot(&disk, Zxid(25)), Unknown).unwrap();
     assert_eq!(logs(&disk), Vec::<String>::new());
     assert_eq!(names(&disk, "snapshot."), ["snapshot.19"]);
     assert_eq!(load_state(&disk).unwrap().1.last_zxid, Zxid(25));

@@ -2,6 +2,7 @@
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::{Options, State};
+use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::log_file::DEFAULT_RECORD_LIMIT;
 use oxkeeper_storage::{
     Disk, DiskFile, EpochFiles, LoadOptions, MemDisk, Place, StorageError, TxnLog, purge,
@@ -90,7 +91,7 @@ fn a_log_of_our_own_is_proven_across_epochs() {
         assert_eq!(span(&disk, z(1, 1), z(3, 2), proven), Some((z(1, 1), all)), "{proven}");
     }
     // What an adopted snapshot holds counts as common, although no log has it.
-    open_log(&disk, z(3, 2)).adopt(snapshot(&disk, z(4, 7))).unwrap();
+    open_log(&disk, z(3, 2)).adopt(snapshot(&disk, z(4, 7)), Unknown).unwrap();
     append(&disk, z(4, 7), [z(5, 1)]);
     let proven = load_state(&disk).unwrap().1.contiguous_from;
     assert_eq!(proven, z(4, 7));

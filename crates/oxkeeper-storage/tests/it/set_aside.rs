@@ -3,9 +3,11 @@
 use oxkeeper_proto::snapshot::{StatPersisted, put_node, put_nodes_end, put_tables};
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn, TxnHeader};
 use oxkeeper_proto::{Acl, OpCode, Zxid};
+use oxkeeper_storage::HistoryRelation::{Foreign, Same, Unknown};
 use oxkeeper_storage::set_aside::{self, Entry, Evidence};
 use oxkeeper_storage::{
-    CompleteSnapshot, Compression, Disk, Lineage, MemDisk, Place, SnapshotWriter, TxnLog, purge,
+    CompleteSnapshot, Compression, Disk, HistoryRelation, MemDisk, Place, SnapshotWriter, TxnLog,
+    purge,
 };
 
 use crate::common::{Dice, data_files, load_state, open_log, put_snapshot, snapshot, z};
@@ -70,14 +72,12 @@ fn related(disk: &MemDisk, zxid: Zxid) -> Snapshot {
     tree(disk, zxid, (z(1, 1), 1), 6)
 }
 
-fn log_of(disk: &MemDisk, lineage: Lineage) -> TxnLog<MemDisk> {
-    let mut log = open_log(disk, load_state(disk).unwrap().1.last_zxid);
-    log.set_lineage(lineage);
-    log
+fn log_of(disk: &MemDisk) -> TxnLog<MemDisk> {
+    open_log(disk, load_state(disk).unwrap().1.last_zxid)
 }
 
-fn adopt(disk: &MemDisk, lineage: Lineage, snapshot: impl FnOnce(&MemDisk) -> Snapshot) {
-    log_of(disk, lineage).adopt(snapshot(disk)).unwrap();
+fn adopt(disk: &MemDisk, lineage: HistoryRelation, snapshot: impl FnOnce(&MemDisk) -> Snapshot) {
+    log_of(disk).adopt(snapshot(disk), lineage).unwrap();
 }
 
 /// The last zxid and the digest of the history on a disk.
@@ -108,7 +108,11 @@ fn a_crash_anywhere_leaves_the_old_history_in_place_or_set_aside() {
         let replace = |disk: &MemDisk, nth| {
             let (mut log, snapshot) = (open_log(disk, old.0), snapshot(disk, z(2, 9)));
             disk.lose_power_at(nth);
-            if truncate { log.truncate(z(1, 2)).is_ok() } else { log.adopt(snapshot).is_ok() }
+            if truncate {
+                log.truncate(z(1, 2), Unknown).is_ok()
+            } else {
+                log.adopt(snapshot, Unknown).is_ok()
+            }
         };
         for nth in 1.. {
             let (mut disk, mut dice) = (base.copy(), Dice(nth));
@@ -136,7 +140,7 @@ fn a_later_truncation_or_purge_does_not_change_an_entry() {
     let mut kept = Vec::new();
     for zxid in [z(1, 5), z(1, 2)] {
         kept.push(content(&disk));
-        log_of(&disk, Lineage::Same).truncate(zxid).unwrap();
+        log_of(&disk).truncate(zxid, Same).unwrap();
         assert_eq!(content(&disk).0, zxid);
     }
     (1..=4).for_each(|n| put_snapshot(&disk, z(2, n)));
@@ -152,14 +156,14 @@ fn a_leader_with_a_different_tree_is_noticed_whatever_its_zxid() {
     for (zxid, node) in [(z(1, 4), reused), (z(1, 6), reused), (z(3, 9), (z(3, 1), 1000))] {
         let disk = old_history(false);
         let old = content(&disk);
-        adopt(&disk, Lineage::Unknown, |disk| tree(disk, zxid, node, 1));
+        adopt(&disk, Unknown, |disk| tree(disk, zxid, node, 1));
         assert_eq!(evidence(&disk), [Some(Evidence::UnrelatedTree)], "{zxid}");
         assert_eq!(data_files(&disk).len(), 1, "the two histories are not mixed");
         assert_eq!(opened(&disk, &set_aside::list(&disk).unwrap()[0]), old);
     }
     // All old znodes were deleted and a new one was created: that is an ordinary catch-up.
     let disk = old_history(false);
-    adopt(&disk, Lineage::Unknown, |disk| tree(disk, z(3, 9), (z(3, 1), 1000), 7));
+    adopt(&disk, Unknown, |disk| tree(disk, z(3, 9), (z(3, 1), 1000), 7));
     assert_eq!(evidence(&disk), [None]);
 }
 
@@ -175,8 +179,10 @@ fn creates_that_only_a_fuzzy_root_has_counted_are_no_sign_of_another_history() {
     let mut writer =
         SnapshotWriter::create_adopted(disk.clone(), z(1, 1), Compression::Gzip).unwrap();
     writer.write(&body).unwrap();
-    open_log(&disk, Zxid::ZERO).adopt(writer.complete(&Default::default()).unwrap()).unwrap();
-    adopt(&disk, Lineage::Unknown, |disk| tree(disk, z(1, 9), (z(1, 2), 2), 1));
+    open_log(&disk, Zxid::ZERO)
+        .adopt(writer.complete(&Default::default()).unwrap(), Unknown)
+        .unwrap();
+    adopt(&disk, Unknown, |disk| tree(disk, z(1, 9), (z(1, 2), 2), 1));
     assert_eq!(evidence(&disk), [None]);
 }
 
@@ -184,8 +190,8 @@ fn creates_that_only_a_fuzzy_root_has_counted_are_no_sign_of_another_history() {
 fn a_snapshot_named_after_a_later_epoch_needs_attention_only_for_later_changes() {
     for (changed, expected) in [(z(1, 5), None), (z(1, 8), Some(Evidence::CommittedTail))] {
         let disk = MemDisk::new("a");
-        open_log(&disk, Zxid::ZERO).adopt(tree(&disk, z(2, 0), (changed, 5), 1)).unwrap();
-        adopt(&disk, Lineage::Unknown, |disk| tree(disk, z(1, 6), (z(1, 5), 5), 1));
+        open_log(&disk, Zxid::ZERO).adopt(tree(&disk, z(2, 0), (changed, 5), 1), Unknown).unwrap();
+        adopt(&disk, Unknown, |disk| tree(disk, z(1, 6), (z(1, 5), 5), 1));
         assert_eq!(evidence(&disk), [expected], "{changed}");
     }
 }
@@ -210,7 +216,7 @@ fn a_truncation_needs_attention_only_with_evidence_of_a_commit() {
     for (prepare, expected) in cases {
         let disk = old_history(false);
         prepare(&disk);
-        log_of(&disk, Lineage::Same).truncate(z(1, 5)).unwrap();
+        log_of(&disk).truncate(z(1, 5), Same).unwrap();
         assert_eq!(evidence(&disk), [expected]);
     }
 }
@@ -219,20 +225,20 @@ fn a_truncation_needs_attention_only_with_evidence_of_a_commit() {
 fn nothing_is_kept_of_an_empty_history_or_one_that_the_leader_continues() {
     let disk = MemDisk::new("empty");
     put_snapshot(&disk, Zxid::ZERO);
-    adopt(&disk, Lineage::Foreign, |disk| related(disk, z(1, 9)));
-    adopt(&disk, Lineage::Same, |disk| related(disk, z(1, 20)));
+    adopt(&disk, Foreign, |disk| related(disk, z(1, 9)));
+    adopt(&disk, Same, |disk| related(disk, z(1, 20)));
     assert!(numbers(&disk).is_empty());
 }
 
 #[test]
 fn routine_entries_are_bounded_and_never_push_out_the_first_or_one_with_evidence() {
     let disk = old_history(true);
-    adopt(&disk, Lineage::Unknown, |disk| related(disk, z(2, 1)));
-    adopt(&disk, Lineage::Foreign, |disk| related(disk, z(3, 1)));
+    adopt(&disk, Unknown, |disk| related(disk, z(2, 1)));
+    adopt(&disk, Foreign, |disk| related(disk, z(3, 1)));
     for epoch in 4..10 {
-        adopt(&disk, Lineage::Unknown, |disk| related(disk, z(epoch, 1)));
+        adopt(&disk, Unknown, |disk| related(disk, z(epoch, 1)));
         write(&disk, z(epoch, 1), [z(epoch, 2), z(epoch, 3)]);
-        log_of(&disk, Lineage::Unknown).truncate(z(epoch, 2)).unwrap();
+        log_of(&disk).truncate(z(epoch, 2), Unknown).unwrap();
         write(&disk, z(epoch, 2), [z(epoch, 3), z(epoch, 4)]);
     }
     assert_eq!(numbers(&disk), [1, 2, 12, 13, 14]);
@@ -243,8 +249,8 @@ fn routine_entries_are_bounded_and_never_push_out_the_first_or_one_with_evidence
 #[test]
 fn the_snapshot_after_a_truncation_makes_no_second_entry() {
     let disk = old_history(false);
-    log_of(&disk, Lineage::Foreign).truncate(z(1, 2)).unwrap();
-    adopt(&disk, Lineage::Foreign, |disk| related(disk, z(2, 1)));
+    log_of(&disk).truncate(z(1, 2), Foreign).unwrap();
+    adopt(&disk, Foreign, |disk| related(disk, z(2, 1)));
     assert_eq!(numbers(&disk), [1]);
 }
 
@@ -252,7 +258,7 @@ fn the_snapshot_after_a_truncation_makes_no_second_entry() {
 fn entries_that_need_attention_are_bounded_too() {
     let disk = old_history(false);
     for epoch in 2..14 {
-        adopt(&disk, Lineage::Foreign, |disk| related(disk, z(epoch, 1)));
+        adopt(&disk, Foreign, |disk| related(disk, z(epoch, 1)));
     }
     assert_eq!(numbers(&disk), [1, 2, 3, 4, 9, 10, 11, 12]);
 }
@@ -261,14 +267,14 @@ fn entries_that_need_attention_are_bounded_too() {
 fn setting_aside_copies_no_data_and_a_full_disk_destroys_nothing() {
     let disk = old_history(false);
     let old = content(&disk);
-    let (mut log, complete) = (log_of(&disk, Lineage::Foreign), related(&disk, z(2, 1)));
+    let (mut log, complete) = (log_of(&disk), related(&disk, z(2, 1)));
     disk.set_full(true);
-    assert!(log.adopt(complete).is_err());
+    assert!(log.adopt(complete, Foreign).is_err());
     disk.set_full(false);
     assert_eq!(content(&disk), old);
-    let (mut log, complete) = (log_of(&disk, Lineage::Foreign), related(&disk, z(2, 1)));
+    let (mut log, complete) = (log_of(&disk), related(&disk, z(2, 1)));
     let before = disk.counters().bytes;
-    log.adopt(complete).unwrap();
+    log.adopt(complete, Foreign).unwrap();
     assert!(set_aside::list(&disk).unwrap()[0].bytes > 1000);
     assert!(disk.counters().bytes - before < 500);
 }
@@ -277,7 +283,7 @@ fn setting_aside_copies_no_data_and_a_full_disk_destroys_nothing() {
 fn an_entry_with_a_damaged_note_needs_attention_and_still_opens() {
     let disk = old_history(true);
     let old = content(&disk);
-    adopt(&disk, Lineage::Same, |disk| related(disk, z(2, 1)));
+    adopt(&disk, Same, |disk| related(disk, z(2, 1)));
     disk.flip(Place::Snapshots, "set-aside.1.note", 30, 1);
     assert_eq!(evidence(&disk), [Some(Evidence::UnreadableNote)]);
     assert_eq!(opened(&disk, &set_aside::list(&disk).unwrap()[0]), old);

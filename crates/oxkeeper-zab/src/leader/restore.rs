@@ -15,7 +15,7 @@ use oxkeeper_proto::Epoch;
 use super::Leader;
 use crate::core::{Core, DiskAnswer};
 use crate::error::{CloseReason, Lost};
-use crate::identity::Lineage;
+use crate::identity::HistoryRelation;
 use crate::links::{MAX_EPOCH, Stage, SyncFor};
 use crate::{DiskRequest, Effect, LinkId, Output, PortRequest};
 
@@ -79,7 +79,7 @@ impl Leader {
         if core.accepted < above {
             core.disk(DiskRequest::SaveAcceptedEpoch(above), out);
         }
-        core.replacing(Lineage::Overruled, out);
+        core.replacing(HistoryRelation::Foreign, out);
         core.adopt_snapshot(zxid, out);
         core.disk(DiskRequest::SaveSnapshot, out);
         let until_ms = core.now_ms + core.ticks_ms(SAVING_INIT_LIMITS * core.config.init_limit);

@@ -9,7 +9,7 @@ use oxkeeper_proto::quorum::{Packet, PacketKind};
 use super::{Learner, Step};
 use crate::core::Core;
 use crate::error::Misbehaved;
-use crate::identity::{self, Lineage};
+use crate::identity::{self, HistoryRelation};
 use crate::links::Stage;
 use crate::{Input, Output};
 
@@ -107,15 +107,15 @@ impl Learner {
     }
 
     /// How this server's history is related to the leader's.
-    pub(super) fn lineage(&self, core: &Core) -> Lineage {
+    pub(super) fn lineage(&self, core: &Core) -> HistoryRelation {
         let ours = core.identities.own.confirmed();
         let theirs = self.leader_identity.as_ref().and_then(Identity::confirmed);
         // A recovery that this server has missed may lack writes that it has.
         let forked = |theirs: &Identity| core.identities.own.is_forked_from(theirs);
         match core.identities.is_abandoned() || self.leader_identity.as_ref().is_some_and(forked) {
-            true => Lineage::Overruled,
-            false if ours.is_some() && ours == theirs => Lineage::Same,
-            false => Lineage::Unknown,
+            true => HistoryRelation::Foreign,
+            false if ours.is_some() && ours == theirs => HistoryRelation::Same,
+            false => HistoryRelation::Unknown,
         }
     }
 

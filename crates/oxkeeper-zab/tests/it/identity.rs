@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use oxkeeper_proto::identity::{EnsembleId, Standing};
 use oxkeeper_proto::quorum::ServerState;
 use oxkeeper_proto::{ServerId, Zxid};
-use oxkeeper_zab::{Input, Lineage, Membership, Proposal, RECOVERY_EPOCH_GAP};
+use oxkeeper_zab::{HistoryRelation, Input, Membership, Proposal, RECOVERY_EPOCH_GAP};
 
 use crate::common;
 use crate::common::random::Random;
@@ -208,7 +208,7 @@ fn without_ids_the_replaced_history_is_of_unknown_lineage() {
     form_another(&mut world, &[2, 3], 1);
     world.start(1);
     assert!(world.settle(LONG_MS, |world| world.all_serve() && world.all_equal()));
-    assert_eq!(world.server(1).disk.replaced, [Lineage::Unknown]);
+    assert_eq!(world.server(1).disk.replaced, [HistoryRelation::Unknown]);
 }
 
 #[test]
@@ -238,8 +238,8 @@ fn recover_brings_the_ensemble_back_in_any_order() {
         assert_all_serve(&mut world, &history);
         assert!(RECOVERY_EPOCH_GAP < world.zab(1).epoch());
         if formed {
-            assert_eq!(world.server(2).disk.replaced, [Lineage::Overruled]);
-            assert_eq!(world.server(3).disk.replaced, [Lineage::Overruled]);
+            assert_eq!(world.server(2).disk.replaced, [HistoryRelation::Foreign]);
+            assert_eq!(world.server(3).disk.replaced, [HistoryRelation::Foreign]);
         }
     }
 }
@@ -364,7 +364,7 @@ fn a_survivor_without_an_id_gets_a_snapshot_from_an_ensemble_that_began_empty() 
     let history = world.server(2).tree.clone();
     world.start(1);
     assert_all_serve(&mut world, &history);
-    assert_eq!(world.server(1).disk.replaced, [Lineage::Unknown]);
+    assert_eq!(world.server(1).disk.replaced, [HistoryRelation::Unknown]);
 }
 
 /// Server 1 has znodes up to `last`, and no id. Servers 2 and 3 have founded an ensemble.
@@ -482,7 +482,7 @@ fn the_survivor_of_another_recovery_gets_a_snapshot_and_keeps_its_history() {
     let history = world.server(2).tree.clone();
     world.start(1);
     assert_all_serve(&mut world, &history);
-    assert_eq!(world.server(1).disk.replaced.last(), Some(&Lineage::Overruled));
+    assert_eq!(world.server(1).disk.replaced.last(), Some(&HistoryRelation::Foreign));
 }
 
 #[test]
@@ -551,7 +551,7 @@ fn a_member_that_has_missed_the_recovery_keeps_its_history() {
     let before = snapshots_sent(&world);
     world.start(2);
     assert_all_serve(&mut world, &history);
-    assert_eq!(world.server(2).disk.replaced.last(), Some(&Lineage::Overruled));
+    assert_eq!(world.server(2).disk.replaced.last(), Some(&HistoryRelation::Foreign));
     // A TRUNC would leave dropped writes in its tree if one of its snapshots held them.
     assert_eq!(snapshots_sent(&world), before + 1);
 }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::{Epoch, Zxid};
-use oxkeeper_zab::{History, Input, Lineage, Proposal};
+use oxkeeper_zab::{History, HistoryRelation, Input, Proposal};
 
 #[derive(Clone, Debug)]
 pub enum DiskOp {
@@ -16,7 +16,7 @@ pub enum DiskOp {
     Truncate(Zxid),
     Reload,
     SaveIdentity(Identity),
-    Replacing(Lineage),
+    Replacing(HistoryRelation),
     EndRecovery,
 }
 
@@ -46,7 +46,7 @@ pub struct Disk {
     /// The transactions stand for znodes of clients.
     pub has_znodes: bool,
     /// The lineage of each TRUNC and SNAP.
-    pub replaced: Vec<Lineage>,
+    pub replaced: Vec<HistoryRelation>,
     /// Not yet carried out.
     pub queue: VecDeque<DiskOp>,
 }
@@ -162,7 +162,7 @@ impl Disk {
             }
             DiskOp::SaveSnapshot(zxid, tree) => {
                 // The log belongs to another history now, unless it ends where the snapshot does.
-                let overruled = self.replaced.last() == Some(&Lineage::Overruled);
+                let overruled = self.replaced.last() == Some(&HistoryRelation::Foreign);
                 if overruled || self.log.last().is_some_and(|last| last.zxid != zxid) {
                     self.log.clear();
                 }
