@@ -99,6 +99,7 @@ impl<D: Disk> SnapshotJob<D> {
 
     /// Makes the snapshot fuzzy, for tests; see [`Walk::imitate_fuzzy`]. Call it before the first
     /// step.
+    #[cfg(feature = "test-support")]
     pub fn imitate_fuzzy(&mut self) {
         self.fuzzy = true;
     }
@@ -192,6 +193,7 @@ pub(crate) fn begin_walk(state: &State, fuzzy: bool) -> Walk {
     let mut walk = Walk::begin(state);
     walk.limit_memory(Walk::usual_memory_limit(state));
     if fuzzy {
+        #[cfg(feature = "test-support")]
         walk.imitate_fuzzy();
     }
     walk

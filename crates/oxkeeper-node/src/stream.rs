@@ -51,6 +51,7 @@ impl TreeStream {
     }
 
     /// Makes the stream fuzzy, for tests; see [`Walk::imitate_fuzzy`]. Call it before the first step.
+    #[cfg(feature = "test-support")]
     pub fn imitate_fuzzy(&mut self) {
         self.fuzzy = true;
     }

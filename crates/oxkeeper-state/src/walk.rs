@@ -108,6 +108,7 @@ impl Walk {
 
     /// Makes the snapshot fuzzy, like those of Apache ZooKeeper: each node is written as it is when
     /// the walk comes to it. This exists to test the replay rules. Call it before the state changes.
+    #[cfg(feature = "test-support")]
     pub fn imitate_fuzzy(&mut self) {
         self.view.lock().make_fuzzy();
         self.end = None;

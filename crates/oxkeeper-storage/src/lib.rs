@@ -1,12 +1,12 @@
 //! What a server keeps on disk: transaction log, snapshots, epoch files, in the layout and bytes of
 //! Apache ZooKeeper 3.8 and 3.9.
 //!
-//! Everything works over the small [`Disk`] trait: [`RealDisk`] is a directory pair, [`MemDisk`] is
+//! Everything works over the small [`Disk`] trait: [`RealDisk`] is a directory pair, `MemDisk` is
 //! a deterministic disk that can crash. All calls block.
 //!
 //! | module | what it holds | `docs/spec/storage-formats.md` |
 //! |---|---|---|
-//! | [`disk`], [`real_disk`], [`mem_disk`] | files and directories | 1 |
+//! | [`disk`], [`real_disk`], `mem_disk` | files and directories | 1 |
 //! | [`names`] | which file is what | 1 |
 //! | [`log_writer`], [`roll`] | appending, syncing, rolling | 2, 5 |
 //! | [`log_file`], [`log_reader`], `log_batch` | reading one log file, all of them, and long ones on a thread | 4 |
@@ -46,6 +46,7 @@ pub mod log_range;
 pub mod log_reader;
 pub mod log_writer;
 pub mod lost_tail;
+#[cfg(feature = "test-support")]
 pub mod mem_disk;
 pub mod names;
 mod own_file;
@@ -72,6 +73,7 @@ pub use log_range::{LogSpan, log_diff_allowed, read_range};
 pub use log_reader::{LogReader, LogRecord};
 pub use log_writer::{LogOptions, Synced, TxnLog};
 pub use lost_tail::LostTail;
+#[cfg(feature = "test-support")]
 pub use mem_disk::MemDisk;
 pub use oxkeeper_proto::identity::HistoryRelation;
 pub use purge::{PurgeJob, PurgeStep, Purged, Purger, purge, purge_verified};

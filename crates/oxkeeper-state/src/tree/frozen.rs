@@ -71,6 +71,7 @@ impl FrozenView {
         self.max_saved_bytes = max_saved_bytes;
     }
 
+    #[cfg(feature = "test-support")]
     pub(crate) fn make_fuzzy(&mut self) {
         self.fuzzy = true;
     }
