@@ -11,7 +11,7 @@ use oxkeeper_state::{Options, StateDatabase};
 use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::log_file::{HEADER, put_record};
 use oxkeeper_storage::{
-    LoadOptions, LogOptions, MemDisk, OnLostTail, Place, TxnLog, load, log_diff_allowed, read_range,
+    Dir, LoadOptions, LogOptions, MemDisk, OnLostTail, TxnLog, load, log_diff_allowed, read_range,
 };
 
 const LIMIT: usize = 1 << 20;
@@ -30,11 +30,11 @@ fuzz_target!(|data: &[u8]| {
     };
     let disk = MemDisk::new("fuzz");
     if mode & 2 == 0 {
-        disk.put(Place::Logs, "log.1", &log);
+        disk.put(Dir::Logs, "log.1", &log);
     } else {
         // Two files, the older one cut.
-        disk.put(Place::Logs, "log.1", &log[..log.len() * 2 / 3]);
-        disk.put(Place::Logs, "log.2", &log);
+        disk.put(Dir::Logs, "log.1", &log[..log.len() * 2 / 3]);
+        disk.put(Dir::Logs, "log.2", &log);
     }
     let options = LoadOptions {
         trust_empty: true,

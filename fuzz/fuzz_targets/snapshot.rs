@@ -11,7 +11,7 @@ use oxkeeper_state::{Options, StateDatabase, StateLoader};
 use oxkeeper_storage::snapshot_reader::looks_valid;
 use oxkeeper_storage::snapshot_writer::Sections;
 use oxkeeper_storage::{
-    Compression, LoadOptions, MemDisk, Place, SnapshotDigest, SnapshotWriter, load, names,
+    Compression, Dir, LoadOptions, MemDisk, SnapshotDigest, SnapshotWriter, load, names,
     read_snapshot,
 };
 
@@ -28,7 +28,7 @@ fuzz_target!(|data: &[u8]| {
     let disk = MemDisk::new("fuzz");
     let name = names::snapshot(Zxid(1), compression);
     if mode & 4 == 0 {
-        disk.put(Place::Snapshots, &name, pieces.0);
+        disk.put(Dir::Snapshots, &name, pieces.0);
     } else {
         seal(disk.clone(), compression, mode, pieces.0);
     }

@@ -167,7 +167,7 @@ impl<D: Disk> SnapshotJob<D> {
         };
         let create = match self.purpose {
             Purpose::Periodic => SnapshotWriter::create,
-            Purpose::Adoption => SnapshotWriter::create_adopted,
+            Purpose::Adoption => SnapshotWriter::create_for_install,
         };
         let writer = create(self.disk.clone(), walk.zxid(), self.settings.compression)?;
         let chunk = Vec::with_capacity(size.chunk + 2 * size.bytes);

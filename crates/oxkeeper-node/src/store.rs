@@ -9,8 +9,8 @@ use std::sync::Arc;
 use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Input, Shared};
 use oxkeeper_storage::{
-    CompleteSnapshot, Disk, DiskError, EpochFiles, LogOptions, MarkSync, Purged, Purger, Roll,
-    RollPolicy, StorageError, Synced, TxnLog, identity,
+    CompleteSnapshot, Disk, DiskError, EpochFiles, LogOptions, Purged, Purger, Roll, RollPolicy,
+    StorageError, Synced, TxnLog, WatermarkSync, identity,
 };
 use oxkeeper_zab::{DiskRequest, HistoryRelation, Input as Z};
 
@@ -178,8 +178,8 @@ impl<D: Disk> Store<D> {
     }
 
     /// Makes the log's mark durable, beside the queue; to be called once a second.
-    pub fn mark_sync(&self) -> Result<MarkSync<D>, StorageError> {
-        MarkSync::open(&self.disk)
+    pub fn mark_sync(&self) -> Result<WatermarkSync<D>, StorageError> {
+        WatermarkSync::open(&self.disk)
     }
 
     /// The directory, for reading small files in parallel with the queue.
@@ -340,7 +340,7 @@ impl<D: Disk> Store<D> {
             panic!("nobody replaces the state while the role waits for its snapshot");
         };
         let (zxid, replaced) = (complete.zxid(), self.log.appended());
-        let name = self.log.adopt(*complete, self.lineage)?;
+        let name = self.log.install_snapshot(*complete, self.lineage)?;
         if replaced != zxid || self.lineage != HistoryRelation::Same {
             self.old_proposals.prove_from(zxid);
         }

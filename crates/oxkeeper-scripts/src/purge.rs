@@ -13,7 +13,7 @@ use oxkeeper_cli::output::{self, counted};
 use oxkeeper_cli::{Activity, Failure, OutputArgs, errln, outln};
 use oxkeeper_config::properties;
 use oxkeeper_storage::purge::MIN_RETAIN;
-use oxkeeper_storage::{Disk, Place, RealDisk, names};
+use oxkeeper_storage::{Dir, Disk, RealDisk, names};
 use serde_json::json;
 
 use crate::script::{PACKAGE_CONF_DIR, Script};
@@ -294,8 +294,8 @@ fn check_directories(disk: &RealDisk) -> Result<(), String> {
         Ok::<_, String>(name.map(|name| disk.path(place, &name)))
     };
     if !disk.one_directory() {
-        let log = find(Place::Snapshots, |name| name.starts_with("log."))?;
-        let snapshot = find(Place::Logs, |name| name.starts_with("snapshot."))?;
+        let log = find(Dir::Snapshots, |name| name.starts_with("log."))?;
+        let snapshot = find(Dir::Logs, |name| name.starts_with("snapshot."))?;
         let log = log.map(|path| format!("the snapshot directory contains the log {path}"));
         let snapshot =
             snapshot.map(|path| format!("the log directory contains the snapshot {path}"));
@@ -306,11 +306,11 @@ fn check_directories(disk: &RealDisk) -> Result<(), String> {
             ));
         }
     }
-    if find(Place::Snapshots, |name| names::snapshot_zxid(name).is_some())?.is_none() {
+    if find(Dir::Snapshots, |name| names::snapshot_zxid(name).is_some())?.is_none() {
         errln!(
             "warning: {} has no snapshot, so nothing can be removed. If the server has a \
              dataLogDir, name it first and the dataDir second",
-            disk.path(Place::Snapshots, "")
+            disk.path(Dir::Snapshots, "")
         );
     }
     Ok(())

@@ -10,7 +10,7 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_replica::replica::Restored;
 use oxkeeper_replica::{Input, StateId};
 use oxkeeper_state::{Options, State, StateLoader};
-use oxkeeper_storage::{MemDisk, Place, read_snapshot};
+use oxkeeper_storage::{Dir, MemDisk, read_snapshot};
 
 use crate::check::image::Image;
 use crate::check::tree;
@@ -167,8 +167,8 @@ impl World<'_> {
             return Ok(());
         }
         let disk = MemDisk::new("backup");
-        let bytes = me.disk.mem.bytes(Place::Snapshots, name).unwrap_or_default();
-        disk.put(Place::Snapshots, name, &bytes);
+        let bytes = me.disk.mem.bytes(Dir::Snapshots, name).unwrap_or_default();
+        disk.put(Dir::Snapshots, name, &bytes);
         let wrong = |what| Rule::Backup.broken(format!("{name} of s{}: {what}", server + 1));
         let state = read(&disk, name).map_err(wrong)?;
         let zxid = state.last_zxid();

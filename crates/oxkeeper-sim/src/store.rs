@@ -12,7 +12,8 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_replica::{Input, Shared, StateId};
 use oxkeeper_state::Options;
 use oxkeeper_storage::{
-    EpochPreparer, LoadOptions, LogOptions, MarkSync, OnLostTail, PurgeJob, PurgeStep, StorageError,
+    EpochPreparer, LoadOptions, LogOptions, OnLostTail, PurgeJob, PurgeStep, StorageError,
+    WatermarkSync,
 };
 use oxkeeper_zab::DiskRequest;
 use oxkeeper_zab::Input as Z;
@@ -38,7 +39,7 @@ enum Job {
 #[derive(Debug)]
 pub struct Queue {
     store: Store<FuseDisk>,
-    mark: MarkSync<FuseDisk>,
+    mark: WatermarkSync<FuseDisk>,
     epochs: EpochPreparer<FuseDisk>,
     waiting: VecDeque<Job>,
     /// Being carried out.

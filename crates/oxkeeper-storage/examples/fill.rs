@@ -12,7 +12,7 @@ use oxkeeper_proto::txn::{
 use oxkeeper_proto::{Acl, OpCode, Zxid};
 use oxkeeper_state::{Options, State};
 use oxkeeper_storage::{
-    Compression, Disk, LogOptions, Place, RealDisk, Sections, SnapshotWriter, TxnLog,
+    Compression, Dir, Disk, LogOptions, RealDisk, Sections, SnapshotWriter, TxnLog,
 };
 
 type Znode = (String, &'static [u8]);
@@ -98,5 +98,5 @@ fn main() {
     } else {
         snapshot(&disk, Zxid(znodes as i64), all);
     }
-    disk.sync_dir(Place::Logs).unwrap();
+    disk.sync_dir(Dir::Logs).unwrap();
 }

@@ -8,13 +8,13 @@
 //! The log of a dead server ends where its records end; what a fault has taken from that end leaves
 //! no trace in the log itself. This mark says how far it reached. It is written after each batch, in
 //! place and without waiting for the disk: exact after the death of the process, and as old as the
-//! last [`MarkSync::sync`] after a loss of power. Source: `docs/spec/storage-formats.md` 10.4.
+//! last [`WatermarkSync::sync`] after a loss of power. Source: `docs/spec/storage-formats.md` 10.4.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
 use oxkeeper_proto::{Epoch, Zxid};
 
-use crate::disk::{Disk, DiskError, DiskFile, Place, read_small};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, read_small};
 use crate::error::StorageError;
 
 /// Name of the file, beside the logs.
@@ -28,7 +28,7 @@ const LEN: usize = 2 * SLOT;
 
 /// What the file says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Mark {
+pub struct Watermark {
     /// Counts the writes; the greater of the two records is the newer.
     sequence: u64,
     /// Everything up to here was durable and may have been acknowledged.
@@ -46,10 +46,10 @@ pub enum Found {
     /// Neither record is whole.
     Damaged,
     /// The newer of the whole records.
-    Mark(Mark),
+    Intact(Watermark),
 }
 
-impl Mark {
+impl Watermark {
     fn encode(&self) -> [u8; RECORD] {
         let mut bytes = [0; RECORD];
         bytes[..4].copy_from_slice(&MAGIC);
@@ -62,99 +62,99 @@ impl Mark {
         bytes
     }
 
-    fn decode(bytes: &[u8]) -> Option<Mark> {
+    fn decode(bytes: &[u8]) -> Option<Watermark> {
         let bytes: &[u8; RECORD] = bytes.get(..RECORD)?.try_into().ok()?;
         let int = |at: usize| bytes[at..at + 4].iter().fold(0, |n, b| n << 8 | u32::from(*b));
         let long = |at: usize| u64::from(int(at)) << 32 | u64::from(int(at + 4));
         let whole =
             bytes[..4] == MAGIC && int(4) == VERSION && int(28) == crc32fast::hash(&bytes[..28]);
-        whole.then(|| Mark { sequence: long(8), zxid: Zxid(long(16) as i64), epoch: int(24) })
+        whole.then(|| Watermark { sequence: long(8), zxid: Zxid(long(16) as i64), epoch: int(24) })
     }
 
-    fn newest(bytes: &[u8]) -> Option<Mark> {
-        let slots = [0, SLOT].map(|at| bytes.get(at..).and_then(Mark::decode));
-        slots.into_iter().flatten().max_by_key(|mark| mark.sequence)
+    fn newest(bytes: &[u8]) -> Option<Watermark> {
+        let slots = [0, SLOT].map(|at| bytes.get(at..).and_then(Watermark::decode));
+        slots.into_iter().flatten().max_by_key(|watermark| watermark.sequence)
     }
 }
 
 /// Reads the mark. A read error is an error, never "damaged".
 pub fn read<D: Disk>(disk: &D) -> Result<Found, DiskError> {
-    match read_small(disk, Place::Logs, ACKNOWLEDGED, LEN) {
-        Ok(bytes) => Ok(Mark::newest(&bytes).map_or(Found::Damaged, Found::Mark)),
+    match read_small(disk, Dir::Logs, ACKNOWLEDGED, LEN) {
+        Ok(bytes) => Ok(Watermark::newest(&bytes).map_or(Found::Damaged, Found::Intact)),
         Err(error) if error.is_not_found() => Ok(Found::Missing),
         Err(error) => Err(error),
     }
 }
 
 /// Writes the mark. One per directory at a time.
-pub(crate) struct MarkWriter<D: Disk> {
+pub(crate) struct WatermarkWriter<D: Disk> {
     file: D::File,
-    mark: Mark,
+    watermark: Watermark,
 }
 
-impl<D: Disk> MarkWriter<D> {
+impl<D: Disk> WatermarkWriter<D> {
     /// Opens the file, or creates it, and makes it say at least `zxid`, in `epoch`, durably. A mark
     /// that says more stays: what is missing is not yet accounted for.
     pub fn open(disk: &D, zxid: Zxid, epoch: Epoch) -> Result<Self, DiskError> {
         let found = read(disk)?;
         let file = match found {
-            Found::Missing => disk.create(Place::Logs, ACKNOWLEDGED)?,
-            Found::Damaged | Found::Mark(_) => disk.open_for_write(Place::Logs, ACKNOWLEDGED)?,
+            Found::Missing => disk.create(Dir::Logs, ACKNOWLEDGED)?,
+            Found::Damaged | Found::Intact(_) => disk.open_for_write(Dir::Logs, ACKNOWLEDGED)?,
         };
-        let mark = match found {
-            Found::Mark(mark) => mark,
-            Found::Missing | Found::Damaged => Mark { sequence: 0, zxid, epoch },
+        let watermark = match found {
+            Found::Intact(watermark) => watermark,
+            Found::Missing | Found::Damaged => Watermark { sequence: 0, zxid, epoch },
         };
-        let mut writer = MarkWriter { file, mark };
-        writer.set(mark.zxid.max(zxid), epoch)?;
+        let mut writer = WatermarkWriter { file, watermark };
+        writer.set(watermark.zxid.max(zxid), epoch)?;
         if found == Found::Missing {
-            disk.sync_dir(Place::Logs)?;
+            disk.sync_dir(Dir::Logs)?;
         }
         Ok(writer)
     }
 
     /// What the file says.
-    pub fn mark(&self) -> Mark {
-        self.mark
+    pub fn watermark(&self) -> Watermark {
+        self.watermark
     }
 
     /// Everything up to `zxid` is durable in the log. Does not wait for the disk. Never lowers the
     /// mark: a member whose lost tail comes back from the leader has it back only when it is there.
     pub fn advance(&mut self, zxid: Zxid) -> Result<(), DiskError> {
-        if zxid <= self.mark.zxid {
+        if zxid <= self.watermark.zxid {
             return Ok(());
         }
-        self.mark.zxid = zxid;
+        self.watermark.zxid = zxid;
         self.write_slot()
     }
 
     /// Sets the mark durably, also to less. Neither record says anything else afterwards.
     pub fn set(&mut self, zxid: Zxid, epoch: Epoch) -> Result<(), DiskError> {
-        (self.mark.zxid, self.mark.epoch) = (zxid, epoch);
+        (self.watermark.zxid, self.watermark.epoch) = (zxid, epoch);
         self.write_slot()?;
         self.write_slot()?;
         self.file.sync().map(|_| ())
     }
 
     fn write_slot(&mut self) -> Result<(), DiskError> {
-        self.mark.sequence += 1;
-        let slot = self.mark.sequence % 2 * SLOT as u64;
-        self.file.write_at(&self.mark.encode(), slot)
+        self.watermark.sequence += 1;
+        let slot = self.watermark.sequence % 2 * SLOT as u64;
+        self.file.write_at(&self.watermark.encode(), slot)
     }
 }
 
 /// Before currentEpoch becomes `epoch` at a start: a mark that is there goes along, durably.
-pub(crate) fn restamp<D: Disk>(disk: &D, epoch: Epoch) -> Result<(), DiskError> {
+pub(crate) fn raise_epoch<D: Disk>(disk: &D, epoch: Epoch) -> Result<(), DiskError> {
     match read(disk)? {
-        Found::Mark(mark) if mark.epoch < epoch => {
-            MarkWriter::open(disk, mark.zxid, epoch).map(|_| ())
+        Found::Intact(watermark) if watermark.epoch < epoch => {
+            WatermarkWriter::open(disk, watermark.zxid, epoch).map(|_| ())
         }
         _ => Ok(()),
     }
 }
 
 /// Makes the mark durable now and then, beside the thread that writes it. Clones are the same.
-pub struct MarkSync<D: Disk>(Arc<Mutex<Synced<D::File>>>);
+pub struct WatermarkSync<D: Disk>(Arc<Mutex<Synced<D::File>>>);
 
 struct Synced<F> {
     file: F,
@@ -162,24 +162,24 @@ struct Synced<F> {
     durable: [u8; LEN],
 }
 
-impl<D: Disk> Clone for MarkSync<D> {
+impl<D: Disk> Clone for WatermarkSync<D> {
     fn clone(&self) -> Self {
-        MarkSync(self.0.clone())
+        WatermarkSync(self.0.clone())
     }
 }
 
-impl<D: Disk> std::fmt::Debug for MarkSync<D> {
+impl<D: Disk> std::fmt::Debug for WatermarkSync<D> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("MarkSync").finish_non_exhaustive()
     }
 }
 
-impl<D: Disk> MarkSync<D> {
+impl<D: Disk> WatermarkSync<D> {
     /// For the mark of `disk`, which a [`TxnLog`](crate::TxnLog) has created by now. Stays good when
     /// that log is replaced by another.
     pub fn open(disk: &D) -> Result<Self, StorageError> {
-        let file = disk.open(Place::Logs, ACKNOWLEDGED)?;
-        Ok(MarkSync(Arc::new(Mutex::new(Synced { file, durable: [0; LEN] }))))
+        let file = disk.open(Dir::Logs, ACKNOWLEDGED)?;
+        Ok(WatermarkSync(Arc::new(Mutex::new(Synced { file, durable: [0; LEN] }))))
     }
 
     /// Makes the mark durable if it has changed since the last call; says whether. To be called about
@@ -203,14 +203,14 @@ mod tests {
 
     #[test]
     fn a_record_is_whole_or_nothing() {
-        let mark = Mark { sequence: 7, zxid: Zxid::new(5, 100), epoch: 6 };
-        let bytes = mark.encode();
-        assert_eq!(Mark::decode(&bytes), Some(mark));
+        let watermark = Watermark { sequence: 7, zxid: Zxid::new(5, 100), epoch: 6 };
+        let bytes = watermark.encode();
+        assert_eq!(Watermark::decode(&bytes), Some(watermark));
         for at in 0..RECORD {
             let mut damaged = bytes;
             damaged[at] ^= 4;
-            assert_eq!(Mark::decode(&damaged), None, "byte {at}");
-            assert_eq!(Mark::decode(&bytes[..at]), None);
+            assert_eq!(Watermark::decode(&damaged), None, "byte {at}");
+            assert_eq!(Watermark::decode(&bytes[..at]), None);
         }
     }
 }

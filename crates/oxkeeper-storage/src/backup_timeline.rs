@@ -3,8 +3,8 @@
 //! Without it, a server that starts would take an emptied store or a missing mount for a new backup.
 //! Source: `docs/spec/storage-formats.md` 10.12.
 
-use crate::disk::{Disk, DiskError, Place};
-use crate::own_file::{self, Content};
+use crate::disk::{Dir, Disk, DiskError};
+use crate::text_file::{self, Content};
 
 /// Name of the file, next to the logs.
 pub const BACKUP_TIMELINE: &str = "backup-timeline";
@@ -24,7 +24,7 @@ pub struct BackupTimeline {
 impl BackupTimeline {
     /// Reads the file. Returns `None` if it is missing or damaged.
     pub fn read<D: Disk>(disk: &D) -> Result<Option<BackupTimeline>, DiskError> {
-        let Content::Lines(lines) = own_file::read(disk, Place::Logs, BACKUP_TIMELINE, TITLE)?
+        let Content::Lines(lines) = text_file::read(disk, Dir::Logs, BACKUP_TIMELINE, TITLE)?
         else {
             return Ok(None);
         };
@@ -37,7 +37,7 @@ impl BackupTimeline {
     pub fn write<D: Disk>(&self, disk: &D) -> Result<(), DiskError> {
         let mut lines = vec![format!("timeline {}", self.id), format!("url {}", self.url)];
         lines.extend(self.mount.iter().map(|mount| format!("mount {mount}")));
-        own_file::write(disk, Place::Logs, BACKUP_TIMELINE, TITLE, &lines)?;
-        disk.sync_dir(Place::Logs)
+        text_file::write(disk, Dir::Logs, BACKUP_TIMELINE, TITLE, &lines)?;
+        disk.sync_dir(Dir::Logs)
     }
 }

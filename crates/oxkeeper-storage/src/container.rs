@@ -59,7 +59,7 @@ const SNAPPY_BLOCK: usize = 32 * 1024;
 const SNAPPY_BLOCK_LIMIT: usize = 16 * 1024 * 1024;
 
 /// Reads the uncompressed stream of a snapshot.
-pub enum Unpacker<R> {
+pub enum Decompressor<R> {
     /// As it is.
     Plain(R),
     /// gzip.
@@ -68,23 +68,23 @@ pub enum Unpacker<R> {
     Snappy(SnappyReader<R>),
 }
 
-impl<R: Read> Unpacker<R> {
+impl<R: Read> Decompressor<R> {
     /// Unpacks `source`.
     pub fn new(compression: Compression, source: R) -> Self {
         match compression {
-            Compression::None => Unpacker::Plain(source),
-            Compression::Gzip => Unpacker::Gzip(Box::new(GzDecoder::new(source))),
-            Compression::Snappy => Unpacker::Snappy(SnappyReader::new(source)),
+            Compression::None => Decompressor::Plain(source),
+            Compression::Gzip => Decompressor::Gzip(Box::new(GzDecoder::new(source))),
+            Compression::Snappy => Decompressor::Snappy(SnappyReader::new(source)),
         }
     }
 }
 
-impl<R: Read> Read for Unpacker<R> {
+impl<R: Read> Read for Decompressor<R> {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
         match self {
-            Unpacker::Plain(source) => source.read(buf),
-            Unpacker::Gzip(source) => source.read(buf),
-            Unpacker::Snappy(source) => source.read(buf),
+            Decompressor::Plain(source) => source.read(buf),
+            Decompressor::Gzip(source) => source.read(buf),
+            Decompressor::Snappy(source) => source.read(buf),
         }
     }
 }
@@ -93,7 +93,7 @@ impl<R: Read> Read for Unpacker<R> {
 pub struct SnappyReader<R> {
     source: R,
     started: bool,
-    packed: Vec<u8>,
+    compressed: Vec<u8>,
     block: Vec<u8>,
     /// How much of `block` was given out.
     used: usize,
@@ -105,7 +105,7 @@ fn damaged(what: impl Into<String>) -> io::Error {
 
 impl<R: Read> SnappyReader<R> {
     fn new(source: R) -> Self {
-        SnappyReader { source, started: false, packed: Vec::new(), block: Vec::new(), used: 0 }
+        SnappyReader { source, started: false, compressed: Vec::new(), block: Vec::new(), used: 0 }
     }
 
     /// Loads the next block; false at the end of the stream.
@@ -127,9 +127,10 @@ impl<R: Read> SnappyReader<R> {
         if len <= 0 || len as usize > SNAPPY_BLOCK_LIMIT {
             return Err(damaged(format!("a Snappy block has the invalid length {len}")));
         }
-        self.packed.resize(len as usize, 0);
-        self.source.read_exact(&mut self.packed)?;
-        let size = snap::raw::decompress_len(&self.packed).map_err(|e| damaged(e.to_string()))?;
+        self.compressed.resize(len as usize, 0);
+        self.source.read_exact(&mut self.compressed)?;
+        let size =
+            snap::raw::decompress_len(&self.compressed).map_err(|e| damaged(e.to_string()))?;
         if size > SNAPPY_BLOCK_LIMIT {
             return Err(damaged(format!(
                 "a Snappy block would decompress to {size} bytes, which exceeds the limit"
@@ -138,7 +139,7 @@ impl<R: Read> SnappyReader<R> {
         self.block.resize(size, 0);
         self.used = 0;
         snap::raw::Decoder::new()
-            .decompress(&self.packed, &mut self.block)
+            .decompress(&self.compressed, &mut self.block)
             .map_err(|e| damaged(e.to_string()))?;
         Ok(true)
     }
@@ -159,7 +160,7 @@ impl<R: Read> Read for SnappyReader<R> {
 }
 
 /// Packs an uncompressed stream into a vector that the caller drains.
-pub enum Packer {
+pub enum Compressor {
     /// As it is.
     Plain(Vec<u8>),
     /// gzip.
@@ -173,19 +174,19 @@ pub enum Packer {
     },
 }
 
-impl Packer {
+impl Compressor {
     /// An empty stream.
     pub fn new(compression: Compression) -> Self {
         match compression {
-            Compression::None => Packer::Plain(Vec::new()),
+            Compression::None => Compressor::Plain(Vec::new()),
             Compression::Gzip => {
                 let level = flate2::Compression::fast();
-                Packer::Gzip(Box::new(GzEncoder::new(Vec::new(), level)))
+                Compressor::Gzip(Box::new(GzEncoder::new(Vec::new(), level)))
             }
             Compression::Snappy => {
                 let mut out = SNAPPY_MAGIC.to_vec();
                 out.extend([0, 0, 0, 1, 0, 0, 0, 1]);
-                Packer::Snappy { out, block: Vec::with_capacity(SNAPPY_BLOCK) }
+                Compressor::Snappy { out, block: Vec::with_capacity(SNAPPY_BLOCK) }
             }
         }
     }
@@ -193,11 +194,11 @@ impl Packer {
     /// Adds bytes of the uncompressed stream.
     pub fn push(&mut self, mut bytes: &[u8]) {
         match self {
-            Packer::Plain(out) => out.extend_from_slice(bytes),
-            Packer::Gzip(encoder) => {
+            Compressor::Plain(out) => out.extend_from_slice(bytes),
+            Compressor::Gzip(encoder) => {
                 encoder.write_all(bytes).expect("packing into memory does not fail");
             }
-            Packer::Snappy { out, block } => {
+            Compressor::Snappy { out, block } => {
                 while !bytes.is_empty() {
                     let len = bytes.len().min(SNAPPY_BLOCK - block.len());
                     block.extend_from_slice(&bytes[..len]);
@@ -210,14 +211,14 @@ impl Packer {
         }
     }
 
-    /// Ends the stream: everything pushed is in [`Packer::packed`] afterwards.
+    /// Ends the stream: everything pushed is in [`Compressor::compressed`] afterwards.
     pub fn finish(&mut self) {
         match self {
-            Packer::Plain(_) => {}
-            Packer::Gzip(encoder) => {
+            Compressor::Plain(_) => {}
+            Compressor::Gzip(encoder) => {
                 encoder.try_finish().expect("packing into memory does not fail");
             }
-            Packer::Snappy { out, block } => {
+            Compressor::Snappy { out, block } => {
                 if !block.is_empty() {
                     put_snappy_block(out, block);
                 }
@@ -226,18 +227,19 @@ impl Packer {
     }
 
     /// Packed bytes not yet taken. The caller writes and clears them.
-    pub fn packed(&mut self) -> &mut Vec<u8> {
+    pub fn compressed(&mut self) -> &mut Vec<u8> {
         match self {
-            Packer::Plain(out) | Packer::Snappy { out, .. } => out,
-            Packer::Gzip(encoder) => encoder.get_mut(),
+            Compressor::Plain(out) | Compressor::Snappy { out, .. } => out,
+            Compressor::Gzip(encoder) => encoder.get_mut(),
         }
     }
 }
 
 fn put_snappy_block(out: &mut Vec<u8>, block: &mut Vec<u8>) {
-    let packed = snap::raw::Encoder::new().compress_vec(block).expect("a block of 32 KiB packs");
-    out.extend_from_slice(&(packed.len() as i32).to_be_bytes());
-    out.extend_from_slice(&packed);
+    let compressed =
+        snap::raw::Encoder::new().compress_vec(block).expect("a block of 32 KiB packs");
+    out.extend_from_slice(&(compressed.len() as i32).to_be_bytes());
+    out.extend_from_slice(&compressed);
     block.clear();
 }
 
@@ -249,18 +251,18 @@ mod tests {
     fn every_container_gives_back_what_was_packed() {
         let stream: Vec<u8> = (0..200_000_u32).flat_map(|n| (n / 7).to_be_bytes()).collect();
         for compression in [Compression::None, Compression::Gzip, Compression::Snappy] {
-            let mut packer = Packer::new(compression);
+            let mut compressor = Compressor::new(compression);
             for part in stream.chunks(10_007) {
-                packer.push(part);
+                compressor.push(part);
             }
-            packer.finish();
-            let packed = std::mem::take(packer.packed());
-            let mut unpacked = Vec::new();
-            Unpacker::new(compression, &packed[..]).read_to_end(&mut unpacked).unwrap();
-            assert_eq!(unpacked, stream, "{compression:?}");
+            compressor.finish();
+            let compressed = std::mem::take(compressor.compressed());
+            let mut decompressed = Vec::new();
+            Decompressor::new(compression, &compressed[..]).read_to_end(&mut decompressed).unwrap();
+            assert_eq!(decompressed, stream, "{compression:?}");
             let mut ignored = Vec::new();
-            let cut = &packed[..packed.len() - 3];
-            let result = Unpacker::new(compression, cut).read_to_end(&mut ignored);
+            let truncated = &compressed[..compressed.len() - 3];
+            let result = Decompressor::new(compression, truncated).read_to_end(&mut ignored);
             assert_eq!(result.is_err(), compression != Compression::None);
         }
     }

@@ -11,9 +11,9 @@ use crate::error::StorageError;
 use crate::snapshot_reader::SnapshotInfo;
 
 /// Bytes of names and data that are handed over together: so few that the allocator keeps them.
-const TOGETHER: usize = 48 << 10;
+const BATCH_BYTES: usize = 48 << 10;
 /// Batches that may wait.
-const WAITING: usize = 16;
+const MAX_QUEUED_BATCHES: usize = 16;
 
 /// Some decoded items.
 #[derive(Default)]
@@ -41,21 +41,22 @@ pub(crate) struct Refused {
 /// Lets `read` decode on another thread, and gives `sink` what it decodes.
 pub(crate) fn decode_ahead<S: SnapshotSink>(
     sink: &mut S,
-    read: impl FnOnce(&mut Packer) -> Result<SnapshotInfo, StorageError> + Send,
+    read: impl FnOnce(&mut BatchSender) -> Result<SnapshotInfo, StorageError> + Send,
 ) -> Result<Result<SnapshotInfo, StorageError>, Refused> {
-    let (sender, batches) = sync_channel(WAITING);
+    let (sender, batches) = sync_channel(MAX_QUEUED_BATCHES);
     std::thread::scope(|threads| {
         let reader = threads.spawn(|| {
-            let mut packer = Packer { sender, batch: Batch::default(), digest_of: S::digest_of };
-            let result = read(&mut packer);
+            let mut batcher =
+                BatchSender { sender, batch: Batch::default(), digest_of: S::digest_of };
+            let result = read(&mut batcher);
             // What was decoded before an error comes first. Nobody may be there to take it.
-            let _ = packer.send();
+            let _ = batcher.send();
             result
         });
         let mut nodes = 0;
         // Dropped after a refusal: the reader then stops, too.
         for batch in batches {
-            batch.give(sink, &mut nodes).map_err(|reason| Refused { nodes, reason })?;
+            batch.deliver(sink, &mut nodes).map_err(|reason| Refused { nodes, reason })?;
         }
         match reader.join() {
             Ok(result) => Ok(result),
@@ -66,7 +67,7 @@ pub(crate) fn decode_ahead<S: SnapshotSink>(
 
 impl Batch {
     /// Gives all items; `nodes` counts the nodes that were taken.
-    fn give(self, sink: &mut impl SnapshotSink, nodes: &mut u64) -> Result<(), String> {
+    fn deliver(self, sink: &mut impl SnapshotSink, nodes: &mut u64) -> Result<(), String> {
         let (mut paths, mut all_data) = (&self.paths[..], &self.data[..]);
         for item in self.items {
             match item {
@@ -87,13 +88,13 @@ impl Batch {
 }
 
 /// Collects what is decoded.
-pub(crate) struct Packer {
+pub(crate) struct BatchSender {
     sender: SyncSender<Batch>,
     batch: Batch,
     digest_of: fn(&NodeRecord<'_>) -> u64,
 }
 
-impl Packer {
+impl BatchSender {
     /// An error says that nobody waits for it.
     fn send(&mut self) -> Result<(), String> {
         let batch = std::mem::take(&mut self.batch);
@@ -103,7 +104,7 @@ impl Packer {
     }
 }
 
-impl SnapshotSink for Packer {
+impl SnapshotSink for BatchSender {
     fn session(&mut self, id: i64, timeout_ms: i32) {
         self.batch.items.push(Item::Session(id, timeout_ms));
     }
@@ -124,7 +125,7 @@ impl SnapshotSink for Packer {
             stat: node.stat,
             digest,
         });
-        if batch.paths.len() + batch.data.len() < TOGETHER { Ok(()) } else { self.send() }
+        if batch.paths.len() + batch.data.len() < BATCH_BYTES { Ok(()) } else { self.send() }
     }
 }
 

@@ -16,7 +16,7 @@ use rustix::fs::OFlags;
 /// Alignment in file and memory that every disk accepts, in bytes.
 const BLOCK: usize = 4096;
 /// Longer writes gain nothing, and would keep a large buffer.
-const MOST: usize = 1 << 20;
+const MAX_WRITE: usize = 1 << 20;
 
 /// A second handle of a file, for these writes only.
 #[derive(Debug)]
@@ -56,7 +56,7 @@ impl DirectFile {
         let in_block = (offset % BLOCK as u64) as usize;
         let used = in_block + bytes.len();
         let whole = used.next_multiple_of(BLOCK);
-        if whole > MOST {
+        if whole > MAX_WRITE {
             self.last = None;
             return Ok(false);
         }
@@ -82,7 +82,7 @@ impl DirectFile {
 
     /// Writes `len` zeros at `offset`, where nothing was written. False: as of [`DirectFile::write`].
     pub(crate) fn zero(&mut self, offset: u64, len: usize) -> io::Result<bool> {
-        if !offset.is_multiple_of(BLOCK as u64) || !len.is_multiple_of(BLOCK) || len > MOST {
+        if !offset.is_multiple_of(BLOCK as u64) || !len.is_multiple_of(BLOCK) || len > MAX_WRITE {
             return Ok(false);
         }
         if self.zeros.len() < len + BLOCK {
@@ -165,7 +165,8 @@ mod tests {
             return;
         };
         let (mut meant, mut direct_writes) = (Vec::new(), 0);
-        let lengths = [1, 180, 4096, 3916, 3, 8189, 70_000, 12, MOST, 5, MOST - 4096, 100, 4095, 1];
+        let lengths =
+            [1, 180, 4096, 3916, 3, 8189, 70_000, 12, MAX_WRITE, 5, MAX_WRITE - 4096, 100, 4095, 1];
         for (turn, len) in lengths.iter().cycle().take(60).enumerate() {
             let bytes = vec![turn as u8 + 1; *len];
             if turn % 5 == 2 {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 /// Which of the two directories a file is in. They may be the same directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Place {
+pub enum Dir {
     /// `dataDir/version-2`: snapshots and epoch files.
     Snapshots,
     /// `dataLogDir/version-2`: transaction logs.
@@ -61,7 +61,7 @@ pub trait DiskFile: Send {
     /// Writes all of `bytes` at `offset`, at once to the disk if the file was made for that (snapshots).
     /// Not durable before [`DiskFile::sync`]. Nothing of value may lie behind them: zeros may be written
     /// there, for at most 4 KiB, also beyond the end of the file.
-    fn write_past_cache(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
+    fn write_direct(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
         self.write_at(bytes, offset)
     }
     /// Writes all of `bytes` at `offset` and makes them durable. Nothing of value may lie behind them:
@@ -85,28 +85,28 @@ pub trait Disk: Clone + Send {
     /// Whether both places are one directory.
     fn one_directory(&self) -> bool;
     /// The path of a file, for messages.
-    fn path(&self, place: Place, name: &str) -> String;
+    fn path(&self, dir: Dir, name: &str) -> String;
     /// All file names of a directory, in byte order.
-    fn list(&self, place: Place) -> Result<Vec<String>, DiskError>;
+    fn list(&self, dir: Dir) -> Result<Vec<String>, DiskError>;
     /// Opens an existing file for reading.
-    fn open(&self, place: Place, name: &str) -> Result<Self::File, DiskError>;
+    fn open(&self, dir: Dir, name: &str) -> Result<Self::File, DiskError>;
     /// Opens an existing file for reading and writing. A file that this user may only read is first
     /// replaced by a copy, which handles that were opened earlier do not see.
-    fn open_for_write(&self, place: Place, name: &str) -> Result<Self::File, DiskError>;
+    fn open_for_write(&self, dir: Dir, name: &str) -> Result<Self::File, DiskError>;
     /// Creates a file, or empties an existing one.
-    fn create(&self, place: Place, name: &str) -> Result<Self::File, DiskError>;
+    fn create(&self, dir: Dir, name: &str) -> Result<Self::File, DiskError>;
     /// Renames within a directory, replacing `to`.
-    fn rename(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError>;
+    fn rename(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError>;
     /// Removes a file.
-    fn remove(&self, place: Place, name: &str) -> Result<(), DiskError>;
+    fn remove(&self, dir: Dir, name: &str) -> Result<(), DiskError>;
     /// Makes all earlier changes of a directory's names durable.
-    fn sync_dir(&self, place: Place) -> Result<(), DiskError>;
+    fn sync_dir(&self, dir: Dir) -> Result<(), DiskError>;
     /// Removes the `initialize` marker beside the log directory; says whether it was there.
     fn take_initialize(&self) -> Result<bool, DiskError>;
     /// Gives a file the second name `to`, which must not exist, in the same directory. The two names
     /// may share their bytes, so neither may be changed in place afterwards. The default copies.
-    fn link(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
-        copy_file(self, place, from, to)
+    fn link(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {
+        copy_file(self, dir, from, to)
     }
     /// The time in milliseconds since 1970, for notes to operators; `None` without a clock.
     fn now_ms(&self) -> Option<i64> {
@@ -116,8 +116,8 @@ pub trait Disk: Clone + Send {
 
 /// Syncs the snapshot directory and, if it is a different one, the log directory.
 pub(crate) fn sync_both<D: Disk>(disk: &D) -> Result<(), DiskError> {
-    disk.sync_dir(Place::Snapshots)?;
-    if disk.one_directory() { Ok(()) } else { disk.sync_dir(Place::Logs) }
+    disk.sync_dir(Dir::Snapshots)?;
+    if disk.one_directory() { Ok(()) } else { disk.sync_dir(Dir::Logs) }
 }
 
 /// Treats "file not found" as success.
@@ -126,9 +126,9 @@ pub(crate) fn ignore_missing(result: Result<(), DiskError>) -> Result<(), DiskEr
 }
 
 /// Removes a file durably, if it exists.
-pub(crate) fn remove_durably<D: Disk>(disk: &D, place: Place, name: &str) -> Result<(), DiskError> {
-    match disk.remove(place, name) {
-        Ok(()) => disk.sync_dir(place),
+pub(crate) fn remove_durably<D: Disk>(disk: &D, dir: Dir, name: &str) -> Result<(), DiskError> {
+    match disk.remove(dir, name) {
+        Ok(()) => disk.sync_dir(dir),
         failed => ignore_missing(failed),
     }
 }
@@ -136,12 +136,12 @@ pub(crate) fn remove_durably<D: Disk>(disk: &D, place: Place, name: &str) -> Res
 /// Copies a file within a directory. The name is durable after the next [`Disk::sync_dir`].
 pub(crate) fn copy_file<D: Disk>(
     disk: &D,
-    place: Place,
+    dir: Dir,
     from: &str,
     to: &str,
 ) -> Result<(), DiskError> {
-    let source = disk.open(place, from)?;
-    copy_bytes(&source, &disk.create(place, to)?, source.len()?)
+    let source = disk.open(dir, from)?;
+    copy_bytes(&source, &disk.create(dir, to)?, source.len()?)
 }
 
 /// Copies the first `len` bytes of `source` into the empty file `target` and syncs that.
@@ -166,26 +166,26 @@ pub(crate) fn copy_bytes(
 /// sync, rename, directory sync.
 pub fn write_atomically<D: Disk>(
     disk: &D,
-    place: Place,
+    dir: Dir,
     name: &str,
     bytes: &[u8],
 ) -> Result<(), DiskError> {
     let temporary = format!("{name}.tmp");
-    let file = disk.create(place, &temporary)?;
+    let file = disk.create(dir, &temporary)?;
     file.write_at(bytes, 0)?;
     file.sync()?;
-    disk.rename(place, &temporary, name)?;
-    disk.sync_dir(place)
+    disk.rename(dir, &temporary, name)?;
+    disk.sync_dir(dir)
 }
 
 /// The whole of a small file; at most `limit` bytes of it.
 pub fn read_small<D: Disk>(
     disk: &D,
-    place: Place,
+    dir: Dir,
     name: &str,
     limit: usize,
 ) -> Result<Vec<u8>, DiskError> {
-    let file = disk.open(place, name)?;
+    let file = disk.open(dir, name)?;
     let mut bytes = vec![0; limit];
     let len = file.read_at(&mut bytes, 0)?;
     bytes.truncate(len);

@@ -6,7 +6,7 @@ use oxkeeper_proto::{Epoch, Epochs, Zxid};
 
 pub use self::prepared::EpochPreparer;
 use crate::acknowledged;
-use crate::disk::{Disk, DiskFile, Place, ignore_missing, read_small, write_atomically};
+use crate::disk::{Dir, Disk, DiskFile, ignore_missing, read_small, write_atomically};
 use crate::error::{EpochProblem, StorageError};
 use crate::log_writer::TxnLog;
 
@@ -82,9 +82,9 @@ impl<D: Disk> EpochFiles<D> {
     /// Before ACKEPOCH is sent, and at a leader when its quorum has reported.
     pub fn save_accepted(&self, epoch: Epoch) -> Result<(), StorageError> {
         if prepared::install(&self.disk, ACCEPTED, epoch)? {
-            return Ok(self.disk.sync_dir(Place::Snapshots)?);
+            return Ok(self.disk.sync_dir(Dir::Snapshots)?);
         }
-        Ok(write_atomically(&self.disk, Place::Snapshots, ACCEPTED, &text(epoch))?)
+        Ok(write_atomically(&self.disk, Dir::Snapshots, ACCEPTED, &text(epoch))?)
     }
 
     /// Before NEWLEADER is acknowledged and after the history is durable, and at a leader when the
@@ -100,27 +100,27 @@ impl<D: Disk> EpochFiles<D> {
     /// As [`Self::save_current`], at a start.
     fn write_current(&self, epoch: Epoch) -> Result<(), StorageError> {
         // First: a mark of an older epoch than currentEpoch would count as outdated.
-        acknowledged::restamp(&self.disk, epoch)?;
+        acknowledged::raise_epoch(&self.disk, epoch)?;
         self.write(epoch)
     }
 
     fn write(&self, epoch: Epoch) -> Result<(), StorageError> {
         if !prepared::install(&self.disk, CURRENT, epoch)? {
-            let file = self.disk.create(Place::Snapshots, CURRENT_NEW)?;
+            let file = self.disk.create(Dir::Snapshots, CURRENT_NEW)?;
             file.write_at(&text(epoch), 0)?;
             file.sync()?;
-            self.disk.rename(Place::Snapshots, CURRENT_NEW, CURRENT)?;
+            self.disk.rename(Dir::Snapshots, CURRENT_NEW, CURRENT)?;
         }
-        self.disk.sync_dir(Place::Snapshots)?;
+        self.disk.sync_dir(Dir::Snapshots)?;
         // The announcement has served.
-        Ok(ignore_missing(self.disk.remove(Place::Snapshots, CURRENT_TMP))?)
+        Ok(ignore_missing(self.disk.remove(Dir::Snapshots, CURRENT_TMP))?)
     }
 
     /// Writes the epoch whose history is about to be logged beside currentEpoch. A crash before
     /// [`Self::save_current`] leaves it there, and [`Self::load`] takes it over.
     pub fn announce_current(&self, epoch: Epoch) -> Result<(), StorageError> {
         // An earlier announcement may still be needed, until this one is complete.
-        Ok(write_atomically(&self.disk, Place::Snapshots, CURRENT_TMP, &text(epoch))?)
+        Ok(write_atomically(&self.disk, Dir::Snapshots, CURRENT_TMP, &text(epoch))?)
     }
 
     /// Announces `epoch` before a snapshot of that epoch is published, unless currentEpoch or an
@@ -154,7 +154,7 @@ impl<D: Disk> EpochFiles<D> {
     }
 
     fn read(&self, name: &str) -> Result<Option<Epoch>, StorageError> {
-        let bytes = match read_small(&self.disk, Place::Snapshots, name, LIMIT) {
+        let bytes = match read_small(&self.disk, Dir::Snapshots, name, LIMIT) {
             Ok(bytes) => bytes,
             Err(error) if error.is_not_found() => return Ok(None),
             Err(error) => return Err(error.into()),
@@ -171,6 +171,6 @@ impl<D: Disk> EpochFiles<D> {
     }
 
     fn problem(&self, name: &str, problem: EpochProblem) -> StorageError {
-        StorageError::Epoch { file: self.disk.path(Place::Snapshots, name), problem }
+        StorageError::Epoch { file: self.disk.path(Dir::Snapshots, name), problem }
     }
 }

@@ -19,10 +19,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use oxkeeper_proto::Epoch;
 use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
 
-use crate::disk::{Disk, Place, remove_durably};
+use crate::disk::{Dir, Disk, remove_durably};
 use crate::error::StorageError;
-use crate::own_file::{self, Content};
 use crate::real_disk::RealDisk;
+use crate::text_file::{self, Content};
 
 /// Name of the file with the ensemble id.
 pub const ENSEMBLE: &str = "ensemble";
@@ -48,7 +48,7 @@ pub enum Stored {
 
 /// Reads the file `ensemble`.
 pub fn read<D: Disk>(disk: &D) -> Result<Stored, StorageError> {
-    Ok(match own_file::read(disk, Place::Snapshots, ENSEMBLE, ENSEMBLE_TITLE)? {
+    Ok(match text_file::read(disk, Dir::Snapshots, ENSEMBLE, ENSEMBLE_TITLE)? {
         Content::Missing => Stored::Missing,
         Content::Damaged => Stored::Damaged,
         Content::Lines(lines) => parse(&lines).map_or(Stored::Damaged, Stored::Identity),
@@ -85,8 +85,8 @@ pub fn save<D: Disk>(disk: &D, identity: &Identity) -> Result<(), StorageError> 
     lines.push(format!("origin {}", if identity.founded { "founded" } else { "upgraded" }));
     lines.push(format!("recovery {:016x}", identity.recovery));
     lines.extend(identity.replaces.iter().map(|id| format!("replaces {id}")));
-    own_file::write(disk, Place::Snapshots, ENSEMBLE, ENSEMBLE_TITLE, &lines)?;
-    Ok(disk.sync_dir(Place::Snapshots)?)
+    text_file::write(disk, Dir::Snapshots, ENSEMBLE, ENSEMBLE_TITLE, &lines)?;
+    Ok(disk.sync_dir(Dir::Snapshots)?)
 }
 
 /// What the file `recover` asks for.
@@ -112,7 +112,7 @@ impl RecoveryRequest {
 
 /// Reads the file `recover`. `now_ms` is the wall clock, in ms since 1970.
 pub fn read_request<D: Disk>(disk: &D, now_ms: i64) -> Result<RecoveryRequest, StorageError> {
-    let lines = match own_file::read(disk, Place::Snapshots, RECOVERY_REQUEST, REQUEST_TITLE)? {
+    let lines = match text_file::read(disk, Dir::Snapshots, RECOVERY_REQUEST, REQUEST_TITLE)? {
         Content::Missing => return Ok(RecoveryRequest::None),
         Content::Damaged => Vec::new(),
         Content::Lines(lines) => lines,
@@ -131,13 +131,13 @@ pub fn read_request<D: Disk>(disk: &D, now_ms: i64) -> Result<RecoveryRequest, S
 /// Writes the file `recover`, durably. `now_ms` is the wall clock, in ms since 1970.
 pub fn write_request<D: Disk>(disk: &D, now_ms: i64, above: Epoch) -> Result<(), StorageError> {
     let lines = [format!("requested {now_ms}"), format!("above {above}")];
-    own_file::write(disk, Place::Snapshots, RECOVERY_REQUEST, REQUEST_TITLE, &lines)?;
-    Ok(disk.sync_dir(Place::Snapshots)?)
+    text_file::write(disk, Dir::Snapshots, RECOVERY_REQUEST, REQUEST_TITLE, &lines)?;
+    Ok(disk.sync_dir(Dir::Snapshots)?)
 }
 
 /// Removes the file `recover`, durably, if it exists.
 pub fn remove_request<D: Disk>(disk: &D) -> Result<(), StorageError> {
-    Ok(remove_durably(disk, Place::Snapshots, RECOVERY_REQUEST)?)
+    Ok(remove_durably(disk, Dir::Snapshots, RECOVERY_REQUEST)?)
 }
 
 /// Requests a recovery from the server of `snapshot_dir` (`<dataDir>/version-2`), which may be
@@ -196,7 +196,7 @@ mod tests {
         let snapshots = directory.path().join("version-2");
         assert_eq!(requested_recovery(&snapshots), None);
         let of_0_2 = [format!("requested {}", wall_clock_ms())];
-        own_file::write(&disk, Place::Snapshots, RECOVERY_REQUEST, REQUEST_TITLE, &of_0_2).unwrap();
+        text_file::write(&disk, Dir::Snapshots, RECOVERY_REQUEST, REQUEST_TITLE, &of_0_2).unwrap();
         assert_eq!(requested_recovery(&snapshots), Some(0));
         request_recovery(&snapshots, 7).unwrap();
         assert_eq!(requested_recovery(&snapshots), Some(7));

@@ -10,38 +10,37 @@
 //! | [`names`] | which file is what | 1 |
 //! | [`log_writer`], [`roll`] | appending, syncing, rolling | 2, 5 |
 //! | [`log_file`], [`log_reader`], `log_batch` | reading one log file, all of them, and long ones on a thread | 4 |
-//! | [`log_cut`] | TRUNC | 5.3 |
+//! | [`truncation`] | TRUNC | 5.3 |
 //! | `adoption` | a leader's snapshot replaces the history | 10.6 |
 //! | [`set_aside`] | keeping the history that a TRUNC or SNAP replaces | 10.9 |
 //! | [`identity`] | the ensemble that the directory belongs to | 10.10 |
-//! | [`acknowledged`], [`seams`] | what the log itself cannot say of its end and its seams | 10.4, 10.5 |
+//! | [`acknowledged`], [`continuity`] | what the log itself cannot say of its end and its seams | 10.4, 10.5 |
 //! | [`log_range`] | old proposals for a DIFF | quorum-protocol 10.4 |
 //! | [`snapshot_writer`], [`snapshot_reader`], [`container`] | snapshots | 6 |
 //! | `decoded_ahead` | large snapshots, decoded on a thread | 6 |
 //! | [`epochs`] | acceptedEpoch, currentEpoch | 10.1 |
 //! | [`load`](mod@load), `replay` | start-up: newest valid snapshot, then the log | 7 |
 //! | [`lost_tail`], `tail` | acknowledged transactions that are gone | 7.1 |
-//! | [`purge`](mod@purge), [`log_hold`] | removing what no start and no backup needs | 11, 10.11 |
+//! | [`purge`](mod@purge), [`pinned_logs`] | removing what no start and no backup needs | 11, 10.11 |
 //! | [`backup_timeline`] | remembering where the backup is | 10.12 |
 //!
 //! Invariants of absence: nothing here retries a failed write or sync, starts to write before it is
 //! asked, or applies a transaction.
 
 pub mod acknowledged;
-mod adoption;
 pub mod backup_timeline;
 pub mod container;
+pub mod continuity;
 mod decoded_ahead;
 mod direct_file;
 pub mod disk;
 pub mod epochs;
 pub mod error;
 pub mod identity;
+mod installation;
 pub mod load;
 mod log_batch;
-pub mod log_cut;
 pub mod log_file;
-pub mod log_hold;
 pub mod log_range;
 pub mod log_reader;
 pub mod log_writer;
@@ -49,26 +48,26 @@ pub mod lost_tail;
 #[cfg(feature = "test-support")]
 pub mod mem_disk;
 pub mod names;
-mod own_file;
+pub mod pinned_logs;
 pub mod purge;
 pub mod read_only_disk;
 pub mod real_disk;
 mod replay;
 pub mod roll;
-pub mod seams;
 pub mod set_aside;
 pub mod snapshot_reader;
 pub mod snapshot_threads;
 pub mod snapshot_writer;
 mod tail;
+mod text_file;
+pub mod truncation;
 
-pub use acknowledged::MarkSync;
+pub use acknowledged::WatermarkSync;
 pub use container::Compression;
-pub use disk::{Disk, DiskError, DiskFile, Place};
+pub use disk::{Dir, Disk, DiskError, DiskFile};
 pub use epochs::{EpochFiles, EpochPreparer};
 pub use error::StorageError;
 pub use load::{Database, LoadOptions, Loaded, LoggedTxn, OnLostTail, load, load_until};
-pub use log_cut::Truncated;
 pub use log_range::{LogSpan, log_diff_allowed, read_range};
 pub use log_reader::{LogReader, LogRecord};
 pub use log_writer::{LogOptions, Synced, TxnLog};
@@ -83,7 +82,8 @@ pub use replay::Until;
 pub use roll::{Roll, RollPolicy};
 pub use snapshot_reader::{SnapshotDigest, SnapshotInfo, read_snapshot};
 pub use snapshot_writer::{CompleteSnapshot, Sections, SnapshotWriter};
-pub use tail::{Behind, look_behind_in};
+pub use tail::{StrandedRecords, find_stranded};
+pub use truncation::Truncated;
 
 /// Maximum length of a transaction, string or buffer, in bytes, for readers that do not know the
 /// server's `jute.maxbuffer`. It is far above any usual setting, and a reader may buffer this much.

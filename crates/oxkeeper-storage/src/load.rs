@@ -4,18 +4,18 @@ use bytes::Bytes;
 pub use oxkeeper_proto::snapshot::Database;
 use oxkeeper_proto::{Epoch, Zxid};
 
-use crate::acknowledged::{self, Found, Mark, MarkWriter};
-use crate::adoption::{self, Adoption};
-use crate::disk::{Disk, DiskFile, Place, ignore_missing, remove_durably, sync_both};
+use crate::acknowledged::{self, Found, Watermark, WatermarkWriter};
+use crate::continuity::{PreviousZxids, SEAMS};
+use crate::disk::{Dir, Disk, DiskFile, ignore_missing, remove_durably, sync_both};
 use crate::epochs::current_epoch;
 use crate::error::{SnapshotProblem, StorageError};
+use crate::installation::{self, Installation};
 use crate::log_file::DEFAULT_RECORD_LIMIT;
 use crate::log_reader::LogReader;
 use crate::lost_tail::EndOfHistory;
 use crate::names;
 use crate::read_only_disk::ReadOnlyDisk;
 use crate::replay::{Replay, Until};
-use crate::seams::{SEAMS, Seams};
 use crate::snapshot_reader::{SnapshotInfo, looks_valid, read_snapshot, snapshot_files};
 
 /// Most snapshots that are tried, newest first.
@@ -123,7 +123,7 @@ pub fn load<D: Disk, T: Database>(
     let mut base = find_base(disk, options, epoch, initialize, &mut make, &mut warnings)?;
     let mut unbounded = Until::new(Zxid(i64::MAX));
     let (mut replay, end) = base.replay(disk, options, epoch, &mut unbounded, &mut warnings)?;
-    let lost_tail = end.settle(&mut warnings)?;
+    let lost_tail = end.recover(&mut warnings)?;
     Ok(Loaded {
         database: base.database,
         snapshot: base.snapshot,
@@ -149,7 +149,7 @@ pub fn load_until(
 ) -> Result<(), StorageError> {
     let epoch = current_epoch(disk)?.unwrap_or(0);
     let skipped = skipped.iter().filter_map(|name| {
-        let (zxid, path) = (names::snapshot_zxid(name)?, disk.path(Place::Snapshots, name));
+        let (zxid, path) = (names::snapshot_zxid(name)?, disk.path(Dir::Snapshots, name));
         Some(Skipped { zxid, path, why: "it was skipped".to_owned(), tried: false })
     });
     let mut base = try_snapshot(disk, options, snapshot, database)?;
@@ -159,12 +159,12 @@ pub fn load_until(
 }
 
 /// What this server noted about its log, if that still holds.
-struct Known {
-    mark: Option<Mark>,
-    seams: Seams,
+struct LogMetadata {
+    watermark: Option<Watermark>,
+    previous_zxids: PreviousZxids,
 }
 
-impl Known {
+impl LogMetadata {
     /// Reads the notes. Those from before another program used the directory are removed: that one may
     /// have cut the log with good reason, and begun a file of a name that is noted.
     fn read<D: Disk>(
@@ -173,41 +173,41 @@ impl Known {
         warnings: &mut Vec<String>,
     ) -> Result<Self, StorageError> {
         let found = acknowledged::read(disk)?;
-        if let Found::Mark(_) = found {
+        if let Found::Intact(_) = found {
             // A dead process may have written it without waiting; now a start relies on it.
-            disk.open(Place::Logs, acknowledged::ACKNOWLEDGED)?.sync()?;
+            disk.open(Dir::Logs, acknowledged::ACKNOWLEDGED)?.sync()?;
         }
-        let mark = match found {
-            Found::Mark(mark) if epoch <= mark.epoch => Some(mark),
+        let watermark = match found {
+            Found::Intact(watermark) if epoch <= watermark.epoch => Some(watermark),
             _ => None,
         };
         if found == Found::Damaged {
             warnings.push(format!(
                 "{} is damaged, so this start cannot detect transactions that are missing from \
                  the end of the log.",
-                disk.path(Place::Logs, acknowledged::ACKNOWLEDGED)
+                disk.path(Dir::Logs, acknowledged::ACKNOWLEDGED)
             ));
         }
-        let seams = match Seams::read(disk)? {
-            Some(seams) if mark.is_some() => Some(seams),
+        let previous_zxids = match PreviousZxids::read(disk)? {
+            Some(previous_zxids) if watermark.is_some() => Some(previous_zxids),
             Some(_) => None,
             None => {
                 warnings.push(format!(
                     "{} is damaged. No data is lost, but while this server leads, members that \
                      are far behind may be synchronized with a snapshot instead of the log.",
-                    disk.path(Place::Logs, SEAMS)
+                    disk.path(Dir::Logs, SEAMS)
                 ));
                 None
             }
         };
-        if seams.is_none() {
-            remove_durably(disk, Place::Logs, SEAMS)?;
+        if previous_zxids.is_none() {
+            remove_durably(disk, Dir::Logs, SEAMS)?;
         }
-        if mark.is_none() && found != Found::Missing {
-            disk.remove(Place::Logs, acknowledged::ACKNOWLEDGED)?;
-            disk.sync_dir(Place::Logs)?;
+        if watermark.is_none() && found != Found::Missing {
+            disk.remove(Dir::Logs, acknowledged::ACKNOWLEDGED)?;
+            disk.sync_dir(Dir::Logs)?;
         }
-        Ok(Known { mark, seams: seams.unwrap_or_default() })
+        Ok(LogMetadata { watermark, previous_zxids: previous_zxids.unwrap_or_default() })
     }
 }
 
@@ -216,11 +216,11 @@ fn check_directories<D: Disk>(disk: &D) -> Result<(), StorageError> {
     if disk.one_directory() {
         return Ok(());
     }
-    let misplaced = |place, prefix: &str, other: &str| -> Result<(), StorageError> {
-        match disk.list(place)?.into_iter().find(|name| name.starts_with(prefix)) {
+    let misplaced = |dir, prefix: &str, other: &str| -> Result<(), StorageError> {
+        match disk.list(dir)?.into_iter().find(|name| name.starts_with(prefix)) {
             None => Ok(()),
             Some(name) => Err(StorageError::Directory {
-                path: disk.path(place, &name),
+                path: disk.path(dir, &name),
                 reason: format!(
                     "the file is in the wrong directory: it belongs in {other}. This happens when \
                      dataDir or dataLogDir is changed. Move all such files to the version-2 \
@@ -229,16 +229,16 @@ fn check_directories<D: Disk>(disk: &D) -> Result<(), StorageError> {
             }),
         }
     };
-    misplaced(Place::Logs, "snapshot.", "dataDir")?;
-    misplaced(Place::Snapshots, "log.", "dataLogDir")
+    misplaced(Dir::Logs, "snapshot.", "dataDir")?;
+    misplaced(Dir::Snapshots, "log.", "dataLogDir")
 }
 
 fn remove_temporary<D: Disk>(disk: &D) -> Result<(), StorageError> {
-    for place in [Place::Snapshots, Place::Logs] {
-        for name in disk.list(place)? {
+    for dir in [Dir::Snapshots, Dir::Logs] {
+        for name in disk.list(dir)? {
             if name.starts_with(names::TEMPORARY) {
                 // In a running server, the thread that wrote it has renamed or removed it.
-                ignore_missing(disk.remove(place, &name))?;
+                ignore_missing(disk.remove(dir, &name))?;
             }
         }
     }
@@ -274,27 +274,27 @@ impl<T: Database> Base<T> {
         until: &mut Until,
         warnings: &mut Vec<String>,
     ) -> Result<(Replay<'a>, EndOfHistory<'a, D>), StorageError> {
-        let Known { mark, seams } = Known::read(disk, epoch, warnings)?;
+        let LogMetadata { watermark, previous_zxids } = LogMetadata::read(disk, epoch, warnings)?;
         let skipped = self.skipped.iter().map(|skip| skip.zxid).collect();
-        let mut replay = Replay::new(options, seams, self.zxid, skipped);
+        let mut replay = Replay::new(options, previous_zxids, self.zxid, skipped);
         let from = Zxid(self.zxid.0.saturating_add(1));
         let mut reader = LogReader::new(disk.clone(), from, options.record_limit)?;
         let replayed = replay.run(disk, &mut reader, &mut self.database, until);
-        self.is_bridged(&replay, replayed)?;
+        self.check_skipped(&replay, replayed)?;
         warnings.append(&mut replay.warnings);
-        let end = EndOfHistory { disk, options, reader, mark, epoch, last: replay.last };
+        let end = EndOfHistory { disk, options, reader, watermark, epoch, last: replay.last };
         Ok((replay, end))
     }
 
     /// After the replay: the log has led past every newer snapshot, and nothing is missing before it.
-    fn is_bridged(
+    fn check_skipped(
         &self,
         replay: &Replay<'_>,
         replayed: Result<(), StorageError>,
     ) -> Result<(), StorageError> {
         let Some(newest) = self.skipped.first() else { return replayed };
         let (reached, next) = match (&replayed, replay.unproven) {
-            (_, Some(seam)) if seam.before < newest.zxid => (seam.before, Some(seam.behind)),
+            (_, Some(change)) if change.before < newest.zxid => (change.before, Some(change.after)),
             (Err(StorageError::Hole { previous, found, .. }), _) if *previous < newest.zxid => {
                 (*previous, Some(*found))
             }
@@ -320,7 +320,7 @@ fn find_base<D: Disk, T: Database>(
     make: &mut impl FnMut() -> T,
     warnings: &mut Vec<String>,
 ) -> Result<Base<T>, StorageError> {
-    if let Some(base) = finish_adoption(disk, options, epoch, make, warnings)? {
+    if let Some(base) = finish_installation(disk, options, epoch, make, warnings)? {
         return Ok(base);
     }
     let mut skipped = Vec::new();
@@ -332,13 +332,13 @@ fn find_base<D: Disk, T: Database>(
     }
     if skipped.iter().any(|skip| skip.tried) {
         let problems = skipped.into_iter().filter(|skip| skip.tried).map(|skip| skip.why).collect();
-        let directory = disk.path(Place::Snapshots, "");
+        let directory = disk.path(Dir::Snapshots, "");
         return Err(StorageError::AllSnapshotsBad { directory, problems });
     }
     let zxid = start_without_snapshot(disk, options, initialize)?;
     let mut database = make();
     database.snapshot_loaded(zxid, None).map_err(|reason| StorageError::Directory {
-        path: disk.path(Place::Snapshots, ""),
+        path: disk.path(Dir::Snapshots, ""),
         reason,
     })?;
     let needs_snapshot = Zxid::ZERO <= zxid;
@@ -346,19 +346,19 @@ fn find_base<D: Disk, T: Database>(
 }
 
 /// The snapshot whose adoption a crash interrupted; everything else is gone afterwards.
-fn finish_adoption<D: Disk, T: Database>(
+fn finish_installation<D: Disk, T: Database>(
     disk: &D,
     options: &LoadOptions,
     epoch: Epoch,
     make: &mut impl FnMut() -> T,
     warnings: &mut Vec<String>,
 ) -> Result<Option<Base<T>>, StorageError> {
-    let Some(adoption) = Adoption::interrupted(disk)? else { return Ok(None) };
-    match try_snapshot(disk, options, &adoption.snapshot, make()) {
+    let Some(installation) = Installation::interrupted(disk)? else { return Ok(None) };
+    match try_snapshot(disk, options, &installation.snapshot, make()) {
         Ok(loaded) => {
-            MarkWriter::open(disk, adoption.zxid, epoch)?.set(adoption.zxid, epoch)?;
-            adoption.finish(disk)?;
-            let path = disk.path(Place::Snapshots, &adoption.snapshot);
+            WatermarkWriter::open(disk, installation.zxid, epoch)?.set(installation.zxid, epoch)?;
+            installation.finish(disk)?;
+            let path = disk.path(Dir::Snapshots, &installation.snapshot);
             warnings.push(format!(
                 "Finished installing the snapshot {path}, which the last shutdown had \
                  interrupted. It replaces the earlier logs and snapshots."
@@ -366,7 +366,7 @@ fn finish_adoption<D: Disk, T: Database>(
             Ok(Some(loaded))
         }
         Err(error) if is_damage(&error) => {
-            adoption::forget(disk)?;
+            installation::remove_marker(disk)?;
             Ok(None)
         }
         Err(error) => Err(error),
@@ -382,7 +382,7 @@ fn newest_snapshot<D: Disk, T: Database>(
 ) -> Result<Option<Base<T>>, StorageError> {
     let mut tried = 0;
     for (zxid, name) in snapshot_files(disk)? {
-        let path = disk.path(Place::Snapshots, &name);
+        let path = disk.path(Dir::Snapshots, &name);
         if !looks_valid(disk, &name)? {
             let why = format!("{path} is not a complete snapshot");
             skipped.push(Skipped { zxid, path, why, tried: false });
@@ -421,7 +421,7 @@ fn try_snapshot<D: Disk, T: Database>(
 ) -> Result<Base<T>, StorageError> {
     let info = read_snapshot(disk, name, &mut database, options.record_limit)?;
     database.snapshot_loaded(info.zxid, info.digest).map_err(|reason| StorageError::Snapshot {
-        file: disk.path(Place::Snapshots, name),
+        file: disk.path(Dir::Snapshots, name),
         offset: info.len,
         problem: SnapshotProblem::State(reason),
     })?;
@@ -439,7 +439,7 @@ fn start_without_snapshot<D: Disk>(
     match reader.next_record()? {
         Some(_) if options.trust_empty => Ok(Zxid::ZERO),
         Some(record) => Err(StorageError::NoSnapshot {
-            directory: disk.path(Place::Snapshots, ""),
+            directory: disk.path(Dir::Snapshots, ""),
             log: record.file.to_owned(),
         }),
         None if initialize || options.autocreate => Ok(Zxid::ZERO),

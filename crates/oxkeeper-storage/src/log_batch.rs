@@ -10,11 +10,11 @@ use crate::error::StorageError;
 use crate::log_reader::{LogReader, LogRecord};
 
 /// Bytes of payloads in a batch: so few that the allocator keeps them.
-const BYTES: usize = 48 << 10;
+const BATCH_BYTES: usize = 48 << 10;
 /// So many batches are read by the caller's thread. Most logs end before.
-const ALONE: usize = 64;
+const INLINE_BATCHES: usize = 64;
 /// Batches that may wait.
-const WAITING: usize = 16;
+const MAX_QUEUED_BATCHES: usize = 16;
 
 /// Records that follow each other.
 #[derive(Default)]
@@ -29,14 +29,14 @@ pub(crate) struct Batch {
 /// What the records of one file have in common.
 struct File {
     path: String,
-    begins: Zxid,
-    earlier: Option<(String, u64)>,
+    file_zxid: Zxid,
+    previous_file: Option<(String, u64)>,
 }
 
 struct Entry {
     zxid: Zxid,
     offset: u64,
-    before: Option<Zxid>,
+    previous_in_file: Option<Zxid>,
     /// In `files`.
     file: usize,
     /// Of its payload in `payloads`.
@@ -47,9 +47,9 @@ impl Batch {
     /// The next records, and the error behind them; none: the log has ended.
     fn read<D: Disk>(reader: &mut LogReader<D>) -> Batch {
         let mut batch = Batch::default();
-        batch.payloads.reserve(BYTES + BYTES / 8);
-        batch.records.reserve(BYTES / 128);
-        while batch.payloads.len() < BYTES {
+        batch.payloads.reserve(BATCH_BYTES + BATCH_BYTES / 8);
+        batch.records.reserve(BATCH_BYTES / 128);
+        while batch.payloads.len() < BATCH_BYTES {
             match reader.next_record() {
                 Ok(Some(record)) => batch.push(&record),
                 Ok(None) => break,
@@ -63,15 +63,15 @@ impl Batch {
     }
 
     fn push(&mut self, record: &LogRecord<'_>) {
-        if self.files.last().is_none_or(|file| file.begins != record.begins) {
-            let (path, earlier) = (record.file.to_owned(), record.earlier.cloned());
-            self.files.push(File { path, begins: record.begins, earlier });
+        if self.files.last().is_none_or(|file| file.file_zxid != record.file_zxid) {
+            let (path, previous_file) = (record.file.to_owned(), record.previous_file.cloned());
+            self.files.push(File { path, file_zxid: record.file_zxid, previous_file });
         }
         self.payloads.extend_from_slice(record.payload);
         self.records.push(Entry {
             zxid: record.zxid,
             offset: record.offset,
-            before: record.before,
+            previous_in_file: record.previous_in_file,
             file: self.files.len() - 1,
             end: self.payloads.len(),
         });
@@ -98,9 +98,9 @@ impl Batch {
                 file: &file.path,
                 offset: entry.offset,
                 payload,
-                begins: file.begins,
-                before: entry.before,
-                earlier: file.earlier.as_ref(),
+                file_zxid: file.file_zxid,
+                previous_in_file: entry.previous_in_file,
+                previous_file: file.previous_file.as_ref(),
             }
         })
     }
@@ -115,13 +115,13 @@ pub(crate) fn for_each_batch<D: Disk>(
         let (error, last) = (batch.error.take(), batch.is_last());
         if apply(batch)?.is_break() { Ok(true) } else { error.map_or(Ok(last), Err) }
     };
-    for _ in 0..ALONE {
+    for _ in 0..INLINE_BATCHES {
         if apply(Batch::read(reader))? {
             return Ok(());
         }
     }
     std::thread::scope(|threads| {
-        let (sender, batches) = sync_channel(WAITING);
+        let (sender, batches) = sync_channel(MAX_QUEUED_BATCHES);
         threads.spawn(move || {
             loop {
                 let batch = Batch::read(reader);

@@ -51,7 +51,7 @@ pub enum EndOfLog {
     /// Zeros follow.
     Padding,
     /// The file ends inside a record.
-    Cut,
+    Truncated,
     /// A record without its end byte.
     NoEndByte,
     /// A record with sectors of zeros, in the newest file, near the end of what was written.
@@ -61,7 +61,7 @@ pub enum EndOfLog {
 impl EndOfLog {
     /// Whether a record was begun and not finished.
     pub fn is_unfinished(self) -> bool {
-        matches!(self, EndOfLog::Cut | EndOfLog::NoEndByte | EndOfLog::Torn)
+        matches!(self, EndOfLog::Truncated | EndOfLog::NoEndByte | EndOfLog::Torn)
     }
 }
 
@@ -208,7 +208,9 @@ impl<F: DiskFile> LogFile<F> {
     /// Length of the payload at the present position, all of the record being in the buffer.
     fn find_record(&mut self) -> Result<Result<usize, EndOfLog>, StorageError> {
         let len = match self.find_payload()? {
-            Ok(len) if self.ahead().len() < len + RECORD_OVERHEAD => return Ok(Err(EndOfLog::Cut)),
+            Ok(len) if self.ahead().len() < len + RECORD_OVERHEAD => {
+                return Ok(Err(EndOfLog::Truncated));
+            }
             Ok(len) => len,
             Err(end) => return Ok(Err(end)),
         };
@@ -237,7 +239,7 @@ impl<F: DiskFile> LogFile<F> {
             let end = match have {
                 0 => EndOfLog::EndOfFile,
                 _ if zeros => EndOfLog::Padding,
-                _ => EndOfLog::Cut,
+                _ => EndOfLog::Truncated,
             };
             return Ok(Err(end));
         }
@@ -250,7 +252,7 @@ impl<F: DiskFile> LogFile<F> {
             return Err(self.problem(self.beyond_limit(stored, found)?));
         };
         let whole = self.have(len + RECORD_OVERHEAD)? >= len + RECORD_HEAD;
-        Ok(if whole { Ok(len) } else { Err(EndOfLog::Cut) })
+        Ok(if whole { Ok(len) } else { Err(EndOfLog::Truncated) })
     }
 
     /// What a length above the limit is: that of a whole record, which a server with a greater limit

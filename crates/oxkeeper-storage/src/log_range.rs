@@ -4,11 +4,11 @@
 use bytes::Bytes;
 use oxkeeper_proto::Zxid;
 
-use crate::disk::{Disk, DiskFile, Place};
+use crate::continuity::{Continuity, PreviousZxids};
+use crate::disk::{Dir, Disk, DiskFile};
 use crate::error::StorageError;
 use crate::load::LoggedTxn;
 use crate::log_reader::{LogReader, files_from, log_files};
-use crate::seams::{Continuity, Seams};
 use crate::snapshot_reader::newest_valid;
 
 /// Whether sending the log from a learner's zxid `from` costs less than a snapshot: the log files
@@ -22,10 +22,10 @@ pub fn log_diff_allowed<D: Disk>(disk: &D, from: Zxid, factor: f64) -> Result<bo
         return Ok(true);
     }
     let Some((_, snapshot)) = newest_valid(disk, Zxid(i64::MAX))? else { return Ok(false) };
-    let snapshot_len = disk.open(Place::Snapshots, &snapshot)?.len()?;
+    let snapshot_len = disk.open(Dir::Snapshots, &snapshot)?.len()?;
     let mut log_len = 0_u64;
     for (_, name) in files_from(log_files(disk)?, Zxid(from.0.saturating_add(1))).iter().skip(1) {
-        log_len = log_len.saturating_add(disk.open(Place::Logs, name)?.len()?);
+        log_len = log_len.saturating_add(disk.open(Dir::Logs, name)?.len()?);
     }
     Ok(log_len as f64 <= snapshot_len as f64 * factor)
 }
@@ -56,7 +56,7 @@ pub fn read_range<D: Disk>(
     record_limit: usize,
     max_bytes: usize,
 ) -> Result<Option<LogSpan>, StorageError> {
-    let seams = Seams::read(disk)?.unwrap_or_default();
+    let previous_zxids = PreviousZxids::read(disk)?.unwrap_or_default();
     // One file earlier than needed for `from` itself: its predecessor may be the common record.
     let mut reader = LogReader::new(disk.clone(), from, record_limit)?;
     reader.include_earlier();
@@ -80,10 +80,12 @@ pub fn read_range<D: Disk>(
         }
         let Some(before) = previous.replace(zxid) else { return Ok(None) };
         bytes += record.payload.len();
-        let continuity = match seams.continuity(before, &record) {
+        let continuity = match previous_zxids.continuity(before, &record) {
             // A standalone Apache server has overflowed its counter into the next epoch. A DIFF
             // needs the same proof there as at any other change of epoch.
-            Continuity::Proven if zxid.counter() == 0 => seams.across_epochs(before, &record),
+            Continuity::Proven if zxid.counter() == 0 => {
+                previous_zxids.across_epochs(before, &record)
+            }
             continuity => continuity,
         };
         let joined = match continuity {

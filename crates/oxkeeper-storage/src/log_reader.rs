@@ -3,7 +3,7 @@
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::payload_zxid;
 
-use crate::disk::{Disk, DiskFile, Place};
+use crate::disk::{Dir, Disk, DiskFile};
 use crate::error::{LogProblem, StorageError};
 use crate::log_file::{BATCH_LIMIT, DEFAULT_RECORD_LIMIT, EndOfLog, LogFile, Step};
 use crate::names;
@@ -11,7 +11,7 @@ use crate::names;
 /// The logs of a directory: zxid of the first record and name, in order.
 pub fn log_files<D: Disk>(disk: &D) -> Result<Vec<(Zxid, String)>, StorageError> {
     let mut files: Vec<(Zxid, String)> = disk
-        .list(Place::Logs)?
+        .list(Dir::Logs)?
         .into_iter()
         .filter_map(|name| names::log_zxid(&name).map(|zxid| (zxid, name)))
         .collect();
@@ -22,8 +22,8 @@ pub fn log_files<D: Disk>(disk: &D) -> Result<Vec<(Zxid, String)>, StorageError>
 /// The files to read from zxid `from`: the last one that begins before it, and all later ones
 /// (4.2).
 pub fn files_from(files: Vec<(Zxid, String)>, from: Zxid) -> Vec<(Zxid, String)> {
-    let before = files.iter().take_while(|(zxid, _)| *zxid < from).count();
-    files.into_iter().skip(before.saturating_sub(1)).collect()
+    let older = files.iter().take_while(|(zxid, _)| *zxid < from).count();
+    files.into_iter().skip(older.saturating_sub(1)).collect()
 }
 
 /// A record of the log.
@@ -38,11 +38,11 @@ pub struct LogRecord<'a> {
     /// The payload, checksum verified.
     pub payload: &'a [u8],
     /// The zxid in the name of the file.
-    pub begins: Zxid,
+    pub file_zxid: Zxid,
     /// The record before it in the same file, also if that one was skipped.
-    pub before: Option<Zxid>,
+    pub previous_in_file: Option<Zxid>,
     /// Name of the file read before this one, and where its records ended.
-    pub earlier: Option<&'a (String, u64)>,
+    pub previous_file: Option<&'a (String, u64)>,
 }
 
 /// Where and how a file ended, if not cleanly.
@@ -81,7 +81,7 @@ pub struct LogReader<D: Disk> {
 }
 
 struct Current<F> {
-    begins: Zxid,
+    file_zxid: Zxid,
     name: String,
     file: LogFile<F>,
     /// The highest zxid read from it.
@@ -97,7 +97,7 @@ impl<D: Disk> LogReader<D> {
         let mut files = log_files(&disk)?;
         let mut empty_newest = None;
         if let Some((_, name)) = files.last()
-            && disk.open(Place::Logs, name)?.is_empty()?
+            && disk.open(Dir::Logs, name)?.is_empty()?
         {
             empty_newest = files.pop().map(|(_, name)| name);
         }
@@ -123,10 +123,10 @@ impl<D: Disk> LogReader<D> {
 
     /// Continues at `offset`, the start of a record, if the first file is the one that `begins`
     /// with that zxid. Call it before the first record is read.
-    pub fn skip_to(&mut self, begins: Zxid, offset: u64) -> Result<(), StorageError> {
+    pub fn skip_to(&mut self, file_zxid: Zxid, offset: u64) -> Result<(), StorageError> {
         if self.current.is_none()
             && self.open_next()?
-            && let Some(current) = self.current.as_mut().filter(|it| it.begins == begins)
+            && let Some(current) = self.current.as_mut().filter(|it| it.file_zxid == file_zxid)
         {
             current.file.skip_to(offset.max(current.file.position()));
         }
@@ -142,20 +142,20 @@ impl<D: Disk> LogReader<D> {
             let Some(current) = &mut self.current else { return Ok(None) };
             let zxid = payload_zxid(current.file.payload_at(offset, len))
                 .map_err(|error| current.file.problem_at(offset, LogProblem::Record(error)))?;
-            let before = current.last;
-            current.last = before.max(Some(zxid));
+            let previous_in_file = current.last;
+            current.last = previous_in_file.max(Some(zxid));
             let again = Some(zxid) <= self.reached;
             self.reached = self.reached.max(Some(zxid));
             if self.from <= zxid && !again {
-                let Some(Current { begins, file, .. }) = &self.current else { return Ok(None) };
+                let Some(Current { file_zxid, file, .. }) = &self.current else { return Ok(None) };
                 return Ok(Some(LogRecord {
                     zxid,
                     file: file.path(),
                     offset,
                     payload: file.payload_at(offset, len),
-                    begins: *begins,
-                    before,
-                    earlier: self.ended.as_ref(),
+                    file_zxid: *file_zxid,
+                    previous_in_file,
+                    previous_file: self.ended.as_ref(),
                 }));
             }
         }
@@ -186,11 +186,11 @@ impl<D: Disk> LogReader<D> {
 
     /// Opens the next file; false if there is none.
     fn open_next(&mut self) -> Result<bool, StorageError> {
-        let Some((begins, name)) = self.left.pop() else { return Ok(false) };
-        let file = self.disk.open(Place::Logs, &name)?;
+        let Some((file_zxid, name)) = self.left.pop() else { return Ok(false) };
+        let file = self.disk.open(Dir::Logs, &name)?;
         let newest = self.left.is_empty();
         let file = LogFile::new(file, newest, self.limit)?;
-        self.current = Some(Current { begins, name, file, last: None });
+        self.current = Some(Current { file_zxid, name, file, last: None });
         Ok(true)
     }
 
@@ -220,11 +220,11 @@ pub(crate) fn sync_tail<D: Disk>(
     disk: &D,
     name: &str,
     end: u64,
-    cut: bool,
+    truncate: bool,
     record_limit: usize,
 ) -> Result<(), StorageError> {
-    let file = disk.open_for_write(Place::Logs, name)?;
-    if cut {
+    let file = disk.open_for_write(Dir::Logs, name)?;
+    if truncate {
         file.set_len(end)?;
     }
     let unsure = BATCH_LIMIT.saturating_add(record_limit.max(DEFAULT_RECORD_LIMIT)) as u64;
@@ -233,6 +233,6 @@ pub(crate) fn sync_tail<D: Disk>(
     let len = file.read_at(&mut bytes, start)?;
     file.write_at(&bytes[..len], start)?;
     file.sync()?;
-    disk.sync_dir(Place::Logs)?;
+    disk.sync_dir(Dir::Logs)?;
     Ok(())
 }

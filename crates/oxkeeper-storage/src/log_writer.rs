@@ -18,25 +18,25 @@ use oxkeeper_proto::txn::payload_zxid;
 use oxkeeper_proto::{Epoch, Zxid};
 
 use crate::HistoryRelation;
-use crate::acknowledged::MarkWriter;
-use crate::adoption::Adoption;
-use crate::disk::{Disk, DiskError, DiskFile, Place};
+use crate::acknowledged::WatermarkWriter;
+use crate::continuity::PreviousZxids;
+use crate::disk::{Dir, Disk, DiskError, DiskFile};
 use crate::epochs::current_epoch;
 use crate::error::StorageError;
-use crate::log_cut::{self, Truncated};
+use crate::installation::Installation;
 use crate::log_file::{BATCH_LIMIT, DEFAULT_RECORD_LIMIT, HEADER, RECORD_OVERHEAD, put_record};
 use crate::names;
-use crate::seams::Seams;
 use crate::set_aside::{self, Cause, Replacement};
 use crate::snapshot_writer::CompleteSnapshot;
+use crate::truncation::{self, Truncated};
 
 /// Zeros are written ahead in steps of this size: a step costs less than half a millisecond more
 /// than a sync without one, 4 MiB at once ten.
-const STEP: u64 = 256 << 10;
+const PREALLOCATE_STEP: u64 = 256 << 10;
 /// Batches that are usually as long as this get no zeros ahead, in bytes.
-const LONG: usize = 48 << 10;
+const LARGE_BATCH: usize = 48 << 10;
 /// How far ahead [`TxnLog::prepare`] goes while nobody waits.
-const AHEAD: u64 = 4 << 20;
+const PREALLOCATE_AHEAD: u64 = 4 << 20;
 /// A batch buffer that has grown beyond this many bytes is freed after use, so that a burst does not
 /// pin memory. Writing so much takes far longer than allocating it again.
 const MAX_KEPT_BATCH: usize = 8 << 20;
@@ -87,13 +87,13 @@ pub struct TxnLog<D: Disk> {
     parts: Vec<usize>,
     batch_records: usize,
     /// Bytes of a batch lately: a moving average.
-    usual: usize,
+    average_batch: usize,
     /// First zxid in `batch`; names a new file.
     batch_first: Zxid,
     appended: Zxid,
     synced: Zxid,
-    mark: MarkWriter<D>,
-    seams: Seams,
+    watermark: WatermarkWriter<D>,
+    previous_zxids: PreviousZxids,
     /// The first failure. Whatever the disk holds after it is unknown, so nothing is tried again.
     poisoned: Option<StorageError>,
 }
@@ -112,11 +112,11 @@ impl<D: Disk> TxnLog<D> {
     /// [mark](crate::acknowledged) say at least `last`, durably: this server will vote with it. (Not
     /// with `forceSync=no`: older files may never have been synced.)
     pub fn open(disk: D, options: LogOptions, last: Zxid) -> Result<Self, StorageError> {
-        let mut seams = Seams::read(&disk)?.unwrap_or_default();
-        seams.prune(&disk)?;
+        let mut previous_zxids = PreviousZxids::read(&disk)?.unwrap_or_default();
+        previous_zxids.prune(&disk)?;
         set_aside::remove_incomplete(&disk)?;
         let durable = if options.force_sync { last } else { Zxid::ZERO };
-        let mark = MarkWriter::open(&disk, durable, current_epoch(&disk)?.unwrap_or(0))?;
+        let watermark = WatermarkWriter::open(&disk, durable, current_epoch(&disk)?.unwrap_or(0))?;
         Ok(TxnLog {
             disk,
             options,
@@ -125,12 +125,12 @@ impl<D: Disk> TxnLog<D> {
             batch: Vec::new(),
             parts: Vec::new(),
             batch_records: 0,
-            usual: 0,
+            average_batch: 0,
             batch_first: last,
             appended: last,
             synced: last,
-            mark,
-            seams,
+            watermark,
+            previous_zxids,
             poisoned: None,
         })
     }
@@ -227,9 +227,9 @@ impl<D: Disk> TxnLog<D> {
     /// on no more than that counts as acknowledged.
     pub(crate) fn enter_epoch(&mut self, epoch: Epoch) -> Result<(), StorageError> {
         self.sync()?;
-        let known = self.mark.mark().zxid.min(self.synced);
+        let known = self.watermark.watermark().zxid.min(self.synced);
         let durable = if self.options.force_sync { self.synced } else { known };
-        self.mark.set(durable, epoch).map_err(|error| self.poison(error.into()))
+        self.watermark.set(durable, epoch).map_err(|error| self.poison(error.into()))
     }
 
     /// TRUNC: keeps everything up to and including `zxid`; removes what is newer, logs and
@@ -242,15 +242,15 @@ impl<D: Disk> TxnLog<D> {
     pub fn truncate(
         &mut self,
         zxid: Zxid,
-        lineage: HistoryRelation,
+        relation: HistoryRelation,
     ) -> Result<Truncated, StorageError> {
         self.roll()?;
         let limit = self.options.record_limit;
-        match log_cut::truncate(&self.disk, zxid, limit, lineage, &mut self.mark) {
-            Ok(cut) => {
-                self.begin_at(cut.last);
-                self.seams.prune(&self.disk).map_err(|error| self.poison(error))?;
-                Ok(cut)
+        match truncation::truncate(&self.disk, zxid, limit, relation, &mut self.watermark) {
+            Ok(truncated) => {
+                self.begin_at(truncated.last);
+                self.previous_zxids.prune(&self.disk).map_err(|error| self.poison(error))?;
+                Ok(truncated)
             }
             Err(error @ StorageError::CannotTruncate { .. }) => Err(error),
             Err(error) => Err(self.poison(error)),
@@ -264,16 +264,17 @@ impl<D: Disk> TxnLog<D> {
     /// it. If the log ends with the snapshot's zxid, and there is no evidence that the histories
     /// differ, nothing is removed. A crash leaves the old history or the new one, which the next
     /// [`load`](crate::load::load) completes. What was appended and not synced is forgotten.
-    pub fn adopt(
+    pub fn install_snapshot(
         &mut self,
         snapshot: CompleteSnapshot<D>,
-        lineage: HistoryRelation,
+        relation: HistoryRelation,
     ) -> Result<String, StorageError> {
         self.check_poison()?;
-        let differs = self.set_aside_for(&snapshot, lineage).map_err(|error| self.poison(error))?;
+        let differs =
+            self.set_aside_for(&snapshot, relation).map_err(|error| self.poison(error))?;
         let same = snapshot.zxid() == self.synced && self.batch.is_empty() && !differs;
-        let adopted = if same { self.publish(snapshot) } else { self.replace_history(snapshot) };
-        adopted.map_err(|error| self.poison(error))
+        let installed = if same { self.publish(snapshot) } else { self.replace_history(snapshot) };
+        installed.map_err(|error| self.poison(error))
     }
 
     /// Sets the history aside if need be. Returns whether there is evidence that `snapshot` belongs
@@ -281,7 +282,7 @@ impl<D: Disk> TxnLog<D> {
     fn set_aside_for(
         &mut self,
         snapshot: &CompleteSnapshot<D>,
-        lineage: HistoryRelation,
+        relation: HistoryRelation,
     ) -> Result<bool, StorageError> {
         // An entry shares the bytes of the present file, so later records go into a new one.
         if let Some(open) = self.file.take().filter(|_| !self.options.force_sync) {
@@ -291,7 +292,7 @@ impl<D: Disk> TxnLog<D> {
             cause: Cause::Snap,
             zxid: snapshot.zxid(),
             snapshot: Some(snapshot.temporary_name()),
-            lineage,
+            relation,
             record_limit: self.options.record_limit,
         };
         Ok(set_aside::keep(&self.disk, &replacement)?.is_some_and(|entry| entry.needs_attention()))
@@ -299,17 +300,17 @@ impl<D: Disk> TxnLog<D> {
 
     fn publish(&mut self, snapshot: CompleteSnapshot<D>) -> Result<String, StorageError> {
         let name = snapshot.publish()?;
-        self.mark.set(self.synced, self.mark.mark().epoch)?;
+        self.watermark.set(self.synced, self.watermark.watermark().epoch)?;
         Ok(name)
     }
 
     fn replace_history(&mut self, snapshot: CompleteSnapshot<D>) -> Result<String, StorageError> {
-        let adoption = Adoption::begin(&self.disk, &snapshot)?;
+        let installation = Installation::begin(&self.disk, &snapshot)?;
         let name = snapshot.publish()?;
-        self.mark.set(adoption.zxid, self.mark.mark().epoch)?;
-        adoption.finish(&self.disk)?;
-        self.seams = Seams::default();
-        self.begin_at(adoption.zxid);
+        self.watermark.set(installation.zxid, self.watermark.watermark().epoch)?;
+        installation.finish(&self.disk)?;
+        self.previous_zxids = PreviousZxids::default();
+        self.begin_at(installation.zxid);
         Ok(name)
     }
 
@@ -340,12 +341,15 @@ impl<D: Disk> TxnLog<D> {
 
     /// Bytes written ahead in one step; 0 if the setting says none.
     fn step(&self) -> u64 {
-        u64::try_from(self.options.preallocate_kib).unwrap_or(0).saturating_mul(1024).min(STEP)
+        u64::try_from(self.options.preallocate_kib)
+            .unwrap_or(0)
+            .saturating_mul(1024)
+            .min(PREALLOCATE_STEP)
     }
 
     /// Do zeros ahead save more than they cost?
-    fn zeros_pay(&self) -> bool {
-        self.step() > 0 && self.usual < LONG
+    fn should_preallocate(&self) -> bool {
+        self.step() > 0 && self.average_batch < LARGE_BATCH
     }
 
     fn write_batch(&mut self) -> Result<Duration, DiskError> {
@@ -356,14 +360,14 @@ impl<D: Disk> TxnLog<D> {
         let step = self.step();
         let mut took = Duration::ZERO;
         let (mut start, len) = (0, self.batch.len());
-        self.usual = (7 * self.usual + len.min(STEP as usize)) / 8;
-        let zeros_pay = self.zeros_pay();
+        self.average_batch = (7 * self.average_batch + len.min(PREALLOCATE_STEP as usize)) / 8;
+        let should_preallocate = self.should_preallocate();
         self.parts.push(len);
         for end in std::mem::take(&mut self.parts) {
             let new_position = open.position + (end - start) as u64;
             // The last part takes its zeros along in the same write.
             let mut bytes = start..end;
-            if end == len && zeros_pay && new_position > open.zeroed {
+            if end == len && should_preallocate && new_position > open.zeroed {
                 let zeroed = new_position.next_multiple_of(step);
                 self.batch.resize(end + (zeroed - new_position) as usize, 0);
                 open.zeroed = zeroed;
@@ -383,7 +387,7 @@ impl<D: Disk> TxnLog<D> {
         self.file = Some(open);
         if self.options.force_sync {
             // Before anybody is told.
-            self.mark.advance(self.appended)?;
+            self.watermark.advance(self.appended)?;
         }
         Ok(took)
     }
@@ -395,14 +399,14 @@ impl<D: Disk> TxnLog<D> {
             Some(open) => open,
             None => self.make_spare()?,
         };
-        self.seams.begin_file(&self.disk, self.batch_first, self.synced)?;
-        self.disk.rename(Place::Logs, SPARE, &names::log(self.batch_first))?;
-        self.disk.sync_dir(Place::Logs)?;
+        self.previous_zxids.begin_file(&self.disk, self.batch_first, self.synced)?;
+        self.disk.rename(Dir::Logs, SPARE, &names::log(self.batch_first))?;
+        self.disk.sync_dir(Dir::Logs)?;
         Ok(open)
     }
 
     fn make_spare(&self) -> Result<Open<D::File>, DiskError> {
-        let file = self.disk.create(Place::Logs, SPARE)?;
+        let file = self.disk.create(Dir::Logs, SPARE)?;
         let mut bytes = HEADER.to_vec();
         bytes.resize(HEADER.len().max(self.step() as usize), 0);
         file.write_at(&bytes, 0)?;
@@ -412,11 +416,12 @@ impl<D: Disk> TxnLog<D> {
 
     fn prepare_step(&mut self) -> Result<bool, DiskError> {
         let step = self.step();
-        let ahead = AHEAD.min(u64::try_from(self.options.preallocate_kib).unwrap_or(0) << 10);
-        let zeros_pay = self.zeros_pay();
+        let ahead =
+            PREALLOCATE_AHEAD.min(u64::try_from(self.options.preallocate_kib).unwrap_or(0) << 10);
+        let should_preallocate = self.should_preallocate();
         match &mut self.file {
             None if self.spare.is_none() => self.spare = Some(self.make_spare()?),
-            Some(open) if zeros_pay && open.zeroed < open.position + ahead => {
+            Some(open) if should_preallocate && open.zeroed < open.position + ahead => {
                 let from = open.zeroed.max(open.position);
                 open.file.zero_durably(from, step as usize)?;
                 open.zeroed = from + step;

@@ -5,14 +5,14 @@ use std::fmt;
 
 use oxkeeper_proto::Zxid;
 
-use crate::acknowledged::{Mark, MarkWriter};
-use crate::disk::{Disk, DiskFile, Place};
+use crate::acknowledged::{Watermark, WatermarkWriter};
+use crate::disk::{Dir, Disk, DiskFile};
 use crate::error::StorageError;
 use crate::load::{LoadOptions, OnLostTail};
 use crate::log_file::{BATCH_LIMIT, EndOfLog, RECORD_OVERHEAD};
 use crate::log_reader::{LogReader, sync_tail};
 use crate::names;
-use crate::tail::{self, Behind};
+use crate::tail::{self, StrandedRecords};
 
 /// Transactions at the end of the history that were there and are not.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub(crate) struct EndOfHistory<'a, D: Disk> {
     pub options: &'a LoadOptions,
     pub reader: LogReader<D>,
     /// The mark, unless another program has used the directory since.
-    pub mark: Option<Mark>,
+    pub watermark: Option<Watermark>,
     /// currentEpoch.
     pub epoch: u32,
     /// Last zxid of the history.
@@ -64,71 +64,73 @@ pub(crate) struct EndOfHistory<'a, D: Disk> {
 impl<D: Disk> EndOfHistory<'_, D> {
     /// Owns the end, if nothing that was acknowledged is missing. Else refuses, or sets the damaged
     /// end aside and returns the last zxid that is lost, as `options` say.
-    pub fn settle(&self, warnings: &mut Vec<String>) -> Result<Option<Zxid>, StorageError> {
-        let behind = self.look_behind()?;
-        let lost = self.lost_to(behind.as_ref());
+    pub fn recover(&self, warnings: &mut Vec<String>) -> Result<Option<Zxid>, StorageError> {
+        let stranded = self.find_stranded()?;
+        let lost = self.lost_to(stranded.as_ref());
         if let Some(to) = lost {
-            self.go_on_without(to, behind.as_ref(), warnings)?;
+            self.handle_loss(to, stranded.as_ref(), warnings)?;
         }
-        self.tell_unfinished(warnings);
-        self.own(behind.is_some() && lost.is_none())?;
+        self.warn_of_unfinished(warnings);
+        self.make_durable(stranded.is_some() && lost.is_none())?;
         self.remove_empty_newest(warnings)?;
         Ok(lost.filter(|_| self.options.on_lost_tail == OnLostTail::Report))
     }
 
     /// Fails if transactions are missing from the end of the log. Changes no file.
     pub fn check(&self) -> Result<(), StorageError> {
-        let behind = self.look_behind()?;
-        let Some(to) = self.lost_to(behind.as_ref()) else { return Ok(()) };
-        Err(StorageError::LostTail(self.describe(to, behind.as_ref())))
+        let stranded = self.find_stranded()?;
+        let Some(to) = self.lost_to(stranded.as_ref()) else { return Ok(()) };
+        Err(StorageError::LostTail(self.describe(to, stranded.as_ref())))
     }
 
-    fn look_behind(&self) -> Result<Option<Behind>, StorageError> {
+    fn find_stranded(&self) -> Result<Option<StrandedRecords>, StorageError> {
         let Some((name, end)) = self.reader.newest_end() else { return Ok(None) };
-        let file = self.disk.open(Place::Logs, name)?;
-        tail::look_behind_in(file, *end, self.last, self.options.record_limit)
+        let file = self.disk.open(Dir::Logs, name)?;
+        tail::find_stranded(file, *end, self.last, self.options.record_limit)
     }
 
     /// The last zxid that was there, if it is above the last one that is.
-    fn lost_to(&self, behind: Option<&Behind>) -> Option<Zxid> {
+    fn lost_to(&self, stranded: Option<&StrandedRecords>) -> Option<Zxid> {
         // -1 is an empty database that may not be trusted: nothing is less than that.
         let last = self.last.max(Zxid::ZERO);
-        let acknowledged = self.mark.map(|mark| mark.zxid).filter(|zxid| last < *zxid);
-        let behind = behind.filter(|behind| acknowledged.is_some() || !self.is_torn(behind));
-        acknowledged.max(behind.map(|behind| behind.last))
+        let acknowledged =
+            self.watermark.map(|watermark| watermark.zxid).filter(|zxid| last < *zxid);
+        let stranded =
+            stranded.filter(|stranded| acknowledged.is_some() || !self.is_torn(stranded));
+        acknowledged.max(stranded.map(|stranded| stranded.last))
     }
 
     /// Whether these records can be the rest of a batch that a loss of power tore, and nobody was
     /// told of: the mark, if there is one, does not reach there, and no batch is longer.
-    fn is_torn(&self, behind: &Behind) -> bool {
+    fn is_torn(&self, stranded: &StrandedRecords) -> bool {
         let batch = (BATCH_LIMIT + self.options.record_limit + RECORD_OVERHEAD) as u64;
         let end = self.reader.newest_end().map_or(0, |(_, end)| *end);
-        self.mark.is_some() && behind.end - end <= batch
+        self.watermark.is_some() && stranded.end - end <= batch
     }
 
-    fn go_on_without(
+    fn handle_loss(
         &self,
         to: Zxid,
-        behind: Option<&Behind>,
+        stranded: Option<&StrandedRecords>,
         warnings: &mut Vec<String>,
     ) -> Result<(), StorageError> {
-        let lost = self.describe(to, behind);
+        let lost = self.describe(to, stranded);
         match self.options.on_lost_tail {
             OnLostTail::Refuse => return Err(StorageError::LostTail(lost)),
             // Whoever starts here again before all is back must not take it for whole.
-            OnLostTail::Report => self.set_mark(to)?,
+            OnLostTail::Report => self.set_watermark(to)?,
             OnLostTail::Accept => {}
         }
         let aside = match self.reader.newest_end() {
-            Some((name, end)) => self.cut(name, *end)?,
+            Some((name, end)) => self.truncate(name, *end)?,
             None => None,
         };
         let kept = aside.map_or_else(String::new, |name| {
-            let path = self.disk.path(Place::Logs, &name);
+            let path = self.disk.path(Dir::Logs, &name);
             format!(" The rest of the log file was saved in {path}.")
         });
         if self.options.on_lost_tail == OnLostTail::Accept {
-            self.set_mark(self.last)?;
+            self.set_watermark(self.last)?;
             warnings.push(format!(
                 "{lost}. Starting anyway, because oxkeeper.acceptLostTail=true is set. Clients \
                  may have been told that the missing writes succeeded. Remove the setting before \
@@ -146,47 +148,47 @@ impl<D: Disk> EndOfHistory<'_, D> {
     }
 
     /// Ends the log at `end`; what stands behind is kept under another name, which is returned.
-    fn cut(&self, name: &str, end: u64) -> Result<Option<String>, StorageError> {
-        let aside = tail::set_aside(self.disk, name, end)?;
+    fn truncate(&self, name: &str, end: u64) -> Result<Option<String>, StorageError> {
+        let aside = tail::save_damaged(self.disk, name, end)?;
         if aside.is_some() {
-            let file = self.disk.open_for_write(Place::Logs, name)?;
+            let file = self.disk.open_for_write(Dir::Logs, name)?;
             file.set_len(end)?;
             file.sync()?;
         }
         Ok(aside)
     }
 
-    fn set_mark(&self, zxid: Zxid) -> Result<(), StorageError> {
-        let mut writer = MarkWriter::open(self.disk, self.last, self.epoch)?;
+    fn set_watermark(&self, zxid: Zxid) -> Result<(), StorageError> {
+        let mut writer = WatermarkWriter::open(self.disk, self.last, self.epoch)?;
         Ok(writer.set(zxid, self.epoch)?)
     }
 
-    fn describe(&self, to: Zxid, behind: Option<&Behind>) -> LostTail {
-        let directory = (self.disk.path(Place::Logs, ""), 0);
+    fn describe(&self, to: Zxid, stranded: Option<&StrandedRecords>) -> LostTail {
+        let directory = (self.disk.path(Dir::Logs, ""), 0);
         let (file, offset) = match self.reader.newest_end() {
-            Some((name, end)) => (self.disk.path(Place::Logs, name), *end),
+            Some((name, end)) => (self.disk.path(Dir::Logs, name), *end),
             None => directory,
         };
-        LostTail { file, offset, found: self.what_is_there(behind), last: self.last, to }
+        LostTail { file, offset, found: self.describe_end(stranded), last: self.last, to }
     }
 
-    fn what_is_there(&self, behind: Option<&Behind>) -> String {
+    fn describe_end(&self, stranded: Option<&StrandedRecords>) -> String {
         let aside = self.reader.newest_end().map(|(name, end)| names::damaged(name, *end));
-        let list = self.disk.list(Place::Logs).unwrap_or_default();
+        let list = self.disk.list(Dir::Logs).unwrap_or_default();
         let unfinished = self.reader.unfinished().iter().find(|unfinished| unfinished.newest);
-        match (behind, unfinished) {
-            (Some(Behind { first, offset, .. }), _) => {
+        match (stranded, unfinished) {
+            (Some(StrandedRecords { first, offset, .. }), _) => {
                 format!("after a damaged part, intact records resume at byte {offset} with {first}")
             }
             (None, Some(unfinished)) => format!("the next record {}", why(unfinished.end)),
             (None, None) if let Some(name) = self.reader.empty_newest() => {
-                format!("{} is empty", self.disk.path(Place::Logs, name))
+                format!("{} is empty", self.disk.path(Dir::Logs, name))
             }
             (None, None) if aside.as_ref().is_some_and(|aside| list.contains(aside)) => {
                 let aside = aside.unwrap_or_default();
                 format!(
                     "an earlier start moved the rest of the file to {}",
-                    self.disk.path(Place::Logs, &aside)
+                    self.disk.path(Dir::Logs, &aside)
                 )
             }
             (None, None) if self.reader.newest_end().is_none() => "there is no log".to_owned(),
@@ -197,12 +199,12 @@ impl<D: Disk> EndOfHistory<'_, D> {
         }
     }
 
-    fn tell_unfinished(&self, warnings: &mut Vec<String>) {
+    fn warn_of_unfinished(&self, warnings: &mut Vec<String>) {
         for unfinished in self.reader.unfinished() {
             warnings.push(format!(
                 "{} ends at byte {} with a record that {}, as is usual after a crash. The record \
                  and the rest of that file are ignored.",
-                self.disk.path(Place::Logs, &unfinished.name),
+                self.disk.path(Dir::Logs, &unfinished.name),
                 unfinished.offset,
                 why(unfinished.end)
             ));
@@ -211,7 +213,7 @@ impl<D: Disk> EndOfHistory<'_, D> {
 
     /// Makes the end of the newest log durable. `torn`: whole records stand behind it that belong to
     /// no history; they go, like a torn record that would stop a later reader.
-    fn own(&self, torn: bool) -> Result<(), StorageError> {
+    fn make_durable(&self, torn: bool) -> Result<(), StorageError> {
         let Some((name, end)) = self.reader.newest_end() else { return Ok(()) };
         let torn_record = self
             .reader
@@ -223,9 +225,9 @@ impl<D: Disk> EndOfHistory<'_, D> {
 
     fn remove_empty_newest(&self, warnings: &mut Vec<String>) -> Result<(), StorageError> {
         let Some(name) = self.reader.empty_newest() else { return Ok(()) };
-        self.disk.remove(Place::Logs, name)?;
-        self.disk.sync_dir(Place::Logs)?;
-        warnings.push(format!("Removed the empty log {}.", self.disk.path(Place::Logs, name)));
+        self.disk.remove(Dir::Logs, name)?;
+        self.disk.sync_dir(Dir::Logs)?;
+        warnings.push(format!("Removed the empty log {}.", self.disk.path(Dir::Logs, name)));
         Ok(())
     }
 }
@@ -234,6 +236,6 @@ fn why(end: EndOfLog) -> &'static str {
     match end {
         EndOfLog::Torn => "was never written completely",
         EndOfLog::NoEndByte => "has no end marker",
-        EndOfLog::Cut | EndOfLog::EndOfFile | EndOfLog::Padding => "is truncated",
+        EndOfLog::Truncated | EndOfLog::EndOfFile | EndOfLog::Padding => "is truncated",
     }
 }

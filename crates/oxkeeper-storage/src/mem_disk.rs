@@ -9,7 +9,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::disk::{Disk, DiskError, DiskFile, Place};
+use crate::disk::{Dir, Disk, DiskError, DiskFile};
 
 mod faults;
 mod inode;
@@ -85,19 +85,19 @@ impl MemDisk {
     }
 
     /// Puts a durable file there.
-    pub fn put(&self, place: Place, name: &str, bytes: &[u8]) {
+    pub fn put(&self, dir: Dir, name: &str, bytes: &[u8]) {
         let mut inner = self.lock();
         inner.inodes.push(Inode::durable(bytes));
         let inode = inner.inodes.len() - 1;
-        let directory = inner.directory(place);
+        let directory = inner.directory(dir);
         directory.visible.insert(name.to_owned(), inode);
         directory.durable.insert(name.to_owned(), inode);
     }
 
     /// The bytes of a file as reads show them.
-    pub fn bytes(&self, place: Place, name: &str) -> Option<Vec<u8>> {
+    pub fn bytes(&self, dir: Dir, name: &str) -> Option<Vec<u8>> {
         let mut inner = self.lock();
-        let inode = *inner.directory(place).visible.get(name)?;
+        let inode = *inner.directory(dir).visible.get(name)?;
         Some(inner.inodes[inode].visible.clone())
     }
 
@@ -106,44 +106,44 @@ impl MemDisk {
         self.lock().initialize = true;
     }
 
-    fn error(&self, op: &'static str, place: Place, name: &str, kind: io::ErrorKind) -> DiskError {
-        DiskError::new(op, self.path(place, name), kind.into())
+    fn error(&self, op: &'static str, dir: Dir, name: &str, kind: io::ErrorKind) -> DiskError {
+        DiskError::new(op, self.path(dir, name), kind.into())
     }
 
-    fn change(&self, op: &'static str, place: Place, name: &str) -> Result<(), DiskError> {
+    fn change(&self, op: &'static str, dir: Dir, name: &str) -> Result<(), DiskError> {
         let powered = self.lock().faults.has_power();
-        if powered { Ok(()) } else { Err(no_power(op, self.path(place, name))) }
+        if powered { Ok(()) } else { Err(no_power(op, self.path(dir, name))) }
     }
 
     /// Takes the name `from` away from the file `name`, and gives it the name `to`.
     fn relink(
         &self,
         op: &'static str,
-        place: Place,
+        dir: Dir,
         name: &str,
         from: Option<&str>,
         to: Option<&str>,
     ) -> Result<(), DiskError> {
-        self.change(op, place, name)?;
-        let missing = self.error(op, place, name, io::ErrorKind::NotFound);
+        self.change(op, dir, name)?;
+        let missing = self.error(op, dir, name, io::ErrorKind::NotFound);
         let mut inner = self.lock();
-        let directory = inner.directory(place);
+        let directory = inner.directory(dir);
         let inode = *directory.visible.get(name).ok_or(missing)?;
         directory.change(Rename { from: from.map(Into::into), to: to.map(Into::into), inode });
         Ok(())
     }
 
-    fn file(&self, place: Place, name: &str, inode: usize, created: bool) -> MemFile {
-        let path = self.path(place, name);
+    fn file(&self, dir: Dir, name: &str, inode: usize, created: bool) -> MemFile {
+        let path = self.path(dir, name);
         let incarnation = self.lock().incarnation;
         MemFile { disk: self.clone(), path, inode, incarnation, created }
     }
 }
 
 impl Inner {
-    fn directory(&mut self, place: Place) -> &mut Directory {
-        match place {
-            Place::Logs if self.two_directories => &mut self.logs,
+    fn directory(&mut self, dir: Dir) -> &mut Directory {
+        match dir {
+            Dir::Logs if self.two_directories => &mut self.logs,
             _ => &mut self.snapshots,
         }
     }
@@ -160,37 +160,37 @@ impl Disk for MemDisk {
         !self.lock().two_directories
     }
 
-    fn path(&self, place: Place, name: &str) -> String {
+    fn path(&self, dir: Dir, name: &str) -> String {
         let inner = self.lock();
-        let directory = match place {
-            Place::Logs if inner.two_directories => "logs",
+        let directory = match dir {
+            Dir::Logs if inner.two_directories => "logs",
             _ => "data",
         };
         format!("{}/{directory}/version-2/{name}", inner.name)
     }
 
-    fn list(&self, place: Place) -> Result<Vec<String>, DiskError> {
-        Ok(self.lock().directory(place).visible.keys().cloned().collect())
+    fn list(&self, dir: Dir) -> Result<Vec<String>, DiskError> {
+        Ok(self.lock().directory(dir).visible.keys().cloned().collect())
     }
 
-    fn open(&self, place: Place, name: &str) -> Result<MemFile, DiskError> {
-        let inode = self.lock().directory(place).visible.get(name).copied();
+    fn open(&self, dir: Dir, name: &str) -> Result<MemFile, DiskError> {
+        let inode = self.lock().directory(dir).visible.get(name).copied();
         match inode {
-            Some(inode) => Ok(self.file(place, name, inode, false)),
-            None => Err(self.error("open", place, name, io::ErrorKind::NotFound)),
+            Some(inode) => Ok(self.file(dir, name, inode, false)),
+            None => Err(self.error("open", dir, name, io::ErrorKind::NotFound)),
         }
     }
 
-    fn open_for_write(&self, place: Place, name: &str) -> Result<MemFile, DiskError> {
-        self.open(place, name)
+    fn open_for_write(&self, dir: Dir, name: &str) -> Result<MemFile, DiskError> {
+        self.open(dir, name)
     }
 
-    fn create(&self, place: Place, name: &str) -> Result<MemFile, DiskError> {
-        self.change("create", place, name)?;
+    fn create(&self, dir: Dir, name: &str) -> Result<MemFile, DiskError> {
+        self.change("create", dir, name)?;
         if self.lock().faults.is_full() {
-            return Err(self.error("create", place, name, io::ErrorKind::StorageFull));
+            return Err(self.error("create", dir, name, io::ErrorKind::StorageFull));
         }
-        let existing = self.lock().directory(place).visible.get(name).copied();
+        let existing = self.lock().directory(dir).visible.get(name).copied();
         let inode = match existing {
             Some(inode) => {
                 let mut inner = self.lock();
@@ -203,41 +203,41 @@ impl Disk for MemDisk {
                 inner.inodes.push(Inode::default());
                 let inode = inner.inodes.len() - 1;
                 let change = Rename { from: None, to: Some(name.to_owned()), inode };
-                inner.directory(place).change(change);
+                inner.directory(dir).change(change);
                 inode
             }
         };
-        Ok(self.file(place, name, inode, true))
+        Ok(self.file(dir, name, inode, true))
     }
 
-    fn rename(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
-        self.relink("rename", place, from, Some(from), Some(to))
+    fn rename(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {
+        self.relink("rename", dir, from, Some(from), Some(to))
     }
 
-    fn remove(&self, place: Place, name: &str) -> Result<(), DiskError> {
-        self.relink("remove", place, name, Some(name), None)
+    fn remove(&self, dir: Dir, name: &str) -> Result<(), DiskError> {
+        self.relink("remove", dir, name, Some(name), None)
     }
 
-    fn sync_dir(&self, place: Place) -> Result<(), DiskError> {
-        self.change("sync directory", place, "")?;
+    fn sync_dir(&self, dir: Dir) -> Result<(), DiskError> {
+        self.change("sync directory", dir, "")?;
         let mut inner = self.lock();
         inner.counters.syncs += 1;
         if inner.faults.sync_fails() {
             drop(inner);
             let error = io::Error::other("injected failure of fsync");
-            return Err(DiskError::new("sync directory", self.path(place, ""), error));
+            return Err(DiskError::new("sync directory", self.path(dir, ""), error));
         }
         let lie = inner.faults.lie;
-        let directory = inner.directory(place);
+        let directory = inner.directory(dir);
         match lie {
             None => directory.sync(),
-            Some(lie) => directory.sync_but(|name| lie.is_about(name)),
+            Some(lie) => directory.sync_except(|name| lie.affects(name)),
         }
         Ok(())
     }
 
-    fn link(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
-        self.relink("link", place, from, None, Some(to))
+    fn link(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {
+        self.relink("link", dir, from, None, Some(to))
     }
 
     fn take_initialize(&self) -> Result<bool, DiskError> {
@@ -348,7 +348,7 @@ impl DiskFile for MemFile {
         inner.counters.syncs += 1;
         let failed = inner.faults.sync_fails();
         let mut choose = inner.choose();
-        let lies = inner.faults.lie.is_some_and(|lie| lie.is_about(self.name()));
+        let lies = inner.faults.lie.is_some_and(|lie| lie.affects(self.name()));
         let inode = &mut inner.inodes[self.inode];
         if failed {
             inode.fail_sync(&mut choose);
@@ -363,7 +363,7 @@ impl DiskFile for MemFile {
         Ok(Duration::ZERO)
     }
 
-    fn write_past_cache(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
+    fn write_direct(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
         let blocks = self.in_blocks(bytes, offset)?;
         match blocks {
             Some((start, blocks)) => self.write_at(&blocks, start),
@@ -372,7 +372,7 @@ impl DiskFile for MemFile {
     }
 
     fn append_durably(&self, bytes: &[u8], offset: u64) -> Result<Duration, DiskError> {
-        self.write_past_cache(bytes, offset)?;
+        self.write_direct(bytes, offset)?;
         self.sync()
     }
 }
@@ -381,7 +381,7 @@ impl DiskFile for MemFile {
 mod tests {
     use super::*;
 
-    const LOGS: Place = Place::Logs;
+    const LOGS: Dir = Dir::Logs;
 
     #[test]
     fn what_is_synced_survives_and_what_is_not_may_not() {

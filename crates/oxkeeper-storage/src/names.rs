@@ -3,17 +3,17 @@
 use oxkeeper_proto::Zxid;
 
 use crate::acknowledged::ACKNOWLEDGED;
-use crate::adoption::ADOPTING;
 use crate::backup_timeline::BACKUP_TIMELINE;
 use crate::container::Compression;
-use crate::disk::Place;
-use crate::log_hold::LOG_HOLD;
-use crate::seams::SEAMS;
+use crate::continuity::SEAMS;
+use crate::disk::Dir;
+use crate::installation::ADOPTING;
+use crate::pinned_logs::BACKUP_HOLD;
 
 /// Beginning of the names of unfinished files. No reader, ours or Apache's, looks at them.
 pub const TEMPORARY: &str = "tmp-";
 /// Beginning of the name of an unfinished snapshot of a state that came from the leader.
-pub const TEMPORARY_ADOPTED: &str = "tmp-adopted-";
+pub const TEMPORARY_INSTALL: &str = "tmp-adopted-";
 /// Beginning of the names of bytes that were cut from a damaged log. No reader looks at them.
 pub const DAMAGED: &str = "damaged.";
 /// Beginning of the names of the files of a history that was [set aside](crate::set_aside).
@@ -23,7 +23,7 @@ pub const SET_ASIDE: &str = "set-aside.";
 pub fn is_common(name: &str) -> bool {
     !name.starts_with(TEMPORARY)
         && !name.starts_with(SET_ASIDE)
-        && ![ACKNOWLEDGED, SEAMS, ADOPTING, "ensemble", "recover", LOG_HOLD, BACKUP_TIMELINE]
+        && ![ACKNOWLEDGED, SEAMS, ADOPTING, "ensemble", "recover", BACKUP_HOLD, BACKUP_TIMELINE]
             .contains(&name)
 }
 
@@ -50,8 +50,8 @@ pub fn shell_word(path: &str) -> String {
 }
 
 /// Returns the directory in which the log or snapshot `name` belongs.
-pub(crate) fn place_of(name: &str) -> Place {
-    if log_zxid(name).is_some() { Place::Logs } else { Place::Snapshots }
+pub(crate) fn dir_of(name: &str) -> Dir {
+    if log_zxid(name).is_some() { Dir::Logs } else { Dir::Snapshots }
 }
 
 /// The zxid in a log's name, or `None` if the name is not a log's.

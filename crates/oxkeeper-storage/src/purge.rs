@@ -7,11 +7,11 @@ use std::collections::VecDeque;
 use oxkeeper_proto::Zxid;
 
 pub use self::background::{PurgeJob, PurgeStep, Purger};
-use crate::disk::{Disk, DiskFile, Place};
+use crate::disk::{Dir, Disk, DiskFile};
 use crate::error::StorageError;
-use crate::log_hold::LogHold;
 use crate::log_reader::log_files;
-use crate::snapshot_reader::{Nowhere, looks_valid, read_snapshot, snapshot_files};
+use crate::pinned_logs::PinnedLogs;
+use crate::snapshot_reader::{Discard, looks_valid, read_snapshot, snapshot_files};
 
 /// Fewest snapshots that are kept.
 pub const MIN_RETAIN: usize = 3;
@@ -27,7 +27,7 @@ pub struct Purged {
 
 /// Keeps the newest `retain` valid snapshots (at least 3) and all that is needed to start from the
 /// oldest of them; removes the rest. Removes nothing if there is no valid snapshot. Logs that a
-/// backup has not uploaded yet stay, within the limit of its [`LogHold`].
+/// backup has not uploaded yet stay, within the limit of its [`PinnedLogs`].
 ///
 /// Takes no lock, so neither a TRUNC nor the installation of a snapshot may run meanwhile. A server
 /// uses a [`Purger`] instead.
@@ -43,7 +43,7 @@ pub fn purge_verified<D: Disk>(
     retain: usize,
     max_len: usize,
 ) -> Result<Purged, StorageError> {
-    purge_if(disk, retain, |name| read_snapshot(disk, name, &mut Nowhere, max_len).is_ok())
+    purge_if(disk, retain, |name| read_snapshot(disk, name, &mut Discard, max_len).is_ok())
 }
 
 fn purge_if<D: Disk>(
@@ -65,7 +65,7 @@ struct Plan {
     snapshots: VecDeque<String>,
     logs: VecDeque<String>,
     /// The hold with which `logs` was chosen.
-    hold: Option<LogHold>,
+    pin: Option<PinnedLogs>,
 }
 
 impl Plan {
@@ -89,12 +89,12 @@ impl Plan {
         let logs = log_files(disk)?;
         // The last log that begins at or below the oldest snapshot has the records after it.
         let needed = first_needed(&logs, oldest);
-        let hold = LogHold::read(disk)?;
-        let held = held_logs(disk, hold, &logs[..(needed + 1).min(logs.len())])?;
+        let pin = PinnedLogs::read(disk)?;
+        let pinned = count_pinned(disk, pin, &logs[..(needed + 1).min(logs.len())])?;
         Ok(Plan {
             snapshots: older.map(|(_, name)| name).collect(),
-            logs: logs.into_iter().take(needed - held).map(|(_, name)| name).collect(),
-            hold,
+            logs: logs.into_iter().take(needed - pinned).map(|(_, name)| name).collect(),
+            pin,
         })
     }
 
@@ -103,9 +103,9 @@ impl Plan {
     }
 
     /// Whether a backup now holds logs that it did not hold when the plan was made.
-    fn has_outdated_hold<D: Disk>(&self, disk: &D) -> Result<bool, StorageError> {
-        let holds_more = |now: LogHold| self.hold.is_none_or(|then| now.from < then.from);
-        Ok(LogHold::read(disk)?.is_some_and(holds_more))
+    fn has_outdated_pin<D: Disk>(&self, disk: &D) -> Result<bool, StorageError> {
+        let pins_more = |now: PinnedLogs| self.pin.is_none_or(|then| now.from < then.from);
+        Ok(PinnedLogs::read(disk)?.is_some_and(pins_more))
     }
 
     /// Durably removes snapshots, or logs if no snapshot is left to remove. It stops after
@@ -120,16 +120,16 @@ impl Plan {
         // Snapshots go first: an old snapshot must not outlive the records after it. That includes
         // one that an interrupted purge has removed without a sync.
         if self.snapshots.is_empty() && !self.logs.is_empty() && purged.logs.is_empty() {
-            disk.sync_dir(Place::Snapshots)?;
+            disk.sync_dir(Dir::Snapshots)?;
         }
-        let (place, planned, removed) = match self.snapshots.is_empty() {
-            false => (Place::Snapshots, &mut self.snapshots, &mut purged.snapshots),
-            true => (Place::Logs, &mut self.logs, &mut purged.logs),
+        let (dir, planned, removed) = match self.snapshots.is_empty() {
+            false => (Dir::Snapshots, &mut self.snapshots, &mut purged.snapshots),
+            true => (Dir::Logs, &mut self.logs, &mut purged.logs),
         };
         let (mut files, mut bytes, mut result) = (0, 0_u64, Ok(()));
         while let Some(name) = planned.front() {
-            let len = disk.open(place, name).and_then(|file| file.len()).unwrap_or(0);
-            result = disk.remove(place, name);
+            let len = disk.open(dir, name).and_then(|file| file.len()).unwrap_or(0);
+            result = disk.remove(dir, name);
             if result.is_err() {
                 break;
             }
@@ -142,7 +142,7 @@ impl Plan {
         // Also after an error. The installation of a snapshot may follow, and a loss of power must
         // not bring back a file that it has not seen.
         if files > 0 {
-            disk.sync_dir(place)?;
+            disk.sync_dir(dir)?;
         }
         Ok(result?)
     }
@@ -154,25 +154,25 @@ fn first_needed(logs: &[(Zxid, String)], zxid: Zxid) -> usize {
 }
 
 /// The number of logs that a backup still needs before the last one of `logs`.
-fn held_logs<D: Disk>(
+fn count_pinned<D: Disk>(
     disk: &D,
-    hold: Option<LogHold>,
+    pin: Option<PinnedLogs>,
     logs: &[(Zxid, String)],
 ) -> Result<usize, StorageError> {
-    let Some(hold) = hold else { return Ok(0) };
-    let held = &logs[first_needed(logs, hold.from)..logs.len().saturating_sub(1)];
+    let Some(pin) = pin else { return Ok(0) };
+    let pinned = &logs[first_needed(logs, pin.from)..logs.len().saturating_sub(1)];
     let mut bytes = 0;
-    for (_, name) in held {
-        bytes += disk.open(Place::Logs, name)?.len()?;
-        if hold.limit < bytes {
+    for (_, name) in pinned {
+        bytes += disk.open(Dir::Logs, name)?.len()?;
+        if pin.limit < bytes {
             tracing::warn!(
                 "Purging transaction logs that the backup has not uploaded, because they exceed \
                  oxkeeper.backup.maxPendingSize ({} bytes). Unless another member has them, the \
                  backup will have a gap and restart with a snapshot",
-                hold.limit
+                pin.limit
             );
             return Ok(0);
         }
     }
-    Ok(held.len())
+    Ok(pinned.len())
 }

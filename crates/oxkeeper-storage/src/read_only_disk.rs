@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::disk::{Disk, DiskError, DiskFile, Place};
+use crate::disk::{Dir, Disk, DiskError, DiskFile};
 use crate::error::StorageError;
 use crate::real_disk::{RealDisk, RealFile};
 
@@ -26,7 +26,7 @@ pub struct ReadOnlyDisk {
 /// Is called with the length of each read.
 pub type ReadListener = Arc<Mutex<dyn Fn(u64) + Send>>;
 
-type Names = HashMap<(Place, String), Option<String>>;
+type Names = HashMap<(Dir, String), Option<String>>;
 
 /// A file of a [`ReadOnlyDisk`].
 pub struct ReadOnlyFile {
@@ -61,18 +61,18 @@ impl ReadOnlyDisk {
     }
 
     /// Both places may be one directory.
-    fn key(&self, place: Place, name: &str) -> (Place, String) {
-        (if self.one_directory() { Place::Logs } else { place }, name.to_owned())
+    fn key(&self, dir: Dir, name: &str) -> (Dir, String) {
+        (if self.one_directory() { Dir::Logs } else { dir }, name.to_owned())
     }
 
     /// The name of a file on the disk; none: there would be no such file.
-    fn real(&self, place: Place, name: &str) -> Option<String> {
+    fn real(&self, dir: Dir, name: &str) -> Option<String> {
         let names = self.names();
-        names.get(&self.key(place, name)).cloned().unwrap_or_else(|| Some(name.to_owned()))
+        names.get(&self.key(dir, name)).cloned().unwrap_or_else(|| Some(name.to_owned()))
     }
 
-    fn name(&self, place: Place, name: &str, real: Option<String>) {
-        self.names().insert(self.key(place, name), real);
+    fn name(&self, dir: Dir, name: &str, real: Option<String>) {
+        self.names().insert(self.key(dir, name), real);
     }
 }
 
@@ -83,56 +83,56 @@ impl Disk for ReadOnlyDisk {
         self.disk.one_directory()
     }
 
-    fn path(&self, place: Place, name: &str) -> String {
-        self.disk.path(place, name)
+    fn path(&self, dir: Dir, name: &str) -> String {
+        self.disk.path(dir, name)
     }
 
-    fn list(&self, place: Place) -> Result<Vec<String>, DiskError> {
+    fn list(&self, dir: Dir) -> Result<Vec<String>, DiskError> {
         let names = self.names();
         let mut list = match &self.logs {
-            Some(logs) if place == Place::Logs => logs.clone(),
-            _ => self.disk.list(place)?,
+            Some(logs) if dir == Dir::Logs => logs.clone(),
+            _ => self.disk.list(dir)?,
         };
-        list.retain(|name| !names.contains_key(&self.key(place, name)));
-        let (here, _) = self.key(place, "");
+        list.retain(|name| !names.contains_key(&self.key(dir, name)));
+        let (here, _) = self.key(dir, "");
         let new = names.iter().filter(|((at, _), real)| *at == here && real.is_some());
         list.extend(new.map(|((_, name), _)| name.clone()));
         list.sort_unstable();
         Ok(list)
     }
 
-    fn open(&self, place: Place, name: &str) -> Result<ReadOnlyFile, DiskError> {
-        let Some(real) = self.real(place, name) else {
+    fn open(&self, dir: Dir, name: &str) -> Result<ReadOnlyFile, DiskError> {
+        let Some(real) = self.real(dir, name) else {
             let source = std::io::ErrorKind::NotFound.into();
-            return Err(DiskError::new("open", self.path(place, name), source));
+            return Err(DiskError::new("open", self.path(dir, name), source));
         };
-        let file = self.disk.open(place, &real)?;
+        let file = self.disk.open(dir, &real)?;
         let listener = self.listener.clone();
         Ok(ReadOnlyFile { path: file.path().to_owned(), file: Some(file), listener })
     }
 
-    fn open_for_write(&self, place: Place, name: &str) -> Result<ReadOnlyFile, DiskError> {
-        self.open(place, name)
+    fn open_for_write(&self, dir: Dir, name: &str) -> Result<ReadOnlyFile, DiskError> {
+        self.open(dir, name)
     }
 
-    fn create(&self, place: Place, name: &str) -> Result<ReadOnlyFile, DiskError> {
-        self.name(place, name, None);
-        Ok(ReadOnlyFile { path: self.path(place, name), file: None, listener: None })
+    fn create(&self, dir: Dir, name: &str) -> Result<ReadOnlyFile, DiskError> {
+        self.name(dir, name, None);
+        Ok(ReadOnlyFile { path: self.path(dir, name), file: None, listener: None })
     }
 
-    fn rename(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
-        let real = self.real(place, from);
-        self.name(place, from, None);
-        self.name(place, to, real);
+    fn rename(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {
+        let real = self.real(dir, from);
+        self.name(dir, from, None);
+        self.name(dir, to, real);
         Ok(())
     }
 
-    fn remove(&self, place: Place, name: &str) -> Result<(), DiskError> {
-        self.name(place, name, None);
+    fn remove(&self, dir: Dir, name: &str) -> Result<(), DiskError> {
+        self.name(dir, name, None);
         Ok(())
     }
 
-    fn sync_dir(&self, _: Place) -> Result<(), DiskError> {
+    fn sync_dir(&self, _: Dir) -> Result<(), DiskError> {
         Ok(())
     }
 
@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_renamed_and_removed_is_so_here_alone() {
+    fn renames_and_removals_do_not_reach_the_real_files() {
         let dir = tempfile::tempdir().unwrap();
         let inner = dir.path().join("version-2");
         fs::create_dir(&inner).unwrap();
@@ -186,15 +186,15 @@ mod tests {
             fs::write(inner.join(name), name).unwrap();
         }
         let disk = ReadOnlyDisk::open(dir.path(), dir.path()).unwrap();
-        disk.rename(Place::Logs, "a", "c").unwrap();
-        disk.remove(Place::Logs, "b").unwrap();
-        disk.create(Place::Logs, "new").unwrap().write_at(b"x", 0).unwrap();
-        assert_eq!(disk.list(Place::Snapshots).unwrap(), ["c"]);
-        assert!(disk.open(Place::Logs, "a").is_err_and(|error| error.is_not_found()));
+        disk.rename(Dir::Logs, "a", "c").unwrap();
+        disk.remove(Dir::Logs, "b").unwrap();
+        disk.create(Dir::Logs, "new").unwrap().write_at(b"x", 0).unwrap();
+        assert_eq!(disk.list(Dir::Snapshots).unwrap(), ["c"]);
+        assert!(disk.open(Dir::Logs, "a").is_err_and(|error| error.is_not_found()));
         let mut bytes = [0; 4];
-        assert_eq!(disk.open(Place::Logs, "c").unwrap().read_at(&mut bytes, 0).unwrap(), 1);
+        assert_eq!(disk.open(Dir::Logs, "c").unwrap().read_at(&mut bytes, 0).unwrap(), 1);
         assert_eq!(bytes[0], b'a');
-        disk.open_for_write(Place::Logs, "c").unwrap().set_len(0).unwrap();
+        disk.open_for_write(Dir::Logs, "c").unwrap().set_len(0).unwrap();
         let mut there: Vec<_> =
             fs::read_dir(&inner).unwrap().map(|file| file.unwrap().file_name()).collect();
         there.sort_unstable();

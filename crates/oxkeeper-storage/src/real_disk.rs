@@ -15,7 +15,7 @@ use self::lock::DirectoryLock;
 pub use self::lock::is_locked;
 pub use self::volume::{Limitation, probe};
 use crate::direct_file::DirectFile;
-use crate::disk::{Disk, DiskError, DiskFile, Place, copy_bytes, copy_file};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, copy_bytes, copy_file};
 use crate::error::StorageError;
 use crate::names::TEMPORARY;
 
@@ -108,10 +108,10 @@ impl RealDisk {
         })))
     }
 
-    fn directory(&self, place: Place) -> &Path {
-        match place {
-            Place::Snapshots => &self.0.snapshots,
-            Place::Logs => &self.0.logs,
+    fn directory(&self, dir: Dir) -> &Path {
+        match dir {
+            Dir::Snapshots => &self.0.snapshots,
+            Dir::Logs => &self.0.logs,
         }
     }
 
@@ -136,14 +136,14 @@ impl RealDisk {
 
     /// Replaces a file that this user may only read by a copy that it may write. The copy is durable
     /// before it gets the name, so a crash leaves the same bytes under that name.
-    fn take_over(&self, place: Place, name: &str) -> Result<(), DiskError> {
-        let original = self.open(place, name)?;
+    fn take_over(&self, dir: Dir, name: &str) -> Result<(), DiskError> {
+        let original = self.open(dir, name)?;
         let found = original.file.metadata().map_err(original.failed("inspect"))?;
         // A start removes the temporary files that a crash has left.
         let temporary = format!("{TEMPORARY}copy-{name}");
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(true).mode(0o600);
-        let copy = self.open_with("create", place, &temporary, &options)?;
+        let copy = self.open_with("create", dir, &temporary, &options)?;
         let mut mode = (found.mode() & 0o666) | 0o600;
         if fchown(&copy.file, None, Some(found.gid())).is_err() {
             // Another group gets no more than all other users had.
@@ -152,9 +152,9 @@ impl RealDisk {
         // Some file systems have no modes.
         let _ = copy.file.set_permissions(Permissions::from_mode(mode));
         copy_bytes(&original, &copy, found.len())
-            .and_then(|()| self.rename(place, &temporary, name))
-            .inspect_err(|_| drop(self.remove(place, &temporary)))?;
-        self.sync_dir(place)?;
+            .and_then(|()| self.rename(dir, &temporary, name))
+            .inspect_err(|_| drop(self.remove(dir, &temporary)))?;
+        self.sync_dir(dir)?;
         tracing::info!("Replaced {} by a copy that this user may write", original.path);
         Ok(())
     }
@@ -162,11 +162,11 @@ impl RealDisk {
     fn open_with(
         &self,
         op: &'static str,
-        place: Place,
+        dir: Dir,
         name: &str,
         options: &OpenOptions,
     ) -> Result<RealFile, DiskError> {
-        let path = self.directory(place).join(name);
+        let path = self.directory(dir).join(name);
         let label = path.display().to_string();
         match options.open(&path) {
             Ok(file) => Ok(RealFile { file, direct: None, path: label }),
@@ -245,12 +245,12 @@ impl Disk for RealDisk {
         self.0.one_directory
     }
 
-    fn path(&self, place: Place, name: &str) -> String {
-        self.directory(place).join(name).display().to_string()
+    fn path(&self, dir: Dir, name: &str) -> String {
+        self.directory(dir).join(name).display().to_string()
     }
 
-    fn list(&self, place: Place) -> Result<Vec<String>, DiskError> {
-        let directory = self.directory(place);
+    fn list(&self, dir: Dir) -> Result<Vec<String>, DiskError> {
+        let directory = self.directory(dir);
         let failed = |error| DiskError::new("list", directory.display().to_string(), error);
         let mut names = Vec::new();
         for entry in fs::read_dir(directory).map_err(failed)? {
@@ -263,39 +263,39 @@ impl Disk for RealDisk {
         Ok(names)
     }
 
-    fn open(&self, place: Place, name: &str) -> Result<RealFile, DiskError> {
-        self.open_with("open", place, name, OpenOptions::new().read(true))
+    fn open(&self, dir: Dir, name: &str) -> Result<RealFile, DiskError> {
+        self.open_with("open", dir, name, OpenOptions::new().read(true))
     }
 
-    fn open_for_write(&self, place: Place, name: &str) -> Result<RealFile, DiskError> {
+    fn open_for_write(&self, dir: Dir, name: &str) -> Result<RealFile, DiskError> {
         let mut options = OpenOptions::new();
         options.read(true).write(true);
-        let open = || self.open_with("open for writing", place, name, &options);
+        let open = || self.open_with("open for writing", dir, name, &options);
         match open() {
-            Err(error) if is_denied(&error) => self.take_over(place, name).and_then(|()| open()),
+            Err(error) if is_denied(&error) => self.take_over(dir, name).and_then(|()| open()),
             opened => opened,
         }
     }
 
-    fn create(&self, place: Place, name: &str) -> Result<RealFile, DiskError> {
+    fn create(&self, dir: Dir, name: &str) -> Result<RealFile, DiskError> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(true);
-        let create = || self.open_with("create", place, name, &options);
+        let create = || self.open_with("create", dir, name, &options);
         let mut file = match create() {
             // The file of an earlier user cannot be emptied, but it can be removed.
-            Err(error) if is_denied(&error) && self.remove(place, name).is_ok() => create()?,
+            Err(error) if is_denied(&error) && self.remove(dir, name).is_ok() => create()?,
             created => created?,
         };
-        let durable = place == Place::Logs;
-        file.direct = DirectFile::open(&self.directory(place).join(name), durable).map(Mutex::new);
+        let durable = dir == Dir::Logs;
+        file.direct = DirectFile::open(&self.directory(dir).join(name), durable).map(Mutex::new);
         Ok(file)
     }
 
-    fn rename(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
-        let directory = self.directory(place);
+    fn rename(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {
+        let directory = self.directory(dir);
         let target = directory.join(to);
         self.free_in_background(&target, || fs::rename(directory.join(from), &target))
-            .map_err(|error| DiskError::new("rename", self.path(place, from), error))?;
+            .map_err(|error| DiskError::new("rename", self.path(dir, from), error))?;
         if self.0.syncs_directories {
             return Ok(());
         }
@@ -304,33 +304,33 @@ impl Disk for RealDisk {
         match volume::sync_if_supported(&target) {
             // Another thread has already renamed or removed the file.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            synced => synced
-                .map(drop)
-                .map_err(|error| DiskError::new("sync", self.path(place, to), error)),
+            synced => {
+                synced.map(drop).map_err(|error| DiskError::new("sync", self.path(dir, to), error))
+            }
         }
     }
 
-    fn remove(&self, place: Place, name: &str) -> Result<(), DiskError> {
-        let path = self.directory(place).join(name);
+    fn remove(&self, dir: Dir, name: &str) -> Result<(), DiskError> {
+        let path = self.directory(dir).join(name);
         self.free_in_background(&path, || fs::remove_file(&path))
-            .map_err(|error| DiskError::new("remove", self.path(place, name), error))
+            .map_err(|error| DiskError::new("remove", self.path(dir, name), error))
     }
 
-    fn sync_dir(&self, place: Place) -> Result<(), DiskError> {
-        sync_directory(self.directory(place)).map(drop)
+    fn sync_dir(&self, dir: Dir) -> Result<(), DiskError> {
+        sync_directory(self.directory(dir)).map(drop)
     }
 
-    fn link(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
-        let directory = self.directory(place);
+    fn link(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {
+        let directory = self.directory(dir);
         // If `from` is a symbolic link, the file that it points to is the one to keep.
         let source = directory.join(from).canonicalize();
         match source.and_then(|source| fs::hard_link(source, directory.join(to))) {
             Ok(()) => Ok(()),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                Err(DiskError::new("link", self.path(place, to), error))
+                Err(DiskError::new("link", self.path(dir, to), error))
             }
             // File systems without hard links refuse with many different codes.
-            Err(_) => copy_file(self, place, from, to),
+            Err(_) => copy_file(self, dir, from, to),
         }
     }
 
@@ -421,7 +421,7 @@ impl DiskFile for RealFile {
         Ok(start.elapsed())
     }
 
-    fn write_past_cache(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
+    fn write_direct(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
         if self.write_directly(bytes, offset)? {
             return Ok(());
         }
@@ -468,11 +468,11 @@ mod tests {
     fn a_large_file_that_is_replaced_is_freed_by_another_thread() {
         let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::open(dir.path(), dir.path(), true).unwrap();
-        disk.create(Place::Snapshots, "old").unwrap().set_len(LARGE + 1).unwrap();
-        disk.create(Place::Snapshots, "new").unwrap().set_len(1).unwrap();
-        disk.rename(Place::Snapshots, "new", "old").unwrap();
+        disk.create(Dir::Snapshots, "old").unwrap().set_len(LARGE + 1).unwrap();
+        disk.create(Dir::Snapshots, "new").unwrap().set_len(1).unwrap();
+        disk.rename(Dir::Snapshots, "new", "old").unwrap();
         assert_eq!(disk.0.unlinking.lock().unwrap().len(), 1);
-        assert_eq!(disk.open(Place::Snapshots, "old").unwrap().len().unwrap(), 1);
+        assert_eq!(disk.open(Dir::Snapshots, "old").unwrap().len().unwrap(), 1);
     }
 
     #[test]

@@ -12,16 +12,16 @@ use oxkeeper_proto::snapshot::{Database, DigestCheck};
 use oxkeeper_proto::txn::{Payload, TxnHeader};
 use oxkeeper_proto::{DecodeError, Zxid};
 
-use crate::disk::{Disk, Place};
+use crate::continuity::{Continuity, PreviousZxids};
+use crate::disk::{Dir, Disk};
 use crate::error::{LogProblem, StorageError};
 use crate::load::{LoadOptions, LoggedTxn};
 use crate::log_batch::{Batch, for_each_batch};
 use crate::log_reader::{LogReader, LogRecord};
-use crate::seams::{Continuity, Seams};
 use crate::tail;
 
 /// Transactions that the database learns of before the first of them is applied.
-const AT_ONCE: usize = 64;
+const PREFETCH_COUNT: usize = 64;
 /// The number of transactions after a change of epoch in which a bounded replay looks for a digest.
 const PROOF_TRANSACTIONS: u8 = 2;
 
@@ -63,13 +63,13 @@ pub(crate) struct Unproven {
     /// The last zxid before it.
     pub before: Zxid,
     /// The first one behind it.
-    pub behind: Zxid,
+    pub after: Zxid,
 }
 
 /// What a replay has come to.
 pub(crate) struct Replay<'a> {
     options: &'a LoadOptions,
-    seams: Seams,
+    previous_zxids: PreviousZxids,
     /// What newer snapshots are known to hold, though they cannot be read.
     snapshots: Vec<Zxid>,
     /// Last zxid of the history so far.
@@ -94,10 +94,15 @@ pub(crate) struct Replay<'a> {
 
 impl<'a> Replay<'a> {
     /// Stands at `last`, the zxid of the snapshot; `snapshots` are newer ones that were passed over.
-    pub fn new(options: &'a LoadOptions, seams: Seams, last: Zxid, snapshots: Vec<Zxid>) -> Self {
+    pub fn new(
+        options: &'a LoadOptions,
+        previous_zxids: PreviousZxids,
+        last: Zxid,
+        snapshots: Vec<Zxid>,
+    ) -> Self {
         Replay {
             options,
-            seams,
+            previous_zxids,
             snapshots,
             last,
             stopped: false,
@@ -123,10 +128,10 @@ impl<'a> Replay<'a> {
         self.digests_agree = database.began_empty();
         until.is_reached = self.last == until.zxid;
         for_each_batch(reader, |batch| {
-            let mut payloads = Vec::with_capacity(AT_ONCE);
-            for first in (0..batch.len()).step_by(AT_ONCE) {
+            let mut payloads = Vec::with_capacity(PREFETCH_COUNT);
+            for first in (0..batch.len()).step_by(PREFETCH_COUNT) {
                 payloads.clear();
-                let records = batch.records(first).take(AT_ONCE);
+                let records = batch.records(first).take(PREFETCH_COUNT);
                 payloads.extend(records.map(|record| Payload::decode(record.payload)));
                 self.apply_some(disk, (&batch, first), &payloads, database, until)?;
                 if self.stopped {
@@ -150,7 +155,7 @@ impl<'a> Replay<'a> {
         database.expect(&mut payloads.iter().flatten());
         for ((payload, record), number) in payloads.iter().zip(batch.records(first)).zip(first..) {
             let record = &record;
-            let is_proven = match self.seams.continuity(self.last, record) {
+            let is_proven = match self.previous_zxids.continuity(self.last, record) {
                 Continuity::Proven => true,
                 Continuity::Unproven => false,
                 Continuity::Gap(known) => return Err(hole(record, self.last, known)),
@@ -160,7 +165,7 @@ impl<'a> Replay<'a> {
                 break;
             }
             let digest = self.apply(record, payload, database)?;
-            if !is_proven && !self.cross(disk, record, digest)? {
+            if !is_proven && !self.prove_epoch_change(disk, record, digest)? {
                 self.recent.clear();
                 self.recent_skipped = number;
             }
@@ -204,7 +209,7 @@ impl<'a> Replay<'a> {
     }
 
     /// `record` is the first of its epoch and applied. Is it proven that nothing is missing before it?
-    fn cross<D: Disk>(
+    fn prove_epoch_change<D: Disk>(
         &mut self,
         disk: &D,
         record: &LogRecord<'_>,
@@ -221,16 +226,16 @@ impl<'a> Replay<'a> {
             self.suspected_hole.get_or_insert_with(|| hole(record, self.last, None));
         }
         // An older file that was damaged looks as if it ended early. Its rest may still be there.
-        if record.before.is_none()
-            && let Some((name, end)) = record.earlier
+        if record.previous_in_file.is_none()
+            && let Some((name, end)) = record.previous_file
             && let limit = self.options.record_limit
-            && let file = disk.open(Place::Logs, name)?
-            && let Some(behind) = tail::look_behind_in(file, *end, self.last, limit)?
-            && behind.first < record.zxid
+            && let file = disk.open(Dir::Logs, name)?
+            && let Some(stranded) = tail::find_stranded(file, *end, self.last, limit)?
+            && stranded.first < record.zxid
         {
-            return Err(hole(record, self.last, Some(behind.last)));
+            return Err(hole(record, self.last, Some(stranded.last)));
         }
-        self.unproven.get_or_insert(Unproven { before: self.last, behind: record.zxid });
+        self.unproven.get_or_insert(Unproven { before: self.last, after: record.zxid });
         self.contiguous_from = Zxid(record.zxid.0 - 1);
         Ok(false)
     }

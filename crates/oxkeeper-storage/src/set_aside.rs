@@ -25,10 +25,10 @@ use self::evidence::Survey;
 use self::note::Note;
 pub use self::note::{Cause, Evidence};
 use crate::HistoryRelation;
-use crate::disk::{Disk, DiskError, DiskFile, Place, copy_bytes, ignore_missing, sync_both};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, copy_bytes, ignore_missing, sync_both};
 use crate::error::StorageError;
 use crate::log_reader::{files_from, log_files};
-use crate::names::{self, SET_ASIDE, TEMPORARY, place_of};
+use crate::names::{self, SET_ASIDE, TEMPORARY, dir_of};
 use crate::real_disk::RealDisk;
 use crate::snapshot_reader::{looks_valid, snapshot_files};
 
@@ -64,7 +64,7 @@ pub struct Entry {
     /// The zxid of the leader's snapshot, or the one to which the log was truncated.
     pub replaced_by: Zxid,
     /// What was known about the two histories.
-    pub lineage: HistoryRelation,
+    pub relation: HistoryRelation,
     /// Why the new history probably lacks committed writes; `None` for a routine entry.
     pub evidence: Option<Evidence>,
     /// Identifies the history, so that a repeated attempt does not set it aside twice.
@@ -111,11 +111,11 @@ pub fn extract<D: Disk, T: Disk>(disk: &D, number: u64, target: &T) -> Result<()
         files = note.files.into_iter().map(|(name, _)| name).collect();
     }
     for name in files {
-        let place = place_of(&name);
-        let source = disk.open(place, &name_of(number, &name))?;
+        let dir = dir_of(&name);
+        let source = disk.open(dir, &name_of(number, &name))?;
         let temporary = format!("{TEMPORARY}{name}");
-        copy_bytes(&source, &target.create(place, &temporary)?, source.len()?)?;
-        target.rename(place, &temporary, &name)?;
+        copy_bytes(&source, &target.create(dir, &temporary)?, source.len()?)?;
+        target.rename(dir, &temporary, &name)?;
     }
     Ok(sync_both(target)?)
 }
@@ -125,20 +125,20 @@ pub fn missing_files<D: Disk>(disk: &D, number: u64) -> Result<Vec<String>, Stor
     let names = Names::read(disk)?;
     let listed = Note::read(disk, &name_of(number, NOTE))?.map(|note| note.files);
     let missing = listed.iter().flatten().filter(|(name, _)| !names.has(number, name));
-    Ok(missing.map(|(name, _)| disk.path(place_of(name), &name_of(number, name))).collect())
+    Ok(missing.map(|(name, _)| disk.path(dir_of(name), &name_of(number, name))).collect())
 }
 
 /// Removes an entry for good. After a crash it is either whole or not listed.
 pub fn remove<D: Disk>(disk: &D, number: u64) -> Result<(), StorageError> {
     let (note, incomplete) = (name_of(number, NOTE), name_of(number, INCOMPLETE));
-    ignore_missing(disk.rename(Place::Snapshots, &note, &incomplete))?;
-    disk.sync_dir(Place::Snapshots)?;
+    ignore_missing(disk.rename(Dir::Snapshots, &note, &incomplete))?;
+    disk.sync_dir(Dir::Snapshots)?;
     for name in Names::read(disk)?.data_files(number) {
-        ignore_missing(disk.remove(place_of(&name), &name_of(number, &name)))?;
+        ignore_missing(disk.remove(dir_of(&name), &name_of(number, &name)))?;
     }
     sync_both(disk)?;
-    ignore_missing(disk.remove(Place::Snapshots, &incomplete))?;
-    Ok(disk.sync_dir(Place::Snapshots)?)
+    ignore_missing(disk.remove(Dir::Snapshots, &incomplete))?;
+    Ok(disk.sync_dir(Dir::Snapshots)?)
 }
 
 /// Removes the entries that a crash left half made or half removed.
@@ -150,7 +150,7 @@ pub(crate) fn remove_incomplete<D: Disk>(disk: &D) -> Result<(), StorageError> {
 
 /// Whether an entry may share the bytes of the log `name`, which then must not change in place.
 pub(crate) fn shares_log<D: Disk>(disk: &D, name: &str) -> Result<bool, DiskError> {
-    Ok(disk.list(Place::Logs)?.iter().filter_map(|file| parse(file)).any(|(_, file)| file == name))
+    Ok(disk.list(Dir::Logs)?.iter().filter_map(|file| parse(file)).any(|(_, file)| file == name))
 }
 
 /// Sets the history aside, durably, unless `replacement` is known to lose nothing of it.
@@ -161,7 +161,7 @@ pub(crate) fn keep<D: Disk>(
     replacement: &Replacement<'_>,
 ) -> Result<Option<Entry>, StorageError> {
     let Some(survey) = Survey::of(disk, replacement)? else { return Ok(None) };
-    let Replacement { cause, zxid, lineage, .. } = *replacement;
+    let Replacement { cause, zxid, relation, .. } = *replacement;
     let Survey { last, evidence, fingerprint } = survey;
     let entries = list(disk)?;
     let has_it_already = |entry: &&Entry| {
@@ -178,17 +178,17 @@ pub(crate) fn keep<D: Disk>(
 
     let files = files_to_keep(disk, evidence.is_some())?;
     let time_ms = disk.now_ms();
-    let note = Note { cause, zxid, lineage, evidence, last, fingerprint, time_ms, files };
+    let note = Note { cause, zxid, relation, evidence, last, fingerprint, time_ms, files };
     let number = Names::read(disk)?.numbers().last().map_or(1, |last| last.saturating_add(1));
     let incomplete = name_of(number, INCOMPLETE);
     note.write(disk, &incomplete)?;
-    disk.sync_dir(Place::Snapshots)?;
+    disk.sync_dir(Dir::Snapshots)?;
     for (name, _) in &note.files {
-        disk.link(place_of(name), name, &name_of(number, name))?;
+        disk.link(dir_of(name), name, &name_of(number, name))?;
     }
     sync_both(disk)?;
-    disk.rename(Place::Snapshots, &incomplete, &name_of(number, NOTE))?;
-    disk.sync_dir(Place::Snapshots)?;
+    disk.rename(Dir::Snapshots, &incomplete, &name_of(number, NOTE))?;
+    disk.sync_dir(Dir::Snapshots)?;
 
     let entry = note.entry(number, note_path(disk, number));
     log_new(disk, &entry);
@@ -214,7 +214,7 @@ fn files_to_keep<D: Disk>(disk: &D, all: bool) -> Result<Vec<(String, u64)>, Sto
     }
     let mut files = Vec::new();
     for (_, name) in snapshots.into_iter().rev().chain(logs) {
-        let len = disk.open(place_of(&name), &name)?.len()?;
+        let len = disk.open(dir_of(&name), &name)?.len()?;
         files.push((name, len));
     }
     Ok(files)
@@ -228,10 +228,9 @@ fn log_new<D: Disk>(disk: &D, entry: &Entry) {
         entry.reason()
     );
     if entry.needs_attention() {
-        let mut directories = names::shell_word(&disk.path(Place::Snapshots, ""));
+        let mut directories = names::shell_word(&disk.path(Dir::Snapshots, ""));
         if !disk.one_directory() {
-            directories +=
-                &format!(" --log-dir {}", names::shell_word(&disk.path(Place::Logs, "")));
+            directories += &format!(" --log-dir {}", names::shell_word(&disk.path(Dir::Logs, "")));
         }
         tracing::warn!(
             "{kept}. It may be the last copy of committed writes. To see how to open it, run \
@@ -246,7 +245,7 @@ fn log_new<D: Disk>(disk: &D, entry: &Entry) {
 /// counted apart, so the former never push out the latter.
 fn prune<D: Disk>(disk: &D, entries: &[Entry]) -> Result<(), StorageError> {
     // The first history that a leader without an id replaced is the one that nothing vouches for.
-    let first_unknown = entries.iter().find(|entry| entry.lineage == HistoryRelation::Unknown);
+    let first_unknown = entries.iter().find(|entry| entry.relation == HistoryRelation::Unknown);
     let is_routine = |entry: &&Entry| !entry.needs_attention() && Some(*entry) != first_unknown;
     for (cause, kept) in [(Cause::Trunc, MAX_ROUTINE_TRUNCS), (Cause::Snap, MAX_ROUTINE_SNAPS)] {
         let routine = entries.iter().filter(is_routine).filter(|entry| entry.cause == Some(cause));
@@ -277,7 +276,7 @@ fn without_note<D: Disk>(disk: &D, number: u64) -> Result<Option<Entry>, Storage
     if files.is_empty() || names.has(number, INCOMPLETE) {
         return Ok(None);
     }
-    let len = |name: &String| disk.open(place_of(name), &name_of(number, name))?.len();
+    let len = |name: &String| disk.open(dir_of(name), &name_of(number, name))?.len();
     let zxids =
         files.iter().filter_map(|name| names::snapshot_zxid(name).or(names::log_zxid(name)));
     Ok(Some(Entry {
@@ -289,7 +288,7 @@ fn without_note<D: Disk>(disk: &D, number: u64) -> Result<Option<Entry>, Storage
         time_ms: None,
         cause: None,
         replaced_by: Zxid::ZERO,
-        lineage: HistoryRelation::Unknown,
+        relation: HistoryRelation::Unknown,
         evidence: Some(Evidence::UnreadableNote),
         fingerprint: 0,
     }))
@@ -300,9 +299,9 @@ struct Names(BTreeSet<(u64, String)>);
 
 impl Names {
     fn read<D: Disk>(disk: &D) -> Result<Self, DiskError> {
-        let mut all = disk.list(Place::Snapshots)?;
+        let mut all = disk.list(Dir::Snapshots)?;
         if !disk.one_directory() {
-            all.extend(disk.list(Place::Logs)?);
+            all.extend(disk.list(Dir::Logs)?);
         }
         let parsed = all.iter().filter_map(|name| parse(name));
         Ok(Names(parsed.map(|(number, name)| (number, name.to_owned())).collect()))
@@ -327,7 +326,7 @@ fn name_of(number: u64, name: &str) -> String {
 }
 
 fn note_path<D: Disk>(disk: &D, number: u64) -> String {
-    disk.path(Place::Snapshots, &name_of(number, NOTE))
+    disk.path(Dir::Snapshots, &name_of(number, NOTE))
 }
 
 fn parse(name: &str) -> Option<(u64, &str)> {

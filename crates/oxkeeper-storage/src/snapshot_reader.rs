@@ -6,9 +6,9 @@ use oxkeeper_proto::snapshot::{BodyDecoder, NodeRecord, SnapshotSink};
 use oxkeeper_proto::{Acl, Decode, DecodeError, Reader, Zxid};
 use simd_adler32::Adler32;
 
-use crate::container::{Compression, GZIP_MAGIC, SNAPPY_MAGIC, Unpacker};
+use crate::container::{Compression, Decompressor, GZIP_MAGIC, SNAPPY_MAGIC};
 use crate::decoded_ahead::decode_ahead;
-use crate::disk::{Disk, DiskError, DiskFile, Place, read_small};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, read_small};
 use crate::error::{SnapshotProblem, StorageError};
 use crate::snapshot_writer::HEADER;
 use crate::{MAX_RECORD_BYTES, names};
@@ -46,7 +46,7 @@ pub struct SnapshotInfo {
 /// The snapshots of a directory, newest first.
 pub fn snapshot_files<D: Disk>(disk: &D) -> Result<Vec<(Zxid, String)>, StorageError> {
     let mut files: Vec<(Zxid, String)> = disk
-        .list(Place::Snapshots)?
+        .list(Dir::Snapshots)?
         .into_iter()
         .filter_map(|name| names::snapshot_zxid(&name).map(|zxid| (zxid, name)))
         .collect();
@@ -71,10 +71,10 @@ pub(crate) fn newest_valid<D: Disk>(
 /// The quick check: whether a file may be a complete snapshot (6.3).
 pub fn looks_valid<D: Disk>(disk: &D, name: &str) -> Result<bool, StorageError> {
     Ok(match Compression::of_name(name) {
-        Compression::Gzip => read_small(disk, Place::Snapshots, name, 2)? == GZIP_MAGIC,
-        Compression::Snappy => read_small(disk, Place::Snapshots, name, 8)? == SNAPPY_MAGIC,
+        Compression::Gzip => read_small(disk, Dir::Snapshots, name, 2)? == GZIP_MAGIC,
+        Compression::Snappy => read_small(disk, Dir::Snapshots, name, 8)? == SNAPPY_MAGIC,
         Compression::None => {
-            let file = disk.open(Place::Snapshots, name)?;
+            let file = disk.open(Dir::Snapshots, name)?;
             let (len, mut end) = (file.len()?, [0; END.len()]);
             len >= 10 && file.read_at(&mut end, len - END.len() as u64)? == END.len() && end == END
         }
@@ -105,9 +105,9 @@ pub(crate) fn read_in_order<D: Disk>(
     sink: &mut impl SnapshotSink,
     max_len: usize,
 ) -> Result<SnapshotInfo, StorageError> {
-    let source = FileSource { file: disk.open(Place::Snapshots, name)?, offset: 0 };
-    let source = Unpacker::new(Compression::of_name(name), source);
-    read_stream(source, &disk.path(Place::Snapshots, name), sink, max_len)
+    let source = FileSource { file: disk.open(Dir::Snapshots, name)?, offset: 0 };
+    let source = Decompressor::new(Compression::of_name(name), source);
+    read_stream(source, &disk.path(Dir::Snapshots, name), sink, max_len)
 }
 
 fn read_file<D: Disk>(
@@ -116,13 +116,13 @@ fn read_file<D: Disk>(
     sink: &mut impl SnapshotSink,
     max_len: usize,
 ) -> Result<SnapshotInfo, StorageError> {
-    let path = disk.path(Place::Snapshots, name);
-    let source = FileSource { file: disk.open(Place::Snapshots, name)?, offset: 0 };
-    let source = Unpacker::new(Compression::of_name(name), source);
-    if disk.open(Place::Snapshots, name)?.len()? < LARGE {
+    let path = disk.path(Dir::Snapshots, name);
+    let source = FileSource { file: disk.open(Dir::Snapshots, name)?, offset: 0 };
+    let source = Decompressor::new(Compression::of_name(name), source);
+    if disk.open(Dir::Snapshots, name)?.len()? < LARGE {
         return read_stream(source, &path, sink, max_len);
     }
-    match decode_ahead(sink, |packer| read_stream(source, &path, packer, max_len)) {
+    match decode_ahead(sink, |batcher| read_stream(source, &path, batcher, max_len)) {
         Ok(result) => result,
         Err(mut refused) => read_in_order(disk, name, &mut refused, max_len),
     }
@@ -149,7 +149,7 @@ fn too_long_or<D: Disk>(
     else {
         return Ok(error);
     };
-    match read_file(disk, name, &mut Nowhere, MAX_RECORD_BYTES) {
+    match read_file(disk, name, &mut Discard, MAX_RECORD_BYTES) {
         Ok(_) => {
             let (file, offset) = (file.clone(), *offset);
             let problem = SnapshotProblem::TooLong { len, limit };
@@ -161,9 +161,9 @@ fn too_long_or<D: Disk>(
 }
 
 /// Takes a snapshot that is only checked.
-pub(crate) struct Nowhere;
+pub(crate) struct Discard;
 
-impl SnapshotSink for Nowhere {
+impl SnapshotSink for Discard {
     fn session(&mut self, _: i64, _: i32) {}
     fn acl(&mut self, _: i64, _: Vec<Acl>) {}
     fn node(&mut self, _: NodeRecord<'_>) -> Result<(), String> {

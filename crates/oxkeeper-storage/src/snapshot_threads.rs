@@ -26,7 +26,7 @@ pub fn read_chunks(
 ) -> Result<SnapshotInfo, StorageError> {
     consume(chunks, |received| {
         let source = Chunks { received, current: Cursor::default() };
-        decode_ahead(sink, |packer| read_stream(source, label, packer, max_len)).unwrap_or_else(
+        decode_ahead(sink, |batcher| read_stream(source, label, batcher, max_len)).unwrap_or_else(
             |refused| {
                 let problem = SnapshotProblem::Node(refused.reason);
                 Err(StorageError::Snapshot { file: label.to_owned(), offset: 0, problem })

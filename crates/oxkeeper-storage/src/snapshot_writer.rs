@@ -4,8 +4,8 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_proto::jute::{put_int, put_long, put_string};
 use simd_adler32::Adler32;
 
-use crate::container::{Compression, Packer};
-use crate::disk::{Disk, DiskError, DiskFile, Place};
+use crate::container::{Compression, Compressor};
+use crate::disk::{Dir, Disk, DiskError, DiskFile};
 use crate::error::StorageError;
 use crate::names;
 use crate::snapshot_reader::SnapshotDigest;
@@ -37,7 +37,7 @@ pub struct SnapshotWriter<D: Disk> {
     file: Option<D::File>,
     temporary: String,
     adler: Adler32,
-    packer: Packer,
+    compressor: Compressor,
     written: u64,
     synced: u64,
 }
@@ -50,13 +50,13 @@ impl<D: Disk> SnapshotWriter<D> {
     }
 
     /// As [`SnapshotWriter::create`], for a state that came from the leader and will be
-    /// [adopted](crate::TxnLog::adopt). May run beside a periodic snapshot of the same zxid.
-    pub fn create_adopted(
+    /// [adopted](crate::TxnLog::install_snapshot). May run beside a periodic snapshot of the same zxid.
+    pub fn create_for_install(
         disk: D,
         zxid: Zxid,
         compression: Compression,
     ) -> Result<Self, StorageError> {
-        Self::create_as(names::TEMPORARY_ADOPTED, disk, zxid, compression)
+        Self::create_as(names::TEMPORARY_INSTALL, disk, zxid, compression)
     }
 
     fn create_as(
@@ -67,8 +67,7 @@ impl<D: Disk> SnapshotWriter<D> {
     ) -> Result<Self, StorageError> {
         assert!(Zxid::ZERO <= zxid, "a state that never was synced has no snapshot");
         let temporary = format!("{prefix}{}", names::snapshot(zxid, compression));
-        let file =
-            disk.create(Place::Snapshots, &temporary).map_err(StorageError::SnapshotWrite)?;
+        let file = disk.create(Dir::Snapshots, &temporary).map_err(StorageError::SnapshotWrite)?;
         let mut writer = SnapshotWriter {
             disk,
             zxid,
@@ -76,7 +75,7 @@ impl<D: Disk> SnapshotWriter<D> {
             file: Some(file),
             temporary,
             adler: Adler32::new(),
-            packer: Packer::new(compression),
+            compressor: Compressor::new(compression),
             written: 0,
             synced: 0,
         };
@@ -87,8 +86,8 @@ impl<D: Disk> SnapshotWriter<D> {
     /// Adds bytes of the body (`oxkeeper_proto::snapshot`), in any pieces.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
         self.adler.write(bytes);
-        self.packer.push(bytes);
-        if self.packer.packed().len() >= WRITE_SIZE {
+        self.compressor.push(bytes);
+        if self.compressor.compressed().len() >= WRITE_SIZE {
             self.flush().map_err(StorageError::SnapshotWrite)?;
         }
         Ok(())
@@ -114,7 +113,7 @@ impl<D: Disk> SnapshotWriter<D> {
             self.write(&last.0.to_be_bytes())?;
             self.seal()?;
         }
-        self.packer.finish();
+        self.compressor.finish();
         self.flush().map_err(StorageError::SnapshotWrite)?;
         if let Some(file) = &self.file {
             // The last write may have made it a little longer.
@@ -133,10 +132,10 @@ impl<D: Disk> SnapshotWriter<D> {
 
     fn flush(&mut self) -> Result<(), DiskError> {
         let Some(file) = &self.file else { return Ok(()) };
-        let packed = self.packer.packed();
-        file.write_past_cache(packed, self.written)?;
-        self.written += packed.len() as u64;
-        packed.clear();
+        let compressed = self.compressor.compressed();
+        file.write_direct(compressed, self.written)?;
+        self.written += compressed.len() as u64;
+        compressed.clear();
         if self.written - self.synced >= SYNC_EVERY {
             file.sync()?;
             self.synced = self.written;
@@ -146,9 +145,9 @@ impl<D: Disk> SnapshotWriter<D> {
 
     fn publish(&mut self) -> Result<String, DiskError> {
         let name = names::snapshot(self.zxid, self.compression);
-        self.disk.rename(Place::Snapshots, &self.temporary, &name)?;
+        self.disk.rename(Dir::Snapshots, &self.temporary, &name)?;
         self.file = None;
-        self.disk.sync_dir(Place::Snapshots)?;
+        self.disk.sync_dir(Dir::Snapshots)?;
         Ok(name)
     }
 }
@@ -156,13 +155,13 @@ impl<D: Disk> SnapshotWriter<D> {
 /// Length and last bytes of a snapshot file. The last bytes hold a checksum of all others, in every
 /// container: what differs in them is another snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Stamp(String);
+pub(crate) struct Fingerprint(String);
 
-impl Stamp {
-    pub fn of<F: DiskFile>(file: &F) -> Result<Stamp, DiskError> {
+impl Fingerprint {
+    pub fn of<F: DiskFile>(file: &F) -> Result<Fingerprint, DiskError> {
         let (len, mut end) = (file.len()?, [0; 24]);
         let read = file.read_at(&mut end, len.saturating_sub(24))?;
-        Ok(Stamp(format!("{len} {:08x}", crc32fast::hash(&end[..read]))))
+        Ok(Fingerprint(format!("{len} {:08x}", crc32fast::hash(&end[..read]))))
     }
 
     pub fn as_str(&self) -> &str {
@@ -201,8 +200,8 @@ impl<D: Disk> CompleteSnapshot<D> {
     }
 
     /// What tells this file from another one of its name.
-    pub(crate) fn stamp(&self) -> Result<Stamp, DiskError> {
-        self.0.file.as_ref().map_or_else(|| Ok(Stamp::default()), Stamp::of)
+    pub(crate) fn fingerprint(&self) -> Result<Fingerprint, DiskError> {
+        self.0.file.as_ref().map_or_else(|| Ok(Fingerprint::default()), Fingerprint::of)
     }
 }
 
@@ -210,7 +209,7 @@ impl<D: Disk> Drop for SnapshotWriter<D> {
     fn drop(&mut self) {
         // Best effort: a leftover is removed at the next start, and nobody reads it.
         if self.file.take().is_some() {
-            let _ = self.disk.remove(Place::Snapshots, &self.temporary);
+            let _ = self.disk.remove(Dir::Snapshots, &self.temporary);
         }
     }
 }

@@ -6,7 +6,7 @@
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::payload_zxid;
 
-use crate::disk::{Disk, DiskError, DiskFile, Place};
+use crate::disk::{Dir, Disk, DiskError, DiskFile};
 use crate::error::StorageError;
 use crate::log_file::{LogFile, RECORD_END, RECORD_HEAD, RECORD_OVERHEAD, be_u32, be_u64};
 use crate::names::{self, TEMPORARY};
@@ -17,7 +17,7 @@ const TXN_HEADER: usize = 32;
 const ZEROS: usize = 7;
 /// How many bytes of what turns out to be no record are looked at closely. Only data made to look
 /// like records comes near this.
-const PATIENCE: usize = 256 << 20;
+const CHECKSUM_BUDGET: usize = 256 << 20;
 /// How many epochs further a record behind a hole may be.
 const NEAR_EPOCHS: u32 = 1 << 16;
 /// How much is read or written at once.
@@ -25,7 +25,7 @@ const CHUNK: usize = 1 << 20;
 
 /// Whole records behind the end of a log's records.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Behind {
+pub struct StrandedRecords {
     /// The first one.
     pub first: Zxid,
     /// Where it starts.
@@ -38,33 +38,34 @@ pub struct Behind {
 
 /// Looks through a log from `end`, where its records end with `last` at the latest, for whole records
 /// of later transactions. One pass; zeros cost next to nothing.
-pub fn look_behind_in<F: DiskFile>(
+pub fn find_stranded<F: DiskFile>(
     file: F,
     end: u64,
     last: Zxid,
     limit: usize,
-) -> Result<Option<Behind>, StorageError> {
+) -> Result<Option<StrandedRecords>, StorageError> {
     let mut log = LogFile::new(file, false, limit)?;
     log.skip_to(end);
-    let (mut behind, mut after) = (None::<Behind>, last);
-    let mut patience = PATIENCE;
-    while let Some((zxid, len)) = next_whole(&mut log, end, last, after, &mut patience)? {
+    let (mut stranded, mut after) = (None::<StrandedRecords>, last);
+    let mut budget = CHECKSUM_BUDGET;
+    while let Some((zxid, len)) = next_intact(&mut log, end, last, after, &mut budget)? {
         let offset = log.position;
         log.position += (len + RECORD_OVERHEAD) as u64;
         after = zxid;
-        let behind = behind.get_or_insert(Behind { first: zxid, offset, last: zxid, end: 0 });
-        (behind.last, behind.end) = (zxid, log.position);
+        let stranded =
+            stranded.get_or_insert(StrandedRecords { first: zxid, offset, last: zxid, end: 0 });
+        (stranded.last, stranded.end) = (zxid, log.position);
     }
-    Ok(behind)
+    Ok(stranded)
 }
 
 /// Moves to the next whole record whose zxid is greater than `after`. Returns zxid and length.
-fn next_whole<F: DiskFile>(
+fn next_intact<F: DiskFile>(
     log: &mut LogFile<F>,
     end: u64,
     last: Zxid,
     after: Zxid,
-    patience: &mut usize,
+    budget: &mut usize,
 ) -> Result<Option<(Zxid, usize)>, StorageError> {
     loop {
         if log.have(RECORD_OVERHEAD + TXN_HEADER)? < RECORD_OVERHEAD + TXN_HEADER {
@@ -76,14 +77,14 @@ fn next_whole<F: DiskFile>(
         let size = len + RECORD_OVERHEAD;
         if log.have(size)? >= size {
             let record = &log.ahead()[..size];
-            if let Some(zxid) = whole(record, patience)
+            if let Some(zxid) = intact_zxid(record, budget)
                 && after < zxid
                 && is_near(last, zxid, log.position - end)
             {
                 return Ok(Some((zxid, len)));
             }
         }
-        if *patience == 0 {
+        if *budget == 0 {
             return Ok(None);
         }
         log.position += 1;
@@ -122,13 +123,13 @@ fn leading_zeros(bytes: &[u8]) -> usize {
 }
 
 /// The zxid of a record with an end byte and a right checksum.
-fn whole(record: &[u8], patience: &mut usize) -> Option<Zxid> {
+fn intact_zxid(record: &[u8], budget: &mut usize) -> Option<Zxid> {
     let payload = &record[RECORD_HEAD..record.len() - 1];
     if record.last() != Some(&RECORD_END) {
         return None;
     }
     if be_u64(record) != u64::from(simd_adler32::adler32(&payload)) {
-        *patience = patience.saturating_sub(payload.len());
+        *budget = budget.saturating_sub(payload.len());
         return None;
     }
     payload_zxid(payload).ok()
@@ -163,12 +164,16 @@ pub fn last_byte<F: DiskFile>(file: &F, from: u64) -> Result<Option<u64>, DiskEr
 /// Copies what stands in the log `name` from `offset` on, but for zeros at the end, under a name that
 /// no reader takes for a log; durable when it returns. Returns the name, or `None` if there is
 /// nothing.
-pub fn set_aside<D: Disk>(disk: &D, name: &str, offset: u64) -> Result<Option<String>, DiskError> {
-    let log = disk.open(Place::Logs, name)?;
+pub fn save_damaged<D: Disk>(
+    disk: &D,
+    name: &str,
+    offset: u64,
+) -> Result<Option<String>, DiskError> {
+    let log = disk.open(Dir::Logs, name)?;
     let Some(end) = last_byte(&log, offset)? else { return Ok(None) };
     let aside = names::damaged(name, offset);
     let temporary = format!("{TEMPORARY}{aside}");
-    let copy = disk.create(Place::Logs, &temporary)?;
+    let copy = disk.create(Dir::Logs, &temporary)?;
     let mut at = offset;
     let mut chunk = vec![0; CHUNK];
     while at < end {
@@ -179,7 +184,7 @@ pub fn set_aside<D: Disk>(disk: &D, name: &str, offset: u64) -> Result<Option<St
         at += read as u64;
     }
     copy.sync()?;
-    disk.rename(Place::Logs, &temporary, &aside)?;
-    disk.sync_dir(Place::Logs)?;
+    disk.rename(Dir::Logs, &temporary, &aside)?;
+    disk.sync_dir(Dir::Logs)?;
     Ok(Some(aside))
 }

@@ -3,16 +3,16 @@
 use super::{Edit, Mutation, Test, edit};
 
 const LOAD: &str = "crates/oxkeeper-storage/src/load.rs";
-const ADOPTION: &str = "crates/oxkeeper-storage/src/adoption.rs";
+const INSTALLATION: &str = "crates/oxkeeper-storage/src/installation.rs";
 const PURGE: &str = "crates/oxkeeper-storage/src/purge.rs";
 const LOG_WRITER: &str = "crates/oxkeeper-storage/src/log_writer.rs";
 const LOG_FILE: &str = "crates/oxkeeper-storage/src/log_file.rs";
 const LOG_READER: &str = "crates/oxkeeper-storage/src/log_reader.rs";
 const LOG_RANGE: &str = "crates/oxkeeper-storage/src/log_range.rs";
-const LOG_CUT: &str = "crates/oxkeeper-storage/src/log_cut.rs";
+const TRUNCATION: &str = "crates/oxkeeper-storage/src/truncation.rs";
 const LOST_TAIL: &str = "crates/oxkeeper-storage/src/lost_tail.rs";
 const EPOCHS: &str = "crates/oxkeeper-storage/src/epochs.rs";
-const SEAMS: &str = "crates/oxkeeper-storage/src/seams.rs";
+const CONTINUITY: &str = "crates/oxkeeper-storage/src/continuity.rs";
 const REPLAY: &str = "crates/oxkeeper-storage/src/replay.rs";
 const SNAPSHOT_READER: &str = "crates/oxkeeper-storage/src/snapshot_reader.rs";
 const SNAPSHOT_WRITER: &str = "crates/oxkeeper-storage/src/snapshot_writer.rs";
@@ -23,7 +23,7 @@ const fn rules(name: &'static str) -> Test {
 
 /// An older snapshot is taken wherever the log ends.
 const NO_BRIDGE: Edit =
-    edit(LOAD, "    self.is_bridged(&replay, replayed)?;\n", "    replayed?;\n");
+    edit(LOAD, "    self.check_skipped(&replay, replayed)?;\n", "    replayed?;\n");
 
 pub const MUTATIONS: &[Mutation] = &[
     Mutation {
@@ -68,7 +68,7 @@ pub const MUTATIONS: &[Mutation] = &[
         edits: &[edit(
             LOG_WRITER,
             "        let open = match self.spare.take() {\n            Some(open) => open,\n",
-            "        self.disk.create(Place::Logs, &names::log(self.batch_first))?.write_at(&HEADER[..8], 0)?;\n        \
+            "        self.disk.create(Dir::Logs, &names::log(self.batch_first))?.write_at(&HEADER[..8], 0)?;\n        \
              let open = match self.spare.take() {\n            Some(open) => open,\n",
         )],
         blind: &[],
@@ -108,14 +108,14 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "An adopted and a periodic snapshot of one zxid do not share a file.",
         edits: &[edit(
             SNAPSHOT_WRITER,
-            "        Self::create_as(names::TEMPORARY_ADOPTED, disk, zxid, compression)\n",
+            "        Self::create_as(names::TEMPORARY_INSTALL, disk, zxid, compression)\n",
             "        Self::create_as(names::TEMPORARY, disk, zxid, compression)\n",
         )],
         blind: &[],
         test: Test(
             "storage",
-            "adoption",
-            "an_adopted_and_a_periodic_snapshot_of_one_zxid_do_not_share_a_file",
+            "installation",
+            "an_installed_and_a_periodic_snapshot_of_one_zxid_do_not_share_a_file",
         ),
         expected: "Storage",
     },
@@ -125,8 +125,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "After any crash acceptedEpoch is what was saved last, and never behind currentEpoch.",
         edits: &[edit(
             EPOCHS,
-            "        Ok(write_atomically(&self.disk, Place::Snapshots, ACCEPTED, &text(epoch))?)\n",
-            "        let file = self.disk.create(Place::Snapshots, ACCEPTED)?;\n        \
+            "        Ok(write_atomically(&self.disk, Dir::Snapshots, ACCEPTED, &text(epoch))?)\n",
+            "        let file = self.disk.create(Dir::Snapshots, ACCEPTED)?;\n        \
              Ok(file.write_at(&text(epoch), 0)?)\n",
         )],
         blind: &[],
@@ -199,7 +199,7 @@ pub const MUTATIONS: &[Mutation] = &[
         blind: &[],
         test: Test(
             "storage",
-            "adoption",
+            "installation",
             "an_older_snapshot_is_taken_only_if_the_log_leads_past_the_newer_one",
         ),
         expected: "Durability, where snapshots rot",
@@ -209,15 +209,15 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[3642],
         rule: "A snapshot from the leader replaces all that was there.",
         edits: &[edit(
-            ADOPTION,
-            "        for name in &self.removes {\n",
-            "        for name in self.removes.iter().take(0) {\n",
+            INSTALLATION,
+            "        for name in &self.obsolete {\n",
+            "        for name in self.obsolete.iter().take(0) {\n",
         )],
         blind: &[NO_BRIDGE],
         test: Test(
             "storage",
-            "adoption",
-            "a_rotten_adopted_snapshot_does_not_bring_back_the_old_history",
+            "installation",
+            "a_damaged_installed_snapshot_does_not_bring_back_the_old_history",
         ),
         expected: "Durability, where snapshots rot",
     },
@@ -226,15 +226,15 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A crash amid an adoption leaves the old history or the new one, whole.",
         edits: &[edit(
-            ADOPTION,
-            "        own_file::write(disk, Place::Snapshots, ADOPTING, TITLE, &lines)?;\n",
+            INSTALLATION,
+            "        text_file::write(disk, Dir::Snapshots, ADOPTING, TITLE, &lines)?;\n",
             "        drop(lines);\n",
         )],
         blind: &[],
         test: Test(
             "storage",
-            "adoption",
-            "a_crash_anywhere_in_an_adoption_leaves_the_old_history_or_the_new_one",
+            "installation",
+            "a_crash_anywhere_in_an_installation_leaves_the_old_history_or_the_new_one",
         ),
         expected: "Storage",
     },
@@ -251,8 +251,8 @@ pub const MUTATIONS: &[Mutation] = &[
         blind: &[],
         test: Test(
             "storage",
-            "seams",
-            "the_log_from_before_a_snap_is_not_joined_to_the_log_behind_it",
+            "continuity",
+            "the_log_from_before_a_snap_is_not_joined_to_the_log_after_it",
         ),
         expected: "Digest",
     },
@@ -272,8 +272,8 @@ pub const MUTATIONS: &[Mutation] = &[
         blind: &[],
         test: Test(
             "storage",
-            "seams",
-            "recent_proposals_begin_behind_the_last_seam_that_nothing_proves",
+            "continuity",
+            "recent_proposals_begin_after_the_last_unproven_epoch_change",
         ),
         expected: "",
     },
@@ -281,11 +281,15 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "log-begins-later-than-its-name",
         bugs: &[],
         rule: "A log whose first record is not the one in its name has lost what was there.",
-        edits: &[edit(SEAMS, "record.begins < record.zxid", "record.zxid < record.begins")],
+        edits: &[edit(
+            CONTINUITY,
+            "record.file_zxid < record.zxid",
+            "record.zxid < record.file_zxid",
+        )],
         blind: &[],
         test: Test(
             "storage",
-            "seams",
+            "continuity",
             "a_log_that_begins_later_than_its_name_says_has_lost_what_was_there",
         ),
         expected: "",
@@ -300,7 +304,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "proven_from <= before,",
         )],
         blind: &[],
-        test: Test("storage", "seams", "what_was_purged_since_the_proof_is_not_bridged"),
+        test: Test("storage", "continuity", "what_was_purged_since_the_proof_is_not_bridged"),
         expected: "Digest",
     },
     Mutation {
@@ -309,8 +313,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A start notices that acknowledged transactions are gone from the end of the log.",
         edits: &[edit(
             LOST_TAIL,
-            "        let lost = self.lost_to(behind.as_ref());\n",
-            "        let lost = self.lost_to(behind.as_ref()).filter(|_| self.options.recent == usize::MAX);\n",
+            "        let lost = self.lost_to(stranded.as_ref());\n",
+            "        let lost = self.lost_to(stranded.as_ref()).filter(|_| self.options.recent == usize::MAX);\n",
         )],
         blind: &[],
         test: Test("storage", "lost_tail", "four_zero_bytes_do_not_hide_what_was_acknowledged"),
@@ -322,8 +326,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A lost tail is told at each start until the member is synchronized.",
         edits: &[edit(
             LOST_TAIL,
-            "            OnLostTail::Report => self.set_mark(to)?,\n",
-            "            OnLostTail::Report => self.set_mark(self.last)?,\n",
+            "            OnLostTail::Report => self.set_watermark(to)?,\n",
+            "            OnLostTail::Report => self.set_watermark(self.last)?,\n",
         )],
         blind: &[],
         test: Test(
@@ -337,12 +341,12 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "mark-is-not-written",
         bugs: &[],
         rule: "The mark says how far the log was acknowledged, before anybody is told.",
-        edits: &[edit(LOG_WRITER, "            self.mark.advance(self.appended)?;\n", "")],
+        edits: &[edit(LOG_WRITER, "            self.watermark.advance(self.appended)?;\n", "")],
         blind: &[],
         test: Test(
             "storage",
             "lost_tail",
-            "the_mark_is_exact_after_a_kill_and_not_behind_its_last_sync_after_a_loss_of_power",
+            "the_watermark_is_exact_after_a_kill_and_not_below_its_last_sync_after_a_loss_of_power",
         ),
         expected: "Durability, where logs lose their end",
     },
@@ -351,12 +355,12 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A cut lowers the mark before anything goes from the log.",
         edits: &[edit(
-            LOG_CUT,
-            "    mark.set(acknowledged.zxid.min(zxid), acknowledged.epoch)?;\n",
-            "    mark.set(acknowledged.zxid, acknowledged.epoch)?;\n",
+            TRUNCATION,
+            "    watermark.set(acknowledged.zxid.min(zxid), acknowledged.epoch)?;\n",
+            "    watermark.set(acknowledged.zxid, acknowledged.epoch)?;\n",
         )],
         blind: &[],
-        test: Test("storage", "lost_tail", "a_cut_lowers_the_mark_before_the_log"),
+        test: Test("storage", "lost_tail", "a_truncation_lowers_the_watermark_before_the_log"),
         expected: "Liveness",
     },
     Mutation {
@@ -378,9 +382,9 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A new log's name is durable before a record in it is acknowledged.",
         edits: &[edit(
             LOG_WRITER,
-            "        self.disk.rename(Place::Logs, SPARE, &names::log(self.batch_first))?;\n        \
-             self.disk.sync_dir(Place::Logs)?;\n",
-            "        self.disk.rename(Place::Logs, SPARE, &names::log(self.batch_first))?;\n",
+            "        self.disk.rename(Dir::Logs, SPARE, &names::log(self.batch_first))?;\n        \
+             self.disk.sync_dir(Dir::Logs)?;\n",
+            "        self.disk.rename(Dir::Logs, SPARE, &names::log(self.batch_first))?;\n",
         )],
         blind: &[],
         test: Test("storage", "crash", "a_start_finds_all_that_was_synced_and_no_hole"),
@@ -392,7 +396,7 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A start makes the end of the log its own before the server votes with it.",
         edits: &[edit(
             LOG_READER,
-            "    file.write_at(&bytes[..len], start)?;\n    file.sync()?;\n    disk.sync_dir(Place::Logs)?;\n",
+            "    file.write_at(&bytes[..len], start)?;\n    file.sync()?;\n    disk.sync_dir(Dir::Logs)?;\n",
             "    file.write_at(&bytes[..len], start)?;\n",
         )],
         blind: &[],
@@ -409,7 +413,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "        if stored == u64::from(computed) || stored != 0 {\n",
         )],
         blind: &[],
-        test: rules("a_record_torn_in_sectors_ends_the_newest_log_and_is_cut_off"),
+        test: rules("a_record_torn_in_sectors_ends_the_newest_log_and_is_truncated"),
         expected: "Digest, where logs are torn",
     },
     Mutation {
@@ -435,11 +439,11 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "The torn end of the newest log is cut off before anything is logged behind it.",
         edits: &[edit(
             LOG_READER,
-            "    if cut {\n        file.set_len(end)?;\n    }\n",
-            "    let _ = cut;\n",
+            "    if truncate {\n        file.set_len(end)?;\n    }\n",
+            "    let _ = truncate;\n",
         )],
         blind: &[],
-        test: rules("a_record_torn_in_sectors_ends_the_newest_log_and_is_cut_off"),
+        test: rules("a_record_torn_in_sectors_ends_the_newest_log_and_is_truncated"),
         expected: "Storage",
     },
     Mutation {

@@ -15,7 +15,7 @@ use oxkeeper_data::exactness::{self, Exact};
 use oxkeeper_data::text::size;
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::Compression;
-use oxkeeper_storage::container::{GZIP_MAGIC, SNAPPY_MAGIC, Unpacker};
+use oxkeeper_storage::container::{Decompressor, GZIP_MAGIC, SNAPPY_MAGIC};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Taken, not_serving, write_failure};
@@ -135,7 +135,7 @@ fn check(
         // The open file stays readable after its name is reused.
         let mut plain =
             std::fs::remove_file(path).and_then(|()| File::create(path)).map_err(local)?;
-        io::copy(&mut Unpacker::new(compression, file), &mut plain).map_err(|error| {
+        io::copy(&mut Decompressor::new(compression, file), &mut plain).map_err(|error| {
             Failure::new(format!("cannot decompress the snapshot from {admin}: {error}"))
         })?;
         file = File::open(path).map_err(local)?;

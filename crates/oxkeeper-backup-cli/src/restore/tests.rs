@@ -9,7 +9,7 @@ use oxkeeper_backup::upload::{SingleSnapshot, add_snapshot};
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn, TxnHeader};
 use oxkeeper_proto::{Acl, OpCode};
 use oxkeeper_state::{Options, OwnerRules, State};
-use oxkeeper_storage::{MemDisk, Place};
+use oxkeeper_storage::{Dir, MemDisk};
 
 use super::*;
 use crate::scratch::Scratch;
@@ -53,7 +53,7 @@ impl Machine {
         let recorded =
             Recorded { zxid: state.last_zxid(), digest: Some(state.digest()), znodes: None };
         let single = SingleSnapshot { recorded, ensemble: None, taken_ms: 1, token: 1 };
-        let bytes = disk.bytes(Place::Snapshots, &name).unwrap();
+        let bytes = disk.bytes(Dir::Snapshots, &name).unwrap();
         add_snapshot(&store, &single, &mut &bytes[..], &mut || false).unwrap();
         for (name, bytes) in store.objects.take() {
             machine.write(&format!("store/{name}"), &bytes);

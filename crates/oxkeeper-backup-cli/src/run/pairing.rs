@@ -10,7 +10,7 @@ use oxkeeper_backup::MAX_RECORD_BYTES;
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::log_reader::log_files;
 use oxkeeper_storage::snapshot_reader::snapshot_files;
-use oxkeeper_storage::{Disk, DiskFile, LogReader, Place, StorageError};
+use oxkeeper_storage::{Dir, Disk, DiskFile, LogReader, StorageError};
 
 /// The least time between two reads of the newest log, which may be large.
 const READ_PAUSE: Duration = Duration::from_millis(400);
@@ -50,7 +50,7 @@ impl Pairing {
         let has_begun =
             first_served.counter() == 0 && current_epoch(disk) >= Some(first_served.epoch());
         if stored < first_served && !has_begun {
-            let logs = disk.path(Place::Logs, "");
+            let logs = disk.path(Dir::Logs, "");
             return Err(format!(
                 "the server has reached zxid {first_served}, but the files in {logs} \
                  have stopped before it, at {first_stored}"
@@ -87,6 +87,6 @@ fn last_stored(disk: &impl Disk) -> Result<Zxid, StorageError> {
 
 fn current_epoch(disk: &impl Disk) -> Option<u32> {
     let mut bytes = [0; 32];
-    let length = disk.open(Place::Snapshots, "currentEpoch").ok()?.read_at(&mut bytes, 0).ok()?;
+    let length = disk.open(Dir::Snapshots, "currentEpoch").ok()?.read_at(&mut bytes, 0).ok()?;
     std::str::from_utf8(&bytes[..length]).ok()?.trim().parse().ok()
 }

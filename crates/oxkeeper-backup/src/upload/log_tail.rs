@@ -6,8 +6,8 @@
 use oxkeeper_proto::txn::TxnHeader;
 use oxkeeper_proto::{Decode, Epoch, Zxid};
 use oxkeeper_storage::acknowledged::{self, Found};
+use oxkeeper_storage::continuity::{Continuity, PreviousZxids};
 use oxkeeper_storage::log_file::{HEADER, put_record};
-use oxkeeper_storage::seams::{Continuity, Seams};
 use oxkeeper_storage::snapshot_reader::snapshot_files;
 use oxkeeper_storage::{Disk, LogReader, LogRecord};
 
@@ -60,7 +60,7 @@ fn fingerprint(payload: &[u8]) -> u32 {
 
 /// Local facts that tell whether a snapshot from a leader has replaced a part of the history.
 struct Evidence {
-    seams: Seams,
+    previous_zxids: PreviousZxids,
     snapshots: Vec<Zxid>,
 }
 
@@ -122,8 +122,8 @@ impl LogTail {
                 Err(error) => return Err(error.into()),
             };
             let zxid = record.zxid;
-            let bookmark = Some((record.begins, record.offset, zxid));
-            scan.is_own = scan.evidence.seams.has_file(record.begins);
+            let bookmark = Some((record.file_zxid, record.offset, zxid));
+            scan.is_own = scan.evidence.previous_zxids.has_file(record.file_zxid);
             if zxid <= start.last {
                 self.bookmark = bookmark;
                 if zxid == start.last && !scan.match_end(&record) {
@@ -200,9 +200,9 @@ struct Scan {
 impl Scan {
     fn new<D: Disk>(disk: &D, end: End, committed: Zxid) -> Result<Scan, Error> {
         let snapshots = snapshot_files(disk)?.into_iter().map(|(zxid, _)| zxid).collect();
-        let evidence = Evidence { seams: Seams::read_current(disk)?, snapshots };
+        let evidence = Evidence { previous_zxids: PreviousZxids::read_current(disk)?, snapshots };
         let durable = match acknowledged::read(disk)? {
-            Found::Mark(mark) => mark.zxid,
+            Found::Intact(watermark) => watermark.zxid,
             Found::Missing | Found::Damaged => Zxid::ZERO,
         };
         let batch = Batch { log: Vec::new(), first: end.last, latest_ms: 0, end, matched: false };
@@ -227,7 +227,7 @@ impl Scan {
     /// Whether `record` is certain to be the next transaction after the batch.
     fn is_continued_by(&self, record: &LogRecord<'_>) -> bool {
         let (end, evidence, zxid) = (self.batch.end, &self.evidence, record.zxid);
-        let follows_last = match evidence.seams.continuity(end.last, record) {
+        let follows_last = match evidence.previous_zxids.continuity(end.last, record) {
             Continuity::Proven => true,
             Continuity::Unproven => self.has_end && evidence.never_had_snapshot(end.through, zxid),
             Continuity::Gap(_) => false,
@@ -263,7 +263,7 @@ impl Scan {
     /// has replaced the history, or the disk has lost the end of the log.
     fn finish_at_end_of_log(mut self) -> Tail {
         let through = self.batch.end.through;
-        let only_apache_logs = self.evidence.seams == Seams::default();
+        let only_apache_logs = self.evidence.previous_zxids == PreviousZxids::default();
         let is_whole = self.durable <= through || only_apache_logs;
         let begins_epoch = self.committed.counter() == 0 && self.has_end && is_whole;
         if self.evidence.has_snapshot(through, self.committed) && !(begins_epoch && self.is_own) {

@@ -7,7 +7,7 @@ use std::io;
 
 use oxkeeper_proto::{Epoch, Zxid};
 use oxkeeper_storage::snapshot_reader::snapshot_files;
-use oxkeeper_storage::{Compression, Disk, DiskFile, LogReader, Place};
+use oxkeeper_storage::{Compression, Dir, Disk, DiskFile, LogReader};
 
 use super::log_tail::{LogTail, Tail};
 use super::snapshot_file;
@@ -171,7 +171,7 @@ fn has_same_tree<D: Disk>(disk: &D, view: &View, kinship: Kinship, range: &Range
 fn has_base_file<D: Disk + 'static>(disk: &D, range: &Range) -> bool {
     let base = range.first();
     let length = |name: &str| match Compression::of_name(name) {
-        Compression::None => disk.open(Place::Snapshots, name).ok()?.len().ok(),
+        Compression::None => disk.open(Dir::Snapshots, name).ok()?.len().ok(),
         _ => io::copy(&mut snapshot_file::open(disk, name).ok()?, &mut io::sink()).ok(),
     };
     let is_base =

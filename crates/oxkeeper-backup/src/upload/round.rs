@@ -2,7 +2,7 @@
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::snapshot_reader::{looks_valid, snapshot_files};
-use oxkeeper_storage::{Disk, DiskFile, Place};
+use oxkeeper_storage::{Dir, Disk, DiskFile};
 
 use super::follow::{READS_PER_ROUND, Timeline};
 use super::log_tail::{Batch, Tail};
@@ -319,7 +319,7 @@ impl Uploader {
         let mut found = None;
         for (zxid, name) in snapshot_files(&disk)? {
             if (lowest..=view.position.committed).contains(&zxid) && looks_valid(&disk, &name)? {
-                let file = (name.clone(), disk.open(Place::Snapshots, &name)?.len()?);
+                let file = (name.clone(), disk.open(Dir::Snapshots, &name)?.len()?);
                 found = Some((zxid, file)).filter(|(_, file)| Some(file) != self.unusable.as_ref());
                 break;
             }

@@ -8,9 +8,9 @@ use std::io::{self, Read};
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::snapshot::Database;
 use oxkeeper_state::{Options, StateDatabase};
-use oxkeeper_storage::container::Unpacker;
+use oxkeeper_storage::container::Decompressor;
 use oxkeeper_storage::snapshot_reader::read_stream;
-use oxkeeper_storage::{Compression, Disk, DiskFile, Place};
+use oxkeeper_storage::{Compression, Dir, Disk, DiskFile};
 use simd_adler32::Adler32;
 
 use crate::manifest::Snapshot;
@@ -94,9 +94,9 @@ impl<F: DiskFile> Read for FileReader<F> {
 
 /// Opens the snapshot `name` as an uncompressed stream. It stays readable if it is purged.
 pub(super) fn open<D: Disk + 'static>(disk: &D, name: &str) -> Result<Box<dyn Read>, Error> {
-    let file = disk.open(Place::Snapshots, name)?;
+    let file = disk.open(Dir::Snapshots, name)?;
     let reader = FileReader { length: file.len()?, file, offset: 0 };
-    Ok(Box::new(Unpacker::new(Compression::of_name(name), reader)))
+    Ok(Box::new(Decompressor::new(Compression::of_name(name), reader)))
 }
 
 /// The upload of one snapshot.

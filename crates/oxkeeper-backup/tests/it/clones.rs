@@ -6,7 +6,7 @@ use oxkeeper_backup::store::MemoryStore;
 use oxkeeper_backup::upload::{Settings, Uploader};
 use oxkeeper_backup::{Catalog, Manifest, Until};
 use oxkeeper_proto::txn::{CreateMode, Txn};
-use oxkeeper_storage::{Disk, Place};
+use oxkeeper_storage::{Dir, Disk};
 
 use crate::member::*;
 
@@ -175,7 +175,7 @@ fn the_only_uploader_continues_after_a_snapshot_from_the_same_leader() {
     let server = &mut member.server;
     server.commit(server.create_txn("/missed", CreateMode::Persistent), false);
     server.snapshot();
-    server.disk.remove(Place::Logs, "log.100000001").unwrap();
+    server.disk.remove(Dir::Logs, "log.100000001").unwrap();
     member.uploader = uploader(3);
     member.work(&store, 10, 1);
     assert_eq!((manifest(&store, 1).ranges.len(), member.problems()), (2, Vec::new()));

@@ -7,7 +7,7 @@ use oxkeeper_backup::store::MemoryStore;
 use oxkeeper_backup::{Manifest, Until};
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::{Options, StateDatabase};
-use oxkeeper_storage::{LoadOptions, MemDisk, Place, load};
+use oxkeeper_storage::{Dir, LoadOptions, MemDisk, load};
 
 use crate::member::*;
 
@@ -38,8 +38,8 @@ fn decompressed_objects_are_the_files_of_a_data_directory() {
     for (name, bytes) in version_1().objects.borrow().iter() {
         let file: Vec<_> = name.rsplit('/').next().unwrap().splitn(3, '.').take(2).collect();
         let place = match file[0] {
-            "log" => Place::Logs,
-            "snapshot" if name.contains(".part") => Place::Snapshots,
+            "log" => Dir::Logs,
+            "snapshot" if name.contains(".part") => Dir::Snapshots,
             _ => continue,
         };
         let mut contents = disk.bytes(place, &file.join(".")).unwrap_or_default();

@@ -15,7 +15,7 @@ use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn, TxnDigest, TxnHea
 use oxkeeper_proto::{Acl, OpCode, Zxid};
 use oxkeeper_state::State;
 use oxkeeper_storage::log_file::{HEADER, put_record};
-use oxkeeper_storage::{MemDisk, Place, identity, names};
+use oxkeeper_storage::{Dir, MemDisk, identity, names};
 
 pub const INTERVAL_MS: u64 = 1_000;
 pub const START_MS: i64 = 1_700_000_000_000;
@@ -100,7 +100,7 @@ impl Server {
             let mut bytes = Vec::new();
             payload.encode(&mut bytes);
             put_record(log, &bytes);
-            self.disk.put(Place::Logs, name, log);
+            self.disk.put(Dir::Logs, name, log);
         }
         zxid
     }

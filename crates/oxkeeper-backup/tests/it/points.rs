@@ -9,7 +9,7 @@ use oxkeeper_backup::{Catalog, Until, restore};
 use oxkeeper_proto::txn::{CreateMode, Txn};
 use oxkeeper_proto::{OpCode, Zxid};
 use oxkeeper_state::{Options, State, StateDatabase};
-use oxkeeper_storage::{LoadOptions, MemDisk, Place, load, names};
+use oxkeeper_storage::{Dir, LoadOptions, MemDisk, load, names};
 
 use crate::member::*;
 
@@ -86,7 +86,7 @@ fn a_restored_directory_repeats_no_zxid_and_no_sequence_number() {
     let make = || StateDatabase::new(0, Options::default());
     let loaded = load(&disk, &LoadOptions::default(), make).unwrap();
     assert_eq!(loaded.last_zxid.epoch(), 1005);
-    assert_eq!(disk.bytes(Place::Snapshots, "currentEpoch").unwrap(), b"1005");
+    assert_eq!(disk.bytes(Dir::Snapshots, "currentEpoch").unwrap(), b"1005");
     let state = loaded.database.into_state();
     let counter = |path| state.tree.persisted(state.tree.lookup(path).unwrap()).cversion;
     assert_eq!((counter("/queue"), counter("/plain")), (4, 0));
@@ -145,7 +145,7 @@ fn restores_from_a_growing_backup_have_the_same_zxid_only_with_the_same_tree() {
 fn add(store: &MemoryStore, server: &mut Server, token: u64) -> u32 {
     server.snapshot();
     let (zxid, digest) = (server.last(), Some(server.state.digest()));
-    let file = server.disk.bytes(Place::Snapshots, &names::snapshot(zxid, Default::default()));
+    let file = server.disk.bytes(Dir::Snapshots, &names::snapshot(zxid, Default::default()));
     let recorded = Recorded { zxid, digest, znodes: None };
     let single = SingleSnapshot { recorded, ensemble: None, taken_ms: server.wall_ms(), token };
     add_snapshot(store, &single, &mut &file.unwrap()[..], &mut || false).unwrap().timeline

@@ -6,7 +6,7 @@ use oxkeeper_backup::select::Refusal;
 use oxkeeper_backup::store::MemoryStore;
 use oxkeeper_backup::upload::{SingleSnapshot, Source, add_snapshot_to};
 use oxkeeper_backup::{Catalog, Error, Manifest, Until};
-use oxkeeper_storage::{Place, names};
+use oxkeeper_storage::{Dir, names};
 
 use crate::member::*;
 
@@ -36,7 +36,7 @@ fn a_fork_is_chosen_without_its_number_only_after_a_restore() {
 fn add(store: &MemoryStore, own: Option<u32>, server: &mut Server) -> Result<u32, Error> {
     server.snapshot();
     let (zxid, digest) = (server.last(), Some(server.state.digest()));
-    let file = server.disk.bytes(Place::Snapshots, &names::snapshot(zxid, Default::default()));
+    let file = server.disk.bytes(Dir::Snapshots, &names::snapshot(zxid, Default::default()));
     let recorded = Recorded { zxid, digest, znodes: None };
     let single = SingleSnapshot { recorded, ensemble: None, taken_ms: server.wall_ms(), token: 9 };
     Ok(add_snapshot_to(store, own, &single, &mut &file.unwrap()[..], &mut || false)?.timeline)

@@ -8,10 +8,10 @@ use oxkeeper_backup::upload::Role;
 use oxkeeper_backup::{Catalog, Store, StoreError, Until};
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::CreateMode;
-use oxkeeper_storage::log_hold::LogHold;
 use oxkeeper_storage::log_reader::log_files;
+use oxkeeper_storage::pinned_logs::PinnedLogs;
 use oxkeeper_storage::snapshot_reader::snapshot_files;
-use oxkeeper_storage::{Disk, Place, names, purge};
+use oxkeeper_storage::{Dir, Disk, names, purge};
 
 use crate::member::*;
 
@@ -132,7 +132,7 @@ fn a_snap_is_a_gap_even_after_a_purge_has_removed_its_snapshot() {
     server.write(2);
     server.snapshot();
     for (_, name) in snapshot_files(&server.disk).unwrap().iter().skip(1) {
-        server.disk.remove(Place::Snapshots, name).unwrap();
+        server.disk.remove(Dir::Snapshots, name).unwrap();
     }
     member.work(&store, 8, 1);
     let catalog = Catalog::read(&store).unwrap();
@@ -178,7 +178,7 @@ fn a_damaged_local_snapshot_is_not_uploaded() {
     member.server.write(40);
     member.server.snapshot();
     let name = names::snapshot(member.server.last(), Default::default());
-    member.server.disk.flip(Place::Snapshots, &name, 2_500, 1);
+    member.server.disk.flip(Dir::Snapshots, &name, 2_500, 1);
     member.server.writes_snapshots = false;
     member.run(&store, 10_000);
     assert!(manifest(&store, 1).ranges.is_empty());
@@ -281,13 +281,13 @@ fn a_purge_keeps_what_is_not_uploaded_up_to_the_limit() {
         }
         assert!(member.uploader.status().error.is_some());
         let disk = member.server.disk.clone();
-        LogHold { from: member.server.kept_from.unwrap(), limit }.write(&disk).unwrap();
+        PinnedLogs { from: member.server.kept_from.unwrap(), limit }.write(&disk).unwrap();
         purge(&disk, 3).unwrap();
         member.work(&store, 8, 1);
         assert_eq!(manifest(&store, 1).ranges.len(), ranges);
         assert_eq!(member.uploader.status().gap_ms.is_some(), ranges == 2);
         assert!(member.uploader.status().error.is_none());
-        LogHold { from: member.server.kept_from.unwrap(), limit }.write(&disk).unwrap();
+        PinnedLogs { from: member.server.kept_from.unwrap(), limit }.write(&disk).unwrap();
         purge(&disk, 3).unwrap();
         assert!(log_files(&disk).unwrap().len() <= 4);
     }
@@ -302,9 +302,9 @@ fn members_that_learn_their_ensemble_id_late_share_one_timeline() {
         for Member { server, uploader } in [&mut first, &mut second] {
             pollster::block_on(uploader.step(&store, server));
         }
-        let id = Server::new(1).disk.bytes(Place::Snapshots, "ensemble").unwrap();
+        let id = Server::new(1).disk.bytes(Dir::Snapshots, "ensemble").unwrap();
         for member in [&first, &second] {
-            member.server.disk.put(Place::Snapshots, "ensemble", &id);
+            member.server.disk.put(Dir::Snapshots, "ensemble", &id);
         }
         run_all(&mut [&mut first, &mut second], &store, 3_000);
         assert_eq!(Catalog::read(&store).unwrap().timelines.len(), 1);

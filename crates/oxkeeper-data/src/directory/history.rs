@@ -9,7 +9,7 @@ use oxkeeper_state::{Options, StateDatabase};
 use oxkeeper_storage::identity::Stored;
 use oxkeeper_storage::log_reader::{files_from, log_files};
 use oxkeeper_storage::{
-    Disk, EpochFiles, LoadOptions, LogReader, Place, ReadOnlyDisk, StorageError, identity, names,
+    Dir, Disk, EpochFiles, LoadOptions, LogReader, ReadOnlyDisk, StorageError, identity, names,
 };
 
 /// The contents of a pair of data directories that a server can start from.
@@ -95,7 +95,7 @@ fn needed_files(
         }
     };
     let mut files = Vec::new();
-    for place in [Place::Snapshots, Place::Logs] {
+    for place in [Dir::Snapshots, Dir::Logs] {
         let names = disk.list(place)?.into_iter().filter(is_needed);
         files.extend(names.map(|name| PathBuf::from(disk.path(place, &name))));
         if disk.one_directory() {

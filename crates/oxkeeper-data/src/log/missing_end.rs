@@ -28,7 +28,7 @@ pub fn acknowledged(log: &Path) -> Option<Zxid> {
 /// Call this before listing the logs, because a running server advances both.
 pub fn last_acknowledged(snapshot_dir: &Path, log_dir: &Path) -> Option<Zxid> {
     let disk = ReadOnlyDisk::open(log_dir.parent()?, log_dir.parent()?).ok()?;
-    let Found::Mark(mark) = acknowledged::read(&disk).ok()? else { return None };
+    let Found::Intact(mark) = acknowledged::read(&disk).ok()? else { return None };
     let current_epoch = fs::read_to_string(snapshot_dir.join("currentEpoch")).ok();
     let current_epoch = current_epoch.and_then(|text| text.trim().parse::<u32>().ok());
     // In a later epoch, Apache ZooKeeper may have truncated the log for a good reason.

@@ -13,7 +13,7 @@ use oxkeeper_storage::error::LogProblem;
 use oxkeeper_storage::log_file::{
     DEFAULT_RECORD_LIMIT, EndOfLog, LogFile, RECORD_OVERHEAD, Step, put_record,
 };
-use oxkeeper_storage::{Behind, DiskFile, RealFile, StorageError, look_behind_in};
+use oxkeeper_storage::{DiskFile, RealFile, StorageError, StrandedRecords, find_stranded};
 
 use crate::files::{self, Kind};
 use crate::progress::{Progress, TrackedFile};
@@ -32,7 +32,7 @@ pub struct Ending {
     /// The reason why the records end.
     pub reason: EndReason,
     /// Intact records after the damage, which no server reaches.
-    pub behind: Option<Behind>,
+    pub behind: Option<StrandedRecords>,
 }
 
 /// The reason why the records of a log end.
@@ -50,7 +50,7 @@ impl Ending {
     /// Describes the damage, if there is any.
     pub fn problem(&self) -> Option<String> {
         let behind = self.behind.as_ref().map(|behind| {
-            let Behind { first, last, offset, .. } = behind;
+            let StrandedRecords { first, last, offset, .. } = behind;
             format!("intact records ({first} to {last}) follow from byte {offset}")
         });
         let at = self.offset;
@@ -146,7 +146,7 @@ pub fn scan(
     let before = before.unwrap_or(Zxid::ZERO);
     let behind = match TrackedFile::open(path, progress) {
         Err(error) if error.is_not_found() => None,
-        file => look_behind_in(file?, reason.offset, before, MAX_RECORD_BYTES)?,
+        file => find_stranded(file?, reason.offset, before, MAX_RECORD_BYTES)?,
     };
     // A server writes in order. If it has appended the later records during this scan, it has also
     // completed the record where the scan ended, whereas damage stays. So this check comes last.

@@ -17,7 +17,7 @@ mod verify;
 use std::path::Path;
 
 use oxkeeper_proto::snapshot::SnapshotSink;
-use oxkeeper_storage::container::Unpacker;
+use oxkeeper_storage::container::Decompressor;
 use oxkeeper_storage::error::SnapshotProblem;
 use oxkeeper_storage::snapshot_reader::read_stream;
 use oxkeeper_storage::{Compression, SnapshotInfo, StorageError};
@@ -40,7 +40,7 @@ pub fn read(
     sink: &mut impl SnapshotSink,
 ) -> Result<Result<SnapshotInfo, Damage>, Error> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let source = Unpacker::new(Compression::of_name(&name), TrackedFile::open(path, progress)?);
+    let source = Decompressor::new(Compression::of_name(&name), TrackedFile::open(path, progress)?);
     match read_stream(source, &path.display().to_string(), sink, MAX_RECORD_BYTES) {
         Ok(info) => Ok(Ok(info)),
         Err(StorageError::Disk(error)) => Err(error.into()),

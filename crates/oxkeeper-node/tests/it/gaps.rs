@@ -4,7 +4,7 @@
 use oxkeeper_node::{LoadedState, load_state};
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::log_file::{DEFAULT_RECORD_LIMIT, HEADER, put_record};
-use oxkeeper_storage::{LogReader, MemDisk, Place, StorageError};
+use oxkeeper_storage::{Dir, LogReader, MemDisk, StorageError};
 
 use crate::common::store_settings;
 
@@ -30,7 +30,7 @@ const NO_NODE: i32 = -101;
 /// transaction, which has no digest.
 fn load_without(lost: usize, after_error: bool) -> Result<LoadedState, StorageError> {
     let recorded = MemDisk::new("recorded");
-    recorded.put(Place::Logs, "log.100000001", recorded!("log.100000001"));
+    recorded.put(Dir::Logs, "log.100000001", recorded!("log.100000001"));
     let mut reader = LogReader::new(recorded, Zxid::ZERO, DEFAULT_RECORD_LIMIT)?;
     let mut payloads = Vec::new();
     while let Some(record) = reader.next_record()? {
@@ -47,8 +47,8 @@ fn load_without(lost: usize, after_error: bool) -> Result<LoadedState, StorageEr
         put_record(&mut log, payload);
     }
     let disk = MemDisk::new("member");
-    disk.put(Place::Snapshots, "snapshot.0", recorded!("snapshot.0"));
-    disk.put(Place::Logs, "log.200000001", &log);
+    disk.put(Dir::Snapshots, "snapshot.0", recorded!("snapshot.0"));
+    disk.put(Dir::Logs, "log.200000001", &log);
     load_state(&disk, &store_settings().load, &|_| {})
 }
 

@@ -12,7 +12,7 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_replica::Replica;
 use oxkeeper_storage::RealDisk;
 use oxkeeper_storage::backup_timeline::BackupTimeline;
-use oxkeeper_storage::log_hold::LogHold;
+use oxkeeper_storage::pinned_logs::PinnedLogs;
 
 use crate::base::clock::Clock;
 use crate::base::mailbox::Mailbox;
@@ -42,12 +42,12 @@ impl Hold {
     /// purge. A failure is logged, since it risks only a gap in the backup.
     pub fn prepare(disk: &RealDisk, backup: Option<&BackupConfig>) -> Option<Hold> {
         let Some(backup) = backup else {
-            if let Err(error) = LogHold::remove(disk) {
+            if let Err(error) = PinnedLogs::remove(disk) {
                 tracing::warn!("{error}. Remove the file, or purges keep more logs than necessary");
             }
             return None;
         };
-        let found = LogHold::read(disk).ok().flatten();
+        let found = PinnedLogs::read(disk).ok().flatten();
         let mut hold = Hold {
             disk: disk.clone(),
             limit: backup.max_pending_bytes,
@@ -72,7 +72,7 @@ impl Hold {
     }
 
     fn write(&mut self, from: Zxid) {
-        let result = LogHold { from, limit: self.limit }.write(&self.disk);
+        let result = PinnedLogs { from, limit: self.limit }.write(&self.disk);
         if let (Err(error), false) = (&result, self.has_warned) {
             tracing::warn!(
                 "Cannot record which logs the backup still needs: {error}. Until the disk accepts \

@@ -6,7 +6,7 @@
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::log_file::HEADER;
-use oxkeeper_storage::{Disk, LogReader, MemDisk, Place, names};
+use oxkeeper_storage::{Dir, Disk, LogReader, MemDisk, names};
 
 use crate::dice::Dice;
 use crate::disk::trust::HarmKind;
@@ -16,7 +16,7 @@ use crate::world::World;
 /// What a leader's snapshot has replaced here, and Apache would have kept.
 #[derive(Debug, Default)]
 pub struct Attic {
-    files: Vec<(Place, String, Vec<u8>)>,
+    files: Vec<(Dir, String, Vec<u8>)>,
     /// The zxid of the leader's snapshot.
     replaced_by: Zxid,
 }
@@ -27,7 +27,7 @@ impl Attic {
         let mut files = Vec::new();
         // What is behind a snapshot in a log would be replayed onto it: that is Apache's own loss.
         if end < zxid {
-            for place in [Place::Snapshots, Place::Logs] {
+            for place in [Dir::Snapshots, Dir::Logs] {
                 let mut found = disk.list(place).unwrap_or_default();
                 found.retain(|name| is_of(place, name));
                 for name in found {
@@ -44,8 +44,8 @@ impl Attic {
         let mut restored = false;
         // A purge that has removed the leader's snapshot would have removed the older ones first.
         // Their logs may have stayed for a backup.
-        if !files(disk, Place::Snapshots).iter().any(|(zxid, _)| *zxid <= self.replaced_by) {
-            self.files.retain(|(place, ..)| *place == Place::Logs);
+        if !files(disk, Dir::Snapshots).iter().any(|(zxid, _)| *zxid <= self.replaced_by) {
+            self.files.retain(|(place, ..)| *place == Dir::Logs);
         }
         for (place, name, bytes) in self.files.drain(..) {
             if disk.bytes(place, &name).is_none() {
@@ -57,18 +57,18 @@ impl Attic {
     }
 }
 
-fn is_of(place: Place, name: &str) -> bool {
+fn is_of(place: Dir, name: &str) -> bool {
     match place {
-        Place::Logs => names::log_zxid(name).is_some(),
-        Place::Snapshots => names::snapshot_zxid(name).is_some(),
+        Dir::Logs => names::log_zxid(name).is_some(),
+        Dir::Snapshots => names::snapshot_zxid(name).is_some(),
     }
 }
 
 /// The files of a place by zxid.
-fn files(disk: &MemDisk, place: Place) -> Vec<(Zxid, String)> {
+fn files(disk: &MemDisk, place: Dir) -> Vec<(Zxid, String)> {
     let zxid = |name: &str| match place {
-        Place::Logs => names::log_zxid(name),
-        Place::Snapshots => names::snapshot_zxid(name),
+        Dir::Logs => names::log_zxid(name),
+        Dir::Snapshots => names::snapshot_zxid(name),
     };
     let names = disk.list(place).unwrap_or_default();
     let mut files: Vec<_> =
@@ -94,7 +94,7 @@ impl World<'_> {
         self.summary.count_disk("Apache's directory");
         // What Apache ignores is not changed by it; but here it may have been another's.
         for name in ["acknowledged", "seams"] {
-            disk.vanish(Place::Logs, name);
+            disk.vanish(Dir::Logs, name);
         }
         let older = self.servers[server].attic.restore(&disk);
         if older {
@@ -113,23 +113,23 @@ impl World<'_> {
             && self.may_harm(server)
             && let Some(name) = leave_snapshot(&disk, &mut dice, durable)
         {
-            self.harm(server, HarmKind::Damaged, vec![(Place::Snapshots, name)]);
+            self.harm(server, HarmKind::Damaged, vec![(Dir::Snapshots, name)]);
         }
         // The older history is there, and nothing leads from it to what came by the snapshot.
         if older
             && dice.one_in(2)
             && self.may_harm(server)
-            && let Some((_, name)) = files(&disk, Place::Snapshots).pop()
+            && let Some((_, name)) = files(&disk, Dir::Snapshots).pop()
         {
-            disk.damage(Place::Snapshots, &name, &|bytes| {
+            disk.damage(Dir::Snapshots, &name, &|bytes| {
                 let middle = bytes.len() / 2;
                 bytes.iter_mut().skip(middle).take(1).for_each(|byte| *byte ^= 4);
             });
-            self.harm(server, HarmKind::Damaged, vec![(Place::Snapshots, name)]);
+            self.harm(server, HarmKind::Damaged, vec![(Dir::Snapshots, name)]);
         }
         for name in ["acceptedEpoch.tmp", "currentEpoch.tmp"] {
-            if dice.one_in(3) && disk.bytes(Place::Snapshots, name).is_none() {
-                disk.put(Place::Snapshots, name, b"");
+            if dice.one_in(3) && disk.bytes(Dir::Snapshots, name).is_none() {
+                disk.put(Dir::Snapshots, name, b"");
             }
         }
     }
@@ -137,9 +137,9 @@ impl World<'_> {
 
 /// Apache writes zeros ahead in large pieces.
 fn pad_logs(disk: &MemDisk, dice: &mut Dice) {
-    for (_, name) in files(disk, Place::Logs) {
+    for (_, name) in files(disk, Dir::Logs) {
         let zeros = dice.pick(&[0, 1, 511, 4096, 20_000]);
-        disk.damage(Place::Logs, &name, &|bytes| bytes.resize(bytes.len() + zeros, 0));
+        disk.damage(Dir::Logs, &name, &|bytes| bytes.resize(bytes.len() + zeros, 0));
     }
 }
 
@@ -148,17 +148,17 @@ fn end_badly(disk: &MemDisk, dice: &mut Dice, durable: Zxid) {
     let next = names::log(Zxid(durable.0 + 1));
     // A log gets the name of its first record: nothing may be there yet that comes behind.
     let behind = Zxid(durable.0 + 1);
-    let newer = files(disk, Place::Logs).pop().is_some_and(|(first, _)| behind <= first);
+    let newer = files(disk, Dir::Logs).pop().is_some_and(|(first, _)| behind <= first);
     let written = LogReader::new(disk.clone(), behind, 1 << 20)
         .is_ok_and(|mut reader| !matches!(reader.next_record(), Ok(None)));
     let there = newer || written;
     match dice.below(4) {
-        0 if !there => disk.put(Place::Logs, &next, b""),
-        1 if !there => disk.put(Place::Logs, &next, &HEADER),
+        0 if !there => disk.put(Dir::Logs, &next, b""),
+        1 if !there => disk.put(Dir::Logs, &next, &HEADER),
         2 => {
             // The checksum and the length of a record, and none of it.
-            let Some((_, name)) = files(disk, Place::Logs).pop() else { return };
-            disk.damage(Place::Logs, &name, &|bytes| {
+            let Some((_, name)) = files(disk, Dir::Logs).pop() else { return };
+            disk.damage(Dir::Logs, &name, &|bytes| {
                 let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
                 let head = [0, 0, 0, 0, 9, 9, 9, 9, 0, 0, 0, 60, 1, 2, 3];
                 bytes.truncate(end);
@@ -173,16 +173,16 @@ fn end_badly(disk: &MemDisk, dice: &mut Dice, durable: Zxid) {
 /// The newest snapshot gets an older name: it was begun then, and the tree has changed while it was
 /// written. The log has what lies between.
 fn make_fuzzy(disk: &MemDisk, dice: &mut Dice) -> bool {
-    let Some((zxid, name)) = files(disk, Place::Snapshots).pop() else { return false };
+    let Some((zxid, name)) = files(disk, Dir::Snapshots).pop() else { return false };
     let begun = Zxid(zxid.0 - dice.between(1, 30) as i64);
     let suffix = name.splitn(3, '.').nth(2).map_or(String::new(), |end| format!(".{end}"));
     let other = format!("snapshot.{:x}{suffix}", begun.0);
-    if !covers(disk, begun, zxid) || disk.bytes(Place::Snapshots, &other).is_some() {
+    if !covers(disk, begun, zxid) || disk.bytes(Dir::Snapshots, &other).is_some() {
         return false;
     }
-    let bytes = disk.bytes(Place::Snapshots, &name).unwrap_or_default();
-    disk.vanish(Place::Snapshots, &name);
-    disk.put(Place::Snapshots, &other, &bytes);
+    let bytes = disk.bytes(Dir::Snapshots, &name).unwrap_or_default();
+    disk.vanish(Dir::Snapshots, &name);
+    disk.put(Dir::Snapshots, &other, &bytes);
     true
 }
 
@@ -205,8 +205,8 @@ fn covers(disk: &MemDisk, begun: Zxid, end: Zxid) -> bool {
 
 /// A snapshot of which nothing or not all was written when the process died.
 fn leave_snapshot(disk: &MemDisk, dice: &mut Dice, durable: Zxid) -> Option<String> {
-    let (newest, name) = files(disk, Place::Snapshots).pop()?;
-    let bytes = disk.bytes(Place::Snapshots, &name).unwrap_or_default();
+    let (newest, name) = files(disk, Dir::Snapshots).pop()?;
+    let bytes = disk.bytes(Dir::Snapshots, &name).unwrap_or_default();
     let suffix = name.splitn(3, '.').nth(2).map_or(String::new(), |end| format!(".{end}"));
     if durable <= newest {
         return None;
@@ -215,6 +215,6 @@ fn leave_snapshot(disk: &MemDisk, dice: &mut Dice, durable: Zxid) -> Option<Stri
     // Cut right after a seal, the file would be a valid snapshot of the older tree.
     len -= usize::from(bytes[..len].ends_with(b"\0\0\0\x01/"));
     let left = format!("snapshot.{:x}{suffix}", durable.0);
-    disk.put(Place::Snapshots, &left, &bytes[..len]);
+    disk.put(Dir::Snapshots, &left, &bytes[..len]);
     Some(left)
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use oxkeeper_storage::{Disk, DiskError, DiskFile, MemDisk, Place};
+use oxkeeper_storage::{Dir, Disk, DiskError, DiskFile, MemDisk};
 
 /// What the storage is doing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -187,14 +187,14 @@ impl<F: DiskFile> DiskFile for FuseFile<F> {
         }
         self.fuse.spend("write", self.file.path())
     }
-    fn write_past_cache(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
+    fn write_direct(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
         if !self.fuse.blown.load(Ordering::Relaxed) {
-            self.file.write_past_cache(bytes, offset)?;
+            self.file.write_direct(bytes, offset)?;
         }
         self.fuse.spend("write", self.file.path())
     }
     fn append_durably(&self, bytes: &[u8], offset: u64) -> Result<Duration, DiskError> {
-        self.write_past_cache(bytes, offset)?;
+        self.write_direct(bytes, offset)?;
         self.sync()
     }
     fn set_len(&self, len: u64) -> Result<(), DiskError> {
@@ -213,19 +213,19 @@ impl Disk for FuseDisk {
     fn one_directory(&self) -> bool {
         self.mem.one_directory()
     }
-    fn path(&self, place: Place, name: &str) -> String {
+    fn path(&self, place: Dir, name: &str) -> String {
         self.mem.path(place, name)
     }
-    fn list(&self, place: Place) -> Result<Vec<String>, DiskError> {
+    fn list(&self, place: Dir) -> Result<Vec<String>, DiskError> {
         self.mem.list(place)
     }
-    fn open(&self, place: Place, name: &str) -> Result<Self::File, DiskError> {
+    fn open(&self, place: Dir, name: &str) -> Result<Self::File, DiskError> {
         Ok(FuseFile { file: self.mem.open(place, name)?, fuse: self.fuse.clone() })
     }
-    fn open_for_write(&self, place: Place, name: &str) -> Result<Self::File, DiskError> {
+    fn open_for_write(&self, place: Dir, name: &str) -> Result<Self::File, DiskError> {
         Ok(FuseFile { file: self.mem.open_for_write(place, name)?, fuse: self.fuse.clone() })
     }
-    fn create(&self, place: Place, name: &str) -> Result<Self::File, DiskError> {
+    fn create(&self, place: Dir, name: &str) -> Result<Self::File, DiskError> {
         // What a log begins with is noted first.
         if name == "tmp-seams" {
             self.enter(Phase::Roll);
@@ -233,19 +233,19 @@ impl Disk for FuseDisk {
         self.fuse.spend("create", name)?;
         Ok(FuseFile { file: self.mem.create(place, name)?, fuse: self.fuse.clone() })
     }
-    fn rename(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
+    fn rename(&self, place: Dir, from: &str, to: &str) -> Result<(), DiskError> {
         self.fuse.spend("rename", from)?;
         self.mem.rename(place, from, to)
     }
-    fn link(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
+    fn link(&self, place: Dir, from: &str, to: &str) -> Result<(), DiskError> {
         self.fuse.spend("link", from)?;
         self.mem.link(place, from, to)
     }
-    fn remove(&self, place: Place, name: &str) -> Result<(), DiskError> {
+    fn remove(&self, place: Dir, name: &str) -> Result<(), DiskError> {
         self.fuse.spend("remove", name)?;
         self.mem.remove(place, name)
     }
-    fn sync_dir(&self, place: Place) -> Result<(), DiskError> {
+    fn sync_dir(&self, place: Dir) -> Result<(), DiskError> {
         self.fuse.spend("sync directory", "")?;
         self.mem.sync_dir(place)
     }

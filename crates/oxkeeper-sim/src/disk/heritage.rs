@@ -15,7 +15,7 @@ use oxkeeper_proto::txn::{Payload, Txn, TxnDigest, TxnHeader};
 use oxkeeper_replica::Shared;
 use oxkeeper_state::State;
 use oxkeeper_storage::log_file::{HEADER, put_record};
-use oxkeeper_storage::{Place, names};
+use oxkeeper_storage::{Dir, names};
 use oxkeeper_zab::{DiskRequest, Proposal};
 
 use crate::dice::Dice;
@@ -83,7 +83,7 @@ impl World<'_> {
             self.inherit_log(server, &committed)?;
             let disk = &self.servers[server].disk.mem;
             for name in ["acceptedEpoch", "currentEpoch"] {
-                disk.put(Place::Snapshots, name, last_epoch.to_string().as_bytes());
+                disk.put(Dir::Snapshots, name, last_epoch.to_string().as_bytes());
             }
         }
         let last = Zxid::new(epoch, heritage.sessions);
@@ -120,7 +120,7 @@ impl World<'_> {
         }
         bytes.resize(bytes.len() + 4096, 0);
         let name = names::log(proposals[0].zxid);
-        self.servers[server].disk.mem.put(Place::Logs, &name, &bytes);
+        self.servers[server].disk.mem.put(Dir::Logs, &name, &bytes);
         Ok(())
     }
 

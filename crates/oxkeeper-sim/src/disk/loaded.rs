@@ -11,8 +11,8 @@ use oxkeeper_node::{LoadedState, load_state};
 use oxkeeper_proto::txn::{Payload, Txn};
 use oxkeeper_proto::{Epochs, Zxid};
 use oxkeeper_state::State;
+use oxkeeper_storage::continuity::PreviousZxids;
 use oxkeeper_storage::log_reader::log_files;
-use oxkeeper_storage::seams::Seams;
 use oxkeeper_storage::{StorageError, names};
 use oxkeeper_zab::Proposal;
 
@@ -128,7 +128,7 @@ impl World<'_> {
         let files = me.trust.harm.iter().flat_map(|harm| &harm.files);
         files.filter_map(|(_, name)| names::log_zxid(name)).any(|damaged| {
             let disk = me.disk.mem.copy();
-            let seams = Seams::read(&disk).ok().flatten().unwrap_or_default();
+            let seams = PreviousZxids::read(&disk).ok().flatten().unwrap_or_default();
             let mut logs = log_files(&disk).unwrap_or_default().into_iter();
             logs.find(|(first, _)| damaged < *first).is_some_and(|(next, _)| !seams.has_file(next))
         })

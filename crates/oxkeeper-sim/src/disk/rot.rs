@@ -2,7 +2,7 @@
 
 use oxkeeper_proto::Epoch;
 use oxkeeper_storage::acknowledged::{self, Found};
-use oxkeeper_storage::{Disk, MemDisk, Place, names};
+use oxkeeper_storage::{Dir, Disk, MemDisk, names};
 
 use crate::dice::Dice;
 use crate::disk::FuseDisk;
@@ -91,8 +91,8 @@ impl Rot {
     }
 
     /// The file on this disk.
-    fn file(self, disk: &FuseDisk) -> Option<(Place, String)> {
-        let sorted = |place: Place, zxid: fn(&str) -> Option<oxkeeper_proto::Zxid>| {
+    fn file(self, disk: &FuseDisk) -> Option<(Dir, String)> {
+        let sorted = |place: Dir, zxid: fn(&str) -> Option<oxkeeper_proto::Zxid>| {
             let mut files = disk.list(place).unwrap_or_default();
             files.retain(|name| zxid(name).is_some());
             files.sort_by_key(|name| zxid(name));
@@ -105,15 +105,15 @@ impl Rot {
         };
         let (logs, snapshots) = (names::log_zxid, names::snapshot_zxid);
         let (place, name) = match self.target {
-            Target::NewestLog => (Place::Logs, sorted(Place::Logs, logs).pop()),
-            Target::OlderLog => (Place::Logs, older(sorted(Place::Logs, logs))),
-            Target::NewestSnapshot => (Place::Snapshots, sorted(Place::Snapshots, snapshots).pop()),
-            Target::OlderSnapshot => (Place::Snapshots, older(sorted(Place::Snapshots, snapshots))),
-            Target::Mark => (Place::Logs, Some("acknowledged".to_owned())),
-            Target::Seams => (Place::Logs, Some("seams".to_owned())),
-            Target::Adopting => (Place::Snapshots, Some("adopting".to_owned())),
-            Target::AcceptedEpoch => (Place::Snapshots, Some("acceptedEpoch".to_owned())),
-            Target::CurrentEpoch => (Place::Snapshots, Some("currentEpoch".to_owned())),
+            Target::NewestLog => (Dir::Logs, sorted(Dir::Logs, logs).pop()),
+            Target::OlderLog => (Dir::Logs, older(sorted(Dir::Logs, logs))),
+            Target::NewestSnapshot => (Dir::Snapshots, sorted(Dir::Snapshots, snapshots).pop()),
+            Target::OlderSnapshot => (Dir::Snapshots, older(sorted(Dir::Snapshots, snapshots))),
+            Target::Mark => (Dir::Logs, Some("acknowledged".to_owned())),
+            Target::Seams => (Dir::Logs, Some("seams".to_owned())),
+            Target::Adopting => (Dir::Snapshots, Some("adopting".to_owned())),
+            Target::AcceptedEpoch => (Dir::Snapshots, Some("acceptedEpoch".to_owned())),
+            Target::CurrentEpoch => (Dir::Snapshots, Some("currentEpoch".to_owned())),
         };
         let name = name.filter(|name| disk.list(place).is_ok_and(|names| names.contains(name)))?;
         Some((place, name))
@@ -128,7 +128,7 @@ impl Rot {
     /// that it has not accepted. (One that contradicts nothing nobody can tell from a true one.)
     fn false_promise(self, mem: &MemDisk) -> Option<Epoch> {
         let says = |name: &str| -> Option<Epoch> {
-            String::from_utf8(mem.bytes(Place::Snapshots, name)?).ok()?.parse().ok()
+            String::from_utf8(mem.bytes(Dir::Snapshots, name)?).ok()?.parse().ok()
         };
         match self.target {
             _ if !matches!(self.damage, Damage::Flip | Damage::Elsewhere) => None,
@@ -137,7 +137,7 @@ impl Rot {
         }
     }
 
-    fn apply(self, mem: &MemDisk, place: Place, name: &str) {
+    fn apply(self, mem: &MemDisk, place: Dir, name: &str) {
         let bytes = mem.bytes(place, name).unwrap_or_default();
         // Where something is: most of a log is zeros.
         let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
@@ -222,7 +222,7 @@ impl World<'_> {
     pub fn end_is_noted(&self, server: usize) -> bool {
         let me = &self.servers[server];
         match acknowledged::read(&me.disk) {
-            Ok(Found::Mark(mark)) => me.durable <= mark.zxid && me.trust.current <= mark.epoch,
+            Ok(Found::Intact(mark)) => me.durable <= mark.zxid && me.trust.current <= mark.epoch,
             _ => false,
         }
     }

@@ -9,7 +9,7 @@
 
 use oxkeeper_proto::{Epoch, Zxid};
 use oxkeeper_storage::mem_disk::Lie;
-use oxkeeper_storage::{Disk, DiskError, Place, StorageError, acknowledged, names};
+use oxkeeper_storage::{Dir, Disk, DiskError, StorageError, acknowledged, names};
 
 use crate::server::Server;
 use crate::violation::{Rule, Violation};
@@ -34,7 +34,7 @@ pub struct Harm {
     /// All up to here it had told durable.
     pub told: Zxid,
     /// Damaged files that no start has to read; they harm as long as they are there.
-    pub files: Vec<(Place, String)>,
+    pub files: Vec<(Dir, String)>,
     /// The process at the time; a later one has read the directory.
     pub incarnation: u64,
 }
@@ -96,7 +96,7 @@ impl World<'_> {
     }
 
     /// Its disk breaks its promises from now on.
-    pub fn harm(&mut self, server: usize, kind: HarmKind, files: Vec<(Place, String)>) {
+    pub fn harm(&mut self, server: usize, kind: HarmKind, files: Vec<(Dir, String)>) {
         let (told, incarnation) = (self.servers[server].durable, self.servers[server].incarnation);
         self.note(|| format!("s{} is harmed: {kind:?} {files:?}", server + 1));
         self.servers[server].trust.harm = Some(Harm { kind, told, files, incarnation });
@@ -140,10 +140,10 @@ impl World<'_> {
         let Some(harm) = &mut self.servers[server].trust.harm else { return };
         harm.told = harm.told.max(durable);
         // A fault takes the end of the log or what is known of it, never both.
-        mem.write_back(Place::Logs, acknowledged::ACKNOWLEDGED);
-        if let Some(mark) = mem.bytes(Place::Logs, acknowledged::ACKNOWLEDGED) {
+        mem.write_back(Dir::Logs, acknowledged::ACKNOWLEDGED);
+        if let Some(mark) = mem.bytes(Dir::Logs, acknowledged::ACKNOWLEDGED) {
             // Also if a sync of it has just failed.
-            mem.damage(Place::Logs, acknowledged::ACKNOWLEDGED, &|bytes| bytes.clone_from(&mark));
+            mem.damage(Dir::Logs, acknowledged::ACKNOWLEDGED, &|bytes| bytes.clone_from(&mark));
         }
         match mem.lie() {
             None => {}
@@ -178,7 +178,7 @@ impl World<'_> {
         me.disk.mem.set_lie(None);
         let Some(harm) = &mut me.trust.harm else { return };
         // Any of them may lack something.
-        for place in [Place::Logs, Place::Snapshots] {
+        for place in [Dir::Logs, Dir::Snapshots] {
             let names = me.disk.list(place).unwrap_or_default();
             let named = |name: &String| {
                 names::log_zxid(name).is_some()
@@ -294,9 +294,9 @@ impl World<'_> {
             .as_ref()
             .is_some_and(|process| process.seen.serving && process.queue.is_idle());
         let mem = &me.disk.mem;
-        let over = mem.lie().is_none() && !mem.harm_pending();
+        let over = mem.lie().is_none() && !mem.damage_pending();
         let read = harm.incarnation < me.incarnation && over;
-        let there = |(place, name): &(Place, String)| {
+        let there = |(place, name): &(Dir, String)| {
             me.disk.list(*place).is_ok_and(|names| names.contains(name))
         };
         let misdirected = me.disk.mem.misdirected();

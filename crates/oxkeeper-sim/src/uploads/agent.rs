@@ -8,7 +8,7 @@ use oxkeeper_backup::health::Problems;
 use oxkeeper_backup::origin::Site;
 use oxkeeper_backup::upload::{Position, Settings, Source, Status, Uploader};
 use oxkeeper_proto::Zxid;
-use oxkeeper_storage::{MemDisk, Place};
+use oxkeeper_storage::{Dir, MemDisk};
 
 use super::faulty_store::SlowStore;
 use super::{Task, poll};
@@ -46,12 +46,12 @@ impl Source for SimSource {
     }
 
     fn remembered_timeline(&self) -> Option<String> {
-        String::from_utf8(self.disk().bytes(Place::Logs, TIMELINE_FILE)?).ok()
+        String::from_utf8(self.disk().bytes(Dir::Logs, TIMELINE_FILE)?).ok()
     }
 
     fn remember_timeline(&mut self, id: &str) {
         if self.remembered_timeline().as_deref() != Some(id) {
-            self.disk().put(Place::Logs, TIMELINE_FILE, id.as_bytes());
+            self.disk().put(Dir::Logs, TIMELINE_FILE, id.as_bytes());
         }
     }
 

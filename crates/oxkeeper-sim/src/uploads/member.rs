@@ -6,8 +6,8 @@ use oxkeeper_node::Op;
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::quorum::ServerState;
-use oxkeeper_storage::log_hold::{LOG_HOLD, LogHold};
-use oxkeeper_storage::{MemDisk, Place};
+use oxkeeper_storage::pinned_logs::{BACKUP_HOLD, PinnedLogs};
+use oxkeeper_storage::{Dir, MemDisk};
 
 use super::Uploads;
 use super::agent::Agent;
@@ -44,10 +44,10 @@ impl World<'_> {
         let member = slot.get_or_insert_with(|| {
             let (name, token) = (format!("s{}", server + 1), uploads.dice.any());
             // Some restarts are reboots, which change the identity of the directory.
-            let known = disk.bytes(Place::Logs, DIRECTORY_FILE).filter(|_| token % 8 != 0);
+            let known = disk.bytes(Dir::Logs, DIRECTORY_FILE).filter(|_| token % 8 != 0);
             let known = known.and_then(|bytes| String::from_utf8(bytes).ok());
             let directory = known.unwrap_or_else(|| format!("{token:x}"));
-            disk.put(Place::Logs, DIRECTORY_FILE, directory.as_bytes());
+            disk.put(Dir::Logs, DIRECTORY_FILE, directory.as_bytes());
             let settings = Settings { name, token, ..uploads.settings.clone() };
             let site = Site { members: Vec::new(), directory };
             let agent = Agent::new(settings, disk.clone(), site, self.now);
@@ -72,9 +72,11 @@ impl World<'_> {
         if let Some(from) = keep_from.filter(|_| member.kept_from != keep_from) {
             member.kept_from = keep_from;
             let scratch = MemDisk::new("hold");
-            LogHold { from, limit: uploads.hold_limit }.write(&scratch).expect("it has no faults");
-            let bytes = scratch.bytes(Place::Logs, LOG_HOLD).expect("it was just written");
-            disk.put(Place::Logs, LOG_HOLD, &bytes);
+            PinnedLogs { from, limit: uploads.hold_limit }
+                .write(&scratch)
+                .expect("it has no faults");
+            let bytes = scratch.bytes(Dir::Logs, BACKUP_HOLD).expect("it was just written");
+            disk.put(Dir::Logs, BACKUP_HOLD, &bytes);
         }
         uploads.has_unproven_source |=
             member.agent.status.role == Role::Uploading && self.has_unproven_log(server);

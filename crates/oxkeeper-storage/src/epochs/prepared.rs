@@ -9,7 +9,7 @@
 use oxkeeper_proto::Epoch;
 
 use super::{ACCEPTED, CURRENT, EpochFiles, LIMIT, text};
-use crate::disk::{Disk, DiskError, DiskFile, Place, ignore_missing, read_small};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, ignore_missing, read_small};
 use crate::error::StorageError;
 use crate::names::TEMPORARY;
 
@@ -24,10 +24,10 @@ fn prepared_name(name: &str, epoch: Epoch) -> String {
 /// Returns false, and changes nothing, if that file is missing or damaged.
 pub(super) fn install<D: Disk>(disk: &D, name: &str, epoch: Epoch) -> Result<bool, DiskError> {
     let prepared = prepared_name(name, epoch);
-    if !read_small(disk, Place::Snapshots, &prepared, LIMIT).is_ok_and(|it| it == text(epoch)) {
+    if !read_small(disk, Dir::Snapshots, &prepared, LIMIT).is_ok_and(|it| it == text(epoch)) {
         return Ok(false);
     }
-    match disk.rename(Place::Snapshots, &prepared, name) {
+    match disk.rename(Dir::Snapshots, &prepared, name) {
         Err(error) if error.is_not_found() => Ok(false),
         renamed => renamed.map(|()| true),
     }
@@ -59,7 +59,7 @@ impl<D: Disk> EpochPreparer<D> {
         for name in [ACCEPTED, CURRENT] {
             if let Some(earlier) = earlier {
                 // The file is left if its epoch was skipped. If this fails, a start removes it.
-                let _ = self.files.disk.remove(Place::Snapshots, &prepared_name(name, earlier));
+                let _ = self.files.disk.remove(Dir::Snapshots, &prepared_name(name, earlier));
             }
             // The log thread removes temporary files when it loads the history again.
             ignore_missing(self.write(&prepared_name(name, next), next))?;
@@ -75,14 +75,14 @@ impl<D: Disk> EpochPreparer<D> {
 
     fn write(&self, name: &str, epoch: Epoch) -> Result<(), DiskError> {
         let disk = &self.files.disk;
-        if !disk.open(Place::Snapshots, name).is_err_and(|error| error.is_not_found()) {
+        if !disk.open(Dir::Snapshots, name).is_err_and(|error| error.is_not_found()) {
             return Ok(());
         }
         // Without a free file descriptor or permission, nothing was written, and an election can
         // do without the file.
-        let Ok(file) = disk.create(Place::Snapshots, UNSYNCED) else { return Ok(()) };
+        let Ok(file) = disk.create(Dir::Snapshots, UNSYNCED) else { return Ok(()) };
         file.write_at(&text(epoch), 0)?;
         file.sync()?;
-        disk.rename(Place::Snapshots, UNSYNCED, name)
+        disk.rename(Dir::Snapshots, UNSYNCED, name)
     }
 }

@@ -2,7 +2,7 @@
 
 use super::inode::{Directory, Inode};
 use super::{Inner, LCG, MemDisk};
-use crate::disk::Place;
+use crate::disk::Dir;
 
 /// What a disk lies about: a sync says that all is durable, and a loss of power shows that it was not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub enum Lie {
 }
 
 impl Lie {
-    pub(super) fn is_about(self, name: &str) -> bool {
+    pub(super) fn affects(self, name: &str) -> bool {
         self == Lie::Everything || name.starts_with("log.") || name == "tmp-next-log"
     }
 }
@@ -37,7 +37,7 @@ pub(super) struct Faults {
     sync: Option<u64>,
     read: Option<u64>,
     /// Changes left until the power goes; 0: it has gone.
-    fuse: Option<u64>,
+    crash_point: Option<u64>,
     full: bool,
     pub lie: Option<Lie>,
     misdirection: Option<Misdirection>,
@@ -49,16 +49,16 @@ pub(super) struct Faults {
 impl Faults {
     /// What does not outlive the process that it was meant for.
     fn forget(&mut self) {
-        (self.write, self.sync, self.read, self.fuse) = (None, None, None, None);
+        (self.write, self.sync, self.read, self.crash_point) = (None, None, None, None);
         self.misdirection = None;
     }
 
     /// A change of the disk is about to be made.
     pub fn has_power(&mut self) -> bool {
-        if let Some(left) = &mut self.fuse {
+        if let Some(left) = &mut self.crash_point {
             *left = left.saturating_sub(1);
         }
-        self.fuse != Some(0)
+        self.crash_point != Some(0)
     }
 
     pub fn is_full(&self) -> bool {
@@ -198,12 +198,12 @@ impl MemDisk {
     /// Lets the power go before the `nth` change from now (1: the next one): it and all later ones
     /// fail. [`MemDisk::crash`] decides what is left of those before.
     pub fn lose_power_at(&self, nth: u64) {
-        self.lock().faults.fuse = Some(nth);
+        self.lock().faults.crash_point = Some(nth);
     }
 
     /// Whether the power has gone.
     pub fn has_lost_power(&self) -> bool {
-        self.lock().faults.fuse == Some(0)
+        self.lock().faults.crash_point == Some(0)
     }
 
     /// Whether an injected read error is still to come.
@@ -215,9 +215,9 @@ impl MemDisk {
     ///
     /// # Panics
     /// If there is no such file or byte.
-    pub fn flip(&self, place: Place, name: &str, offset: usize, mask: u8) {
+    pub fn flip(&self, dir: Dir, name: &str, offset: usize, mask: u8) {
         let mut inner = self.lock();
-        let inode = *inner.directory(place).visible.get(name).expect("the file exists");
+        let inode = *inner.directory(dir).visible.get(name).expect("the file exists");
         let inode = &mut inner.inodes[inode];
         inode.visible[offset] ^= mask;
         inode.durable[offset] ^= mask;
@@ -233,9 +233,9 @@ impl MemDisk {
         let mut inner = self.lock();
         inner.faults.lie = lie;
         if lie.is_none() {
-            inner.inodes.iter_mut().for_each(Inode::keep_word);
-            inner.snapshots.keep_word();
-            inner.logs.keep_word();
+            inner.inodes.iter_mut().for_each(Inode::persist_reported);
+            inner.snapshots.persist_reported();
+            inner.logs.persist_reported();
         }
     }
 
@@ -252,9 +252,9 @@ impl MemDisk {
     }
 
     /// All that was written to this file is durable, as if the system had written it back by now.
-    pub fn write_back(&self, place: Place, name: &str) {
+    pub fn write_back(&self, dir: Dir, name: &str) {
         let mut inner = self.lock();
-        if let Some(inode) = inner.directory(place).visible.get(name).copied() {
+        if let Some(inode) = inner.directory(dir).visible.get(name).copied() {
             inner.inodes[inode].keep_all();
         }
     }
@@ -265,42 +265,42 @@ impl MemDisk {
     }
 
     /// Whether a write will be misdirected or the next loss of power tear sectors.
-    pub fn harm_pending(&self) -> bool {
+    pub fn damage_pending(&self) -> bool {
         let inner = self.lock();
         inner.faults.misdirection.is_some() || inner.faults.tears_sectors
     }
 
     /// The present names of the files that a misdirected write has damaged: the one it was meant for, and
     /// the one it went to.
-    pub fn misdirected(&self) -> Vec<(Place, String)> {
+    pub fn misdirected(&self) -> Vec<(Dir, String)> {
         let inner = self.lock();
-        let logs = inner.logs.visible.iter().map(|(name, inode)| (Place::Logs, name, inode));
+        let logs = inner.logs.visible.iter().map(|(name, inode)| (Dir::Logs, name, inode));
         let snapshots = inner.snapshots.visible.iter();
-        let all = snapshots.map(|(name, inode)| (Place::Snapshots, name, inode)).chain(logs);
+        let all = snapshots.map(|(name, inode)| (Dir::Snapshots, name, inode)).chain(logs);
         let damaged = all.filter(|(_, _, inode)| inner.faults.damaged.contains(inode));
-        damaged.map(|(place, name, _)| (place, name.clone())).collect()
+        damaged.map(|(dir, name, _)| (dir, name.clone())).collect()
     }
 
     /// Changes a file behind everybody's back, durably. False: there is no such file.
-    pub fn damage(&self, place: Place, name: &str, change: &dyn Fn(&mut Vec<u8>)) -> bool {
+    pub fn damage(&self, dir: Dir, name: &str, change: &dyn Fn(&mut Vec<u8>)) -> bool {
         let mut inner = self.lock();
-        let Some(inode) = inner.directory(place).visible.get(name).copied() else { return false };
+        let Some(inode) = inner.directory(dir).visible.get(name).copied() else { return false };
         inner.inodes[inode].damage(change);
         true
     }
 
     /// From now on these bytes of a file cannot be read. False: there is no such file.
-    pub fn make_unreadable(&self, place: Place, name: &str, from: u64, to: u64) -> bool {
+    pub fn make_unreadable(&self, dir: Dir, name: &str, from: u64, to: u64) -> bool {
         let mut inner = self.lock();
-        let Some(inode) = inner.directory(place).visible.get(name).copied() else { return false };
+        let Some(inode) = inner.directory(dir).visible.get(name).copied() else { return false };
         inner.inodes[inode].unreadable = Some((from, to));
         true
     }
 
     /// A file is gone, durably, without anybody having removed it. False: there is no such file.
-    pub fn vanish(&self, place: Place, name: &str) -> bool {
+    pub fn vanish(&self, dir: Dir, name: &str) -> bool {
         let mut inner = self.lock();
-        let directory = inner.directory(place);
+        let directory = inner.directory(dir);
         directory.durable.remove(name);
         directory.visible.remove(name).is_some()
     }

@@ -10,7 +10,7 @@ pub(super) struct Inode {
     pub durable: Vec<u8>,
     pub pending: Vec<Change>,
     /// So many of `pending` were told durable by a disk that lies.
-    pub told: usize,
+    pub reported: usize,
     /// Bytes in this range cannot be read.
     pub unreadable: Option<(u64, u64)>,
 }
@@ -27,7 +27,7 @@ pub(super) struct Directory {
     pub durable: BTreeMap<String, usize>,
     pub pending: Vec<Rename>,
     /// So many of `pending` were told durable by a disk that lies.
-    pub told: usize,
+    pub reported: usize,
 }
 
 /// One change of names: `inode` is put at `to` and taken from `from`.
@@ -83,12 +83,12 @@ impl Directory {
     /// All that was changed is durable.
     pub fn sync(&mut self) {
         self.pending.clear();
-        self.told = 0;
+        self.reported = 0;
         self.durable.clone_from(&self.visible);
     }
 
     /// Says the same, but what concerns a name that `lies` stays unsure.
-    pub fn sync_but(&mut self, lies: impl Fn(&str) -> bool) {
+    pub fn sync_except(&mut self, lies: impl Fn(&str) -> bool) {
         let lied = |name: &Option<String>| name.as_deref().is_some_and(&lies);
         for change in std::mem::take(&mut self.pending) {
             if lied(&change.from) || lied(&change.to) {
@@ -97,13 +97,13 @@ impl Directory {
                 change.apply(&mut self.durable);
             }
         }
-        self.told = self.pending.len();
+        self.reported = self.pending.len();
     }
 
     /// What was told durable is.
-    pub fn keep_word(&mut self) {
-        let told = std::mem::take(&mut self.told);
-        self.pending.drain(..told).for_each(|change| change.apply(&mut self.durable));
+    pub fn persist_reported(&mut self) {
+        let reported = std::mem::take(&mut self.reported);
+        self.pending.drain(..reported).for_each(|change| change.apply(&mut self.durable));
     }
 
     /// What is left after a loss of power; `choose(n)` is below n.
@@ -113,13 +113,13 @@ impl Directory {
                 change.apply(&mut self.durable);
             }
         }
-        self.told = 0;
+        self.reported = 0;
         self.visible.clone_from(&self.durable);
     }
 }
 
 /// How much of an inode's unsynced changes a crash keeps.
-enum Fate {
+enum Survival {
     Nothing,
     /// A prefix of their bytes: the last write is torn anywhere.
     Prefix,
@@ -144,9 +144,9 @@ impl Inode {
     /// What is left after a loss of power; `choose(n)` is below n. `within`: also parts of sectors.
     pub fn crash(&mut self, within: bool, choose: &mut dyn FnMut(u64) -> u64) {
         let pending = std::mem::take(&mut self.pending);
-        self.told = 0;
+        self.reported = 0;
         if within && !pending.is_empty() {
-            self.keep(Fate::Bytes, &pending, choose);
+            self.keep(Survival::Bytes, &pending, choose);
         } else {
             self.lose(&pending, choose);
         }
@@ -155,8 +155,8 @@ impl Inode {
 
     /// All that was changed is durable.
     pub fn keep_all(&mut self) {
-        self.told = self.pending.len();
-        self.keep_word();
+        self.reported = self.pending.len();
+        self.persist_reported();
     }
 
     /// Says that all is durable. What it keeps unsure is what was written; lengths are durable at once.
@@ -164,13 +164,13 @@ impl Inode {
         if self.pending.iter().any(|change| matches!(change, Change::SetLen(_))) {
             return self.keep_all();
         }
-        self.told = self.pending.len();
+        self.reported = self.pending.len();
     }
 
     /// What was told durable is.
-    pub fn keep_word(&mut self) {
-        let told = std::mem::take(&mut self.told);
-        self.pending.drain(..told).for_each(|change| change.apply(&mut self.durable));
+    pub fn persist_reported(&mut self) {
+        let reported = std::mem::take(&mut self.reported);
+        self.pending.drain(..reported).for_each(|change| change.apply(&mut self.durable));
     }
 
     /// Changes bytes behind everybody's back: what is read and what is durable.
@@ -183,7 +183,7 @@ impl Inode {
     /// it. A length is kept in the file system's journal, for the next sync.
     pub fn fail_sync(&mut self, choose: &mut dyn FnMut(u64) -> u64) {
         // What it takes is what was to become durable, not what was told to be.
-        self.keep_word();
+        self.persist_reported();
         let pending = std::mem::take(&mut self.pending);
         self.lose(&pending, choose);
         if pending.iter().any(|change| matches!(change, Change::SetLen(_))) {
@@ -196,22 +196,22 @@ impl Inode {
         if pending.is_empty() {
             return;
         }
-        let fate = match choose(4) {
-            0 => Fate::Nothing,
-            1 => Fate::Prefix,
-            2 => Fate::Sectors,
-            _ => Fate::Everything,
+        let survival = match choose(4) {
+            0 => Survival::Nothing,
+            1 => Survival::Prefix,
+            2 => Survival::Sectors,
+            _ => Survival::Everything,
         };
-        self.keep(fate, pending, choose);
+        self.keep(survival, pending, choose);
     }
 
-    fn keep(&mut self, fate: Fate, pending: &[Change], choose: &mut dyn FnMut(u64) -> u64) {
-        match fate {
-            Fate::Nothing => {}
-            Fate::Prefix => self.keep_prefix(pending, choose),
-            Fate::Sectors => self.keep_sectors(pending, false, choose),
-            Fate::Bytes => self.keep_sectors(pending, true, choose),
-            Fate::Everything => pending.iter().for_each(|c| c.apply(&mut self.durable)),
+    fn keep(&mut self, survival: Survival, pending: &[Change], choose: &mut dyn FnMut(u64) -> u64) {
+        match survival {
+            Survival::Nothing => {}
+            Survival::Prefix => self.keep_prefix(pending, choose),
+            Survival::Sectors => self.keep_sectors(pending, false, choose),
+            Survival::Bytes => self.keep_sectors(pending, true, choose),
+            Survival::Everything => pending.iter().for_each(|c| c.apply(&mut self.durable)),
         }
     }
 

@@ -95,7 +95,7 @@ impl<D: Disk> PurgeJob<D> {
         }
         if let Some((plan, planned_at)) = &mut self.plan
             && *planned_at == now
-            && !plan.has_outdated_hold(disk)?
+            && !plan.has_outdated_pin(disk)?
         {
             plan.remove_some(disk, max_files, MAX_STEP_BYTES, &mut self.purged)?;
             return Ok(match plan.is_done() {

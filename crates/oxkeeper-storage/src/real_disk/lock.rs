@@ -50,22 +50,22 @@ impl DirectoryLock {
 
     fn acquire(&mut self, directory: &Path) -> io::Result<()> {
         // The directory itself is locked too, for a later user who may not even read the lock file.
-        let of_directory = self.hold(File::open(directory)?);
+        let of_directory = self.lock_file(File::open(directory)?);
         let path = directory.join(LOCK_FILE);
         let create = || File::options().create(true).truncate(false).write(true).open(&path);
         let locked = match create() {
-            Ok(file) => self.hold(file),
+            Ok(file) => self.lock_file(file),
             // The file belongs to an earlier user.
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {
                 access(directory, Access::WRITE_OK)?;
-                match File::open(&path).map(|file| self.hold(file)) {
+                match File::open(&path).map(|file| self.lock_file(file)) {
                     // NFS grants an exclusive lock only on a file that is open for writing.
                     Err(_) | Ok(Err(Errno::BADF)) => {
                         if of_directory == Err(Errno::WOULDBLOCK) || is_locked(directory) {
                             return Err(ErrorKind::WouldBlock.into());
                         }
                         fs::remove_file(&path)?;
-                        self.hold(create()?)
+                        self.lock_file(create()?)
                     }
                     Ok(locked) => locked,
                 }
@@ -86,7 +86,7 @@ impl DirectoryLock {
         Ok(())
     }
 
-    fn hold(&mut self, file: File) -> Result<(), Errno> {
+    fn lock_file(&mut self, file: File) -> Result<(), Errno> {
         flock(&file, NonBlockingLockExclusive)?;
         self.files.push(file);
         Ok(())

@@ -9,7 +9,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
 use super::RealDisk;
-use crate::disk::{Disk, DiskError, DiskFile, Place};
+use crate::disk::{Dir, Disk, DiskError, DiskFile};
 
 /// A feature that a volume lacks. The server runs without it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,33 +96,33 @@ fn try_operations(
     [first, second]: &[String; 2],
 ) -> Result<Vec<Limitation>, DiskError> {
     const BLOCK: usize = 4096;
-    let place = Place::Logs;
+    let dir = Dir::Logs;
     let locks = {
-        let file = disk.create(place, second)?;
+        let file = disk.create(dir, second)?;
         flock(&file.file, FlockOperation::NonBlockingLockExclusive).is_ok()
     };
     // Like a transaction log, the file is filled, renamed while it is open, and then overwritten.
-    let log = disk.create(place, first)?;
+    let log = disk.create(dir, first)?;
     log.write_at(&[0; BLOCK], 0)?;
     log.sync()?;
-    disk.rename(place, first, second)?;
+    disk.rename(dir, first, second)?;
     log.append_durably(b"record", 0)?;
     log.zero_durably(BLOCK as u64, BLOCK)?;
     drop(log);
 
-    let log = disk.open_for_write(place, second)?;
+    let log = disk.open_for_write(dir, second)?;
     log.set_len(1)?;
     log.read_at(&mut [0], 0)?;
     log.sync()?;
     drop(log);
 
-    disk.list(place)?;
-    let directory = disk.directory(place);
+    disk.list(dir)?;
+    let directory = disk.directory(dir);
     let links = fs::hard_link(directory.join(second), directory.join(first)).is_ok();
     if links {
-        disk.remove(place, first)?;
+        disk.remove(dir, first)?;
     }
-    disk.remove(place, second)?;
+    disk.remove(dir, second)?;
     let features = [
         (locks, Limitation::NoLocks),
         (disk.0.syncs_directories, Limitation::NoDirectorySync),

@@ -13,12 +13,12 @@ use oxkeeper_proto::{Acl, Epoch, Zxid};
 
 use super::note::{Cause, Evidence};
 use crate::HistoryRelation;
-use crate::disk::{Disk, Place, read_small};
+use crate::disk::{Dir, Disk, read_small};
 use crate::epochs::current_epoch;
 use crate::error::StorageError;
 use crate::log_reader::LogReader;
 use crate::snapshot_reader::{newest_valid, read_in_order};
-use crate::snapshot_writer::Stamp;
+use crate::snapshot_writer::Fingerprint;
 
 /// `oxkeeper recover` continues at least this many epochs above the history that it overrules.
 const RECOVERY_EPOCH_GAP: Epoch = 1000;
@@ -33,7 +33,7 @@ pub(crate) struct Replacement<'a> {
     pub zxid: Zxid,
     /// The present file name of the leader's snapshot, for a SNAP.
     pub snapshot: Option<&'a str>,
-    pub lineage: HistoryRelation,
+    pub relation: HistoryRelation,
     pub record_limit: usize,
 }
 
@@ -52,7 +52,7 @@ impl Survey {
         if !old.has_records && last <= Zxid::ZERO && !old.has_znodes {
             return Ok(None);
         }
-        let foreign = new.lineage == HistoryRelation::Foreign;
+        let foreign = new.relation == HistoryRelation::Foreign;
         if new.cause == Cause::Trunc && last <= new.zxid && !foreign {
             return Ok(None);
         }
@@ -60,7 +60,7 @@ impl Survey {
         let new_epoch = new.zxid.max(Zxid::ZERO).epoch().max(accepted_epoch(disk)?);
         // A snapshot named after the start of an epoch has no transaction of that epoch.
         let only_named_later = old.snapshot.counter() == 0
-            && (new.lineage == HistoryRelation::Same || old.snapshot_changed <= new.zxid);
+            && (new.relation == HistoryRelation::Same || old.snapshot_changed <= new.zxid);
         let evidence = if foreign {
             Some(Evidence::Foreign)
         } else if new_epoch.saturating_sub(old_epoch) >= RECOVERY_EPOCH_GAP && last != new.zxid {
@@ -68,14 +68,14 @@ impl Survey {
         } else if old.tail.looks_committed || new.zxid < old.snapshot && !only_named_later {
             // A snapshot holds applied transactions, and only committed ones are applied.
             Some(Evidence::CommittedTail)
-        } else if new.lineage == HistoryRelation::Unknown && old.is_unrelated_to(disk, new)? {
+        } else if new.relation == HistoryRelation::Unknown && old.is_unrelated_to(disk, new)? {
             Some(Evidence::UnrelatedTree)
         } else {
             None
         };
         // Within one ensemble an epoch has one leader, whose later state contains its earlier one.
         let continued = last <= new.zxid && last.max(Zxid::ZERO).epoch() == new.zxid.epoch();
-        if new.lineage == HistoryRelation::Same && continued && evidence.is_none() {
+        if new.relation == HistoryRelation::Same && continued && evidence.is_none() {
             return Ok(None);
         }
         let fingerprint = std::mem::take(&mut old.fingerprint).finalize();
@@ -85,7 +85,7 @@ impl Survey {
 
 /// The epoch of the leader that asks for the replacement, or 0.
 fn accepted_epoch<D: Disk>(disk: &D) -> Result<Epoch, StorageError> {
-    match read_small(disk, Place::Snapshots, "acceptedEpoch", 16) {
+    match read_small(disk, Dir::Snapshots, "acceptedEpoch", 16) {
         Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).trim().parse().unwrap_or(0)),
         Err(error) if error.is_not_found() => Ok(0),
         Err(error) => Err(error.into()),
@@ -116,8 +116,8 @@ impl OldHistory {
         let mut old = OldHistory::default();
         let snapshot = newest_valid(disk, Zxid(i64::MAX))?;
         if let Some((zxid, name)) = &snapshot {
-            let stamp = Stamp::of(&disk.open(Place::Snapshots, name)?)?;
-            old.fingerprint.update(stamp.as_str().as_bytes());
+            let fingerprint = Fingerprint::of(&disk.open(Dir::Snapshots, name)?)?;
+            old.fingerprint.update(fingerprint.as_str().as_bytes());
             (old.snapshot, old.last) = (*zxid, *zxid);
         }
         match old.read_log(disk, new) {
@@ -129,7 +129,7 @@ impl OldHistory {
         // The log has the latest time. Without one, only the whole snapshot can tell it. The same
         // holds for the latest change in a snapshot that is ahead of the new history.
         let is_ahead = new.zxid < old.snapshot;
-        let whole = (!old.has_records || is_ahead) && new.lineage == HistoryRelation::Unknown;
+        let whole = (!old.has_records || is_ahead) && new.relation == HistoryRelation::Unknown;
         let read = visit(disk, &name, new.record_limit, |node| {
             let changed = Zxid(node.stat.mzxid.max(node.stat.pzxid));
             old.snapshot_changed = old.snapshot_changed.max(changed);

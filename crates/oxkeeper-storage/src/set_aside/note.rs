@@ -4,9 +4,9 @@ use oxkeeper_proto::Zxid;
 
 use super::{Entry, is_data_file};
 use crate::HistoryRelation;
-use crate::disk::{Disk, DiskError, Place};
+use crate::disk::{Dir, Disk, DiskError};
 use crate::names;
-use crate::own_file::{self, Content};
+use crate::text_file::{self, Content};
 
 const TITLE: &str = "oxkeeper set-aside 1";
 
@@ -73,7 +73,7 @@ pub(super) struct Note {
     pub cause: Cause,
     /// Where the new history ends.
     pub zxid: Zxid,
-    pub lineage: HistoryRelation,
+    pub relation: HistoryRelation,
     pub evidence: Option<Evidence>,
     pub last: Zxid,
     pub fingerprint: u32,
@@ -88,19 +88,19 @@ impl Note {
         let mut lines = vec![
             format!("cause {}", self.cause.as_str()),
             format!("replaced-by {:x}", self.zxid.0),
-            format!("lineage {}", self.lineage.as_str()),
+            format!("lineage {}", self.relation.as_str()),
             format!("evidence {}", self.evidence.map_or("none", Evidence::as_str)),
             format!("last {:x}", self.last.0),
             format!("fingerprint {:08x}", self.fingerprint),
         ];
         lines.extend(self.time_ms.map(|time| format!("time {time}")));
         lines.extend(self.files.iter().map(|(name, len)| format!("file {len} {name}")));
-        own_file::write(disk, Place::Snapshots, name, TITLE, &lines)
+        text_file::write(disk, Dir::Snapshots, name, TITLE, &lines)
     }
 
     /// Reads a note; `None` if it is missing, damaged or of another version.
     pub fn read<D: Disk>(disk: &D, name: &str) -> Result<Option<Note>, DiskError> {
-        Ok(match own_file::read(disk, Place::Snapshots, name, TITLE)? {
+        Ok(match text_file::read(disk, Dir::Snapshots, name, TITLE)? {
             Content::Lines(lines) => Note::parse(&lines),
             Content::Missing | Content::Damaged => None,
         })
@@ -124,12 +124,12 @@ impl Note {
                 Some(known.into_iter().find(|known| known.as_str() == word)?)
             }
         };
-        let (cause, lineage) = (value("cause")?, value("lineage")?);
-        let lineages = [HistoryRelation::Same, HistoryRelation::Unknown, HistoryRelation::Foreign];
+        let (cause, relation) = (value("cause")?, value("lineage")?);
+        let relations = [HistoryRelation::Same, HistoryRelation::Unknown, HistoryRelation::Foreign];
         Some(Note {
             cause: [Cause::Trunc, Cause::Snap].into_iter().find(|known| known.as_str() == cause)?,
             zxid: Zxid(hex("replaced-by")?.cast_signed()),
-            lineage: lineages.into_iter().find(|known| known.as_str() == lineage)?,
+            relation: relations.into_iter().find(|known| known.as_str() == relation)?,
             evidence,
             last: Zxid(hex("last")?.cast_signed()),
             fingerprint: hex("fingerprint")?.try_into().ok()?,
@@ -150,7 +150,7 @@ impl Note {
             time_ms: self.time_ms,
             cause: Some(self.cause),
             replaced_by: self.zxid,
-            lineage: self.lineage,
+            relation: self.relation,
             evidence: self.evidence,
             fingerprint: self.fingerprint,
         }

@@ -7,7 +7,7 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_proto::snapshot::{StatPersisted, put_node, put_nodes_end, put_tables};
 use oxkeeper_storage::error::LogProblem;
 use oxkeeper_storage::{
-    Compression, Disk, DiskFile, LoadOptions, MemDisk, OnLostTail, Place, SnapshotWriter,
+    Compression, Dir, Disk, DiskFile, LoadOptions, MemDisk, OnLostTail, SnapshotWriter,
     StorageError,
 };
 use serde_json::Value;
@@ -21,15 +21,15 @@ fn damaged(case: &Value) -> MemDisk {
     let disk = disk_of(&base.join("data"));
     for op in case["ops"].as_array().unwrap() {
         let name = Path::new(op[1].as_str().unwrap()).file_name().unwrap().to_str().unwrap();
-        let open = || disk.open_for_write(Place::Logs, name).unwrap();
+        let open = || disk.open_for_write(Dir::Logs, name).unwrap();
         match op[0].as_str().unwrap() {
             "write" => {
                 let bytes = from_hex(op[3].as_str().unwrap());
                 open().write_at(&bytes, op[2].as_u64().unwrap()).unwrap();
             }
             "truncate" => open().set_len(op[2].as_u64().unwrap()).unwrap(),
-            "create" => disk.put(Place::Logs, name, &from_hex(op[2].as_str().unwrap())),
-            "unlink" => disk.remove(Place::Logs, name).unwrap(),
+            "create" => disk.put(Dir::Logs, name, &from_hex(op[2].as_str().unwrap())),
+            "unlink" => disk.remove(Dir::Logs, name).unwrap(),
             other => panic!("unknown operation {other}"),
         }
     }
@@ -104,7 +104,7 @@ fn a_refusal_says_where_and_what_and_what_to_do() {
 }
 
 #[test]
-fn damage_that_looks_like_an_end_is_told() {
+fn damage_that_looks_like_an_end_is_reported() {
     for name in ["tail_eor_zero", "tail_torn_cut", "tail_torn_zeros"] {
         let (_, loaded) = load_state(&case(name)).unwrap();
         assert_eq!(loaded.warnings.len(), 1, "{name}: {:?}", loaded.warnings);
@@ -119,7 +119,7 @@ fn damage_that_looks_like_an_end_is_told() {
 fn an_empty_newest_log_is_removed() {
     let disk = case("tail_log_empty");
     load_state(&disk).unwrap();
-    assert!(!disk.list(Place::Logs).unwrap().contains(&"log.100".to_owned()));
+    assert!(!disk.list(Dir::Logs).unwrap().contains(&"log.100".to_owned()));
 }
 
 #[test]
@@ -143,9 +143,9 @@ fn random_damage_never_panics() {
     };
     for _ in 0..300 {
         let disk = disk_of(&base);
-        let names = disk.list(Place::Logs).unwrap();
+        let names = disk.list(Dir::Logs).unwrap();
         let name = &names[random(names.len() as u64) as usize];
-        let file = disk.open_for_write(Place::Logs, name).unwrap();
+        let file = disk.open_for_write(Dir::Logs, name).unwrap();
         let len = file.len().unwrap().clamp(1, 10_000);
         if random(4) == 0 {
             file.set_len(random(len)).unwrap();
@@ -198,7 +198,7 @@ fn a_length_that_is_garbage_is_damage() {
     let disk = MemDisk::new("server");
     put_snapshot(&disk, Zxid::ZERO);
     put_log(&disk, Zxid(1), &[payload(Zxid(1), 60, 9), payload(Zxid(2), 60, 9)]);
-    disk.flip(Place::Logs, "log.1", 16 + 73 + 9, 0x40);
+    disk.flip(Dir::Logs, "log.1", 16 + 73 + 9, 0x40);
     let error = load_state(&disk).err().unwrap();
     let StorageError::Log { problem, .. } = &error else { panic!("{error}") };
     assert!(matches!(problem, LogProblem::Length { .. }), "{error}");

@@ -3,10 +3,10 @@
 
 use oxkeeper_proto::{Epochs, Zxid};
 use oxkeeper_storage::HistoryRelation::Unknown;
-use oxkeeper_storage::{Disk, EpochFiles, LogOptions, MemDisk, Place, TxnLog, names};
+use oxkeeper_storage::{Dir, Disk, EpochFiles, LogOptions, MemDisk, TxnLog, names};
 use proptest::prelude::*;
 
-use crate::common::{Dice, load_state, open_log, payload, put_snapshot};
+use crate::common::{Rng, load_state, open_log, payload, put_snapshot};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -98,7 +98,7 @@ impl Server {
         self.dead = false;
     }
 
-    fn step(&mut self, step: &Step, dice: &mut Dice) {
+    fn step(&mut self, step: &Step, rng: &mut Rng) {
         match step {
             Step::Append { len, fill } => self.append(*len, *fill),
             Step::Sync => {
@@ -118,11 +118,11 @@ impl Server {
                 self.restart();
             }
             Step::Crash => {
-                self.disk.crash(|n| dice.below(n));
+                self.disk.crash(|n| rng.below(n));
                 self.restart();
             }
-            Step::FailWrite => self.disk.fail_write(1 + dice.below(3)),
-            Step::FailSync => self.disk.fail_sync(1 + dice.below(4)),
+            Step::FailWrite => self.disk.fail_write(1 + rng.below(3)),
+            Step::FailSync => self.disk.fail_sync(1 + rng.below(4)),
         }
     }
 }
@@ -137,71 +137,71 @@ proptest! {
         preallocate_kib in prop_oneof![Just(0), Just(1), Just(4), Just(64)],
     ) {
         let mut server = Server::new(preallocate_kib);
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         for step in steps.iter().chain([&Step::Sync, &Step::Crash, &Step::Crash]) {
-            server.step(step, &mut dice);
+            server.step(step, &mut rng);
         }
     }
 
     #[test]
-    fn a_crash_while_cutting_leaves_a_history_that_can_be_cut_again(
+    fn a_truncation_can_be_repeated_after_a_crash(
         seed in any::<u64>(),
         count in 4..40_i64,
-        cut in 2..40_i64,
+        target in 2..40_i64,
     ) {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut disk = MemDisk::new("server");
         put_snapshot(&disk, Zxid::ZERO);
         let mut log = TxnLog::open(disk.clone(), LogOptions::default(), Zxid::ZERO).unwrap();
         for zxid in (1..=count).map(Zxid) {
             log.append(zxid, &payload(zxid, 100, 1)).unwrap();
-            if dice.below(4) == 0 {
+            if rng.below(4) == 0 {
                 log.roll().unwrap();
             }
-            if dice.below(10) == 0 {
+            if rng.below(10) == 0 {
                 log.sync().unwrap();
                 put_snapshot(&disk, zxid);
             }
         }
         log.sync().unwrap();
-        let cut = Zxid(cut.min(count));
+        let target = Zxid(target.min(count));
         // Somewhere on the way a sync fails, and the machine with it.
-        disk.fail_sync(1 + dice.below(6));
-        let finished = log.truncate(cut, Unknown).is_ok();
-        disk.crash(|n| dice.below(n));
+        disk.fail_sync(1 + rng.below(6));
+        let finished = log.truncate(target, Unknown).is_ok();
+        disk.crash(|n| rng.below(n));
         let (_, loaded) = load_state(&disk).unwrap();
-        prop_assert!(cut <= loaded.last_zxid && loaded.last_zxid.0 <= count);
+        prop_assert!(target <= loaded.last_zxid && loaded.last_zxid.0 <= count);
         if finished {
-            prop_assert_eq!(loaded.last_zxid, cut);
+            prop_assert_eq!(loaded.last_zxid, target);
         }
-        let again = open_log(&disk, loaded.last_zxid).truncate(cut, Unknown).unwrap();
-        prop_assert_eq!(again.last, cut);
-        disk.crash(|n| dice.below(n));
-        prop_assert_eq!(load_state(&disk).unwrap().1.last_zxid, cut);
-        prop_assert!(disk.list(Place::Snapshots).unwrap().iter().all(
-            |name| names::snapshot_zxid(name).is_none_or(|zxid| zxid <= cut)
+        let again = open_log(&disk, loaded.last_zxid).truncate(target, Unknown).unwrap();
+        prop_assert_eq!(again.last, target);
+        disk.crash(|n| rng.below(n));
+        prop_assert_eq!(load_state(&disk).unwrap().1.last_zxid, target);
+        prop_assert!(disk.list(Dir::Snapshots).unwrap().iter().all(
+            |name| names::snapshot_zxid(name).is_none_or(|zxid| zxid <= target)
         ));
     }
 
     #[test]
     fn a_snapshot_is_there_whole_or_not_at_all(seed in any::<u64>(), fault in 1..6_u64) {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut disk = MemDisk::new("server");
         put_snapshot(&disk, Zxid::ZERO);
         disk.fail_sync(fault);
         let done = std::panic::catch_unwind(|| put_snapshot(&disk, Zxid(9))).is_ok();
-        disk.crash(|n| dice.below(n));
+        disk.crash(|n| rng.below(n));
         let (_, loaded) = load_state(&disk).unwrap();
         prop_assert!(loaded.warnings.is_empty(), "{:?}", loaded.warnings);
         prop_assert!(loaded.last_zxid == Zxid(9) || (!done && loaded.last_zxid == Zxid::ZERO));
-        let left = disk.list(Place::Snapshots).unwrap();
+        let left = disk.list(Dir::Snapshots).unwrap();
         prop_assert!(left.iter().all(|name| name.starts_with("snapshot.")), "{left:?}");
     }
 
     /// ZOOKEEPER-2307: a crash left acceptedEpoch behind currentEpoch, and the server did not start again.
     #[test]
     fn a_saved_epoch_survives_and_never_mixes(seed in any::<u64>(), fault in 1..15_u64) {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut disk = MemDisk::new("server");
         let files = EpochFiles::new(disk.clone());
         files.load(Zxid::ZERO).unwrap();
@@ -218,7 +218,7 @@ proptest! {
             }
             current = epoch;
         }
-        disk.crash(|n| dice.below(n));
+        disk.crash(|n| rng.below(n));
         let found = EpochFiles::new(disk).load(Zxid::ZERO).unwrap();
         prop_assert!(accepted <= found.accepted && found.accepted <= accepted + 1);
         prop_assert!(current <= found.current && found.current <= current + 1);
@@ -235,19 +235,19 @@ fn an_announced_epoch_survives_a_crash_in_whatever_happens_to_the_epoch_files_ne
     let announce: Next = |files, _| drop(files.announce_current(4));
     for (case, next) in [start, enter, announce].into_iter().enumerate() {
         for seed in 0..600 {
-            let mut dice = Dice(seed);
+            let mut rng = Rng(seed);
             let mut disk = MemDisk::new("server");
             let files = EpochFiles::new(disk.clone());
             let mut log = open_log(&disk, Zxid::new(2, 5));
             files.save_current(1, &mut log).unwrap();
             files.save_accepted(4).unwrap();
             files.announce_current(3).unwrap();
-            match dice.below(4) {
-                0 => disk.fail_write(1 + dice.below(2)),
-                _ => disk.fail_sync(1 + dice.below(4)),
+            match rng.below(4) {
+                0 => disk.fail_write(1 + rng.below(2)),
+                _ => disk.fail_sync(1 + rng.below(4)),
             }
             next(&files, &mut log);
-            disk.crash(|n| dice.below(n));
+            disk.crash(|n| rng.below(n));
             let epochs = EpochFiles::new(disk).load(Zxid::new(2, 5));
             let current = epochs.map(|epochs| epochs.current);
             assert!(current.is_ok(), "case {case}, seed {seed}: {current:?}");
@@ -265,7 +265,7 @@ fn what_a_start_has_read_is_still_there_after_a_loss_of_power() {
     };
     for fault in 1..20 {
         for seed in 0..50 {
-            let mut dice = Dice(seed);
+            let mut rng = Rng(seed);
             let mut disk = MemDisk::new("server");
             put_snapshot(&disk, Zxid::ZERO);
             load_both(&disk);
@@ -286,7 +286,7 @@ fn what_a_start_has_read_is_still_there_after_a_loss_of_power() {
             drop(work());
             disk.kill();
             let read = load_both(&disk);
-            disk.crash(|n| dice.below(n));
+            disk.crash(|n| rng.below(n));
             assert_eq!(load_both(&disk), read, "sync {fault} fails, seed {seed}");
         }
     }

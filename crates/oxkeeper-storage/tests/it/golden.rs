@@ -9,7 +9,7 @@ use oxkeeper_proto::{Acl, Zxid};
 use oxkeeper_storage::log_file::{DEFAULT_RECORD_LIMIT, LogFile, Step};
 use oxkeeper_storage::snapshot_reader::read_stream;
 use oxkeeper_storage::{
-    Compression, Disk, LogOptions, MemDisk, Place, Sections, SnapshotWriter, TxnLog, names,
+    Compression, Dir, Disk, LogOptions, MemDisk, Sections, SnapshotWriter, TxnLog, names,
     read_snapshot,
 };
 use serde_json::Value;
@@ -21,7 +21,7 @@ fn recorded_files(prefix: &str) -> Vec<(MemDisk, String, Value)> {
     let mut files = Vec::new();
     let mut add = |directory: &std::path::Path, records: &Value| {
         let disk = disk_of(directory);
-        for name in disk.list(Place::Logs).unwrap() {
+        for name in disk.list(Dir::Logs).unwrap() {
             if name.starts_with(prefix) {
                 files.push((disk.clone(), name.clone(), records[&name].clone()));
             }
@@ -40,7 +40,7 @@ fn recorded_files(prefix: &str) -> Vec<(MemDisk, String, Value)> {
 }
 
 fn payloads(disk: &MemDisk, name: &str) -> Vec<(u64, Vec<u8>)> {
-    let file = disk.open(Place::Logs, name).unwrap();
+    let file = disk.open(Dir::Logs, name).unwrap();
     let mut log = LogFile::new(file, true, DEFAULT_RECORD_LIMIT).unwrap();
     let mut found = Vec::new();
     while let Step::Record { offset, payload } = log.step().unwrap() {
@@ -102,10 +102,10 @@ fn logs_written_again_have_the_same_bytes_up_to_the_padding() {
             log.append(zxid, payload).unwrap();
         }
         log.sync().unwrap();
-        let logs = ours.list(Place::Logs).unwrap().into_iter().filter(|n| n.starts_with("log."));
+        let logs = ours.list(Dir::Logs).unwrap().into_iter().filter(|n| n.starts_with("log."));
         assert_eq!(logs.collect::<Vec<_>>(), [&name[..]]);
         let (ours, theirs) =
-            (ours.bytes(Place::Logs, &name).unwrap(), disk.bytes(Place::Logs, &name).unwrap());
+            (ours.bytes(Dir::Logs, &name).unwrap(), disk.bytes(Dir::Logs, &name).unwrap());
         let end = log.file_len() as usize;
         assert_eq!(ours[..end], theirs[..end], "{name}");
         assert!(ours[end..].iter().chain(&theirs[end..]).all(|byte| *byte == 0), "{name}");
@@ -204,10 +204,10 @@ fn snapshots_written_again_have_the_same_bytes() {
         }
         let sections = Sections { digest: info.digest, last_zxid: info.last_zxid };
         assert_eq!(writer.finish(&sections).unwrap(), name);
-        let ours_bytes = ours.bytes(Place::Snapshots, &name).unwrap();
+        let ours_bytes = ours.bytes(Dir::Snapshots, &name).unwrap();
         // What a compressor makes of it is its own affair; the stream inside must be the same.
         if compression == Compression::None {
-            assert_eq!(ours_bytes, disk.bytes(Place::Snapshots, &name).unwrap(), "{name}");
+            assert_eq!(ours_bytes, disk.bytes(Dir::Snapshots, &name).unwrap(), "{name}");
         } else {
             let mut again = Body::default();
             let read = read_snapshot(&ours, &name, &mut again, DEFAULT_RECORD_LIMIT).unwrap();

@@ -6,7 +6,7 @@ use oxkeeper_state::{Options, StateLoader};
 use oxkeeper_storage::log_file::DEFAULT_RECORD_LIMIT;
 use oxkeeper_storage::snapshot_reader::read_stream;
 use oxkeeper_storage::{
-    Compression, Disk, MemDisk, Place, Sections, SnapshotWriter, StorageError, read_snapshot,
+    Compression, Dir, Disk, MemDisk, Sections, SnapshotWriter, StorageError, read_snapshot,
 };
 
 use crate::common::{append, load_state, payload, put_log, put_snapshot};
@@ -44,11 +44,11 @@ fn a_large_snapshot_gives_the_same_tree_and_the_same_errors_as_its_stream() {
     ] {
         let name = snapshot(&disk, last, Compression::None);
         if let Some(at) = flip {
-            disk.damage(Place::Snapshots, &name, &|bytes| bytes[at] ^= 1);
+            disk.damage(Dir::Snapshots, &name, &|bytes| bytes[at] ^= 1);
         }
         let (mut by_stream, mut by_file) = (loader(), loader());
-        let bytes = disk.bytes(Place::Snapshots, &name).unwrap();
-        let path = disk.path(Place::Snapshots, &name);
+        let bytes = disk.bytes(Dir::Snapshots, &name).unwrap();
+        let path = disk.path(Dir::Snapshots, &name);
         let streamed = read_stream(&bytes[..], &path, &mut by_stream, DEFAULT_RECORD_LIMIT);
         let read = read_snapshot(&disk, &name, &mut by_file, DEFAULT_RECORD_LIMIT);
         match (streamed, read) {

@@ -6,12 +6,12 @@ use oxkeeper_state::State;
 use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::log_file::put_record;
 use oxkeeper_storage::{
-    Disk, DiskFile, EpochFiles, LoadOptions, Loaded, LogOptions, LostTail, MarkSync, MemDisk,
-    OnLostTail, Place, StorageError, TxnLog,
+    Dir, Disk, DiskFile, EpochFiles, LoadOptions, Loaded, LogOptions, LostTail, MemDisk,
+    OnLostTail, StorageError, TxnLog, WatermarkSync,
 };
 
 use crate::common::{
-    Dice, append, data_files, load_state, load_with, open_log, payload, put_log, z,
+    Rng, append, data_files, load_state, load_with, open_log, payload, put_log, z,
 };
 use crate::common::{put_snapshot, snapshot, try_snapshot, z};
 
@@ -31,12 +31,12 @@ fn member() -> MemDisk {
 fn history(disk: MemDisk) -> MemDisk {
     put_snapshot(&disk, Zxid::ZERO);
     append(&disk, Zxid::ZERO, (1..=200).map(Zxid));
-    MarkSync::open(&disk).unwrap().sync().unwrap();
+    WatermarkSync::open(&disk).unwrap().sync().unwrap();
     disk
 }
 
 fn zero(disk: &MemDisk, at: usize, len: usize) {
-    let file = disk.open_for_write(Place::Logs, "log.1").unwrap();
+    let file = disk.open_for_write(Dir::Logs, "log.1").unwrap();
     file.write_at(&vec![0; len], at as u64).unwrap();
     file.sync().unwrap();
 }
@@ -47,9 +47,9 @@ fn length_after(last: usize) -> usize {
 }
 
 fn refusal(disk: &MemDisk) -> LostTail {
-    let before = disk.list(Place::Logs).unwrap();
+    let before = disk.list(Dir::Logs).unwrap();
     let error = load_state(disk).map(|(_, loaded)| loaded.last_zxid);
-    assert_eq!(disk.list(Place::Logs).unwrap(), before, "a refusal touches nothing");
+    assert_eq!(disk.list(Dir::Logs).unwrap(), before, "a refusal touches nothing");
     match error {
         Err(StorageError::LostTail(lost)) => lost,
         other => panic!("{other:?}"),
@@ -58,13 +58,13 @@ fn refusal(disk: &MemDisk) -> LostTail {
 
 /// The operator mends the file, and the next start must still know how far the log went.
 #[test]
-fn a_start_that_currentepoch_makes_impossible_forgets_nothing() {
+fn an_invalid_current_epoch_does_not_discard_the_watermark() {
     let disk = member();
     let files = EpochFiles::new(disk.clone());
     assert_eq!(files.load(Zxid(200)).unwrap().current, 0);
-    let notes = || disk.bytes(Place::Logs, "acknowledged").zip(disk.bytes(Place::Logs, "seams"));
+    let notes = || disk.bytes(Dir::Logs, "acknowledged").zip(disk.bytes(Dir::Logs, "seams"));
     let before = notes().unwrap();
-    disk.put(Place::Snapshots, "currentEpoch", b"64");
+    disk.put(Dir::Snapshots, "currentEpoch", b"64");
     load_state(&disk).unwrap();
     assert!(matches!(files.load(Zxid(200)), Err(StorageError::Epoch { .. })));
     assert_eq!(notes(), Some(before));
@@ -97,9 +97,9 @@ fn a_member_goes_on_without_a_vote_and_says_so_again_until_it_is_synchronized() 
     assert_eq!((loaded.last_zxid, loaded.lost_tail), (Zxid(20), Some(Zxid(200))));
     let (text, kept) = (&loaded.warnings[0], "damaged.log.1.1476");
     assert!(text.contains("180 transactions") && text.contains(kept), "{text}");
-    let bytes = disk.bytes(Place::Logs, kept).unwrap();
+    let bytes = disk.bytes(Dir::Logs, kept).unwrap();
     assert_eq!(bytes.len(), 180 * RECORD, "what was behind the hole is kept");
-    assert_eq!(disk.bytes(Place::Logs, "log.1").unwrap().len(), HEADER + 20 * RECORD);
+    assert_eq!(disk.bytes(Dir::Logs, "log.1").unwrap().len(), HEADER + 20 * RECORD);
 
     // Part of what is missing comes back, and the member dies.
     append(&disk, Zxid(20), (21..=60).map(Zxid));
@@ -114,7 +114,7 @@ fn a_member_goes_on_without_a_vote_and_says_so_again_until_it_is_synchronized() 
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!((loaded.last_zxid, loaded.lost_tail), (Zxid(60), None));
     assert_eq!(loaded.warnings, Vec::<String>::new());
-    assert_eq!(disk.bytes(Place::Logs, kept).unwrap(), bytes);
+    assert_eq!(disk.bytes(Dir::Logs, kept).unwrap(), bytes);
 }
 
 #[test]
@@ -152,9 +152,9 @@ fn every_way_to_lose_the_tail_is_noticed() {
             "no end marker",
         ),
         ("the last length", |disk| zero(disk, length_after(199), 4), 199, "log was truncated"),
-        ("a shorter file", |disk| cut(disk, HEADER + 150 * RECORD), 150, "log was truncated"),
-        ("an emptied file", |disk| cut(disk, 0), 0, "log.1 is empty"),
-        ("no file", |disk| disk.remove(Place::Logs, "log.1").unwrap(), 0, "there is no log"),
+        ("a shorter file", |disk| truncate(disk, HEADER + 150 * RECORD), 150, "log was truncated"),
+        ("an emptied file", |disk| truncate(disk, 0), 0, "log.1 is empty"),
+        ("no file", |disk| disk.remove(Dir::Logs, "log.1").unwrap(), 0, "there is no log"),
     ];
     for two in [false, true] {
         for (what, lose, last, found) in losses {
@@ -180,15 +180,15 @@ fn every_way_to_lose_the_tail_is_noticed() {
     }
 }
 
-fn cut(disk: &MemDisk, len: usize) {
-    disk.open_for_write(Place::Logs, "log.1").unwrap().set_len(len as u64).unwrap();
+fn truncate(disk: &MemDisk, len: usize) {
+    disk.open_for_write(Dir::Logs, "log.1").unwrap().set_len(len as u64).unwrap();
 }
 
 #[test]
-fn a_removed_newest_log_behind_another_is_noticed() {
+fn a_removed_newest_log_after_another_is_noticed() {
     let disk = member();
     append(&disk, Zxid(200), (201..=210).map(Zxid));
-    disk.remove(Place::Logs, "log.c9").unwrap();
+    disk.remove(Dir::Logs, "log.c9").unwrap();
     let lost = refusal(&disk);
     assert_eq!((lost.last, lost.to), (Zxid(200), Zxid(210)));
     assert!(lost.file.ends_with("log.1"), "{lost}");
@@ -198,12 +198,12 @@ fn a_removed_newest_log_behind_another_is_noticed() {
 fn a_removed_snapshot_is_made_up_for_by_the_log_or_noticed() {
     let disk = member();
     put_snapshot(&disk, Zxid(150));
-    disk.remove(Place::Snapshots, "snapshot.96").unwrap();
+    disk.remove(Dir::Snapshots, "snapshot.96").unwrap();
     assert_eq!(load_state(&disk).unwrap().1.last_zxid, Zxid(200));
     // An adopted one is all there is.
     let disk = member();
-    open_log(&disk, Zxid(200)).adopt(snapshot(&disk, z(4, 100)), Unknown).unwrap();
-    disk.remove(Place::Snapshots, "snapshot.400000064").unwrap();
+    open_log(&disk, Zxid(200)).install_snapshot(snapshot(&disk, z(4, 100)), Unknown).unwrap();
+    disk.remove(Dir::Snapshots, "snapshot.400000064").unwrap();
     assert_eq!(refusal(&disk).to, z(4, 100));
     append(&disk, z(4, 100), [z(5, 1)]);
     assert!(matches!(load_state(&disk), Err(StorageError::NoSnapshot { .. })));
@@ -213,7 +213,7 @@ fn a_removed_snapshot_is_made_up_for_by_the_log_or_noticed() {
 }
 
 #[test]
-fn a_directory_of_apache_has_no_mark_and_no_error() {
+fn a_directory_of_apache_has_no_watermark_and_no_error() {
     let disk = MemDisk::new("server");
     put_snapshot(&disk, Zxid::ZERO);
     let records: Vec<Vec<u8>> = (1..=9).map(|n| payload(Zxid(n), 60, 9)).collect();
@@ -231,65 +231,65 @@ fn a_directory_of_apache_has_no_mark_and_no_error() {
 }
 
 #[test]
-fn a_mark_from_before_another_program_used_the_directory_says_nothing() {
+fn a_watermark_from_before_another_program_used_the_directory_says_nothing() {
     let disk = member();
     // It has entered an epoch and cut the log.
-    disk.put(Place::Snapshots, "currentEpoch", b"1");
-    cut(&disk, HEADER + 150 * RECORD);
+    disk.put(Dir::Snapshots, "currentEpoch", b"1");
+    truncate(&disk, HEADER + 150 * RECORD);
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!((loaded.last_zxid, loaded.warnings), (Zxid(150), vec![]));
     // From here on it counts again.
     append(&disk, Zxid(150), (151..=160).map(Zxid));
-    disk.remove(Place::Logs, "log.97").unwrap();
+    disk.remove(Dir::Logs, "log.97").unwrap();
     assert_eq!(refusal(&disk).to, Zxid(160));
 }
 
 #[test]
-fn a_damaged_mark_is_a_warning() {
+fn a_damaged_watermark_is_a_warning() {
     let disk = member();
     for slot in [0, 512] {
-        disk.flip(Place::Logs, "acknowledged", slot + 17, 1);
+        disk.flip(Dir::Logs, "acknowledged", slot + 17, 1);
     }
     let (_, loaded) = load_state(&disk).unwrap();
     assert!(loaded.warnings[0].contains("acknowledged is damaged"), "{:?}", loaded.warnings);
     assert_eq!(load_state(&disk).unwrap().1.warnings, Vec::<String>::new());
     // One of the two records is enough.
     let disk = member();
-    disk.flip(Place::Logs, "acknowledged", 17, 1);
-    cut(&disk, HEADER + 150 * RECORD);
+    disk.flip(Dir::Logs, "acknowledged", 17, 1);
+    truncate(&disk, HEADER + 150 * RECORD);
     assert!(refusal(&disk).to >= Zxid(199));
 }
 
 #[test]
-fn the_mark_is_exact_after_a_kill_and_not_behind_its_last_sync_after_a_loss_of_power() {
+fn the_watermark_is_exact_after_a_kill_and_not_below_its_last_sync_after_a_loss_of_power() {
     for seed in 0..60 {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut disk = MemDisk::new("server");
         put_snapshot(&disk, Zxid::ZERO);
         let mut log = open_log(&disk, Zxid::ZERO);
-        let mark = MarkSync::open(&disk).unwrap();
-        assert!(mark.sync().unwrap() && !mark.clone().sync().unwrap());
+        let watermark = WatermarkSync::open(&disk).unwrap();
+        assert!(watermark.sync().unwrap() && !watermark.clone().sync().unwrap());
         let mut durable = Zxid::ZERO;
         for zxid in (1..=40).map(Zxid) {
             log.append(zxid, &payload(zxid, 60, 9)).unwrap();
-            if dice.below(3) == 0 {
+            if rng.below(3) == 0 {
                 log.sync().unwrap();
-                let changed = dice.below(3) == 0;
+                let changed = rng.below(3) == 0;
                 if changed {
-                    assert!(mark.sync().unwrap());
+                    assert!(watermark.sync().unwrap());
                     durable = zxid;
                 }
             }
         }
         log.sync().unwrap();
-        let killed = dice.below(2) == 0;
+        let killed = rng.below(2) == 0;
         if killed {
             disk.kill();
         } else {
-            disk.crash(|n| dice.below(n));
+            disk.crash(|n| rng.below(n));
         }
         for name in data_files(&disk).iter().filter(|name| name.starts_with("log.")) {
-            disk.remove(Place::Logs, name).unwrap();
+            disk.remove(Dir::Logs, name).unwrap();
         }
         match load_state(&disk).map(|(_, loaded)| loaded.warnings) {
             Err(StorageError::LostTail(lost)) => {
@@ -305,28 +305,28 @@ fn the_mark_is_exact_after_a_kill_and_not_behind_its_last_sync_after_a_loss_of_p
 #[test]
 fn without_force_sync_a_loss_of_power_is_no_loss_of_what_was_acknowledged() {
     for seed in 0..100 {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut disk = MemDisk::new("server");
         put_snapshot(&disk, Zxid::ZERO);
         let options = LogOptions { force_sync: false, ..LogOptions::default() };
         let files = EpochFiles::new(disk.clone());
         let mut log = TxnLog::open(disk.clone(), options, Zxid::ZERO).unwrap();
-        let mark = MarkSync::open(&disk).unwrap();
+        let watermark = WatermarkSync::open(&disk).unwrap();
         for _ in 0..40 {
             let mut next = Zxid(log.appended().0 + 1);
-            match dice.below(8) {
+            match rng.below(8) {
                 0 => {
                     next = z(next.epoch() + 1, 1);
                     files.save_current(next.epoch(), &mut log).unwrap();
                 }
                 1 => drop(log.roll().unwrap()),
-                2 => drop(mark.sync().unwrap()),
+                2 => drop(watermark.sync().unwrap()),
                 _ => {}
             }
             log.append(next, &payload(next, 60, 9)).unwrap();
             log.sync().unwrap();
         }
-        disk.crash(|n| dice.below(n));
+        disk.crash(|n| rng.below(n));
         load_state(&disk).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
     }
 }
@@ -334,20 +334,20 @@ fn without_force_sync_a_loss_of_power_is_no_loss_of_what_was_acknowledged() {
 /// Sectors of the last batch may persist in any order: records can stand behind a hole that nobody was
 /// told of.
 #[test]
-fn records_behind_a_hole_in_the_last_batch_are_torn_and_those_further_away_are_damage() {
+fn records_after_a_hole_in_the_last_batch_are_torn_and_those_further_away_are_damage() {
     let torn = |far: u64| {
         let disk = member();
         let end = (HEADER + 200 * RECORD) as u64;
         let mut record = Vec::new();
         put_record(&mut record, &payload(Zxid(202), 60, 9));
-        let file = disk.open_for_write(Place::Logs, "log.1").unwrap();
+        let file = disk.open_for_write(Dir::Logs, "log.1").unwrap();
         file.write_at(&record, end + far).unwrap();
         disk
     };
     let disk = torn(RECORD as u64);
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!((loaded.last_zxid, loaded.lost_tail), (Zxid(200), None));
-    assert_eq!(disk.bytes(Place::Logs, "log.1").unwrap().len(), HEADER + 200 * RECORD);
+    assert_eq!(disk.bytes(Dir::Logs, "log.1").unwrap().len(), HEADER + 200 * RECORD);
     append(&disk, Zxid(200), [Zxid(201), Zxid(202)]);
     assert_eq!(load_state(&disk).unwrap().1.last_zxid, Zxid(202));
     let disk = torn(20 << 20);
@@ -363,7 +363,7 @@ fn bytes_that_only_look_like_records_are_none() {
         let disk = member();
         let mut record = Vec::new();
         put_record(&mut record, &payload(zxid, 60, 9));
-        let file = disk.open_for_write(Place::Logs, "log.1").unwrap();
+        let file = disk.open_for_write(Dir::Logs, "log.1").unwrap();
         file.write_at(&record, 20 << 20).unwrap();
         let (_, loaded) = load_state(&disk).unwrap();
         assert_eq!((loaded.last_zxid, loaded.lost_tail), (Zxid(200), None));
@@ -371,14 +371,14 @@ fn bytes_that_only_look_like_records_are_none() {
 }
 
 #[test]
-fn a_cut_lowers_the_mark_before_the_log() {
+fn a_truncation_lowers_the_watermark_before_the_log() {
     for nth in 1.. {
-        let mut dice = Dice(nth);
+        let mut rng = Rng(nth);
         let mut disk = member();
         let mut log = open_log(&disk, Zxid(200));
         disk.lose_power_at(nth);
         let done = log.truncate(Zxid(150), Unknown).is_ok();
-        disk.crash(|n| dice.below(n));
+        disk.crash(|n| rng.below(n));
         let (_, loaded) = load_state(&disk).unwrap_or_else(|error| panic!("{nth}: {error}"));
         let whole = if done { Zxid(150) } else { Zxid(200) };
         assert!([Zxid(150), whole].contains(&loaded.last_zxid), "{nth}: {}", loaded.last_zxid);
@@ -390,7 +390,7 @@ fn a_cut_lowers_the_mark_before_the_log() {
     let disk = member();
     open_log(&disk, Zxid(200)).truncate(Zxid(150), Unknown).unwrap();
     append(&disk, Zxid(150), [Zxid(151)]);
-    disk.remove(Place::Logs, "log.97").unwrap();
+    disk.remove(Dir::Logs, "log.97").unwrap();
     assert_eq!(refusal(&disk).to, Zxid(151));
 }
 
@@ -401,15 +401,15 @@ fn a_crash_anywhere_in_setting_a_damaged_end_aside_loses_nothing() {
     for nth in 1.. {
         let mut finished = false;
         for seed in 0..12 {
-            let mut dice = Dice(nth * 100 + seed);
+            let mut rng = Rng(nth * 100 + seed);
             let mut disk = member();
             zero(&disk, length_after(20), 4);
             disk.lose_power_at(nth);
             finished = load_as(&disk, OnLostTail::Report).is_ok();
-            disk.crash(|n| dice.below(n));
+            disk.crash(|n| rng.below(n));
             let (_, loaded) = load_as(&disk, OnLostTail::Report).unwrap();
             assert_eq!((loaded.last_zxid, loaded.lost_tail), (Zxid(20), Some(Zxid(200))));
-            let kept = disk.bytes(Place::Logs, "damaged.log.1.1476").unwrap();
+            let kept = disk.bytes(Dir::Logs, "damaged.log.1.1476").unwrap();
             assert_eq!(kept.len(), 180 * RECORD, "change {nth}, seed {seed}");
         }
         if finished {
@@ -424,32 +424,32 @@ fn a_crash_anywhere_in_setting_a_damaged_end_aside_loses_nothing() {
 #[test]
 fn no_plain_crash_looks_like_a_loss() {
     for seed in 0..600 {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut disk = MemDisk::new("server");
         put_snapshot(&disk, Zxid::ZERO);
-        disk.put(Place::Snapshots, "acceptedEpoch", b"1000");
+        disk.put(Dir::Snapshots, "acceptedEpoch", b"1000");
         let (mut last, mut acknowledged) = (Zxid::ZERO, Zxid::ZERO);
-        for life in 0..5 {
+        for incarnation in 0..5 {
             let files = EpochFiles::new(disk.clone());
-            let at = format!("seed {seed}, life {life}");
+            let at = format!("seed {seed}, life {incarnation}");
             let (_, loaded) = load_state(&disk).unwrap_or_else(|error| panic!("{at}: {error}"));
             assert!(acknowledged <= loaded.last_zxid && loaded.last_zxid <= last, "{at}");
             last = loaded.last_zxid;
             files.load(last).unwrap_or_else(|error| panic!("{at}: {error}"));
-            let mut server = Life { disk: disk.clone(), files, last, acknowledged: last };
-            disk.lose_power_at(1 + dice.below(80));
-            let _ = server.work(&mut dice);
+            let mut server = Incarnation { disk: disk.clone(), files, last, acknowledged: last };
+            disk.lose_power_at(1 + rng.below(80));
+            let _ = server.work(&mut rng);
             (last, acknowledged) = (server.last.max(server.acknowledged), server.acknowledged);
-            if dice.below(3) == 0 {
+            if rng.below(3) == 0 {
                 disk.kill();
             } else {
-                disk.crash(|n| dice.below(n));
+                disk.crash(|n| rng.below(n));
             }
         }
     }
 }
 
-struct Life {
+struct Incarnation {
     disk: MemDisk,
     files: EpochFiles<MemDisk>,
     /// The newest transaction that the disk may have.
@@ -458,25 +458,25 @@ struct Life {
     acknowledged: Zxid,
 }
 
-impl Life {
-    fn work(&mut self, dice: &mut Dice) -> Result<(), StorageError> {
+impl Incarnation {
+    fn work(&mut self, rng: &mut Rng) -> Result<(), StorageError> {
         let options = LogOptions { preallocate_kib: 4, ..LogOptions::default() };
         let mut log = TxnLog::open(self.disk.clone(), options.clone(), self.last)?;
-        let mark = MarkSync::open(&self.disk)?;
+        let watermark = WatermarkSync::open(&self.disk)?;
         for _ in 0..30 {
             let at = log.appended();
-            match dice.below(12) {
+            match rng.below(12) {
                 0 => {
                     log.roll()?;
                     self.acknowledged = log.synced();
                 }
                 1 => {
-                    mark.sync()?;
+                    watermark.sync()?;
                 }
                 2 => {
                     log.prepare()?;
                 }
-                3 if dice.below(2) == 0 => {
+                3 if rng.below(2) == 0 => {
                     log.sync()?;
                     self.acknowledged = log.synced();
                     let next = z(at.epoch() + 1, 1);
@@ -485,21 +485,21 @@ impl Life {
                     log.append(next, &payload(next, 60, 9))?;
                     self.last = next;
                 }
-                4 if dice.below(3) == 0 => {
-                    let adopted = z(at.epoch() + 1, 7);
-                    self.last = adopted;
-                    self.files.announce_current(adopted.epoch())?;
+                4 if rng.below(3) == 0 => {
+                    let installed = z(at.epoch() + 1, 7);
+                    self.last = installed;
+                    self.files.announce_current(installed.epoch())?;
                     // What was acknowledged goes with a history that is not the leader's.
-                    self.acknowledged = log.synced().min(adopted);
-                    log.adopt(try_snapshot(&self.disk, adopted)?, Unknown)?;
-                    self.acknowledged = adopted;
-                    self.files.save_current(adopted.epoch(), &mut log)?;
+                    self.acknowledged = log.synced().min(installed);
+                    log.install_snapshot(try_snapshot(&self.disk, installed)?, Unknown)?;
+                    self.acknowledged = installed;
+                    self.files.save_current(installed.epoch(), &mut log)?;
                 }
-                5 if dice.below(2) == 0 && 2 < at.counter() => {
+                5 if rng.below(2) == 0 && 2 < at.counter() => {
                     log.sync()?;
-                    let cut = Zxid(at.0 - dice.below(2) as i64);
-                    self.acknowledged = cut.min(log.synced());
-                    match log.truncate(cut, Unknown) {
+                    let truncate = Zxid(at.0 - rng.below(2) as i64);
+                    self.acknowledged = truncate.min(log.synced());
+                    match log.truncate(truncate, Unknown) {
                         Err(StorageError::CannotTruncate { .. }) => {}
                         result => drop(result?),
                     }
@@ -509,12 +509,12 @@ impl Life {
                     log = TxnLog::open(self.disk.clone(), options.clone(), loaded.last_zxid)?;
                 }
                 _ => {
-                    for _ in 0..dice.below(4) {
+                    for _ in 0..rng.below(4) {
                         let next = Zxid(log.appended().0 + 1);
-                        log.append(next, &payload(next, 40 + dice.below(900) as usize, 9))?;
+                        log.append(next, &payload(next, 40 + rng.below(900) as usize, 9))?;
                         self.last = next;
                     }
-                    if dice.below(2) == 0 {
+                    if rng.below(2) == 0 {
                         log.sync()?;
                         self.acknowledged = log.synced();
                     }
@@ -529,13 +529,13 @@ impl Life {
 fn three_logs() -> MemDisk {
     let disk = MemDisk::new("server");
     put_snapshot(&disk, Zxid::ZERO);
-    disk.put(Place::Snapshots, "acceptedEpoch", b"3");
-    disk.put(Place::Snapshots, "currentEpoch", b"3");
+    disk.put(Dir::Snapshots, "acceptedEpoch", b"3");
+    disk.put(Dir::Snapshots, "currentEpoch", b"3");
     append(&disk, Zxid::ZERO, (1..=40).map(|n| z(1, n)).chain((1..=10).map(|n| z(2, n))));
     put_snapshot(&disk, z(1, 20));
     append(&disk, z(2, 10), (11..=60).map(|n| z(2, n)));
     append(&disk, z(2, 60), (1..=40).map(|n| z(3, n)));
-    MarkSync::open(&disk).unwrap().sync().unwrap();
+    WatermarkSync::open(&disk).unwrap().sync().unwrap();
     disk
 }
 
@@ -545,19 +545,19 @@ fn three_logs() -> MemDisk {
 fn no_damage_shrinks_the_history_in_silence() {
     let mut counts = [0; 3];
     for seed in 0..500 {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let disk = three_logs();
         let files = data_files(&disk);
-        for _ in 0..1 + dice.below(2) {
-            let name = &files[dice.below(files.len() as u64) as usize];
-            let Ok(file) = disk.open_for_write(Place::Logs, name) else { continue };
+        for _ in 0..1 + rng.below(2) {
+            let name = &files[rng.below(files.len() as u64) as usize];
+            let Ok(file) = disk.open_for_write(Dir::Logs, name) else { continue };
             let len = file.len().unwrap().clamp(1, 7000);
-            let (at, size) = (dice.below(len), 1 + dice.below([1, 4, 600][seed as usize % 3]));
-            match dice.below(6) {
-                0 => disk.remove(Place::Logs, name).unwrap(),
+            let (at, size) = (rng.below(len), 1 + rng.below([1, 4, 600][seed as usize % 3]));
+            match rng.below(6) {
+                0 => disk.remove(Dir::Logs, name).unwrap(),
                 1 => file.set_len(at).unwrap(),
                 2 if at < file.len().unwrap() => {
-                    disk.flip(Place::Logs, name, at as usize, 1 << dice.below(8));
+                    disk.flip(Dir::Logs, name, at as usize, 1 << rng.below(8));
                 }
                 _ => file.write_at(&vec![0; size as usize], at).unwrap(),
             }

@@ -4,11 +4,12 @@
 
 #![allow(clippy::unwrap_used, reason = "a failure in a test helper fails the test")]
 
-mod adoption;
 mod common;
+mod continuity;
 mod corruption;
 mod crash;
 mod golden;
+mod installation;
 mod large;
 mod lost_tail;
 mod many_logs;
@@ -16,7 +17,6 @@ mod mem_disk;
 mod prepared_epochs;
 mod purge;
 mod rules;
-mod seams;
 mod set_aside;
 mod speed;
 mod tools;

@@ -1,9 +1,9 @@
 //! The disk of tests and of the simulator breaks its promises as it is told to, and no others.
 
 use oxkeeper_storage::mem_disk::Lie;
-use oxkeeper_storage::{Disk, DiskFile, MemDisk, Place};
+use oxkeeper_storage::{Dir, Disk, DiskFile, MemDisk};
 
-const LOGS: Place = Place::Logs;
+const LOGS: Dir = Dir::Logs;
 
 /// A disk with the durable file `name`.
 fn with_file(name: &str, bytes: &[u8]) -> (MemDisk, <MemDisk as Disk>::File) {
@@ -36,7 +36,7 @@ fn a_lie_about_logs_loses_what_was_synced_and_nothing_else() {
 }
 
 #[test]
-fn a_lie_that_ends_before_the_power_does_has_done_no_harm() {
+fn a_lie_that_ends_before_the_power_loss_loses_nothing() {
     let (mut disk, log) = with_file("log.1", b"one");
     disk.set_lie(Some(Lie::Everything));
     log.write_at(b"two", 3).unwrap();
@@ -51,7 +51,7 @@ fn a_lie_that_ends_before_the_power_does_has_done_no_harm() {
 }
 
 #[test]
-fn a_failed_sync_does_not_take_what_a_lie_has_told_durable() {
+fn a_failed_sync_does_not_take_what_a_lie_has_reported_durable() {
     for len in 1..40 {
         let (mut disk, log) = with_file("log.1", b"one");
         disk.set_lie(Some(Lie::Everything));
@@ -76,7 +76,7 @@ fn a_misdirected_write_is_missing_where_it_was_meant() {
     let bytes = disk.bytes(LOGS, "log.1").unwrap();
     let sectors: Vec<u8> = bytes.chunks(512).map(|sector| sector[0]).collect();
     assert_eq!(sectors, [1, 7, 3, 2]);
-    assert_eq!(disk.misdirected(), [(Place::Snapshots, "log.1".to_owned())]);
+    assert_eq!(disk.misdirected(), [(Dir::Snapshots, "log.1".to_owned())]);
 }
 
 #[test]

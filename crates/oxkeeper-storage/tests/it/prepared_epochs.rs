@@ -1,9 +1,9 @@
 //! The files of the next epoch are written before the election.
 
 use oxkeeper_proto::{Epoch, Epochs, Zxid};
-use oxkeeper_storage::{Disk, EpochFiles, EpochPreparer, MemDisk, Place, StorageError, TxnLog};
+use oxkeeper_storage::{Dir, Disk, EpochFiles, EpochPreparer, MemDisk, StorageError, TxnLog};
 
-use crate::common::{Dice, load_state, open_log};
+use crate::common::{Rng, load_state, open_log};
 
 struct Member {
     disk: MemDisk,
@@ -31,14 +31,14 @@ impl Member {
     }
 
     fn temporary_files(&self) -> Vec<String> {
-        let names = self.disk.list(Place::Snapshots).unwrap().into_iter();
+        let names = self.disk.list(Dir::Snapshots).unwrap().into_iter();
         names.filter(|name| name.starts_with("tmp-")).collect()
     }
 
     fn assert_durably_in(&mut self, epoch: &str) {
         self.disk.crash(|n| n - 1);
         for name in ["acceptedEpoch", "currentEpoch"] {
-            assert_eq!(self.disk.bytes(Place::Snapshots, name).unwrap(), epoch.as_bytes());
+            assert_eq!(self.disk.bytes(Dir::Snapshots, name).unwrap(), epoch.as_bytes());
         }
     }
 }
@@ -69,8 +69,8 @@ fn the_files_of_a_skipped_epoch_are_not_used_and_are_removed() {
 fn a_damaged_prepared_file_is_not_used() {
     let mut member = Member::new();
     member.preparer.prepare().unwrap();
-    member.disk.flip(Place::Snapshots, "tmp-acceptedEpoch.10", 0, 1);
-    member.disk.flip(Place::Snapshots, "tmp-currentEpoch.10", 1, 1);
+    member.disk.flip(Dir::Snapshots, "tmp-acceptedEpoch.10", 0, 1);
+    member.disk.flip(Dir::Snapshots, "tmp-currentEpoch.10", 1, 1);
     member.enter(10).unwrap();
     member.assert_durably_in("10");
 }
@@ -83,18 +83,18 @@ fn nothing_is_prepared_during_an_election_or_without_epoch_files() {
     assert!(member.temporary_files().is_empty());
     let standalone = MemDisk::new("standalone");
     EpochPreparer::new(standalone.clone()).prepare().unwrap();
-    assert!(standalone.list(Place::Snapshots).unwrap().is_empty());
+    assert!(standalone.list(Dir::Snapshots).unwrap().is_empty());
 }
 
 #[test]
 fn a_loss_of_power_leaves_the_old_epoch_or_the_new_one() {
     for (nth, seed) in (1..22).flat_map(|nth| (0..30).map(move |seed| (nth, seed))) {
-        let (mut member, mut dice) = (Member::new(), Dice(seed));
+        let (mut member, mut rng) = (Member::new(), Rng(seed));
         member.disk.lose_power_at(nth);
         let prepared = member.preparer.prepare().is_ok();
         let accepted = prepared && member.files.save_accepted(10).is_ok();
         let current = accepted && member.files.save_current(10, &mut member.log).is_ok();
-        member.disk.crash(|n| dice.below(n));
+        member.disk.crash(|n| rng.below(n));
         load_state(&member.disk).unwrap();
         let found: Epochs = EpochFiles::new(member.disk.clone()).load(Zxid::ZERO).unwrap();
         let allowed = |saved, begun| 9 + Epoch::from(saved)..=9 + Epoch::from(begun);

@@ -1,10 +1,10 @@
 //! A purge in steps, between which the server goes on.
 
 use oxkeeper_proto::Zxid;
-use oxkeeper_storage::log_hold::LogHold;
-use oxkeeper_storage::{Disk, MemDisk, Place, PurgeJob, PurgeStep, Purged, Purger, purge};
+use oxkeeper_storage::pinned_logs::PinnedLogs;
+use oxkeeper_storage::{Dir, Disk, MemDisk, PurgeJob, PurgeStep, Purged, Purger, purge};
 
-use crate::common::{Dice, append, data_files, load_state, put_snapshot};
+use crate::common::{Rng, append, data_files, load_state, put_snapshot};
 
 /// Snapshots at 0, 2, .. 20, and a log of two records between each two of them.
 fn history() -> MemDisk {
@@ -44,7 +44,7 @@ fn steps_are_bounded_and_remove_the_same_files_as_a_whole_purge() {
 #[test]
 fn a_step_ends_after_a_large_file() {
     let disk = history();
-    disk.put(Place::Snapshots, "snapshot.0", &vec![0; 5 << 20]);
+    disk.put(Dir::Snapshots, "snapshot.0", &vec![0; 5 << 20]);
     let (mut job, before) = (Purger::new(disk.clone()).job(3), data_files(&disk).len());
     for _ in 0..2 {
         assert_eq!(job.step(100).unwrap(), PurgeStep::More);
@@ -60,7 +60,7 @@ fn a_suspended_purge_removes_nothing_and_chooses_again_afterwards() {
     assert_eq!(job.step(1).unwrap(), PurgeStep::More);
     purger.suspend();
     for newest in ["snapshot.14", "snapshot.12", "snapshot.10"] {
-        disk.remove(Place::Snapshots, newest).unwrap();
+        disk.remove(Dir::Snapshots, newest).unwrap();
     }
     let before = data_files(&disk);
     (0..5).for_each(|_| assert_eq!(job.step(100).unwrap(), PurgeStep::More));
@@ -71,14 +71,14 @@ fn a_suspended_purge_removes_nothing_and_chooses_again_afterwards() {
 }
 
 #[test]
-fn a_backup_hold_that_appears_or_moves_back_during_a_purge_is_respected() {
+fn a_backup_pin_that_appears_or_moves_back_during_a_purge_is_respected() {
     for earlier in [None, Some(Zxid(19))] {
         let disk = history();
-        let hold = |from| LogHold { from, limit: u64::MAX }.write(&disk).unwrap();
-        earlier.into_iter().for_each(hold);
+        let pin = |from| PinnedLogs { from, limit: u64::MAX }.write(&disk).unwrap();
+        earlier.into_iter().for_each(pin);
         let mut job = Purger::new(disk.clone()).job(3);
         assert_eq!(job.step(1).unwrap(), PurgeStep::More);
-        hold(Zxid(6));
+        pin(Zxid(6));
         assert_eq!(finish(job).logs, ["log.1", "log.3"]);
     }
 }
@@ -99,16 +99,16 @@ fn each_step_is_durable() {
 #[test]
 fn after_a_loss_of_power_every_snapshot_still_has_the_records_after_it() {
     for (nth, seed) in (1..25).flat_map(|nth| (0..4).map(move |seed| (nth, seed))) {
-        let (mut disk, mut dice) = (history(), Dice(seed));
+        let (mut disk, mut rng) = (history(), Rng(seed));
         let mut job = Purger::new(disk.clone()).job(3);
         disk.lose_power_at(nth);
         while matches!(job.step(3), Ok(PurgeStep::More)) {}
-        disk.crash(|n| dice.below(n));
+        disk.crash(|n| rng.below(n));
         for zxid in (0..=20).rev().step_by(2) {
             let name = format!("snapshot.{zxid:x}");
-            if disk.bytes(Place::Snapshots, &name).is_some() {
+            if disk.bytes(Dir::Snapshots, &name).is_some() {
                 assert_eq!(load_state(&disk).unwrap().1.last_zxid, Zxid(20), "{nth}: {name}");
-                disk.remove(Place::Snapshots, &name).unwrap();
+                disk.remove(Dir::Snapshots, &name).unwrap();
             }
         }
     }

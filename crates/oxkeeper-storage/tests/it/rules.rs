@@ -5,7 +5,7 @@ use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::error::{EpochProblem, LogProblem};
 use oxkeeper_storage::log_file::{DEFAULT_RECORD_LIMIT, HEADER, put_record};
 use oxkeeper_storage::{
-    Compression, Disk, DiskFile, EpochFiles, LoadOptions, LogOptions, LogReader, MemDisk, Place,
+    Compression, Dir, Disk, DiskFile, EpochFiles, LoadOptions, LogOptions, LogReader, MemDisk,
     SnapshotWriter, StorageError, TxnLog, log_diff_allowed, purge, read_range,
 };
 
@@ -39,7 +39,7 @@ fn logs(disk: &MemDisk) -> Vec<String> {
 }
 
 fn names(disk: &MemDisk, prefix: &str) -> Vec<String> {
-    disk.list(Place::Logs).unwrap().into_iter().filter(|name| name.starts_with(prefix)).collect()
+    disk.list(Dir::Logs).unwrap().into_iter().filter(|name| name.starts_with(prefix)).collect()
 }
 
 fn zxids(disk: &MemDisk, from: i64) -> Vec<i64> {
@@ -65,7 +65,7 @@ fn zookeeper_2574_purge_keeps_the_log_that_the_oldest_kept_snapshot_needs() {
     assert_eq!(logs(&disk), ["log.15", "log.1f", "log.29"]);
     assert_eq!(load_state(&disk).unwrap().1.last_zxid, Zxid(50));
     for newer in ["snapshot.2d", "snapshot.23"] {
-        disk.remove(Place::Snapshots, newer).unwrap();
+        disk.remove(Dir::Snapshots, newer).unwrap();
         assert_eq!(load_state(&disk).unwrap().1.last_zxid, Zxid(50), "without {newer}");
     }
 }
@@ -76,7 +76,7 @@ fn zookeeper_3231_purge_counts_only_valid_snapshots() {
     let disk = history(50, &[10, 20, 30, 40]);
     put_snapshot(&disk, Zxid(15));
     for name in ["snapshot.30", "snapshot.31", "snapshot.32"] {
-        disk.put(Place::Snapshots, name, b"cut off by a crash");
+        disk.put(Dir::Snapshots, name, b"cut off by a crash");
     }
     assert_eq!(purge(&disk, 3).unwrap(), Default::default());
     put_snapshot(&disk, Zxid(25));
@@ -92,10 +92,10 @@ fn a_verified_purge_keeps_the_newest_snapshot_whose_checksum_is_right() {
         put_snapshot(&disk, Zxid(zxid));
     }
     for name in ["snapshot.19", "snapshot.23", "snapshot.2d"] {
-        let mut bytes = disk.bytes(Place::Snapshots, name).unwrap();
+        let mut bytes = disk.bytes(Dir::Snapshots, name).unwrap();
         let middle = bytes.len() / 2;
         bytes[middle] ^= 1;
-        disk.put(Place::Snapshots, name, &bytes);
+        disk.put(Dir::Snapshots, name, &bytes);
     }
     let purged = oxkeeper_storage::purge_verified(&disk, 3, 1 << 20).unwrap();
     assert_eq!(purged.snapshots, ["snapshot.0", "snapshot.5"]);
@@ -105,8 +105,8 @@ fn a_verified_purge_keeps_the_newest_snapshot_whose_checksum_is_right() {
 #[test]
 fn purge_without_a_valid_snapshot_removes_nothing() {
     let disk = history(20, &[10]);
-    disk.remove(Place::Snapshots, "snapshot.0").unwrap();
-    disk.put(Place::Snapshots, "snapshot.5", b"nothing");
+    disk.remove(Dir::Snapshots, "snapshot.0").unwrap();
+    disk.put(Dir::Snapshots, "snapshot.5", b"nothing");
     assert_eq!(purge(&disk, 3).unwrap(), Default::default());
     assert_eq!(logs(&disk).len(), 2);
 }
@@ -140,7 +140,7 @@ fn zookeeper_4269_the_epoch_about_to_be_entered_is_taken_over_after_a_crash() {
     let disk = MemDisk::new("server");
     let files = EpochFiles::new(disk.clone());
     assert_eq!(files.load(Zxid::new(2, 7)).unwrap(), Epochs { accepted: 2, current: 2 });
-    assert_eq!(disk.bytes(Place::Snapshots, "currentEpoch").unwrap(), b"2");
+    assert_eq!(disk.bytes(Dir::Snapshots, "currentEpoch").unwrap(), b"2");
     files.save_accepted(3).unwrap();
     let error = files.load(Zxid::new(3, 1)).unwrap_err();
     let want = EpochProblem::BehindHistory { current: 2, last: Zxid::new(3, 1) };
@@ -153,12 +153,12 @@ fn zookeeper_4269_the_epoch_about_to_be_entered_is_taken_over_after_a_crash() {
 fn contradicting_epoch_files_are_refused() {
     let disk = MemDisk::new("server");
     let files = EpochFiles::new(disk.clone());
-    disk.put(Place::Snapshots, "acceptedEpoch", b"4\n");
-    disk.put(Place::Snapshots, "currentEpoch", b"5");
+    disk.put(Dir::Snapshots, "acceptedEpoch", b"4\n");
+    disk.put(Dir::Snapshots, "currentEpoch", b"5");
     let error = files.load(Zxid::ZERO).unwrap_err();
     assert!(error.to_string().contains("acceptedEpoch: it says 4"), "{error}");
     for bad in [&b""[..], b"five", b"-1", b"99999999999"] {
-        disk.put(Place::Snapshots, "currentEpoch", bad);
+        disk.put(Dir::Snapshots, "currentEpoch", bad);
         let error = files.load(Zxid::ZERO).unwrap_err();
         assert!(error.to_string().contains("a decimal number was expected"), "{error}");
     }
@@ -191,7 +191,7 @@ fn zookeeper_4925_a_record_that_does_not_follow_is_never_logged() {
 #[test]
 fn zookeeper_3642_a_hole_anywhere_in_what_is_replayed_is_fatal() {
     let disk = history(30, &[10, 20]);
-    disk.remove(Place::Logs, "log.b").unwrap();
+    disk.remove(Dir::Logs, "log.b").unwrap();
     let hole = |error| match error {
         StorageError::Hole { previous, found, .. } => (previous.0, found.0),
         other => panic!("{other}"),
@@ -229,7 +229,7 @@ fn transactions_that_apache_has_logged_again_count_once() {
 
 /// A single server of Apache's counts on: zxids are just numbers to it, and no epoch ends.
 #[test]
-fn the_log_of_a_single_server_goes_on_behind_the_counters_end() {
+fn the_log_of_a_single_server_goes_on_after_the_counters_end() {
     let disk = MemDisk::new("server");
     let end = Zxid::new(0, u32::MAX);
     put_snapshot(&disk, Zxid(end.0 - 2));
@@ -319,9 +319,9 @@ fn no_file_exists_before_its_first_record() {
     log.sync().unwrap();
     log.roll().unwrap();
     while log.prepare().unwrap() {}
-    let there = disk.list(Place::Logs).unwrap();
+    let there = disk.list(Dir::Logs).unwrap();
     assert_eq!(there, ["acknowledged", "log.1", "seams", "tmp-next-log"]);
-    let bytes = disk.bytes(Place::Logs, "log.1").unwrap();
+    let bytes = disk.bytes(Dir::Logs, "log.1").unwrap();
     assert_eq!(bytes[..16], HEADER);
 }
 
@@ -336,7 +336,7 @@ fn preparing_writes_zeros_ahead_and_stops() {
         steps += 1;
         assert!(steps < 100);
     }
-    let len = disk.bytes(Place::Logs, "log.1").unwrap().len();
+    let len = disk.bytes(Dir::Logs, "log.1").unwrap().len();
     assert!((4 << 20..5 << 20).contains(&len), "{len}");
     let options = LogOptions { preallocate_kib: 0, ..LogOptions::default() };
     let disk = MemDisk::new("server");
@@ -344,12 +344,12 @@ fn preparing_writes_zeros_ahead_and_stops() {
     log.append(Zxid(1), &payload(Zxid(1), 0, 0)).unwrap();
     log.sync().unwrap();
     log.prepare().unwrap();
-    let len = disk.bytes(Place::Logs, "log.1").unwrap().len() as u64;
+    let len = disk.bytes(Dir::Logs, "log.1").unwrap().len() as u64;
     assert_eq!(len, log.file_len(), "no padding");
 }
 
 #[test]
-fn long_batches_get_no_zeros_ahead_and_short_ones_behind_them_do() {
+fn long_batches_get_no_zeros_ahead_and_short_ones_after_them_do() {
     let disk = history(0, &[]);
     let mut log = open_log(&disk, Zxid::ZERO);
     let mut zeros_after = |zxids: std::ops::Range<i64>, len| {
@@ -358,7 +358,7 @@ fn long_batches_get_no_zeros_ahead_and_short_ones_behind_them_do() {
             log.sync().unwrap();
         }
         while log.prepare().unwrap() {}
-        disk.bytes(Place::Logs, "log.1").unwrap().len() as u64 - log.file_len()
+        disk.bytes(Dir::Logs, "log.1").unwrap().len() as u64 - log.file_len()
     };
     assert!(zeros_after(1..21, 100_000) < 4096);
     assert!(zeros_after(21..41, 100) >= 4 << 20);
@@ -386,7 +386,7 @@ fn reading_starts_at_the_record_asked_for() {
 }
 
 #[test]
-fn a_record_torn_in_sectors_ends_the_newest_log_and_is_cut_off() {
+fn a_record_torn_in_sectors_ends_the_newest_log_and_is_truncated() {
     let disk = history(3, &[]);
     let end = log_end(&disk, "log.1");
     // A record of five sectors, the third of them never written.
@@ -394,13 +394,13 @@ fn a_record_torn_in_sectors_ends_the_newest_log_and_is_cut_off() {
     put_record(&mut record, &payload(Zxid(4), 2560, 0x42));
     let hole = (end / 512 + 2) * 512 - end;
     record[hole..hole + 512].fill(0);
-    let file = disk.open_for_write(Place::Logs, "log.1").unwrap();
+    let file = disk.open_for_write(Dir::Logs, "log.1").unwrap();
     file.write_at(&record, end as u64).unwrap();
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!(loaded.last_zxid, Zxid(3));
     assert!(loaded.warnings[0].contains("never written completely"), "{:?}", loaded.warnings);
     // No later reader, ours or Apache's, meets the wrong checksum.
-    assert_eq!(disk.bytes(Place::Logs, "log.1").unwrap().len(), end);
+    assert_eq!(disk.bytes(Dir::Logs, "log.1").unwrap().len(), end);
     assert_eq!(load_state(&disk).unwrap().1.warnings, Vec::<String>::new());
 }
 
@@ -413,12 +413,12 @@ fn a_torn_record_that_cannot_be_the_last_batch_is_damage() {
         put_record(&mut record, &payload(Zxid(4), 2560, 0x42));
         let hole = (end / 512 + 2) * 512 - end;
         record[hole..hole + 512].fill(0);
-        let file = disk.open_for_write(Place::Logs, "log.1").unwrap();
+        let file = disk.open_for_write(Dir::Logs, "log.1").unwrap();
         file.write_at(&record, end as u64).unwrap();
         if older {
             let mut newer = HEADER.to_vec();
             put_record(&mut newer, &payload(Zxid(5), 0, 0));
-            disk.put(Place::Logs, "log.5", &newer);
+            disk.put(Dir::Logs, "log.5", &newer);
         } else {
             // Records of later batches, further away than one batch is long.
             file.write_at(b"more", 8 << 20).unwrap();
@@ -432,23 +432,23 @@ fn a_torn_record_that_cannot_be_the_last_batch_is_damage() {
 }
 
 fn log_end(disk: &MemDisk, name: &str) -> usize {
-    let bytes = disk.bytes(Place::Logs, name).unwrap();
+    let bytes = disk.bytes(Dir::Logs, name).unwrap();
     bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1
 }
 
 #[test]
-fn a_cut_gives_the_recorded_directory() {
+fn a_truncation_gives_the_recorded_directory() {
     let trunc = vectors().join("ensemble-3.9.5-trunc");
     let (before, after) = (disk_of(&trunc.join("before")), disk_of(&trunc.join("after")));
     let cut =
         open_log(&before, Zxid(0x1_0000_0018)).truncate(Zxid(0x1_0000_0017), Unknown).unwrap();
     assert_eq!((cut.last, cut.removed), (Zxid(0x1_0000_0017), vec![]));
     let name = "log.100000017";
-    assert_eq!(before.bytes(Place::Logs, name), after.bytes(Place::Logs, name));
+    assert_eq!(before.bytes(Dir::Logs, name), after.bytes(Dir::Logs, name));
 }
 
 #[test]
-fn a_cut_removes_newer_logs_and_newer_snapshots() {
+fn a_truncation_removes_newer_logs_and_newer_snapshots() {
     let disk = history(30, &[10, 20]);
     put_snapshot(&disk, Zxid(12));
     put_snapshot(&disk, Zxid(25));
@@ -461,9 +461,9 @@ fn a_cut_removes_newer_logs_and_newer_snapshots() {
 }
 
 #[test]
-fn a_cut_without_a_base_changes_nothing() {
+fn a_truncation_without_a_base_changes_nothing() {
     let disk = history(30, &[10]);
-    disk.remove(Place::Snapshots, "snapshot.0").unwrap();
+    disk.remove(Dir::Snapshots, "snapshot.0").unwrap();
     put_snapshot(&disk, Zxid(20));
     let before = logs(&disk);
     let error = open_log(&disk, Zxid(30)).truncate(Zxid(15), Unknown).unwrap_err();
@@ -478,14 +478,14 @@ fn a_snapshot_from_the_leader_replaces_the_history() {
     let disk = history(30, &[10]);
     put_snapshot(&disk, Zxid(28));
     put_snapshot(&disk, Zxid(25));
-    open_log(&disk, Zxid(30)).adopt(snapshot(&disk, Zxid(25)), Unknown).unwrap();
+    open_log(&disk, Zxid(30)).install_snapshot(snapshot(&disk, Zxid(25)), Unknown).unwrap();
     assert_eq!(logs(&disk), Vec::<String>::new());
     assert_eq!(names(&disk, "snapshot."), ["snapshot.19"]);
     assert_eq!(load_state(&disk).unwrap().1.last_zxid, Zxid(25));
 }
 
 #[test]
-fn a_range_starts_behind_the_common_record_and_has_no_hole() {
+fn a_range_starts_after_the_common_record_and_has_no_hole() {
     let disk = history(30, &[10, 20]);
     let range = |from, to| {
         let span = read_range(&disk, Zxid(from), Zxid(to), Zxid(30), LIMIT, usize::MAX).unwrap()?;
@@ -503,12 +503,12 @@ fn a_range_starts_behind_the_common_record_and_has_no_hole() {
         None,
         "too much"
     );
-    disk.remove(Place::Logs, "log.b").unwrap();
+    disk.remove(Dir::Logs, "log.b").unwrap();
     assert_eq!(range(5, 25), None, "a hole");
 }
 
 #[test]
-fn the_log_is_sent_only_if_it_is_small_beside_the_snapshot() {
+fn the_log_is_sent_only_if_it_is_small_compared_with_the_snapshot() {
     let disk = history(30, &[10, 20]);
     let allowed = |from, factor| log_diff_allowed(&disk, Zxid(from), factor).unwrap();
     assert!(allowed(5, 0.0), "no limit");
@@ -549,7 +549,7 @@ fn the_marker_is_removed_also_when_there_is_data() {
 #[test]
 fn logs_without_a_snapshot_start_only_if_trusted() {
     let disk = history(3, &[]);
-    disk.remove(Place::Snapshots, "snapshot.0").unwrap();
+    disk.remove(Dir::Snapshots, "snapshot.0").unwrap();
     let error = load_state(&disk).err().unwrap();
     assert!(matches!(error, StorageError::NoSnapshot { .. }), "{error}");
     let options = LoadOptions { trust_empty: true, ..LoadOptions::default() };
@@ -563,12 +563,12 @@ fn files_in_the_wrong_directory_are_fatal() {
     put_snapshot(&disk, Zxid::ZERO);
     append(&disk, Zxid::ZERO, 3, &[]);
     load_state(&disk).unwrap();
-    for (place, name) in [(Place::Snapshots, "log.1"), (Place::Logs, "snapshot.0")] {
-        disk.put(place, name, b"");
+    for (dir, name) in [(Dir::Snapshots, "log.1"), (Dir::Logs, "snapshot.0")] {
+        disk.put(dir, name, b"");
         let error = load_state(&disk).err().unwrap();
         assert_eq!(error.exit_code(), 3);
         assert!(error.to_string().contains(name), "{error}");
-        disk.remove(place, name).unwrap();
+        disk.remove(dir, name).unwrap();
     }
 }
 
@@ -582,18 +582,18 @@ fn the_newest_proposals_are_kept_for_learners() {
 }
 
 #[test]
-fn snapshots_are_tried_newest_first_and_the_reason_is_told() {
+fn snapshots_are_tried_newest_first_and_the_reason_is_reported() {
     let disk = history(30, &[10]);
     put_snapshot(&disk, Zxid(20));
-    let mut damaged = disk.bytes(Place::Snapshots, "snapshot.14").unwrap();
+    let mut damaged = disk.bytes(Dir::Snapshots, "snapshot.14").unwrap();
     damaged[40] ^= 1;
-    disk.put(Place::Snapshots, "snapshot.19", &damaged);
-    disk.put(Place::Snapshots, "snapshot.1e", b"cut");
+    disk.put(Dir::Snapshots, "snapshot.19", &damaged);
+    disk.put(Dir::Snapshots, "snapshot.1e", b"cut");
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!(loaded.snapshot.unwrap().name, "snapshot.14");
     assert_eq!(loaded.warnings.len(), 2, "{:?}", loaded.warnings);
     for name in ["snapshot.0", "snapshot.14"] {
-        disk.remove(Place::Snapshots, name).unwrap();
+        disk.remove(Dir::Snapshots, name).unwrap();
     }
     let error = load_state(&disk).err().unwrap();
     assert!(matches!(error, StorageError::AllSnapshotsBad { .. }), "{error}");
@@ -605,9 +605,9 @@ fn an_abandoned_snapshot_leaves_nothing() {
     let disk = MemDisk::new("server");
     let mut writer = SnapshotWriter::create(disk.clone(), Zxid(5), Compression::Gzip).unwrap();
     writer.write(&[0; 100_000]).unwrap();
-    assert_eq!(disk.list(Place::Snapshots).unwrap(), ["tmp-snapshot.5.gz"]);
+    assert_eq!(disk.list(Dir::Snapshots).unwrap(), ["tmp-snapshot.5.gz"]);
     drop(writer);
-    assert_eq!(disk.list(Place::Snapshots).unwrap(), Vec::<String>::new());
+    assert_eq!(disk.list(Dir::Snapshots).unwrap(), Vec::<String>::new());
 }
 
 #[test]
@@ -617,5 +617,5 @@ fn a_snapshot_that_cannot_be_written_ends_with_exit_code_10() {
     let mut writer = SnapshotWriter::create(disk.clone(), Zxid(5), Compression::None).unwrap();
     writer.write(&[0; 100]).unwrap();
     assert_eq!(writer.finish(&Default::default()).unwrap_err().exit_code(), 10);
-    assert_eq!(disk.list(Place::Snapshots).unwrap(), Vec::<String>::new());
+    assert_eq!(disk.list(Dir::Snapshots).unwrap(), Vec::<String>::new());
 }

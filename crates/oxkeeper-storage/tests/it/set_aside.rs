@@ -6,11 +6,11 @@ use oxkeeper_proto::{Acl, OpCode, Zxid};
 use oxkeeper_storage::HistoryRelation::{Foreign, Same, Unknown};
 use oxkeeper_storage::set_aside::{self, Entry, Evidence};
 use oxkeeper_storage::{
-    CompleteSnapshot, Compression, Disk, HistoryRelation, MemDisk, Place, SnapshotWriter, TxnLog,
+    CompleteSnapshot, Compression, Dir, Disk, HistoryRelation, MemDisk, SnapshotWriter, TxnLog,
     purge,
 };
 
-use crate::common::{Dice, data_files, load_state, open_log, put_snapshot, snapshot, z};
+use crate::common::{Rng, data_files, load_state, open_log, put_snapshot, snapshot, z};
 
 fn encode(zxid: Zxid, txn: Txn<'_>) -> Vec<u8> {
     let (time_ms, kind) = (i64::from(zxid.counter()), txn.kind());
@@ -40,7 +40,7 @@ fn write(disk: &MemDisk, last: Zxid, zxids: impl IntoIterator<Item = Zxid>) {
 /// snapshot.0 and two logs with 1.1 to 1.3 and 1.4 to 1.6.
 fn old_history(two_directories: bool) -> MemDisk {
     let disk = if two_directories { MemDisk::with_two_directories("a") } else { MemDisk::new("a") };
-    disk.put(Place::Snapshots, "currentEpoch", b"1");
+    disk.put(Dir::Snapshots, "currentEpoch", b"1");
     put_snapshot(&disk, Zxid::ZERO);
     write(&disk, Zxid::ZERO, (1..=3).map(|n| z(1, n)));
     write(&disk, z(1, 3), (4..=6).map(|n| z(1, n)));
@@ -60,7 +60,8 @@ fn tree(disk: &MemDisk, zxid: Zxid, node: (Zxid, i64), root_creates: i32) -> Sna
     let stat = StatPersisted { czxid, mzxid: czxid, ctime, ..Default::default() };
     put_node(&mut body, "/a", Some(b""), -1, &stat);
     put_nodes_end(&mut body);
-    let mut writer = SnapshotWriter::create_adopted(disk.clone(), zxid, Compression::Gzip).unwrap();
+    let mut writer =
+        SnapshotWriter::create_for_install(disk.clone(), zxid, Compression::Gzip).unwrap();
     writer.write(&body).unwrap();
     writer.complete(&Default::default()).unwrap()
 }
@@ -76,8 +77,12 @@ fn log_of(disk: &MemDisk) -> TxnLog<MemDisk> {
     open_log(disk, load_state(disk).unwrap().1.last_zxid)
 }
 
-fn adopt(disk: &MemDisk, lineage: HistoryRelation, snapshot: impl FnOnce(&MemDisk) -> Snapshot) {
-    log_of(disk).adopt(snapshot(disk), lineage).unwrap();
+fn install_snapshot(
+    disk: &MemDisk,
+    relation: HistoryRelation,
+    snapshot: impl FnOnce(&MemDisk) -> Snapshot,
+) {
+    log_of(disk).install_snapshot(snapshot(disk), relation).unwrap();
 }
 
 /// The last zxid and the digest of the history on a disk.
@@ -111,13 +116,13 @@ fn a_crash_anywhere_leaves_the_old_history_in_place_or_set_aside() {
             if truncate {
                 log.truncate(z(1, 2), Unknown).is_ok()
             } else {
-                log.adopt(snapshot, Unknown).is_ok()
+                log.install_snapshot(snapshot, Unknown).is_ok()
             }
         };
         for nth in 1.. {
-            let (mut disk, mut dice) = (base.copy(), Dice(nth));
+            let (mut disk, mut rng) = (base.copy(), Rng(nth));
             let done = replace(&disk, nth);
-            disk.crash(|n| dice.below(n));
+            disk.crash(|n| rng.below(n));
             if content(&disk) == old {
                 // The leader asks again, which makes no second entry.
                 assert!(!done && replace(&disk, u64::MAX));
@@ -125,7 +130,7 @@ fn a_crash_anywhere_leaves_the_old_history_in_place_or_set_aside() {
             let entries = set_aside::list(&disk).unwrap();
             assert_eq!(entries.len(), 1, "{nth}");
             assert_eq!((entries[0].last, opened(&disk, &entries[0])), (old.0, old));
-            let names = disk.list(Place::Snapshots).unwrap();
+            let names = disk.list(Dir::Snapshots).unwrap();
             assert!(!names.iter().any(|name| name.ends_with("incomplete")), "{names:?}");
             if done {
                 break;
@@ -156,14 +161,14 @@ fn a_leader_with_a_different_tree_is_noticed_whatever_its_zxid() {
     for (zxid, node) in [(z(1, 4), reused), (z(1, 6), reused), (z(3, 9), (z(3, 1), 1000))] {
         let disk = old_history(false);
         let old = content(&disk);
-        adopt(&disk, Unknown, |disk| tree(disk, zxid, node, 1));
+        install_snapshot(&disk, Unknown, |disk| tree(disk, zxid, node, 1));
         assert_eq!(evidence(&disk), [Some(Evidence::UnrelatedTree)], "{zxid}");
         assert_eq!(data_files(&disk).len(), 1, "the two histories are not mixed");
         assert_eq!(opened(&disk, &set_aside::list(&disk).unwrap()[0]), old);
     }
     // All old znodes were deleted and a new one was created: that is an ordinary catch-up.
     let disk = old_history(false);
-    adopt(&disk, Unknown, |disk| tree(disk, z(3, 9), (z(3, 1), 1000), 7));
+    install_snapshot(&disk, Unknown, |disk| tree(disk, z(3, 9), (z(3, 1), 1000), 7));
     assert_eq!(evidence(&disk), [None]);
 }
 
@@ -177,12 +182,12 @@ fn creates_that_only_a_fuzzy_root_has_counted_are_no_sign_of_another_history() {
     put_node(&mut body, "", Some(b""), -1, &root);
     put_nodes_end(&mut body);
     let mut writer =
-        SnapshotWriter::create_adopted(disk.clone(), z(1, 1), Compression::Gzip).unwrap();
+        SnapshotWriter::create_for_install(disk.clone(), z(1, 1), Compression::Gzip).unwrap();
     writer.write(&body).unwrap();
     open_log(&disk, Zxid::ZERO)
-        .adopt(writer.complete(&Default::default()).unwrap(), Unknown)
+        .install_snapshot(writer.complete(&Default::default()).unwrap(), Unknown)
         .unwrap();
-    adopt(&disk, Unknown, |disk| tree(disk, z(1, 9), (z(1, 2), 2), 1));
+    install_snapshot(&disk, Unknown, |disk| tree(disk, z(1, 9), (z(1, 2), 2), 1));
     assert_eq!(evidence(&disk), [None]);
 }
 
@@ -190,8 +195,10 @@ fn creates_that_only_a_fuzzy_root_has_counted_are_no_sign_of_another_history() {
 fn a_snapshot_named_after_a_later_epoch_needs_attention_only_for_later_changes() {
     for (changed, expected) in [(z(1, 5), None), (z(1, 8), Some(Evidence::CommittedTail))] {
         let disk = MemDisk::new("a");
-        open_log(&disk, Zxid::ZERO).adopt(tree(&disk, z(2, 0), (changed, 5), 1), Unknown).unwrap();
-        adopt(&disk, Unknown, |disk| tree(disk, z(1, 6), (z(1, 5), 5), 1));
+        open_log(&disk, Zxid::ZERO)
+            .install_snapshot(tree(&disk, z(2, 0), (changed, 5), 1), Unknown)
+            .unwrap();
+        install_snapshot(&disk, Unknown, |disk| tree(disk, z(1, 6), (z(1, 5), 5), 1));
         assert_eq!(evidence(&disk), [expected], "{changed}");
     }
 }
@@ -211,7 +218,7 @@ fn a_truncation_needs_attention_only_with_evidence_of_a_commit() {
         (session, Some(Evidence::CommittedTail)),
         (|disk| write(disk, z(1, 6), [z(2, 1)]), Some(Evidence::CommittedTail)),
         (|disk| put_snapshot(disk, z(1, 6)), Some(Evidence::CommittedTail)),
-        (|disk| disk.put(Place::Snapshots, "acceptedEpoch", b"1001"), Some(Evidence::Recovered)),
+        (|disk| disk.put(Dir::Snapshots, "acceptedEpoch", b"1001"), Some(Evidence::Recovered)),
     ];
     for (prepare, expected) in cases {
         let disk = old_history(false);
@@ -225,32 +232,32 @@ fn a_truncation_needs_attention_only_with_evidence_of_a_commit() {
 fn nothing_is_kept_of_an_empty_history_or_one_that_the_leader_continues() {
     let disk = MemDisk::new("empty");
     put_snapshot(&disk, Zxid::ZERO);
-    adopt(&disk, Foreign, |disk| related(disk, z(1, 9)));
-    adopt(&disk, Same, |disk| related(disk, z(1, 20)));
+    install_snapshot(&disk, Foreign, |disk| related(disk, z(1, 9)));
+    install_snapshot(&disk, Same, |disk| related(disk, z(1, 20)));
     assert!(numbers(&disk).is_empty());
 }
 
 #[test]
 fn routine_entries_are_bounded_and_never_push_out_the_first_or_one_with_evidence() {
     let disk = old_history(true);
-    adopt(&disk, Unknown, |disk| related(disk, z(2, 1)));
-    adopt(&disk, Foreign, |disk| related(disk, z(3, 1)));
+    install_snapshot(&disk, Unknown, |disk| related(disk, z(2, 1)));
+    install_snapshot(&disk, Foreign, |disk| related(disk, z(3, 1)));
     for epoch in 4..10 {
-        adopt(&disk, Unknown, |disk| related(disk, z(epoch, 1)));
+        install_snapshot(&disk, Unknown, |disk| related(disk, z(epoch, 1)));
         write(&disk, z(epoch, 1), [z(epoch, 2), z(epoch, 3)]);
         log_of(&disk).truncate(z(epoch, 2), Unknown).unwrap();
         write(&disk, z(epoch, 2), [z(epoch, 3), z(epoch, 4)]);
     }
     assert_eq!(numbers(&disk), [1, 2, 12, 13, 14]);
     assert_eq!(evidence(&disk), [None, Some(Evidence::Foreign), None, None, None]);
-    assert!(disk.list(Place::Logs).unwrap().len() < 12);
+    assert!(disk.list(Dir::Logs).unwrap().len() < 12);
 }
 
 #[test]
 fn the_snapshot_after_a_truncation_makes_no_second_entry() {
     let disk = old_history(false);
     log_of(&disk).truncate(z(1, 2), Foreign).unwrap();
-    adopt(&disk, Foreign, |disk| related(disk, z(2, 1)));
+    install_snapshot(&disk, Foreign, |disk| related(disk, z(2, 1)));
     assert_eq!(numbers(&disk), [1]);
 }
 
@@ -258,7 +265,7 @@ fn the_snapshot_after_a_truncation_makes_no_second_entry() {
 fn entries_that_need_attention_are_bounded_too() {
     let disk = old_history(false);
     for epoch in 2..14 {
-        adopt(&disk, Foreign, |disk| related(disk, z(epoch, 1)));
+        install_snapshot(&disk, Foreign, |disk| related(disk, z(epoch, 1)));
     }
     assert_eq!(numbers(&disk), [1, 2, 3, 4, 9, 10, 11, 12]);
 }
@@ -269,12 +276,12 @@ fn setting_aside_copies_no_data_and_a_full_disk_destroys_nothing() {
     let old = content(&disk);
     let (mut log, complete) = (log_of(&disk), related(&disk, z(2, 1)));
     disk.set_full(true);
-    assert!(log.adopt(complete, Foreign).is_err());
+    assert!(log.install_snapshot(complete, Foreign).is_err());
     disk.set_full(false);
     assert_eq!(content(&disk), old);
     let (mut log, complete) = (log_of(&disk), related(&disk, z(2, 1)));
     let before = disk.counters().bytes;
-    log.adopt(complete, Foreign).unwrap();
+    log.install_snapshot(complete, Foreign).unwrap();
     assert!(set_aside::list(&disk).unwrap()[0].bytes > 1000);
     assert!(disk.counters().bytes - before < 500);
 }
@@ -283,8 +290,8 @@ fn setting_aside_copies_no_data_and_a_full_disk_destroys_nothing() {
 fn an_entry_with_a_damaged_note_needs_attention_and_still_opens() {
     let disk = old_history(true);
     let old = content(&disk);
-    adopt(&disk, Same, |disk| related(disk, z(2, 1)));
-    disk.flip(Place::Snapshots, "set-aside.1.note", 30, 1);
+    install_snapshot(&disk, Same, |disk| related(disk, z(2, 1)));
+    disk.flip(Dir::Snapshots, "set-aside.1.note", 30, 1);
     assert_eq!(evidence(&disk), [Some(Evidence::UnreadableNote)]);
     assert_eq!(opened(&disk, &set_aside::list(&disk).unwrap()[0]), old);
     set_aside::remove(&disk, 1).unwrap();

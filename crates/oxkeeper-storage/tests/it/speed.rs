@@ -8,8 +8,8 @@ use oxkeeper_proto::snapshot::{
 use oxkeeper_proto::{Acl, Zxid};
 use oxkeeper_state::{Options, StateDatabase};
 use oxkeeper_storage::{
-    Compression, Disk, DiskFile, LoadOptions, LogOptions, LogReader, Place, RealDisk,
-    SnapshotWriter, TxnLog, load, read_snapshot,
+    Compression, Dir, Disk, DiskFile, LoadOptions, LogOptions, LogReader, RealDisk, SnapshotWriter,
+    TxnLog, load, read_snapshot,
 };
 
 use crate::common::payload;
@@ -75,7 +75,7 @@ fn space() {
     const ZEROS: u64 = 4 << 20;
     let kinds = ["growing", "sparse 64 MiB", "pre-written zeros"];
     let (_dir, disk) = disk();
-    let files = kinds.map(|name| disk.create(Place::Logs, name).unwrap());
+    let files = kinds.map(|name| disk.create(Dir::Logs, name).unwrap());
     files[1].write_at(&[0], 64 << 20).unwrap();
     files[2].write_at(&vec![0; ZEROS as usize], 0).unwrap();
     for file in &files {
@@ -186,7 +186,7 @@ fn start() {
     log.sync().unwrap();
     for len in [log.file_len(), 256 << 20] {
         // As Apache preallocates.
-        disk.open_for_write(Place::Logs, "log.1").unwrap().set_len(len).unwrap();
+        disk.open_for_write(Dir::Logs, "log.1").unwrap().set_len(len).unwrap();
         for _ in 0..2 {
             let begun = Instant::now();
             let make = || StateDatabase::new(1, Options::default());

@@ -2,7 +2,7 @@
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::log_file::{HEADER, LogFile, RECORD_END, Step, put_record};
-use oxkeeper_storage::{Disk, MemDisk, Place, StorageError};
+use oxkeeper_storage::{Dir, Disk, MemDisk, StorageError};
 
 use crate::common::payload;
 
@@ -17,8 +17,8 @@ fn log(lengths: &[usize]) -> Vec<u8> {
 
 fn open(bytes: &[u8], limit: usize) -> LogFile<impl oxkeeper_storage::DiskFile + use<>> {
     let disk = MemDisk::new("tools");
-    disk.put(Place::Logs, "log.1", bytes);
-    LogFile::new(disk.open(Place::Logs, "log.1").unwrap(), false, limit).unwrap()
+    disk.put(Dir::Logs, "log.1", bytes);
+    LogFile::new(disk.open(Dir::Logs, "log.1").unwrap(), false, limit).unwrap()
 }
 
 #[test]

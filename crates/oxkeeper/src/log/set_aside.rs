@@ -145,7 +145,7 @@ fn list(directories: &Directories, output: OutputArgs) -> Result<Verdict, Failur
                 "time": entry.time_ms.map(time::iso),
                 "cause": entry.cause.map(Cause::as_str),
                 "replaced_by": replaced_by.to_string(),
-                "lineage": entry.lineage.as_str(),
+                "lineage": entry.relation.as_str(),
                 "evidence": entry.evidence.map(Evidence::as_str),
                 "needs_attention": entry.needs_attention(),
             }));

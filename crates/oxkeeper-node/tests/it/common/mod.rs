@@ -13,7 +13,7 @@ use oxkeeper_replica::{Client, Now};
 use oxkeeper_state::Options;
 use oxkeeper_state::auth::AuthSettings;
 use oxkeeper_state::prepare::PrepareSettings;
-use oxkeeper_storage::{Compression, Disk, LoadOptions, LogOptions, MemDisk, Place};
+use oxkeeper_storage::{Compression, Dir, Disk, LoadOptions, LogOptions, MemDisk};
 use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership};
 
 pub fn store_settings() -> StoreSettings {
@@ -65,7 +65,7 @@ pub fn server(disk: &MemDisk, zab: Option<oxkeeper_zab::Config>) -> Started<MemD
 }
 
 pub fn names(disk: &MemDisk, prefix: &str) -> Vec<String> {
-    let names = disk.list(Place::Snapshots).unwrap().into_iter();
+    let names = disk.list(Dir::Snapshots).unwrap().into_iter();
     names.filter(|name| name.starts_with(prefix)).collect()
 }
 

@@ -10,7 +10,7 @@ use oxkeeper_proto::{Acl, OpCode};
 use oxkeeper_state::{Options, State, StateDatabase};
 use oxkeeper_storage::log_file::{HEADER, put_record};
 use oxkeeper_storage::{
-    CompleteSnapshot, Disk, LoadOptions, Loaded, LogOptions, MemDisk, Place, StorageError, TxnLog,
+    CompleteSnapshot, Dir, Disk, LoadOptions, Loaded, LogOptions, MemDisk, StorageError, TxnLog,
     load, names,
 };
 use serde_json::Value;
@@ -53,7 +53,7 @@ pub fn disk_of(directory: &Path) -> MemDisk {
     for entry in std::fs::read_dir(directory.join("version-2")).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_str().unwrap();
-        disk.put(Place::Logs, name, &std::fs::read(&path).unwrap());
+        disk.put(Dir::Logs, name, &std::fs::read(&path).unwrap());
     }
     disk
 }
@@ -114,7 +114,7 @@ pub fn try_snapshot(disk: &MemDisk, zxid: Zxid) -> Result<CompleteSnapshot<MemDi
         put_node(&mut body, path, Some(b""), -1, &StatPersisted::default());
     }
     put_nodes_end(&mut body);
-    let mut writer = oxkeeper_storage::SnapshotWriter::create_adopted(
+    let mut writer = oxkeeper_storage::SnapshotWriter::create_for_install(
         disk.clone(),
         zxid,
         oxkeeper_storage::Compression::None,
@@ -138,9 +138,9 @@ pub fn append(disk: &MemDisk, last: Zxid, zxids: impl IntoIterator<Item = Zxid>)
 }
 
 /// Deterministic numbers for [`MemDisk::crash`].
-pub struct Dice(pub u64);
+pub struct Rng(pub u64);
 
-impl Dice {
+impl Rng {
     pub fn below(&mut self, n: u64) -> u64 {
         self.0 =
             self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -173,13 +173,13 @@ pub fn put_log(disk: &MemDisk, first: Zxid, payloads: &[Vec<u8>]) {
     for payload in payloads {
         put_record(&mut bytes, payload);
     }
-    disk.put(Place::Logs, &names::log(first), &bytes);
+    disk.put(Dir::Logs, &names::log(first), &bytes);
 }
 
 /// The logs and snapshots there.
 pub fn data_files(disk: &MemDisk) -> Vec<String> {
-    let mut names = disk.list(Place::Snapshots).unwrap();
-    names.extend(disk.list(Place::Logs).unwrap());
+    let mut names = disk.list(Dir::Snapshots).unwrap();
+    names.extend(disk.list(Dir::Logs).unwrap());
     names.retain(|name| name.starts_with("log.") || name.starts_with("snapshot."));
     names.sort();
     names.dedup();

@@ -5,11 +5,10 @@ use oxkeeper_state::{Options, State};
 use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::log_file::DEFAULT_RECORD_LIMIT;
 use oxkeeper_storage::{
-    Disk, DiskFile, EpochFiles, LoadOptions, MemDisk, Place, StorageError, TxnLog, purge,
-    read_range,
+    Dir, Disk, DiskFile, EpochFiles, LoadOptions, MemDisk, StorageError, TxnLog, purge, read_range,
 };
 
-use crate::common::{Dice, append, digested, load_state, load_with, open_log, payload, put_log, z};
+use crate::common::{Rng, append, digested, load_state, load_with, open_log, payload, put_log, z};
 use crate::common::{put_snapshot, snapshot, z};
 
 fn records(zxids: impl IntoIterator<Item = Zxid>) -> Vec<Vec<u8>> {
@@ -32,17 +31,17 @@ fn hole(disk: &MemDisk) -> (Zxid, Zxid, Option<Zxid>) {
 /// 3.1 on, in a file of its own or in the same. A DIFF over that gap passes a hole on, as in
 /// ZOOKEEPER-4925.
 #[test]
-fn the_log_from_before_a_snap_is_not_joined_to_the_log_behind_it() {
+fn the_log_from_before_a_snap_is_not_joined_to_the_log_after_it() {
     for same_file in [false, true] {
         let disk = MemDisk::new("server");
         put_snapshot(&disk, Zxid::ZERO);
         put_snapshot(&disk, z(2, 9));
-        let (before, behind) = ((1..=5).map(|n| z(1, n)), (1..=4).map(|n| z(3, n)));
+        let (before, after) = ((1..=5).map(|n| z(1, n)), (1..=4).map(|n| z(3, n)));
         if same_file {
-            put_log(&disk, z(1, 1), &records(before.chain(behind)));
+            put_log(&disk, z(1, 1), &records(before.chain(after)));
         } else {
             put_log(&disk, z(1, 1), &records(before));
-            put_log(&disk, z(3, 1), &records(behind));
+            put_log(&disk, z(3, 1), &records(after));
         }
         let (_, loaded) = load_state(&disk).unwrap();
         // Whether 2.9 is really what 3.1 follows, nothing says.
@@ -58,7 +57,7 @@ fn the_log_from_before_a_snap_is_not_joined_to_the_log_behind_it() {
 }
 
 #[test]
-fn recent_proposals_begin_behind_the_last_seam_that_nothing_proves() {
+fn recent_proposals_begin_after_the_last_unproven_epoch_change() {
     let disk = MemDisk::new("server");
     put_snapshot(&disk, Zxid::ZERO);
     for epoch in 1..=3 {
@@ -91,7 +90,7 @@ fn a_log_of_our_own_is_proven_across_epochs() {
         assert_eq!(span(&disk, z(1, 1), z(3, 2), proven), Some((z(1, 1), all)), "{proven}");
     }
     // What an adopted snapshot holds counts as common, although no log has it.
-    open_log(&disk, z(3, 2)).adopt(snapshot(&disk, z(4, 7)), Unknown).unwrap();
+    open_log(&disk, z(3, 2)).install_snapshot(snapshot(&disk, z(4, 7)), Unknown).unwrap();
     append(&disk, z(4, 7), [z(5, 1)]);
     let proven = load_state(&disk).unwrap().1.contiguous_from;
     assert_eq!(proven, z(4, 7));
@@ -111,7 +110,7 @@ fn a_log_that_vanishes_under_a_running_server_leaves_a_hole_though_a_start_had_p
     append(&disk, z(1, 4), [z(2, 1)]);
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!(span(&disk, z(1, 1), z(2, 1), loaded.contiguous_from).unwrap().1.len(), 4);
-    assert!(disk.vanish(Place::Logs, "log.100000003"));
+    assert!(disk.vanish(Dir::Logs, "log.100000003"));
     assert_eq!(span(&disk, z(1, 1), z(2, 1), loaded.contiguous_from), None);
 }
 
@@ -125,10 +124,10 @@ fn a_log_that_begins_later_than_its_name_says_has_lost_what_was_there() {
         append(&disk, Zxid::ZERO, [z(1, 1), z(1, 2)]);
         append(&disk, z(1, 2), [z(1, 3), z(1, 4)]);
         append(&disk, z(1, 4), [z(2, 1), z(2, 2)]);
-        let newer = disk.bytes(Place::Logs, "log.200000001").unwrap();
-        disk.damage(Place::Logs, "log.100000003", &|bytes| bytes.clone_from(&newer));
+        let newer = disk.bytes(Dir::Logs, "log.200000001").unwrap();
+        disk.damage(Dir::Logs, "log.100000003", &|bytes| bytes.clone_from(&newer));
         if !noted {
-            disk.remove(Place::Logs, "seams").unwrap();
+            disk.remove(Dir::Logs, "seams").unwrap();
         }
         assert_eq!(hole(&disk), (z(1, 2), z(2, 1), Some(z(1, 3))), "{noted}");
         assert_eq!(span(&disk, z(1, 1), z(2, 2), z(1, 1)), None, "{noted}");
@@ -146,13 +145,13 @@ fn what_was_purged_since_the_proof_is_not_bridged() {
         last = append(&disk, last, (4..=6).map(|n| z(1, n)));
         append(&disk, last, (1..=3).map(|n| z(3, n)));
         if !noted {
-            disk.remove(Place::Logs, "seams").unwrap();
+            disk.remove(Dir::Logs, "seams").unwrap();
         }
         let proven = z(1, 3);
         assert!(span(&disk, z(1, 3), z(3, 3), proven).is_some());
-        disk.remove(Place::Logs, "log.100000001").unwrap();
+        disk.remove(Dir::Logs, "log.100000001").unwrap();
         assert!(span(&disk, z(1, 3), z(3, 3), proven).is_some(), "1.4 is the next one");
-        disk.remove(Place::Logs, "log.100000004").unwrap();
+        disk.remove(Dir::Logs, "log.100000004").unwrap();
         for from in [z(1, 3), z(1, 4), z(1, 6)] {
             let found = span(&disk, from, z(3, 3), proven);
             assert_eq!(found, None, "{from}");
@@ -167,10 +166,10 @@ fn what_was_purged_since_the_proof_is_not_bridged() {
 fn without_its_notes_our_log_is_taken_by_number_and_not_proven() {
     type Loss = fn(&MemDisk);
     let losses: [(Loss, usize); 3] = [
-        (|disk| disk.remove(Place::Logs, "seams").unwrap(), 0),
-        (|disk| disk.flip(Place::Logs, "seams", 20, 1), 1),
+        (|disk| disk.remove(Dir::Logs, "seams").unwrap(), 0),
+        (|disk| disk.flip(Dir::Logs, "seams", 20, 1), 1),
         // Apache has entered an epoch since: it may have begun a log of a name that is noted.
-        (|disk| disk.put(Place::Snapshots, "currentEpoch", b"7"), 0),
+        (|disk| disk.put(Dir::Snapshots, "currentEpoch", b"7"), 0),
     ];
     for (lose, warnings) in losses {
         let disk = ours();
@@ -187,31 +186,31 @@ fn without_its_notes_our_log_is_taken_by_number_and_not_proven() {
 fn a_shortened_or_missing_older_log_is_noticed_across_epochs() {
     let cut = |name, len| {
         let disk = ours();
-        disk.open_for_write(Place::Logs, name).unwrap().set_len(len).unwrap();
+        disk.open_for_write(Dir::Logs, name).unwrap().set_len(len).unwrap();
         hole(&disk)
     };
     // A record has 73 bytes, a header 16.
     assert_eq!(cut("log.100000001", 16 + 3 * 73), (z(2, 1), z(3, 1), Some(z(2, 2))));
     assert_eq!(cut("log.100000001", 16), (Zxid::ZERO, z(3, 1), Some(z(2, 2))));
     let disk = ours();
-    disk.remove(Place::Logs, "log.100000001").unwrap();
+    disk.remove(Dir::Logs, "log.100000001").unwrap();
     assert_eq!(hole(&disk), (Zxid::ZERO, z(3, 1), Some(z(2, 2))));
     let text = load_state(&disk).err().unwrap().to_string();
     assert!(text.contains("0x200000002") && text.contains("0x300000001"), "{text}");
     // An emptied one has no header.
     let disk = ours();
-    disk.open_for_write(Place::Logs, "log.100000001").unwrap().set_len(0).unwrap();
+    disk.open_for_write(Dir::Logs, "log.100000001").unwrap().set_len(0).unwrap();
     assert!(matches!(load_state(&disk), Err(StorageError::Log { .. })));
 }
 
 #[test]
-fn records_behind_a_hole_of_an_older_log_are_noticed_without_notes() {
+fn records_after_a_hole_of_an_older_log_are_noticed_without_notes() {
     let disk = MemDisk::new("server");
     put_snapshot(&disk, Zxid::ZERO);
     put_log(&disk, z(1, 1), &records((1..=9).map(|n| z(1, n))));
     put_log(&disk, z(2, 1), &records([z(2, 1)]));
     load_state(&disk).unwrap();
-    let file = disk.open_for_write(Place::Logs, "log.100000001").unwrap();
+    let file = disk.open_for_write(Dir::Logs, "log.100000001").unwrap();
     file.write_at(&[0; 4], 16 + 4 * 73 + 8).unwrap();
     assert_eq!(hole(&disk), (z(1, 4), z(2, 1), Some(z(1, 9))));
 }
@@ -238,7 +237,7 @@ fn trusting() -> LoadOptions {
 }
 
 #[test]
-fn a_digest_proves_a_seam_or_refutes_it() {
+fn a_digest_proves_or_refutes_continuity() {
     let disk = with_digests(&[1, 2, 3], &[]);
     let (_, loaded) = load_with(&disk, &trusting()).unwrap();
     assert_eq!((loaded.last_zxid, loaded.contiguous_from), (z(3, 3), Zxid::ZERO));
@@ -280,7 +279,7 @@ fn a_snapshot_of_an_epoch_without_transactions_is_no_contradiction() {
     put_snapshot(&disk, z(4, 0));
     append(&disk, z(4, 0), [z(4, 1)]);
     assert_eq!(load_state(&disk).unwrap().1.contiguous_from, z(4, 0));
-    disk.remove(Place::Snapshots, "snapshot.400000000").unwrap();
+    disk.remove(Dir::Snapshots, "snapshot.400000000").unwrap();
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!((loaded.last_zxid, loaded.contiguous_from), (z(4, 1), z(4, 0)));
 }
@@ -289,7 +288,7 @@ fn a_snapshot_of_an_epoch_without_transactions_is_no_contradiction() {
 fn notes_of_logs_that_are_gone_are_dropped() {
     let disk = ours();
     let lines = || {
-        let bytes = disk.bytes(Place::Logs, "seams").unwrap();
+        let bytes = disk.bytes(Dir::Logs, "seams").unwrap();
         String::from_utf8(bytes).unwrap().lines().count() - 2
     };
     assert_eq!(lines(), 2);
@@ -302,7 +301,7 @@ fn notes_of_logs_that_are_gone_are_dropped() {
 }
 
 #[test]
-fn a_log_begins_with_one_write_of_its_seam_and_one_sync_of_names() {
+fn a_new_log_costs_one_write_of_its_previous_zxid_and_one_directory_sync() {
     let disk = MemDisk::new("server");
     let mut log = open_log(&disk, Zxid::ZERO);
     while log.prepare().unwrap() {}
@@ -326,22 +325,22 @@ fn enter(
 /// Whatever is lost when the power goes anywhere in writing, rolling and entering epochs: what is
 /// noted is true, and what a start loads is proven as far as it is noted.
 #[test]
-fn what_is_noted_of_seams_is_true_after_any_crash() {
+fn the_previous_zxids_are_correct_after_any_crash() {
     for seed in 0..400 {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut disk = MemDisk::new("server");
         put_snapshot(&disk, Zxid::ZERO);
         let (mut last, mut history) = (Zxid::ZERO, vec![Zxid::ZERO]);
         let mut epoch = 0;
         for _ in 0..6 {
             let files = EpochFiles::new(disk.clone());
-            disk.put(Place::Snapshots, "acceptedEpoch", b"1000");
+            disk.put(Dir::Snapshots, "acceptedEpoch", b"1000");
             files.load(last).unwrap();
             let mut log = open_log(&disk, last);
-            disk.lose_power_at(1 + dice.below(60));
-            for _ in 0..dice.below(30) {
-                let next = match dice.below(5) {
-                    0 => z(epoch + 1 + dice.below(2) as u32, 1),
+            disk.lose_power_at(1 + rng.below(60));
+            for _ in 0..rng.below(30) {
+                let next = match rng.below(5) {
+                    0 => z(epoch + 1 + rng.below(2) as u32, 1),
                     _ => Zxid(last.0 + 1),
                 };
                 epoch = epoch.max(next.epoch());
@@ -352,7 +351,7 @@ fn what_is_noted_of_seams_is_true_after_any_crash() {
                     break;
                 }
                 (last, _) = (next, history.push(next));
-                let done = match dice.below(3) {
+                let done = match rng.below(3) {
                     0 => log.roll().map(|_| ()),
                     1 => log.sync().map(|_| ()),
                     _ => Ok(()),
@@ -361,7 +360,7 @@ fn what_is_noted_of_seams_is_true_after_any_crash() {
                     break;
                 }
             }
-            disk.crash(|n| dice.below(n));
+            disk.crash(|n| rng.below(n));
             let (_, loaded) = load_state(&disk).unwrap_or_else(|e| panic!("seed {seed}: {e}"));
             last = loaded.last_zxid;
             history.truncate(history.iter().position(|zxid| *zxid == last).unwrap() + 1);

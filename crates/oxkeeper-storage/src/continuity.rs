@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 use oxkeeper_proto::Zxid;
 
 use crate::acknowledged::{self, Found};
-use crate::disk::{Disk, DiskError, Place};
+use crate::disk::{Dir, Disk, DiskError};
 use crate::epochs::current_epoch;
 use crate::log_reader::{LogRecord, log_files};
-use crate::own_file::{self, Content};
+use crate::text_file::{self, Content};
 use crate::{StorageError, names};
 
 /// Name of the file, beside the logs.
@@ -39,28 +39,30 @@ pub enum Continuity {
 
 /// The file: first zxid of a log to the zxid before it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Seams(BTreeMap<Zxid, Zxid>);
+pub struct PreviousZxids(BTreeMap<Zxid, Zxid>);
 
-impl Seams {
+impl PreviousZxids {
     /// Reads the file; `None` if it is damaged.
-    pub fn read<D: Disk>(disk: &D) -> Result<Option<Seams>, DiskError> {
-        Ok(match own_file::read(disk, Place::Logs, SEAMS, TITLE)? {
-            Content::Missing => Some(Seams::default()),
+    pub fn read<D: Disk>(disk: &D) -> Result<Option<PreviousZxids>, DiskError> {
+        Ok(match text_file::read(disk, Dir::Logs, SEAMS, TITLE)? {
+            Content::Missing => Some(PreviousZxids::default()),
             Content::Damaged => None,
             Content::Lines(lines) => {
                 let pairs: Option<BTreeMap<Zxid, Zxid>> = lines.iter().map(|l| pair(l)).collect();
-                pairs.map(Seams)
+                pairs.map(PreviousZxids)
             }
         })
     }
 
     /// Reads the file in a directory that a server is using. It is empty if it is damaged, or if
     /// another program has used the directory since and may have replaced the logs.
-    pub fn read_current<D: Disk>(disk: &D) -> Result<Seams, StorageError> {
+    pub fn read_current<D: Disk>(disk: &D) -> Result<PreviousZxids, StorageError> {
         let epoch = current_epoch(disk)?.unwrap_or(0);
         Ok(match acknowledged::read(disk)? {
-            Found::Mark(mark) if epoch <= mark.epoch => Seams::read(disk)?.unwrap_or_default(),
-            _ => Seams::default(),
+            Found::Intact(watermark) if epoch <= watermark.epoch => {
+                PreviousZxids::read(disk)?.unwrap_or_default()
+            }
+            _ => PreviousZxids::default(),
         })
     }
 
@@ -84,14 +86,14 @@ impl Seams {
         }
         let line = |(first, previous): (&Zxid, &Zxid)| format!("{:x} {:x}", first.0, previous.0);
         let lines: Vec<String> = self.0.iter().map(line).collect();
-        own_file::write(disk, Place::Logs, SEAMS, TITLE, &lines)
+        text_file::write(disk, Dir::Logs, SEAMS, TITLE, &lines)
     }
 
     /// Forgets the oldest logs if they are gone. A purge removes logs oldest first, so the directory
     /// need not be listed.
     fn forget_purged<D: Disk>(&mut self, disk: &D) {
         let is_gone = |first: Zxid| {
-            disk.open(Place::Logs, &names::log(first)).is_err_and(|error| error.is_not_found())
+            disk.open(Dir::Logs, &names::log(first)).is_err_and(|error| error.is_not_found())
         };
         for _ in 0..MAX_DROPPED_PER_ROLL {
             match self.0.first_entry() {
@@ -121,12 +123,12 @@ impl Seams {
 
     /// Decides whether `record`, the first of its epoch, directly follows `previous`.
     pub(crate) fn across_epochs(&self, previous: Zxid, record: &LogRecord<'_>) -> Continuity {
-        if record.before.is_none() && record.begins < record.zxid {
+        if record.previous_in_file.is_none() && record.file_zxid < record.zxid {
             // Every writer names a log after its first record, so that record is missing.
-            return Continuity::Gap(Some(record.begins));
+            return Continuity::Gap(Some(record.file_zxid));
         }
-        let Some(before_file) = self.0.get(&record.begins) else { return Continuity::Unproven };
-        let expected = record.before.unwrap_or(*before_file);
+        let Some(before_file) = self.0.get(&record.file_zxid) else { return Continuity::Unproven };
+        let expected = record.previous_in_file.unwrap_or(*before_file);
         if expected == previous || (previous.counter() == 0 && expected < previous) {
             // Counter 0 names the snapshot of a leader that had proposed nothing yet.
             Continuity::Proven

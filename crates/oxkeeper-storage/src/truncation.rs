@@ -4,8 +4,8 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::payload_zxid;
 
 use crate::HistoryRelation;
-use crate::acknowledged::MarkWriter;
-use crate::disk::{Disk, DiskFile, Place, copy_bytes};
+use crate::acknowledged::WatermarkWriter;
+use crate::disk::{Dir, Disk, DiskFile, copy_bytes};
 use crate::error::{LogProblem, StorageError};
 use crate::log_file::{LogFile, Step};
 use crate::log_reader::{LogReader, log_files};
@@ -28,8 +28,8 @@ pub(crate) fn truncate<D: Disk>(
     disk: &D,
     zxid: Zxid,
     record_limit: usize,
-    lineage: HistoryRelation,
-    mark: &mut MarkWriter<D>,
+    relation: HistoryRelation,
+    watermark: &mut WatermarkWriter<D>,
 ) -> Result<Truncated, StorageError> {
     let snapshots = snapshot_files(disk)?;
     let Some((base, _)) = newest_valid(disk, zxid)? else {
@@ -49,23 +49,23 @@ pub(crate) fn truncate<D: Disk>(
     }
 
     let cause = Cause::Trunc;
-    set_aside::keep(disk, &Replacement { cause, zxid, snapshot: None, lineage, record_limit })?;
+    set_aside::keep(disk, &Replacement { cause, zxid, snapshot: None, relation, record_limit })?;
 
     // The durable watermark is lowered first, or a crash would make the cut look like a lost tail.
-    let acknowledged = mark.mark();
-    mark.set(acknowledged.zxid.min(zxid), acknowledged.epoch)?;
+    let acknowledged = watermark.watermark();
+    watermark.set(acknowledged.zxid.min(zxid), acknowledged.epoch)?;
     let mut removed = Vec::new();
     for (_, name) in snapshots.into_iter().filter(|(at, _)| zxid < *at) {
-        remove(disk, Place::Snapshots, name, &mut removed)?;
+        remove(disk, Dir::Snapshots, name, &mut removed)?;
     }
     let kept = logs.iter().take_while(|(first, _)| *first <= zxid).count();
     for (_, name) in logs[kept..].iter().rev() {
-        remove(disk, Place::Logs, name.clone(), &mut removed)?;
+        remove(disk, Dir::Logs, name.clone(), &mut removed)?;
     }
     let mut last = base;
     // A file may have no record at all (header only): then the one before it has the last.
     for (_, name) in logs[..kept].iter().rev() {
-        if let Some(found) = cut_file(disk, name, zxid, record_limit)? {
+        if let Some(found) = truncate_file(disk, name, zxid, record_limit)? {
             last = last.max(found);
             break;
         }
@@ -80,24 +80,24 @@ fn has_record<D: Disk>(disk: &D, zxid: Zxid, record_limit: usize) -> Result<bool
 
 fn remove<D: Disk>(
     disk: &D,
-    place: Place,
+    dir: Dir,
     name: String,
     removed: &mut Vec<String>,
 ) -> Result<(), StorageError> {
-    disk.remove(place, &name)?;
-    disk.sync_dir(place)?;
+    disk.remove(dir, &name)?;
+    disk.sync_dir(dir)?;
     removed.push(name);
     Ok(())
 }
 
 /// Ends the file after the last record with at most `zxid`; returns that record's zxid.
-fn cut_file<D: Disk>(
+fn truncate_file<D: Disk>(
     disk: &D,
     name: &str,
     zxid: Zxid,
     record_limit: usize,
 ) -> Result<Option<Zxid>, StorageError> {
-    let mut log = LogFile::new(disk.open(Place::Logs, name)?, true, record_limit)?;
+    let mut log = LogFile::new(disk.open(Dir::Logs, name)?, true, record_limit)?;
     let mut last = None;
     let mut end = log.position();
     loop {
@@ -112,13 +112,13 @@ fn cut_file<D: Disk>(
         last = Some(found);
         end = log.position();
     }
-    let file = disk.open_for_write(Place::Logs, name)?;
+    let file = disk.open_for_write(Dir::Logs, name)?;
     if set_aside::shares_log(disk, name)? && last_byte(&file, end)?.is_some() {
         // A set-aside entry keeps the whole file, and the history goes on with a shorter copy.
         let temporary = format!("{TEMPORARY}{name}");
-        copy_bytes(&file, &disk.create(Place::Logs, &temporary)?, end)?;
-        disk.rename(Place::Logs, &temporary, name)?;
-        disk.sync_dir(Place::Logs)?;
+        copy_bytes(&file, &disk.create(Dir::Logs, &temporary)?, end)?;
+        disk.rename(Dir::Logs, &temporary, name)?;
+        disk.sync_dir(Dir::Logs)?;
         return Ok(last);
     }
     file.set_len(end)?;

@@ -5,22 +5,22 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_state::{Options, State};
 use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::{
-    Compression, Disk, DiskFile, EpochFiles, MemDisk, Place, SnapshotWriter, StorageError,
+    Compression, Dir, Disk, DiskFile, EpochFiles, MemDisk, SnapshotWriter, StorageError,
 };
 
 use crate::common;
 use crate::common::{
-    Dice, append, data_files, digested, load_state, open_log, payload, put_log, put_snapshot,
+    Rng, append, data_files, digested, load_state, open_log, payload, put_log, put_snapshot,
     snapshot, z,
 };
 
-fn adopt(disk: &MemDisk, last: Zxid, zxid: Zxid) {
-    open_log(disk, last).adopt(snapshot(disk, zxid), Unknown).unwrap();
+fn install_snapshot(disk: &MemDisk, last: Zxid, zxid: Zxid) {
+    open_log(disk, last).install_snapshot(snapshot(disk, zxid), Unknown).unwrap();
 }
 
 /// snapshot.0 and the log from 1.1 to 1.5, in epoch 1.
 fn old_history(disk: &MemDisk) {
-    disk.put(Place::Snapshots, "currentEpoch", b"1");
+    disk.put(Dir::Snapshots, "currentEpoch", b"1");
     put_snapshot(disk, Zxid::ZERO);
     append(disk, Zxid::ZERO, (1..=3).map(|n| z(1, n)));
     append(disk, z(1, 3), [z(1, 4), z(1, 5)]);
@@ -28,30 +28,30 @@ fn old_history(disk: &MemDisk) {
 }
 
 #[test]
-fn an_adopted_snapshot_replaces_all_that_was_there() {
+fn an_installed_snapshot_replaces_all_that_was_there() {
     for disk in [MemDisk::new("server"), MemDisk::with_two_directories("server")] {
         old_history(&disk);
         put_snapshot(&disk, z(1, 5));
-        adopt(&disk, z(1, 5), z(4, 100));
+        install_snapshot(&disk, z(1, 5), z(4, 100));
         assert_eq!(data_files(&disk), ["snapshot.400000064"]);
         append(&disk, z(4, 100), [z(5, 1)]);
         let (_, loaded) = load_state(&disk).unwrap();
         assert_eq!((loaded.last_zxid, loaded.contiguous_from), (z(5, 1), z(4, 100)));
-        assert!(disk.list(Place::Snapshots).unwrap().iter().all(|name| name != "adopting"));
+        assert!(disk.list(Dir::Snapshots).unwrap().iter().all(|name| name != "adopting"));
     }
 }
 
 /// The process ends where the directory's sync fails, and the power goes in the start after that: the name
 /// of the snapshot was visible, and is gone. The mark must not have told of it.
 #[test]
-fn the_mark_tells_of_an_adopted_snapshot_only_when_its_name_is_durable() {
+fn the_watermark_covers_an_installed_snapshot_only_when_its_name_is_durable() {
     for (failing, nth) in (1..12).flat_map(|failing| (1..12).map(move |nth| (failing, nth))) {
         let mut disk = MemDisk::new("server");
         old_history(&disk);
         let complete = snapshot(&disk, z(4, 100));
         let mut log = open_log(&disk, z(1, 5));
         disk.fail_sync(failing);
-        if log.adopt(complete, Unknown).is_ok() {
+        if log.install_snapshot(complete, Unknown).is_ok() {
             continue;
         }
         disk.kill();
@@ -67,12 +67,12 @@ fn the_mark_tells_of_an_adopted_snapshot_only_when_its_name_is_durable() {
 /// ZOOKEEPER-3642, in its form on disk: the snapshot that came by SNAP is lost, and the history from before
 /// it must not pass for the whole.
 #[test]
-fn a_rotten_adopted_snapshot_does_not_bring_back_the_old_history() {
+fn a_damaged_installed_snapshot_does_not_bring_back_the_old_history() {
     let disk = MemDisk::new("server");
     old_history(&disk);
-    adopt(&disk, z(1, 5), z(4, 100));
+    install_snapshot(&disk, z(1, 5), z(4, 100));
     append(&disk, z(4, 100), [z(5, 1)]);
-    disk.flip(Place::Snapshots, "snapshot.400000064", 40, 1);
+    disk.flip(Dir::Snapshots, "snapshot.400000064", 40, 1);
     let error = load_state(&disk).err().unwrap();
     assert!(matches!(error, StorageError::AllSnapshotsBad { .. }), "{error}");
 }
@@ -82,9 +82,9 @@ fn a_rotten_adopted_snapshot_does_not_bring_back_the_old_history() {
 #[test]
 fn an_older_snapshot_is_taken_only_if_the_log_leads_past_the_newer_one() {
     let damage: [fn(&MemDisk); 2] = [
-        |disk| disk.flip(Place::Snapshots, "snapshot.400000064", 40, 1),
+        |disk| disk.flip(Dir::Snapshots, "snapshot.400000064", 40, 1),
         |disk| {
-            let file = disk.open_for_write(Place::Snapshots, "snapshot.400000064").unwrap();
+            let file = disk.open_for_write(Dir::Snapshots, "snapshot.400000064").unwrap();
             file.set_len(30).unwrap();
         },
     ];
@@ -110,7 +110,7 @@ fn an_older_snapshot_is_taken_only_if_the_log_leads_past_the_newer_one() {
         let StorageError::Unbridged { reached, next, .. } = &error else { panic!("{error}") };
         assert_eq!((*reached, *next), (z(1, 5), Some(z(5, 1))));
         assert_eq!(data_files(&disk).len(), before.len() + 1, "nothing was removed");
-        disk.remove(Place::Logs, "log.500000001").unwrap();
+        disk.remove(Dir::Logs, "log.500000001").unwrap();
     }
 }
 
@@ -119,8 +119,8 @@ fn a_log_that_leads_past_a_bad_snapshot_replaces_it() {
     let disk = MemDisk::new("server");
     old_history(&disk);
     put_snapshot(&disk, z(1, 4));
-    disk.flip(Place::Snapshots, "snapshot.100000004", 40, 1);
-    disk.put(Place::Snapshots, "snapshot.100000005", b"cut off");
+    disk.flip(Dir::Snapshots, "snapshot.100000004", 40, 1);
+    disk.put(Dir::Snapshots, "snapshot.100000005", b"cut off");
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!((loaded.last_zxid, loaded.warnings.len()), (z(1, 5), 2), "{:?}", loaded.warnings);
 }
@@ -133,18 +133,18 @@ fn a_digest_proves_that_the_log_leads_past_a_bad_snapshot_of_another_epoch() {
         zxids.iter().map(|zxid| digested(state, *zxid, &format!("/n{zxid}"))).collect()
     };
     // The snapshot of the helper has no digest section and another tree: begin without one.
-    disk.remove(Place::Snapshots, "snapshot.0").unwrap();
+    disk.remove(Dir::Snapshots, "snapshot.0").unwrap();
     let options = oxkeeper_storage::LoadOptions { trust_empty: true, ..Default::default() };
     put_log(&disk, z(0, 1), &records(state, &[z(0, 1), z(0, 2)]));
     put_log(&disk, z(1, 1), &records(state, &[z(1, 1), z(1, 2)]));
-    disk.put(Place::Snapshots, "snapshot.100000001", b"cut off");
+    disk.put(Dir::Snapshots, "snapshot.100000001", b"cut off");
     let (_, loaded) = common::load_with(&disk, &options).unwrap();
     assert_eq!((loaded.last_zxid, loaded.contiguous_from), (z(1, 2), Zxid::ZERO));
     assert_eq!(loaded.recent.len(), 4);
 }
 
 #[test]
-fn a_digest_does_not_speak_for_what_a_bad_snapshot_had_at_a_seam() {
+fn a_digest_proves_no_epoch_change_across_a_damaged_snapshot() {
     // What differs may be the end of a session, which changes no digest: one that is missing, or one that
     // was dropped when the server followed a new leader.
     let (disk, state) = (MemDisk::new("server"), &mut State::with_options(1, Options::default()));
@@ -153,11 +153,11 @@ fn a_digest_does_not_speak_for_what_a_bad_snapshot_had_at_a_seam() {
     put_log(&disk, z(3, 1), &[digested(state, z(3, 1), "/b")]);
     assert_eq!(common::load_with(&disk, &options).unwrap().1.last_zxid, z(3, 1));
     for name in ["snapshot.200000001", "snapshot.300000000"] {
-        disk.put(Place::Snapshots, name, b"cut off");
+        disk.put(Dir::Snapshots, name, b"cut off");
         let error = common::load_with(&disk, &options).unwrap_err();
         let StorageError::Unbridged { reached, next, .. } = error else { panic!("{error}") };
         assert_eq!((reached, next), (z(1, 1), Some(z(3, 1))));
-        disk.remove(Place::Snapshots, name).unwrap();
+        disk.remove(Dir::Snapshots, name).unwrap();
     }
 }
 
@@ -169,7 +169,7 @@ fn a_read_error_anywhere_in_a_start_is_an_error_of_the_disk() {
             old_history(&disk);
             let whole = snapshot(&disk, z(1, 4));
             drop(whole);
-            let body = disk.bytes(Place::Snapshots, "snapshot.100000002").unwrap();
+            let body = disk.bytes(Dir::Snapshots, "snapshot.100000002").unwrap();
             let mut writer = SnapshotWriter::create(disk.clone(), z(1, 4), compression).unwrap();
             // Without header and seal.
             writer.write(&body[16..body.len() - 13]).unwrap();
@@ -193,7 +193,7 @@ fn a_read_error_anywhere_in_a_start_is_an_error_of_the_disk() {
 }
 
 #[test]
-fn a_read_error_in_a_cut_or_a_purge_or_the_epochs_is_an_error_of_the_disk() {
+fn a_read_error_in_a_truncation_or_a_purge_or_the_epochs_is_an_error_of_the_disk() {
     for nth in 1.. {
         let disk = MemDisk::new("server");
         old_history(&disk);
@@ -219,7 +219,7 @@ fn a_read_error_in_a_cut_or_a_purge_or_the_epochs_is_an_error_of_the_disk() {
     for nth in 1.. {
         let disk = MemDisk::new("server");
         let files = EpochFiles::new(disk.clone());
-        disk.put(Place::Snapshots, "currentEpoch", b"1");
+        disk.put(Dir::Snapshots, "currentEpoch", b"1");
         files.announce_current(2).unwrap();
         disk.fail_read(nth);
         let result = files.load(z(2, 1)).map(|_| ());
@@ -233,13 +233,13 @@ fn a_read_error_in_a_cut_or_a_purge_or_the_epochs_is_an_error_of_the_disk() {
 /// A crash before the `nth` change of an adoption, for every n and many ways to lose what was not
 /// durable: the old history or the new one, whole, and the second start finds what the first did.
 #[test]
-fn a_crash_anywhere_in_an_adoption_leaves_the_old_history_or_the_new_one() {
+fn a_crash_anywhere_in_an_installation_leaves_the_old_history_or_the_new_one() {
     for (two, zxid) in [(false, z(4, 100)), (true, z(4, 100)), (false, z(1, 2)), (true, z(1, 3))] {
         let mut outcomes = [0, 0];
         for nth in 1.. {
             let mut finished = false;
             for seed in 0..24 {
-                let (disk, done) = adopt_until(two, zxid, nth);
+                let (disk, done) = install_until(two, zxid, nth);
                 finished = done;
                 outcomes[usize::from(crash_and_check(disk, zxid, done, nth, seed))] += 1;
             }
@@ -251,7 +251,7 @@ fn a_crash_anywhere_in_an_adoption_leaves_the_old_history_or_the_new_one() {
     }
 }
 
-fn adopt_until(two_directories: bool, zxid: Zxid, nth: u64) -> (MemDisk, bool) {
+fn install_until(two_directories: bool, zxid: Zxid, nth: u64) -> (MemDisk, bool) {
     let disk = match two_directories {
         true => MemDisk::with_two_directories("server"),
         false => MemDisk::new("server"),
@@ -261,19 +261,19 @@ fn adopt_until(two_directories: bool, zxid: Zxid, nth: u64) -> (MemDisk, bool) {
     let mut log = open_log(&disk, z(1, 5));
     let snapshot = snapshot(&disk, zxid);
     disk.lose_power_at(nth);
-    let done = log.adopt(snapshot, Unknown).is_ok();
+    let done = log.install_snapshot(snapshot, Unknown).is_ok();
     assert_ne!(done, disk.has_lost_power());
     (disk, done)
 }
 
 /// Says whether the new history was found.
 fn crash_and_check(mut disk: MemDisk, zxid: Zxid, done: bool, nth: u64, seed: u64) -> bool {
-    let mut dice = Dice(seed * 1000 + nth);
-    disk.crash(|n| dice.below(n));
+    let mut rng = Rng(seed * 1000 + nth);
+    disk.crash(|n| rng.below(n));
     // The start is interrupted too, somewhere, and then made again.
-    disk.lose_power_at(1 + dice.below(12));
+    disk.lose_power_at(1 + rng.below(12));
     let _ = load_state(&disk);
-    disk.crash(|n| dice.below(n));
+    disk.crash(|n| rng.below(n));
     let (_, loaded) = load_state(&disk).unwrap_or_else(|error| panic!("{nth} {seed}: {error}"));
     let new = loaded.last_zxid == zxid;
     assert!(new || (!done && loaded.last_zxid == z(1, 5)), "{nth} {seed}: {}", loaded.last_zxid);
@@ -283,18 +283,18 @@ fn crash_and_check(mut disk: MemDisk, zxid: Zxid, done: bool, nth: u64, seed: u6
     } else {
         assert_eq!(files.len(), 5, "{nth} {seed}: {files:?}");
     }
-    assert!(!disk.list(Place::Snapshots).unwrap().contains(&"adopting".to_owned()));
+    assert!(!disk.list(Dir::Snapshots).unwrap().contains(&"adopting".to_owned()));
     let (_, again) = load_state(&disk).unwrap();
     assert_eq!((again.last_zxid, again.warnings), (loaded.last_zxid, vec![]), "{nth} {seed}");
     new
 }
 
 /// An adoption that stopped as soon as its snapshot had its name.
-fn half_adopted() -> MemDisk {
+fn half_installed() -> MemDisk {
     for nth in 1.. {
-        let (mut disk, _) = adopt_until(false, z(4, 100), nth);
+        let (mut disk, _) = install_until(false, z(4, 100), nth);
         disk.kill();
-        let list = disk.list(Place::Snapshots).unwrap();
+        let list = disk.list(Dir::Snapshots).unwrap();
         if list.contains(&"snapshot.400000064".to_owned()) {
             assert_eq!(data_files(&disk).len(), 6);
             return disk;
@@ -304,30 +304,30 @@ fn half_adopted() -> MemDisk {
 }
 
 #[test]
-fn an_adoption_is_not_finished_when_somebody_else_went_on() {
+fn an_installation_is_abandoned_if_the_directory_was_used_since() {
     type Other = fn(&MemDisk);
     let others: [Other; 4] = [
         |disk| put_log(disk, z(5, 1), &[payload(z(5, 1), 60, 9)]),
         |disk| put_snapshot(disk, z(4, 101)),
         // It has overwritten a listed log, in an epoch that it entered.
-        |disk| disk.put(Place::Snapshots, "currentEpoch", b"5"),
-        |disk| disk.flip(Place::Snapshots, "adopting", 30, 1),
+        |disk| disk.put(Dir::Snapshots, "currentEpoch", b"5"),
+        |disk| disk.flip(Dir::Snapshots, "adopting", 30, 1),
     ];
     for other in others {
-        let disk = half_adopted();
+        let disk = half_installed();
         other(&disk);
         let before = data_files(&disk);
         let (_, loaded) = load_state(&disk).unwrap();
         assert!(z(4, 100) <= loaded.last_zxid);
         assert_eq!(data_files(&disk), before);
-        assert!(!disk.list(Place::Snapshots).unwrap().contains(&"adopting".to_owned()));
+        assert!(!disk.list(Dir::Snapshots).unwrap().contains(&"adopting".to_owned()));
     }
 }
 
 #[test]
-fn a_rotten_snapshot_of_a_half_done_adoption_removes_nothing() {
-    let disk = half_adopted();
-    disk.flip(Place::Snapshots, "snapshot.400000064", 40, 1);
+fn a_damaged_snapshot_of_a_half_done_installation_removes_nothing() {
+    let disk = half_installed();
+    disk.flip(Dir::Snapshots, "snapshot.400000064", 40, 1);
     let before = data_files(&disk);
     let error = load_state(&disk).err().unwrap();
     assert!(matches!(error, StorageError::Unbridged { .. }), "{error}");
@@ -335,9 +335,9 @@ fn a_rotten_snapshot_of_a_half_done_adoption_removes_nothing() {
 }
 
 #[test]
-fn an_adopted_and_a_periodic_snapshot_of_one_zxid_do_not_share_a_file() {
+fn an_installed_and_a_periodic_snapshot_of_one_zxid_do_not_share_a_file() {
     let disk = MemDisk::new("server");
-    let make = [SnapshotWriter::create, SnapshotWriter::create_adopted];
+    let make = [SnapshotWriter::create, SnapshotWriter::create_for_install];
     let writers = make.map(|make| make(disk.clone(), Zxid(5), Compression::None).unwrap());
-    assert_eq!(disk.list(Place::Snapshots).unwrap().len(), writers.len());
+    assert_eq!(disk.list(Dir::Snapshots).unwrap().len(), writers.len());
 }

@@ -11,42 +11,42 @@
 
 use oxkeeper_proto::Zxid;
 
-use crate::disk::{Disk, DiskError, Place, ignore_missing};
-use crate::own_file::{self, Content};
+use crate::disk::{Dir, Disk, DiskError, ignore_missing};
+use crate::text_file::{self, Content};
 
 /// Name of the file, next to the logs.
-pub const LOG_HOLD: &str = "backup-hold";
+pub const BACKUP_HOLD: &str = "backup-hold";
 const TITLE: &str = "oxkeeper backup-hold 1";
 
 /// The logs that a purge keeps for a backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LogHold {
+pub struct PinnedLogs {
     /// This transaction and all later ones are kept.
     pub from: Zxid,
     /// The hold ends when the logs that only it keeps are larger than this, in bytes.
     pub limit: u64,
 }
 
-impl LogHold {
+impl PinnedLogs {
     /// Reads the file. A damaged one holds nothing.
-    pub fn read<D: Disk>(disk: &D) -> Result<Option<LogHold>, DiskError> {
-        let Content::Lines(lines) = own_file::read(disk, Place::Logs, LOG_HOLD, TITLE)? else {
+    pub fn read<D: Disk>(disk: &D) -> Result<Option<PinnedLogs>, DiskError> {
+        let Content::Lines(lines) = text_file::read(disk, Dir::Logs, BACKUP_HOLD, TITLE)? else {
             return Ok(None);
         };
         let [from, limit] = &lines[..] else { return Ok(None) };
         let from = from.strip_prefix("from ").and_then(|hex| i64::from_str_radix(hex, 16).ok());
         let limit = limit.strip_prefix("limit ").and_then(|bytes| bytes.parse().ok());
-        Ok(from.zip(limit).map(|(from, limit)| LogHold { from: Zxid(from), limit }))
+        Ok(from.zip(limit).map(|(from, limit)| PinnedLogs { from: Zxid(from), limit }))
     }
 
     /// Writes the file. A crash may bring the previous one back, which holds more.
     pub fn write<D: Disk>(&self, disk: &D) -> Result<(), DiskError> {
         let lines = [format!("from {:x}", self.from), format!("limit {}", self.limit)];
-        own_file::write(disk, Place::Logs, LOG_HOLD, TITLE, &lines)
+        text_file::write(disk, Dir::Logs, BACKUP_HOLD, TITLE, &lines)
     }
 
     /// Removes the file if it exists.
     pub fn remove<D: Disk>(disk: &D) -> Result<(), DiskError> {
-        ignore_missing(disk.remove(Place::Logs, LOG_HOLD))
+        ignore_missing(disk.remove(Dir::Logs, BACKUP_HOLD))
     }
 }

@@ -1,6 +1,6 @@
 //! Small text files of our own: a title, lines, and a checksum as the last line.
 
-use crate::disk::{Disk, DiskError, DiskFile, Place, read_small};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, read_small};
 use crate::names::TEMPORARY;
 
 /// Longer files are damaged. A line is some thirty bytes long.
@@ -22,7 +22,7 @@ pub enum Content {
 /// [`Disk::sync_dir`]; until then the file is the old one or the new one.
 pub fn write<D: Disk>(
     disk: &D,
-    place: Place,
+    dir: Dir,
     name: &str,
     title: &str,
     lines: &[String],
@@ -35,22 +35,17 @@ pub fn write<D: Disk>(
     let crc = crc32fast::hash(text.as_bytes());
     text.push_str(&format!("{CHECKSUM}{crc:08x}\n"));
     let temporary = format!("{TEMPORARY}{name}");
-    let file = disk.create(place, &temporary)?;
+    let file = disk.create(dir, &temporary)?;
     file.write_at(text.as_bytes(), 0)?;
     file.sync()?;
-    disk.rename(place, &temporary, name)
+    disk.rename(dir, &temporary, name)
 }
 
 /// Reads the file. A read error is an error, never "damaged".
-pub fn read<D: Disk>(
-    disk: &D,
-    place: Place,
-    name: &str,
-    title: &str,
-) -> Result<Content, DiskError> {
-    let bytes = match disk.open(place, name).and_then(|file| file.len()) {
+pub fn read<D: Disk>(disk: &D, dir: Dir, name: &str, title: &str) -> Result<Content, DiskError> {
+    let bytes = match disk.open(dir, name).and_then(|file| file.len()) {
         Ok(len) if len > LIMIT as u64 => return Ok(Content::Damaged),
-        Ok(len) => read_small(disk, place, name, len as usize)?,
+        Ok(len) => read_small(disk, dir, name, len as usize)?,
         Err(error) if error.is_not_found() => return Ok(Content::Missing),
         Err(error) => return Err(error),
     };
