@@ -1,9 +1,9 @@
-//! A data directory with any number of znodes, to measure starts on: `fill DIRECTORY ZNODES [--log] [--production]`.
+//! Fills a data directory to measure startup: `fill DIRECTORY ZNODES [--log] [--production]`.
 //!
-//! Znodes have 100 bytes of data and one parent; with `--production` names of 24 bytes, 46 bytes of data in 57 % of
-//! them, a tenth below one parent and the others by hundreds. They are in a snapshot, or with `--log` in a log behind
-//! an empty one.
-#![allow(clippy::unwrap_used)] // a tool of developers
+//! Znodes have 100 bytes of data and share one parent. With `--production`, names have 24 bytes, 57
+//! % of the znodes have 46 bytes of data, a tenth share one parent, and the rest come in groups of
+//! 100. They are written to a snapshot, or with `--log` to a log after an empty snapshot.
+#![allow(clippy::unwrap_used)] // This is a tool for developers.
 
 use oxkeeper_proto::snapshot::{StatPersisted, put_node, put_nodes_end, put_tables};
 use oxkeeper_proto::txn::{
@@ -17,7 +17,7 @@ use oxkeeper_storage::{
 
 type Znode = (String, &'static [u8]);
 
-/// What the `n`th transaction makes, of `znodes`; parents come first.
+/// Returns the `n`th of `znodes` znodes. Parents come before their children.
 fn znode(n: u64, znodes: u64, production: bool) -> Znode {
     let group = n / 100 * 100;
     let path = match (n, production) {

@@ -1,4 +1,4 @@
-//! How long the directory that `fill` has written takes to load: `start DIRECTORY`.
+//! Measures the time to load a directory that `fill` has written: `start DIRECTORY`.
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, reason = "it measures")]
 
 use std::time::Instant;
@@ -13,5 +13,5 @@ fn main() {
     let make = || StateDatabase::new(1, Options::default());
     let loaded = load(&disk, &LoadOptions::default(), make).unwrap();
     println!("{} replayed, {}ms", loaded.replayed, begun.elapsed().as_millis());
-    std::process::exit(0); // not to take it apart
+    std::process::exit(0); // Skips the slow drop of the tree.
 }

@@ -1,14 +1,15 @@
-//! `acknowledged`: up to which zxid this server has made its log durable and may have told others.
+//! The durable watermark: the last zxid that this server has synced and may have acknowledged. It
+//! is stored in the file `acknowledged`.
 //!
 //! ```text
-//! two records, at bytes 0 and 512, written by turns:
+//! two records, at bytes 0 and 512, written alternately:
 //!   "OXAK"  version: u32 = 1  sequence: u64  zxid: i64  epoch: u32  crc32 of the 28 bytes before
 //! ```
 //!
-//! The log of a dead server ends where its records end; what a fault has taken from that end leaves
-//! no trace in the log itself. This mark says how far it reached. It is written after each batch, in
-//! place and without waiting for the disk: exact after the death of the process, and as old as the
-//! last [`WatermarkSync::sync`] after a loss of power. Source: `docs/spec/storage-formats.md` 10.4.
+//! A log that has lost its last records looks like a shorter, intact log, so only the watermark can
+//! reveal the loss. It is overwritten after each batch without a sync. It is therefore exact after
+//! a process crash, but may be as old as the last [`WatermarkSync::sync`] after a power loss.
+//! Source: `docs/spec/storage-formats.md` 10.4.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -17,35 +18,35 @@ use oxkeeper_proto::{Epoch, Zxid};
 use crate::disk::{Dir, Disk, DiskError, DiskFile, read_small};
 use crate::error::StorageError;
 
-/// Name of the file, beside the logs.
+/// Name of the watermark's file, in the log directory.
 pub const ACKNOWLEDGED: &str = "acknowledged";
 const MAGIC: [u8; 4] = *b"OXAK";
 const VERSION: u32 = 1;
 const RECORD: usize = 32;
-/// One record per sector: a torn write leaves the other one.
+/// Each record has its own sector, so that a torn write leaves the other record intact.
 const SLOT: usize = 512;
 const LEN: usize = 2 * SLOT;
 
-/// What the file says.
+/// One record of the file `acknowledged`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Watermark {
-    /// Counts the writes; the greater of the two records is the newer.
+    /// Increases with each write, which shows the newer of the two records.
     sequence: u64,
     /// Everything up to here was durable and may have been acknowledged.
     pub zxid: Zxid,
-    /// currentEpoch when it was written (0 without that file). Older than currentEpoch: another
-    /// program has used the directory since, and may have cut the log with good reason.
+    /// currentEpoch at the time of the write, or 0 without that file. If currentEpoch is higher
+    /// now, another program has used the directory, and may have truncated the log legitimately.
     pub epoch: Epoch,
 }
 
-/// What is known of the mark at a start.
+/// The result of reading the watermark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
     /// There is no such file: the directory is new, or comes from Apache.
     Missing,
-    /// Neither record is whole.
+    /// Neither record is intact.
     Damaged,
-    /// The newer of the whole records.
+    /// The newest intact record.
     Intact(Watermark),
 }
 
@@ -77,7 +78,7 @@ impl Watermark {
     }
 }
 
-/// Reads the mark. A read error is an error, never "damaged".
+/// Reads the watermark. An I/O error is returned as an error, not as [`Found::Damaged`].
 pub fn read<D: Disk>(disk: &D) -> Result<Found, DiskError> {
     match read_small(disk, Dir::Logs, ACKNOWLEDGED, LEN) {
         Ok(bytes) => Ok(Watermark::newest(&bytes).map_or(Found::Damaged, Found::Intact)),
@@ -86,15 +87,15 @@ pub fn read<D: Disk>(disk: &D) -> Result<Found, DiskError> {
     }
 }
 
-/// Writes the mark. One per directory at a time.
+/// Writes the watermark. A directory must have only one writer at a time.
 pub(crate) struct WatermarkWriter<D: Disk> {
     file: D::File,
     watermark: Watermark,
 }
 
 impl<D: Disk> WatermarkWriter<D> {
-    /// Opens the file, or creates it, and makes it say at least `zxid`, in `epoch`, durably. A mark
-    /// that says more stays: what is missing is not yet accounted for.
+    /// Opens or creates the file, and durably raises the watermark to `zxid` in `epoch`. A higher
+    /// watermark is kept, because it records transactions that are still missing.
     pub fn open(disk: &D, zxid: Zxid, epoch: Epoch) -> Result<Self, DiskError> {
         let found = read(disk)?;
         let file = match found {
@@ -113,13 +114,13 @@ impl<D: Disk> WatermarkWriter<D> {
         Ok(writer)
     }
 
-    /// What the file says.
+    /// Returns the watermark that was written last.
     pub fn watermark(&self) -> Watermark {
         self.watermark
     }
 
-    /// Everything up to `zxid` is durable in the log. Does not wait for the disk. Never lowers the
-    /// mark: a member whose lost tail comes back from the leader has it back only when it is there.
+    /// Raises the watermark to `zxid`, which must be durable in the log, without a sync. It never
+    /// goes down, so a lost tail stays known until the leader has sent all of it again.
     pub fn advance(&mut self, zxid: Zxid) -> Result<(), DiskError> {
         if zxid <= self.watermark.zxid {
             return Ok(());
@@ -128,7 +129,7 @@ impl<D: Disk> WatermarkWriter<D> {
         self.write_slot()
     }
 
-    /// Sets the mark durably, also to less. Neither record says anything else afterwards.
+    /// Durably sets both records to `zxid`, even if that lowers the watermark.
     pub fn set(&mut self, zxid: Zxid, epoch: Epoch) -> Result<(), DiskError> {
         (self.watermark.zxid, self.watermark.epoch) = (zxid, epoch);
         self.write_slot()?;
@@ -143,7 +144,7 @@ impl<D: Disk> WatermarkWriter<D> {
     }
 }
 
-/// Before currentEpoch becomes `epoch` at a start: a mark that is there goes along, durably.
+/// Durably raises the epoch of an existing watermark. Startup calls it before raising currentEpoch.
 pub(crate) fn raise_epoch<D: Disk>(disk: &D, epoch: Epoch) -> Result<(), DiskError> {
     match read(disk)? {
         Found::Intact(watermark) if watermark.epoch < epoch => {
@@ -153,12 +154,12 @@ pub(crate) fn raise_epoch<D: Disk>(disk: &D, epoch: Epoch) -> Result<(), DiskErr
     }
 }
 
-/// Makes the mark durable now and then, beside the thread that writes it. Clones are the same.
+/// Syncs the watermark in parallel with the log thread. Clones share their state.
 pub struct WatermarkSync<D: Disk>(Arc<Mutex<Synced<D::File>>>);
 
 struct Synced<F> {
     file: F,
-    /// What the file held at the last sync.
+    /// The file's contents at the last sync.
     durable: [u8; LEN],
 }
 
@@ -175,15 +176,15 @@ impl<D: Disk> std::fmt::Debug for WatermarkSync<D> {
 }
 
 impl<D: Disk> WatermarkSync<D> {
-    /// For the mark of `disk`, which a [`TxnLog`](crate::TxnLog) has created by now. Stays good when
-    /// that log is replaced by another.
+    /// Opens the watermark, which a [`TxnLog`](crate::TxnLog) must have created. The handle stays
+    /// valid when that log is replaced.
     pub fn open(disk: &D) -> Result<Self, StorageError> {
         let file = disk.open(Dir::Logs, ACKNOWLEDGED)?;
         Ok(WatermarkSync(Arc::new(Mutex::new(Synced { file, durable: [0; LEN] }))))
     }
 
-    /// Makes the mark durable if it has changed since the last call; says whether. To be called about
-    /// once a second. An error must end the process, as any failed sync does.
+    /// Syncs the watermark if it has changed, and returns whether it had. Call it about once a
+    /// second. An error must end the process, like any failed sync.
     pub fn sync(&self) -> Result<bool, StorageError> {
         let mut synced = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut bytes = [0; LEN];

@@ -1,7 +1,7 @@
 //! The file `backup-timeline`, which names the timeline that holds this server's backup.
 //!
-//! Without it, a server that starts would take an emptied store or a missing mount for a new backup.
-//! Source: `docs/spec/storage-formats.md` 10.12.
+//! Without it, a server that starts would take an emptied store or a missing mount for a new
+//! backup. Source: `docs/spec/storage-formats.md` 10.12.
 
 use crate::disk::{Dir, Disk, DiskError};
 use crate::text_file::{self, Content};

@@ -8,7 +8,7 @@ use flate2::write::GzEncoder;
 /// How a snapshot file is compressed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Compression {
-    /// Not at all.
+    /// Uncompressed.
     #[default]
     None,
     /// One gzip member.
@@ -18,7 +18,7 @@ pub enum Compression {
 }
 
 impl Compression {
-    /// What a name with this compression ends in.
+    /// Returns the suffix of the file name, including its dot.
     pub fn extension(self) -> &'static str {
         match self {
             Compression::None => "",
@@ -27,7 +27,7 @@ impl Compression {
         }
     }
 
-    /// By a file's name, as Apache decides.
+    /// Infers the compression from a file name, as Apache ZooKeeper does.
     pub fn of_name(name: &str) -> Compression {
         if name.ends_with(".gz") {
             Compression::Gzip
@@ -38,7 +38,7 @@ impl Compression {
         }
     }
 
-    /// By the value of `snapshot.compression.method`.
+    /// Parses the value of `snapshot.compression.method`.
     pub fn of_setting(value: &str) -> Option<Compression> {
         match value {
             "" => Some(Compression::None),
@@ -51,7 +51,7 @@ impl Compression {
 
 /// First bytes of a gzip file.
 pub const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
-/// First bytes of a snappy-java stream; then two ints, both 1.
+/// First bytes of a snappy-java stream. Two version numbers follow, both 1.
 pub const SNAPPY_MAGIC: [u8; 8] = [0x82, b'S', b'N', b'A', b'P', b'P', b'Y', 0];
 /// Uncompressed size of a snappy-java block.
 const SNAPPY_BLOCK: usize = 32 * 1024;
@@ -60,7 +60,7 @@ const SNAPPY_BLOCK_LIMIT: usize = 16 * 1024 * 1024;
 
 /// Reads the uncompressed stream of a snapshot.
 pub enum Decompressor<R> {
-    /// As it is.
+    /// Uncompressed.
     Plain(R),
     /// gzip.
     Gzip(Box<GzDecoder<R>>),
@@ -69,7 +69,7 @@ pub enum Decompressor<R> {
 }
 
 impl<R: Read> Decompressor<R> {
-    /// Unpacks `source`.
+    /// Wraps the compressed stream `source`.
     pub fn new(compression: Compression, source: R) -> Self {
         match compression {
             Compression::None => Decompressor::Plain(source),
@@ -95,7 +95,7 @@ pub struct SnappyReader<R> {
     started: bool,
     compressed: Vec<u8>,
     block: Vec<u8>,
-    /// How much of `block` was given out.
+    /// Number of bytes of `block` that were already returned.
     used: usize,
 }
 
@@ -159,17 +159,17 @@ impl<R: Read> Read for SnappyReader<R> {
     }
 }
 
-/// Packs an uncompressed stream into a vector that the caller drains.
+/// Compresses a stream into a vector that the caller drains.
 pub enum Compressor {
-    /// As it is.
+    /// Uncompressed.
     Plain(Vec<u8>),
     /// gzip.
     Gzip(Box<GzEncoder<Vec<u8>>>),
     /// snappy-java.
     Snappy {
-        /// Packed bytes.
+        /// Compressed output.
         out: Vec<u8>,
-        /// Unpacked bytes of the block being filled.
+        /// Uncompressed bytes of the block being filled.
         block: Vec<u8>,
     },
 }
@@ -226,7 +226,7 @@ impl Compressor {
         }
     }
 
-    /// Packed bytes not yet taken. The caller writes and clears them.
+    /// Returns the pending output. The caller writes and clears it.
     pub fn compressed(&mut self) -> &mut Vec<u8> {
         match self {
             Compressor::Plain(out) | Compressor::Snappy { out, .. } => out,

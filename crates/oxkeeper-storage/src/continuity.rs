@@ -1,9 +1,10 @@
-//! `seams`: which zxid precedes the first record of the logs that this server began last.
+//! The rule for log continuity, which the loader, DIFFs and backups share.
 //!
-//! Inside an epoch the numbers say whether a record is missing; a new epoch counts from 1 again and
-//! says nothing. A log named here was written by [`TxnLog`](crate::TxnLog) alone, which never skips
-//! a transaction: inside that file an epoch follows the one before without a hole, and its first
-//! record follows the zxid noted here. Source: `docs/spec/storage-formats.md` 10.5.
+//! Within an epoch, zxids are consecutive, so a missing record is obvious. A new epoch counts from
+//! 1 again, which hides how the previous one ended. The file `seams` therefore stores the zxid that
+//! precedes each recent log. Only [`TxnLog`](crate::TxnLog) has written the logs listed there, and
+//! it never skips a transaction, so they have no gap at a change of epoch either. Source:
+//! `docs/spec/storage-formats.md` 7.2 and 10.5.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ use crate::log_reader::{LogRecord, log_files};
 use crate::text_file::{self, Content};
 use crate::{StorageError, names};
 
-/// Name of the file, beside the logs.
+/// Name of the file that stores [`PreviousZxids`], in the log directory.
 pub const SEAMS: &str = "seams";
 const TITLE: &str = "oxkeeper seams 1";
 /// Maximum number of logs that the file describes. Every log roll rewrites the file, so its length
@@ -37,7 +38,7 @@ pub enum Continuity {
     Gap(Option<Zxid>),
 }
 
-/// The file: first zxid of a log to the zxid before it.
+/// Maps the first zxid of each log to the zxid before it. It is stored in the file `seams`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PreviousZxids(BTreeMap<Zxid, Zxid>);
 
@@ -54,8 +55,8 @@ impl PreviousZxids {
         })
     }
 
-    /// Reads the file in a directory that a server is using. It is empty if it is damaged, or if
-    /// another program has used the directory since and may have replaced the logs.
+    /// Reads the file while a server may be running. The result is empty if the file is damaged, or
+    /// if another program has used the directory since and may have replaced the logs.
     pub fn read_current<D: Disk>(disk: &D) -> Result<PreviousZxids, StorageError> {
         let epoch = current_epoch(disk)?.unwrap_or(0);
         Ok(match acknowledged::read(disk)? {
@@ -72,7 +73,8 @@ impl PreviousZxids {
     }
 
     /// Notes that `first` follows `previous`, forgets some purged logs, and writes the file. It is
-    /// durable after the next sync of the directory. The work does not depend on the number of logs.
+    /// durable after the next sync of the directory. The work does not depend on the number of
+    /// logs.
     pub fn begin_file<D: Disk>(
         &mut self,
         disk: &D,
@@ -89,8 +91,8 @@ impl PreviousZxids {
         text_file::write(disk, Dir::Logs, SEAMS, TITLE, &lines)
     }
 
-    /// Forgets the oldest logs if they are gone. A purge removes logs oldest first, so the directory
-    /// need not be listed.
+    /// Forgets the oldest logs if they are gone. A purge removes logs oldest first, so the
+    /// directory need not be listed.
     fn forget_purged<D: Disk>(&mut self, disk: &D) {
         let is_gone = |first: Zxid| {
             disk.open(Dir::Logs, &names::log(first)).is_err_and(|error| error.is_not_found())
@@ -103,7 +105,7 @@ impl PreviousZxids {
         }
     }
 
-    /// Forgets all logs that are gone, in memory. It lists the directory.
+    /// Lists the directory and drops the entries of missing logs, without writing the file.
     pub fn prune<D: Disk>(&mut self, disk: &D) -> Result<(), StorageError> {
         let there = log_files(disk)?;
         self.0.retain(|zxid, _| there.binary_search_by_key(zxid, |(first, _)| *first).is_ok());

@@ -1,6 +1,6 @@
-//! Two threads for a large snapshot: one reads, checks and decodes it, the caller's gives it to the sink.
+//! Decodes a large snapshot on a second thread, while the caller's thread feeds the sink.
 //!
-//! What the sink sees, and the first error, are the same as with one thread.
+//! The sink receives the same items, and the first error is the same, as with one thread.
 
 use std::sync::mpsc::{SyncSender, sync_channel};
 
@@ -10,18 +10,18 @@ use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink, StatPersisted};
 use crate::error::StorageError;
 use crate::snapshot_reader::SnapshotInfo;
 
-/// Bytes of names and data that are handed over together: so few that the allocator keeps them.
+/// Bytes of paths and data in a batch. It is small enough for the allocator to reuse the memory.
 const BATCH_BYTES: usize = 48 << 10;
-/// Batches that may wait.
+/// Maximum number of batches in the channel between the two threads.
 const MAX_QUEUED_BATCHES: usize = 16;
 
-/// Some decoded items.
+/// Decoded items that are sent to the sink's thread together.
 #[derive(Default)]
 struct Batch {
     items: Vec<Item>,
-    /// Of all nodes, behind each other.
+    /// The paths of all znodes, concatenated.
     paths: String,
-    /// As `paths`.
+    /// The data of all znodes, concatenated.
     data: Vec<u8>,
 }
 
@@ -31,14 +31,15 @@ enum Item {
     Node { path_len: usize, data_len: Option<usize>, acl: i64, stat: StatPersisted, digest: u64 },
 }
 
-/// The sink refused a node. As a sink, it refuses the same node for the same reason: so its place in the file is found.
+/// Records which znode the sink refused. Used as the sink of a second pass, it refuses that znode
+/// again, which reveals its offset in the file.
 pub(crate) struct Refused {
-    /// Nodes before it.
+    /// Number of znodes before the refused one.
     nodes: u64,
     pub reason: String,
 }
 
-/// Lets `read` decode on another thread, and gives `sink` what it decodes.
+/// Runs `read` on another thread, and passes the decoded items to `sink`.
 pub(crate) fn decode_ahead<S: SnapshotSink>(
     sink: &mut S,
     read: impl FnOnce(&mut BatchSender) -> Result<SnapshotInfo, StorageError> + Send,
@@ -49,12 +50,12 @@ pub(crate) fn decode_ahead<S: SnapshotSink>(
             let mut batcher =
                 BatchSender { sender, batch: Batch::default(), digest_of: S::digest_of };
             let result = read(&mut batcher);
-            // What was decoded before an error comes first. Nobody may be there to take it.
+            // Deliver the items that precede an error. The receiver may already be gone.
             let _ = batcher.send();
             result
         });
         let mut nodes = 0;
-        // Dropped after a refusal: the reader then stops, too.
+        // An early return drops the receiver, which stops the reading thread.
         for batch in batches {
             batch.deliver(sink, &mut nodes).map_err(|reason| Refused { nodes, reason })?;
         }
@@ -66,7 +67,7 @@ pub(crate) fn decode_ahead<S: SnapshotSink>(
 }
 
 impl Batch {
-    /// Gives all items; `nodes` counts the nodes that were taken.
+    /// Passes all items to `sink`, and adds the number of accepted znodes to `nodes`.
     fn deliver(self, sink: &mut impl SnapshotSink, nodes: &mut u64) -> Result<(), String> {
         let (mut paths, mut all_data) = (&self.paths[..], &self.data[..]);
         for item in self.items {
@@ -87,7 +88,7 @@ impl Batch {
     }
 }
 
-/// Collects what is decoded.
+/// Collects decoded items and sends them in batches.
 pub(crate) struct BatchSender {
     sender: SyncSender<Batch>,
     batch: Batch,
@@ -95,7 +96,7 @@ pub(crate) struct BatchSender {
 }
 
 impl BatchSender {
-    /// An error says that nobody waits for it.
+    /// Sends the current batch. Fails if the receiver is gone.
     fn send(&mut self) -> Result<(), String> {
         let batch = std::mem::take(&mut self.batch);
         self.sender

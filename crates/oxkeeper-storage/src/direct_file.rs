@@ -1,9 +1,9 @@
-//! Writing past the page cache. For the log a write and its fdatasync become one request to the disk,
-//! which saves about a third of the time. A snapshot leaves no heap of unwritten pages behind that the
-//! log's next write would have to wait for.
+//! Writes with `O_DIRECT`, bypassing the page cache. For the log, a write and its fdatasync become
+//! one disk request, which saves about a third of the time. A snapshot leaves no dirty pages that
+//! would delay the log's next write.
 //!
-//! Such writes must begin and end on block boundaries, in memory too. The last write is kept here:
-//! the part of a block that is written already is written again with what follows.
+//! Direct writes must be aligned to blocks, in the file and in memory. The last write is therefore
+//! buffered, and its partly filled block is written again together with the next bytes.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -15,21 +15,21 @@ use rustix::fs::OFlags;
 
 /// Alignment in file and memory that every disk accepts, in bytes.
 const BLOCK: usize = 4096;
-/// Longer writes gain nothing, and would keep a large buffer.
+/// Maximum length of a direct write. Longer ones gain nothing and would pin a large buffer.
 const MAX_WRITE: usize = 1 << 20;
 
-/// A second handle of a file, for these writes only.
+/// A second handle to a file, used only for direct writes.
 #[derive(Debug)]
 pub(crate) struct DirectFile {
     file: File,
-    /// Has room for an aligned run of blocks that starts at `base`.
+    /// Holds the blocks of a write, starting at the aligned index `base`.
     buffer: Vec<u8>,
     base: usize,
-    /// Where the bytes of the last write lie in the file; `base` has them from the start of their first block.
-    /// The next write begins at their end, or before the zeros that they end with. Nobody may change these
-    /// bytes by another handle, unless [`DirectFile::write`] has refused: the old ones would be written again.
+    /// The file range of the last write, whose blocks are still in `buffer`. The next write starts
+    /// at its end, or within its trailing zeros. No other handle may change this range until
+    /// [`DirectFile::write`] has returned false, or stale bytes would be written back.
     last: Option<RangeInclusive<u64>>,
-    /// What [`DirectFile::zero`] writes, and room to align it.
+    /// Zeros for [`DirectFile::zero`], with one extra block for alignment.
     zeros: Vec<u8>,
 }
 
@@ -40,8 +40,8 @@ impl DirectFile {
         None
     }
 
-    /// `durable`: each write is durable when it returns. `None` if the file system has no such writes
-    /// (tmpfs of old kernels, some network ones).
+    /// Opens `path` for direct writes, each of which is synced if `durable` is set. Returns `None`
+    /// if the file system lacks `O_DIRECT`, like tmpfs on old kernels and some network mounts.
     #[cfg(target_os = "linux")]
     pub(crate) fn open(path: &Path, durable: bool) -> Option<DirectFile> {
         let flags = if durable { OFlags::DIRECT | OFlags::DSYNC } else { OFlags::DIRECT };
@@ -50,8 +50,8 @@ impl DirectFile {
         Some(DirectFile { file, buffer: Vec::new(), base: 0, last: None, zeros: Vec::new() })
     }
 
-    /// Writes `bytes` at `offset`, and zeros behind them to the end of their last block.
-    /// False: this is not for direct writing, and nothing was done. `cached`: the same file.
+    /// Writes `bytes` at `offset`, and pads the last block with zeros. Returns false, without
+    /// writing, if a direct write is impossible. `cached` is an ordinary handle to the same file.
     pub(crate) fn write(&mut self, cached: &File, bytes: &[u8], offset: u64) -> io::Result<bool> {
         let in_block = (offset % BLOCK as u64) as usize;
         let used = in_block + bytes.len();
@@ -80,7 +80,7 @@ impl DirectFile {
         Ok(true)
     }
 
-    /// Writes `len` zeros at `offset`, where nothing was written. False: as of [`DirectFile::write`].
+    /// Writes `len` zeros to unused space at `offset`. Returns false if it cannot do so directly.
     pub(crate) fn zero(&mut self, offset: u64, len: usize) -> io::Result<bool> {
         if !offset.is_multiple_of(BLOCK as u64) || !len.is_multiple_of(BLOCK) || len > MAX_WRITE {
             return Ok(false);
@@ -92,7 +92,7 @@ impl DirectFile {
         write_blocks(&self.file, &self.zeros[base..base + len], offset)
     }
 
-    /// Makes room for `len` bytes at an aligned `base`, keeping the first block.
+    /// Grows the buffer to hold `len` bytes at an aligned `base`, keeping the first block.
     fn reserve(&mut self, len: usize) {
         if self.base + len <= self.buffer.len() {
             return;
@@ -106,19 +106,19 @@ impl DirectFile {
     }
 }
 
-/// Where the first block begins in it.
+/// Returns the first index in `buffer` whose address is aligned to a block.
 fn aligned(buffer: &[u8]) -> usize {
     let address = buffer.as_ptr().addr();
     address.next_multiple_of(BLOCK) - address
 }
 
-/// False: not possible, and nothing was written.
+/// Writes whole blocks. Returns false, without writing, if the disk rejects their alignment.
 fn write_blocks(file: &File, blocks: &[u8], offset: u64) -> io::Result<bool> {
     let mut done = 0;
     while done < blocks.len() {
         match file.write_at(&blocks[done..], offset + done as u64) {
             Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-            // If less than all, the rest tells why: the disk is full, as a rule.
+            // After a short write, the next call reports the cause, usually a full disk.
             Ok(written) => done += written,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             // This disk's blocks are larger than ours.
@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn direct_and_cached_writes_of_any_length_make_the_file_that_was_meant() {
-        // Beside the test's program: the default place may be in memory, without direct writes.
+        // The default temporary directory may be in memory and lack direct writes.
         let program = std::env::current_exe().unwrap();
         let dir = tempfile::tempdir_in(program.parent().unwrap()).unwrap();
         let path = dir.path().join("log");
@@ -170,7 +170,7 @@ mod tests {
         for (turn, len) in lengths.iter().cycle().take(60).enumerate() {
             let bytes = vec![turn as u8 + 1; *len];
             if turn % 5 == 2 {
-                // As the log does it: zeros ahead of what is written.
+                // Preallocate zeros after the data, as the log does.
                 let ahead = (meant.len() as u64).next_multiple_of(BLOCK as u64) + BLOCK as u64;
                 assert!(direct.zero(ahead, 8 * BLOCK).unwrap());
                 assert!(!direct.zero(ahead + 1, 8 * BLOCK).unwrap());

@@ -1,7 +1,7 @@
 //! The few file operations that log, snapshots and epoch files need.
 //!
-//! Nothing is durable by itself: a file's bytes are after [`DiskFile::sync`], a created, renamed or
-//! removed name after [`Disk::sync_dir`].
+//! Nothing is durable without a sync. A file's contents need [`DiskFile::sync`], and a creation,
+//! rename or removal needs [`Disk::sync_dir`].
 
 use std::io;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub enum Dir {
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("cannot {op} {path}: {source}")]
 pub struct DiskError {
-    /// What was tried, as a verb.
+    /// The operation that failed, as a verb.
     pub op: &'static str,
     /// The file or directory.
     pub path: String,
@@ -42,7 +42,7 @@ impl DiskError {
 
 /// An open file. Reading and writing are by offset, so one handle serves both.
 pub trait DiskFile: Send {
-    /// Where the file is, for messages.
+    /// Returns the file's path, for messages.
     fn path(&self) -> &str;
     /// Length in bytes.
     fn len(&self) -> Result<u64, DiskError>;
@@ -50,39 +50,38 @@ pub trait DiskFile: Send {
     fn is_empty(&self) -> Result<bool, DiskError> {
         self.len().map(|len| len == 0)
     }
-    /// Fills `buf` from `offset`, less at the end of the file. Returns how many bytes were read.
+    /// Reads from `offset` until `buf` is full or the file ends. Returns the number of bytes read.
     fn read_at(&self, buf: &mut [u8], offset: u64) -> Result<usize, DiskError>;
     /// Writes all of `bytes` at `offset`, growing the file if needed.
     fn write_at(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError>;
-    /// Cuts or extends (with zeros) to `len`.
+    /// Truncates the file to `len`, or extends it with zeros.
     fn set_len(&self, len: u64) -> Result<(), DiskError>;
     /// Makes the bytes and the length durable (fdatasync). Returns how long that took.
     fn sync(&self) -> Result<Duration, DiskError>;
-    /// Writes all of `bytes` at `offset`, at once to the disk if the file was made for that (snapshots).
-    /// Not durable before [`DiskFile::sync`]. Nothing of value may lie behind them: zeros may be written
-    /// there, for at most 4 KiB, also beyond the end of the file.
+    /// Writes `bytes` at `offset`, bypassing the page cache if the file supports it. They still
+    /// need [`DiskFile::sync`]. Up to 4 KiB after them may be zeroed, which can extend the file.
     fn write_direct(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
         self.write_at(bytes, offset)
     }
-    /// Writes all of `bytes` at `offset` and makes them durable. Nothing of value may lie behind them:
-    /// zeros may be written there, for at most 4 KiB. Returns how long the disk took.
+    /// Writes `bytes` at `offset` durably, and returns how long the disk took. Up to 4 KiB after
+    /// them may be zeroed, so no data may follow.
     fn append_durably(&self, bytes: &[u8], offset: u64) -> Result<Duration, DiskError> {
         self.write_at(bytes, offset)?;
         self.sync()
     }
-    /// Writes `len` zeros at `offset`, where nothing was written, and makes them durable.
+    /// Durably writes `len` zeros to unused space at `offset`.
     fn zero_durably(&self, offset: u64, len: usize) -> Result<(), DiskError> {
         self.write_at(&vec![0; len], offset)?;
         self.sync().map(drop)
     }
 }
 
-/// A directory pair. Cheap to clone; clones are the same disk.
+/// A snapshot directory and a log directory. Clones are cheap and refer to the same disk.
 pub trait Disk: Clone + Send {
     /// An open file of this disk.
     type File: DiskFile;
 
-    /// Whether both places are one directory.
+    /// Whether snapshots and logs share one directory.
     fn one_directory(&self) -> bool;
     /// The path of a file, for messages.
     fn path(&self, dir: Dir, name: &str) -> String;
@@ -101,10 +100,11 @@ pub trait Disk: Clone + Send {
     fn remove(&self, dir: Dir, name: &str) -> Result<(), DiskError>;
     /// Makes all earlier changes of a directory's names durable.
     fn sync_dir(&self, dir: Dir) -> Result<(), DiskError>;
-    /// Removes the `initialize` marker beside the log directory; says whether it was there.
+    /// Removes the `initialize` marker from dataLogDir, and returns whether it existed.
     fn take_initialize(&self) -> Result<bool, DiskError>;
-    /// Gives a file the second name `to`, which must not exist, in the same directory. The two names
-    /// may share their bytes, so neither may be changed in place afterwards. The default copies.
+    /// Gives a file the second name `to`, which must not exist, in the same directory. The two
+    /// names may share their bytes, so neither may be changed in place afterwards. The default
+    /// copies.
     fn link(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {
         copy_file(self, dir, from, to)
     }
@@ -144,7 +144,7 @@ pub(crate) fn copy_file<D: Disk>(
     copy_bytes(&source, &disk.create(dir, to)?, source.len()?)
 }
 
-/// Copies the first `len` bytes of `source` into the empty file `target` and syncs that.
+/// Copies the first `len` bytes of `source` into the empty file `target`, and syncs `target`.
 pub(crate) fn copy_bytes(
     source: &impl DiskFile,
     target: &impl DiskFile,
@@ -162,8 +162,8 @@ pub(crate) fn copy_bytes(
     target.sync().map(drop)
 }
 
-/// Writes a small file so that after a crash it is either the old or the new one: temporary name,
-/// sync, rename, directory sync.
+/// Replaces a small file durably. It is synced under a temporary name and then renamed, so a crash
+/// leaves either the old or the new contents.
 pub fn write_atomically<D: Disk>(
     disk: &D,
     dir: Dir,
@@ -178,7 +178,7 @@ pub fn write_atomically<D: Disk>(
     disk.sync_dir(dir)
 }
 
-/// The whole of a small file; at most `limit` bytes of it.
+/// Reads the first `limit` bytes of a file, or all of a shorter one.
 pub fn read_small<D: Disk>(
     disk: &D,
     dir: Dir,

@@ -12,19 +12,21 @@ use crate::log_writer::TxnLog;
 
 const ACCEPTED: &str = "acceptedEpoch";
 const CURRENT: &str = "currentEpoch";
-/// The announced epoch. In Apache: left by a crash between writing currentEpoch and renaming it.
+/// The file of [`EpochFiles::announce_current`]. Apache ZooKeeper leaves the same file if it
+/// crashes between writing currentEpoch and renaming it.
 const CURRENT_TMP: &str = "currentEpoch.tmp";
-/// What becomes currentEpoch. Not [`CURRENT_TMP`]: until the rename is durable, a start needs that one.
+/// Temporary name of a new currentEpoch. It differs from [`CURRENT_TMP`], because a restart needs
+/// that file until the rename is durable.
 const CURRENT_NEW: &str = "currentEpoch.new";
-/// Longer files hold no number.
+/// Maximum number of bytes read from an epoch file. No valid epoch is longer.
 const LIMIT: usize = 64;
 
 fn text(epoch: Epoch) -> Vec<u8> {
     epoch.to_string().into_bytes()
 }
 
-/// currentEpoch as it stands in its file; `None` if there is none, or what [`EpochFiles::load`] refuses: no
-/// number, or more than acceptedEpoch.
+/// Reads currentEpoch. Returns `None` if the file is missing, holds no number, or exceeds
+/// acceptedEpoch. [`EpochFiles::load`] reports the last two cases as errors.
 pub(crate) fn current_epoch<D: Disk>(disk: &D) -> Result<Option<Epoch>, StorageError> {
     let files = EpochFiles::new(disk.clone());
     let read = |name| match files.read(name) {
@@ -35,21 +37,21 @@ pub(crate) fn current_epoch<D: Disk>(disk: &D) -> Result<Option<Epoch>, StorageE
     Ok(current.filter(|current| accepted.is_none_or(|accepted| *current <= accepted)))
 }
 
-/// The files. Each save is durable when it returns.
+/// The files acceptedEpoch and currentEpoch. Each save is durable when it returns.
 #[derive(Clone, Debug)]
 pub struct EpochFiles<D: Disk> {
     disk: D,
 }
 
 impl<D: Disk> EpochFiles<D> {
-    /// The files of `disk`; touches nothing.
+    /// Creates a handle for the epoch files of `disk`, without any I/O.
     pub fn new(disk: D) -> Self {
         EpochFiles { disk }
     }
 
-    /// Reads both at a start, after the history was loaded up to `last`. Missing files are written
-    /// with the epoch of `last`. Files that contradict the history or each other are an error: a
-    /// server that forgot an epoch could follow an old leader.
+    /// Reads both epochs at startup, after the history was loaded up to `last`. Missing files are
+    /// created with the epoch of `last`. Files that contradict the history or each other are an
+    /// error, because a server that forgot an epoch could follow an old leader.
     pub fn load(&self, last: Zxid) -> Result<Epochs, StorageError> {
         // A database that was never synced has zxid -1 and no epoch yet.
         let of_history = last.max(Zxid::ZERO).epoch();
@@ -63,8 +65,8 @@ impl<D: Disk> EpochFiles<D> {
         };
         let accepted = match self.read(ACCEPTED)? {
             None => {
-                // Apache takes the history's epoch here, and then refuses it if currentEpoch says
-                // more; what this server is in, it has accepted.
+                // Apache ZooKeeper uses the history's epoch, and then fails if currentEpoch is
+                // higher. But a server has always accepted its current epoch.
                 let accepted = of_history.max(current);
                 self.save_accepted(accepted)?;
                 accepted
@@ -79,7 +81,8 @@ impl<D: Disk> EpochFiles<D> {
         Ok(Epochs { accepted, current })
     }
 
-    /// Before ACKEPOCH is sent, and at a leader when its quorum has reported.
+    /// Saves acceptedEpoch. A learner does so before it sends ACKEPOCH, and a leader once a quorum
+    /// has reported its epochs.
     pub fn save_accepted(&self, epoch: Epoch) -> Result<(), StorageError> {
         if prepared::install(&self.disk, ACCEPTED, epoch)? {
             return Ok(self.disk.sync_dir(Dir::Snapshots)?);
@@ -87,19 +90,18 @@ impl<D: Disk> EpochFiles<D> {
         Ok(write_atomically(&self.disk, Dir::Snapshots, ACCEPTED, &text(epoch))?)
     }
 
-    /// Before NEWLEADER is acknowledged and after the history is durable, and at a leader when the
-    /// epoch acknowledgements are complete.
+    /// Saves currentEpoch. A learner does so once its history is durable and before it acknowledges
+    /// NEWLEADER, and a leader once a quorum has sent ACKEPOCH.
     ///
-    /// `log` is what this server has in that epoch: what was appended is durable, and from here on
-    /// no more than that counts as acknowledged.
+    /// It first syncs `log` and resets the watermark, so that nothing later counts as acknowledged.
     pub fn save_current(&self, epoch: Epoch, log: &mut TxnLog<D>) -> Result<(), StorageError> {
         log.enter_epoch(epoch)?;
         self.write(epoch)
     }
 
-    /// As [`Self::save_current`], at a start.
+    /// Saves currentEpoch at startup, when no log is open yet.
     fn write_current(&self, epoch: Epoch) -> Result<(), StorageError> {
-        // First: a mark of an older epoch than currentEpoch would count as outdated.
+        // The watermark goes first, because it is ignored if its epoch is below currentEpoch.
         acknowledged::raise_epoch(&self.disk, epoch)?;
         self.write(epoch)
     }
@@ -112,12 +114,12 @@ impl<D: Disk> EpochFiles<D> {
             self.disk.rename(Dir::Snapshots, CURRENT_NEW, CURRENT)?;
         }
         self.disk.sync_dir(Dir::Snapshots)?;
-        // The announcement has served.
+        // The announced epoch is no longer needed.
         Ok(ignore_missing(self.disk.remove(Dir::Snapshots, CURRENT_TMP))?)
     }
 
-    /// Writes the epoch whose history is about to be logged beside currentEpoch. A crash before
-    /// [`Self::save_current`] leaves it there, and [`Self::load`] takes it over.
+    /// Writes `epoch` to `currentEpoch.tmp` before transactions of that epoch are logged. After a
+    /// crash before [`Self::save_current`], that file lets [`Self::load`] accept them.
     pub fn announce_current(&self, epoch: Epoch) -> Result<(), StorageError> {
         // An earlier announcement may still be needed, until this one is complete.
         Ok(write_atomically(&self.disk, Dir::Snapshots, CURRENT_TMP, &text(epoch))?)
@@ -140,10 +142,11 @@ impl<D: Disk> EpochFiles<D> {
     fn take_over_temporary(&self, current: Epoch, last: Zxid) -> Result<Epoch, StorageError> {
         match self.read(CURRENT_TMP) {
             Err(error @ StorageError::Disk(_)) => Err(error),
-            // Not the announced epoch: a history that ends before it must not outrank one that reaches
-            // it. Records are logged in order, so with the first of an epoch all before it is here.
+            // Use the history's epoch, not the announced one: a history that ends before the
+            // announced epoch must not win an election against one that reaches it. Records are
+            // logged in order, so the history is complete up to its own last epoch.
             //
-            // Nor any, before the first leader has brought this server up to date: that 0 tells others of it.
+            // currentEpoch 0 stays, because it tells peers that no leader has synced this server.
             Ok(Some(epoch)) if last.epoch() <= epoch && current == 0 => Ok(0),
             Ok(Some(epoch)) if last.epoch() <= epoch => {
                 self.write_current(last.epoch())?;

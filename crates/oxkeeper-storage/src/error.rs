@@ -1,5 +1,5 @@
-//! What can be wrong with a data directory. Every message says which file, where in it, what was
-//! found, and what an operator can do.
+//! The errors of a data directory. Each message names the file, the position, the problem and a
+//! remedy for the operator.
 
 use oxkeeper_proto::{DecodeError, Epoch, Zxid};
 
@@ -24,10 +24,11 @@ pub enum LogProblem {
     /// The first four bytes are not "ZKLG".
     #[error("the magic number is {found:#010x}, but a log has 0x5a4b4c47 (\"ZKLG\")")]
     Magic {
-        /// What stands there.
+        /// The first four bytes of the file.
         found: u32,
     },
-    /// A record length that no writer made: no whole record of that length stands there.
+    /// The length field is corrupt: it is out of range, and no intact record of that length
+    /// follows.
     #[error(
         "a record claims a length of {found} bytes (limit {limit}), but no intact record of that \
          length follows"
@@ -35,10 +36,10 @@ pub enum LogProblem {
     Length {
         /// The length field.
         found: i32,
-        /// What is accepted (jute.maxbuffer and its slack).
+        /// The maximum length, which follows from `jute.maxbuffer`.
         limit: usize,
     },
-    /// A whole record, longer than this server accepts.
+    /// An intact record is longer than this server accepts.
     #[error(
         "an intact record of {len} bytes exceeds the limit of {limit} bytes that follows from \
          jute.maxbuffer on this server"
@@ -46,7 +47,7 @@ pub enum LogProblem {
     TooLong {
         /// The length of the payload.
         len: usize,
-        /// What is accepted (jute.maxbuffer and its slack).
+        /// The maximum length, which follows from `jute.maxbuffer`.
         limit: usize,
     },
     /// The record is complete but its bytes are not those that were written.
@@ -57,7 +58,7 @@ pub enum LogProblem {
         /// Adler-32 of the payload.
         computed: u32,
     },
-    /// A check outside of a multi: no server can replay it (see `check` in the message).
+    /// A `check` transaction is outside of a multi, so no server can replay it.
     #[error("a transaction of type 13 (check) is outside of a multi")]
     LoneCheck,
     /// The payload is not a transaction.
@@ -113,15 +114,15 @@ pub enum SnapshotProblem {
         "the file does not start with a snapshot header (magic {magic:#010x}, version {version})"
     )]
     Header {
-        /// First int; "ZKSN" expected.
+        /// The magic number, which should be "ZKSN".
         magic: u32,
-        /// Second int; 2 expected.
+        /// The format version, which should be 2.
         version: i32,
     },
     /// The file ends inside the body or a section.
     #[error("the file is truncated")]
     Cut,
-    /// A seal's checksum or end mark is wrong.
+    /// The checksum or the end marker of a section is wrong.
     #[error("the checksum is {stored:#x}, but the contents give {computed:#010x}")]
     Checksum {
         /// The checksum field.
@@ -129,27 +130,27 @@ pub enum SnapshotProblem {
         /// Adler-32 of everything before.
         computed: u32,
     },
-    /// A seal's end mark is wrong, or the sections have no known length.
+    /// The sections after the znodes have an unexpected length.
     #[error("the {len} bytes after the znodes have an unknown format")]
     Sections {
-        /// Bytes after the first seal.
+        /// Number of bytes after the checksum of the znodes.
         len: usize,
     },
     /// The body does not decode.
     #[error("the contents cannot be decoded: {0}")]
     Body(DecodeError),
-    /// The file is whole, but something in it is longer than this server accepts.
+    /// The file is intact, but a path or value is longer than this server accepts.
     #[error(
         "a path or value of {len} bytes exceeds the limit of {limit} bytes that follows from \
          jute.maxbuffer on this server. {}", raise_the_limit(*.len)
     )]
     TooLong {
-        /// Its length.
+        /// The length of the path or value.
         len: usize,
-        /// What is accepted (jute.maxbuffer and its slack).
+        /// The maximum length, which follows from `jute.maxbuffer`.
         limit: usize,
     },
-    /// The state refused the whole.
+    /// The state refused the snapshot after all of it was read.
     #[error("{0}")]
     State(String),
     /// The state refused a node.
@@ -214,7 +215,7 @@ pub enum StorageError {
         file: String,
         /// Where the record (or header) starts.
         offset: u64,
-        /// What was found.
+        /// The problem that was found.
         problem: LogProblem,
     },
     /// A transaction is missing between two records.
@@ -233,7 +234,7 @@ pub enum StorageError {
         found: Zxid,
         /// The zxid before the hole: of the last record, or of the snapshot.
         previous: Zxid,
-        /// A transaction that is known to have been between them, or in the place of `previous`.
+        /// A transaction that is known to have preceded `found`, but is not in the history.
         known: Option<Zxid>,
     },
     /// The newest snapshots cannot be used, and the log does not reach from an older one to them.
@@ -248,13 +249,13 @@ pub enum StorageError {
     Unbridged {
         /// Path of the newest snapshot that cannot be used.
         snapshot: String,
-        /// Why not.
+        /// Why the snapshot cannot be used.
         why: String,
         /// The zxid in its name.
         zxid: Zxid,
         /// Where the replay began: the older snapshot, or 0.
         base: Zxid,
-        /// The last zxid up to which nothing is missing for sure.
+        /// The last zxid up to which the log is proven to be complete.
         reached: Zxid,
         /// The record that comes next, if one does.
         next: Option<Zxid>,
@@ -274,10 +275,10 @@ pub enum StorageError {
         file: String,
         /// Offset in the uncompressed stream.
         offset: u64,
-        /// What was found.
+        /// The problem that was found.
         problem: SnapshotProblem,
     },
-    /// There were snapshots, none is usable.
+    /// Snapshots exist, but none is usable.
     #[error(
         "none of the {} snapshots in {directory} is valid, and the server does not start from the \
          logs alone. The newest one: {}. Restore one from a backup. {REPLACE_MEMBER_DATA}",
@@ -286,10 +287,10 @@ pub enum StorageError {
     AllSnapshotsBad {
         /// The snapshot directory.
         directory: String,
-        /// Newest first, one message each.
+        /// One message for each snapshot, newest first.
         problems: Vec<String>,
     },
-    /// Transactions but no snapshot.
+    /// The logs have transactions, but there is no snapshot.
     #[error(
         "no valid snapshot found in {directory}, but {log} has transactions, so a snapshot is \
          missing. Put it back, or restore a backup. Only if the directory comes from ZooKeeper \
@@ -309,37 +310,37 @@ pub enum StorageError {
     Epoch {
         /// Path of the file.
         file: String,
-        /// What was found.
+        /// The problem that was found.
         problem: EpochProblem,
     },
-    /// A record was offered to the log out of order.
+    /// A record to append does not follow the last one.
     #[error(
         "cannot append transaction {offered} to the log after {previous}: the zxids would have a \
          gap or go backwards"
     )]
     OutOfOrder {
-        /// The zxid offered.
+        /// The zxid of the refused record.
         offered: Zxid,
-        /// Last appended.
+        /// The last zxid that was appended.
         previous: Zxid,
     },
-    /// A record was offered that no reader could read.
+    /// A record to append is malformed or too long, so it could not be read back.
     #[error("cannot append transaction {zxid} to the log: {reason}")]
     BadRecord {
-        /// The zxid offered.
+        /// The zxid of the refused record.
         zxid: Zxid,
         /// What is wrong with the payload.
         reason: String,
     },
-    /// The history cannot be cut where the leader says.
+    /// The history cannot be truncated to the zxid that the leader requires.
     #[error(
         "cannot truncate the log to {zxid} as the leader requires: {reason}. Move this member's \
          version-2 directories away and start it again: it then copies all data from the leader"
     )]
     CannotTruncate {
-        /// Where to cut.
+        /// The last zxid to keep.
         zxid: Zxid,
-        /// Why not.
+        /// Why the truncation is impossible.
         reason: String,
     },
 }

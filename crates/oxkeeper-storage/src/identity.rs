@@ -35,7 +35,7 @@ pub const RECOVERY_EXPIRES_MS: u64 = 24 * 60 * 60 * 1000;
 const ENSEMBLE_TITLE: &str = "oxkeeper ensemble 1";
 const REQUEST_TITLE: &str = "oxkeeper recover 1";
 
-/// What the file `ensemble` holds.
+/// The contents of the file `ensemble`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stored {
     /// The directory has no id yet.
@@ -89,12 +89,12 @@ pub fn save<D: Disk>(disk: &D, identity: &Identity) -> Result<(), StorageError> 
     Ok(disk.sync_dir(Dir::Snapshots)?)
 }
 
-/// What the file `recover` asks for.
+/// The contents of the file `recover`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecoveryRequest {
     /// There is no request.
     None,
-    /// The server is to recover the ensemble from its own history, and to continue above this epoch.
+    /// The server must recover the ensemble from its own history, and continue above this epoch.
     Pending(Epoch),
     /// The request is damaged or older than [`RECOVERY_EXPIRES_MS`], and is ignored.
     Expired,

@@ -1,14 +1,14 @@
-//! A snapshot from the leader takes the place of all that was there, at once for every later start.
+//! Replaces the whole history with a leader's snapshot, atomically with respect to crashes.
 //!
 //! ```text
 //! adopting:  epoch <currentEpoch>
 //!            <name of the snapshot> <length> <checksum of its end>
-//!            <name of a log or snapshot that goes>*
+//!            <name of a log or snapshot to remove>*
 //! ```
 //!
-//! The marker is durable before the snapshot has its name, and goes last. A start that finds it either
-//! finishes the removal or, if anybody else has used the directory since, forgets it and removes
-//! nothing. Source: `docs/spec/storage-formats.md` 10.6.
+//! The marker file `adopting` is durable before the snapshot gets its final name, and is removed
+//! last. If startup finds it, it finishes removing the old files. If another program has used the
+//! directory since, it removes only the marker. Source: `docs/spec/storage-formats.md` 10.6.
 
 use std::collections::BTreeSet;
 
@@ -24,23 +24,23 @@ use crate::snapshot_reader::snapshot_files;
 use crate::snapshot_writer::{CompleteSnapshot, Fingerprint};
 use crate::text_file::{self, Content};
 
-/// Name of the marker, beside the snapshots.
+/// Name of the marker file, in the snapshot directory.
 pub const ADOPTING: &str = "adopting";
 const TITLE: &str = "oxkeeper adoption 1";
 
-/// An adoption under way.
+/// A snapshot installation in progress.
 #[derive(Clone, Debug)]
 pub(crate) struct Installation {
-    /// Name of the adopted snapshot.
+    /// Name of the new snapshot.
     pub snapshot: String,
-    /// Its zxid.
+    /// Zxid of the new snapshot.
     pub zxid: Zxid,
-    /// What goes, in this order.
+    /// The files to remove, in order.
     obsolete: Vec<String>,
 }
 
 impl Installation {
-    /// Writes the marker, durably. The snapshot may get its name next, then [`Installation::finish`].
+    /// Writes the marker durably. Next, publish the snapshot and call [`Installation::finish`].
     pub fn begin<D: Disk>(disk: &D, snapshot: &CompleteSnapshot<D>) -> Result<Self, StorageError> {
         let (name, zxid) = (snapshot.name(), snapshot.zxid());
         let obsolete = obsolete_files(disk, &name, zxid)?;
@@ -54,9 +54,10 @@ impl Installation {
         Ok(Installation { snapshot: name, zxid, obsolete })
     }
 
-    /// Removes everything else and the marker. The snapshot has its name, and the mark says its zxid.
+    /// Removes the old history and the marker. The caller must have published the snapshot, and set
+    /// the watermark to its zxid.
     pub fn finish<D: Disk>(&self, disk: &D) -> Result<(), StorageError> {
-        // The name may be one that a crash left visible but not durable.
+        // After a crash, the snapshot's name may be visible but not yet durable.
         disk.sync_dir(Dir::Snapshots)?;
         let mut order_matters = true;
         let mut unsynced = BTreeSet::new();
@@ -69,8 +70,8 @@ impl Installation {
             } else {
                 unsynced.insert(dir);
             }
-            // The files after this log end before the snapshot, so no start replays them. There
-            // may be many thousands, and they share one sync.
+            // Once a log begins at or before the snapshot, the remaining files are older and are
+            // never replayed. There may be many thousands, so they share one sync.
             order_matters &= names::log_zxid(name).is_none_or(|first| self.zxid < first);
         }
         unsynced.into_iter().try_for_each(|dir| disk.sync_dir(dir))?;
@@ -80,8 +81,8 @@ impl Installation {
         Ok(())
     }
 
-    /// The adoption that a crash interrupted, if it can be finished: its snapshot has its name, and
-    /// nothing has come since. Otherwise the marker goes and nothing else.
+    /// Returns the installation that a crash interrupted, if its snapshot was published and nothing
+    /// has been written since. Otherwise it removes only the marker.
     pub fn interrupted<D: Disk>(disk: &D) -> Result<Option<Self>, StorageError> {
         let installation = match text_file::read(disk, Dir::Snapshots, ADOPTING, TITLE)? {
             Content::Missing => return Ok(None),
@@ -98,7 +99,7 @@ impl Installation {
         let [epoch, installed, obsolete @ ..] = lines else { return Ok(None) };
         let Some((snapshot, fingerprint)) = installed.split_once(' ') else { return Ok(None) };
         let Some(zxid) = names::snapshot_zxid(snapshot) else { return Ok(None) };
-        // Another epoch was entered, with a log that may have one of the listed names again.
+        // In a later epoch, a new log may have reused one of the listed names.
         if *epoch != format!("epoch {}", current_epoch(disk)?.unwrap_or(0)) {
             return Ok(None);
         }
@@ -115,14 +116,14 @@ impl Installation {
     }
 }
 
-/// Forgets an adoption.
+/// Removes the marker durably.
 pub(crate) fn remove_marker<D: Disk>(disk: &D) -> Result<(), DiskError> {
     ignore_missing(disk.remove(Dir::Snapshots, ADOPTING))?;
     disk.sync_dir(Dir::Snapshots)
 }
 
-/// All snapshots and logs but `kept`, in the order in which they may go: at each moment a reader that
-/// knows no marker finds `kept` as the newest snapshot and at most a beginning of the log behind it.
+/// Lists all snapshots and logs except `kept`, in a safe order for removal. Newer snapshots go
+/// first, and then logs from newest to oldest, so a reader that ignores the marker sees no gap.
 fn obsolete_files<D: Disk>(disk: &D, kept: &str, zxid: Zxid) -> Result<Vec<String>, StorageError> {
     let mut snapshots = snapshot_files(disk)?;
     snapshots.retain(|(_, name)| name != kept);

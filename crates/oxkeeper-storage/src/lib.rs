@@ -1,31 +1,31 @@
-//! What a server keeps on disk: transaction log, snapshots, epoch files, in the layout and bytes of
-//! Apache ZooKeeper 3.8 and 3.9.
+//! A server's transaction log, snapshots and epoch files, in the layout and format of Apache
+//! ZooKeeper 3.8 and 3.9.
 //!
-//! Everything works over the small [`Disk`] trait: [`RealDisk`] is a directory pair, `MemDisk` is
-//! a deterministic disk that can crash. All calls block.
+//! All I/O blocks and goes through the [`Disk`] trait. [`RealDisk`] is a pair of directories.
+//! `MemDisk`, which needs the feature `test-support`, is a deterministic disk that can crash.
 //!
-//! | module | what it holds | `docs/spec/storage-formats.md` |
+//! | module | purpose | `docs/spec/storage-formats.md` |
 //! |---|---|---|
 //! | [`disk`], [`real_disk`], `mem_disk` | files and directories | 1 |
-//! | [`names`] | which file is what | 1 |
+//! | [`names`] | file names | 1 |
 //! | [`log_writer`], [`roll`] | appending, syncing, rolling | 2, 5 |
-//! | [`log_file`], [`log_reader`], `log_batch` | reading one log file, all of them, and long ones on a thread | 4 |
+//! | [`log_file`], [`log_reader`], `log_batch` | reading logs | 4 |
 //! | [`truncation`] | TRUNC | 5.3 |
 //! | `adoption` | a leader's snapshot replaces the history | 10.6 |
 //! | [`set_aside`] | keeping the history that a TRUNC or SNAP replaces | 10.9 |
 //! | [`identity`] | the ensemble that the directory belongs to | 10.10 |
-//! | [`acknowledged`], [`continuity`] | what the log itself cannot say of its end and its seams | 10.4, 10.5 |
+//! | [`acknowledged`], [`continuity`] | detecting missing transactions | 10.4, 10.5 |
 //! | [`log_range`] | old proposals for a DIFF | quorum-protocol 10.4 |
 //! | [`snapshot_writer`], [`snapshot_reader`], [`container`] | snapshots | 6 |
 //! | `decoded_ahead` | large snapshots, decoded on a thread | 6 |
 //! | [`epochs`] | acceptedEpoch, currentEpoch | 10.1 |
 //! | [`load`](mod@load), `replay` | start-up: newest valid snapshot, then the log | 7 |
 //! | [`lost_tail`], `tail` | acknowledged transactions that are gone | 7.1 |
-//! | [`purge`](mod@purge), [`pinned_logs`] | removing what no start and no backup needs | 11, 10.11 |
+//! | [`purge`](mod@purge), [`pinned_logs`] | removing old files | 11, 10.11 |
 //! | [`backup_timeline`] | remembering where the backup is | 10.12 |
 //!
-//! Invariants of absence: nothing here retries a failed write or sync, starts to write before it is
-//! asked, or applies a transaction.
+//! This crate never retries a failed write or sync, never writes unless it is called, and leaves
+//! applying transactions to its caller.
 
 pub mod acknowledged;
 pub mod backup_timeline;

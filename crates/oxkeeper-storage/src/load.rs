@@ -1,4 +1,4 @@
-//! Start-up: the newest valid snapshot, then the log. Source: `docs/spec/storage-formats.md` 7.
+//! Loads the newest valid snapshot and replays the log. Source: `docs/spec/storage-formats.md` 7.
 
 use bytes::Bytes;
 pub use oxkeeper_proto::snapshot::Database;
@@ -18,32 +18,32 @@ use crate::read_only_disk::ReadOnlyDisk;
 use crate::replay::{Replay, Until};
 use crate::snapshot_reader::{SnapshotInfo, looks_valid, read_snapshot, snapshot_files};
 
-/// Most snapshots that are tried, newest first.
+/// Maximum number of snapshots that are tried, newest first.
 const SNAPSHOTS_TRIED: usize = 100;
 
 /// A transaction as it was logged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoggedTxn {
-    /// From the payload's header.
+    /// The zxid in the payload's header.
     pub zxid: Zxid,
-    /// Header, record, digest: the bytes of the log and of the wire.
+    /// The encoded header, record and digest. The log and the wire use the same bytes.
     pub payload: Bytes,
 }
 
-/// What a start does when transactions are gone that this server has acknowledged.
+/// How startup reacts if transactions that this server has acknowledged are missing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnLostTail {
-    /// Refuses with [`StorageError::LostTail`], and nothing is touched: a single server.
+    /// Fails with [`StorageError::LostTail`] and leaves the log unchanged. For a single server.
     #[default]
     Refuse,
-    /// Goes on, and says it in [`Loaded::lost_tail`]: a member of an ensemble, which must not vote
-    /// until it is synchronized with a leader. Later starts say it again until then.
+    /// Continues and sets [`Loaded::lost_tail`]. For an ensemble member, which must not vote until
+    /// a leader has synchronized it. Until then, every restart reports the loss again.
     Report,
-    /// Goes on as if they had never been: `oxkeeper.acceptLostTail=true` at a single server.
+    /// Continues and forgets the missing transactions (`oxkeeper.acceptLostTail=true`).
     Accept,
 }
 
-/// Settings of a start.
+/// The settings of [`load`].
 #[derive(Clone, Copy, Debug)]
 pub struct LoadOptions {
     /// `snapshot.trust.empty`: logs without a snapshot are replayed from the beginning.
@@ -73,40 +73,40 @@ impl Default for LoadOptions {
     }
 }
 
-/// The outcome of a start.
+/// The result of [`load`].
 #[derive(Debug)]
 pub struct Loaded<T> {
-    /// What the caller's factory made, filled.
+    /// The database, with the snapshot and the log applied.
     pub database: T,
-    /// The snapshot it began with; `None` for a new or an untrusted empty database.
+    /// The snapshot that was loaded, or `None` if the directory has none.
     pub snapshot: Option<SnapshotInfo>,
-    /// Last zxid of the history. -1: empty, and not allowed to vote until synced.
+    /// The last zxid of the history, or -1 for an empty server that must not vote until synced.
     pub last_zxid: Zxid,
-    /// Whether the caller must write a snapshot now: a new database (`snapshot.0`), or logs that
-    /// were trusted without one.
+    /// Whether the caller must write a snapshot now, because the database is new or was built from
+    /// logs alone.
     pub needs_snapshot: bool,
-    /// The last transactions replayed, at most `recent`, in order and without a hole for sure.
+    /// Up to [`LoadOptions::recent`] of the last transactions, in order and proven to have no gap.
     pub recent: Vec<LoggedTxn>,
-    /// From here to `last_zxid` the log on disk has every transaction, for sure; for
+    /// The log is proven to be complete from this zxid to `last_zxid`. Pass it to
     /// [`read_range`](crate::read_range).
     pub contiguous_from: Zxid,
-    /// Transactions up to here were acknowledged or written and are gone: this member must not vote
-    /// until it is synchronized with a leader. Only with [`OnLostTail::Report`].
+    /// The last zxid that was acknowledged or written but is missing. If it is set, this member
+    /// must not vote until a leader has synchronized it. Only [`OnLostTail::Report`] sets it.
     pub lost_tail: Option<Zxid>,
-    /// Transactions replayed.
+    /// Number of transactions replayed.
     pub replayed: u64,
-    /// What an operator should read, in full sentences.
+    /// Warnings for the operator, in full sentences.
     pub warnings: Vec<String>,
 }
 
-/// Loads the history of `disk` into what `make` makes (again for each snapshot that fails).
+/// Loads the history of `disk` into a database. `make` creates one for each snapshot that is tried.
 ///
-/// Afterwards everything loaded is durable, also the end of a log that a dead process wrote and did
-/// not sync. Leftovers of a crash (temporary files, an unfinished adoption, an empty or torn newest
-/// log) are cleaned up. Ensemble members read their [epochs](crate::EpochFiles::load) next.
+/// Afterwards, everything that was loaded is durable, even if the previous process had not synced
+/// it. Temporary files, an unfinished snapshot installation and an empty or torn newest log are
+/// cleaned up. Ensemble members read their [epochs](crate::EpochFiles::load) next.
 ///
-/// What is missing in the middle of the history is an error. What is missing at its end, as far as
-/// this server can know it, is treated as [`LoadOptions::on_lost_tail`] says.
+/// A gap in the middle of the history is an error. A detectable loss at its end is handled
+/// according to [`LoadOptions::on_lost_tail`].
 pub fn load<D: Disk, T: Database>(
     disk: &D,
     options: &LoadOptions,
@@ -158,15 +158,15 @@ pub fn load_until(
     if replay.stopped { Ok(()) } else { end.check() }
 }
 
-/// What this server noted about its log, if that still holds.
+/// The contents of the files `acknowledged` and `seams`, if they are still valid.
 struct LogMetadata {
     watermark: Option<Watermark>,
     previous_zxids: PreviousZxids,
 }
 
 impl LogMetadata {
-    /// Reads the notes. Those from before another program used the directory are removed: that one may
-    /// have cut the log with good reason, and begun a file of a name that is noted.
+    /// Reads both files, and removes them if another program has used the directory since. That
+    /// program may have truncated the log legitimately, and reused the name of a listed log.
     fn read<D: Disk>(
         disk: &D,
         epoch: Epoch,
@@ -174,7 +174,7 @@ impl LogMetadata {
     ) -> Result<Self, StorageError> {
         let found = acknowledged::read(disk)?;
         if let Found::Intact(_) = found {
-            // A dead process may have written it without waiting; now a start relies on it.
+            // The previous process may not have synced the watermark, and this one relies on it.
             disk.open(Dir::Logs, acknowledged::ACKNOWLEDGED)?.sync()?;
         }
         let watermark = match found {
@@ -211,7 +211,7 @@ impl LogMetadata {
     }
 }
 
-/// Files of one kind in the directory of the other (1): the configuration changed under them.
+/// Fails if logs or snapshots are in each other's directory, as after a change of the settings.
 fn check_directories<D: Disk>(disk: &D) -> Result<(), StorageError> {
     if disk.one_directory() {
         return Ok(());
@@ -245,16 +245,16 @@ fn remove_temporary<D: Disk>(disk: &D) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// A snapshot that was passed over.
+/// A snapshot that cannot be used.
 struct Skipped {
     zxid: Zxid,
     path: String,
     why: String,
-    /// It looked complete.
+    /// Whether the file looked complete and was therefore read.
     tried: bool,
 }
 
-/// Where a replay begins.
+/// The state from which a replay begins.
 struct Base<T> {
     database: T,
     snapshot: Option<SnapshotInfo>,
@@ -286,7 +286,7 @@ impl<T: Database> Base<T> {
         Ok((replay, end))
     }
 
-    /// After the replay: the log has led past every newer snapshot, and nothing is missing before it.
+    /// Checks that the replay has reached every skipped snapshot without a possible gap.
     fn check_skipped(
         &self,
         replay: &Replay<'_>,
@@ -345,7 +345,7 @@ fn find_base<D: Disk, T: Database>(
     Ok(Base { database, snapshot: None, zxid, needs_snapshot, skipped })
 }
 
-/// The snapshot whose adoption a crash interrupted; everything else is gone afterwards.
+/// Finishes a snapshot installation that a crash interrupted, and returns the loaded snapshot.
 fn finish_installation<D: Disk, T: Database>(
     disk: &D,
     options: &LoadOptions,
@@ -373,7 +373,7 @@ fn finish_installation<D: Disk, T: Database>(
     }
 }
 
-/// The newest snapshot that is valid in every byte.
+/// Loads the newest intact snapshot, and adds the newer, damaged ones to `skipped`.
 fn newest_snapshot<D: Disk, T: Database>(
     disk: &D,
     options: &LoadOptions,
@@ -403,7 +403,7 @@ fn newest_snapshot<D: Disk, T: Database>(
     Ok(None)
 }
 
-/// Whether a snapshot is at fault, and not the disk or a setting.
+/// Whether `error` means a damaged snapshot, rather than an I/O error or too low a limit.
 fn is_damage(error: &StorageError) -> bool {
     match error {
         StorageError::Snapshot { problem, .. } => {

@@ -1,4 +1,4 @@
-//! Records copied out of the log, some hundred at a time: a long log is read on one thread and applied on another.
+//! Copies log records into batches, so that one thread can read while another applies them.
 
 use std::ops::ControlFlow;
 use std::sync::mpsc::sync_channel;
@@ -9,24 +9,24 @@ use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log_reader::{LogReader, LogRecord};
 
-/// Bytes of payloads in a batch: so few that the allocator keeps them.
+/// Payload bytes in a batch. It is small enough for the allocator to reuse the memory.
 const BATCH_BYTES: usize = 48 << 10;
-/// So many batches are read by the caller's thread. Most logs end before.
+/// Number of batches that are read before a second thread is started. Most logs are shorter.
 const INLINE_BATCHES: usize = 64;
-/// Batches that may wait.
+/// Maximum number of batches in the channel between the two threads.
 const MAX_QUEUED_BATCHES: usize = 16;
 
-/// Records that follow each other.
+/// Consecutive log records.
 #[derive(Default)]
 pub(crate) struct Batch {
     files: Vec<File>,
     records: Vec<Entry>,
     payloads: Vec<u8>,
-    /// What came instead of the next record.
+    /// The error that occurred after the last record.
     error: Option<StorageError>,
 }
 
-/// What the records of one file have in common.
+/// The fields of [`LogRecord`] that all records of one file share.
 struct File {
     path: String,
     file_zxid: Zxid,
@@ -37,14 +37,14 @@ struct Entry {
     zxid: Zxid,
     offset: u64,
     previous_in_file: Option<Zxid>,
-    /// In `files`.
+    /// Index into `Batch::files`.
     file: usize,
-    /// Of its payload in `payloads`.
+    /// End of the record's payload in `Batch::payloads`.
     end: usize,
 }
 
 impl Batch {
-    /// The next records, and the error behind them; none: the log has ended.
+    /// Reads records until the batch is full, the log ends or an error occurs.
     fn read<D: Disk>(reader: &mut LogReader<D>) -> Batch {
         let mut batch = Batch::default();
         batch.payloads.reserve(BATCH_BYTES + BATCH_BYTES / 8);
@@ -86,7 +86,7 @@ impl Batch {
         self.records.len()
     }
 
-    /// The records from the `first` on, as the reader gave them.
+    /// Iterates over the records, starting at index `first`.
     pub fn records(&self, first: usize) -> impl Iterator<Item = LogRecord<'_>> {
         let mut start = if first == 0 { 0 } else { self.records[first - 1].end };
         self.records[first..].iter().map(move |entry| {
@@ -106,7 +106,7 @@ impl Batch {
     }
 }
 
-/// Gives all that `reader` has to `apply`, in order, up to the first error of either.
+/// Passes the records of `reader` to `apply` in order, until `apply` breaks or either one fails.
 pub(crate) fn for_each_batch<D: Disk>(
     reader: &mut LogReader<D>,
     mut apply: impl FnMut(Batch) -> Result<ControlFlow<()>, StorageError>,
@@ -126,7 +126,7 @@ pub(crate) fn for_each_batch<D: Disk>(
             loop {
                 let batch = Batch::read(reader);
                 let last = batch.is_last();
-                // Nobody takes it after an error.
+                // Sending fails once the caller's thread has stopped applying.
                 if sender.send(batch).is_err() || last {
                     return;
                 }

@@ -5,9 +5,9 @@
 //! record:                 adler32(payload): i64  length: i32  payload  0x42
 //! ```
 //!
-//! What ends a file and what is damage: `docs/spec/storage-formats.md` 4.1. One case more than
-//! there: a record of the newest file whose checksum is wrong *because sectors of it were never
-//! written* is the torn end of a batch that was never acknowledged, see [`EndOfLog::Torn`].
+//! `docs/spec/storage-formats.md` 4.1 distinguishes the end of a file from damage. In addition, a
+//! wrong checksum in the newest file is no damage if sectors of the record were never written. Such
+//! a record belongs to a batch that was never acknowledged; see [`EndOfLog::Torn`].
 
 use oxkeeper_proto::jute::DEFAULT_MAX_BUFFER;
 
@@ -24,14 +24,14 @@ pub const RECORD_OVERHEAD: usize = 13;
 pub(crate) const RECORD_HEAD: usize = 12;
 /// The last byte of a record.
 pub const RECORD_END: u8 = 0x42;
-/// Longest payload accepted by default: `jute.maxbuffer` and its slack.
+/// Default maximum length of a payload: twice the default `jute.maxbuffer`.
 pub const DEFAULT_RECORD_LIMIT: usize = 2 * DEFAULT_MAX_BUFFER;
-/// Most bytes that are written between two syncs (a single longer record excepted). So whatever a
-/// crash tore lies within this distance of the end of the file.
+/// Maximum number of bytes written between two syncs, unless a single record is longer. A torn
+/// write therefore lies within this distance of the end of the data.
 pub const BATCH_LIMIT: usize = 4 << 20;
-/// What a disk writes in one piece.
+/// The number of bytes that a disk writes atomically.
 const SECTOR: u64 = 512;
-/// How much is read at once.
+/// Size of one read, in bytes.
 const CHUNK: usize = 1 << 20;
 
 /// Appends a record.
@@ -65,30 +65,30 @@ impl EndOfLog {
     }
 }
 
-/// The next thing in a log file.
+/// The result of [`LogFile::step`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step<'a> {
-    /// A record with a right checksum.
+    /// A record with a valid checksum.
     Record {
-        /// Where it starts.
+        /// The record's offset in the file.
         offset: u64,
         /// Its payload.
         payload: &'a [u8],
     },
-    /// No more. Asked again, the same answer.
+    /// There are no more records. Further calls return the same value.
     End(EndOfLog),
 }
 
-/// A record of which nothing was checked but that it lies within the file.
+/// A record whose checksum and end byte have not been checked.
 #[derive(Debug, PartialEq, Eq)]
 pub struct RecordAsIs<'a> {
-    /// Where it starts.
+    /// The record's offset in the file.
     pub offset: u64,
     /// The checksum field.
     pub checksum: u64,
     /// Its payload.
     pub payload: &'a [u8],
-    /// What stands in the place of [`RECORD_END`]; `None`: the file ends there.
+    /// The byte that should be [`RECORD_END`], or `None` if the file ends before it.
     pub end: Option<u8>,
 }
 
@@ -107,7 +107,7 @@ pub struct LogFile<F> {
 }
 
 impl<F: DiskFile> LogFile<F> {
-    /// Checks the header and stands before the first record. `limit`: longest payload accepted.
+    /// Checks the header and moves to the first record. `limit` is the maximum payload length.
     pub fn new(file: F, newest: bool, limit: usize) -> Result<Self, StorageError> {
         let mut log = LogFile {
             file,
@@ -140,7 +140,7 @@ impl<F: DiskFile> LogFile<F> {
         self.position
     }
 
-    /// An error at the present position.
+    /// Creates an error at the current position.
     pub fn problem(&self, problem: LogProblem) -> StorageError {
         self.problem_at(self.position, problem)
     }
@@ -163,13 +163,13 @@ impl<F: DiskFile> LogFile<F> {
         }
     }
 
-    /// Accepts payloads of so many bytes from now on: a whole one that was [too
-    /// long](LogProblem::TooLong) is the next record then.
+    /// Raises the maximum payload length to `len`, so that the next step can read a record that was
+    /// [too long](LogProblem::TooLong).
     pub fn raise_limit(&mut self, len: usize) {
         self.limit = self.limit.max(len);
     }
 
-    /// Goes on at `offset`, which is not before the present position.
+    /// Moves forward to `offset`, which must not be before the current position.
     pub(crate) fn skip_to(&mut self, offset: u64) {
         let buffered = self.buf_offset + self.buf.len() as u64;
         if buffered < offset {
@@ -185,8 +185,8 @@ impl<F: DiskFile> LogFile<F> {
         &self.buf[start..start + len]
     }
 
-    /// The next record as it stands, be its checksum and its end byte right or not: for tools that
-    /// look at damage. However long it is. `None`: no more.
+    /// Returns the next record regardless of its length, checksum and end byte, or `None` at the
+    /// end. It is meant for tools that inspect damaged logs.
     pub fn step_as_is(&mut self) -> Result<Option<RecordAsIs<'_>>, StorageError> {
         let mut found = self.find_payload();
         if let Err(StorageError::Log { problem: LogProblem::TooLong { len, .. }, .. }) = found {
@@ -205,7 +205,7 @@ impl<F: DiskFile> LogFile<F> {
         }))
     }
 
-    /// Length of the payload at the present position, all of the record being in the buffer.
+    /// Buffers and verifies the record at the current position, and returns its payload's length.
     fn find_record(&mut self) -> Result<Result<usize, EndOfLog>, StorageError> {
         let len = match self.find_payload()? {
             Ok(len) if self.ahead().len() < len + RECORD_OVERHEAD => {
@@ -229,12 +229,12 @@ impl<F: DiskFile> LogFile<F> {
         Err(self.problem(LogProblem::Checksum { stored, computed }))
     }
 
-    /// Length of the payload at the present position. All of the payload is in the buffer, and the
-    /// end byte too unless the file ends before it.
+    /// Buffers the record at the current position, and returns its payload's length. The end byte
+    /// is missing from the buffer if the file ends before it.
     fn find_payload(&mut self) -> Result<Result<usize, EndOfLog>, StorageError> {
         let have = self.have(RECORD_HEAD)?;
         if have < RECORD_HEAD {
-            // Fewer zeros than a record's head are the rest of the padding.
+            // The padding may be shorter than a record's header.
             let zeros = self.ahead().iter().all(|byte| *byte == 0);
             let end = match have {
                 0 => EndOfLog::EndOfFile,
@@ -255,8 +255,8 @@ impl<F: DiskFile> LogFile<F> {
         Ok(if whole { Ok(len) } else { Err(EndOfLog::Truncated) })
     }
 
-    /// What a length above the limit is: that of a whole record, which a server with a greater limit
-    /// wrote, or garbage. Reads the record piece by piece.
+    /// Decides whether a length above the limit is corrupt, or belongs to an intact record from a
+    /// server with a higher limit. Reads the record in chunks.
     fn beyond_limit(&self, stored: u64, found: i32) -> Result<LogProblem, StorageError> {
         let limit = self.limit;
         let garbage = LogProblem::Length { found, limit };
@@ -304,8 +304,8 @@ impl<F: DiskFile> LogFile<F> {
         Ok(have)
     }
 
-    /// Whether all that follows the record here fits into the batch that a crash can tear: only
-    /// zeros beyond that distance.
+    /// Whether the current record can belong to the last batch, the only one that a crash can tear.
+    /// It can if the file has only zeros beyond the maximum length of a batch.
     fn near_the_end(&self, len: usize) -> Result<bool, StorageError> {
         let mut offset = self.position + (len + RECORD_OVERHEAD + BATCH_LIMIT + self.limit) as u64;
         let mut chunk = vec![0; CHUNK];
@@ -322,8 +322,8 @@ impl<F: DiskFile> LogFile<F> {
     }
 }
 
-/// Whether the part of a record in some disk sector is all zeros, as it is if that sector was not
-/// written. The first four bytes of a record do not count: they are always zero.
+/// Whether the record is all zeros within any one sector, which suggests that the sector was never
+/// written. The first four bytes of a record do not count, because they are always zero.
 fn has_unwritten_sector(record: &[u8], offset: u64) -> bool {
     const ALWAYS_ZERO: usize = 4;
     let mut start = 0;
@@ -338,12 +338,12 @@ fn has_unwritten_sector(record: &[u8], offset: u64) -> bool {
     false
 }
 
-/// The first four bytes; the caller has checked that they are there.
+/// Decodes a big-endian `u32`. Panics if `bytes` is too short.
 pub(crate) fn be_u32(bytes: &[u8]) -> u32 {
     bytes[..4].iter().fold(0, |value, byte| value << 8 | u32::from(*byte))
 }
 
-/// The first eight bytes; the caller has checked that they are there.
+/// Decodes a big-endian `u64`. Panics if `bytes` is too short.
 pub(crate) fn be_u64(bytes: &[u8]) -> u64 {
     bytes[..8].iter().fold(0, |value, byte| value << 8 | u64::from(*byte))
 }

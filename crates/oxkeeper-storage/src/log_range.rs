@@ -1,4 +1,4 @@
-//! Old proposals from the log, for a learner that is further behind than memory reaches.
+//! Reads a DIFF from the log, for a learner that needs older proposals than those in memory.
 //! Source: `docs/spec/quorum-protocol.md` 10.4.
 
 use bytes::Bytes;
@@ -11,9 +11,9 @@ use crate::load::LoggedTxn;
 use crate::log_reader::{LogReader, files_from, log_files};
 use crate::snapshot_reader::newest_valid;
 
-/// Whether sending the log from a learner's zxid `from` costs less than a snapshot: the log files
-/// after the one that contains `from` are together at most `factor` (`snapshotSizeFactor`) times as
-/// large as the newest snapshot. 0: no limit. Negative: never.
+/// Whether a DIFF from the learner's zxid `from` is cheaper than a snapshot. The logs after the one
+/// that contains `from` may be up to `factor` (`snapshotSizeFactor`) times as large as the newest
+/// snapshot. A factor of 0 means no limit, and a negative one forbids such DIFFs.
 pub fn log_diff_allowed<D: Disk>(disk: &D, from: Zxid, factor: f64) -> Result<bool, StorageError> {
     if factor < 0.0 {
         return Ok(false);
@@ -33,21 +33,22 @@ pub fn log_diff_allowed<D: Disk>(disk: &D, from: Zxid, factor: f64) -> Result<bo
 /// A piece of the log without holes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogSpan {
-    /// The last record with zxid <= the start that was asked for: what a learner there has in
-    /// common with this server. Equal to the start, or the learner's last one is not in this log.
+    /// The last transaction that the learner shares with this server. It is below the requested
+    /// start if this history lacks the learner's last transaction.
     pub base: Zxid,
-    /// The records after it, in order.
+    /// The records after `base`, in order.
     pub proposals: Vec<LoggedTxn>,
 }
 
-/// The records with `from` < zxid <= `to`, and the last transaction at or before `from`.
+/// Reads the records with `from` < zxid <= `to`. The log must be synced up to `to`.
 ///
-/// `None` if the log does not reach back to `from`, ends before `to`, if it is not proven that nothing
-/// is missing in between, or if the records have more than `max_bytes` together: then a snapshot must
-/// do. `to` must be synced. `proven_from`: from there on nothing was missing
-/// ([`Loaded::contiguous_from`](crate::Loaded::contiguous_from); after an adoption, the zxid of the
-/// snapshot), though a purge may have taken the first files since. Numbers do not prove it where an epoch
-/// begins: a snapshot from a leader leaves a hole before it that looks like none.
+/// Returns `None` if the log does not cover the range, may have a gap in it, or has more than
+/// `max_bytes` in it. The learner then needs a snapshot. Zxids alone cannot rule out a gap at a
+/// change of epoch, such as the one that a leader's snapshot leaves.
+///
+/// The log is known to have been complete from `proven_from`, although a purge may have removed
+/// files since. Pass [`Loaded::contiguous_from`](crate::Loaded::contiguous_from), or the zxid of a
+/// snapshot that was installed later.
 pub fn read_range<D: Disk>(
     disk: &D,
     from: Zxid,
@@ -57,15 +58,15 @@ pub fn read_range<D: Disk>(
     max_bytes: usize,
 ) -> Result<Option<LogSpan>, StorageError> {
     let previous_zxids = PreviousZxids::read(disk)?.unwrap_or_default();
-    // One file earlier than needed for `from` itself: its predecessor may be the common record.
+    // Also read the records before `from`, because one of them may be the last shared one.
     let mut reader = LogReader::new(disk.clone(), from, record_limit)?;
     reader.include_earlier();
-    // The history has that transaction, whether or not the log has it. Not so zxid 0, which is also
-    // what a learner says that wants a snapshot.
+    // The history contains `proven_from` even if the log does not. Zxid 0 is excluded, because a
+    // learner also sends it to ask for a snapshot.
     let mut base = Some(proven_from).filter(|zxid| Zxid::ZERO < *zxid && *zxid <= from);
     let mut previous = base;
-    // Whether `previous` was read: what follows a transaction that the log has not (any more) may have
-    // been purged with it, unless it is the next one.
+    // Whether `previous` was found in the log. If not, a purge may also have removed its
+    // successors, so `proven_from` says nothing about the next epoch.
     let mut in_log = false;
     let mut proposals = Vec::new();
     let mut bytes = 0;

@@ -8,7 +8,7 @@ use crate::error::{LogProblem, StorageError};
 use crate::log_file::{BATCH_LIMIT, DEFAULT_RECORD_LIMIT, EndOfLog, LogFile, Step};
 use crate::names;
 
-/// The logs of a directory: zxid of the first record and name, in order.
+/// Lists the first zxid and the name of each log, oldest first.
 pub fn log_files<D: Disk>(disk: &D) -> Result<Vec<(Zxid, String)>, StorageError> {
     let mut files: Vec<(Zxid, String)> = disk
         .list(Dir::Logs)?
@@ -19,8 +19,7 @@ pub fn log_files<D: Disk>(disk: &D) -> Result<Vec<(Zxid, String)>, StorageError>
     Ok(files)
 }
 
-/// The files to read from zxid `from`: the last one that begins before it, and all later ones
-/// (4.2).
+/// Selects the last log that begins before `from`, and all later ones.
 pub fn files_from(files: Vec<(Zxid, String)>, from: Zxid) -> Vec<(Zxid, String)> {
     let older = files.iter().take_while(|(zxid, _)| *zxid < from).count();
     files.into_iter().skip(older.saturating_sub(1)).collect()
@@ -29,7 +28,7 @@ pub fn files_from(files: Vec<(Zxid, String)>, from: Zxid) -> Vec<(Zxid, String)>
 /// A record of the log.
 #[derive(Debug, PartialEq, Eq)]
 pub struct LogRecord<'a> {
-    /// From the payload's header.
+    /// The zxid in the payload's header.
     pub zxid: Zxid,
     /// Path of the file.
     pub file: &'a str,
@@ -39,31 +38,30 @@ pub struct LogRecord<'a> {
     pub payload: &'a [u8],
     /// The zxid in the name of the file.
     pub file_zxid: Zxid,
-    /// The record before it in the same file, also if that one was skipped.
+    /// The zxid of the preceding record in the same file, even if the reader skipped it.
     pub previous_in_file: Option<Zxid>,
     /// Name of the file read before this one, and where its records ended.
     pub previous_file: Option<&'a (String, u64)>,
 }
 
-/// Where and how a file ended, if not cleanly.
+/// A log file that ends with an incomplete record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unfinished {
     /// Name of the file.
     pub name: String,
     /// Where its records end.
     pub offset: u64,
-    /// Why.
+    /// How the last record is incomplete.
     pub end: EndOfLog,
     /// Whether it is the newest file.
     pub newest: bool,
 }
 
-/// Reads records across files, each transaction once: a follower of Apache's 3.8.6 that loses its leader while it
-/// synchronizes logs the same proposals again.
+/// Reads the records of all logs in order, and skips duplicates. A follower of Apache ZooKeeper
+/// 3.8.6 logs proposals again if it loses its leader while it synchronizes.
 ///
-/// Safe on the log of a running server, also on its newest file, as long as the reader stops at a
-/// zxid that was synced before it started.
-// A replay lends it to another thread: it must not share a line of cache with what the first one writes.
+/// It may read the log of a running server, up to a zxid that was synced before reading began.
+// A replay uses the reader on a second thread. The alignment prevents false sharing.
 #[repr(align(128))]
 pub struct LogReader<D: Disk> {
     disk: D,
@@ -89,10 +87,9 @@ struct Current<F> {
 }
 
 impl<D: Disk> LogReader<D> {
-    /// Stands before the first record with zxid >= `from`. `limit`: longest payload accepted.
+    /// Creates a reader of the records with zxid >= `from`. `limit` is the maximum payload length.
     ///
-    /// A newest file without a byte counts as not there: a crash left it (4.1), or a fault has emptied
-    /// it.
+    /// An empty newest log is ignored. A crash or a disk fault can leave one.
     pub fn new(disk: D, from: Zxid, limit: usize) -> Result<Self, StorageError> {
         let mut files = log_files(&disk)?;
         let mut empty_newest = None;
@@ -116,13 +113,13 @@ impl<D: Disk> LogReader<D> {
         })
     }
 
-    /// Also gives the earlier records of the first file.
+    /// Makes the reader also return the records of its first file that precede `from`.
     pub fn include_earlier(&mut self) {
         self.from = Zxid(i64::MIN);
     }
 
-    /// Continues at `offset`, the start of a record, if the first file is the one that `begins`
-    /// with that zxid. Call it before the first record is read.
+    /// Moves to the record at `offset`, if the first file is named after `file_zxid`. Call it
+    /// before the first record is read.
     pub fn skip_to(&mut self, file_zxid: Zxid, offset: u64) -> Result<(), StorageError> {
         if self.current.is_none()
             && self.open_next()?
@@ -137,8 +134,8 @@ impl<D: Disk> LogReader<D> {
     pub fn next_record(&mut self) -> Result<Option<LogRecord<'_>>, StorageError> {
         loop {
             let Some((offset, len)) = self.advance()? else { return Ok(None) };
-            // A second look at what `advance` found: the borrow checker cannot see that a record
-            // that is skipped is no longer borrowed.
+            // `advance` returns a position instead of the payload, because the borrow checker
+            // cannot see that a skipped record is no longer borrowed.
             let Some(current) = &mut self.current else { return Ok(None) };
             let zxid = payload_zxid(current.file.payload_at(offset, len))
                 .map_err(|error| current.file.problem_at(offset, LogProblem::Record(error)))?;
@@ -199,7 +196,7 @@ impl<D: Disk> LogReader<D> {
         self.ended.as_ref().filter(|_| self.left.is_empty() && self.current.is_none())
     }
 
-    /// The newest log, if it has no byte.
+    /// Returns the name of the newest log if that file is empty.
     pub fn empty_newest(&self) -> Option<&str> {
         self.empty_newest.as_deref()
     }
@@ -210,12 +207,11 @@ impl<D: Disk> LogReader<D> {
     }
 }
 
-/// Writes the end of the newest log again and syncs it; cuts off what follows the last record if
-/// that would stop a later reader.
+/// Rewrites and syncs the last batch of the newest log, whose records end at `end`. With
+/// `truncate`, it also removes the bytes after `end`, which would stop a later reader.
 ///
-/// The end may be bytes that a dead process wrote and never synced, or, after a failed sync, bytes
-/// that the kernel shows although the disk does not have them. A server that votes or leads with
-/// them must own them first. `end`: where the records end.
+/// The previous process may not have synced that batch, or a failed sync may have left it only in
+/// the page cache. It must be durable before the server votes or leads with it.
 pub(crate) fn sync_tail<D: Disk>(
     disk: &D,
     name: &str,

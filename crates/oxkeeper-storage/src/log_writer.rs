@@ -1,16 +1,15 @@
 //! The transaction log of a running server: every proposal it has accepted, in zxid order.
 //!
-//! `append` only buffers; a proposal is durable once `sync` has returned a zxid at or above its own.
-//! A process never appends to a file that it found: the first record opens `log.<its zxid>`.
+//! `append` only buffers. A proposal is durable once `sync` has returned its zxid or a later one. A
+//! process never appends to an existing file: its first record creates `log.<zxid>`.
 //!
-//! A new file is prepared under a temporary name, header and zeros on disk, and renamed when its
-//! first record comes. So no crash can leave a log without its header, which Apache cannot start
-//! on, nor an empty one.
+//! A new file gets its header under a temporary name, and is renamed for its first record. A crash
+//! therefore leaves no empty log, and no partial header, which would stop Apache ZooKeeper.
 //!
-//! Zeros are written ahead of the records, in small steps: a sync then overwrites bytes that the
-//! file system has allocated already and needs no journal commit; and no append waits for the 64
-//! MiB that Apache reserves at once. While batches are long there are none: they would double what the disk has
-//! to write, and every few batches would make the file longer all the same.
+//! Space is preallocated by writing zeros, so that a sync needs no journal commit of the file
+//! system. The steps are small, so no append waits for the 64 MiB that Apache ZooKeeper reserves at
+//! once. Preallocation pauses while batches are large, because it would double the bytes written,
+//! and the file would still grow every few batches.
 
 use std::time::Duration;
 
@@ -30,15 +29,15 @@ use crate::set_aside::{self, Cause, Replacement};
 use crate::snapshot_writer::CompleteSnapshot;
 use crate::truncation::{self, Truncated};
 
-/// Zeros are written ahead in steps of this size: a step costs less than half a millisecond more
-/// than a sync without one, 4 MiB at once ten.
+/// Bytes of zeros that are preallocated at once. Such a step adds less than 0.5 ms to a sync, while
+/// 4 MiB would add 10 ms.
 const PREALLOCATE_STEP: u64 = 256 << 10;
-/// Batches that are usually as long as this get no zeros ahead, in bytes.
+/// Preallocation pauses while the average batch has at least this many bytes.
 const LARGE_BATCH: usize = 48 << 10;
-/// How far ahead [`TxnLog::prepare`] goes while nobody waits.
+/// Bytes that [`TxnLog::prepare`] preallocates after the last record while the log is idle.
 const PREALLOCATE_AHEAD: u64 = 4 << 20;
-/// A batch buffer that has grown beyond this many bytes is freed after use, so that a burst does not
-/// pin memory. Writing so much takes far longer than allocating it again.
+/// A batch buffer that has grown beyond this many bytes is freed after use, so that a burst does
+/// not pin memory. Writing such a batch takes far longer than allocating it again.
 const MAX_KEPT_BATCH: usize = 8 << 20;
 /// Name of a file that is being prepared.
 const SPARE: &str = "tmp-next-log";
@@ -46,12 +45,12 @@ const SPARE: &str = "tmp-next-log";
 /// How the log is written.
 #[derive(Clone, Debug)]
 pub struct LogOptions {
-    /// `preAllocSize` in KiB: upper bound of the zeros written ahead; <= 0: none.
+    /// `preAllocSize`: the maximum preallocation in KiB. Zero or less turns it off.
     pub preallocate_kib: i64,
-    /// `forceSync`: false acknowledges without a sync, and loses data on a crash. What may be lost is
-    /// not noted in the [mark](crate::acknowledged): losing it is what the operator has chosen.
+    /// `forceSync`. If false, records are acknowledged without a sync and do not raise the
+    /// [watermark](crate::acknowledged), because the operator accepts losing them in a crash.
     pub force_sync: bool,
-    /// Longest payload accepted, in bytes; what readers accept.
+    /// Maximum length of a payload, in bytes. It should equal the limit of the readers.
     pub record_limit: usize,
 }
 
@@ -61,15 +60,14 @@ impl Default for LogOptions {
     }
 }
 
-/// What a [`TxnLog::sync`] has done.
+/// The result of [`TxnLog::sync`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Synced {
-    /// Everything up to this zxid is durable. The zxid the log was opened with, if nothing was
-    /// appended since.
+    /// The last durable zxid. Until the first append, it is the zxid that the log was opened with.
     pub zxid: Zxid,
-    /// Records of this batch.
+    /// Number of records in the batch.
     pub records: usize,
-    /// Bytes of this batch, without zeros.
+    /// Length of the batch, without preallocated zeros.
     pub bytes: usize,
     /// How long the disk took for fdatasync alone, for `fsync.warningthresholdms`.
     pub took: Duration,
@@ -83,18 +81,18 @@ pub struct TxnLog<D: Disk> {
     spare: Option<Open<D::File>>,
     /// Records not yet written, encoded.
     batch: Vec<u8>,
-    /// Ends in `batch` of the parts that are written and synced one by one; the last part is open.
+    /// Offsets at which `batch` is split into separate syncs, to respect [`BATCH_LIMIT`].
     parts: Vec<usize>,
     batch_records: usize,
-    /// Bytes of a batch lately: a moving average.
+    /// Moving average of the batch length, in bytes.
     average_batch: usize,
-    /// First zxid in `batch`; names a new file.
+    /// The first zxid in `batch`. A new file is named after it.
     batch_first: Zxid,
     appended: Zxid,
     synced: Zxid,
     watermark: WatermarkWriter<D>,
     previous_zxids: PreviousZxids,
-    /// The first failure. Whatever the disk holds after it is unknown, so nothing is tried again.
+    /// The first failure. The disk's contents are unknown after it, so all later calls fail too.
     poisoned: Option<StorageError>,
 }
 
@@ -107,10 +105,11 @@ struct Open<F> {
 }
 
 impl<D: Disk> TxnLog<D> {
-    /// A log whose history so far ends with `last`, from [`load`](crate::load::load), behind the
-    /// [epochs](crate::EpochFiles::load) of an ensemble member. Opens no log file, but makes the
-    /// [mark](crate::acknowledged) say at least `last`, durably: this server will vote with it. (Not
-    /// with `forceSync=no`: older files may never have been synced.)
+    /// Continues the history that ends at `last`. Call it after [`load`](crate::load::load) and, in
+    /// an ensemble, after loading the [epochs](crate::EpochFiles::load). It opens no log file yet.
+    ///
+    /// It durably raises the [watermark](crate::acknowledged) to `last`, with which the server will
+    /// vote. With `forceSync=no` it does not, because older files may never have been synced.
     pub fn open(disk: D, options: LogOptions, last: Zxid) -> Result<Self, StorageError> {
         let mut previous_zxids = PreviousZxids::read(&disk)?.unwrap_or_default();
         previous_zxids.prune(&disk)?;
@@ -150,8 +149,8 @@ impl<D: Disk> TxnLog<D> {
         self.file.as_ref().map_or(0, |open| open.position)
     }
 
-    /// Queues a payload. Refused, and nothing changed, if the log would get a hole, go backwards,
-    /// or have a record that no reader accepts.
+    /// Queues a payload. Fails without any change if the zxid would leave a gap or go backwards, or
+    /// if the record could not be read back.
     pub fn append(&mut self, zxid: Zxid, payload: &[u8]) -> Result<(), StorageError> {
         self.check_poison()?;
         if payload.len() > self.options.record_limit {
@@ -188,10 +187,10 @@ impl<D: Disk> TxnLog<D> {
         Ok(())
     }
 
-    /// Writes all that is queued, in one call (one per 4 MiB), and makes it durable; then notes in the
-    /// [mark](crate::acknowledged) that it may be acknowledged.
+    /// Writes and syncs the queued records, with one write per 4 MiB, and then raises the
+    /// [watermark](crate::acknowledged).
     ///
-    /// After a failure the log is dead: this and every later call returns that failure.
+    /// After a failure, every later call returns the same error.
     pub fn sync(&mut self) -> Result<Synced, StorageError> {
         self.check_poison()?;
         let (records, bytes) = (self.batch_records, self.batch.len());
@@ -204,27 +203,27 @@ impl<D: Disk> TxnLog<D> {
         Ok(Synced { zxid: self.synced, records, bytes, took })
     }
 
-    /// Does a little of the work that the next syncs would have to do: prepares a file, or writes
-    /// zeros ahead. For moments when nothing is queued; returns false when there is nothing to do.
+    /// Prepares the next file or preallocates one step, to speed up later syncs. Call it while
+    /// nothing is queued. Returns false if there was nothing to do.
     pub fn prepare(&mut self) -> Result<bool, StorageError> {
         self.check_poison()?;
         self.prepare_step().map_err(|error| self.poison(error.into()))
     }
 
-    /// Ends the present file, after a sync of what is queued. The next record opens a new one.
+    /// Syncs the queued records and closes the current file. The next record begins a new one.
     pub fn roll(&mut self) -> Result<Synced, StorageError> {
         let synced = self.sync()?;
         if let Some(Open { file, .. }) = self.file.take()
             && !self.options.force_sync
         {
-            // A loss of power may take the end of the history, but not leave a hole before a later file.
+            // A power loss may cost the end of the history, but must not leave a gap between files.
             file.sync().map_err(|error| self.poison(error.into()))?;
         }
         Ok(synced)
     }
 
-    /// Everything appended is durable, and is what this server has in the epoch it enters: from here
-    /// on no more than that counts as acknowledged.
+    /// Syncs the log and resets the watermark for `epoch`. Nothing beyond the end of this log
+    /// counts as acknowledged afterwards.
     pub(crate) fn enter_epoch(&mut self, epoch: Epoch) -> Result<(), StorageError> {
         self.sync()?;
         let known = self.watermark.watermark().zxid.min(self.synced);
@@ -232,13 +231,12 @@ impl<D: Disk> TxnLog<D> {
         self.watermark.set(durable, epoch).map_err(|error| self.poison(error.into()))
     }
 
-    /// TRUNC: keeps everything up to and including `zxid`; removes what is newer, logs and
-    /// snapshots, after the history has been [set aside](crate::set_aside).
+    /// Performs a TRUNC: [sets the history aside](crate::set_aside), and removes all records and
+    /// snapshots after `zxid`. Afterwards, load the history again and open a new log.
     ///
-    /// Refused with [`StorageError::CannotTruncate`], and nothing touched, if no snapshot at or below
-    /// `zxid` is left to replay from, or no record of it. Every step is durable before the next,
-    /// newest first, so a crash between them leaves a history without holes that the leader cuts
-    /// again. Load again afterwards, and open a new log.
+    /// Files are removed durably one by one, newest first. A crash therefore leaves no gap, and the
+    /// leader can repeat the TRUNC. Fails with [`StorageError::CannotTruncate`], removing nothing,
+    /// if the history lacks `zxid` or has no snapshot at or below it.
     pub fn truncate(
         &mut self,
         zxid: Zxid,
@@ -257,13 +255,13 @@ impl<D: Disk> TxnLog<D> {
         }
     }
 
-    /// Gives a snapshot of a state that came from the leader its name, and makes it the whole history:
-    /// every other snapshot and every log goes, and this log goes on behind it. Returns the name.
+    /// Publishes a leader's snapshot, removes all other snapshots and logs, and continues this log
+    /// after it. Queued records are discarded. Returns the snapshot's name.
     ///
-    /// The old history is [set aside](crate::set_aside) first, unless the snapshot is known to contain
-    /// it. If the log ends with the snapshot's zxid, and there is no evidence that the histories
-    /// differ, nothing is removed. A crash leaves the old history or the new one, which the next
-    /// [`load`](crate::load::load) completes. What was appended and not synced is forgotten.
+    /// The old history is [set aside](crate::set_aside) first, unless the snapshot is known to
+    /// contain it. Nothing is removed if the log ends at the snapshot's zxid and there is no
+    /// evidence that the histories differ. A crash leaves the old history, or an installation that
+    /// the next [`load`](crate::load::load) completes.
     pub fn install_snapshot(
         &mut self,
         snapshot: CompleteSnapshot<D>,
@@ -284,7 +282,7 @@ impl<D: Disk> TxnLog<D> {
         snapshot: &CompleteSnapshot<D>,
         relation: HistoryRelation,
     ) -> Result<bool, StorageError> {
-        // An entry shares the bytes of the present file, so later records go into a new one.
+        // A set-aside entry hard-links the current file, so later records need a new one.
         if let Some(open) = self.file.take().filter(|_| !self.options.force_sync) {
             open.file.sync()?;
         }
@@ -314,7 +312,7 @@ impl<D: Disk> TxnLog<D> {
         Ok(name)
     }
 
-    /// The next record follows `last`, in a new file.
+    /// Resets the log so that the next record follows `last`, in a new file.
     fn begin_at(&mut self, last: Zxid) {
         self.forget_batch();
         self.file = None;
@@ -339,7 +337,7 @@ impl<D: Disk> TxnLog<D> {
         error
     }
 
-    /// Bytes written ahead in one step; 0 if the setting says none.
+    /// Returns the size of a preallocation step in bytes, or 0 if preallocation is off.
     fn step(&self) -> u64 {
         u64::try_from(self.options.preallocate_kib)
             .unwrap_or(0)
@@ -347,7 +345,7 @@ impl<D: Disk> TxnLog<D> {
             .min(PREALLOCATE_STEP)
     }
 
-    /// Do zeros ahead save more than they cost?
+    /// Whether preallocation is on, and batches are small enough to benefit from it.
     fn should_preallocate(&self) -> bool {
         self.step() > 0 && self.average_batch < LARGE_BATCH
     }
@@ -365,7 +363,7 @@ impl<D: Disk> TxnLog<D> {
         self.parts.push(len);
         for end in std::mem::take(&mut self.parts) {
             let new_position = open.position + (end - start) as u64;
-            // The last part takes its zeros along in the same write.
+            // Preallocated zeros are written together with the last part.
             let mut bytes = start..end;
             if end == len && should_preallocate && new_position > open.zeroed {
                 let zeroed = new_position.next_multiple_of(step);
@@ -386,14 +384,14 @@ impl<D: Disk> TxnLog<D> {
         }
         self.file = Some(open);
         if self.options.force_sync {
-            // Before anybody is told.
+            // The watermark must be written before any ACK is sent.
             self.watermark.advance(self.appended)?;
         }
         Ok(took)
     }
 
-    /// The prepared file under its real name. One sync of the directory makes that name durable and
-    /// what `seams` says of it; without either nothing in the file is acknowledged.
+    /// Gives the prepared file its final name. One directory sync makes both that name and the new
+    /// entry in `seams` durable, before any record of the file is acknowledged.
     fn begin_file(&mut self) -> Result<Open<D::File>, DiskError> {
         let open = match self.spare.take() {
             Some(open) => open,

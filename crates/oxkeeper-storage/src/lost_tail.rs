@@ -1,5 +1,5 @@
-//! What this server has acknowledged and no longer has, and how a start goes on.
-//! Source: `docs/spec/storage-formats.md` 7.1.
+//! Detects and handles acknowledged transactions that are missing from the end of the log. Source:
+//! `docs/spec/storage-formats.md` 7.1.
 
 use std::fmt;
 
@@ -14,18 +14,18 @@ use crate::log_reader::{LogReader, sync_tail};
 use crate::names;
 use crate::tail::{self, StrandedRecords};
 
-/// Transactions at the end of the history that were there and are not.
+/// Describes transactions that were written, but are missing from the end of the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LostTail {
     /// Path of the newest log, or of the log directory if there is no log.
     pub file: String,
     /// Where its records end.
     pub offset: u64,
-    /// What stands there.
+    /// A description of the bytes at `offset`.
     pub found: String,
     /// The last transaction that is left.
     pub last: Zxid,
-    /// The last one that was there.
+    /// The last transaction that is known to have been written.
     pub to: Zxid,
 }
 
@@ -48,12 +48,12 @@ impl fmt::Display for LostTail {
     }
 }
 
-/// How the records of the log end, and what this server knows about it.
+/// The facts from which a lost tail is detected after a replay.
 pub(crate) struct EndOfHistory<'a, D: Disk> {
     pub disk: &'a D,
     pub options: &'a LoadOptions,
     pub reader: LogReader<D>,
-    /// The mark, unless another program has used the directory since.
+    /// The watermark, unless another program has used the directory since it was written.
     pub watermark: Option<Watermark>,
     /// currentEpoch.
     pub epoch: u32,
@@ -62,8 +62,8 @@ pub(crate) struct EndOfHistory<'a, D: Disk> {
 }
 
 impl<D: Disk> EndOfHistory<'_, D> {
-    /// Owns the end, if nothing that was acknowledged is missing. Else refuses, or sets the damaged
-    /// end aside and returns the last zxid that is lost, as `options` say.
+    /// Makes the end of the log durable, and handles a loss according to [`OnLostTail`]. Returns
+    /// the last lost zxid if the loss is to be reported.
     pub fn recover(&self, warnings: &mut Vec<String>) -> Result<Option<Zxid>, StorageError> {
         let stranded = self.find_stranded()?;
         let lost = self.lost_to(stranded.as_ref());
@@ -89,9 +89,9 @@ impl<D: Disk> EndOfHistory<'_, D> {
         tail::find_stranded(file, *end, self.last, self.options.record_limit)
     }
 
-    /// The last zxid that was there, if it is above the last one that is.
+    /// Returns the last zxid that is known to have been written, if the history ends before it.
     fn lost_to(&self, stranded: Option<&StrandedRecords>) -> Option<Zxid> {
-        // -1 is an empty database that may not be trusted: nothing is less than that.
+        // An untrusted empty database has zxid -1, but a watermark of 0 does not mean a loss.
         let last = self.last.max(Zxid::ZERO);
         let acknowledged =
             self.watermark.map(|watermark| watermark.zxid).filter(|zxid| last < *zxid);
@@ -100,8 +100,8 @@ impl<D: Disk> EndOfHistory<'_, D> {
         acknowledged.max(stranded.map(|stranded| stranded.last))
     }
 
-    /// Whether these records can be the rest of a batch that a loss of power tore, and nobody was
-    /// told of: the mark, if there is one, does not reach there, and no batch is longer.
+    /// Whether `stranded` can be the rest of an unacknowledged batch that a power loss tore. That
+    /// requires a valid watermark, and records that end within the length of one batch.
     fn is_torn(&self, stranded: &StrandedRecords) -> bool {
         let batch = (BATCH_LIMIT + self.options.record_limit + RECORD_OVERHEAD) as u64;
         let end = self.reader.newest_end().map_or(0, |(_, end)| *end);
@@ -117,7 +117,7 @@ impl<D: Disk> EndOfHistory<'_, D> {
         let lost = self.describe(to, stranded);
         match self.options.on_lost_tail {
             OnLostTail::Refuse => return Err(StorageError::LostTail(lost)),
-            // Whoever starts here again before all is back must not take it for whole.
+            // A restart must detect the loss again until all missing transactions are back.
             OnLostTail::Report => self.set_watermark(to)?,
             OnLostTail::Accept => {}
         }
@@ -147,7 +147,7 @@ impl<D: Disk> EndOfHistory<'_, D> {
         Ok(())
     }
 
-    /// Ends the log at `end`; what stands behind is kept under another name, which is returned.
+    /// Moves any data after `end` from the log to a `damaged.*` file, and returns that file's name.
     fn truncate(&self, name: &str, end: u64) -> Result<Option<String>, StorageError> {
         let aside = tail::save_damaged(self.disk, name, end)?;
         if aside.is_some() {
@@ -211,8 +211,8 @@ impl<D: Disk> EndOfHistory<'_, D> {
         }
     }
 
-    /// Makes the end of the newest log durable. `torn`: whole records stand behind it that belong to
-    /// no history; they go, like a torn record that would stop a later reader.
+    /// Makes the end of the newest log durable. It removes a torn record, which would stop a later
+    /// reader, and with `torn` also the intact records that remain of a torn batch.
     fn make_durable(&self, torn: bool) -> Result<(), StorageError> {
         let Some((name, end)) = self.reader.newest_end() else { return Ok(()) };
         let torn_record = self

@@ -1,9 +1,8 @@
 //! A disk in memory that can crash, for the simulator and for tests.
 //!
-//! Like a real one it keeps two versions of everything: what reads show, and what would survive a
-//! loss of power. [`MemDisk::crash`] makes the second one the first, with any part of the unsynced
-//! changes added, as its caller's random numbers decide. Deterministic: no clock, no randomness of
-//! its own, ordered maps only.
+//! It keeps a visible and a durable version of each file and directory. [`MemDisk::crash`] reverts
+//! to the durable version plus some unsynced changes, chosen by the caller's random numbers. It is
+//! deterministic, because it uses no clock, no randomness of its own, and only ordered maps.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,14 +17,14 @@ use faults::Faults;
 pub use faults::Lie;
 use inode::{Change, Directory, Inode, Rename, write_into};
 
-/// What a disk writes in one piece or not at all, in bytes.
+/// The number of bytes that a disk writes atomically.
 pub const SECTOR: usize = 512;
 
-/// What a direct write begins and ends on, in bytes.
+/// The alignment of `O_DIRECT` writes, in bytes.
 const BLOCK: usize = 4096;
 
-/// Multiplier and increment of the generator that decides what a failed sync kept; its seed is the
-/// work done so far, so equal histories give equal disks.
+/// Multiplier and increment of the RNG that decides which bytes survive a failed sync. It is seeded
+/// from the [`Counters`], so equal operations give equal disks.
 const LCG: (u64, u64) = (6_364_136_223_846_793_005, 1_442_695_040_888_963_407);
 
 /// A disk in memory. Clones are handles of the same disk.
@@ -40,9 +39,9 @@ struct Inner {
     snapshots: Directory,
     logs: Directory,
     initialize: bool,
-    /// Counts the processes that have used it: files that an earlier one has opened are dead.
+    /// Increases with each crash or kill, which invalidates all open files.
     incarnation: u64,
-    /// As the file systems of real disks with direct writes: see [`MemDisk::write_in_blocks`].
+    /// Whether direct writes are padded to blocks; see [`MemDisk::write_in_blocks`].
     blocks: bool,
     faults: Faults,
     counters: Counters,
@@ -53,21 +52,21 @@ struct Inner {
 pub struct Counters {
     /// Calls of `write_at`.
     pub writes: u64,
-    /// Bytes of them.
+    /// Bytes passed to `write_at`.
     pub bytes: u64,
     /// Calls of `sync` and `sync_dir`.
     pub syncs: u64,
 }
 
 impl MemDisk {
-    /// An empty disk; `name` stands in paths. Both places are one directory.
+    /// Creates an empty disk with one directory. Its paths begin with `name`.
     pub fn new(name: &str) -> Self {
         let disk = MemDisk::default();
         disk.lock().name = name.to_owned();
         disk
     }
 
-    /// An empty disk whose log directory is a second one.
+    /// Creates an empty disk with a separate log directory.
     pub fn with_two_directories(name: &str) -> Self {
         let disk = MemDisk::new(name);
         disk.lock().two_directories = true;
@@ -75,7 +74,7 @@ impl MemDisk {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // A panic of another holder is that thread's test failure, not damage to this map.
+        // Ignore poisoning: a panic fails the other thread's test, but leaves the disk usable.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -84,7 +83,7 @@ impl MemDisk {
         self.lock().counters
     }
 
-    /// Puts a durable file there.
+    /// Creates or replaces a file durably, bypassing injected faults.
     pub fn put(&self, dir: Dir, name: &str, bytes: &[u8]) {
         let mut inner = self.lock();
         inner.inodes.push(Inode::durable(bytes));
@@ -94,14 +93,14 @@ impl MemDisk {
         directory.durable.insert(name.to_owned(), inode);
     }
 
-    /// The bytes of a file as reads show them.
+    /// Returns the visible contents of a file.
     pub fn bytes(&self, dir: Dir, name: &str) -> Option<Vec<u8>> {
         let mut inner = self.lock();
         let inode = *inner.directory(dir).visible.get(name)?;
         Some(inner.inodes[inode].visible.clone())
     }
 
-    /// Puts the `initialize` marker there.
+    /// Creates the `initialize` marker.
     pub fn put_initialize(&self) {
         self.lock().initialize = true;
     }
@@ -115,7 +114,7 @@ impl MemDisk {
         if powered { Ok(()) } else { Err(no_power(op, self.path(dir, name))) }
     }
 
-    /// Takes the name `from` away from the file `name`, and gives it the name `to`.
+    /// Links the file `name` as `to`, and unlinks `from`, in one atomic change.
     fn relink(
         &self,
         op: &'static str,
@@ -269,7 +268,8 @@ impl MemFile {
         self.path.rsplit('/').next().unwrap_or_default()
     }
 
-    /// The whole blocks that a direct write of `bytes` writes, and where they start.
+    /// Pads a direct write to whole blocks. Returns their offset and bytes, or `None` if not
+    /// direct.
     fn in_blocks(&self, bytes: &[u8], offset: u64) -> Result<Option<(u64, Vec<u8>)>, DiskError> {
         let inner = self.lock("write")?;
         if !inner.blocks || !self.created {
@@ -441,7 +441,7 @@ mod tests {
             file.write_at(&[1; 400], 0).unwrap();
             file.write_at(&[2; 100], 0).unwrap();
             let mut number = nth;
-            // No prefix of the bytes written, but any sectors.
+            // Choose `Survival::Sectors`, and then random sectors.
             disk.crash(|n| {
                 number = number * 5 + 1;
                 if n == 4 { 2 } else { number / 7 % n }

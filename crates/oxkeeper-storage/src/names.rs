@@ -1,4 +1,4 @@
-//! File names and what they say. Source: `docs/spec/storage-formats.md` 1.
+//! Builds and parses file names. Source: `docs/spec/storage-formats.md` 1.
 
 use oxkeeper_proto::Zxid;
 
@@ -10,16 +10,16 @@ use crate::disk::Dir;
 use crate::installation::ADOPTING;
 use crate::pinned_logs::BACKUP_HOLD;
 
-/// Beginning of the names of unfinished files. No reader, ours or Apache's, looks at them.
+/// Name prefix of unfinished files. Both Oxkeeper and Apache ZooKeeper ignore them when loading.
 pub const TEMPORARY: &str = "tmp-";
-/// Beginning of the name of an unfinished snapshot of a state that came from the leader.
+/// Name prefix of an unfinished snapshot of a state that came from the leader.
 pub const TEMPORARY_INSTALL: &str = "tmp-adopted-";
-/// Beginning of the names of bytes that were cut from a damaged log. No reader looks at them.
+/// Name prefix of the files that save the truncated end of a damaged log. They are never loaded.
 pub const DAMAGED: &str = "damaged.";
-/// Beginning of the names of the files of a history that was [set aside](crate::set_aside).
+/// Name prefix of the files of a history that was [set aside](crate::set_aside).
 pub const SET_ASIDE: &str = "set-aside.";
 
-/// Whether Apache's servers have such a file: not what is only prepared, nor the small files of our own.
+/// Whether Apache ZooKeeper could have this file too, unlike Oxkeeper's temporary and extra files.
 pub fn is_common(name: &str) -> bool {
     !name.starts_with(TEMPORARY)
         && !name.starts_with(SET_ASIDE)
@@ -37,12 +37,12 @@ pub fn snapshot(zxid: Zxid, compression: Compression) -> String {
     format!("snapshot.{:x}{}", zxid.0, compression.extension())
 }
 
-/// Name of what stood in `log` from `offset` on, behind a hole.
+/// Name of the file that saves the bytes of the damaged `log` from `offset` on.
 pub fn damaged(log: &str, offset: u64) -> String {
     format!("{DAMAGED}{log}.{offset}")
 }
 
-/// A path as one word of a shell command that a message prints.
+/// Quotes a path for a shell command that a message suggests.
 pub fn shell_word(path: &str) -> String {
     let path = if path.starts_with('-') { format!("./{path}") } else { path.to_owned() };
     let plain = path.chars().all(|c| c.is_ascii_alphanumeric() || "/._-+:@,".contains(c));
@@ -64,11 +64,11 @@ pub fn snapshot_zxid(name: &str) -> Option<Zxid> {
     zxid_after(name, "snapshot")
 }
 
-/// The hexadecimal number between the first and the second dot, if `prefix` stands before the
-/// first. So `snapshot.31.gz.tmp` is a snapshot of 0x31, as in Apache.
+/// Parses the hexadecimal zxid in `<prefix>.<zxid>[.<anything>]`. As in Apache ZooKeeper,
+/// `snapshot.31.gz.tmp` therefore counts as a snapshot of 0x31.
 fn zxid_after(name: &str, prefix: &str) -> Option<Zxid> {
     let digits = name.strip_prefix(prefix)?.strip_prefix('.')?.split('.').next()?;
-    // `from_str_radix` also takes a sign, which no writer makes.
+    // `from_str_radix` would accept a sign, which no valid name has.
     if !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return None;
     }

@@ -23,12 +23,12 @@ const TITLE: &str = "oxkeeper backup-hold 1";
 pub struct PinnedLogs {
     /// This transaction and all later ones are kept.
     pub from: Zxid,
-    /// The hold ends when the logs that only it keeps are larger than this, in bytes.
+    /// The pin is ignored once the logs that are kept only for the backup exceed this many bytes.
     pub limit: u64,
 }
 
 impl PinnedLogs {
-    /// Reads the file. A damaged one holds nothing.
+    /// Reads the file. Returns `None` if it is missing or damaged.
     pub fn read<D: Disk>(disk: &D) -> Result<Option<PinnedLogs>, DiskError> {
         let Content::Lines(lines) = text_file::read(disk, Dir::Logs, BACKUP_HOLD, TITLE)? else {
             return Ok(None);
@@ -39,7 +39,7 @@ impl PinnedLogs {
         Ok(from.zip(limit).map(|(from, limit)| PinnedLogs { from: Zxid(from), limit }))
     }
 
-    /// Writes the file. A crash may bring the previous one back, which holds more.
+    /// Writes the file without a directory sync. A crash may restore the old one, which pins more.
     pub fn write<D: Disk>(&self, disk: &D) -> Result<(), DiskError> {
         let lines = [format!("from {:x}", self.from), format!("limit {}", self.limit)];
         text_file::write(disk, Dir::Logs, BACKUP_HOLD, TITLE, &lines)

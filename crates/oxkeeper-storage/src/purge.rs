@@ -1,4 +1,4 @@
-//! Removing what no start would need. Source: `docs/spec/storage-formats.md` 11.
+//! Removes snapshots and logs that are no longer needed. Source: `docs/spec/storage-formats.md` 11.
 
 mod background;
 
@@ -13,10 +13,10 @@ use crate::log_reader::log_files;
 use crate::pinned_logs::PinnedLogs;
 use crate::snapshot_reader::{Discard, looks_valid, read_snapshot, snapshot_files};
 
-/// Fewest snapshots that are kept.
+/// Minimum number of snapshots that a purge keeps.
 pub const MIN_RETAIN: usize = 3;
 
-/// What a purge removed.
+/// The files that a purge has removed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Purged {
     /// Names of snapshots.
@@ -64,7 +64,7 @@ fn purge_if<D: Disk>(
 struct Plan {
     snapshots: VecDeque<String>,
     logs: VecDeque<String>,
-    /// The hold with which `logs` was chosen.
+    /// The backup's pin at the time when `logs` was chosen.
     pin: Option<PinnedLogs>,
 }
 
@@ -102,14 +102,14 @@ impl Plan {
         self.snapshots.is_empty() && self.logs.is_empty()
     }
 
-    /// Whether a backup now holds logs that it did not hold when the plan was made.
+    /// Whether a backup now pins more logs than when the plan was made.
     fn has_outdated_pin<D: Disk>(&self, disk: &D) -> Result<bool, StorageError> {
         let pins_more = |now: PinnedLogs| self.pin.is_none_or(|then| now.from < then.from);
         Ok(PinnedLogs::read(disk)?.is_some_and(pins_more))
     }
 
-    /// Durably removes snapshots, or logs if no snapshot is left to remove. It stops after
-    /// `max_files`, or after the file with which their lengths reach `max_bytes`.
+    /// Durably removes planned snapshots, or logs if no snapshot is left to remove. It stops once
+    /// it has removed `max_files` files or `max_bytes` bytes.
     fn remove_some<D: Disk>(
         &mut self,
         disk: &D,
@@ -139,8 +139,8 @@ impl Plan {
                 break;
             }
         }
-        // Also after an error. The installation of a snapshot may follow, and a loss of power must
-        // not bring back a file that it has not seen.
+        // Sync even after an error. A snapshot installation may follow, and a power loss must not
+        // bring back a file that the installation did not see.
         if files > 0 {
             disk.sync_dir(dir)?;
         }

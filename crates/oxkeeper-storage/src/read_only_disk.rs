@@ -1,7 +1,7 @@
-//! A disk on which nothing is ever changed: for those who load a directory to look at it.
+//! A disk that never changes a file, for tools that load a directory to inspect it.
 //!
-//! A load cleans up behind a crash: it cuts torn ends and removes leftovers. Here that is remembered for as long as the
-//! disk is open, and the files stay as they are.
+//! Loading cleans up after a crash. This disk discards those writes, and applies renames and
+//! removals only in memory.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -12,25 +12,25 @@ use crate::disk::{Dir, Disk, DiskError, DiskFile};
 use crate::error::StorageError;
 use crate::real_disk::{RealDisk, RealFile};
 
-/// Directories that are read, also those of a server that runs.
+/// A read-only view of data directories, which a running server may be using.
 #[derive(Clone)]
 pub struct ReadOnlyDisk {
     disk: RealDisk,
-    /// What would have another name by now, and under which it is; none: it would be gone.
+    /// Maps the new name of a renamed file to its real name, and a removed name to `None`.
     names: Arc<Mutex<Names>>,
     /// If set, these names replace the listing of the log directory.
     logs: Option<Vec<String>>,
     listener: Option<ReadListener>,
 }
 
-/// Is called with the length of each read.
+/// A callback that receives the length of each read.
 pub type ReadListener = Arc<Mutex<dyn Fn(u64) + Send>>;
 
 type Names = HashMap<(Dir, String), Option<String>>;
 
 /// A file of a [`ReadOnlyDisk`].
 pub struct ReadOnlyFile {
-    /// None: made here, so that there is nothing in it.
+    /// `None` for a file that was created through this disk, which is always empty.
     file: Option<RealFile>,
     path: String,
     listener: Option<ReadListener>,
@@ -60,12 +60,12 @@ impl ReadOnlyDisk {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Both places may be one directory.
+    /// Returns the key in `names`, which ignores `dir` if both directories are the same.
     fn key(&self, dir: Dir, name: &str) -> (Dir, String) {
         (if self.one_directory() { Dir::Logs } else { dir }, name.to_owned())
     }
 
-    /// The name of a file on the disk; none: there would be no such file.
+    /// Returns the real name of a file, or `None` if it was removed from this view.
     fn real(&self, dir: Dir, name: &str) -> Option<String> {
         let names = self.names();
         names.get(&self.key(dir, name)).cloned().unwrap_or_else(|| Some(name.to_owned()))

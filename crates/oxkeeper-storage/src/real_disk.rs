@@ -19,7 +19,7 @@ use crate::disk::{Dir, Disk, DiskError, DiskFile, copy_bytes, copy_file};
 use crate::error::StorageError;
 use crate::names::TEMPORARY;
 
-/// The directory of all data below dataDir and dataLogDir.
+/// The subdirectory of dataDir and dataLogDir that holds all data.
 const VERSION: &str = "version-2";
 
 /// A pair of directories, locked for this process as long as a clone exists.
@@ -51,8 +51,9 @@ impl Drop for Directories {
 impl RealDisk {
     /// Opens `data_dir` and `log_dir` (the configured ones, without `version-2`) and locks them.
     ///
-    /// Missing directories are created if `autocreate`. Not a directory, not writable, or in use by
-    /// another server: [`StorageError::Directory`], exit code 3.
+    /// Missing directories are created if `autocreate` is set. Fails with
+    /// [`StorageError::Directory`] (exit code 3) if a path is no directory, is not writable, or is
+    /// in use by another server.
     pub fn open(data_dir: &Path, log_dir: &Path, autocreate: bool) -> Result<Self, StorageError> {
         for parent in [log_dir, data_dir] {
             prepare(&parent.join(VERSION), autocreate)?;
@@ -60,7 +61,7 @@ impl RealDisk {
         Self::with_locks(data_dir, log_dir, true)
     }
 
-    /// Opens existing directories for looking only: creates nothing and takes no lock.
+    /// Opens existing directories without creating or locking anything.
     pub fn open_unlocked(data_dir: &Path, log_dir: &Path) -> Result<Self, StorageError> {
         for parent in [log_dir, data_dir] {
             check_directory(&parent.join(VERSION))?;
@@ -115,9 +116,9 @@ impl RealDisk {
         }
     }
 
-    /// Runs `unlink`, which takes the name `path` from its file. The file system frees the blocks
-    /// when the last handle is closed, which takes long for a large file. Another thread then
-    /// closes that handle, or this one if no thread can be started.
+    /// Runs `unlink`, which removes or replaces `path`. The file system frees a file's blocks when
+    /// its last handle is closed, which is slow for a large file. That handle is therefore closed
+    /// on another thread, if one can be started.
     fn free_in_background(
         &self,
         path: &Path,
@@ -134,8 +135,8 @@ impl RealDisk {
         Ok(())
     }
 
-    /// Replaces a file that this user may only read by a copy that it may write. The copy is durable
-    /// before it gets the name, so a crash leaves the same bytes under that name.
+    /// Replaces a file that this user may only read by a copy that it may write. The copy is
+    /// durable before it gets the name, so a crash leaves the same bytes under that name.
     fn take_over(&self, dir: Dir, name: &str) -> Result<(), DiskError> {
         let original = self.open(dir, name)?;
         let found = original.file.metadata().map_err(original.failed("inspect"))?;
@@ -146,7 +147,7 @@ impl RealDisk {
         let copy = self.open_with("create", dir, &temporary, &options)?;
         let mut mode = (found.mode() & 0o666) | 0o600;
         if fchown(&copy.file, None, Some(found.gid())).is_err() {
-            // Another group gets no more than all other users had.
+            // The copy has a different group, which gets no more rights than other users had.
             mode &= 0o606 | ((mode & 0o006) << 3);
         }
         // Some file systems have no modes.
@@ -231,7 +232,7 @@ fn create_durably(directory: &Path) -> Result<(), StorageError> {
     volume::sync_parent(parent).map_err(failed)
 }
 
-/// More than this takes longer to give back than a write should wait, in bytes.
+/// Files above this many bytes are freed in the background, because that would delay writes.
 const LARGE: u64 = 16 << 20;
 
 fn is_large(file: &fs::File) -> bool {
@@ -254,7 +255,7 @@ impl Disk for RealDisk {
         let failed = |error| DiskError::new("list", directory.display().to_string(), error);
         let mut names = Vec::new();
         for entry in fs::read_dir(directory).map_err(failed)? {
-            // A name that is not UTF-8 is none of ours.
+            // The names of all data files are UTF-8, so others are skipped.
             if let Ok(name) = entry.map_err(failed)?.file_name().into_string() {
                 names.push(name);
             }
@@ -282,7 +283,7 @@ impl Disk for RealDisk {
         options.read(true).write(true).create(true).truncate(true);
         let create = || self.open_with("create", dir, name, &options);
         let mut file = match create() {
-            // The file of an earlier user cannot be emptied, but it can be removed.
+            // A file that another user owns cannot be emptied, but it can be removed.
             Err(error) if is_denied(&error) && self.remove(dir, name).is_ok() => create()?,
             created => created?,
         };
@@ -358,13 +359,14 @@ fn sync_directory(directory: &Path) -> Result<bool, DiskError> {
 #[derive(Debug)]
 pub struct RealFile {
     file: File,
-    /// Of a created file; in the log's place with durable writes. One thread writes, the lock is free.
+    /// The `O_DIRECT` handle of a newly created file. For [`Dir::Logs`], its writes are durable.
+    /// Only one thread writes, so the lock is uncontended.
     direct: Option<Mutex<DirectFile>>,
     path: String,
 }
 
 impl RealFile {
-    /// Opens one file for reading, wherever it lies: for tools.
+    /// Opens a file at any path for reading.
     pub fn open(path: &Path) -> Result<RealFile, DiskError> {
         let label = path.display().to_string();
         match File::open(path) {
@@ -377,7 +379,7 @@ impl RealFile {
         move |error| DiskError::new(op, self.path.clone(), error)
     }
 
-    /// False: not possible here, and nothing was done.
+    /// Tries a direct write. Returns false, without writing, if that is impossible.
     fn write_directly(&self, bytes: &[u8], offset: u64) -> Result<bool, DiskError> {
         let Some(direct) = &self.direct else { return Ok(false) };
         let mut direct = direct.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,8 +1,8 @@
-//! The log on top of a snapshot: applied, and checked for transactions that are missing.
+//! Applies the log on top of a snapshot, and checks it for missing transactions.
 //!
-//! Inside an epoch the numbers say it. At a seam, where an epoch begins, it must be proven: by what
-//! `seams` says of the file, or by the digest that the leader put into the record. Where neither says
-//! anything the record is taken, as Apache takes it, and remembered as unproven.
+//! Where the [continuity rule](crate::continuity) cannot decide a change of epoch, the digest that
+//! the leader put into the record may. Without either proof, the record is accepted as in Apache
+//! ZooKeeper, and the change of epoch is remembered as unproven.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
@@ -20,7 +20,7 @@ use crate::log_batch::{Batch, for_each_batch};
 use crate::log_reader::{LogReader, LogRecord};
 use crate::tail;
 
-/// Transactions that the database learns of before the first of them is applied.
+/// Number of transactions whose znodes the database may prefetch together.
 const PREFETCH_COUNT: usize = 64;
 /// The number of transactions after a change of epoch in which a bounded replay looks for a digest.
 const PROOF_TRANSACTIONS: u8 = 2;
@@ -57,43 +57,43 @@ impl Until {
     }
 }
 
-/// A seam at which transactions may be missing.
+/// A change of epoch at which transactions may be missing.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Unproven {
-    /// The last zxid before it.
+    /// The last zxid of the old epoch.
     pub before: Zxid,
-    /// The first one behind it.
+    /// The first zxid of the new epoch.
     pub after: Zxid,
 }
 
-/// What a replay has come to.
+/// The state of a replay.
 pub(crate) struct Replay<'a> {
     options: &'a LoadOptions,
     previous_zxids: PreviousZxids,
-    /// What newer snapshots are known to hold, though they cannot be read.
+    /// The zxids of the newer snapshots that were skipped.
     snapshots: Vec<Zxid>,
     /// Last zxid of the history so far.
     pub last: Zxid,
     /// Whether the replay has stopped at its bound, before the end of the log.
     pub stopped: bool,
-    /// Transactions applied.
+    /// Number of transactions applied.
     pub replayed: u64,
-    /// From here to `last` every transaction is in the log, for sure.
+    /// The log is proven to be complete from this zxid to `last`.
     pub contiguous_from: Zxid,
-    /// The first seam that nothing proves.
+    /// The first unproven change of epoch.
     pub unproven: Option<Unproven>,
     /// Whether the last digest that could be compared was equal. An empty tree counts as equal.
     digests_agree: bool,
-    /// The error for an epoch whose first record has no digest, in case the next digest differs.
+    /// The error to return if the next digest differs. It is set if an epoch begins without one.
     suspected_hole: Option<StorageError>,
-    /// The last records, and how many of the first batch are not among them.
+    /// The most recent batches. Their first `recent_skipped` records precede a possible gap.
     recent: VecDeque<Batch>,
     recent_skipped: usize,
     pub warnings: Vec<String>,
 }
 
 impl<'a> Replay<'a> {
-    /// Stands at `last`, the zxid of the snapshot; `snapshots` are newer ones that were passed over.
+    /// Starts after the snapshot with zxid `last`. `snapshots` are the newer, skipped ones.
     pub fn new(
         options: &'a LoadOptions,
         previous_zxids: PreviousZxids,
@@ -117,7 +117,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Applies all that `reader` gives.
+    /// Applies the records of `reader` up to `until`.
     pub fn run<D: Disk>(
         &mut self,
         disk: &D,
@@ -143,7 +143,7 @@ impl<'a> Replay<'a> {
         })
     }
 
-    /// Applies the records of a batch from the `first` on, as many as there are decoded `payloads`.
+    /// Applies `payloads`, which are the decoded records of `batch` from index `first` on.
     fn apply_some<D: Disk>(
         &mut self,
         disk: &D,
@@ -208,14 +208,15 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// `record` is the first of its epoch and applied. Is it proven that nothing is missing before it?
+    /// Looks for other evidence after `record` has begun an epoch without proven continuity.
+    /// Returns whether its digest proves continuity, and fails if there is evidence of a gap.
     fn prove_epoch_change<D: Disk>(
         &mut self,
         disk: &D,
         record: &LogRecord<'_>,
         digest: DigestCheck,
     ) -> Result<bool, StorageError> {
-        // Sessions are not in the digest: it cannot speak for what a lost snapshot had in this place.
+        // Digests do not cover sessions, so they cannot stand in for a skipped snapshot.
         if digest == DigestCheck::Equal && !self.had_snapshot_before(record.zxid) {
             return Ok(true);
         }
@@ -225,7 +226,7 @@ impl<'a> Replay<'a> {
         if digest == DigestCheck::NotCompared && self.digests_agree {
             self.suspected_hole.get_or_insert_with(|| hole(record, self.last, None));
         }
-        // An older file that was damaged looks as if it ended early. Its rest may still be there.
+        // Damage can make the previous file appear to end early, so search the rest of it.
         if record.previous_in_file.is_none()
             && let Some((name, end)) = record.previous_file
             && let limit = self.options.record_limit
@@ -240,13 +241,13 @@ impl<'a> Replay<'a> {
         Ok(false)
     }
 
-    /// Whether there was a snapshot between `last` and `next`: with a transaction that is missing here, or
-    /// a leader's, which replaced a history that had another end.
+    /// Whether a skipped snapshot lies between `last` and `next`. It either holds a transaction
+    /// that the log lacks, or came from a leader whose history differed from this log.
     fn had_snapshot_before(&self, next: Zxid) -> bool {
         self.snapshots.iter().any(|zxid| self.last < *zxid && *zxid < next)
     }
 
-    /// Keeps the batch as long as it may have some of the last transactions.
+    /// Adds `batch` to `recent`, and drops the batches that are no longer needed.
     fn remember(&mut self, batch: Batch) {
         self.recent.push_back(batch);
         let mut len: usize = self.recent.iter().map(Batch::len).sum();

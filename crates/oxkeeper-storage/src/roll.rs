@@ -3,7 +3,7 @@
 /// What to do after an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Roll {
-    /// Nothing.
+    /// Continue with the current file.
     No,
     /// Begin a new file, no snapshot.
     Log,
@@ -11,16 +11,16 @@ pub enum Roll {
     LogAndSnapshot,
 }
 
-/// Counts what was appended since the last roll.
+/// Decides when to roll the log, from the records appended since the last snapshot.
 ///
-/// The thresholds have a random part so that the members of an ensemble do not all take a snapshot
-/// at the same moment; its source is the caller's.
+/// The thresholds include a random part, supplied by the caller, so that the members of an ensemble
+/// do not all take a snapshot at the same moment.
 #[derive(Clone, Debug)]
 pub struct RollPolicy {
     snap_count: u64,
-    /// Bytes; 0 is off.
+    /// Maximum log bytes between two snapshots, or 0 for no limit.
     snap_size: u64,
-    /// Bytes; 0 is off.
+    /// The file length in bytes above which the log rolls, or 0 for no limit.
     log_size: u64,
     records: u64,
     bytes: u64,
@@ -29,8 +29,8 @@ pub struct RollPolicy {
 }
 
 impl RollPolicy {
-    /// `snap_count`: records, raised to 2. `snap_size_kib` and `log_size_kib`: <= 0 is off.
-    /// `random`: any two numbers.
+    /// Creates a policy. `snap_count` is a number of records, and is raised to at least 2. A size
+    /// of zero or less means no limit. `random` holds any two random numbers.
     pub fn new(snap_count: i64, snap_size_kib: i64, log_size_kib: i64, random: [u64; 2]) -> Self {
         let bytes = |kib: i64| u64::try_from(kib).unwrap_or(0).saturating_mul(1024);
         let mut policy = RollPolicy {
@@ -46,13 +46,13 @@ impl RollPolicy {
         policy
     }
 
-    /// A record of `len` payload bytes was appended.
+    /// Counts an appended record with `len` payload bytes.
     pub fn appended(&mut self, len: usize) {
         self.records += 1;
         self.bytes += len as u64 + crate::log_file::RECORD_OVERHEAD as u64;
     }
 
-    /// What to do now. `file_len`: bytes of records in the present file.
+    /// Decides whether to roll. `file_len` is the number of bytes used in the current file.
     pub fn decide(&self, file_len: u64) -> Roll {
         let by_size = self.snap_size > 0 && self.bytes > self.byte_limit;
         if self.records > self.record_limit || by_size {
@@ -64,7 +64,7 @@ impl RollPolicy {
         }
     }
 
-    /// A [`Roll::LogAndSnapshot`] was done: counts from zero, with new random parts.
+    /// Resets the counts and draws new thresholds. Call it after a [`Roll::LogAndSnapshot`].
     pub fn rolled(&mut self, random: [u64; 2]) {
         let limit = |full: u64, random: u64| full / 2 + random % (full / 2).max(1);
         self.records = 0;

@@ -34,9 +34,9 @@ use crate::snapshot_reader::{looks_valid, snapshot_files};
 
 const NOTE: &str = "note";
 const INCOMPLETE: &str = "incomplete";
-/// Number of routine entries kept of those that a TRUNC made. They share most of their files.
+/// Maximum number of routine entries from TRUNCs. They share most of their files.
 const MAX_ROUTINE_TRUNCS: usize = 2;
-/// Number of routine entries kept of those that a SNAP made. Each holds a whole tree.
+/// Maximum number of routine entries from SNAPs. Each holds a whole tree.
 const MAX_ROUTINE_SNAPS: usize = 1;
 /// Of the entries that need attention, this many of the oldest and of the newest are kept.
 const MAX_ATTENTION_AT_EACH_END: usize = 4;
@@ -63,7 +63,7 @@ pub struct Entry {
     pub cause: Option<Cause>,
     /// The zxid of the leader's snapshot, or the one to which the log was truncated.
     pub replaced_by: Zxid,
-    /// What was known about the two histories.
+    /// How this history was related to the one that replaced it.
     pub relation: HistoryRelation,
     /// Why the new history probably lacks committed writes; `None` for a routine entry.
     pub evidence: Option<Evidence>,
@@ -107,7 +107,7 @@ pub fn list_in(data_dir: &Path, log_dir: &Path) -> Result<Vec<Entry>, StorageErr
 pub fn extract<D: Disk, T: Disk>(disk: &D, number: u64, target: &T) -> Result<(), StorageError> {
     let mut files = Names::read(disk)?.data_files(number);
     if let Some(note) = Note::read(disk, &name_of(number, NOTE))? {
-        // The note's list also has the files that are missing, which must be an error.
+        // Prefer the note's list, so that a missing file causes an error.
         files = note.files.into_iter().map(|(name, _)| name).collect();
     }
     for name in files {
@@ -167,7 +167,7 @@ pub(crate) fn keep<D: Disk>(
     let has_it_already = |entry: &&Entry| {
         // A crash between this function and the replacement makes the leader ask again.
         let repeated = (entry.last, entry.fingerprint) == (last, fingerprint);
-        // A snapshot follows each TRUNC, and replaces what that has left of the same history.
+        // A snapshot follows each TRUNC, and replaces the rest of the same history.
         let truncated = entry.cause == Some(Cause::Trunc) && entry.replaced_by == last;
         (repeated || truncated && cause == Cause::Snap)
             && (entry.needs_attention() || evidence.is_none())
@@ -196,8 +196,8 @@ pub(crate) fn keep<D: Disk>(
     Ok(Some(entry))
 }
 
-/// Names and lengths of all snapshots and logs, or of those that a start from one of the newest
-/// snapshots reads.
+/// Returns the names and lengths of the files to set aside. Unless `all` is set, these are only the
+/// newest valid snapshots and the logs after them.
 fn files_to_keep<D: Disk>(disk: &D, all: bool) -> Result<Vec<(String, u64)>, StorageError> {
     let (mut snapshots, mut logs) = (snapshot_files(disk)?, log_files(disk)?);
     if !all {
@@ -244,7 +244,7 @@ fn log_new<D: Disk>(disk: &D, entry: &Entry) {
 /// Removes the entries beyond the limits. Routine entries and those that need attention are
 /// counted apart, so the former never push out the latter.
 fn prune<D: Disk>(disk: &D, entries: &[Entry]) -> Result<(), StorageError> {
-    // The first history that a leader without an id replaced is the one that nothing vouches for.
+    // Always keep the first history that a leader without an id replaced, as it may be unrelated.
     let first_unknown = entries.iter().find(|entry| entry.relation == HistoryRelation::Unknown);
     let is_routine = |entry: &&Entry| !entry.needs_attention() && Some(*entry) != first_unknown;
     for (cause, kept) in [(Cause::Trunc, MAX_ROUTINE_TRUNCS), (Cause::Snap, MAX_ROUTINE_SNAPS)] {

@@ -15,25 +15,25 @@ use crate::{MAX_RECORD_BYTES, names};
 
 /// How much is read and decoded at once, in bytes.
 const CHUNK: usize = 1 << 20;
-/// A file from this length on is worth another thread, in bytes.
+/// A snapshot of at least this many bytes is decoded on a second thread.
 const LARGE: u64 = 8 << 20;
 /// Every valid uncompressed snapshot ends with these bytes.
 const END: [u8; 5] = [0, 0, 0, 1, b'/'];
-/// Length of a seal: checksum and the string "/".
+/// Length of a seal, which ends each section and consists of a checksum and the string "/".
 const SEAL: usize = 13;
 const LONG: usize = 8;
 const DIGEST: usize = 20;
-/// Longest tail after the first seal that is looked at: sections of old digest versions vary.
+/// Maximum number of bytes examined after the first seal. Old digest sections vary in length.
 const TAIL_LIMIT: usize = 256;
 
 pub use oxkeeper_proto::snapshot::SnapshotDigest;
 
-/// What a snapshot says besides its nodes.
+/// The metadata of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotInfo {
     /// Name of the file; empty for a stream.
     pub name: String,
-    /// From the name: every transaction up to here is contained.
+    /// The zxid in the file name. The snapshot contains every transaction up to it.
     pub zxid: Zxid,
     /// Digest section, if there is one of a known version.
     pub digest: Option<SnapshotDigest>,
@@ -68,7 +68,7 @@ pub(crate) fn newest_valid<D: Disk>(
     Ok(None)
 }
 
-/// The quick check: whether a file may be a complete snapshot (6.3).
+/// Checks cheaply, from its first or last bytes, whether a file may be a complete snapshot.
 pub fn looks_valid<D: Disk>(disk: &D, name: &str) -> Result<bool, StorageError> {
     Ok(match Compression::of_name(name) {
         Compression::Gzip => read_small(disk, Dir::Snapshots, name, 2)? == GZIP_MAGIC,
@@ -81,8 +81,8 @@ pub fn looks_valid<D: Disk>(disk: &D, name: &str) -> Result<bool, StorageError> 
     })
 }
 
-/// Reads the snapshot `name` into `sink` and checks all its seals. On an error `sink` may have
-/// received any part of it and must be thrown away. `max_len`: longest string or buffer accepted.
+/// Reads the snapshot `name` into `sink` and verifies all checksums. After an error, `sink` may be
+/// partly filled and must be discarded. `max_len` limits the length of strings and buffers.
 pub fn read_snapshot<D: Disk>(
     disk: &D,
     name: &str,
@@ -128,8 +128,8 @@ fn read_file<D: Disk>(
     }
 }
 
-/// A length above the limit in a file that is otherwise whole is no damage: the file was written
-/// under a greater limit.
+/// Turns a length error into [`SnapshotProblem::TooLong`] if the file is otherwise intact, which
+/// means that it was written under a higher limit. Returns any other `error` unchanged.
 fn too_long_or<D: Disk>(
     error: StorageError,
     disk: &D,
@@ -160,7 +160,7 @@ fn too_long_or<D: Disk>(
     }
 }
 
-/// Takes a snapshot that is only checked.
+/// A sink that discards everything, for verifying a snapshot.
 pub(crate) struct Discard;
 
 impl SnapshotSink for Discard {
@@ -171,8 +171,8 @@ impl SnapshotSink for Discard {
     }
 }
 
-/// Reads an uncompressed snapshot stream with all its seals, as [`read_snapshot`] does; `label`
-/// stands for the file in errors. Name and zxid of the result are empty.
+/// Reads and verifies an uncompressed snapshot stream, like [`read_snapshot`]. Errors use `label`
+/// as the file name. The result has no name and zxid 0.
 pub fn read_stream(
     source: impl Read,
     label: &str,
@@ -208,7 +208,7 @@ impl<F: DiskFile> Read for FileSource<F> {
     }
 }
 
-/// The uncompressed bytes, a window of them in memory.
+/// A sliding window over the uncompressed bytes of a snapshot.
 struct Stream<'a, R> {
     source: R,
     label: &'a str,
@@ -219,7 +219,7 @@ struct Stream<'a, R> {
     /// Offset of `buf[start]` in the stream.
     offset: u64,
     ended: bool,
-    /// Of all bytes used.
+    /// The checksum of all bytes consumed so far.
     adler: Adler32,
 }
 
@@ -249,8 +249,7 @@ impl<R: Read> Stream<'_, R> {
         Ok(!self.ended)
     }
 
-    /// The disk's own error comes through the unpackers as it is; what else they say is about the
-    /// bytes.
+    /// Separates disk errors, which the decompressors pass through, from damaged compressed data.
     fn read_error(&self, error: io::Error) -> StorageError {
         match error.get_ref().and_then(|inner| inner.downcast_ref::<DiskError>()) {
             Some(error) => StorageError::Disk(error.clone()),
@@ -276,7 +275,7 @@ impl<R: Read> Stream<'_, R> {
         if window.len() < HEADER.len() {
             return Err(self.problem(SnapshotProblem::Cut));
         }
-        // The dbid behind magic and version is not checked by any reader.
+        // No reader checks the dbid that follows the magic number and the version.
         if window[..8] != HEADER[..8] {
             let mut fields = Reader::new(window);
             let (magic, version) = (fields.int().unwrap_or(0) as u32, fields.int().unwrap_or(0));
@@ -286,7 +285,7 @@ impl<R: Read> Stream<'_, R> {
         Ok(())
     }
 
-    /// Decodes item by item; the checksum is taken over what a whole window held at once.
+    /// Decodes the body item by item, and updates the checksum once per window.
     fn body(&mut self, sink: &mut impl SnapshotSink, max_len: usize) -> Result<(), StorageError> {
         let mut decoder = BodyDecoder::new(max_len);
         loop {
@@ -302,7 +301,7 @@ impl<R: Read> Stream<'_, R> {
         }
     }
 
-    /// Reads a seal and compares it with the bytes before.
+    /// Reads a seal and verifies its checksum against all preceding bytes.
     fn seal(&mut self) -> Result<(), StorageError> {
         let computed = self.adler.finish();
         let window = self.window(SEAL)?;
@@ -317,7 +316,7 @@ impl<R: Read> Stream<'_, R> {
         Ok(())
     }
 
-    /// The first seal and what follows it, told apart by length (6.1).
+    /// Reads the body's seal and the optional sections, which only their total length identifies.
     fn sections(mut self) -> Result<SnapshotInfo, StorageError> {
         self.seal()?;
         let len = self.window(TAIL_LIMIT)?.len();
@@ -327,7 +326,7 @@ impl<R: Read> Stream<'_, R> {
             0 => {}
             33 | BOTH => digest = self.digest_section()?,
             21 => {}
-            // Digests of versions before 2 are strings: nothing there to compare with.
+            // Digests before version 2 are strings and cannot be compared.
             34..TAIL_LIMIT if self.has_old_digest() => return self.into_info(None, None),
             _ => return Err(self.problem(SnapshotProblem::Sections { len })),
         }
@@ -372,8 +371,8 @@ impl<R: Read> Stream<'_, R> {
     }
 }
 
-/// Gives all complete items of `window` to `sink`; true at the end of the body. `used` counts their
-/// bytes also if this fails.
+/// Passes the complete items in `window` to `sink`, and returns true at the end of the body. `used`
+/// counts the consumed bytes, even after an error.
 fn feed(
     decoder: &mut BodyDecoder,
     window: &[u8],
@@ -381,7 +380,7 @@ fn feed(
     sink: &mut impl SnapshotSink,
 ) -> Result<bool, SnapshotProblem> {
     while let Some((item, len)) = decoder.next(&window[*used..]).map_err(SnapshotProblem::Body)? {
-        // A node that the sink refuses is where the bytes used end.
+        // A refused znode is not counted in `used`, so the error has the offset of its start.
         let ended = item.give(sink).map_err(SnapshotProblem::Node)?;
         *used += len;
         if ended {

@@ -17,7 +17,7 @@ use crate::snapshot_writer::SnapshotWriter;
 /// Maximum number of chunks that wait for the other thread.
 const MAX_WAITING: usize = 2;
 
-/// As [`read_stream`], for the stream that consists of `chunks`. Only `chunks` runs on this thread.
+/// Like [`read_stream`], but decodes on other threads while this one produces `chunks`.
 pub fn read_chunks(
     chunks: impl Iterator<Item = Vec<u8>>,
     label: &str,
@@ -35,7 +35,7 @@ pub fn read_chunks(
     })
 }
 
-/// Adds `chunks` to the body of a snapshot. Only `chunks` runs on this thread.
+/// Writes `chunks` to the body of a snapshot on another thread, while this one produces them.
 pub fn write_chunks<D: Disk>(
     chunks: impl Iterator<Item = Vec<u8>>,
     writer: &mut SnapshotWriter<D>,

@@ -12,24 +12,24 @@ use crate::snapshot_reader::SnapshotDigest;
 
 /// First 16 bytes of the stream: "ZKSN", version 2, dbid -1.
 pub const HEADER: [u8; 16] = *b"ZKSN\0\0\0\x02\xff\xff\xff\xff\xff\xff\xff\xff";
-/// Packed bytes are written in pieces of about this size.
+/// Output is buffered until it has this many bytes.
 const WRITE_SIZE: usize = 256 << 10;
-/// So many bytes are written between two syncs. Where they go through the page cache, the kernel would
-/// otherwise write the whole snapshot at once at the end, and the log's own syncs would wait behind it.
+/// Bytes written between two syncs. Without direct writes, the kernel would otherwise flush the
+/// whole snapshot at the end, and delay the syncs of the log.
 const SYNC_EVERY: u64 = 8 << 20;
 
-/// What follows the nodes, by setting (6.1).
+/// The optional sections after the znodes (`docs/spec/storage-formats.md` 6.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sections {
     /// With `digest.enabled`: the digest, and the zxid after which the tree had it.
     pub digest: Option<SnapshotDigest>,
-    /// With `serializeLastProcessedZxid.enabled`: last zxid applied when writing ended. Never
-    /// without a digest in a file that Apache may read.
+    /// With `serializeLastProcessedZxid.enabled`: the last zxid applied when writing ended. Apache
+    /// ZooKeeper can read this section only if the file also has a digest.
     pub last_zxid: Option<Zxid>,
 }
 
-/// Writes one snapshot under a temporary name and gives it its name when it is complete and durable.
-/// Dropped before [`SnapshotWriter::finish`], it leaves nothing.
+/// Writes a snapshot under a temporary name, and renames it once it is complete and durable.
+/// Dropping the writer before [`SnapshotWriter::finish`] removes the file.
 pub struct SnapshotWriter<D: Disk> {
     disk: D,
     zxid: Zxid,
@@ -49,8 +49,8 @@ impl<D: Disk> SnapshotWriter<D> {
         Self::create_as(names::TEMPORARY, disk, zxid, compression)
     }
 
-    /// As [`SnapshotWriter::create`], for a state that came from the leader and will be
-    /// [adopted](crate::TxnLog::install_snapshot). May run beside a periodic snapshot of the same zxid.
+    /// Starts a snapshot for [`TxnLog::install_snapshot`](crate::TxnLog::install_snapshot). It has
+    /// its own temporary name, because a periodic snapshot of the same zxid may be in progress.
     pub fn create_for_install(
         disk: D,
         zxid: Zxid,
@@ -93,12 +93,12 @@ impl<D: Disk> SnapshotWriter<D> {
         Ok(())
     }
 
-    /// Seals the body, adds the sections, makes the file durable and visible. Returns its name.
+    /// Completes and publishes the snapshot, and returns its name.
     pub fn finish(self, sections: &Sections) -> Result<String, StorageError> {
         self.complete(sections)?.publish()
     }
 
-    /// Seals the body, adds the sections and makes the file durable, but does not name it yet.
+    /// Writes the checksums and `sections`, and syncs the file under its temporary name.
     pub fn complete(mut self, sections: &Sections) -> Result<CompleteSnapshot<D>, StorageError> {
         self.seal()?;
         if let Some(digest) = sections.digest {
@@ -116,7 +116,7 @@ impl<D: Disk> SnapshotWriter<D> {
         self.compressor.finish();
         self.flush().map_err(StorageError::SnapshotWrite)?;
         if let Some(file) = &self.file {
-            // The last write may have made it a little longer.
+            // Remove the padding of the last direct write.
             file.set_len(self.written).map_err(StorageError::SnapshotWrite)?;
             file.sync().map_err(StorageError::SnapshotWrite)?;
         }
@@ -152,8 +152,8 @@ impl<D: Disk> SnapshotWriter<D> {
     }
 }
 
-/// Length and last bytes of a snapshot file. The last bytes hold a checksum of all others, in every
-/// container: what differs in them is another snapshot.
+/// Identifies a snapshot file by its length and its last bytes. With every compression, those bytes
+/// include a checksum of the whole contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Fingerprint(String);
 
@@ -169,7 +169,7 @@ impl Fingerprint {
     }
 }
 
-/// A durable snapshot without its name: no start would look at it yet. Dropped, it leaves nothing.
+/// A durable snapshot that still has its temporary name. Dropping it removes the file.
 pub struct CompleteSnapshot<D: Disk>(SnapshotWriter<D>);
 
 impl<D: Disk> std::fmt::Debug for CompleteSnapshot<D> {
@@ -179,27 +179,28 @@ impl<D: Disk> std::fmt::Debug for CompleteSnapshot<D> {
 }
 
 impl<D: Disk> CompleteSnapshot<D> {
-    /// Names it. Everything that it may contain must be in the log by now. Returns the name.
+    /// Gives the snapshot its final name and returns it. All its transactions must be logged by
+    /// now.
     pub fn publish(mut self) -> Result<String, StorageError> {
         self.0.publish().map_err(StorageError::SnapshotWrite)
     }
 
-    /// The zxid in its name.
+    /// Returns the zxid that the snapshot is named after.
     pub fn zxid(&self) -> Zxid {
         self.0.zxid
     }
 
-    /// The name it will have.
+    /// Returns the final file name.
     pub(crate) fn name(&self) -> String {
         names::snapshot(self.0.zxid, self.0.compression)
     }
 
-    /// The name it has until it is published.
+    /// Returns the file name that is used until the snapshot is published.
     pub(crate) fn temporary_name(&self) -> &str {
         &self.0.temporary
     }
 
-    /// What tells this file from another one of its name.
+    /// Returns a value that distinguishes this snapshot from others with the same name.
     pub(crate) fn fingerprint(&self) -> Result<Fingerprint, DiskError> {
         self.0.file.as_ref().map_or_else(|| Ok(Fingerprint::default()), Fingerprint::of)
     }

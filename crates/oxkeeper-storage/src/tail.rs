@@ -1,7 +1,7 @@
-//! What stands in a log behind the place where its records end.
+//! Searches a log for intact records after its apparent end.
 //!
-//! An end inside a log is easily made: four zero bytes where a length was. So a reader of the whole
-//! history looks on, for records that are whole.
+//! Four zero bytes in a length field are enough to make a log appear to end. A reader of the whole
+//! history must therefore check the rest of the file.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::payload_zxid;
@@ -13,31 +13,31 @@ use crate::names::{self, TEMPORARY};
 
 /// Bytes of a transaction's header.
 const TXN_HEADER: usize = 32;
-/// A record's first bytes that can be zero: the upper half of the checksum, and three more.
+/// Maximum number of leading zero bytes in a record, whose 8-byte checksum field is not zero.
 const ZEROS: usize = 7;
-/// How many bytes of what turns out to be no record are looked at closely. Only data made to look
-/// like records comes near this.
+/// The search gives up after checksumming this many bytes of false candidates. Only data that was
+/// crafted to look like records comes near the limit.
 const CHECKSUM_BUDGET: usize = 256 << 20;
-/// How many epochs further a record behind a hole may be.
+/// A candidate that is more epochs than this ahead of the last record is not believed.
 const NEAR_EPOCHS: u32 = 1 << 16;
-/// How much is read or written at once.
+/// Size of one read or write, in bytes.
 const CHUNK: usize = 1 << 20;
 
-/// Whole records behind the end of a log's records.
+/// Intact records that follow a damaged part of a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StrandedRecords {
-    /// The first one.
+    /// The zxid of the first record.
     pub first: Zxid,
-    /// Where it starts.
+    /// The offset of the first record.
     pub offset: u64,
-    /// The last one.
+    /// The zxid of the last record.
     pub last: Zxid,
-    /// Where that one ends.
+    /// The offset at which the last record ends.
     pub end: u64,
 }
 
-/// Looks through a log from `end`, where its records end with `last` at the latest, for whole records
-/// of later transactions. One pass; zeros cost next to nothing.
+/// Searches a log from the offset `end` for intact records with zxids above `last`. It makes one
+/// pass, and skips zeros quickly.
 pub fn find_stranded<F: DiskFile>(
     file: F,
     end: u64,
@@ -59,7 +59,7 @@ pub fn find_stranded<F: DiskFile>(
     Ok(stranded)
 }
 
-/// Moves to the next whole record whose zxid is greater than `after`. Returns zxid and length.
+/// Moves to the next intact record above the zxid `after`, and returns its zxid and length.
 fn next_intact<F: DiskFile>(
     log: &mut LogFile<F>,
     end: u64,
@@ -91,7 +91,7 @@ fn next_intact<F: DiskFile>(
     }
 }
 
-/// How many bytes begin no record, and the payload's length of what may begin behind them.
+/// Returns how many bytes can be skipped, and the payload length if a record may start there.
 fn next_candidate(bytes: &[u8], limit: usize) -> (usize, Option<usize>) {
     let mut at = 0;
     while at + RECORD_OVERHEAD + TXN_HEADER <= bytes.len() {
@@ -115,14 +115,14 @@ fn next_candidate(bytes: &[u8], limit: usize) -> (usize, Option<usize>) {
 }
 
 fn leading_zeros(bytes: &[u8]) -> usize {
-    // Compared by blocks: memory speed where there are only zeros, one byte where there are none.
+    // Comparing whole blocks is fast for zeros, and stops early for other data.
     const BLOCK: [u8; 4096] = [0; 4096];
     let blocks = bytes.chunks_exact(BLOCK.len()).take_while(|block| **block == BLOCK).count();
     let rest = &bytes[blocks * BLOCK.len()..];
     blocks * BLOCK.len() + rest.iter().take_while(|byte| **byte == 0).count()
 }
 
-/// The zxid of a record with an end byte and a right checksum.
+/// Returns the record's zxid if its end byte and checksum are valid.
 fn intact_zxid(record: &[u8], budget: &mut usize) -> Option<Zxid> {
     let payload = &record[RECORD_HEAD..record.len() - 1];
     if record.last() != Some(&RECORD_END) {
@@ -135,7 +135,7 @@ fn intact_zxid(record: &[u8], budget: &mut usize) -> Option<Zxid> {
     payload_zxid(payload).ok()
 }
 
-/// Whether so few bytes can hold all transactions from `last` to `zxid`.
+/// Whether `distance` bytes could have held all transactions between `last` and `zxid`.
 fn is_near(last: Zxid, zxid: Zxid, distance: u64) -> bool {
     let most = distance / (RECORD_OVERHEAD + TXN_HEADER) as u64 + 1;
     let counted = if last.epoch() == zxid.epoch() { last.counter() } else { 0 };
@@ -143,7 +143,7 @@ fn is_near(last: Zxid, zxid: Zxid, distance: u64) -> bool {
         && u64::from(zxid.counter().saturating_sub(counted)) <= most
 }
 
-/// Where the last byte that is not zero ends, if there is one behind `from`.
+/// Returns the offset after the last nonzero byte, if there is one at or after `from`.
 pub fn last_byte<F: DiskFile>(file: &F, from: u64) -> Result<Option<u64>, DiskError> {
     let (mut offset, mut last) = (from, None);
     let mut chunk = vec![0; CHUNK];
@@ -161,9 +161,8 @@ pub fn last_byte<F: DiskFile>(file: &F, from: u64) -> Result<Option<u64>, DiskEr
     }
 }
 
-/// Copies what stands in the log `name` from `offset` on, but for zeros at the end, under a name that
-/// no reader takes for a log; durable when it returns. Returns the name, or `None` if there is
-/// nothing.
+/// Durably copies the log `name` from `offset` on, without trailing zeros, to a `damaged.*` file.
+/// Returns that file's name, or `None` if there were only zeros.
 pub fn save_damaged<D: Disk>(
     disk: &D,
     name: &str,

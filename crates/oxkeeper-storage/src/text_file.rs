@@ -1,25 +1,25 @@
-//! Small text files of our own: a title, lines, and a checksum as the last line.
+//! The format of Oxkeeper's small text files: a title, some lines, and a checksum line.
 
 use crate::disk::{Dir, Disk, DiskError, DiskFile, read_small};
 use crate::names::TEMPORARY;
 
-/// Longer files are damaged. A line is some thirty bytes long.
+/// A file above this many bytes counts as damaged. A typical line has about 30.
 const LIMIT: usize = 4 << 20;
 const CHECKSUM: &str = "crc32 ";
 
-/// What such a file holds.
+/// The result of reading a text file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Content {
     /// There is no such file.
     Missing,
-    /// It was not written like this.
+    /// The title, the checksum or the length is wrong.
     Damaged,
     /// The lines between title and checksum.
     Lines(Vec<String>),
 }
 
-/// Writes the file and gives it its name. The name is durable after the next
-/// [`Disk::sync_dir`]; until then the file is the old one or the new one.
+/// Replaces the file atomically. Until the next [`Disk::sync_dir`], a crash may restore the old
+/// one.
 pub fn write<D: Disk>(
     disk: &D,
     dir: Dir,
@@ -41,7 +41,7 @@ pub fn write<D: Disk>(
     disk.rename(dir, &temporary, name)
 }
 
-/// Reads the file. A read error is an error, never "damaged".
+/// Reads the file. An I/O error is returned as an error, not as [`Content::Damaged`].
 pub fn read<D: Disk>(disk: &D, dir: Dir, name: &str, title: &str) -> Result<Content, DiskError> {
     let bytes = match disk.open(dir, name).and_then(|file| file.len()) {
         Ok(len) if len > LIMIT as u64 => return Ok(Content::Damaged),

@@ -1,4 +1,4 @@
-//! TRUNC: forgetting what the leader never committed. Source: `docs/spec/storage-formats.md` 5.3.
+//! Removes uncommitted transactions for a TRUNC. Source: `docs/spec/storage-formats.md` 5.3.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::payload_zxid;
@@ -14,10 +14,10 @@ use crate::set_aside::{self, Cause, Replacement};
 use crate::snapshot_reader::{newest_valid, snapshot_files};
 use crate::tail::last_byte;
 
-/// What a cut has left.
+/// The result of a truncation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Truncated {
-    /// The last zxid that the directory still has: of a record, or of the newest snapshot.
+    /// The last remaining zxid, of either a record or the newest snapshot.
     pub last: Zxid,
     /// Names of the files removed.
     pub removed: Vec<String>,
@@ -43,7 +43,7 @@ pub(crate) fn truncate<D: Disk>(
     }
 
     if base != zxid && !has_record(disk, zxid, record_limit)? {
-        // Cutting further back would forget what this server has acknowledged.
+        // Truncating to an earlier zxid would lose transactions that this server has acknowledged.
         let reason = "the log has no such transaction".to_owned();
         return Err(StorageError::CannotTruncate { zxid, reason });
     }
@@ -51,7 +51,7 @@ pub(crate) fn truncate<D: Disk>(
     let cause = Cause::Trunc;
     set_aside::keep(disk, &Replacement { cause, zxid, snapshot: None, relation, record_limit })?;
 
-    // The durable watermark is lowered first, or a crash would make the cut look like a lost tail.
+    // Lower the watermark first, or a crash would make the truncation look like a lost tail.
     let acknowledged = watermark.watermark();
     watermark.set(acknowledged.zxid.min(zxid), acknowledged.epoch)?;
     let mut removed = Vec::new();
@@ -63,7 +63,7 @@ pub(crate) fn truncate<D: Disk>(
         remove(disk, Dir::Logs, name.clone(), &mut removed)?;
     }
     let mut last = base;
-    // A file may have no record at all (header only): then the one before it has the last.
+    // If a log has only a header, the last record is in an earlier file.
     for (_, name) in logs[..kept].iter().rev() {
         if let Some(found) = truncate_file(disk, name, zxid, record_limit)? {
             last = last.max(found);
@@ -90,7 +90,7 @@ fn remove<D: Disk>(
     Ok(())
 }
 
-/// Ends the file after the last record with at most `zxid`; returns that record's zxid.
+/// Removes the records above `zxid` from one log, and returns the last remaining zxid.
 fn truncate_file<D: Disk>(
     disk: &D,
     name: &str,

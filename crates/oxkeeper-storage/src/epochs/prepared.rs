@@ -1,10 +1,10 @@
 //! Epoch files that are written before the election that needs them.
 //!
-//! Saving an epoch takes two fsyncs: one of the new file, and one of the directory after the rename.
-//! The next epoch is almost always the present one plus one, so its files are written and synced in
-//! advance, as `tmp-acceptedEpoch.<epoch>` and `tmp-currentEpoch.<epoch>`. A file gets such a name
-//! only when its content is durable, and never changes afterwards. No server takes it for an epoch
-//! file, and a start removes it. Source: `docs/spec/storage-formats.md` 10.1.
+//! Saving an epoch takes two fsyncs: one of the new file, and one of the directory after the
+//! rename. The next epoch is almost always the present one plus one, so its files are written and
+//! synced in advance, as `tmp-acceptedEpoch.<epoch>` and `tmp-currentEpoch.<epoch>`. A file gets
+//! such a name only when its content is durable, and never changes afterwards. No server takes it
+//! for an epoch file, and a start removes it. Source: `docs/spec/storage-formats.md` 10.1.
 
 use oxkeeper_proto::Epoch;
 
@@ -42,7 +42,7 @@ pub struct EpochPreparer<D: Disk> {
 }
 
 impl<D: Disk> EpochPreparer<D> {
-    /// A preparer for `disk`. Touches nothing.
+    /// Creates a preparer for `disk`, without any I/O.
     pub fn new(disk: D) -> Self {
         EpochPreparer { files: EpochFiles::new(disk), prepared: None }
     }
@@ -58,7 +58,7 @@ impl<D: Disk> EpochPreparer<D> {
         let earlier = self.prepared.replace(next).filter(|earlier| *earlier != next);
         for name in [ACCEPTED, CURRENT] {
             if let Some(earlier) = earlier {
-                // The file is left if its epoch was skipped. If this fails, a start removes it.
+                // This file remains if its epoch was skipped. If removal fails, startup removes it.
                 let _ = self.files.disk.remove(Dir::Snapshots, &prepared_name(name, earlier));
             }
             // The log thread removes temporary files when it loads the history again.
@@ -78,8 +78,8 @@ impl<D: Disk> EpochPreparer<D> {
         if !disk.open(Dir::Snapshots, name).is_err_and(|error| error.is_not_found()) {
             return Ok(());
         }
-        // Without a free file descriptor or permission, nothing was written, and an election can
-        // do without the file.
+        // If descriptors or permissions are lacking, nothing was written. That is no error, because
+        // an election also works without the prepared file.
         let Ok(file) = disk.create(Dir::Snapshots, UNSYNCED) else { return Ok(()) };
         file.write_at(&text(epoch), 0)?;
         file.sync()?;

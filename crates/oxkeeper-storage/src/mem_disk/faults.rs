@@ -1,13 +1,13 @@
-//! What goes wrong with a [`MemDisk`], as its caller says.
+//! Fault injection for [`MemDisk`].
 
 use super::inode::{Directory, Inode};
 use super::{Inner, LCG, MemDisk};
 use crate::disk::Dir;
 
-/// What a disk lies about: a sync says that all is durable, and a loss of power shows that it was not.
+/// The files for which a sync reports success without making anything durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lie {
-    /// Logs: what they hold, and their names.
+    /// The contents and names of logs.
     Logs,
     /// All files and names.
     Everything,
@@ -19,24 +19,24 @@ impl Lie {
     }
 }
 
-/// A write of a log or snapshot that will land elsewhere.
+/// A pending fault that sends a write of a log or snapshot to the wrong position.
 #[derive(Clone, Copy, Debug)]
 struct Misdirection {
-    /// Such writes left until then.
+    /// Counts down the eligible writes. The fault occurs at 1.
     nth: u64,
-    /// Where: sectors behind the place that was meant, or before it.
+    /// Distance from the intended offset, in sectors. It may be negative.
     sectors: i64,
-    /// Chooses another file, if any: 0 is the same one.
+    /// Selects the file that receives the write. 0 means the intended file.
     file: usize,
 }
 
-/// Faults of a disk. None of them is there at first.
+/// The injected faults of a disk. By default there are none.
 #[derive(Debug, Default)]
 pub(super) struct Faults {
     write: Option<u64>,
     sync: Option<u64>,
     read: Option<u64>,
-    /// Changes left until the power goes; 0: it has gone.
+    /// Counts down the changes until the power fails. At 0 it has failed.
     crash_point: Option<u64>,
     full: bool,
     pub lie: Option<Lie>,
@@ -47,13 +47,13 @@ pub(super) struct Faults {
 }
 
 impl Faults {
-    /// What does not outlive the process that it was meant for.
+    /// Clears the faults that apply only to the current process.
     fn forget(&mut self) {
         (self.write, self.sync, self.read, self.crash_point) = (None, None, None, None);
         self.misdirection = None;
     }
 
-    /// A change of the disk is about to be made.
+    /// Counts one change toward the crash point, and returns whether the power is still on.
     pub fn has_power(&mut self) -> bool {
         if let Some(left) = &mut self.crash_point {
             *left = left.saturating_sub(1);
@@ -78,7 +78,7 @@ impl Faults {
     }
 }
 
-/// Counts down to an injected fault; true when it strikes.
+/// Counts down to an injected fault, and returns true when it is due.
 fn strikes(fault: &mut Option<u64>) -> bool {
     match fault {
         Some(1) => {
@@ -94,14 +94,14 @@ fn strikes(fault: &mut Option<u64>) -> bool {
 }
 
 impl Inner {
-    /// Whether a read touches what cannot be read.
+    /// Whether a read overlaps the unreadable range of the file.
     pub(super) fn cannot_read(&self, inode: usize, offset: u64, len: usize) -> bool {
         let end = offset + len as u64;
         let touched = |(from, to): (u64, u64)| offset < to && from < end;
         self.inodes[inode].unreadable.is_some_and(touched)
     }
 
-    /// Deterministic numbers from the work done so far.
+    /// Returns an RNG that is seeded from the disk's counters.
     pub(super) fn choose(&self) -> impl FnMut(u64) -> u64 + use<> {
         let mut seed = self.counters.bytes ^ self.counters.syncs;
         move |n: u64| {
@@ -110,7 +110,7 @@ impl Inner {
         }
     }
 
-    /// Whether the write was one that goes elsewhere; then it has.
+    /// Performs the write at a wrong position if that fault is due, and returns whether it was.
     pub(super) fn misdirected(
         &mut self,
         path: &str,
@@ -155,9 +155,8 @@ fn is_log_or_snapshot(name: &str) -> bool {
 }
 
 impl MemDisk {
-    /// A loss of power. `choose(n)` must return a number below n and decides what of the unsynced
-    /// changes survives. Open files of before are dead: each use of them fails. Injected faults
-    /// that have not struck are forgotten.
+    /// Simulates a power loss. `choose(n)` must return a number below `n`, and decides which
+    /// unsynced changes survive. Open files become unusable, and pending faults are cleared.
     pub fn crash(&mut self, mut choose: impl FnMut(u64) -> u64) {
         let mut inner = self.lock();
         inner.incarnation += 1;
@@ -169,39 +168,36 @@ impl MemDisk {
         inodes.iter_mut().for_each(|inode| inode.crash(within, &mut choose));
     }
 
-    /// The death of the process alone (kill -9): open files are dead, nothing written is lost.
+    /// Simulates `kill -9`: open files become unusable, but no written data is lost.
     pub fn kill(&mut self) {
         let mut inner = self.lock();
         inner.incarnation += 1;
         inner.faults.forget();
     }
 
-    /// Lets the `nth` write from now (1: the next one) fail with "no space left". The first half of
-    /// its bytes is written.
+    /// Makes the `nth` next write, counted from 1, fail with "no space left" after half its bytes.
     pub fn fail_write(&self, nth: u64) {
         self.lock().faults.write = Some(nth);
     }
 
-    /// Lets the `nth` sync of a file or directory from now (1: the next one) fail. As on Linux, what
-    /// it should have made durable counts as clean afterwards: any part of it is, the rest never will
-    /// be, although reads still show it.
+    /// Makes the `nth` next sync of a file or directory fail, counted from 1. As on Linux, the
+    /// dirty pages then count as clean: all stay visible, but only some are ever durable.
     pub fn fail_sync(&self, nth: u64) {
         self.lock().faults.sync = Some(nth);
     }
 
-    /// Lets the `nth` read of a file from now (1: the next one) fail with an I/O error, as a bad
-    /// sector does.
+    /// Makes the `nth` next read, counted from 1, fail with an I/O error like a bad sector.
     pub fn fail_read(&self, nth: u64) {
         self.lock().faults.read = Some(nth);
     }
 
-    /// Lets the power go before the `nth` change from now (1: the next one): it and all later ones
-    /// fail. [`MemDisk::crash`] decides what is left of those before.
+    /// Cuts the power before the `nth` next change, counted from 1. That change and all later ones
+    /// fail. [`MemDisk::crash`] decides which earlier ones survive.
     pub fn lose_power_at(&self, nth: u64) {
         self.lock().faults.crash_point = Some(nth);
     }
 
-    /// Whether the power has gone.
+    /// Whether the power loss of [`MemDisk::lose_power_at`] has happened.
     pub fn has_lost_power(&self) -> bool {
         self.lock().faults.crash_point == Some(0)
     }
@@ -211,7 +207,7 @@ impl MemDisk {
         self.lock().faults.read.is_some()
     }
 
-    /// Turns the bits of `mask` in one byte of a file, durably: what rot does.
+    /// Simulates bit rot by durably flipping the bits of `mask` in one byte of a file.
     ///
     /// # Panics
     /// If there is no such file or byte.
@@ -223,12 +219,13 @@ impl MemDisk {
         inode.durable[offset] ^= mask;
     }
 
-    /// While it is, each write and each creation of a file finds no space; of a write half is done.
+    /// Sets whether the disk is full. If so, creations fail, and writes fail after half their
+    /// bytes.
     pub fn set_full(&self, full: bool) {
         self.lock().faults.full = full;
     }
 
-    /// From now on syncs lie. `None`: no more, and all that was told durable is.
+    /// Makes syncs report success falsely. `None` ends that, and makes all synced changes durable.
     pub fn set_lie(&self, lie: Option<Lie>) {
         let mut inner = self.lock();
         inner.faults.lie = lie;
@@ -239,19 +236,19 @@ impl MemDisk {
         }
     }
 
-    /// The `nth` write from now to a log or to what becomes one or a snapshot lands elsewhere, and
-    /// nothing is written where it was meant: `sectors` of 512 bytes further, in the same file (`file`
-    /// is 0) or in another log or snapshot. No file grows by it.
+    /// Shifts the `nth` next write of a log or snapshot, including temporary ones, by `sectors`. It
+    /// lands in the same file if `file` is 0, and otherwise in another log or snapshot. The
+    /// intended range stays unchanged, and no file grows.
     pub fn misdirect_write(&self, nth: u64, sectors: i64, file: usize) {
         self.lock().faults.misdirection = Some(Misdirection { nth, sectors, file });
     }
 
-    /// The next loss of power tears within sectors, which no disk should do.
+    /// Makes the next power loss leave partly written sectors, which a correct disk never does.
     pub fn tear_sectors(&self) {
         self.lock().faults.tears_sectors = true;
     }
 
-    /// All that was written to this file is durable, as if the system had written it back by now.
+    /// Makes all writes to a file durable, like the kernel's background writeback.
     pub fn write_back(&self, dir: Dir, name: &str) {
         let mut inner = self.lock();
         if let Some(inode) = inner.directory(dir).visible.get(name).copied() {
@@ -259,19 +256,18 @@ impl MemDisk {
         }
     }
 
-    /// What it lies about.
+    /// Returns the value of [`MemDisk::set_lie`].
     pub fn lie(&self) -> Option<Lie> {
         self.lock().faults.lie
     }
 
-    /// Whether a write will be misdirected or the next loss of power tear sectors.
+    /// Whether a misdirected write or a power loss with torn sectors is pending.
     pub fn damage_pending(&self) -> bool {
         let inner = self.lock();
         inner.faults.misdirection.is_some() || inner.faults.tears_sectors
     }
 
-    /// The present names of the files that a misdirected write has damaged: the one it was meant for, and
-    /// the one it went to.
+    /// Returns the current names of the intended and the actual targets of misdirected writes.
     pub fn misdirected(&self) -> Vec<(Dir, String)> {
         let inner = self.lock();
         let logs = inner.logs.visible.iter().map(|(name, inode)| (Dir::Logs, name, inode));
@@ -281,7 +277,7 @@ impl MemDisk {
         damaged.map(|(dir, name, _)| (dir, name.clone())).collect()
     }
 
-    /// Changes a file behind everybody's back, durably. False: there is no such file.
+    /// Corrupts a file durably by applying `change`. Returns false if the file does not exist.
     pub fn damage(&self, dir: Dir, name: &str, change: &dyn Fn(&mut Vec<u8>)) -> bool {
         let mut inner = self.lock();
         let Some(inode) = inner.directory(dir).visible.get(name).copied() else { return false };
@@ -289,7 +285,7 @@ impl MemDisk {
         true
     }
 
-    /// From now on these bytes of a file cannot be read. False: there is no such file.
+    /// Makes reads of the bytes `from..to` fail. Returns false if the file does not exist.
     pub fn make_unreadable(&self, dir: Dir, name: &str, from: u64, to: u64) -> bool {
         let mut inner = self.lock();
         let Some(inode) = inner.directory(dir).visible.get(name).copied() else { return false };
@@ -297,7 +293,7 @@ impl MemDisk {
         true
     }
 
-    /// A file is gone, durably, without anybody having removed it. False: there is no such file.
+    /// Simulates the permanent loss of a file. Returns false if the file does not exist.
     pub fn vanish(&self, dir: Dir, name: &str) -> bool {
         let mut inner = self.lock();
         let directory = inner.directory(dir);
@@ -305,7 +301,7 @@ impl MemDisk {
         directory.visible.remove(name).is_some()
     }
 
-    /// Another, empty disk is in the place of this one. Open files are dead.
+    /// Simulates replacing the disk with an empty one. Open files become unusable.
     pub fn replace_by_empty(&self) {
         let mut inner = self.lock();
         inner.incarnation += 1;
@@ -315,7 +311,7 @@ impl MemDisk {
         inner.faults = Faults::default();
     }
 
-    /// Another disk with what reads of this one show.
+    /// Returns an independent disk with the visible contents of this one.
     pub fn copy(&self) -> MemDisk {
         let inner = self.lock();
         let copy = MemDisk::new(&inner.name);
@@ -330,8 +326,7 @@ impl MemDisk {
         copy
     }
 
-    /// As a real disk with direct writes: what is appended to a file that was created, not opened, takes
-    /// whole blocks of 4 KiB, filled up with zeros.
+    /// Imitates `O_DIRECT`: appends to a newly created file are padded with zeros to 4 KiB blocks.
     pub fn write_in_blocks(&self) {
         self.lock().blocks = true;
     }

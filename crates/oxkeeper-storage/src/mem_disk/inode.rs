@@ -1,4 +1,4 @@
-//! What a disk keeps of a file and of a directory: what reads show, and what a loss of power leaves.
+//! The files and directories of a simulated disk, each with a visible and a durable version.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ pub(super) struct Inode {
     pub visible: Vec<u8>,
     pub durable: Vec<u8>,
     pub pending: Vec<Change>,
-    /// So many of `pending` were told durable by a disk that lies.
+    /// Number of `pending` changes that a sync has falsely reported as durable.
     pub reported: usize,
     /// Bytes in this range cannot be read.
     pub unreadable: Option<(u64, u64)>,
@@ -26,11 +26,11 @@ pub(super) struct Directory {
     pub visible: BTreeMap<String, usize>,
     pub durable: BTreeMap<String, usize>,
     pub pending: Vec<Rename>,
-    /// So many of `pending` were told durable by a disk that lies.
+    /// Number of `pending` changes that a sync has falsely reported as durable.
     pub reported: usize,
 }
 
-/// One change of names: `inode` is put at `to` and taken from `from`.
+/// An atomic change of a directory: `inode` loses the name `from` and gains the name `to`.
 #[derive(Clone, Debug)]
 pub(super) struct Rename {
     pub from: Option<String>,
@@ -74,20 +74,20 @@ impl Directory {
         self.pending.push(change);
     }
 
-    /// What reads show, for sure.
+    /// Returns a copy in which the visible contents are durable.
     pub fn seen(&self) -> Directory {
         let (visible, durable) = (self.visible.clone(), self.visible.clone());
         Directory { visible, durable, ..Directory::default() }
     }
 
-    /// All that was changed is durable.
+    /// Makes all pending changes durable.
     pub fn sync(&mut self) {
         self.pending.clear();
         self.reported = 0;
         self.durable.clone_from(&self.visible);
     }
 
-    /// Says the same, but what concerns a name that `lies` stays unsure.
+    /// Syncs the directory, but only pretends to for the names that `lies` selects.
     pub fn sync_except(&mut self, lies: impl Fn(&str) -> bool) {
         let lied = |name: &Option<String>| name.as_deref().is_some_and(&lies);
         for change in std::mem::take(&mut self.pending) {
@@ -100,13 +100,13 @@ impl Directory {
         self.reported = self.pending.len();
     }
 
-    /// What was told durable is.
+    /// Makes the changes durable that a sync has falsely reported as durable.
     pub fn persist_reported(&mut self) {
         let reported = std::mem::take(&mut self.reported);
         self.pending.drain(..reported).for_each(|change| change.apply(&mut self.durable));
     }
 
-    /// What is left after a loss of power; `choose(n)` is below n.
+    /// Simulates a power loss. `choose(n)` must return a number below `n`.
     pub fn crash(&mut self, choose: &mut dyn FnMut(u64) -> u64) {
         for change in std::mem::take(&mut self.pending) {
             if choose(2) == 0 {
@@ -121,27 +121,27 @@ impl Directory {
 /// How much of an inode's unsynced changes a crash keeps.
 enum Survival {
     Nothing,
-    /// A prefix of their bytes: the last write is torn anywhere.
+    /// The changes up to a random byte survive, so the last write may be torn anywhere.
     Prefix,
-    /// Any sectors of any of them.
+    /// A random subset of the written sectors survives.
     Sectors,
-    /// Of each sector any beginning: a disk that does not keep its promise about sectors.
+    /// Random prefixes of sectors survive, as on a disk whose sector writes are not atomic.
     Bytes,
     Everything,
 }
 
 impl Inode {
-    /// A file that is there for sure.
+    /// Creates a file whose contents are durable.
     pub fn durable(bytes: &[u8]) -> Inode {
         Inode { visible: bytes.to_vec(), durable: bytes.to_vec(), ..Inode::default() }
     }
 
-    /// What reads show, for sure.
+    /// Returns a copy in which the visible contents are durable.
     pub fn seen(&self) -> Inode {
         Inode { unreadable: self.unreadable, ..Inode::durable(&self.visible) }
     }
 
-    /// What is left after a loss of power; `choose(n)` is below n. `within`: also parts of sectors.
+    /// Simulates a power loss, which tears sectors if `within` is set. `choose(n)` is below `n`.
     pub fn crash(&mut self, within: bool, choose: &mut dyn FnMut(u64) -> u64) {
         let pending = std::mem::take(&mut self.pending);
         self.reported = 0;
@@ -153,13 +153,13 @@ impl Inode {
         self.visible.clone_from(&self.durable);
     }
 
-    /// All that was changed is durable.
+    /// Makes all pending changes durable.
     pub fn keep_all(&mut self) {
         self.reported = self.pending.len();
         self.persist_reported();
     }
 
-    /// Says that all is durable. What it keeps unsure is what was written; lengths are durable at once.
+    /// Pretends to sync the pending writes. If the length was set, the sync is real.
     pub fn sync_falsely(&mut self) {
         if self.pending.iter().any(|change| matches!(change, Change::SetLen(_))) {
             return self.keep_all();
@@ -167,22 +167,22 @@ impl Inode {
         self.reported = self.pending.len();
     }
 
-    /// What was told durable is.
+    /// Makes the changes durable that a sync has falsely reported as durable.
     pub fn persist_reported(&mut self) {
         let reported = std::mem::take(&mut self.reported);
         self.pending.drain(..reported).for_each(|change| change.apply(&mut self.durable));
     }
 
-    /// Changes bytes behind everybody's back: what is read and what is durable.
+    /// Applies `change` to both the visible and the durable contents.
     pub fn damage(&mut self, change: &dyn Fn(&mut Vec<u8>)) {
         change(&mut self.visible);
         change(&mut self.durable);
     }
 
-    /// A sync has failed: any part of what was written is durable, the rest will never be, though reads show
-    /// it. A length is kept in the file system's journal, for the next sync.
+    /// Simulates a failed sync. All writes stay visible, but only a random part is ever durable. A
+    /// new length stays pending for the next sync, as it would in the file system's journal.
     pub fn fail_sync(&mut self, choose: &mut dyn FnMut(u64) -> u64) {
-        // What it takes is what was to become durable, not what was told to be.
+        // The failure does not affect changes that an earlier sync has reported as durable.
         self.persist_reported();
         let pending = std::mem::take(&mut self.pending);
         self.lose(&pending, choose);
@@ -224,7 +224,7 @@ impl Inode {
         }
     }
 
-    /// A sector is written as reads show it, with what earlier writes have left in it.
+    /// Makes random sectors durable. Each includes the effects of earlier writes to that sector.
     fn keep_sectors(&mut self, pending: &[Change], torn: bool, choose: &mut dyn FnMut(u64) -> u64) {
         let mut seen = self.durable.clone();
         for change in pending {

@@ -31,7 +31,7 @@ struct Suspensions {
 }
 
 impl<D: Disk> Purger<D> {
-    /// A purger for `disk`. Touches nothing.
+    /// Creates a purger for `disk`, without any I/O.
     pub fn new(disk: D) -> Self {
         Purger { disk, suspensions: Arc::default() }
     }
@@ -74,7 +74,7 @@ pub enum PurgeStep {
 pub struct PurgeJob<D> {
     purger: Purger<D>,
     retain: usize,
-    /// The files to remove, and the suspensions before they were chosen.
+    /// The files to remove, and the state of the suspensions when they were chosen.
     plan: Option<(Plan, Suspensions)>,
     purged: Purged,
 }

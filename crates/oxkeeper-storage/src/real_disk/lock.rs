@@ -49,13 +49,13 @@ impl DirectoryLock {
     }
 
     fn acquire(&mut self, directory: &Path) -> io::Result<()> {
-        // The directory itself is locked too, for a later user who may not even read the lock file.
+        // Lock the directory too, because a server of another user may be unable to open the file.
         let of_directory = self.lock_file(File::open(directory)?);
         let path = directory.join(LOCK_FILE);
         let create = || File::options().create(true).truncate(false).write(true).open(&path);
         let locked = match create() {
             Ok(file) => self.lock_file(file),
-            // The file belongs to an earlier user.
+            // The lock file belongs to a different user, who ran a server here earlier.
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {
                 access(directory, Access::WRITE_OK)?;
                 match File::open(&path).map(|file| self.lock_file(file)) {

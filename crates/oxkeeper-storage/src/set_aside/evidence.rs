@@ -1,9 +1,9 @@
 //! Decides whether a history that is about to be replaced must be set aside, and whether there is
 //! evidence that the new history lacks committed writes.
 //!
-//! A server does not record which transactions were committed, and under [`HistoryRelation::Unknown`] equal
-//! zxids need not mean equal transactions. So the evidence is circumstantial. Without any, the
-//! history is still set aside, but as a routine entry that later ones push out.
+//! A server does not record which transactions were committed, and under
+//! [`HistoryRelation::Unknown`] equal zxids need not mean equal transactions. So the evidence is
+//! circumstantial. Without any, the history becomes a routine entry that later ones push out.
 
 use std::collections::BTreeSet;
 
@@ -126,8 +126,8 @@ impl OldHistory {
             result => result?,
         }
         let Some((_, name)) = snapshot else { return Ok(old) };
-        // The log has the latest time. Without one, only the whole snapshot can tell it. The same
-        // holds for the latest change in a snapshot that is ahead of the new history.
+        // Read the whole snapshot only if no log supplies the latest time, or if the snapshot is
+        // ahead of the new history, so that its latest change matters.
         let is_ahead = new.zxid < old.snapshot;
         let whole = (!old.has_records || is_ahead) && new.relation == HistoryRelation::Unknown;
         let read = visit(disk, &name, new.record_limit, |node| {

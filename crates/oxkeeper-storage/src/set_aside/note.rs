@@ -20,7 +20,7 @@ pub enum Cause {
 }
 
 impl Cause {
-    /// The word for it in the note and in JSON.
+    /// Returns the value that is used in the note and in JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             Cause::Trunc => "trunc",
@@ -33,9 +33,9 @@ impl Cause {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Evidence {
-    /// The caller knew it: [`HistoryRelation::Foreign`].
+    /// The caller passed [`HistoryRelation::Foreign`].
     Foreign,
-    /// The leader's epoch is as far ahead as only `oxkeeper recover` puts it.
+    /// The leader's epoch is so far ahead that only `oxkeeper recover` can have caused it.
     Recovered,
     /// The new history ends before transactions that show signs of having been committed.
     CommittedTail,
@@ -46,7 +46,7 @@ pub enum Evidence {
 }
 
 impl Evidence {
-    /// The word for it in the note and in JSON.
+    /// Returns the value that is used in the note and in JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             Evidence::Foreign => "foreign",

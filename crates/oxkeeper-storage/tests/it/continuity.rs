@@ -1,4 +1,4 @@
-//! Where an epoch begins, numbers do not show whether a transaction is missing before it.
+//! Tests continuity at a change of epoch, where zxids cannot show that a transaction is missing.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::{Options, State};
@@ -27,9 +27,8 @@ fn hole(disk: &MemDisk) -> (Zxid, Zxid, Option<Zxid>) {
     }
 }
 
-/// Every directory of Apache's that once received a SNAP: logs to 1.5, the snapshot 2.9, the log from
-/// 3.1 on, in a file of its own or in the same. A DIFF over that gap passes a hole on, as in
-/// ZOOKEEPER-4925.
+/// After a SNAP, Apache ZooKeeper keeps its old log. Here that ends at 1.5, the snapshot is 2.9,
+/// and the log resumes at 3.1. A DIFF across the gap would spread it, as in ZOOKEEPER-4925.
 #[test]
 fn the_log_from_before_a_snap_is_not_joined_to_the_log_after_it() {
     for same_file in [false, true] {
@@ -44,7 +43,7 @@ fn the_log_from_before_a_snap_is_not_joined_to_the_log_after_it() {
             put_log(&disk, z(3, 1), &records(after));
         }
         let (_, loaded) = load_state(&disk).unwrap();
-        // Whether 2.9 is really what 3.1 follows, nothing says.
+        // Nothing proves that 3.1 directly follows 2.9.
         assert_eq!((loaded.last_zxid, loaded.contiguous_from), (z(3, 4), z(3, 0)));
         assert_eq!(loaded.recent[0].zxid, z(3, 1));
         let to = |from| span(&disk, from, z(3, 4), loaded.contiguous_from);
@@ -69,7 +68,7 @@ fn recent_proposals_begin_after_the_last_unproven_epoch_change() {
     assert_eq!((loaded.contiguous_from, loaded.replayed), (z(3, 0), 9));
 }
 
-/// Three epochs, the second one begun inside a file.
+/// Logs three epochs with Oxkeeper's writer. The second begins in the middle of a file.
 fn ours() -> MemDisk {
     let disk = MemDisk::new("server");
     put_snapshot(&disk, Zxid::ZERO);
@@ -84,12 +83,12 @@ fn a_log_of_our_own_is_proven_across_epochs() {
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!((loaded.last_zxid, loaded.contiguous_from), (z(3, 2), Zxid::ZERO));
     assert_eq!(loaded.recent.len(), 6);
-    // Below the snapshot too, where no start has looked.
+    // Continuity is also proven for records that startup has not replayed.
     for proven in [Zxid::ZERO, z(3, 2)] {
         let all = vec![z(1, 2), z(2, 1), z(2, 2), z(3, 1), z(3, 2)];
         assert_eq!(span(&disk, z(1, 1), z(3, 2), proven), Some((z(1, 1), all)), "{proven}");
     }
-    // What an adopted snapshot holds counts as common, although no log has it.
+    // The zxid of an installed snapshot can be the base of a DIFF, although no log has it.
     open_log(&disk, z(3, 2)).install_snapshot(snapshot(&disk, z(4, 7)), Unknown).unwrap();
     append(&disk, z(4, 7), [z(5, 1)]);
     let proven = load_state(&disk).unwrap().1.contiguous_from;
@@ -97,7 +96,7 @@ fn a_log_of_our_own_is_proven_across_epochs() {
     assert_eq!(span(&disk, z(4, 7), z(5, 1), proven), Some((z(4, 7), vec![z(5, 1)])));
     assert_eq!(span(&disk, z(4, 9), z(5, 1), proven), Some((z(4, 7), vec![z(5, 1)])));
     assert_eq!(span(&disk, z(3, 2), z(5, 1), proven), None);
-    // A learner that says 0 wants a snapshot.
+    // A learner that sends zxid 0 is asking for a snapshot.
     assert_eq!(span(&ours(), Zxid::ZERO, z(3, 2), Zxid::ZERO), None);
 }
 
@@ -114,8 +113,8 @@ fn a_log_that_vanishes_under_a_running_server_leaves_a_hole_though_a_start_had_p
     assert_eq!(span(&disk, z(1, 1), z(2, 1), loaded.contiguous_from), None);
 }
 
-/// A disk wrote the beginning of a new log over that of an older one. All its records are whole, and of the two
-/// transactions that were there nothing is left.
+/// A misdirected write has put the start of a new log over an older one. All records are intact,
+/// and no trace remains of the two overwritten transactions.
 #[test]
 fn a_log_that_begins_later_than_its_name_says_has_lost_what_was_there() {
     for noted in [true, false] {
@@ -134,8 +133,8 @@ fn a_log_that_begins_later_than_its_name_says_has_lost_what_was_there() {
     }
 }
 
-/// ZOOKEEPER-4925 once more: a start had proven the log from 1.3 on; purges took the files up to the end of the epoch. A learner at 1.3
-/// was given the first of the next epoch, and what had been between was missing for ever.
+/// A variant of ZOOKEEPER-4925. Startup had proven the log from 1.3 on, and purges then removed the
+/// rest of that epoch. A learner at 1.3 got the next epoch and never the purged transactions.
 #[test]
 fn what_was_purged_since_the_proof_is_not_bridged() {
     for noted in [true, false] {
@@ -156,7 +155,7 @@ fn what_was_purged_since_the_proof_is_not_bridged() {
             let found = span(&disk, from, z(3, 3), proven);
             assert_eq!(found, None, "{from}");
         }
-        // Where the log's own note says what precedes it, that is proof.
+        // The entry in `seams` still proves that the remaining log follows 1.6.
         let found = span(&disk, z(1, 6), z(3, 3), z(1, 6));
         assert_eq!(found.is_some(), noted);
     }
@@ -168,7 +167,7 @@ fn without_its_notes_our_log_is_taken_by_number_and_not_proven() {
     let losses: [(Loss, usize); 3] = [
         (|disk| disk.remove(Dir::Logs, "seams").unwrap(), 0),
         (|disk| disk.flip(Dir::Logs, "seams", 20, 1), 1),
-        // Apache has entered an epoch since: it may have begun a log of a name that is noted.
+        // Apache ZooKeeper has entered an epoch since, and may have reused a listed log's name.
         (|disk| disk.put(Dir::Snapshots, "currentEpoch", b"7"), 0),
     ];
     for (lose, warnings) in losses {
@@ -197,7 +196,7 @@ fn a_shortened_or_missing_older_log_is_noticed_across_epochs() {
     assert_eq!(hole(&disk), (Zxid::ZERO, z(3, 1), Some(z(2, 2))));
     let text = load_state(&disk).err().unwrap().to_string();
     assert!(text.contains("0x200000002") && text.contains("0x300000001"), "{text}");
-    // An emptied one has no header.
+    // An emptied log is detected by its missing header.
     let disk = ours();
     disk.open_for_write(Dir::Logs, "log.100000001").unwrap().set_len(0).unwrap();
     assert!(matches!(load_state(&disk), Err(StorageError::Log { .. })));
@@ -215,8 +214,7 @@ fn records_after_a_hole_of_an_older_log_are_noticed_without_notes() {
     assert_eq!(hole(&disk), (z(1, 4), z(2, 1), Some(z(1, 9))));
 }
 
-/// The transactions of `epochs`, each with its digest, as Apache logs them: a file per epoch. Those of
-/// `lost` are not in the log.
+/// Writes an Apache-style log with digests for each of `epochs`, omitting the `lost` transactions.
 fn with_digests(epochs: &[u32], lost: &[Zxid]) -> MemDisk {
     let disk = MemDisk::new("server");
     let mut state = State::with_options(1, Options::default());
@@ -250,7 +248,7 @@ fn a_digest_proves_or_refutes_continuity() {
     assert_eq!((previous, found), (z(2, 2), z(3, 1)));
 }
 
-/// The exception is a snapshot of the initial tree, whose digest every server knows.
+/// A mismatch proves a gap only after an earlier match, or after a snapshot of the initial tree.
 #[test]
 fn a_digest_that_never_agreed_refutes_nothing() {
     let disk = MemDisk::new("server");
@@ -266,7 +264,7 @@ fn a_digest_that_never_agreed_refutes_nothing() {
     assert!(matches!(load_state(&disk), Err(StorageError::Hole { .. })));
 }
 
-/// A leader's snapshot at the start of its epoch is named by counter 0, which is no transaction.
+/// A leader's snapshot at the start of its epoch has counter 0, which no transaction has.
 #[test]
 fn a_snapshot_of_an_epoch_without_transactions_is_no_contradiction() {
     let disk = ours();
@@ -274,7 +272,7 @@ fn a_snapshot_of_an_epoch_without_transactions_is_no_contradiction() {
     append(&disk, z(3, 2), [z(5, 1)]);
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!((loaded.last_zxid, loaded.contiguous_from), (z(5, 1), z(4, 0)));
-    // And a log that was begun on such a snapshot does not know what was before.
+    // A log that begins after such a snapshot cannot prove how the previous epoch ended.
     let disk = ours();
     put_snapshot(&disk, z(4, 0));
     append(&disk, z(4, 0), [z(4, 1)]);
@@ -309,7 +307,8 @@ fn a_new_log_costs_one_write_of_its_previous_zxid_and_one_directory_sync() {
     log.append(Zxid(1), &payload(Zxid(1), 60, 9)).unwrap();
     log.sync().unwrap();
     let after = disk.counters();
-    // Writes: the seam, the record, the mark. Syncs: the seam, the names, the record.
+    // `seams`, the record and the watermark are written. The first two and the directory are
+    // synced.
     assert_eq!((after.writes - before.writes, after.syncs - before.syncs), (3, 3));
 }
 
@@ -322,8 +321,8 @@ fn enter(
     files.save_current(epoch, log)
 }
 
-/// Whatever is lost when the power goes anywhere in writing, rolling and entering epochs: what is
-/// noted is true, and what a start loads is proven as far as it is noted.
+/// Cuts the power at random points of appends, rolls and epoch changes. The file `seams` must stay
+/// correct, and must prove the whole history that is loaded afterwards.
 #[test]
 fn the_previous_zxids_are_correct_after_any_crash() {
     for seed in 0..400 {

@@ -1,5 +1,5 @@
-//! Damaged directories, and what Apache ZooKeeper 3.9.5 was seen to do with them: we start exactly
-//! where it starts, with the same history, except where the specification says better.
+//! Loads damaged directories, and compares the result with recordings of Apache ZooKeeper 3.9.5.
+//! Both must load the same history or fail, except where the specification differs on purpose.
 
 use std::path::Path;
 
@@ -51,7 +51,7 @@ fn damaged_directories_start_or_are_refused_as_by_3_9_5() {
         let mut result = load_state(&disk);
         checked += 1;
         match name.as_str() {
-            // Apache starts and has lost the rest of the file without a word (4.1).
+            // Apache ZooKeeper starts and silently loses the rest of the file.
             "mid_eor_zero" | "mid_len_zero" => {
                 assert!(matches!(result, Err(StorageError::LostTail(_))), "{name}");
                 let accept =
@@ -59,7 +59,7 @@ fn damaged_directories_start_or_are_refused_as_by_3_9_5() {
                 result = load_with(&disk, &accept);
                 assert_eq!(want["starts"], result.is_ok(), "{name}: {:?}", result.err());
             }
-            // Apache reads by its own settings, we by what is in the file (6.1, 3.4).
+            // Apache ZooKeeper takes the format from its settings, and Oxkeeper from the file.
             "closetxn_off" | "digest_off" => {
                 assert!(want["starts"] == false && result.is_ok(), "{name}");
                 continue;
@@ -67,7 +67,7 @@ fn damaged_directories_start_or_are_refused_as_by_3_9_5() {
             _ => assert_eq!(want["starts"], result.is_ok(), "{name}: {:?}", result.err()),
         }
         let Ok((mut state, loaded)) = result else { continue };
-        // What starting does to a standalone server.
+        // A standalone server does this at startup.
         state.remove_orphan_ephemerals();
         // Apache's node count has the root twice, as "" and as "/".
         let (zxid, nodes) = (format!("{}", loaded.last_zxid), (state.tree.len() + 1).to_string());
@@ -156,7 +156,7 @@ fn random_damage_never_panics() {
     }
 }
 
-/// A directory of a server with a greater limit is whole, and nothing of it may be given up.
+/// Files written under a higher `jute.maxbuffer` are intact, so the error must not advise removal.
 #[test]
 fn what_is_only_too_long_names_the_limit_that_would_do() {
     let options = |record_limit| LoadOptions { record_limit, ..LoadOptions::default() };
@@ -187,7 +187,7 @@ fn what_is_only_too_long_names_the_limit_that_would_do() {
         let mut writer = SnapshotWriter::create(disk.clone(), Zxid(5), compression).unwrap();
         writer.write(&body).unwrap();
         let name = writer.finish(&Default::default()).unwrap();
-        // Not passed over, and the older one not taken.
+        // The loader must not fall back to the older snapshot.
         check(&refusal(&disk), &[&name, "3000001 bytes", "4096", "jute.maxbuffer=1500001"]);
         assert_eq!(load_with(&disk, &options(3_000_002)).unwrap().1.last_zxid, Zxid(5));
     }

@@ -1,5 +1,4 @@
-//! Whatever is lost in a crash: a start finds everything that was synced, nothing that was not
-//! written, and no hole.
+//! After any crash, startup must find all synced records, only written ones, and no gap.
 
 use oxkeeper_proto::{Epochs, Zxid};
 use oxkeeper_storage::HistoryRelation::Unknown;
@@ -17,7 +16,7 @@ enum Step {
     Sync,
     Prepare,
     Roll,
-    /// The process dies, or the machine.
+    /// Kills the process. `Crash` also cuts the power.
     Kill,
     Crash,
     FailWrite,
@@ -41,14 +40,14 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 1..60)
 }
 
-/// What a server and its disk should have.
+/// A log, with a model of its expected contents.
 struct Server {
     disk: MemDisk,
     options: LogOptions,
     log: TxnLog<MemDisk>,
-    /// Appended since the beginning of time, some of it lost and appended anew.
+    /// The payloads appended so far, without those that a crash has lost.
     history: Vec<Vec<u8>>,
-    /// How many of them are acknowledged.
+    /// Number of payloads in `history` that were acknowledged.
     synced: usize,
     dead: bool,
 }
@@ -92,7 +91,7 @@ impl Server {
             assert_eq!(found.payload, written[..]);
         }
         self.history.truncate(last);
-        // The start owns all that it found: it will vote with it.
+        // Startup makes everything that it loads durable, because the server will vote with it.
         self.synced = last;
         self.log = TxnLog::open(self.disk.clone(), self.options.clone(), loaded.last_zxid).unwrap();
         self.dead = false;
@@ -165,7 +164,7 @@ proptest! {
         }
         log.sync().unwrap();
         let target = Zxid(target.min(count));
-        // Somewhere on the way a sync fails, and the machine with it.
+        // A random sync of the truncation fails, and then the power does.
         disk.fail_sync(1 + rng.below(6));
         let finished = log.truncate(target, Unknown).is_ok();
         disk.crash(|n| rng.below(n));
@@ -198,7 +197,7 @@ proptest! {
         prop_assert!(left.iter().all(|name| name.starts_with("snapshot.")), "{left:?}");
     }
 
-    /// ZOOKEEPER-2307: a crash left acceptedEpoch behind currentEpoch, and the server did not start again.
+    /// ZOOKEEPER-2307: a crash left acceptedEpoch below currentEpoch, which prevented a restart.
     #[test]
     fn a_saved_epoch_survives_and_never_mixes(seed in any::<u64>(), fault in 1..15_u64) {
         let mut rng = Rng(seed);
@@ -225,8 +224,8 @@ proptest! {
     }
 }
 
-/// Simulator seed 288: the power went a second time while a start took over the announced epoch, and
-/// the announcement was gone.
+/// Simulator seed 288: a second power loss, while startup was using `currentEpoch.tmp`, destroyed
+/// that file.
 #[test]
 fn an_announced_epoch_survives_a_crash_in_whatever_happens_to_the_epoch_files_next() {
     type Next = fn(&EpochFiles<MemDisk>, &mut TxnLog<MemDisk>);
@@ -255,8 +254,8 @@ fn an_announced_epoch_survives_a_crash_in_whatever_happens_to_the_epoch_files_ne
     }
 }
 
-/// Simulator seed 6010428: the directory of a new currentEpoch could not be synced, and the process ended.
-/// The next start read the new epoch and logged in it, and then a loss of power brought the old file back.
+/// Simulator seed 6010428: the directory sync for a new currentEpoch failed and ended the process.
+/// The next one logged transactions of that epoch, and then a power loss restored the old file.
 #[test]
 fn what_a_start_has_read_is_still_there_after_a_loss_of_power() {
     let load_both = |disk: &MemDisk| -> (Zxid, Epochs) {

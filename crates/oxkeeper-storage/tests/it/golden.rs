@@ -1,5 +1,4 @@
-//! Files recorded from Apache ZooKeeper 3.8.0 and 3.9.5: read as recorded, written again byte for
-//! byte.
+//! Reads files recorded from Apache ZooKeeper 3.8.0 and 3.9.5, and reproduces them byte for byte.
 
 use oxkeeper_proto::snapshot::{
     NodeRecord, SnapshotSink, StatPersisted, put_node, put_nodes_end, put_tables,
@@ -16,7 +15,7 @@ use serde_json::Value;
 
 use crate::common::{disk_of, from_hex, json, load_state, recorded, vectors};
 
-/// Every recorded file of a kind: its directory's disk, its name, what `records.json` says of it.
+/// Returns the disk, name and `records.json` entry of each recorded file whose name has `prefix`.
 fn recorded_files(prefix: &str) -> Vec<(MemDisk, String, Value)> {
     let mut files = Vec::new();
     let mut add = |directory: &std::path::Path, records: &Value| {
@@ -60,7 +59,7 @@ fn logs_have_the_recorded_offsets_checksums_and_payloads() {
         for ((offset, payload), record) in found.iter().zip(records) {
             assert_eq!(*offset, record["offset"].as_u64().unwrap(), "{name}");
             assert_eq!(payload.len() as u64, record["len"].as_u64().unwrap(), "{name}");
-            // The longest ones are recorded by their beginning.
+            // Only a prefix of long payloads is recorded.
             let hex = record["payloadHex"].as_str().unwrap();
             match hex.strip_suffix("...") {
                 Some(start) => assert!(payload.starts_with(&from_hex(start)), "{name}"),
@@ -112,7 +111,7 @@ fn logs_written_again_have_the_same_bytes_up_to_the_padding() {
     }
 }
 
-/// The body of a snapshot as it came, to be written again.
+/// Collects the body of a snapshot in file order, so that it can be written again.
 #[derive(Default)]
 struct Body {
     sessions: Vec<(i64, i32)>,
@@ -175,7 +174,7 @@ fn snapshots_have_the_recorded_sessions_acls_nodes_and_sections() {
             assert_eq!(acls[&id.to_string()].as_array().unwrap().len(), acl.len(), "{name}");
         }
         assert_eq!(record["nodeCount"], body.nodes.len(), "{name}");
-        // Large ones are recorded without their nodes.
+        // The znodes of large snapshots are not recorded.
         let nodes = record["nodesInFileOrder"].as_array();
         for ((path, data, acl, stat), node) in body.nodes.iter().zip(nodes.into_iter().flatten()) {
             assert_eq!(node["path"], **path, "{name}");
@@ -205,7 +204,7 @@ fn snapshots_written_again_have_the_same_bytes() {
         let sections = Sections { digest: info.digest, last_zxid: info.last_zxid };
         assert_eq!(writer.finish(&sections).unwrap(), name);
         let ours_bytes = ours.bytes(Dir::Snapshots, &name).unwrap();
-        // What a compressor makes of it is its own affair; the stream inside must be the same.
+        // Compressors may differ in their output, so compare the uncompressed streams.
         if compression == Compression::None {
             assert_eq!(ours_bytes, disk.bytes(Dir::Snapshots, &name).unwrap(), "{name}");
         } else {
@@ -229,14 +228,14 @@ fn every_byte_of_a_snapshot_is_guarded() {
         damaged[at] ^= 0x10;
         assert!(read(&damaged).is_err(), "a flipped bit in byte {at} goes unnoticed");
     }
-    // Cut where a section ends, the stream is a whole one with fewer sections.
+    // A stream that is truncated at the end of a section is valid, with fewer sections.
     let whole = [bytes.len(), bytes.len() - 21, bytes.len() - 54];
     for len in 0..bytes.len() {
         assert_eq!(read(&bytes[..len]).is_ok(), whole.contains(&len), "cut to {len}");
     }
 }
 
-/// Data, zxids and versions of the whole tree; the state's own tests compare the rest.
+/// Compares the data, zxids and versions of all znodes. The state's own tests compare the rest.
 fn assert_tree(state: &oxkeeper_state::State, expected: &Value, what: &str) {
     let expected = expected.as_object().unwrap();
     assert_eq!(state.tree.len(), expected.len(), "{what}");

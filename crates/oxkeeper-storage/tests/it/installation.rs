@@ -1,5 +1,5 @@
-//! A leader's snapshot replaces everything, at every crash point; a newer snapshot that cannot be read
-//! is passed over only if the log leads past it.
+//! Tests the installation of a leader's snapshot at every crash point, and the fallback from an
+//! unreadable snapshot, which is allowed only if the log leads past it.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::{Options, State};
@@ -41,8 +41,8 @@ fn an_installed_snapshot_replaces_all_that_was_there() {
     }
 }
 
-/// The process ends where the directory's sync fails, and the power goes in the start after that: the name
-/// of the snapshot was visible, and is gone. The mark must not have told of it.
+/// A failed directory sync ends the process, and the power fails during the restart. The snapshot's
+/// name was visible but is lost, so the watermark must not have been raised to it.
 #[test]
 fn the_watermark_covers_an_installed_snapshot_only_when_its_name_is_durable() {
     for (failing, nth) in (1..12).flat_map(|failing| (1..12).map(move |nth| (failing, nth))) {
@@ -57,15 +57,15 @@ fn the_watermark_covers_an_installed_snapshot_only_when_its_name_is_durable() {
         disk.kill();
         disk.lose_power_at(nth);
         let _ = load_state(&disk);
-        // No name that is not durable survives; of what was written all does.
+        // All unsynced directory changes are lost, while all file contents survive.
         disk.crash(|n| n - 1);
         let (_, loaded) = load_state(&disk).unwrap();
         assert_eq!(loaded.lost_tail, None, "sync {failing} failed, power lost at {nth}");
     }
 }
 
-/// ZOOKEEPER-3642, in its form on disk: the snapshot that came by SNAP is lost, and the history from before
-/// it must not pass for the whole.
+/// ZOOKEEPER-3642 on disk: if the snapshot from a SNAP is lost, the older history must not be
+/// mistaken for the complete one.
 #[test]
 fn a_damaged_installed_snapshot_does_not_bring_back_the_old_history() {
     let disk = MemDisk::new("server");
@@ -77,8 +77,8 @@ fn a_damaged_installed_snapshot_does_not_bring_back_the_old_history() {
     assert!(matches!(error, StorageError::AllSnapshotsBad { .. }), "{error}");
 }
 
-/// What Apache leaves: it removes neither older snapshots nor logs, and takes what it can read
-/// (ZOOKEEPER-3642 in its form on disk).
+/// After a SNAP, Apache ZooKeeper keeps its older snapshots and logs, and later loads any that it
+/// can read (ZOOKEEPER-3642 on disk).
 #[test]
 fn an_older_snapshot_is_taken_only_if_the_log_leads_past_the_newer_one() {
     let damage: [fn(&MemDisk); 2] = [
@@ -104,7 +104,7 @@ fn an_older_snapshot_is_taken_only_if_the_log_leads_past_the_newer_one() {
             assert!(text.contains(word), "{text}");
         }
         assert!(!text.contains("delete"), "{text}");
-        // A log behind the gap does not make it smaller.
+        // A log after the gap does not close it.
         put_log(&disk, z(5, 1), &[payload(z(5, 1), 60, 9)]);
         let error = load_state(&disk).err().unwrap();
         let StorageError::Unbridged { reached, next, .. } = &error else { panic!("{error}") };
@@ -132,7 +132,7 @@ fn a_digest_proves_that_the_log_leads_past_a_bad_snapshot_of_another_epoch() {
     let records = |state: &mut State, zxids: &[Zxid]| -> Vec<Vec<u8>> {
         zxids.iter().map(|zxid| digested(state, *zxid, &format!("/n{zxid}"))).collect()
     };
-    // The snapshot of the helper has no digest section and another tree: begin without one.
+    // The helper's snapshot has a different tree and no digest, so start without a snapshot.
     disk.remove(Dir::Snapshots, "snapshot.0").unwrap();
     let options = oxkeeper_storage::LoadOptions { trust_empty: true, ..Default::default() };
     put_log(&disk, z(0, 1), &records(state, &[z(0, 1), z(0, 2)]));
@@ -145,8 +145,8 @@ fn a_digest_proves_that_the_log_leads_past_a_bad_snapshot_of_another_epoch() {
 
 #[test]
 fn a_digest_proves_no_epoch_change_across_a_damaged_snapshot() {
-    // What differs may be the end of a session, which changes no digest: one that is missing, or one that
-    // was dropped when the server followed a new leader.
+    // A closeSession changes no digest. The log may lack one that the snapshot had, or have one
+    // that a new leader discarded.
     let (disk, state) = (MemDisk::new("server"), &mut State::with_options(1, Options::default()));
     let options = oxkeeper_storage::LoadOptions { trust_empty: true, ..Default::default() };
     put_log(&disk, z(1, 1), &[digested(state, z(1, 1), "/a")]);
@@ -171,7 +171,7 @@ fn a_read_error_anywhere_in_a_start_is_an_error_of_the_disk() {
             drop(whole);
             let body = disk.bytes(Dir::Snapshots, "snapshot.100000002").unwrap();
             let mut writer = SnapshotWriter::create(disk.clone(), z(1, 4), compression).unwrap();
-            // Without header and seal.
+            // Copy the body without its header and checksum.
             writer.write(&body[16..body.len() - 13]).unwrap();
             writer.finish(&Default::default()).unwrap();
             disk
@@ -230,8 +230,8 @@ fn a_read_error_in_a_truncation_or_a_purge_or_the_epochs_is_an_error_of_the_disk
     }
 }
 
-/// A crash before the `nth` change of an adoption, for every n and many ways to lose what was not
-/// durable: the old history or the new one, whole, and the second start finds what the first did.
+/// Crashes before each change of an installation, with many patterns of lost data. Startup must
+/// find the whole old history or the new one, and a second startup must find the same.
 #[test]
 fn a_crash_anywhere_in_an_installation_leaves_the_old_history_or_the_new_one() {
     for (two, zxid) in [(false, z(4, 100)), (true, z(4, 100)), (false, z(1, 2)), (true, z(1, 3))] {
@@ -270,7 +270,7 @@ fn install_until(two_directories: bool, zxid: Zxid, nth: u64) -> (MemDisk, bool)
 fn crash_and_check(mut disk: MemDisk, zxid: Zxid, done: bool, nth: u64, seed: u64) -> bool {
     let mut rng = Rng(seed * 1000 + nth);
     disk.crash(|n| rng.below(n));
-    // The start is interrupted too, somewhere, and then made again.
+    // The first restart also loses power at a random point.
     disk.lose_power_at(1 + rng.below(12));
     let _ = load_state(&disk);
     disk.crash(|n| rng.below(n));
@@ -289,7 +289,7 @@ fn crash_and_check(mut disk: MemDisk, zxid: Zxid, done: bool, nth: u64, seed: u6
     new
 }
 
-/// An adoption that stopped as soon as its snapshot had its name.
+/// Returns a disk whose installation was interrupted right after the snapshot was renamed.
 fn half_installed() -> MemDisk {
     for nth in 1.. {
         let (mut disk, _) = install_until(false, z(4, 100), nth);
@@ -309,7 +309,7 @@ fn an_installation_is_abandoned_if_the_directory_was_used_since() {
     let others: [Other; 4] = [
         |disk| put_log(disk, z(5, 1), &[payload(z(5, 1), 60, 9)]),
         |disk| put_snapshot(disk, z(4, 101)),
-        // It has overwritten a listed log, in an epoch that it entered.
+        // Another program has entered an epoch, and may have overwritten a listed log.
         |disk| disk.put(Dir::Snapshots, "currentEpoch", b"5"),
         |disk| disk.flip(Dir::Snapshots, "adopting", 30, 1),
     ];

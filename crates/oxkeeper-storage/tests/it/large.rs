@@ -1,4 +1,4 @@
-//! Large files are read on a thread of their own. What comes of it is the same.
+//! Large files are read on a second thread, which must not change the result.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::snapshot::{StatPersisted, put_node, put_nodes_end, put_tables};
@@ -11,7 +11,7 @@ use oxkeeper_storage::{
 
 use crate::common::{append, load_state, payload, put_log, put_snapshot};
 
-/// A snapshot of 9 MB, as the bytes of its file; `last` is the last node's path.
+/// Writes a snapshot of 9 MB whose last znode is `last`, and returns its name.
 fn snapshot(disk: &MemDisk, last: &str, compression: Compression) -> String {
     let mut body = Vec::new();
     put_tables(&mut body, [(5, 4000)].into_iter(), [].into_iter());

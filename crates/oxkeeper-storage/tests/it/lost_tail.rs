@@ -1,5 +1,4 @@
-//! What this server has acknowledged and no longer has is never passed over in silence, and what it
-//! has is never taken for lost.
+//! Startup must report every loss of acknowledged transactions, and never report a false one.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::State;
@@ -41,7 +40,7 @@ fn zero(disk: &MemDisk, at: usize, len: usize) {
     file.sync().unwrap();
 }
 
-/// The length field of the record after `last`.
+/// Returns the offset of the length field in the record after `last`.
 fn length_after(last: usize) -> usize {
     HEADER + last * RECORD + 8
 }
@@ -56,7 +55,7 @@ fn refusal(disk: &MemDisk) -> LostTail {
     }
 }
 
-/// The operator mends the file, and the next start must still know how far the log went.
+/// After the operator repairs currentEpoch, startup must still know how far the log reached.
 #[test]
 fn an_invalid_current_epoch_does_not_discard_the_watermark() {
     let disk = member();
@@ -101,14 +100,14 @@ fn a_member_goes_on_without_a_vote_and_says_so_again_until_it_is_synchronized() 
     assert_eq!(bytes.len(), 180 * RECORD, "what was behind the hole is kept");
     assert_eq!(disk.bytes(Dir::Logs, "log.1").unwrap().len(), HEADER + 20 * RECORD);
 
-    // Part of what is missing comes back, and the member dies.
+    // The member receives some of the missing transactions, and is then killed.
     append(&disk, Zxid(20), (21..=60).map(Zxid));
     disk.kill();
     let (_, loaded) = load_as(&disk, OnLostTail::Report).unwrap();
     assert_eq!((loaded.last_zxid, loaded.lost_tail), (Zxid(60), Some(Zxid(200))));
     assert_eq!(refusal(&disk).last, Zxid(60));
 
-    // The leader has no more than this: NEWLEADER ends it.
+    // The leader has no further transactions, so NEWLEADER clears the loss.
     let mut log = open_log(&disk, Zxid(60));
     EpochFiles::new(disk.clone()).save_current(1, &mut log).unwrap();
     let (_, loaded) = load_state(&disk).unwrap();
@@ -200,7 +199,7 @@ fn a_removed_snapshot_is_made_up_for_by_the_log_or_noticed() {
     put_snapshot(&disk, Zxid(150));
     disk.remove(Dir::Snapshots, "snapshot.96").unwrap();
     assert_eq!(load_state(&disk).unwrap().1.last_zxid, Zxid(200));
-    // An adopted one is all there is.
+    // An installed snapshot has no older log that could replace it.
     let disk = member();
     open_log(&disk, Zxid(200)).install_snapshot(snapshot(&disk, z(4, 100)), Unknown).unwrap();
     disk.remove(Dir::Snapshots, "snapshot.400000064").unwrap();
@@ -220,8 +219,8 @@ fn a_directory_of_apache_has_no_watermark_and_no_error() {
     put_log(&disk, Zxid(1), &records);
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!((loaded.last_zxid, loaded.warnings), (Zxid(9), vec![]));
-    // It does not sync what it has not acknowledged either, so a hole may be anybody's. Once reported,
-    // it stays reported.
+    // Without a watermark, the records after a hole may or may not have been acknowledged. They
+    // count as lost, also at the next startup.
     zero(&disk, length_after(4), 4);
     assert_eq!(refusal(&disk).to, Zxid(9));
     for _ in 0..2 {
@@ -233,12 +232,12 @@ fn a_directory_of_apache_has_no_watermark_and_no_error() {
 #[test]
 fn a_watermark_from_before_another_program_used_the_directory_says_nothing() {
     let disk = member();
-    // It has entered an epoch and cut the log.
+    // Another program has entered an epoch and truncated the log.
     disk.put(Dir::Snapshots, "currentEpoch", b"1");
     truncate(&disk, HEADER + 150 * RECORD);
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!((loaded.last_zxid, loaded.warnings), (Zxid(150), vec![]));
-    // From here on it counts again.
+    // Later appends are protected by the watermark again.
     append(&disk, Zxid(150), (151..=160).map(Zxid));
     disk.remove(Dir::Logs, "log.97").unwrap();
     assert_eq!(refusal(&disk).to, Zxid(160));
@@ -300,8 +299,8 @@ fn the_watermark_is_exact_after_a_kill_and_not_below_its_last_sync_after_a_loss_
     }
 }
 
-/// What may be lost then is the operator's choice. It must not keep all members of an ensemble from voting
-/// once their building has lost its power.
+/// With `forceSync=no`, the operator accepts losing data. A power failure of the whole ensemble
+/// must not keep all its members from voting.
 #[test]
 fn without_force_sync_a_loss_of_power_is_no_loss_of_what_was_acknowledged() {
     for seed in 0..100 {
@@ -331,8 +330,8 @@ fn without_force_sync_a_loss_of_power_is_no_loss_of_what_was_acknowledged() {
     }
 }
 
-/// Sectors of the last batch may persist in any order: records can stand behind a hole that nobody was
-/// told of.
+/// Sectors of the last, unacknowledged batch may persist in any order, so intact records can follow
+/// a hole.
 #[test]
 fn records_after_a_hole_in_the_last_batch_are_torn_and_those_further_away_are_damage() {
     let torn = |far: u64| {
@@ -358,7 +357,7 @@ fn records_after_a_hole_in_the_last_batch_are_torn_and_those_further_away_are_da
 
 #[test]
 fn bytes_that_only_look_like_records_are_none() {
-    // Of an earlier transaction, and of one that so few bytes cannot lead to.
+    // One zxid is too old, and the others are too far ahead for their offset.
     for zxid in [Zxid(150), Zxid(10_000_000), z(70_000, 1)] {
         let disk = member();
         let mut record = Vec::new();
@@ -386,7 +385,7 @@ fn a_truncation_lowers_the_watermark_before_the_log() {
             break;
         }
     }
-    // And from then on it counts again.
+    // Later appends are protected by the watermark again.
     let disk = member();
     open_log(&disk, Zxid(200)).truncate(Zxid(150), Unknown).unwrap();
     append(&disk, Zxid(150), [Zxid(151)]);
@@ -394,8 +393,8 @@ fn a_truncation_lowers_the_watermark_before_the_log() {
     assert_eq!(refusal(&disk).to, Zxid(151));
 }
 
-/// A start that goes on after damage is interrupted anywhere: the loss is told by the next one, and
-/// what stood behind the hole is in the log or beside it.
+/// Interrupts the recovery from a lost tail at every point. The next startup must report the loss,
+/// and the bytes after the hole must be saved.
 #[test]
 fn a_crash_anywhere_in_setting_a_damaged_end_aside_loses_nothing() {
     for nth in 1.. {
@@ -418,9 +417,8 @@ fn a_crash_anywhere_in_setting_a_damaged_end_aside_loses_nothing() {
     }
 }
 
-/// Opening, appending, rolling, entering epochs, cutting, adopting; kill or loss of power anywhere;
-/// sectors of what was not synced lost in any pattern: no start says that something is lost, and
-/// nothing acknowledged is.
+/// Runs random log operations with kills, power losses and any pattern of lost unsynced sectors. No
+/// acknowledged transaction may be lost, and no startup may report a loss.
 #[test]
 fn no_plain_crash_looks_like_a_loss() {
     for seed in 0..600 {
@@ -454,7 +452,7 @@ struct Incarnation {
     files: EpochFiles<MemDisk>,
     /// The newest transaction that the disk may have.
     last: Zxid,
-    /// What it must have.
+    /// The newest transaction that the disk must have.
     acknowledged: Zxid,
 }
 
@@ -489,7 +487,7 @@ impl Incarnation {
                     let installed = z(at.epoch() + 1, 7);
                     self.last = installed;
                     self.files.announce_current(installed.epoch())?;
-                    // What was acknowledged goes with a history that is not the leader's.
+                    // The leader's history may replace acknowledged transactions.
                     self.acknowledged = log.synced().min(installed);
                     log.install_snapshot(try_snapshot(&self.disk, installed)?, Unknown)?;
                     self.acknowledged = installed;
@@ -539,8 +537,8 @@ fn three_logs() -> MemDisk {
     disk
 }
 
-/// Any zeros, cuts, wrong bits, missing files: either the whole history, or a refusal, or a loss that is
-/// told, now and at the next start.
+/// Zeroes, truncates, corrupts or removes files at random. Startup must load the whole history,
+/// fail, or report the loss, and the next startup must do the same.
 #[test]
 fn no_damage_shrinks_the_history_in_silence() {
     let mut counts = [0; 3];

@@ -1,4 +1,4 @@
-//! The disk of tests and of the simulator breaks its promises as it is told to, and no others.
+//! Tests that `MemDisk` shows exactly the faults that were injected.
 
 use oxkeeper_storage::mem_disk::Lie;
 use oxkeeper_storage::{Dir, Disk, DiskFile, MemDisk};
@@ -15,7 +15,7 @@ fn with_file(name: &str, bytes: &[u8]) -> (MemDisk, <MemDisk as Disk>::File) {
     (disk, file)
 }
 
-/// Loses all that may be lost: fate 0 of 4, none of two.
+/// Makes the choices with which a crash loses all unsynced writes and directory changes.
 fn lose_all(n: u64) -> u64 {
     if n == 4 { 0 } else { n - 1 }
 }
@@ -100,7 +100,7 @@ fn only_a_disk_that_tears_sectors_tears_sectors() {
                 disk.tear_sectors();
             }
             let mut next = turn;
-            // Never the fate that keeps a prefix: a lone write may stop anywhere.
+            // Avoid `Survival::Prefix`, which can end a write in the middle of a sector.
             disk.crash(|n| {
                 next = next.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(turn);
                 if n == 4 { 2 } else { (next >> 33) % n }

@@ -1,4 +1,4 @@
-//! A purge in steps, between which the server goes on.
+//! Tests the background purge, with other changes between its steps.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::pinned_logs::PinnedLogs;
@@ -90,7 +90,7 @@ fn each_step_is_durable() {
         let mut job = Purger::new(disk.clone()).job(3);
         (0..steps).for_each(|_| drop(job.step(2).unwrap()));
         let before = data_files(&disk);
-        // No change of a name that is not durable survives.
+        // All unsynced directory changes are lost.
         disk.crash(|n| n - 1);
         assert_eq!(data_files(&disk), before);
     }

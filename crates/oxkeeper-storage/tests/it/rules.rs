@@ -1,4 +1,4 @@
-//! One test per rule of files that was broken somewhere before.
+//! Tests of single storage rules, many of which come from bugs in Apache ZooKeeper.
 
 use oxkeeper_proto::{Epochs, Zxid};
 use oxkeeper_storage::HistoryRelation::Unknown;
@@ -133,8 +133,8 @@ fn zookeeper_1621_a_full_disk_leaves_a_directory_that_starts() {
     }
 }
 
-/// ZOOKEEPER-4269: the rename of an epoch file did not happen, the history went on, and no later start
-/// believed in it.
+/// ZOOKEEPER-4269: an epoch file was not renamed, but transactions of the new epoch were logged.
+/// Every later startup failed.
 #[test]
 fn zookeeper_4269_the_epoch_about_to_be_entered_is_taken_over_after_a_crash() {
     let disk = MemDisk::new("server");
@@ -170,8 +170,8 @@ fn a_database_that_was_never_synced_starts_with_epoch_0() {
     assert_eq!(files.load(Zxid(-1)).unwrap(), Epochs { accepted: 0, current: 0 });
 }
 
-/// ZOOKEEPER-4925, ZOOKEEPER-3642: a follower logged a proposal that did not follow its last one; the hole came to light
-/// at a later start, or never.
+/// ZOOKEEPER-4925, ZOOKEEPER-3642: a follower logged a proposal that did not follow its last one.
+/// The gap was noticed only at a later startup, or never.
 #[test]
 fn zookeeper_4925_a_record_that_does_not_follow_is_never_logged() {
     let disk = history(3, &[]);
@@ -187,7 +187,7 @@ fn zookeeper_4925_a_record_that_does_not_follow_is_never_logged() {
     assert_eq!(load_state(&disk).unwrap().1.last_zxid, Zxid::new(7, 2));
 }
 
-/// ZOOKEEPER-3642 came to light so, at best: what the lost snapshot had is missing before the log.
+/// ZOOKEEPER-3642: the transactions of a lost snapshot are missing before the next log.
 #[test]
 fn zookeeper_3642_a_hole_anywhere_in_what_is_replayed_is_fatal() {
     let disk = history(30, &[10, 20]);
@@ -203,8 +203,8 @@ fn zookeeper_3642_a_hole_anywhere_in_what_is_replayed_is_fatal() {
     assert_eq!(load_state(&disk).unwrap().1.last_zxid, Zxid(30));
 }
 
-/// A follower of 3.8.6 that loses its leader while it synchronizes logs the same proposals again, with what has come
-/// since, as often as that happens.
+/// A follower of Apache ZooKeeper 3.8.6 logs the same proposals again, followed by newer ones, each
+/// time that it loses its leader while it synchronizes.
 #[test]
 fn transactions_that_apache_has_logged_again_count_once() {
     let disk = MemDisk::new("server");
@@ -217,7 +217,7 @@ fn transactions_that_apache_has_logged_again_count_once() {
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!((loaded.last_zxid, loaded.replayed), (Zxid(8), 8));
     assert_eq!(zxids(&disk, 4), [4, 5, 6, 7, 8]);
-    // The log goes on behind the last one, also into an epoch, and is read again.
+    // The log can be continued after the highest zxid, also into a new epoch.
     append(&disk, Zxid(8), 9, &[]);
     let mut log = open_log(&disk, Zxid(9));
     log.append(Zxid::new(1, 1), &payload(Zxid::new(1, 1), 60, 9)).unwrap();
@@ -227,7 +227,7 @@ fn transactions_that_apache_has_logged_again_count_once() {
     assert_eq!(span.proposals.iter().map(|txn| txn.zxid.0).collect::<Vec<_>>(), [3, 4, 5, 6, 7, 8]);
 }
 
-/// A single server of Apache's counts on: zxids are just numbers to it, and no epoch ends.
+/// A standalone Apache ZooKeeper server lets the zxid counter overflow into the epoch.
 #[test]
 fn the_log_of_a_single_server_goes_on_after_the_counters_end() {
     let disk = MemDisk::new("server");
@@ -239,7 +239,7 @@ fn the_log_of_a_single_server_goes_on_after_the_counters_end() {
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!((loaded.last_zxid, loaded.replayed), (Zxid::new(1, 1), 4));
     assert_eq!(loaded.recent.len(), 4);
-    // As a leader may send it, too.
+    // A leader may send such a transaction, so the log must accept it too.
     let mut log = open_log(&disk, end);
     log.append(Zxid::new(1, 0), &payload(Zxid::new(1, 0), 60, 9)).unwrap();
 }
@@ -254,8 +254,8 @@ fn a_payload_that_is_not_what_it_is_called_is_refused() {
     assert_eq!((log.appended(), log.sync().unwrap().records), (Zxid(3), 0));
 }
 
-/// ZOOKEEPER-4882: a disk failed for a moment, what it had not taken was committed by others, and the log
-/// went on behind the hole.
+/// ZOOKEEPER-4882: a write failed briefly, other servers committed its transactions, and the log
+/// continued after the gap.
 #[test]
 fn zookeeper_4882_a_failed_sync_poisons_the_log_for_ever() {
     let disk = history(3, &[]);
@@ -291,7 +291,7 @@ fn a_batch_is_one_write_and_one_sync() {
     let synced = log.sync().unwrap();
     assert_eq!((synced.zxid, synced.records), (Zxid(1002), 1000));
     let after = disk.counters();
-    // The second write is the mark's, which waits for nothing.
+    // The second write updates the watermark and is not synced.
     assert_eq!((after.writes - before.writes, after.syncs - before.syncs), (2, 1));
 }
 
@@ -399,7 +399,7 @@ fn a_record_torn_in_sectors_ends_the_newest_log_and_is_truncated() {
     let (_, loaded) = load_state(&disk).unwrap();
     assert_eq!(loaded.last_zxid, Zxid(3));
     assert!(loaded.warnings[0].contains("never written completely"), "{:?}", loaded.warnings);
-    // No later reader, ours or Apache's, meets the wrong checksum.
+    // The record is removed, so no later reader sees its wrong checksum.
     assert_eq!(disk.bytes(Dir::Logs, "log.1").unwrap().len(), end);
     assert_eq!(load_state(&disk).unwrap().1.warnings, Vec::<String>::new());
 }
@@ -420,7 +420,7 @@ fn a_torn_record_that_cannot_be_the_last_batch_is_damage() {
             put_record(&mut newer, &payload(Zxid(5), 0, 0));
             disk.put(Dir::Logs, "log.5", &newer);
         } else {
-            // Records of later batches, further away than one batch is long.
+            // Data beyond the maximum length of a batch shows that later batches were written.
             file.write_at(b"more", 8 << 20).unwrap();
         }
         let error = load_state(&disk).err().unwrap();

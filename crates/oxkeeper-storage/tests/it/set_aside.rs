@@ -1,4 +1,4 @@
-//! History that a TRUNC or a SNAP replaces is set aside, opens as a whole, and takes bounded space.
+//! A history that a TRUNC or SNAP replaces is set aside, can be loaded, and takes bounded space.
 
 use oxkeeper_proto::snapshot::{StatPersisted, put_node, put_nodes_end, put_tables};
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn, TxnHeader};
@@ -20,7 +20,7 @@ fn encode(zxid: Zxid, txn: Txn<'_>) -> Vec<u8> {
     bytes
 }
 
-/// Logs one file after `last` that creates a top-level znode for each zxid, at the time of its counter.
+/// Writes a log after `last` that creates a top-level znode per zxid, with the counter as its time.
 fn write(disk: &MemDisk, last: Zxid, zxids: impl IntoIterator<Item = Zxid>) {
     let mut log = open_log(disk, last);
     for zxid in zxids {
@@ -172,7 +172,8 @@ fn a_leader_with_a_different_tree_is_noticed_whatever_its_zxid() {
     assert_eq!(evidence(&disk), [None]);
 }
 
-/// The member crashed after a SNAP, before it had logged the transactions that the snapshot overlaps.
+/// The member crashed after a SNAP, before it had logged the transactions that the snapshot
+/// overlaps.
 #[test]
 fn creates_that_only_a_fuzzy_root_has_counted_are_no_sign_of_another_history() {
     let disk = MemDisk::new("a");

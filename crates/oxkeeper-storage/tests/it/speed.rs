@@ -1,4 +1,5 @@
-//! Figures, not checks: `cargo test --release -p oxkeeper-storage --test it speed:: -- --ignored --nocapture`.
+//! Measures speed. Run it with
+//! `cargo test --release -p oxkeeper-storage --test it speed:: -- --ignored --nocapture`.
 
 use std::time::{Duration, Instant};
 
@@ -67,8 +68,8 @@ fn log() {
     }
 }
 
-/// The same writes by turns to files with different kinds of space: what pre-written zeros are
-/// worth. By turns, so that other load on the disk meets all of them alike.
+/// Measures the benefit of preallocation, with a growing, a sparse and a zero-filled file. The
+/// writes alternate between the files, so that other load on the disk affects them equally.
 #[test]
 #[ignore = "measures"]
 fn space() {
@@ -161,7 +162,7 @@ fn replay() {
     println!("{count} records, {} MB read in {took:.2?}", bytes / 1_000_000);
 }
 
-/// A start on a snapshot of a million znodes and a log of which most is preallocated.
+/// Measures startup with a snapshot of a million znodes and a mostly preallocated log.
 #[test]
 #[ignore = "measures"]
 fn start() {
@@ -185,7 +186,7 @@ fn start() {
     }
     log.sync().unwrap();
     for len in [log.file_len(), 256 << 20] {
-        // As Apache preallocates.
+        // Extend the file sparsely, as Apache ZooKeeper does.
         disk.open_for_write(Dir::Logs, "log.1").unwrap().set_len(len).unwrap();
         for _ in 0..2 {
             let begun = Instant::now();

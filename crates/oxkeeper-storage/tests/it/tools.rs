@@ -1,4 +1,4 @@
-//! What tools ask of the readers that a start does not.
+//! Tests the features of the log reader that only tools use.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::log_file::{HEADER, LogFile, RECORD_END, Step, put_record};

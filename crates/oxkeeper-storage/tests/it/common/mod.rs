@@ -85,8 +85,8 @@ pub fn load_state(disk: &MemDisk) -> Result<(State, Loaded<()>), StorageError> {
     load_with(disk, &LoadOptions::default())
 }
 
-/// A payload of `zxid` that is at least `len` bytes long: an error transaction and, behind its
-/// record, filler that readers ignore. The filler is `fill` throughout.
+/// Returns an error transaction for `zxid`, padded to at least `len` bytes with `fill`. Readers
+/// ignore the padding.
 pub fn payload(zxid: Zxid, len: usize, fill: u8) -> Vec<u8> {
     let header = TxnHeader { client_id: 7, cxid: 1, zxid: zxid.0, time_ms: zxid.0, kind: -1 };
     let mut bytes = Vec::new();
@@ -95,17 +95,17 @@ pub fn payload(zxid: Zxid, len: usize, fill: u8) -> Vec<u8> {
     bytes
 }
 
-/// A snapshot of nothing but the nodes that every tree has.
+/// Publishes a snapshot that has only the built-in znodes.
 pub fn put_snapshot(disk: &MemDisk, zxid: Zxid) {
     snapshot(disk, zxid).publish().unwrap();
 }
 
-/// The same, not yet named.
+/// Writes a snapshot of the built-in znodes without publishing it.
 pub fn snapshot(disk: &MemDisk, zxid: Zxid) -> CompleteSnapshot<MemDisk> {
     try_snapshot(disk, zxid).unwrap()
 }
 
-/// The same, on a disk that may fail.
+/// Like [`snapshot`], but returns disk errors.
 pub fn try_snapshot(disk: &MemDisk, zxid: Zxid) -> Result<CompleteSnapshot<MemDisk>, StorageError> {
     use oxkeeper_proto::snapshot::{StatPersisted, put_node, put_nodes_end, put_tables};
     let mut body = Vec::new();
@@ -123,12 +123,12 @@ pub fn try_snapshot(disk: &MemDisk, zxid: Zxid) -> Result<CompleteSnapshot<MemDi
     writer.complete(&Default::default())
 }
 
-/// A log that goes on behind `last`.
+/// Opens a log that continues after `last`.
 pub fn open_log(disk: &MemDisk, last: Zxid) -> TxnLog<MemDisk> {
     TxnLog::open(disk.clone(), LogOptions::default(), last).unwrap()
 }
 
-/// Logs these records of sixty bytes behind `last`.
+/// Logs a 60-byte transaction for each of `zxids`, in a new file after `last`.
 pub fn append(disk: &MemDisk, last: Zxid, zxids: impl IntoIterator<Item = Zxid>) -> Zxid {
     let mut log = open_log(disk, last);
     for zxid in zxids {
@@ -148,7 +148,7 @@ impl Rng {
     }
 }
 
-/// A transaction that changes the tree of `state`, with the digest that its leader would put into it.
+/// Creates `path` in `state`, and returns the transaction with the resulting digest.
 pub fn digested(state: &mut State, zxid: Zxid, path: &str) -> Vec<u8> {
     let header = TxnHeader { client_id: 7, cxid: 1, zxid: zxid.0, time_ms: 1, kind: 1 };
     let create = CreateTxn {
@@ -167,7 +167,7 @@ pub fn digested(state: &mut State, zxid: Zxid, path: &str) -> Vec<u8> {
     bytes
 }
 
-/// A log as Apache writes it: nothing is noted of it anywhere.
+/// Writes a log as Apache ZooKeeper does, without updating `seams` or the watermark.
 pub fn put_log(disk: &MemDisk, first: Zxid, payloads: &[Vec<u8>]) {
     let mut bytes = HEADER.to_vec();
     for payload in payloads {
@@ -176,7 +176,7 @@ pub fn put_log(disk: &MemDisk, first: Zxid, payloads: &[Vec<u8>]) {
     disk.put(Dir::Logs, &names::log(first), &bytes);
 }
 
-/// The logs and snapshots there.
+/// Lists the logs and snapshots of `disk`.
 pub fn data_files(disk: &MemDisk) -> Vec<String> {
     let mut names = disk.list(Dir::Snapshots).unwrap();
     names.extend(disk.list(Dir::Logs).unwrap());
