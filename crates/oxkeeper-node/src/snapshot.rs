@@ -99,6 +99,8 @@ impl<D: Disk> SnapshotJob<D> {
 
     /// Makes the snapshot fuzzy, for tests; see [`Walk::imitate_fuzzy`]. Call it before the first
     /// step.
+    #[cfg(feature = "test-support")]
+    #[cfg(feature = "test-support")]
     pub fn imitate_fuzzy(&mut self) {
         self.fuzzy = true;
     }
@@ -166,7 +168,7 @@ impl<D: Disk> SnapshotJob<D> {
         };
         let create = match self.purpose {
             Purpose::Periodic => SnapshotWriter::create,
-            Purpose::Install => SnapshotWriter::create_adopted,
+            Purpose::Install => SnapshotWriter::create_for_install,
         };
         let writer = create(self.disk.clone(), walk.zxid(), self.settings.compression)?;
         let chunk = Vec::with_capacity(size.chunk + 2 * size.bytes);
@@ -192,6 +194,7 @@ pub(crate) fn begin_walk(state: &State, fuzzy: bool) -> Walk {
     let mut walk = Walk::begin(state);
     walk.limit_memory(Walk::usual_memory_limit(state));
     if fuzzy {
+        #[cfg(feature = "test-support")]
         walk.imitate_fuzzy();
     }
     walk

@@ -1,6 +1,6 @@
-//! Two threads for a large snapshot: one reads, checks and decodes it, the caller's gives it to the sink.
+//! Decodes a large snapshot on a second thread, while the caller's thread feeds the sink.
 //!
-//! What the sink sees, and the first error, are the same as with one thread.
+//! The sink receives the same items, and the first error is the same, as with one thread.
 
 use std::sync::mpsc::{SyncSender, sync_channel};
 
@@ -10,18 +10,18 @@ use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink, StatPersisted};
 use crate::error::StorageError;
 use crate::snapshot_reader::SnapshotInfo;
 
-/// Bytes of names and data that are handed over together: so few that the allocator keeps them.
-const TOGETHER: usize = 48 << 10;
-/// Batches that may wait.
-const WAITING: usize = 16;
+/// Bytes of paths and data in a batch. It is small enough for the allocator to reuse the memory.
+const BATCH_BYTES: usize = 48 << 10;
+/// Maximum number of batches in the channel between the two threads.
+const MAX_QUEUED_BATCHES: usize = 16;
 
-/// Some decoded items.
+/// Decoded items that are sent to the sink's thread together.
 #[derive(Default)]
 struct Batch {
     items: Vec<Item>,
-    /// Of all nodes, behind each other.
+    /// The paths of all znodes, concatenated.
     paths: String,
-    /// As `paths`.
+    /// The data of all znodes, concatenated.
     data: Vec<u8>,
 }
 
@@ -31,31 +31,33 @@ enum Item {
     Node { path_len: usize, data_len: Option<usize>, acl: i64, stat: StatPersisted, digest: u64 },
 }
 
-/// The sink refused a node. As a sink, it refuses the same node for the same reason: so its place in the file is found.
+/// Records which znode the sink refused. Used as the sink of a second pass, it refuses that znode
+/// again, which reveals its offset in the file.
 pub(crate) struct Refused {
-    /// Nodes before it.
+    /// Number of znodes before the refused one.
     nodes: u64,
     pub reason: String,
 }
 
-/// Lets `read` decode on another thread, and gives `sink` what it decodes.
+/// Runs `read` on another thread, and passes the decoded items to `sink`.
 pub(crate) fn decode_ahead<S: SnapshotSink>(
     sink: &mut S,
-    read: impl FnOnce(&mut Packer) -> Result<SnapshotInfo, StorageError> + Send,
+    read: impl FnOnce(&mut BatchSender) -> Result<SnapshotInfo, StorageError> + Send,
 ) -> Result<Result<SnapshotInfo, StorageError>, Refused> {
-    let (sender, batches) = sync_channel(WAITING);
+    let (sender, batches) = sync_channel(MAX_QUEUED_BATCHES);
     std::thread::scope(|threads| {
         let reader = threads.spawn(|| {
-            let mut packer = Packer { sender, batch: Batch::default(), digest_of: S::digest_of };
-            let result = read(&mut packer);
-            // What was decoded before an error comes first. Nobody may be there to take it.
-            let _ = packer.send();
+            let mut batcher =
+                BatchSender { sender, batch: Batch::default(), digest_of: S::digest_of };
+            let result = read(&mut batcher);
+            // Deliver the items that precede an error. The receiver may already be gone.
+            let _ = batcher.send();
             result
         });
         let mut nodes = 0;
-        // Dropped after a refusal: the reader then stops, too.
+        // An early return drops the receiver, which stops the reading thread.
         for batch in batches {
-            batch.give(sink, &mut nodes).map_err(|reason| Refused { nodes, reason })?;
+            batch.deliver(sink, &mut nodes).map_err(|reason| Refused { nodes, reason })?;
         }
         match reader.join() {
             Ok(result) => Ok(result),
@@ -65,8 +67,8 @@ pub(crate) fn decode_ahead<S: SnapshotSink>(
 }
 
 impl Batch {
-    /// Gives all items; `nodes` counts the nodes that were taken.
-    fn give(self, sink: &mut impl SnapshotSink, nodes: &mut u64) -> Result<(), String> {
+    /// Passes all items to `sink`, and adds the number of accepted znodes to `nodes`.
+    fn deliver(self, sink: &mut impl SnapshotSink, nodes: &mut u64) -> Result<(), String> {
         let (mut paths, mut all_data) = (&self.paths[..], &self.data[..]);
         for item in self.items {
             match item {
@@ -86,15 +88,15 @@ impl Batch {
     }
 }
 
-/// Collects what is decoded.
-pub(crate) struct Packer {
+/// Collects decoded items and sends them in batches.
+pub(crate) struct BatchSender {
     sender: SyncSender<Batch>,
     batch: Batch,
     digest_of: fn(&NodeRecord<'_>) -> u64,
 }
 
-impl Packer {
-    /// An error says that nobody waits for it.
+impl BatchSender {
+    /// Sends the current batch. Fails if the receiver is gone.
     fn send(&mut self) -> Result<(), String> {
         let batch = std::mem::take(&mut self.batch);
         self.sender
@@ -103,7 +105,7 @@ impl Packer {
     }
 }
 
-impl SnapshotSink for Packer {
+impl SnapshotSink for BatchSender {
     fn session(&mut self, id: i64, timeout_ms: i32) {
         self.batch.items.push(Item::Session(id, timeout_ms));
     }
@@ -124,7 +126,7 @@ impl SnapshotSink for Packer {
             stat: node.stat,
             digest,
         });
-        if batch.paths.len() + batch.data.len() < TOGETHER { Ok(()) } else { self.send() }
+        if batch.paths.len() + batch.data.len() < BATCH_BYTES { Ok(()) } else { self.send() }
     }
 }
 

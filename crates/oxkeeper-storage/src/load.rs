@@ -1,48 +1,49 @@
-//! Start-up: the newest valid snapshot, then the log. Source: `docs/spec/storage-formats.md` 7.
+//! Loads the newest valid snapshot and replays the log. Source: `docs/spec/storage-formats.md` 7.
 
 use bytes::Bytes;
 pub use oxkeeper_proto::snapshot::Database;
 use oxkeeper_proto::{Epoch, Zxid};
 
-use crate::acknowledged::{self, Found, Mark, MarkWriter};
-use crate::adoption::{self, Adoption};
-use crate::disk::{Disk, DiskFile, Place};
+use crate::acknowledged::{self, Found, Watermark, WatermarkWriter};
+use crate::continuity::{PreviousZxids, SEAMS};
+use crate::disk::{Dir, Disk, DiskFile, ignore_missing, remove_durably, sync_both};
 use crate::epochs::current_epoch;
 use crate::error::{SnapshotProblem, StorageError};
+use crate::installation::{self, Installation};
 use crate::log_file::DEFAULT_RECORD_LIMIT;
 use crate::log_reader::LogReader;
 use crate::lost_tail::EndOfHistory;
 use crate::names;
-use crate::replay::Replay;
-use crate::seams::Seams;
+use crate::read_only_disk::ReadOnlyDisk;
+use crate::replay::{Replay, Until};
 use crate::snapshot_reader::{SnapshotInfo, looks_valid, read_snapshot, snapshot_files};
 
-/// Most snapshots that are tried, newest first.
+/// Maximum number of snapshots that are tried, newest first.
 const SNAPSHOTS_TRIED: usize = 100;
 
 /// A transaction as it was logged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoggedTxn {
-    /// From the payload's header.
+    /// The zxid in the payload's header.
     pub zxid: Zxid,
-    /// Header, record, digest: the bytes of the log and of the wire.
+    /// The encoded header, record and digest. The log and the wire use the same bytes.
     pub payload: Bytes,
 }
 
-/// What a start does when transactions are gone that this server has acknowledged.
+/// How startup reacts if transactions that this server has acknowledged are missing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OnLostTail {
-    /// Refuses with [`StorageError::LostTail`], and nothing is touched: a single server.
+    /// Fails with [`StorageError::LostTail`] and leaves the log unchanged. For a single server.
     #[default]
     Refuse,
-    /// Goes on, and says it in [`Loaded::lost_tail`]: a member of an ensemble, which must not vote
-    /// until it is synchronized with a leader. Later starts say it again until then.
+    /// Continues and sets [`Loaded::lost_tail`]. For an ensemble member, which must not vote until
+    /// a leader has synchronized it. Until then, every restart reports the loss again.
     Report,
-    /// Goes on as if they had never been: `oxkeeper.acceptLostTail=true` at a single server.
+    /// Continues and forgets the missing transactions (`oxkeeper.acceptLostTail=true`).
     Accept,
 }
 
-/// Settings of a start.
+/// The settings of [`load`].
 #[derive(Clone, Copy, Debug)]
 pub struct LoadOptions {
     /// `snapshot.trust.empty`: logs without a snapshot are replayed from the beginning.
@@ -72,40 +73,40 @@ impl Default for LoadOptions {
     }
 }
 
-/// The outcome of a start.
+/// The result of [`load`].
 #[derive(Debug)]
 pub struct Loaded<T> {
-    /// What the caller's factory made, filled.
+    /// The database, with the snapshot and the log applied.
     pub database: T,
-    /// The snapshot it began with; `None` for a new or an untrusted empty database.
+    /// The snapshot that was loaded, or `None` if the directory has none.
     pub snapshot: Option<SnapshotInfo>,
-    /// Last zxid of the history. -1: empty, and not allowed to vote until synced.
+    /// The last zxid of the history, or -1 for an empty server that must not vote until synced.
     pub last_zxid: Zxid,
-    /// Whether the caller must write a snapshot now: a new database (`snapshot.0`), or logs that
-    /// were trusted without one.
+    /// Whether the caller must write a snapshot now, because the database is new or was built from
+    /// logs alone.
     pub needs_snapshot: bool,
-    /// The last transactions replayed, at most `recent`, in order and without a hole for sure.
+    /// Up to [`LoadOptions::recent`] of the last transactions, in order and proven to have no gap.
     pub recent: Vec<LoggedTxn>,
-    /// From here to `last_zxid` the log on disk has every transaction, for sure; for
+    /// The log is proven to be complete from this zxid to `last_zxid`. Pass it to
     /// [`read_range`](crate::read_range).
     pub contiguous_from: Zxid,
-    /// Transactions up to here were acknowledged or written and are gone: this member must not vote
-    /// until it is synchronized with a leader. Only with [`OnLostTail::Report`].
+    /// The last zxid that was acknowledged or written but is missing. If it is set, this member
+    /// must not vote until a leader has synchronized it. Only [`OnLostTail::Report`] sets it.
     pub lost_tail: Option<Zxid>,
-    /// Transactions replayed.
+    /// Number of transactions replayed.
     pub replayed: u64,
-    /// What an operator should read, in full sentences.
+    /// Warnings for the operator, in full sentences.
     pub warnings: Vec<String>,
 }
 
-/// Loads the history of `disk` into what `make` makes (again for each snapshot that fails).
+/// Loads the history of `disk` into a database. `make` creates one for each snapshot that is tried.
 ///
-/// Afterwards everything loaded is durable, also the end of a log that a dead process wrote and did
-/// not sync. Leftovers of a crash (temporary files, an unfinished adoption, an empty or torn newest
-/// log) are cleaned up. Ensemble members read their [epochs](crate::EpochFiles::load) next.
+/// Afterwards, everything that was loaded is durable, even if the previous process had not synced
+/// it. Temporary files, an unfinished snapshot installation and an empty or torn newest log are
+/// cleaned up. Ensemble members read their [epochs](crate::EpochFiles::load) next.
 ///
-/// What is missing in the middle of the history is an error. What is missing at its end, as far as
-/// this server can know it, is treated as [`LoadOptions::on_lost_tail`] says.
+/// A gap in the middle of the history is an error. A detectable loss at its end is handled
+/// according to [`LoadOptions::on_lost_tail`].
 pub fn load<D: Disk, T: Database>(
     disk: &D,
     options: &LoadOptions,
@@ -114,21 +115,15 @@ pub fn load<D: Disk, T: Database>(
     check_directories(disk)?;
     let initialize = disk.take_initialize()?;
     remove_temporary(disk)?;
-    sync_names(disk)?;
+    // The previous process may have renamed a file without syncing the directory. This process
+    // relies on the new file, so a power loss must not bring the old one back.
+    sync_both(disk)?;
     let mut warnings = Vec::new();
     let epoch = current_epoch(disk)?.unwrap_or(0);
     let mut base = find_base(disk, options, epoch, initialize, &mut make, &mut warnings)?;
-    let Known { mark, seams } = Known::read(disk, epoch, &mut warnings)?;
-
-    let skipped = base.skipped.iter().map(|skip| skip.zxid).collect();
-    let mut replay = Replay::new(options, &seams, base.zxid, skipped);
-    let from = Zxid(base.zxid.0.saturating_add(1));
-    let mut reader = LogReader::new(disk.clone(), from, options.record_limit)?;
-    let replayed = replay.run(disk, &mut reader, &mut base.database);
-    base.is_bridged(&replay, replayed)?;
-    warnings.append(&mut replay.warnings);
-    let end = EndOfHistory { disk, options, reader: &reader, mark, epoch, last: replay.last };
-    let lost_tail = end.settle(&mut warnings)?;
+    let mut unbounded = Until::new(Zxid(i64::MAX));
+    let (mut replay, end) = base.replay(disk, options, epoch, &mut unbounded, &mut warnings)?;
+    let lost_tail = end.recover(&mut warnings)?;
     Ok(Loaded {
         database: base.database,
         snapshot: base.snapshot,
@@ -142,69 +137,90 @@ pub fn load<D: Disk, T: Database>(
     })
 }
 
-/// What this server noted about its log, if that still holds.
-struct Known {
-    mark: Option<Mark>,
-    seams: Seams,
+/// Loads the file `snapshot` into `database`, and replays the log up to `until` with the same
+/// checks as [`load`]. The log must lead past the `skipped` snapshots, which are newest first.
+pub fn load_until(
+    disk: &ReadOnlyDisk,
+    options: &LoadOptions,
+    snapshot: &str,
+    skipped: &[String],
+    until: &mut Until,
+    database: impl Database,
+) -> Result<(), StorageError> {
+    let epoch = current_epoch(disk)?.unwrap_or(0);
+    let skipped = skipped.iter().filter_map(|name| {
+        let (zxid, path) = (names::snapshot_zxid(name)?, disk.path(Dir::Snapshots, name));
+        Some(Skipped { zxid, path, why: "it was skipped".to_owned(), tried: false })
+    });
+    let mut base = try_snapshot(disk, options, snapshot, database)?;
+    base.skipped = skipped.collect();
+    let (replay, end) = base.replay(disk, options, epoch, until, &mut Vec::new())?;
+    if replay.stopped { Ok(()) } else { end.check() }
 }
 
-impl Known {
-    /// Reads the notes. Those from before another program used the directory are removed: that one may
-    /// have cut the log with good reason, and begun a file of a name that is noted.
+/// The contents of the files `acknowledged` and `seams`, if they are still valid.
+struct LogMetadata {
+    watermark: Option<Watermark>,
+    previous_zxids: PreviousZxids,
+}
+
+impl LogMetadata {
+    /// Reads both files, and removes them if another program has used the directory since. That
+    /// program may have truncated the log legitimately, and reused the name of a listed log.
     fn read<D: Disk>(
         disk: &D,
         epoch: Epoch,
         warnings: &mut Vec<String>,
     ) -> Result<Self, StorageError> {
         let found = acknowledged::read(disk)?;
-        if let Found::Mark(_) = found {
-            // A dead process may have written it without waiting; now a start relies on it.
-            disk.open(Place::Logs, acknowledged::ACKNOWLEDGED)?.sync()?;
+        if let Found::Intact(_) = found {
+            // The previous process may not have synced the watermark, and this one relies on it.
+            disk.open(Dir::Logs, acknowledged::ACKNOWLEDGED)?.sync()?;
         }
-        let mark = match found {
-            Found::Mark(mark) if epoch <= mark.epoch => Some(mark),
+        let watermark = match found {
+            Found::Intact(watermark) if epoch <= watermark.epoch => Some(watermark),
             _ => None,
         };
         if found == Found::Damaged {
             warnings.push(format!(
                 "{} is damaged, so this start cannot detect transactions that are missing from \
                  the end of the log.",
-                disk.path(Place::Logs, acknowledged::ACKNOWLEDGED)
+                disk.path(Dir::Logs, acknowledged::ACKNOWLEDGED)
             ));
         }
-        let seams = match Seams::read(disk)? {
-            Some(seams) if mark.is_some() => Some(seams),
+        let previous_zxids = match PreviousZxids::read(disk)? {
+            Some(previous_zxids) if watermark.is_some() => Some(previous_zxids),
             Some(_) => None,
             None => {
                 warnings.push(format!(
                     "{} is damaged. No data is lost, but while this server leads, members that \
                      are far behind may be synchronized with a snapshot instead of the log.",
-                    disk.path(Place::Logs, crate::seams::SEAMS)
+                    disk.path(Dir::Logs, SEAMS)
                 ));
                 None
             }
         };
-        if seams.is_none() {
-            Seams::remove(disk)?;
+        if previous_zxids.is_none() {
+            remove_durably(disk, Dir::Logs, SEAMS)?;
         }
-        if mark.is_none() && found != Found::Missing {
-            disk.remove(Place::Logs, acknowledged::ACKNOWLEDGED)?;
-            disk.sync_dir(Place::Logs)?;
+        if watermark.is_none() && found != Found::Missing {
+            disk.remove(Dir::Logs, acknowledged::ACKNOWLEDGED)?;
+            disk.sync_dir(Dir::Logs)?;
         }
-        Ok(Known { mark, seams: seams.unwrap_or_default() })
+        Ok(LogMetadata { watermark, previous_zxids: previous_zxids.unwrap_or_default() })
     }
 }
 
-/// Files of one kind in the directory of the other (1): the configuration changed under them.
+/// Fails if logs or snapshots are in each other's directory, as after a change of the settings.
 fn check_directories<D: Disk>(disk: &D) -> Result<(), StorageError> {
     if disk.one_directory() {
         return Ok(());
     }
-    let misplaced = |place, prefix: &str, other: &str| -> Result<(), StorageError> {
-        match disk.list(place)?.into_iter().find(|name| name.starts_with(prefix)) {
+    let misplaced = |dir, prefix: &str, other: &str| -> Result<(), StorageError> {
+        match disk.list(dir)?.into_iter().find(|name| name.starts_with(prefix)) {
             None => Ok(()),
             Some(name) => Err(StorageError::Directory {
-                path: disk.path(place, &name),
+                path: disk.path(dir, &name),
                 reason: format!(
                     "the file is in the wrong directory: it belongs in {other}. This happens when \
                      dataDir or dataLogDir is changed. Move all such files to the version-2 \
@@ -213,46 +229,32 @@ fn check_directories<D: Disk>(disk: &D) -> Result<(), StorageError> {
             }),
         }
     };
-    misplaced(Place::Logs, "snapshot.", "dataDir")?;
-    misplaced(Place::Snapshots, "log.", "dataLogDir")
+    misplaced(Dir::Logs, "snapshot.", "dataDir")?;
+    misplaced(Dir::Snapshots, "log.", "dataLogDir")
 }
 
 fn remove_temporary<D: Disk>(disk: &D) -> Result<(), StorageError> {
-    for place in [Place::Snapshots, Place::Logs] {
-        for name in disk.list(place)? {
+    for dir in [Dir::Snapshots, Dir::Logs] {
+        for name in disk.list(dir)? {
             if name.starts_with(names::TEMPORARY) {
-                match disk.remove(place, &name) {
-                    // In a running server, the thread that wrote it has renamed or removed it.
-                    Err(error) if error.is_not_found() => {}
-                    removed => removed?,
-                }
+                // In a running server, the thread that wrote it has renamed or removed it.
+                ignore_missing(disk.remove(dir, &name))?;
             }
         }
     }
     Ok(())
 }
 
-/// A dead process may have given a file its name and not come to sync the directory, or failed to. The
-/// start reads what stands under that name and builds on it: a loss of power must not bring the file of
-/// before back.
-fn sync_names<D: Disk>(disk: &D) -> Result<(), StorageError> {
-    disk.sync_dir(Place::Snapshots)?;
-    if !disk.one_directory() {
-        disk.sync_dir(Place::Logs)?;
-    }
-    Ok(())
-}
-
-/// A snapshot that was passed over.
+/// A snapshot that cannot be used.
 struct Skipped {
     zxid: Zxid,
     path: String,
     why: String,
-    /// It looked complete.
+    /// Whether the file looked complete and was therefore read.
     tried: bool,
 }
 
-/// Where a replay begins.
+/// The state from which a replay begins.
 struct Base<T> {
     database: T,
     snapshot: Option<SnapshotInfo>,
@@ -262,20 +264,41 @@ struct Base<T> {
     skipped: Vec<Skipped>,
 }
 
-impl<T> Base<T> {
-    /// After the replay: the log has led past every newer snapshot, and nothing is missing before it.
-    fn is_bridged(
+impl<T: Database> Base<T> {
+    /// Applies the log to the database. The caller must still check the end of the history.
+    fn replay<'a, D: Disk>(
+        &mut self,
+        disk: &'a D,
+        options: &'a LoadOptions,
+        epoch: Epoch,
+        until: &mut Until,
+        warnings: &mut Vec<String>,
+    ) -> Result<(Replay<'a>, EndOfHistory<'a, D>), StorageError> {
+        let LogMetadata { watermark, previous_zxids } = LogMetadata::read(disk, epoch, warnings)?;
+        let skipped = self.skipped.iter().map(|skip| skip.zxid).collect();
+        let mut replay = Replay::new(options, previous_zxids, self.zxid, skipped);
+        let from = Zxid(self.zxid.0.saturating_add(1));
+        let mut reader = LogReader::new(disk.clone(), from, options.record_limit)?;
+        let replayed = replay.run(disk, &mut reader, &mut self.database, until);
+        self.check_skipped(&replay, replayed)?;
+        warnings.append(&mut replay.warnings);
+        let end = EndOfHistory { disk, options, reader, watermark, epoch, last: replay.last };
+        Ok((replay, end))
+    }
+
+    /// Checks that the replay has reached every skipped snapshot without a possible gap.
+    fn check_skipped(
         &self,
         replay: &Replay<'_>,
         replayed: Result<(), StorageError>,
     ) -> Result<(), StorageError> {
         let Some(newest) = self.skipped.first() else { return replayed };
         let (reached, next) = match (&replayed, replay.unproven) {
-            (_, Some(seam)) if seam.before < newest.zxid => (seam.before, Some(seam.behind)),
+            (_, Some(change)) if change.before < newest.zxid => (change.before, Some(change.after)),
             (Err(StorageError::Hole { previous, found, .. }), _) if *previous < newest.zxid => {
                 (*previous, Some(*found))
             }
-            (Ok(()), _) if replay.last < newest.zxid => (replay.last, None),
+            (Ok(()), _) if !replay.stopped && replay.last < newest.zxid => (replay.last, None),
             _ => return replayed,
         };
         Err(StorageError::Unbridged {
@@ -297,49 +320,45 @@ fn find_base<D: Disk, T: Database>(
     make: &mut impl FnMut() -> T,
     warnings: &mut Vec<String>,
 ) -> Result<Base<T>, StorageError> {
-    if let Some((database, info)) = finish_adoption(disk, options, epoch, make, warnings)? {
-        let zxid = info.zxid;
-        let snapshot = Some(info);
-        return Ok(Base { database, snapshot, zxid, needs_snapshot: false, skipped: Vec::new() });
+    if let Some(base) = finish_installation(disk, options, epoch, make, warnings)? {
+        return Ok(base);
     }
     let mut skipped = Vec::new();
     let found = newest_snapshot(disk, options, make, &mut skipped)?;
     let skips = skipped.iter().map(|skip| format!("Skipped a snapshot: {}.", skip.why));
     warnings.extend(skips);
-    if let Some((database, info)) = found {
-        let zxid = info.zxid;
-        let snapshot = Some(info);
-        return Ok(Base { database, snapshot, zxid, needs_snapshot: false, skipped });
+    if let Some(base) = found {
+        return Ok(Base { skipped, ..base });
     }
     if skipped.iter().any(|skip| skip.tried) {
         let problems = skipped.into_iter().filter(|skip| skip.tried).map(|skip| skip.why).collect();
-        let directory = disk.path(Place::Snapshots, "");
+        let directory = disk.path(Dir::Snapshots, "");
         return Err(StorageError::AllSnapshotsBad { directory, problems });
     }
     let zxid = start_without_snapshot(disk, options, initialize)?;
     let mut database = make();
     database.snapshot_loaded(zxid, None).map_err(|reason| StorageError::Directory {
-        path: disk.path(Place::Snapshots, ""),
+        path: disk.path(Dir::Snapshots, ""),
         reason,
     })?;
     let needs_snapshot = Zxid::ZERO <= zxid;
     Ok(Base { database, snapshot: None, zxid, needs_snapshot, skipped })
 }
 
-/// The snapshot whose adoption a crash interrupted; everything else is gone afterwards.
-fn finish_adoption<D: Disk, T: Database>(
+/// Finishes a snapshot installation that a crash interrupted, and returns the loaded snapshot.
+fn finish_installation<D: Disk, T: Database>(
     disk: &D,
     options: &LoadOptions,
     epoch: Epoch,
     make: &mut impl FnMut() -> T,
     warnings: &mut Vec<String>,
-) -> Result<Option<(T, SnapshotInfo)>, StorageError> {
-    let Some(adoption) = Adoption::interrupted(disk)? else { return Ok(None) };
-    match try_snapshot(disk, options, &adoption.snapshot, make) {
+) -> Result<Option<Base<T>>, StorageError> {
+    let Some(installation) = Installation::interrupted(disk)? else { return Ok(None) };
+    match try_snapshot(disk, options, &installation.snapshot, make()) {
         Ok(loaded) => {
-            MarkWriter::open(disk, adoption.zxid, epoch)?.set(adoption.zxid, epoch)?;
-            adoption.finish(disk)?;
-            let path = disk.path(Place::Snapshots, &adoption.snapshot);
+            WatermarkWriter::open(disk, installation.zxid, epoch)?.set(installation.zxid, epoch)?;
+            installation.finish(disk)?;
+            let path = disk.path(Dir::Snapshots, &installation.snapshot);
             warnings.push(format!(
                 "Finished installing the snapshot {path}, which the last shutdown had \
                  interrupted. It replaces the earlier logs and snapshots."
@@ -347,23 +366,23 @@ fn finish_adoption<D: Disk, T: Database>(
             Ok(Some(loaded))
         }
         Err(error) if is_damage(&error) => {
-            adoption::forget(disk)?;
+            installation::remove_marker(disk)?;
             Ok(None)
         }
         Err(error) => Err(error),
     }
 }
 
-/// The newest snapshot that is valid in every byte.
+/// Loads the newest intact snapshot, and adds the newer, damaged ones to `skipped`.
 fn newest_snapshot<D: Disk, T: Database>(
     disk: &D,
     options: &LoadOptions,
     make: &mut impl FnMut() -> T,
     skipped: &mut Vec<Skipped>,
-) -> Result<Option<(T, SnapshotInfo)>, StorageError> {
+) -> Result<Option<Base<T>>, StorageError> {
     let mut tried = 0;
     for (zxid, name) in snapshot_files(disk)? {
-        let path = disk.path(Place::Snapshots, &name);
+        let path = disk.path(Dir::Snapshots, &name);
         if !looks_valid(disk, &name)? {
             let why = format!("{path} is not a complete snapshot");
             skipped.push(Skipped { zxid, path, why, tried: false });
@@ -373,7 +392,7 @@ fn newest_snapshot<D: Disk, T: Database>(
             break;
         }
         tried += 1;
-        match try_snapshot(disk, options, &name, make) {
+        match try_snapshot(disk, options, &name, make()) {
             Ok(loaded) => return Ok(Some(loaded)),
             Err(error) if is_damage(&error) => {
                 skipped.push(Skipped { zxid, path, why: error.to_string(), tried: true });
@@ -384,7 +403,7 @@ fn newest_snapshot<D: Disk, T: Database>(
     Ok(None)
 }
 
-/// Whether a snapshot is at fault, and not the disk or a setting.
+/// Whether `error` means a damaged snapshot, rather than an I/O error or too low a limit.
 fn is_damage(error: &StorageError) -> bool {
     match error {
         StorageError::Snapshot { problem, .. } => {
@@ -398,18 +417,16 @@ fn try_snapshot<D: Disk, T: Database>(
     disk: &D,
     options: &LoadOptions,
     name: &str,
-    make: &mut impl FnMut() -> T,
-) -> Result<(T, SnapshotInfo), StorageError> {
-    let mut database = make();
+    mut database: T,
+) -> Result<Base<T>, StorageError> {
     let info = read_snapshot(disk, name, &mut database, options.record_limit)?;
-    match database.snapshot_loaded(info.zxid, info.digest) {
-        Ok(()) => Ok((database, info)),
-        Err(reason) => Err(StorageError::Snapshot {
-            file: disk.path(Place::Snapshots, name),
-            offset: info.len,
-            problem: SnapshotProblem::State(reason),
-        }),
-    }
+    database.snapshot_loaded(info.zxid, info.digest).map_err(|reason| StorageError::Snapshot {
+        file: disk.path(Dir::Snapshots, name),
+        offset: info.len,
+        problem: SnapshotProblem::State(reason),
+    })?;
+    let (zxid, snapshot) = (info.zxid, Some(info));
+    Ok(Base { database, snapshot, zxid, needs_snapshot: false, skipped: Vec::new() })
 }
 
 /// The zxid at which a history without a snapshot starts.
@@ -422,7 +439,7 @@ fn start_without_snapshot<D: Disk>(
     match reader.next_record()? {
         Some(_) if options.trust_empty => Ok(Zxid::ZERO),
         Some(record) => Err(StorageError::NoSnapshot {
-            directory: disk.path(Place::Snapshots, ""),
+            directory: disk.path(Dir::Snapshots, ""),
             log: record.file.to_owned(),
         }),
         None if initialize || options.autocreate => Ok(Zxid::ZERO),

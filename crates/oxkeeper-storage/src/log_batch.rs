@@ -1,5 +1,6 @@
-//! Records copied out of the log, some hundred at a time: a long log is read on one thread and applied on another.
+//! Copies log records into batches, so that one thread can read while another applies them.
 
+use std::ops::ControlFlow;
 use std::sync::mpsc::sync_channel;
 
 use oxkeeper_proto::Zxid;
@@ -8,47 +9,47 @@ use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log_reader::{LogReader, LogRecord};
 
-/// Bytes of payloads in a batch: so few that the allocator keeps them.
-const BYTES: usize = 48 << 10;
-/// So many batches are read by the caller's thread. Most logs end before.
-const ALONE: usize = 64;
-/// Batches that may wait.
-const WAITING: usize = 16;
+/// Payload bytes in a batch. It is small enough for the allocator to reuse the memory.
+const BATCH_BYTES: usize = 48 << 10;
+/// Number of batches that are read before a second thread is started. Most logs are shorter.
+const INLINE_BATCHES: usize = 64;
+/// Maximum number of batches in the channel between the two threads.
+const MAX_QUEUED_BATCHES: usize = 16;
 
-/// Records that follow each other.
+/// Consecutive log records.
 #[derive(Default)]
 pub(crate) struct Batch {
     files: Vec<File>,
     records: Vec<Entry>,
     payloads: Vec<u8>,
-    /// What came instead of the next record.
+    /// The error that occurred after the last record.
     error: Option<StorageError>,
 }
 
-/// What the records of one file have in common.
+/// The fields of [`LogRecord`] that all records of one file share.
 struct File {
     path: String,
-    begins: Zxid,
-    earlier: Option<(String, u64)>,
+    file_zxid: Zxid,
+    previous_file: Option<(String, u64)>,
 }
 
 struct Entry {
     zxid: Zxid,
     offset: u64,
-    before: Option<Zxid>,
-    /// In `files`.
+    previous_in_file: Option<Zxid>,
+    /// Index into `Batch::files`.
     file: usize,
-    /// Of its payload in `payloads`.
+    /// End of the record's payload in `Batch::payloads`.
     end: usize,
 }
 
 impl Batch {
-    /// The next records, and the error behind them; none: the log has ended.
+    /// Reads records until the batch is full, the log ends or an error occurs.
     fn read<D: Disk>(reader: &mut LogReader<D>) -> Batch {
         let mut batch = Batch::default();
-        batch.payloads.reserve(BYTES + BYTES / 8);
-        batch.records.reserve(BYTES / 128);
-        while batch.payloads.len() < BYTES {
+        batch.payloads.reserve(BATCH_BYTES + BATCH_BYTES / 8);
+        batch.records.reserve(BATCH_BYTES / 128);
+        while batch.payloads.len() < BATCH_BYTES {
             match reader.next_record() {
                 Ok(Some(record)) => batch.push(&record),
                 Ok(None) => break,
@@ -62,15 +63,15 @@ impl Batch {
     }
 
     fn push(&mut self, record: &LogRecord<'_>) {
-        if self.files.last().is_none_or(|file| file.begins != record.begins) {
-            let (path, earlier) = (record.file.to_owned(), record.earlier.cloned());
-            self.files.push(File { path, begins: record.begins, earlier });
+        if self.files.last().is_none_or(|file| file.file_zxid != record.file_zxid) {
+            let (path, previous_file) = (record.file.to_owned(), record.previous_file.cloned());
+            self.files.push(File { path, file_zxid: record.file_zxid, previous_file });
         }
         self.payloads.extend_from_slice(record.payload);
         self.records.push(Entry {
             zxid: record.zxid,
             offset: record.offset,
-            before: record.before,
+            previous_in_file: record.previous_in_file,
             file: self.files.len() - 1,
             end: self.payloads.len(),
         });
@@ -85,7 +86,7 @@ impl Batch {
         self.records.len()
     }
 
-    /// The records from the `first` on, as the reader gave them.
+    /// Iterates over the records, starting at index `first`.
     pub fn records(&self, first: usize) -> impl Iterator<Item = LogRecord<'_>> {
         let mut start = if first == 0 { 0 } else { self.records[first - 1].end };
         self.records[first..].iter().map(move |entry| {
@@ -97,41 +98,45 @@ impl Batch {
                 file: &file.path,
                 offset: entry.offset,
                 payload,
-                begins: file.begins,
-                before: entry.before,
-                earlier: file.earlier.as_ref(),
+                file_zxid: file.file_zxid,
+                previous_in_file: entry.previous_in_file,
+                previous_file: file.previous_file.as_ref(),
             }
         })
     }
 }
 
-/// Gives all that `reader` has to `apply`, in order, up to the first error of either.
+/// Passes the records of `reader` to `apply` in order, until `apply` breaks or either one fails.
 pub(crate) fn for_each_batch<D: Disk>(
     reader: &mut LogReader<D>,
-    mut apply: impl FnMut(Batch) -> Result<(), StorageError>,
+    mut apply: impl FnMut(Batch) -> Result<ControlFlow<()>, StorageError>,
 ) -> Result<(), StorageError> {
     let mut apply = |mut batch: Batch| {
         let (error, last) = (batch.error.take(), batch.is_last());
-        apply(batch)?;
-        error.map_or(Ok(last), Err)
+        if apply(batch)?.is_break() { Ok(true) } else { error.map_or(Ok(last), Err) }
     };
-    for _ in 0..ALONE {
+    for _ in 0..INLINE_BATCHES {
         if apply(Batch::read(reader))? {
             return Ok(());
         }
     }
     std::thread::scope(|threads| {
-        let (sender, batches) = sync_channel(WAITING);
+        let (sender, batches) = sync_channel(MAX_QUEUED_BATCHES);
         threads.spawn(move || {
             loop {
                 let batch = Batch::read(reader);
                 let last = batch.is_last();
-                // Nobody takes it after an error.
+                // Sending fails once the caller's thread has stopped applying.
                 if sender.send(batch).is_err() || last {
                     return;
                 }
             }
         });
-        batches.into_iter().try_for_each(|batch| apply(batch).map(|_| ()))
+        for batch in batches {
+            if apply(batch)? {
+                break;
+            }
+        }
+        Ok(())
     })
 }

@@ -3,15 +3,15 @@
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::payload_zxid;
 
-use crate::disk::{Disk, DiskFile, Place};
+use crate::disk::{Dir, Disk, DiskFile};
 use crate::error::{LogProblem, StorageError};
 use crate::log_file::{BATCH_LIMIT, DEFAULT_RECORD_LIMIT, EndOfLog, LogFile, Step};
 use crate::names;
 
-/// The logs of a directory: zxid of the first record and name, in order.
+/// Lists the first zxid and the name of each log, oldest first.
 pub fn log_files<D: Disk>(disk: &D) -> Result<Vec<(Zxid, String)>, StorageError> {
     let mut files: Vec<(Zxid, String)> = disk
-        .list(Place::Logs)?
+        .list(Dir::Logs)?
         .into_iter()
         .filter_map(|name| names::log_zxid(&name).map(|zxid| (zxid, name)))
         .collect();
@@ -19,17 +19,16 @@ pub fn log_files<D: Disk>(disk: &D) -> Result<Vec<(Zxid, String)>, StorageError>
     Ok(files)
 }
 
-/// The files to read from zxid `from`: the last one that begins before it, and all later ones
-/// (4.2).
+/// Selects the last log that begins before `from`, and all later ones.
 pub fn files_from(files: Vec<(Zxid, String)>, from: Zxid) -> Vec<(Zxid, String)> {
-    let before = files.iter().take_while(|(zxid, _)| *zxid < from).count();
-    files.into_iter().skip(before.saturating_sub(1)).collect()
+    let older = files.iter().take_while(|(zxid, _)| *zxid < from).count();
+    files.into_iter().skip(older.saturating_sub(1)).collect()
 }
 
 /// A record of the log.
 #[derive(Debug, PartialEq, Eq)]
 pub struct LogRecord<'a> {
-    /// From the payload's header.
+    /// The zxid in the payload's header.
     pub zxid: Zxid,
     /// Path of the file.
     pub file: &'a str,
@@ -38,32 +37,31 @@ pub struct LogRecord<'a> {
     /// The payload, checksum verified.
     pub payload: &'a [u8],
     /// The zxid in the name of the file.
-    pub begins: Zxid,
-    /// The record before it in the same file, also if that one was skipped.
-    pub before: Option<Zxid>,
+    pub file_zxid: Zxid,
+    /// The zxid of the preceding record in the same file, even if the reader skipped it.
+    pub previous_in_file: Option<Zxid>,
     /// Name of the file read before this one, and where its records ended.
-    pub earlier: Option<&'a (String, u64)>,
+    pub previous_file: Option<&'a (String, u64)>,
 }
 
-/// Where and how a file ended, if not cleanly.
+/// A log file that ends with an incomplete record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unfinished {
     /// Name of the file.
     pub name: String,
     /// Where its records end.
     pub offset: u64,
-    /// Why.
+    /// How the last record is incomplete.
     pub end: EndOfLog,
     /// Whether it is the newest file.
     pub newest: bool,
 }
 
-/// Reads records across files, each transaction once: a follower of Apache's 3.8.6 that loses its leader while it
-/// synchronizes logs the same proposals again.
+/// Reads the records of all logs in order, and skips duplicates. A follower of Apache ZooKeeper
+/// 3.8.6 logs proposals again if it loses its leader while it synchronizes.
 ///
-/// Safe on the log of a running server, also on its newest file, as long as the reader stops at a
-/// zxid that was synced before it started.
-// A replay lends it to another thread: it must not share a line of cache with what the first one writes.
+/// It may read the log of a running server, up to a zxid that was synced before reading began.
+// A replay uses the reader on a second thread. The alignment prevents false sharing.
 #[repr(align(128))]
 pub struct LogReader<D: Disk> {
     disk: D,
@@ -81,7 +79,7 @@ pub struct LogReader<D: Disk> {
 }
 
 struct Current<F> {
-    begins: Zxid,
+    file_zxid: Zxid,
     name: String,
     file: LogFile<F>,
     /// The highest zxid read from it.
@@ -89,15 +87,14 @@ struct Current<F> {
 }
 
 impl<D: Disk> LogReader<D> {
-    /// Stands before the first record with zxid >= `from`. `limit`: longest payload accepted.
+    /// Creates a reader of the records with zxid >= `from`. `limit` is the maximum payload length.
     ///
-    /// A newest file without a byte counts as not there: a crash left it (4.1), or a fault has emptied
-    /// it.
+    /// An empty newest log is ignored. A crash or a disk fault can leave one.
     pub fn new(disk: D, from: Zxid, limit: usize) -> Result<Self, StorageError> {
         let mut files = log_files(&disk)?;
         let mut empty_newest = None;
         if let Some((_, name)) = files.last()
-            && disk.open(Place::Logs, name)?.is_empty()?
+            && disk.open(Dir::Logs, name)?.is_empty()?
         {
             empty_newest = files.pop().map(|(_, name)| name);
         }
@@ -116,17 +113,17 @@ impl<D: Disk> LogReader<D> {
         })
     }
 
-    /// Also gives the earlier records of the first file.
+    /// Makes the reader also return the records of its first file that precede `from`.
     pub fn include_earlier(&mut self) {
         self.from = Zxid(i64::MIN);
     }
 
-    /// Continues at `offset`, the start of a record, if the first file is the one that `begins`
-    /// with that zxid. Call it before the first record is read.
-    pub fn skip_to(&mut self, begins: Zxid, offset: u64) -> Result<(), StorageError> {
+    /// Moves to the record at `offset`, if the first file is named after `file_zxid`. Call it
+    /// before the first record is read.
+    pub fn skip_to(&mut self, file_zxid: Zxid, offset: u64) -> Result<(), StorageError> {
         if self.current.is_none()
             && self.open_next()?
-            && let Some(current) = self.current.as_mut().filter(|it| it.begins == begins)
+            && let Some(current) = self.current.as_mut().filter(|it| it.file_zxid == file_zxid)
         {
             current.file.skip_to(offset.max(current.file.position()));
         }
@@ -137,25 +134,25 @@ impl<D: Disk> LogReader<D> {
     pub fn next_record(&mut self) -> Result<Option<LogRecord<'_>>, StorageError> {
         loop {
             let Some((offset, len)) = self.advance()? else { return Ok(None) };
-            // A second look at what `advance` found: the borrow checker cannot see that a record
-            // that is skipped is no longer borrowed.
+            // `advance` returns a position instead of the payload, because the borrow checker
+            // cannot see that a skipped record is no longer borrowed.
             let Some(current) = &mut self.current else { return Ok(None) };
             let zxid = payload_zxid(current.file.payload_at(offset, len))
                 .map_err(|error| current.file.problem_at(offset, LogProblem::Record(error)))?;
-            let before = current.last;
-            current.last = before.max(Some(zxid));
+            let previous_in_file = current.last;
+            current.last = previous_in_file.max(Some(zxid));
             let again = Some(zxid) <= self.reached;
             self.reached = self.reached.max(Some(zxid));
             if self.from <= zxid && !again {
-                let Some(Current { begins, file, .. }) = &self.current else { return Ok(None) };
+                let Some(Current { file_zxid, file, .. }) = &self.current else { return Ok(None) };
                 return Ok(Some(LogRecord {
                     zxid,
                     file: file.path(),
                     offset,
                     payload: file.payload_at(offset, len),
-                    begins: *begins,
-                    before,
-                    earlier: self.ended.as_ref(),
+                    file_zxid: *file_zxid,
+                    previous_in_file,
+                    previous_file: self.ended.as_ref(),
                 }));
             }
         }
@@ -186,11 +183,11 @@ impl<D: Disk> LogReader<D> {
 
     /// Opens the next file; false if there is none.
     fn open_next(&mut self) -> Result<bool, StorageError> {
-        let Some((begins, name)) = self.left.pop() else { return Ok(false) };
-        let file = self.disk.open(Place::Logs, &name)?;
+        let Some((file_zxid, name)) = self.left.pop() else { return Ok(false) };
+        let file = self.disk.open(Dir::Logs, &name)?;
         let newest = self.left.is_empty();
         let file = LogFile::new(file, newest, self.limit)?;
-        self.current = Some(Current { begins, name, file, last: None });
+        self.current = Some(Current { file_zxid, name, file, last: None });
         Ok(true)
     }
 
@@ -199,7 +196,7 @@ impl<D: Disk> LogReader<D> {
         self.ended.as_ref().filter(|_| self.left.is_empty() && self.current.is_none())
     }
 
-    /// The newest log, if it has no byte.
+    /// Returns the name of the newest log if that file is empty.
     pub fn empty_newest(&self) -> Option<&str> {
         self.empty_newest.as_deref()
     }
@@ -210,26 +207,20 @@ impl<D: Disk> LogReader<D> {
     }
 }
 
-/// Writes the end of the newest log again and syncs it; cuts off what follows the last record if
-/// that would stop a later reader.
+/// Rewrites and syncs the last batch of the newest log, whose records end at `end`. With
+/// `truncate`, it also removes the bytes after `end`, which would stop a later reader.
 ///
-/// The end may be bytes that a dead process wrote and never synced, or, after a failed sync, bytes
-/// that the kernel shows although the disk does not have them. A server that votes or leads with
-/// them must own them first. `end`: where the records end.
-pub fn settle<D: Disk>(disk: &D, name: &str, end: u64, cut: bool) -> Result<(), StorageError> {
-    settle_with_limit(disk, name, end, cut, DEFAULT_RECORD_LIMIT)
-}
-
-/// As [`settle`], for a log whose last record may be as long as `record_limit`.
-pub(crate) fn settle_with_limit<D: Disk>(
+/// The previous process may not have synced that batch, or a failed sync may have left it only in
+/// the page cache. It must be durable before the server votes or leads with it.
+pub(crate) fn sync_tail<D: Disk>(
     disk: &D,
     name: &str,
     end: u64,
-    cut: bool,
+    truncate: bool,
     record_limit: usize,
 ) -> Result<(), StorageError> {
-    let file = disk.open_for_write(Place::Logs, name)?;
-    if cut {
+    let file = disk.open_for_write(Dir::Logs, name)?;
+    if truncate {
         file.set_len(end)?;
     }
     let unsure = BATCH_LIMIT.saturating_add(record_limit.max(DEFAULT_RECORD_LIMIT)) as u64;
@@ -238,6 +229,6 @@ pub(crate) fn settle_with_limit<D: Disk>(
     let len = file.read_at(&mut bytes, start)?;
     file.write_at(&bytes[..len], start)?;
     file.sync()?;
-    disk.sync_dir(Place::Logs)?;
+    disk.sync_dir(Dir::Logs)?;
     Ok(())
 }

@@ -1,15 +1,14 @@
 //! A disk in memory that can crash, for the simulator and for tests.
 //!
-//! Like a real one it keeps two versions of everything: what reads show, and what would survive a
-//! loss of power. [`MemDisk::crash`] makes the second one the first, with any part of the unsynced
-//! changes added, as its caller's random numbers decide. Deterministic: no clock, no randomness of
-//! its own, ordered maps only.
+//! It keeps a visible and a durable version of each file and directory. [`MemDisk::crash`] reverts
+//! to the durable version plus some unsynced changes, chosen by the caller's random numbers. It is
+//! deterministic, because it uses no clock, no randomness of its own, and only ordered maps.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::disk::{Disk, DiskError, DiskFile, Place};
+use crate::disk::{Dir, Disk, DiskError, DiskFile};
 
 mod faults;
 mod inode;
@@ -18,14 +17,14 @@ use faults::Faults;
 pub use faults::Lie;
 use inode::{Change, Directory, Inode, Rename, write_into};
 
-/// What a disk writes in one piece or not at all, in bytes.
+/// The number of bytes that a disk writes atomically.
 pub const SECTOR: usize = 512;
 
-/// What a direct write begins and ends on, in bytes.
+/// The alignment of `O_DIRECT` writes, in bytes.
 const BLOCK: usize = 4096;
 
-/// Multiplier and increment of the generator that decides what a failed sync kept; its seed is the
-/// work done so far, so equal histories give equal disks.
+/// Multiplier and increment of the RNG that decides which bytes survive a failed sync. It is seeded
+/// from the [`Counters`], so equal operations give equal disks.
 const LCG: (u64, u64) = (6_364_136_223_846_793_005, 1_442_695_040_888_963_407);
 
 /// A disk in memory. Clones are handles of the same disk.
@@ -40,9 +39,9 @@ struct Inner {
     snapshots: Directory,
     logs: Directory,
     initialize: bool,
-    /// Counts the processes that have used it: files that an earlier one has opened are dead.
+    /// Increases with each crash or kill, which invalidates all open files.
     incarnation: u64,
-    /// As the file systems of real disks with direct writes: see [`MemDisk::write_in_blocks`].
+    /// Whether direct writes are padded to blocks; see [`MemDisk::write_in_blocks`].
     blocks: bool,
     faults: Faults,
     counters: Counters,
@@ -53,21 +52,21 @@ struct Inner {
 pub struct Counters {
     /// Calls of `write_at`.
     pub writes: u64,
-    /// Bytes of them.
+    /// Bytes passed to `write_at`.
     pub bytes: u64,
     /// Calls of `sync` and `sync_dir`.
     pub syncs: u64,
 }
 
 impl MemDisk {
-    /// An empty disk; `name` stands in paths. Both places are one directory.
+    /// Creates an empty disk with one directory. Its paths begin with `name`.
     pub fn new(name: &str) -> Self {
         let disk = MemDisk::default();
         disk.lock().name = name.to_owned();
         disk
     }
 
-    /// An empty disk whose log directory is a second one.
+    /// Creates an empty disk with a separate log directory.
     pub fn with_two_directories(name: &str) -> Self {
         let disk = MemDisk::new(name);
         disk.lock().two_directories = true;
@@ -75,7 +74,7 @@ impl MemDisk {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // A panic of another holder is that thread's test failure, not damage to this map.
+        // Ignore poisoning: a panic fails the other thread's test, but leaves the disk usable.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -84,48 +83,66 @@ impl MemDisk {
         self.lock().counters
     }
 
-    /// Puts a durable file there.
-    pub fn put(&self, place: Place, name: &str, bytes: &[u8]) {
+    /// Creates or replaces a file durably, bypassing injected faults.
+    pub fn put(&self, dir: Dir, name: &str, bytes: &[u8]) {
         let mut inner = self.lock();
         inner.inodes.push(Inode::durable(bytes));
         let inode = inner.inodes.len() - 1;
-        let directory = inner.directory(place);
+        let directory = inner.directory(dir);
         directory.visible.insert(name.to_owned(), inode);
         directory.durable.insert(name.to_owned(), inode);
     }
 
-    /// The bytes of a file as reads show them.
-    pub fn bytes(&self, place: Place, name: &str) -> Option<Vec<u8>> {
+    /// Returns the visible contents of a file.
+    pub fn bytes(&self, dir: Dir, name: &str) -> Option<Vec<u8>> {
         let mut inner = self.lock();
-        let inode = *inner.directory(place).visible.get(name)?;
+        let inode = *inner.directory(dir).visible.get(name)?;
         Some(inner.inodes[inode].visible.clone())
     }
 
-    /// Puts the `initialize` marker there.
+    /// Creates the `initialize` marker.
     pub fn put_initialize(&self) {
         self.lock().initialize = true;
     }
 
-    fn error(&self, op: &'static str, place: Place, name: &str, kind: io::ErrorKind) -> DiskError {
-        DiskError::new(op, self.path(place, name), kind.into())
+    fn error(&self, op: &'static str, dir: Dir, name: &str, kind: io::ErrorKind) -> DiskError {
+        DiskError::new(op, self.path(dir, name), kind.into())
     }
 
-    fn change(&self, op: &'static str, place: Place, name: &str) -> Result<(), DiskError> {
+    fn change(&self, op: &'static str, dir: Dir, name: &str) -> Result<(), DiskError> {
         let powered = self.lock().faults.has_power();
-        if powered { Ok(()) } else { Err(no_power(op, self.path(place, name))) }
+        if powered { Ok(()) } else { Err(no_power(op, self.path(dir, name))) }
     }
 
-    fn file(&self, place: Place, name: &str, inode: usize, created: bool) -> MemFile {
-        let path = self.path(place, name);
+    /// Links the file `name` as `to`, and unlinks `from`, in one atomic change.
+    fn relink(
+        &self,
+        op: &'static str,
+        dir: Dir,
+        name: &str,
+        from: Option<&str>,
+        to: Option<&str>,
+    ) -> Result<(), DiskError> {
+        self.change(op, dir, name)?;
+        let missing = self.error(op, dir, name, io::ErrorKind::NotFound);
+        let mut inner = self.lock();
+        let directory = inner.directory(dir);
+        let inode = *directory.visible.get(name).ok_or(missing)?;
+        directory.change(Rename { from: from.map(Into::into), to: to.map(Into::into), inode });
+        Ok(())
+    }
+
+    fn file(&self, dir: Dir, name: &str, inode: usize, created: bool) -> MemFile {
+        let path = self.path(dir, name);
         let incarnation = self.lock().incarnation;
         MemFile { disk: self.clone(), path, inode, incarnation, created }
     }
 }
 
 impl Inner {
-    fn directory(&mut self, place: Place) -> &mut Directory {
-        match place {
-            Place::Logs if self.two_directories => &mut self.logs,
+    fn directory(&mut self, dir: Dir) -> &mut Directory {
+        match dir {
+            Dir::Logs if self.two_directories => &mut self.logs,
             _ => &mut self.snapshots,
         }
     }
@@ -142,37 +159,37 @@ impl Disk for MemDisk {
         !self.lock().two_directories
     }
 
-    fn path(&self, place: Place, name: &str) -> String {
+    fn path(&self, dir: Dir, name: &str) -> String {
         let inner = self.lock();
-        let directory = match place {
-            Place::Logs if inner.two_directories => "logs",
+        let directory = match dir {
+            Dir::Logs if inner.two_directories => "logs",
             _ => "data",
         };
         format!("{}/{directory}/version-2/{name}", inner.name)
     }
 
-    fn list(&self, place: Place) -> Result<Vec<String>, DiskError> {
-        Ok(self.lock().directory(place).visible.keys().cloned().collect())
+    fn list(&self, dir: Dir) -> Result<Vec<String>, DiskError> {
+        Ok(self.lock().directory(dir).visible.keys().cloned().collect())
     }
 
-    fn open(&self, place: Place, name: &str) -> Result<MemFile, DiskError> {
-        let inode = self.lock().directory(place).visible.get(name).copied();
+    fn open(&self, dir: Dir, name: &str) -> Result<MemFile, DiskError> {
+        let inode = self.lock().directory(dir).visible.get(name).copied();
         match inode {
-            Some(inode) => Ok(self.file(place, name, inode, false)),
-            None => Err(self.error("open", place, name, io::ErrorKind::NotFound)),
+            Some(inode) => Ok(self.file(dir, name, inode, false)),
+            None => Err(self.error("open", dir, name, io::ErrorKind::NotFound)),
         }
     }
 
-    fn open_for_write(&self, place: Place, name: &str) -> Result<MemFile, DiskError> {
-        self.open(place, name)
+    fn open_for_write(&self, dir: Dir, name: &str) -> Result<MemFile, DiskError> {
+        self.open(dir, name)
     }
 
-    fn create(&self, place: Place, name: &str) -> Result<MemFile, DiskError> {
-        self.change("create", place, name)?;
+    fn create(&self, dir: Dir, name: &str) -> Result<MemFile, DiskError> {
+        self.change("create", dir, name)?;
         if self.lock().faults.is_full() {
-            return Err(self.error("create", place, name, io::ErrorKind::StorageFull));
+            return Err(self.error("create", dir, name, io::ErrorKind::StorageFull));
         }
-        let existing = self.lock().directory(place).visible.get(name).copied();
+        let existing = self.lock().directory(dir).visible.get(name).copied();
         let inode = match existing {
             Some(inode) => {
                 let mut inner = self.lock();
@@ -185,65 +202,41 @@ impl Disk for MemDisk {
                 inner.inodes.push(Inode::default());
                 let inode = inner.inodes.len() - 1;
                 let change = Rename { from: None, to: Some(name.to_owned()), inode };
-                inner.directory(place).change(change);
+                inner.directory(dir).change(change);
                 inode
             }
         };
-        Ok(self.file(place, name, inode, true))
+        Ok(self.file(dir, name, inode, true))
     }
 
-    fn rename(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
-        self.change("rename", place, from)?;
-        let mut inner = self.lock();
-        let directory = inner.directory(place);
-        let Some(&inode) = directory.visible.get(from) else {
-            drop(inner);
-            return Err(self.error("rename", place, from, io::ErrorKind::NotFound));
-        };
-        directory.change(Rename { from: Some(from.into()), to: Some(to.into()), inode });
-        Ok(())
+    fn rename(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {
+        self.relink("rename", dir, from, Some(from), Some(to))
     }
 
-    fn remove(&self, place: Place, name: &str) -> Result<(), DiskError> {
-        self.change("remove", place, name)?;
-        let mut inner = self.lock();
-        let directory = inner.directory(place);
-        let Some(&inode) = directory.visible.get(name) else {
-            drop(inner);
-            return Err(self.error("remove", place, name, io::ErrorKind::NotFound));
-        };
-        directory.change(Rename { from: Some(name.into()), to: None, inode });
-        Ok(())
+    fn remove(&self, dir: Dir, name: &str) -> Result<(), DiskError> {
+        self.relink("remove", dir, name, Some(name), None)
     }
 
-    fn sync_dir(&self, place: Place) -> Result<(), DiskError> {
-        self.change("sync directory", place, "")?;
+    fn sync_dir(&self, dir: Dir) -> Result<(), DiskError> {
+        self.change("sync directory", dir, "")?;
         let mut inner = self.lock();
         inner.counters.syncs += 1;
         if inner.faults.sync_fails() {
             drop(inner);
             let error = io::Error::other("injected failure of fsync");
-            return Err(DiskError::new("sync directory", self.path(place, ""), error));
+            return Err(DiskError::new("sync directory", self.path(dir, ""), error));
         }
         let lie = inner.faults.lie;
-        let directory = inner.directory(place);
+        let directory = inner.directory(dir);
         match lie {
             None => directory.sync(),
-            Some(lie) => directory.sync_but(|name| lie.is_about(name)),
+            Some(lie) => directory.sync_except(|name| lie.affects(name)),
         }
         Ok(())
     }
 
-    fn link(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
-        self.change("link", place, from)?;
-        let mut inner = self.lock();
-        let directory = inner.directory(place);
-        let Some(&inode) = directory.visible.get(from) else {
-            drop(inner);
-            return Err(self.error("link", place, from, io::ErrorKind::NotFound));
-        };
-        directory.change(Rename { from: None, to: Some(to.into()), inode });
-        Ok(())
+    fn link(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {
+        self.relink("link", dir, from, None, Some(to))
     }
 
     fn take_initialize(&self) -> Result<bool, DiskError> {
@@ -275,7 +268,8 @@ impl MemFile {
         self.path.rsplit('/').next().unwrap_or_default()
     }
 
-    /// The whole blocks that a direct write of `bytes` writes, and where they start.
+    /// Pads a direct write to whole blocks. Returns their offset and bytes, or `None` if not
+    /// direct.
     fn in_blocks(&self, bytes: &[u8], offset: u64) -> Result<Option<(u64, Vec<u8>)>, DiskError> {
         let inner = self.lock("write")?;
         if !inner.blocks || !self.created {
@@ -354,7 +348,7 @@ impl DiskFile for MemFile {
         inner.counters.syncs += 1;
         let failed = inner.faults.sync_fails();
         let mut choose = inner.choose();
-        let lies = inner.faults.lie.is_some_and(|lie| lie.is_about(self.name()));
+        let lies = inner.faults.lie.is_some_and(|lie| lie.affects(self.name()));
         let inode = &mut inner.inodes[self.inode];
         if failed {
             inode.fail_sync(&mut choose);
@@ -369,7 +363,7 @@ impl DiskFile for MemFile {
         Ok(Duration::ZERO)
     }
 
-    fn write_past_cache(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
+    fn write_direct(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
         let blocks = self.in_blocks(bytes, offset)?;
         match blocks {
             Some((start, blocks)) => self.write_at(&blocks, start),
@@ -378,7 +372,7 @@ impl DiskFile for MemFile {
     }
 
     fn append_durably(&self, bytes: &[u8], offset: u64) -> Result<Duration, DiskError> {
-        self.write_past_cache(bytes, offset)?;
+        self.write_direct(bytes, offset)?;
         self.sync()
     }
 }
@@ -387,7 +381,7 @@ impl DiskFile for MemFile {
 mod tests {
     use super::*;
 
-    const LOGS: Place = Place::Logs;
+    const LOGS: Dir = Dir::Logs;
 
     #[test]
     fn what_is_synced_survives_and_what_is_not_may_not() {
@@ -447,7 +441,7 @@ mod tests {
             file.write_at(&[1; 400], 0).unwrap();
             file.write_at(&[2; 100], 0).unwrap();
             let mut number = nth;
-            // No prefix of the bytes written, but any sectors.
+            // Choose `Survival::Sectors`, and then random sectors.
             disk.crash(|n| {
                 number = number * 5 + 1;
                 if n == 4 { 2 } else { number / 7 % n }

@@ -15,11 +15,11 @@ use self::lock::DirectoryLock;
 pub use self::lock::is_locked;
 pub use self::volume::{Limitation, probe};
 use crate::direct_file::DirectFile;
-use crate::disk::{Disk, DiskError, DiskFile, Place, copy_bytes, copy_file};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, copy_bytes, copy_file};
 use crate::error::StorageError;
 use crate::names::TEMPORARY;
 
-/// The directory of all data below dataDir and dataLogDir.
+/// The subdirectory of dataDir and dataLogDir that holds all data.
 const VERSION: &str = "version-2";
 
 /// A pair of directories, locked for this process as long as a clone exists.
@@ -51,8 +51,9 @@ impl Drop for Directories {
 impl RealDisk {
     /// Opens `data_dir` and `log_dir` (the configured ones, without `version-2`) and locks them.
     ///
-    /// Missing directories are created if `autocreate`. Not a directory, not writable, or in use by
-    /// another server: [`StorageError::Directory`], exit code 3.
+    /// Missing directories are created if `autocreate` is set. Fails with
+    /// [`StorageError::Directory`] (exit code 3) if a path is no directory, is not writable, or is
+    /// in use by another server.
     pub fn open(data_dir: &Path, log_dir: &Path, autocreate: bool) -> Result<Self, StorageError> {
         for parent in [log_dir, data_dir] {
             prepare(&parent.join(VERSION), autocreate)?;
@@ -60,12 +61,25 @@ impl RealDisk {
         Self::with_locks(data_dir, log_dir, true)
     }
 
-    /// Opens existing directories for looking only: creates nothing and takes no lock.
+    /// Opens existing directories without creating or locking anything.
     pub fn open_unlocked(data_dir: &Path, log_dir: &Path) -> Result<Self, StorageError> {
         for parent in [log_dir, data_dir] {
             check_directory(&parent.join(VERSION))?;
         }
         Self::with_locks(data_dir, log_dir, false)
+    }
+
+    /// Uses exactly these directories, without `version-2`, checks or locks.
+    pub(crate) fn at(snapshots: &Path, logs: &Path, syncs_directories: bool) -> Self {
+        RealDisk(Arc::new(Directories {
+            snapshots: snapshots.to_owned(),
+            logs: logs.to_owned(),
+            log_parent: logs.to_owned(),
+            one_directory: snapshots == logs,
+            syncs_directories,
+            _locks: Vec::new(),
+            unlinking: Mutex::default(),
+        }))
     }
 
     fn with_locks(data_dir: &Path, log_dir: &Path, lock: bool) -> Result<Self, StorageError> {
@@ -95,16 +109,16 @@ impl RealDisk {
         })))
     }
 
-    fn directory(&self, place: Place) -> &Path {
-        match place {
-            Place::Snapshots => &self.0.snapshots,
-            Place::Logs => &self.0.logs,
+    fn directory(&self, dir: Dir) -> &Path {
+        match dir {
+            Dir::Snapshots => &self.0.snapshots,
+            Dir::Logs => &self.0.logs,
         }
     }
 
-    /// Runs `unlink`, which takes the name `path` from its file. The file system frees the blocks
-    /// when the last handle is closed, which takes long for a large file. Another thread then
-    /// closes that handle, or this one if no thread can be started.
+    /// Runs `unlink`, which removes or replaces `path`. The file system frees a file's blocks when
+    /// its last handle is closed, which is slow for a large file. That handle is therefore closed
+    /// on another thread, if one can be started.
     fn free_in_background(
         &self,
         path: &Path,
@@ -121,27 +135,27 @@ impl RealDisk {
         Ok(())
     }
 
-    /// Replaces a file that this user may only read by a copy that it may write. The copy is durable
-    /// before it gets the name, so a crash leaves the same bytes under that name.
-    fn take_over(&self, place: Place, name: &str) -> Result<(), DiskError> {
-        let original = self.open(place, name)?;
+    /// Replaces a file that this user may only read by a copy that it may write. The copy is
+    /// durable before it gets the name, so a crash leaves the same bytes under that name.
+    fn take_over(&self, dir: Dir, name: &str) -> Result<(), DiskError> {
+        let original = self.open(dir, name)?;
         let found = original.file.metadata().map_err(original.failed("inspect"))?;
         // A start removes the temporary files that a crash has left.
         let temporary = format!("{TEMPORARY}copy-{name}");
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(true).mode(0o600);
-        let copy = self.open_with("create", place, &temporary, &options)?;
+        let copy = self.open_with("create", dir, &temporary, &options)?;
         let mut mode = (found.mode() & 0o666) | 0o600;
         if fchown(&copy.file, None, Some(found.gid())).is_err() {
-            // Another group gets no more than all other users had.
+            // The copy has a different group, which gets no more rights than other users had.
             mode &= 0o606 | ((mode & 0o006) << 3);
         }
         // Some file systems have no modes.
         let _ = copy.file.set_permissions(Permissions::from_mode(mode));
         copy_bytes(&original, &copy, found.len())
-            .and_then(|()| self.rename(place, &temporary, name))
-            .inspect_err(|_| drop(self.remove(place, &temporary)))?;
-        self.sync_dir(place)?;
+            .and_then(|()| self.rename(dir, &temporary, name))
+            .inspect_err(|_| drop(self.remove(dir, &temporary)))?;
+        self.sync_dir(dir)?;
         tracing::info!("Replaced {} by a copy that this user may write", original.path);
         Ok(())
     }
@@ -149,11 +163,11 @@ impl RealDisk {
     fn open_with(
         &self,
         op: &'static str,
-        place: Place,
+        dir: Dir,
         name: &str,
         options: &OpenOptions,
     ) -> Result<RealFile, DiskError> {
-        let path = self.directory(place).join(name);
+        let path = self.directory(dir).join(name);
         let label = path.display().to_string();
         match options.open(&path) {
             Ok(file) => Ok(RealFile { file, direct: None, path: label }),
@@ -218,7 +232,7 @@ fn create_durably(directory: &Path) -> Result<(), StorageError> {
     volume::sync_parent(parent).map_err(failed)
 }
 
-/// More than this takes longer to give back than a write should wait, in bytes.
+/// Files above this many bytes are freed in the background, because that would delay writes.
 const LARGE: u64 = 16 << 20;
 
 fn is_large(file: &fs::File) -> bool {
@@ -232,16 +246,16 @@ impl Disk for RealDisk {
         self.0.one_directory
     }
 
-    fn path(&self, place: Place, name: &str) -> String {
-        self.directory(place).join(name).display().to_string()
+    fn path(&self, dir: Dir, name: &str) -> String {
+        self.directory(dir).join(name).display().to_string()
     }
 
-    fn list(&self, place: Place) -> Result<Vec<String>, DiskError> {
-        let directory = self.directory(place);
+    fn list(&self, dir: Dir) -> Result<Vec<String>, DiskError> {
+        let directory = self.directory(dir);
         let failed = |error| DiskError::new("list", directory.display().to_string(), error);
         let mut names = Vec::new();
         for entry in fs::read_dir(directory).map_err(failed)? {
-            // A name that is not UTF-8 is none of ours.
+            // The names of all data files are UTF-8, so others are skipped.
             if let Ok(name) = entry.map_err(failed)?.file_name().into_string() {
                 names.push(name);
             }
@@ -250,39 +264,39 @@ impl Disk for RealDisk {
         Ok(names)
     }
 
-    fn open(&self, place: Place, name: &str) -> Result<RealFile, DiskError> {
-        self.open_with("open", place, name, OpenOptions::new().read(true))
+    fn open(&self, dir: Dir, name: &str) -> Result<RealFile, DiskError> {
+        self.open_with("open", dir, name, OpenOptions::new().read(true))
     }
 
-    fn open_for_write(&self, place: Place, name: &str) -> Result<RealFile, DiskError> {
+    fn open_for_write(&self, dir: Dir, name: &str) -> Result<RealFile, DiskError> {
         let mut options = OpenOptions::new();
         options.read(true).write(true);
-        let open = || self.open_with("open for writing", place, name, &options);
+        let open = || self.open_with("open for writing", dir, name, &options);
         match open() {
-            Err(error) if is_denied(&error) => self.take_over(place, name).and_then(|()| open()),
+            Err(error) if is_denied(&error) => self.take_over(dir, name).and_then(|()| open()),
             opened => opened,
         }
     }
 
-    fn create(&self, place: Place, name: &str) -> Result<RealFile, DiskError> {
+    fn create(&self, dir: Dir, name: &str) -> Result<RealFile, DiskError> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(true);
-        let create = || self.open_with("create", place, name, &options);
+        let create = || self.open_with("create", dir, name, &options);
         let mut file = match create() {
-            // The file of an earlier user cannot be emptied, but it can be removed.
-            Err(error) if is_denied(&error) && self.remove(place, name).is_ok() => create()?,
+            // A file that another user owns cannot be emptied, but it can be removed.
+            Err(error) if is_denied(&error) && self.remove(dir, name).is_ok() => create()?,
             created => created?,
         };
-        let durable = place == Place::Logs;
-        file.direct = DirectFile::open(&self.directory(place).join(name), durable).map(Mutex::new);
+        let durable = dir == Dir::Logs;
+        file.direct = DirectFile::open(&self.directory(dir).join(name), durable).map(Mutex::new);
         Ok(file)
     }
 
-    fn rename(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
-        let directory = self.directory(place);
+    fn rename(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {
+        let directory = self.directory(dir);
         let target = directory.join(to);
         self.free_in_background(&target, || fs::rename(directory.join(from), &target))
-            .map_err(|error| DiskError::new("rename", self.path(place, from), error))?;
+            .map_err(|error| DiskError::new("rename", self.path(dir, from), error))?;
         if self.0.syncs_directories {
             return Ok(());
         }
@@ -291,33 +305,33 @@ impl Disk for RealDisk {
         match volume::sync_if_supported(&target) {
             // Another thread has already renamed or removed the file.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            synced => synced
-                .map(drop)
-                .map_err(|error| DiskError::new("sync", self.path(place, to), error)),
+            synced => {
+                synced.map(drop).map_err(|error| DiskError::new("sync", self.path(dir, to), error))
+            }
         }
     }
 
-    fn remove(&self, place: Place, name: &str) -> Result<(), DiskError> {
-        let path = self.directory(place).join(name);
+    fn remove(&self, dir: Dir, name: &str) -> Result<(), DiskError> {
+        let path = self.directory(dir).join(name);
         self.free_in_background(&path, || fs::remove_file(&path))
-            .map_err(|error| DiskError::new("remove", self.path(place, name), error))
+            .map_err(|error| DiskError::new("remove", self.path(dir, name), error))
     }
 
-    fn sync_dir(&self, place: Place) -> Result<(), DiskError> {
-        sync_directory(self.directory(place)).map(drop)
+    fn sync_dir(&self, dir: Dir) -> Result<(), DiskError> {
+        sync_directory(self.directory(dir)).map(drop)
     }
 
-    fn link(&self, place: Place, from: &str, to: &str) -> Result<(), DiskError> {
-        let directory = self.directory(place);
+    fn link(&self, dir: Dir, from: &str, to: &str) -> Result<(), DiskError> {
+        let directory = self.directory(dir);
         // If `from` is a symbolic link, the file that it points to is the one to keep.
         let source = directory.join(from).canonicalize();
         match source.and_then(|source| fs::hard_link(source, directory.join(to))) {
             Ok(()) => Ok(()),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                Err(DiskError::new("link", self.path(place, to), error))
+                Err(DiskError::new("link", self.path(dir, to), error))
             }
             // File systems without hard links refuse with many different codes.
-            Err(_) => copy_file(self, place, from, to),
+            Err(_) => copy_file(self, dir, from, to),
         }
     }
 
@@ -345,13 +359,14 @@ fn sync_directory(directory: &Path) -> Result<bool, DiskError> {
 #[derive(Debug)]
 pub struct RealFile {
     file: File,
-    /// Of a created file; in the log's place with durable writes. One thread writes, the lock is free.
+    /// The `O_DIRECT` handle of a newly created file. For [`Dir::Logs`], its writes are durable.
+    /// Only one thread writes, so the lock is uncontended.
     direct: Option<Mutex<DirectFile>>,
     path: String,
 }
 
 impl RealFile {
-    /// Opens one file for reading, wherever it lies: for tools.
+    /// Opens a file at any path for reading.
     pub fn open(path: &Path) -> Result<RealFile, DiskError> {
         let label = path.display().to_string();
         match File::open(path) {
@@ -364,7 +379,7 @@ impl RealFile {
         move |error| DiskError::new(op, self.path.clone(), error)
     }
 
-    /// False: not possible here, and nothing was done.
+    /// Tries a direct write. Returns false, without writing, if that is impossible.
     fn write_directly(&self, bytes: &[u8], offset: u64) -> Result<bool, DiskError> {
         let Some(direct) = &self.direct else { return Ok(false) };
         let mut direct = direct.lock().unwrap_or_else(PoisonError::into_inner);
@@ -408,7 +423,7 @@ impl DiskFile for RealFile {
         Ok(start.elapsed())
     }
 
-    fn write_past_cache(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
+    fn write_direct(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
         if self.write_directly(bytes, offset)? {
             return Ok(());
         }
@@ -455,11 +470,11 @@ mod tests {
     fn a_large_file_that_is_replaced_is_freed_by_another_thread() {
         let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::open(dir.path(), dir.path(), true).unwrap();
-        disk.create(Place::Snapshots, "old").unwrap().set_len(LARGE + 1).unwrap();
-        disk.create(Place::Snapshots, "new").unwrap().set_len(1).unwrap();
-        disk.rename(Place::Snapshots, "new", "old").unwrap();
+        disk.create(Dir::Snapshots, "old").unwrap().set_len(LARGE + 1).unwrap();
+        disk.create(Dir::Snapshots, "new").unwrap().set_len(1).unwrap();
+        disk.rename(Dir::Snapshots, "new", "old").unwrap();
         assert_eq!(disk.0.unlinking.lock().unwrap().len(), 1);
-        assert_eq!(disk.open(Place::Snapshots, "old").unwrap().len().unwrap(), 1);
+        assert_eq!(disk.open(Dir::Snapshots, "old").unwrap().len().unwrap(), 1);
     }
 
     #[test]

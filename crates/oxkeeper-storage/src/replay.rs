@@ -1,73 +1,111 @@
-//! The log on top of a snapshot: applied, and checked for transactions that are missing.
+//! Applies the log on top of a snapshot, and checks it for missing transactions.
 //!
-//! Inside an epoch the numbers say it. At a seam, where an epoch begins, it must be proven: by what
-//! `seams` says of the file, or by the digest that the leader put into the record. Where neither says
-//! anything the record is taken, as Apache takes it, and remembered as unproven.
+//! Where the [continuity rule](crate::continuity) cannot decide a change of epoch, the digest that
+//! the leader put into the record may. Without either proof, the record is accepted as in Apache
+//! ZooKeeper, and the change of epoch is remembered as unproven.
 
 use std::collections::VecDeque;
+use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use oxkeeper_proto::snapshot::{Database, DigestCheck};
-use oxkeeper_proto::txn::Payload;
+use oxkeeper_proto::txn::{Payload, TxnHeader};
 use oxkeeper_proto::{DecodeError, Zxid};
 
-use crate::disk::Disk;
+use crate::continuity::{Continuity, PreviousZxids};
+use crate::disk::{Dir, Disk};
 use crate::error::{LogProblem, StorageError};
 use crate::load::{LoadOptions, LoggedTxn};
 use crate::log_batch::{Batch, for_each_batch};
 use crate::log_reader::{LogReader, LogRecord};
-use crate::seams::{Seam, Seams};
 use crate::tail;
 
-/// Transactions that the database learns of before the first of them is applied.
-const AT_ONCE: usize = 64;
+/// Number of transactions whose znodes the database may prefetch together.
+const PREFETCH_COUNT: usize = 64;
+/// The number of transactions after a change of epoch in which a bounded replay looks for a digest.
+const PROOF_TRANSACTIONS: u8 = 2;
 
-/// A seam at which transactions may be missing.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Unproven {
-    /// The last zxid before it.
-    pub before: Zxid,
-    /// The first one behind it.
-    pub behind: Zxid,
+/// The bound of [`load_until`](crate::load::load_until), and what the replay found beyond it.
+#[derive(Debug)]
+pub struct Until {
+    zxid: Zxid,
+    /// Whether the database is at exactly `zxid`.
+    is_reached: bool,
+    /// The first transaction after the bound.
+    pub next: Option<TxnHeader>,
+    /// The number of transactions after the bound that were applied. If the bound lies between two
+    /// epochs, only digests of the new one can show that the end of the old one is not missing.
+    pub overshot: u8,
 }
 
-/// What a replay has come to.
+impl Until {
+    /// Ends a replay after the transaction `zxid`.
+    pub fn new(zxid: Zxid) -> Until {
+        Until { zxid, is_reached: false, next: None, overshot: 0 }
+    }
+
+    /// Notes the next transaction, and returns whether the replay ends without applying it.
+    fn stops_at(&mut self, header: TxnHeader) -> bool {
+        if header.zxid <= self.zxid.0 {
+            self.is_reached = header.zxid == self.zxid.0;
+            return false;
+        }
+        self.next.get_or_insert(header);
+        let stops = self.is_reached || self.overshot == PROOF_TRANSACTIONS;
+        self.overshot += u8::from(!stops);
+        stops
+    }
+}
+
+/// A change of epoch at which transactions may be missing.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Unproven {
+    /// The last zxid of the old epoch.
+    pub before: Zxid,
+    /// The first zxid of the new epoch.
+    pub after: Zxid,
+}
+
+/// The state of a replay.
 pub(crate) struct Replay<'a> {
     options: &'a LoadOptions,
-    seams: &'a Seams,
-    /// What newer snapshots are known to hold, though they cannot be read.
+    previous_zxids: PreviousZxids,
+    /// The zxids of the newer snapshots that were skipped.
     snapshots: Vec<Zxid>,
     /// Last zxid of the history so far.
     pub last: Zxid,
-    /// Transactions applied.
+    /// Whether the replay has stopped at its bound, before the end of the log.
+    pub stopped: bool,
+    /// Number of transactions applied.
     pub replayed: u64,
-    /// From here to `last` every transaction is in the log, for sure.
+    /// The log is proven to be complete from this zxid to `last`.
     pub contiguous_from: Zxid,
-    /// The first seam that nothing proves.
+    /// The first unproven change of epoch.
     pub unproven: Option<Unproven>,
     /// Whether the last digest that could be compared was equal. An empty tree counts as equal.
     digests_agree: bool,
-    /// The error for an epoch whose first record has no digest, in case the next digest differs.
+    /// The error to return if the next digest differs. It is set if an epoch begins without one.
     suspected_hole: Option<StorageError>,
-    /// The last records, and how many of the first batch are not among them.
+    /// The most recent batches. Their first `recent_skipped` records precede a possible gap.
     recent: VecDeque<Batch>,
     recent_skipped: usize,
     pub warnings: Vec<String>,
 }
 
 impl<'a> Replay<'a> {
-    /// Stands at `last`, the zxid of the snapshot; `snapshots` are newer ones that were passed over.
+    /// Starts after the snapshot with zxid `last`. `snapshots` are the newer, skipped ones.
     pub fn new(
         options: &'a LoadOptions,
-        seams: &'a Seams,
+        previous_zxids: PreviousZxids,
         last: Zxid,
         snapshots: Vec<Zxid>,
     ) -> Self {
         Replay {
             options,
-            seams,
+            previous_zxids,
             snapshots,
             last,
+            stopped: false,
             replayed: 0,
             contiguous_from: last,
             unproven: None,
@@ -79,46 +117,55 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Applies all that `reader` gives.
+    /// Applies the records of `reader` up to `until`.
     pub fn run<D: Disk>(
         &mut self,
         disk: &D,
         reader: &mut LogReader<D>,
         database: &mut impl Database,
+        until: &mut Until,
     ) -> Result<(), StorageError> {
         self.digests_agree = database.began_empty();
+        until.is_reached = self.last == until.zxid;
         for_each_batch(reader, |batch| {
-            let mut payloads = Vec::with_capacity(AT_ONCE);
-            for first in (0..batch.len()).step_by(AT_ONCE) {
+            let mut payloads = Vec::with_capacity(PREFETCH_COUNT);
+            for first in (0..batch.len()).step_by(PREFETCH_COUNT) {
                 payloads.clear();
-                let records = batch.records(first).take(AT_ONCE);
+                let records = batch.records(first).take(PREFETCH_COUNT);
                 payloads.extend(records.map(|record| Payload::decode(record.payload)));
-                self.apply_some(disk, (&batch, first), &payloads, database)?;
+                self.apply_some(disk, (&batch, first), &payloads, database, until)?;
+                if self.stopped {
+                    return Ok(ControlFlow::Break(()));
+                }
             }
             self.remember(batch);
-            Ok(())
+            Ok(ControlFlow::Continue(()))
         })
     }
 
-    /// Applies the records of a batch from the `first` on, as many as there are decoded `payloads`.
+    /// Applies `payloads`, which are the decoded records of `batch` from index `first` on.
     fn apply_some<D: Disk>(
         &mut self,
         disk: &D,
         (batch, first): (&Batch, usize),
         payloads: &[Result<Payload<'_>, DecodeError>],
         database: &mut impl Database,
+        until: &mut Until,
     ) -> Result<(), StorageError> {
         database.expect(&mut payloads.iter().flatten());
         for ((payload, record), number) in payloads.iter().zip(batch.records(first)).zip(first..) {
             let record = &record;
-            if !record.zxid.may_follow(self.last) {
-                return Err(hole(record, self.last, None));
+            let is_proven = match self.previous_zxids.continuity(self.last, record) {
+                Continuity::Proven => true,
+                Continuity::Unproven => false,
+                Continuity::Gap(known) => return Err(hole(record, self.last, known)),
+            };
+            if payload.as_ref().is_ok_and(|payload| until.stops_at(payload.header)) {
+                self.stopped = true;
+                break;
             }
-            let enters_epoch =
-                self.last.epoch() != record.zxid.epoch() && !record.zxid.is_next(self.last);
-            let seam = if enters_epoch { self.noted(record)? } else { Seam::Proven };
             let digest = self.apply(record, payload, database)?;
-            if enters_epoch && !self.cross(disk, record, seam, digest)? {
+            if !is_proven && !self.prove_epoch_change(disk, record, digest)? {
                 self.recent.clear();
                 self.recent_skipped = number;
             }
@@ -132,14 +179,6 @@ impl<'a> Replay<'a> {
             self.replayed += 1;
         }
         Ok(())
-    }
-
-    /// What `seams` says; a contradiction is an error.
-    fn noted(&self, record: &LogRecord<'_>) -> Result<Seam, StorageError> {
-        match self.seams.seam(self.last, record.zxid, record.begins, record.before) {
-            Seam::Torn(said) => Err(hole(record, self.last, Some(said))),
-            seam => Ok(seam),
-        }
     }
 
     fn apply(
@@ -169,17 +208,16 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// `record` is the first of its epoch and applied. Is it proven that nothing is missing before it?
-    fn cross<D: Disk>(
+    /// Looks for other evidence after `record` has begun an epoch without proven continuity.
+    /// Returns whether its digest proves continuity, and fails if there is evidence of a gap.
+    fn prove_epoch_change<D: Disk>(
         &mut self,
         disk: &D,
         record: &LogRecord<'_>,
-        seam: Seam,
         digest: DigestCheck,
     ) -> Result<bool, StorageError> {
-        // Sessions are not in the digest: it cannot speak for what a lost snapshot had in this place.
-        let equal = digest == DigestCheck::Equal && !self.had_snapshot_before(record.zxid);
-        if seam == Seam::Proven || equal {
+        // Digests do not cover sessions, so they cannot stand in for a skipped snapshot.
+        if digest == DigestCheck::Equal && !self.had_snapshot_before(record.zxid) {
             return Ok(true);
         }
         if digest == DigestCheck::Unequal && self.digests_agree {
@@ -188,27 +226,28 @@ impl<'a> Replay<'a> {
         if digest == DigestCheck::NotCompared && self.digests_agree {
             self.suspected_hole.get_or_insert_with(|| hole(record, self.last, None));
         }
-        // An older file that was damaged looks as if it ended early. Its rest may still be there.
-        if record.before.is_none()
-            && let Some((name, end)) = record.earlier
+        // Damage can make the previous file appear to end early, so search the rest of it.
+        if record.previous_in_file.is_none()
+            && let Some((name, end)) = record.previous_file
             && let limit = self.options.record_limit
-            && let Some(behind) = tail::look_behind(disk, name, *end, self.last, limit)?
-            && behind.first < record.zxid
+            && let file = disk.open(Dir::Logs, name)?
+            && let Some(stranded) = tail::find_stranded(file, *end, self.last, limit)?
+            && stranded.first < record.zxid
         {
-            return Err(hole(record, self.last, Some(behind.last)));
+            return Err(hole(record, self.last, Some(stranded.last)));
         }
-        self.unproven.get_or_insert(Unproven { before: self.last, behind: record.zxid });
+        self.unproven.get_or_insert(Unproven { before: self.last, after: record.zxid });
         self.contiguous_from = Zxid(record.zxid.0 - 1);
         Ok(false)
     }
 
-    /// Whether there was a snapshot between `last` and `next`: with a transaction that is missing here, or
-    /// a leader's, which replaced a history that had another end.
+    /// Whether a skipped snapshot lies between `last` and `next`. It either holds a transaction
+    /// that the log lacks, or came from a leader whose history differed from this log.
     fn had_snapshot_before(&self, next: Zxid) -> bool {
         self.snapshots.iter().any(|zxid| self.last < *zxid && *zxid < next)
     }
 
-    /// Keeps the batch as long as it may have some of the last transactions.
+    /// Adds `batch` to `recent`, and drops the batches that are no longer needed.
     fn remember(&mut self, batch: Batch) {
         self.recent.push_back(batch);
         let mut len: usize = self.recent.iter().map(Batch::len).sum();

@@ -4,32 +4,32 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_proto::jute::{put_int, put_long, put_string};
 use simd_adler32::Adler32;
 
-use crate::container::{Compression, Packer};
-use crate::disk::{Disk, DiskError, DiskFile, Place};
+use crate::container::{Compression, Compressor};
+use crate::disk::{Dir, Disk, DiskError, DiskFile};
 use crate::error::StorageError;
 use crate::names;
 use crate::snapshot_reader::SnapshotDigest;
 
 /// First 16 bytes of the stream: "ZKSN", version 2, dbid -1.
 pub const HEADER: [u8; 16] = *b"ZKSN\0\0\0\x02\xff\xff\xff\xff\xff\xff\xff\xff";
-/// Packed bytes are written in pieces of about this size.
+/// Output is buffered until it has this many bytes.
 const WRITE_SIZE: usize = 256 << 10;
-/// So many bytes are written between two syncs. Where they go through the page cache, the kernel would
-/// otherwise write the whole snapshot at once at the end, and the log's own syncs would wait behind it.
+/// Bytes written between two syncs. Without direct writes, the kernel would otherwise flush the
+/// whole snapshot at the end, and delay the syncs of the log.
 const SYNC_EVERY: u64 = 8 << 20;
 
-/// What follows the nodes, by setting (6.1).
+/// The optional sections after the znodes (`docs/spec/storage-formats.md` 6.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sections {
     /// With `digest.enabled`: the digest, and the zxid after which the tree had it.
     pub digest: Option<SnapshotDigest>,
-    /// With `serializeLastProcessedZxid.enabled`: last zxid applied when writing ended. Never
-    /// without a digest in a file that Apache may read.
+    /// With `serializeLastProcessedZxid.enabled`: the last zxid applied when writing ended. Apache
+    /// ZooKeeper can read this section only if the file also has a digest.
     pub last_zxid: Option<Zxid>,
 }
 
-/// Writes one snapshot under a temporary name and gives it its name when it is complete and durable.
-/// Dropped before [`SnapshotWriter::finish`], it leaves nothing.
+/// Writes a snapshot under a temporary name, and renames it once it is complete and durable.
+/// Dropping the writer before [`SnapshotWriter::finish`] removes the file.
 pub struct SnapshotWriter<D: Disk> {
     disk: D,
     zxid: Zxid,
@@ -37,7 +37,7 @@ pub struct SnapshotWriter<D: Disk> {
     file: Option<D::File>,
     temporary: String,
     adler: Adler32,
-    packer: Packer,
+    compressor: Compressor,
     written: u64,
     synced: u64,
 }
@@ -49,14 +49,14 @@ impl<D: Disk> SnapshotWriter<D> {
         Self::create_as(names::TEMPORARY, disk, zxid, compression)
     }
 
-    /// As [`SnapshotWriter::create`], for a state that came from the leader and will be
-    /// [adopted](crate::TxnLog::adopt). May run beside a periodic snapshot of the same zxid.
-    pub fn create_adopted(
+    /// Starts a snapshot for [`TxnLog::install_snapshot`](crate::TxnLog::install_snapshot). It has
+    /// its own temporary name, because a periodic snapshot of the same zxid may be in progress.
+    pub fn create_for_install(
         disk: D,
         zxid: Zxid,
         compression: Compression,
     ) -> Result<Self, StorageError> {
-        Self::create_as(names::TEMPORARY_ADOPTED, disk, zxid, compression)
+        Self::create_as(names::TEMPORARY_INSTALL, disk, zxid, compression)
     }
 
     fn create_as(
@@ -67,8 +67,7 @@ impl<D: Disk> SnapshotWriter<D> {
     ) -> Result<Self, StorageError> {
         assert!(Zxid::ZERO <= zxid, "a state that never was synced has no snapshot");
         let temporary = format!("{prefix}{}", names::snapshot(zxid, compression));
-        let file =
-            disk.create(Place::Snapshots, &temporary).map_err(StorageError::SnapshotWrite)?;
+        let file = disk.create(Dir::Snapshots, &temporary).map_err(StorageError::SnapshotWrite)?;
         let mut writer = SnapshotWriter {
             disk,
             zxid,
@@ -76,7 +75,7 @@ impl<D: Disk> SnapshotWriter<D> {
             file: Some(file),
             temporary,
             adler: Adler32::new(),
-            packer: Packer::new(compression),
+            compressor: Compressor::new(compression),
             written: 0,
             synced: 0,
         };
@@ -87,19 +86,19 @@ impl<D: Disk> SnapshotWriter<D> {
     /// Adds bytes of the body (`oxkeeper_proto::snapshot`), in any pieces.
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), StorageError> {
         self.adler.write(bytes);
-        self.packer.push(bytes);
-        if self.packer.packed().len() >= WRITE_SIZE {
+        self.compressor.push(bytes);
+        if self.compressor.compressed().len() >= WRITE_SIZE {
             self.flush().map_err(StorageError::SnapshotWrite)?;
         }
         Ok(())
     }
 
-    /// Seals the body, adds the sections, makes the file durable and visible. Returns its name.
+    /// Completes and publishes the snapshot, and returns its name.
     pub fn finish(self, sections: &Sections) -> Result<String, StorageError> {
         self.complete(sections)?.publish()
     }
 
-    /// Seals the body, adds the sections and makes the file durable, but does not name it yet.
+    /// Writes the checksums and `sections`, and syncs the file under its temporary name.
     pub fn complete(mut self, sections: &Sections) -> Result<CompleteSnapshot<D>, StorageError> {
         self.seal()?;
         if let Some(digest) = sections.digest {
@@ -114,10 +113,10 @@ impl<D: Disk> SnapshotWriter<D> {
             self.write(&last.0.to_be_bytes())?;
             self.seal()?;
         }
-        self.packer.finish();
+        self.compressor.finish();
         self.flush().map_err(StorageError::SnapshotWrite)?;
         if let Some(file) = &self.file {
-            // The last write may have made it a little longer.
+            // Remove the padding of the last direct write.
             file.set_len(self.written).map_err(StorageError::SnapshotWrite)?;
             file.sync().map_err(StorageError::SnapshotWrite)?;
         }
@@ -133,10 +132,10 @@ impl<D: Disk> SnapshotWriter<D> {
 
     fn flush(&mut self) -> Result<(), DiskError> {
         let Some(file) = &self.file else { return Ok(()) };
-        let packed = self.packer.packed();
-        file.write_past_cache(packed, self.written)?;
-        self.written += packed.len() as u64;
-        packed.clear();
+        let compressed = self.compressor.compressed();
+        file.write_direct(compressed, self.written)?;
+        self.written += compressed.len() as u64;
+        compressed.clear();
         if self.written - self.synced >= SYNC_EVERY {
             file.sync()?;
             self.synced = self.written;
@@ -146,23 +145,23 @@ impl<D: Disk> SnapshotWriter<D> {
 
     fn publish(&mut self) -> Result<String, DiskError> {
         let name = names::snapshot(self.zxid, self.compression);
-        self.disk.rename(Place::Snapshots, &self.temporary, &name)?;
+        self.disk.rename(Dir::Snapshots, &self.temporary, &name)?;
         self.file = None;
-        self.disk.sync_dir(Place::Snapshots)?;
+        self.disk.sync_dir(Dir::Snapshots)?;
         Ok(name)
     }
 }
 
-/// Length and last bytes of a snapshot file. The last bytes hold a checksum of all others, in every
-/// container: what differs in them is another snapshot.
+/// Identifies a snapshot file by its length and its last bytes. With every compression, those bytes
+/// include a checksum of the whole contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Stamp(String);
+pub(crate) struct Fingerprint(String);
 
-impl Stamp {
-    pub fn of<F: DiskFile>(file: &F) -> Result<Stamp, DiskError> {
+impl Fingerprint {
+    pub fn of<F: DiskFile>(file: &F) -> Result<Fingerprint, DiskError> {
         let (len, mut end) = (file.len()?, [0; 24]);
         let read = file.read_at(&mut end, len.saturating_sub(24))?;
-        Ok(Stamp(format!("{len} {:08x}", crc32fast::hash(&end[..read]))))
+        Ok(Fingerprint(format!("{len} {:08x}", crc32fast::hash(&end[..read]))))
     }
 
     pub fn as_str(&self) -> &str {
@@ -170,7 +169,7 @@ impl Stamp {
     }
 }
 
-/// A durable snapshot without its name: no start would look at it yet. Dropped, it leaves nothing.
+/// A durable snapshot that still has its temporary name. Dropping it removes the file.
 pub struct CompleteSnapshot<D: Disk>(SnapshotWriter<D>);
 
 impl<D: Disk> std::fmt::Debug for CompleteSnapshot<D> {
@@ -180,29 +179,30 @@ impl<D: Disk> std::fmt::Debug for CompleteSnapshot<D> {
 }
 
 impl<D: Disk> CompleteSnapshot<D> {
-    /// Names it. Everything that it may contain must be in the log by now. Returns the name.
+    /// Gives the snapshot its final name and returns it. All its transactions must be logged by
+    /// now.
     pub fn publish(mut self) -> Result<String, StorageError> {
         self.0.publish().map_err(StorageError::SnapshotWrite)
     }
 
-    /// The zxid in its name.
+    /// Returns the zxid that the snapshot is named after.
     pub fn zxid(&self) -> Zxid {
         self.0.zxid
     }
 
-    /// The name it will have.
+    /// Returns the final file name.
     pub(crate) fn name(&self) -> String {
         names::snapshot(self.0.zxid, self.0.compression)
     }
 
-    /// The name it has until it is published.
+    /// Returns the file name that is used until the snapshot is published.
     pub(crate) fn temporary_name(&self) -> &str {
         &self.0.temporary
     }
 
-    /// What tells this file from another one of its name.
-    pub(crate) fn stamp(&self) -> Result<Stamp, DiskError> {
-        self.0.file.as_ref().map_or_else(|| Ok(Stamp::default()), Stamp::of)
+    /// Returns a value that distinguishes this snapshot from others with the same name.
+    pub(crate) fn fingerprint(&self) -> Result<Fingerprint, DiskError> {
+        self.0.file.as_ref().map_or_else(|| Ok(Fingerprint::default()), Fingerprint::of)
     }
 }
 
@@ -210,7 +210,7 @@ impl<D: Disk> Drop for SnapshotWriter<D> {
     fn drop(&mut self) {
         // Best effort: a leftover is removed at the next start, and nobody reads it.
         if self.file.take().is_some() {
-            let _ = self.disk.remove(Place::Snapshots, &self.temporary);
+            let _ = self.disk.remove(Dir::Snapshots, &self.temporary);
         }
     }
 }

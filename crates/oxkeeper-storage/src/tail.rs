@@ -1,81 +1,71 @@
-//! What stands in a log behind the place where its records end.
+//! Searches a log for intact records after its apparent end.
 //!
-//! An end inside a log is easily made: four zero bytes where a length was. So a reader of the whole
-//! history looks on, for records that are whole.
+//! Four zero bytes in a length field are enough to make a log appear to end. A reader of the whole
+//! history must therefore check the rest of the file.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::payload_zxid;
 
-use crate::disk::{Disk, DiskError, DiskFile, Place};
+use crate::disk::{Dir, Disk, DiskError, DiskFile};
 use crate::error::StorageError;
 use crate::log_file::{LogFile, RECORD_END, RECORD_HEAD, RECORD_OVERHEAD, be_u32, be_u64};
 use crate::names::{self, TEMPORARY};
 
 /// Bytes of a transaction's header.
 const TXN_HEADER: usize = 32;
-/// A record's first bytes that can be zero: the upper half of the checksum, and three more.
+/// Maximum number of leading zero bytes in a record, whose 8-byte checksum field is not zero.
 const ZEROS: usize = 7;
-/// How many bytes of what turns out to be no record are looked at closely. Only data made to look
-/// like records comes near this.
-const PATIENCE: usize = 256 << 20;
-/// How many epochs further a record behind a hole may be.
+/// The search gives up after checksumming this many bytes of false candidates. Only data that was
+/// crafted to look like records comes near the limit.
+const CHECKSUM_BUDGET: usize = 256 << 20;
+/// A candidate that is more epochs than this ahead of the last record is not believed.
 const NEAR_EPOCHS: u32 = 1 << 16;
-/// How much is read or written at once.
+/// Size of one read or write, in bytes.
 const CHUNK: usize = 1 << 20;
 
-/// Whole records behind the end of a log's records.
+/// Intact records that follow a damaged part of a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Behind {
-    /// The first one.
+pub struct StrandedRecords {
+    /// The zxid of the first record.
     pub first: Zxid,
-    /// Where it starts.
+    /// The offset of the first record.
     pub offset: u64,
-    /// The last one.
+    /// The zxid of the last record.
     pub last: Zxid,
-    /// Where that one ends.
+    /// The offset at which the last record ends.
     pub end: u64,
 }
 
-/// As [`look_behind_in`], in the log `name`.
-pub fn look_behind<D: Disk>(
-    disk: &D,
-    name: &str,
-    end: u64,
-    last: Zxid,
-    limit: usize,
-) -> Result<Option<Behind>, StorageError> {
-    look_behind_in(disk.open(Place::Logs, name)?, end, last, limit)
-}
-
-/// Looks through a log from `end`, where its records end with `last` at the latest, for whole records
-/// of later transactions. One pass; zeros cost next to nothing.
-pub fn look_behind_in<F: DiskFile>(
+/// Searches a log from the offset `end` for intact records with zxids above `last`. It makes one
+/// pass, and skips zeros quickly.
+pub fn find_stranded<F: DiskFile>(
     file: F,
     end: u64,
     last: Zxid,
     limit: usize,
-) -> Result<Option<Behind>, StorageError> {
+) -> Result<Option<StrandedRecords>, StorageError> {
     let mut log = LogFile::new(file, false, limit)?;
     log.skip_to(end);
-    let (mut behind, mut after) = (None::<Behind>, last);
-    let mut patience = PATIENCE;
-    while let Some((zxid, len)) = next_whole(&mut log, end, last, after, &mut patience)? {
+    let (mut stranded, mut after) = (None::<StrandedRecords>, last);
+    let mut budget = CHECKSUM_BUDGET;
+    while let Some((zxid, len)) = next_intact(&mut log, end, last, after, &mut budget)? {
         let offset = log.position;
         log.position += (len + RECORD_OVERHEAD) as u64;
         after = zxid;
-        let behind = behind.get_or_insert(Behind { first: zxid, offset, last: zxid, end: 0 });
-        (behind.last, behind.end) = (zxid, log.position);
+        let stranded =
+            stranded.get_or_insert(StrandedRecords { first: zxid, offset, last: zxid, end: 0 });
+        (stranded.last, stranded.end) = (zxid, log.position);
     }
-    Ok(behind)
+    Ok(stranded)
 }
 
-/// Moves to the next whole record whose zxid is greater than `after`. Returns zxid and length.
-fn next_whole<F: DiskFile>(
+/// Moves to the next intact record above the zxid `after`, and returns its zxid and length.
+fn next_intact<F: DiskFile>(
     log: &mut LogFile<F>,
     end: u64,
     last: Zxid,
     after: Zxid,
-    patience: &mut usize,
+    budget: &mut usize,
 ) -> Result<Option<(Zxid, usize)>, StorageError> {
     loop {
         if log.have(RECORD_OVERHEAD + TXN_HEADER)? < RECORD_OVERHEAD + TXN_HEADER {
@@ -87,21 +77,21 @@ fn next_whole<F: DiskFile>(
         let size = len + RECORD_OVERHEAD;
         if log.have(size)? >= size {
             let record = &log.ahead()[..size];
-            if let Some(zxid) = whole(record, patience)
+            if let Some(zxid) = intact_zxid(record, budget)
                 && after < zxid
                 && is_near(last, zxid, log.position - end)
             {
                 return Ok(Some((zxid, len)));
             }
         }
-        if *patience == 0 {
+        if *budget == 0 {
             return Ok(None);
         }
         log.position += 1;
     }
 }
 
-/// How many bytes begin no record, and the payload's length of what may begin behind them.
+/// Returns how many bytes can be skipped, and the payload length if a record may start there.
 fn next_candidate(bytes: &[u8], limit: usize) -> (usize, Option<usize>) {
     let mut at = 0;
     while at + RECORD_OVERHEAD + TXN_HEADER <= bytes.len() {
@@ -125,27 +115,27 @@ fn next_candidate(bytes: &[u8], limit: usize) -> (usize, Option<usize>) {
 }
 
 fn leading_zeros(bytes: &[u8]) -> usize {
-    // Compared by blocks: memory speed where there are only zeros, one byte where there are none.
+    // Comparing whole blocks is fast for zeros, and stops early for other data.
     const BLOCK: [u8; 4096] = [0; 4096];
     let blocks = bytes.chunks_exact(BLOCK.len()).take_while(|block| **block == BLOCK).count();
     let rest = &bytes[blocks * BLOCK.len()..];
     blocks * BLOCK.len() + rest.iter().take_while(|byte| **byte == 0).count()
 }
 
-/// The zxid of a record with an end byte and a right checksum.
-fn whole(record: &[u8], patience: &mut usize) -> Option<Zxid> {
+/// Returns the record's zxid if its end byte and checksum are valid.
+fn intact_zxid(record: &[u8], budget: &mut usize) -> Option<Zxid> {
     let payload = &record[RECORD_HEAD..record.len() - 1];
     if record.last() != Some(&RECORD_END) {
         return None;
     }
     if be_u64(record) != u64::from(simd_adler32::adler32(&payload)) {
-        *patience = patience.saturating_sub(payload.len());
+        *budget = budget.saturating_sub(payload.len());
         return None;
     }
     payload_zxid(payload).ok()
 }
 
-/// Whether so few bytes can hold all transactions from `last` to `zxid`.
+/// Whether `distance` bytes could have held all transactions between `last` and `zxid`.
 fn is_near(last: Zxid, zxid: Zxid, distance: u64) -> bool {
     let most = distance / (RECORD_OVERHEAD + TXN_HEADER) as u64 + 1;
     let counted = if last.epoch() == zxid.epoch() { last.counter() } else { 0 };
@@ -153,7 +143,7 @@ fn is_near(last: Zxid, zxid: Zxid, distance: u64) -> bool {
         && u64::from(zxid.counter().saturating_sub(counted)) <= most
 }
 
-/// Where the last byte that is not zero ends, if there is one behind `from`.
+/// Returns the offset after the last nonzero byte, if there is one at or after `from`.
 pub fn last_byte<F: DiskFile>(file: &F, from: u64) -> Result<Option<u64>, DiskError> {
     let (mut offset, mut last) = (from, None);
     let mut chunk = vec![0; CHUNK];
@@ -171,15 +161,18 @@ pub fn last_byte<F: DiskFile>(file: &F, from: u64) -> Result<Option<u64>, DiskEr
     }
 }
 
-/// Copies what stands in the log `name` from `offset` on, but for zeros at the end, under a name that
-/// no reader takes for a log; durable when it returns. Returns the name, or `None` if there is
-/// nothing.
-pub fn set_aside<D: Disk>(disk: &D, name: &str, offset: u64) -> Result<Option<String>, DiskError> {
-    let log = disk.open(Place::Logs, name)?;
+/// Durably copies the log `name` from `offset` on, without trailing zeros, to a `damaged.*` file.
+/// Returns that file's name, or `None` if there were only zeros.
+pub fn save_damaged<D: Disk>(
+    disk: &D,
+    name: &str,
+    offset: u64,
+) -> Result<Option<String>, DiskError> {
+    let log = disk.open(Dir::Logs, name)?;
     let Some(end) = last_byte(&log, offset)? else { return Ok(None) };
     let aside = names::damaged(name, offset);
     let temporary = format!("{TEMPORARY}{aside}");
-    let copy = disk.create(Place::Logs, &temporary)?;
+    let copy = disk.create(Dir::Logs, &temporary)?;
     let mut at = offset;
     let mut chunk = vec![0; CHUNK];
     while at < end {
@@ -190,7 +183,7 @@ pub fn set_aside<D: Disk>(disk: &D, name: &str, offset: u64) -> Result<Option<St
         at += read as u64;
     }
     copy.sync()?;
-    disk.rename(Place::Logs, &temporary, &aside)?;
-    disk.sync_dir(Place::Logs)?;
+    disk.rename(Dir::Logs, &temporary, &aside)?;
+    disk.sync_dir(Dir::Logs)?;
     Ok(Some(aside))
 }

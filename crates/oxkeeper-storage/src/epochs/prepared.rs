@@ -1,15 +1,15 @@
 //! Epoch files that are written before the election that needs them.
 //!
-//! Saving an epoch takes two fsyncs: one of the new file, and one of the directory after the rename.
-//! The next epoch is almost always the present one plus one, so its files are written and synced in
-//! advance, as `tmp-acceptedEpoch.<epoch>` and `tmp-currentEpoch.<epoch>`. A file gets such a name
-//! only when its content is durable, and never changes afterwards. No server takes it for an epoch
-//! file, and a start removes it. Source: `docs/spec/storage-formats.md` 10.1.
+//! Saving an epoch takes two fsyncs: one of the new file, and one of the directory after the
+//! rename. The next epoch is almost always the present one plus one, so its files are written and
+//! synced in advance, as `tmp-acceptedEpoch.<epoch>` and `tmp-currentEpoch.<epoch>`. A file gets
+//! such a name only when its content is durable, and never changes afterwards. No server takes it
+//! for an epoch file, and a start removes it. Source: `docs/spec/storage-formats.md` 10.1.
 
 use oxkeeper_proto::Epoch;
 
 use super::{ACCEPTED, CURRENT, EpochFiles, LIMIT, text};
-use crate::disk::{Disk, DiskError, DiskFile, Place, read_small};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, ignore_missing, read_small};
 use crate::error::StorageError;
 use crate::names::TEMPORARY;
 
@@ -24,10 +24,10 @@ fn prepared_name(name: &str, epoch: Epoch) -> String {
 /// Returns false, and changes nothing, if that file is missing or damaged.
 pub(super) fn install<D: Disk>(disk: &D, name: &str, epoch: Epoch) -> Result<bool, DiskError> {
     let prepared = prepared_name(name, epoch);
-    if !read_small(disk, Place::Snapshots, &prepared, LIMIT).is_ok_and(|it| it == text(epoch)) {
+    if !read_small(disk, Dir::Snapshots, &prepared, LIMIT).is_ok_and(|it| it == text(epoch)) {
         return Ok(false);
     }
-    match disk.rename(Place::Snapshots, &prepared, name) {
+    match disk.rename(Dir::Snapshots, &prepared, name) {
         Err(error) if error.is_not_found() => Ok(false),
         renamed => renamed.map(|()| true),
     }
@@ -42,7 +42,7 @@ pub struct EpochPreparer<D: Disk> {
 }
 
 impl<D: Disk> EpochPreparer<D> {
-    /// A preparer for `disk`. Touches nothing.
+    /// Creates a preparer for `disk`, without any I/O.
     pub fn new(disk: D) -> Self {
         EpochPreparer { files: EpochFiles::new(disk), prepared: None }
     }
@@ -58,14 +58,11 @@ impl<D: Disk> EpochPreparer<D> {
         let earlier = self.prepared.replace(next).filter(|earlier| *earlier != next);
         for name in [ACCEPTED, CURRENT] {
             if let Some(earlier) = earlier {
-                // The file is left if its epoch was skipped. If this fails, a start removes it.
-                let _ = self.files.disk.remove(Place::Snapshots, &prepared_name(name, earlier));
+                // This file remains if its epoch was skipped. If removal fails, startup removes it.
+                let _ = self.files.disk.remove(Dir::Snapshots, &prepared_name(name, earlier));
             }
-            match self.write(&prepared_name(name, next), next) {
-                // The log thread removes temporary files when it loads the history again.
-                Err(error) if error.is_not_found() => {}
-                written => written?,
-            }
+            // The log thread removes temporary files when it loads the history again.
+            ignore_missing(self.write(&prepared_name(name, next), next))?;
         }
         Ok(())
     }
@@ -78,14 +75,14 @@ impl<D: Disk> EpochPreparer<D> {
 
     fn write(&self, name: &str, epoch: Epoch) -> Result<(), DiskError> {
         let disk = &self.files.disk;
-        if !disk.open(Place::Snapshots, name).is_err_and(|error| error.is_not_found()) {
+        if !disk.open(Dir::Snapshots, name).is_err_and(|error| error.is_not_found()) {
             return Ok(());
         }
-        // Without a free file descriptor or permission, nothing was written, and an election can
-        // do without the file.
-        let Ok(file) = disk.create(Place::Snapshots, UNSYNCED) else { return Ok(()) };
+        // If descriptors or permissions are lacking, nothing was written. That is no error, because
+        // an election also works without the prepared file.
+        let Ok(file) = disk.create(Dir::Snapshots, UNSYNCED) else { return Ok(()) };
         file.write_at(&text(epoch), 0)?;
         file.sync()?;
-        disk.rename(Place::Snapshots, UNSYNCED, name)
+        disk.rename(Dir::Snapshots, UNSYNCED, name)
     }
 }

@@ -4,13 +4,12 @@ use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, ErrorKind};
 use std::path::Path;
-use std::sync::{Arc, Mutex};
 
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
-use super::{Directories, RealDisk};
-use crate::disk::{Disk, DiskError, DiskFile, Place};
+use super::RealDisk;
+use crate::disk::{Dir, Disk, DiskError, DiskFile};
 
 /// A feature that a volume lacks. The server runs without it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,15 +79,7 @@ pub(super) fn sync_parent(directory: &Path) -> io::Result<()> {
 ///
 /// Returns the first failure that would also stop a server.
 pub fn probe(directory: &Path) -> Result<Vec<Limitation>, DiskError> {
-    let disk = RealDisk(Arc::new(Directories {
-        snapshots: directory.to_owned(),
-        logs: directory.to_owned(),
-        log_parent: directory.to_owned(),
-        one_directory: true,
-        syncs_directories: super::sync_directory(directory)?,
-        _locks: Vec::new(),
-        unlinking: Mutex::default(),
-    }));
+    let disk = RealDisk::at(directory, directory, super::sync_directory(directory)?);
     // A process id would not be unique among containers.
     let unique = RandomState::new().hash_one(0);
     let names = [1, 2].map(|number| format!(".oxkeeper-check-{unique:x}-{number}"));
@@ -105,33 +96,33 @@ fn try_operations(
     [first, second]: &[String; 2],
 ) -> Result<Vec<Limitation>, DiskError> {
     const BLOCK: usize = 4096;
-    let place = Place::Logs;
+    let dir = Dir::Logs;
     let locks = {
-        let file = disk.create(place, second)?;
+        let file = disk.create(dir, second)?;
         flock(&file.file, FlockOperation::NonBlockingLockExclusive).is_ok()
     };
     // Like a transaction log, the file is filled, renamed while it is open, and then overwritten.
-    let log = disk.create(place, first)?;
+    let log = disk.create(dir, first)?;
     log.write_at(&[0; BLOCK], 0)?;
     log.sync()?;
-    disk.rename(place, first, second)?;
+    disk.rename(dir, first, second)?;
     log.append_durably(b"record", 0)?;
     log.zero_durably(BLOCK as u64, BLOCK)?;
     drop(log);
 
-    let log = disk.open_for_write(place, second)?;
+    let log = disk.open_for_write(dir, second)?;
     log.set_len(1)?;
     log.read_at(&mut [0], 0)?;
     log.sync()?;
     drop(log);
 
-    disk.list(place)?;
-    let directory = disk.directory(place);
+    disk.list(dir)?;
+    let directory = disk.directory(dir);
     let links = fs::hard_link(directory.join(second), directory.join(first)).is_ok();
     if links {
-        disk.remove(place, first)?;
+        disk.remove(dir, first)?;
     }
-    disk.remove(place, second)?;
+    disk.remove(dir, second)?;
     let features = [
         (locks, Limitation::NoLocks),
         (disk.0.syncs_directories, Limitation::NoDirectorySync),

@@ -1,5 +1,5 @@
-//! Damaged directories, and what Apache ZooKeeper 3.9.5 was seen to do with them: we start exactly
-//! where it starts, with the same history, except where the specification says better.
+//! Loads damaged directories, and compares the result with recordings of Apache ZooKeeper 3.9.5.
+//! Both must load the same history or fail, except where the specification differs on purpose.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use oxkeeper_proto::Zxid;
 use oxkeeper_proto::snapshot::{StatPersisted, put_node, put_nodes_end, put_tables};
 use oxkeeper_storage::error::LogProblem;
 use oxkeeper_storage::{
-    Compression, Disk, DiskFile, LoadOptions, MemDisk, OnLostTail, Place, SnapshotWriter,
+    Compression, Dir, Disk, DiskFile, LoadOptions, MemDisk, OnLostTail, SnapshotWriter,
     StorageError,
 };
 use serde_json::Value;
@@ -21,15 +21,15 @@ fn damaged(case: &Value) -> MemDisk {
     let disk = disk_of(&base.join("data"));
     for op in case["ops"].as_array().unwrap() {
         let name = Path::new(op[1].as_str().unwrap()).file_name().unwrap().to_str().unwrap();
-        let open = || disk.open_for_write(Place::Logs, name).unwrap();
+        let open = || disk.open_for_write(Dir::Logs, name).unwrap();
         match op[0].as_str().unwrap() {
             "write" => {
                 let bytes = from_hex(op[3].as_str().unwrap());
                 open().write_at(&bytes, op[2].as_u64().unwrap()).unwrap();
             }
             "truncate" => open().set_len(op[2].as_u64().unwrap()).unwrap(),
-            "create" => disk.put(Place::Logs, name, &from_hex(op[2].as_str().unwrap())),
-            "unlink" => disk.remove(Place::Logs, name).unwrap(),
+            "create" => disk.put(Dir::Logs, name, &from_hex(op[2].as_str().unwrap())),
+            "unlink" => disk.remove(Dir::Logs, name).unwrap(),
             other => panic!("unknown operation {other}"),
         }
     }
@@ -51,7 +51,7 @@ fn damaged_directories_start_or_are_refused_as_by_3_9_5() {
         let mut result = load_state(&disk);
         checked += 1;
         match name.as_str() {
-            // Apache starts and has lost the rest of the file without a word (4.1).
+            // Apache ZooKeeper starts and silently loses the rest of the file.
             "mid_eor_zero" | "mid_len_zero" => {
                 assert!(matches!(result, Err(StorageError::LostTail(_))), "{name}");
                 let accept =
@@ -59,7 +59,7 @@ fn damaged_directories_start_or_are_refused_as_by_3_9_5() {
                 result = load_with(&disk, &accept);
                 assert_eq!(want["starts"], result.is_ok(), "{name}: {:?}", result.err());
             }
-            // Apache reads by its own settings, we by what is in the file (6.1, 3.4).
+            // Apache ZooKeeper takes the format from its settings, and Oxkeeper from the file.
             "closetxn_off" | "digest_off" => {
                 assert!(want["starts"] == false && result.is_ok(), "{name}");
                 continue;
@@ -67,7 +67,7 @@ fn damaged_directories_start_or_are_refused_as_by_3_9_5() {
             _ => assert_eq!(want["starts"], result.is_ok(), "{name}: {:?}", result.err()),
         }
         let Ok((mut state, loaded)) = result else { continue };
-        // What starting does to a standalone server.
+        // A standalone server does this at startup.
         state.remove_orphan_ephemerals();
         // Apache's node count has the root twice, as "" and as "/".
         let (zxid, nodes) = (format!("{}", loaded.last_zxid), (state.tree.len() + 1).to_string());
@@ -104,7 +104,7 @@ fn a_refusal_says_where_and_what_and_what_to_do() {
 }
 
 #[test]
-fn damage_that_looks_like_an_end_is_told() {
+fn damage_that_looks_like_an_end_is_reported() {
     for name in ["tail_eor_zero", "tail_torn_cut", "tail_torn_zeros"] {
         let (_, loaded) = load_state(&case(name)).unwrap();
         assert_eq!(loaded.warnings.len(), 1, "{name}: {:?}", loaded.warnings);
@@ -119,7 +119,7 @@ fn damage_that_looks_like_an_end_is_told() {
 fn an_empty_newest_log_is_removed() {
     let disk = case("tail_log_empty");
     load_state(&disk).unwrap();
-    assert!(!disk.list(Place::Logs).unwrap().contains(&"log.100".to_owned()));
+    assert!(!disk.list(Dir::Logs).unwrap().contains(&"log.100".to_owned()));
 }
 
 #[test]
@@ -143,9 +143,9 @@ fn random_damage_never_panics() {
     };
     for _ in 0..300 {
         let disk = disk_of(&base);
-        let names = disk.list(Place::Logs).unwrap();
+        let names = disk.list(Dir::Logs).unwrap();
         let name = &names[random(names.len() as u64) as usize];
-        let file = disk.open_for_write(Place::Logs, name).unwrap();
+        let file = disk.open_for_write(Dir::Logs, name).unwrap();
         let len = file.len().unwrap().clamp(1, 10_000);
         if random(4) == 0 {
             file.set_len(random(len)).unwrap();
@@ -156,7 +156,7 @@ fn random_damage_never_panics() {
     }
 }
 
-/// A directory of a server with a greater limit is whole, and nothing of it may be given up.
+/// Files written under a higher `jute.maxbuffer` are intact, so the error must not advise removal.
 #[test]
 fn what_is_only_too_long_names_the_limit_that_would_do() {
     let options = |record_limit| LoadOptions { record_limit, ..LoadOptions::default() };
@@ -187,7 +187,7 @@ fn what_is_only_too_long_names_the_limit_that_would_do() {
         let mut writer = SnapshotWriter::create(disk.clone(), Zxid(5), compression).unwrap();
         writer.write(&body).unwrap();
         let name = writer.finish(&Default::default()).unwrap();
-        // Not passed over, and the older one not taken.
+        // The loader must not fall back to the older snapshot.
         check(&refusal(&disk), &[&name, "3000001 bytes", "4096", "jute.maxbuffer=1500001"]);
         assert_eq!(load_with(&disk, &options(3_000_002)).unwrap().1.last_zxid, Zxid(5));
     }
@@ -198,7 +198,7 @@ fn a_length_that_is_garbage_is_damage() {
     let disk = MemDisk::new("server");
     put_snapshot(&disk, Zxid::ZERO);
     put_log(&disk, Zxid(1), &[payload(Zxid(1), 60, 9), payload(Zxid(2), 60, 9)]);
-    disk.flip(Place::Logs, "log.1", 16 + 73 + 9, 0x40);
+    disk.flip(Dir::Logs, "log.1", 16 + 73 + 9, 0x40);
     let error = load_state(&disk).err().unwrap();
     let StorageError::Log { problem, .. } = &error else { panic!("{error}") };
     assert!(matches!(problem, LogProblem::Length { .. }), "{error}");

@@ -1,11 +1,11 @@
-//! Whatever is lost in a crash: a start finds everything that was synced, nothing that was not
-//! written, and no hole.
+//! After any crash, startup must find all synced records, only written ones, and no gap.
 
 use oxkeeper_proto::{Epochs, Zxid};
-use oxkeeper_storage::{Disk, EpochFiles, LogOptions, MemDisk, Place, TxnLog, names};
+use oxkeeper_storage::HistoryRelation::Unknown;
+use oxkeeper_storage::{Dir, Disk, EpochFiles, LogOptions, MemDisk, TxnLog, names};
 use proptest::prelude::*;
 
-use crate::common::{Dice, load_state, open_log, payload, put_snapshot};
+use crate::common::{Rng, load_state, open_log, payload, put_snapshot};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -16,7 +16,7 @@ enum Step {
     Sync,
     Prepare,
     Roll,
-    /// The process dies, or the machine.
+    /// Kills the process. `Crash` also cuts the power.
     Kill,
     Crash,
     FailWrite,
@@ -40,14 +40,14 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 1..60)
 }
 
-/// What a server and its disk should have.
+/// A log, with a model of its expected contents.
 struct Server {
     disk: MemDisk,
     options: LogOptions,
     log: TxnLog<MemDisk>,
-    /// Appended since the beginning of time, some of it lost and appended anew.
+    /// The payloads appended so far, without those that a crash has lost.
     history: Vec<Vec<u8>>,
-    /// How many of them are acknowledged.
+    /// Number of payloads in `history` that were acknowledged.
     synced: usize,
     dead: bool,
 }
@@ -91,13 +91,13 @@ impl Server {
             assert_eq!(found.payload, written[..]);
         }
         self.history.truncate(last);
-        // The start owns all that it found: it will vote with it.
+        // Startup makes everything that it loads durable, because the server will vote with it.
         self.synced = last;
         self.log = TxnLog::open(self.disk.clone(), self.options.clone(), loaded.last_zxid).unwrap();
         self.dead = false;
     }
 
-    fn step(&mut self, step: &Step, dice: &mut Dice) {
+    fn step(&mut self, step: &Step, rng: &mut Rng) {
         match step {
             Step::Append { len, fill } => self.append(*len, *fill),
             Step::Sync => {
@@ -117,11 +117,11 @@ impl Server {
                 self.restart();
             }
             Step::Crash => {
-                self.disk.crash(|n| dice.below(n));
+                self.disk.crash(|n| rng.below(n));
                 self.restart();
             }
-            Step::FailWrite => self.disk.fail_write(1 + dice.below(3)),
-            Step::FailSync => self.disk.fail_sync(1 + dice.below(4)),
+            Step::FailWrite => self.disk.fail_write(1 + rng.below(3)),
+            Step::FailSync => self.disk.fail_sync(1 + rng.below(4)),
         }
     }
 }
@@ -136,71 +136,71 @@ proptest! {
         preallocate_kib in prop_oneof![Just(0), Just(1), Just(4), Just(64)],
     ) {
         let mut server = Server::new(preallocate_kib);
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         for step in steps.iter().chain([&Step::Sync, &Step::Crash, &Step::Crash]) {
-            server.step(step, &mut dice);
+            server.step(step, &mut rng);
         }
     }
 
     #[test]
-    fn a_crash_while_cutting_leaves_a_history_that_can_be_cut_again(
+    fn a_truncation_can_be_repeated_after_a_crash(
         seed in any::<u64>(),
         count in 4..40_i64,
-        cut in 2..40_i64,
+        target in 2..40_i64,
     ) {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut disk = MemDisk::new("server");
         put_snapshot(&disk, Zxid::ZERO);
         let mut log = TxnLog::open(disk.clone(), LogOptions::default(), Zxid::ZERO).unwrap();
         for zxid in (1..=count).map(Zxid) {
             log.append(zxid, &payload(zxid, 100, 1)).unwrap();
-            if dice.below(4) == 0 {
+            if rng.below(4) == 0 {
                 log.roll().unwrap();
             }
-            if dice.below(10) == 0 {
+            if rng.below(10) == 0 {
                 log.sync().unwrap();
                 put_snapshot(&disk, zxid);
             }
         }
         log.sync().unwrap();
-        let cut = Zxid(cut.min(count));
-        // Somewhere on the way a sync fails, and the machine with it.
-        disk.fail_sync(1 + dice.below(6));
-        let finished = log.truncate(cut).is_ok();
-        disk.crash(|n| dice.below(n));
+        let target = Zxid(target.min(count));
+        // A random sync of the truncation fails, and then the power does.
+        disk.fail_sync(1 + rng.below(6));
+        let finished = log.truncate(target, Unknown).is_ok();
+        disk.crash(|n| rng.below(n));
         let (_, loaded) = load_state(&disk).unwrap();
-        prop_assert!(cut <= loaded.last_zxid && loaded.last_zxid.0 <= count);
+        prop_assert!(target <= loaded.last_zxid && loaded.last_zxid.0 <= count);
         if finished {
-            prop_assert_eq!(loaded.last_zxid, cut);
+            prop_assert_eq!(loaded.last_zxid, target);
         }
-        let again = open_log(&disk, loaded.last_zxid).truncate(cut).unwrap();
-        prop_assert_eq!(again.last, cut);
-        disk.crash(|n| dice.below(n));
-        prop_assert_eq!(load_state(&disk).unwrap().1.last_zxid, cut);
-        prop_assert!(disk.list(Place::Snapshots).unwrap().iter().all(
-            |name| names::snapshot_zxid(name).is_none_or(|zxid| zxid <= cut)
+        let again = open_log(&disk, loaded.last_zxid).truncate(target, Unknown).unwrap();
+        prop_assert_eq!(again.last, target);
+        disk.crash(|n| rng.below(n));
+        prop_assert_eq!(load_state(&disk).unwrap().1.last_zxid, target);
+        prop_assert!(disk.list(Dir::Snapshots).unwrap().iter().all(
+            |name| names::snapshot_zxid(name).is_none_or(|zxid| zxid <= target)
         ));
     }
 
     #[test]
     fn a_snapshot_is_there_whole_or_not_at_all(seed in any::<u64>(), fault in 1..6_u64) {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut disk = MemDisk::new("server");
         put_snapshot(&disk, Zxid::ZERO);
         disk.fail_sync(fault);
         let done = std::panic::catch_unwind(|| put_snapshot(&disk, Zxid(9))).is_ok();
-        disk.crash(|n| dice.below(n));
+        disk.crash(|n| rng.below(n));
         let (_, loaded) = load_state(&disk).unwrap();
         prop_assert!(loaded.warnings.is_empty(), "{:?}", loaded.warnings);
         prop_assert!(loaded.last_zxid == Zxid(9) || (!done && loaded.last_zxid == Zxid::ZERO));
-        let left = disk.list(Place::Snapshots).unwrap();
+        let left = disk.list(Dir::Snapshots).unwrap();
         prop_assert!(left.iter().all(|name| name.starts_with("snapshot.")), "{left:?}");
     }
 
-    /// ZOOKEEPER-2307: a crash left acceptedEpoch behind currentEpoch, and the server did not start again.
+    /// ZOOKEEPER-2307: a crash left acceptedEpoch below currentEpoch, which prevented a restart.
     #[test]
     fn a_saved_epoch_survives_and_never_mixes(seed in any::<u64>(), fault in 1..15_u64) {
-        let mut dice = Dice(seed);
+        let mut rng = Rng(seed);
         let mut disk = MemDisk::new("server");
         let files = EpochFiles::new(disk.clone());
         files.load(Zxid::ZERO).unwrap();
@@ -217,15 +217,15 @@ proptest! {
             }
             current = epoch;
         }
-        disk.crash(|n| dice.below(n));
+        disk.crash(|n| rng.below(n));
         let found = EpochFiles::new(disk).load(Zxid::ZERO).unwrap();
         prop_assert!(accepted <= found.accepted && found.accepted <= accepted + 1);
         prop_assert!(current <= found.current && found.current <= current + 1);
     }
 }
 
-/// Simulator seed 288: the power went a second time while a start took over the announced epoch, and
-/// the announcement was gone.
+/// Simulator seed 288: a second power loss, while startup was using `currentEpoch.tmp`, destroyed
+/// that file.
 #[test]
 fn an_announced_epoch_survives_a_crash_in_whatever_happens_to_the_epoch_files_next() {
     type Next = fn(&EpochFiles<MemDisk>, &mut TxnLog<MemDisk>);
@@ -234,19 +234,19 @@ fn an_announced_epoch_survives_a_crash_in_whatever_happens_to_the_epoch_files_ne
     let announce: Next = |files, _| drop(files.announce_current(4));
     for (case, next) in [start, enter, announce].into_iter().enumerate() {
         for seed in 0..600 {
-            let mut dice = Dice(seed);
+            let mut rng = Rng(seed);
             let mut disk = MemDisk::new("server");
             let files = EpochFiles::new(disk.clone());
             let mut log = open_log(&disk, Zxid::new(2, 5));
             files.save_current(1, &mut log).unwrap();
             files.save_accepted(4).unwrap();
             files.announce_current(3).unwrap();
-            match dice.below(4) {
-                0 => disk.fail_write(1 + dice.below(2)),
-                _ => disk.fail_sync(1 + dice.below(4)),
+            match rng.below(4) {
+                0 => disk.fail_write(1 + rng.below(2)),
+                _ => disk.fail_sync(1 + rng.below(4)),
             }
             next(&files, &mut log);
-            disk.crash(|n| dice.below(n));
+            disk.crash(|n| rng.below(n));
             let epochs = EpochFiles::new(disk).load(Zxid::new(2, 5));
             let current = epochs.map(|epochs| epochs.current);
             assert!(current.is_ok(), "case {case}, seed {seed}: {current:?}");
@@ -254,8 +254,8 @@ fn an_announced_epoch_survives_a_crash_in_whatever_happens_to_the_epoch_files_ne
     }
 }
 
-/// Simulator seed 6010428: the directory of a new currentEpoch could not be synced, and the process ended.
-/// The next start read the new epoch and logged in it, and then a loss of power brought the old file back.
+/// Simulator seed 6010428: the directory sync for a new currentEpoch failed and ended the process.
+/// The next one logged transactions of that epoch, and then a power loss restored the old file.
 #[test]
 fn what_a_start_has_read_is_still_there_after_a_loss_of_power() {
     let load_both = |disk: &MemDisk| -> (Zxid, Epochs) {
@@ -264,7 +264,7 @@ fn what_a_start_has_read_is_still_there_after_a_loss_of_power() {
     };
     for fault in 1..20 {
         for seed in 0..50 {
-            let mut dice = Dice(seed);
+            let mut rng = Rng(seed);
             let mut disk = MemDisk::new("server");
             put_snapshot(&disk, Zxid::ZERO);
             load_both(&disk);
@@ -285,7 +285,7 @@ fn what_a_start_has_read_is_still_there_after_a_loss_of_power() {
             drop(work());
             disk.kill();
             let read = load_both(&disk);
-            disk.crash(|n| dice.below(n));
+            disk.crash(|n| rng.below(n));
             assert_eq!(load_both(&disk), read, "sync {fault} fails, seed {seed}");
         }
     }

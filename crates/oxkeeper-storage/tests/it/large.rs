@@ -1,4 +1,4 @@
-//! Large files are read on a thread of their own. What comes of it is the same.
+//! Large files are read on a second thread, which must not change the result.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::snapshot::{StatPersisted, put_node, put_nodes_end, put_tables};
@@ -6,12 +6,12 @@ use oxkeeper_state::{Options, StateLoader};
 use oxkeeper_storage::log_file::DEFAULT_RECORD_LIMIT;
 use oxkeeper_storage::snapshot_reader::read_stream;
 use oxkeeper_storage::{
-    Compression, Disk, MemDisk, Place, Sections, SnapshotWriter, StorageError, read_snapshot,
+    Compression, Dir, Disk, MemDisk, Sections, SnapshotWriter, StorageError, read_snapshot,
 };
 
 use crate::common::{append, load_state, payload, put_log, put_snapshot};
 
-/// A snapshot of 9 MB, as the bytes of its file; `last` is the last node's path.
+/// Writes a snapshot of 9 MB whose last znode is `last`, and returns its name.
 fn snapshot(disk: &MemDisk, last: &str, compression: Compression) -> String {
     let mut body = Vec::new();
     put_tables(&mut body, [(5, 4000)].into_iter(), [].into_iter());
@@ -44,11 +44,11 @@ fn a_large_snapshot_gives_the_same_tree_and_the_same_errors_as_its_stream() {
     ] {
         let name = snapshot(&disk, last, Compression::None);
         if let Some(at) = flip {
-            disk.damage(Place::Snapshots, &name, &|bytes| bytes[at] ^= 1);
+            disk.damage(Dir::Snapshots, &name, &|bytes| bytes[at] ^= 1);
         }
         let (mut by_stream, mut by_file) = (loader(), loader());
-        let bytes = disk.bytes(Place::Snapshots, &name).unwrap();
-        let path = disk.path(Place::Snapshots, &name);
+        let bytes = disk.bytes(Dir::Snapshots, &name).unwrap();
+        let path = disk.path(Dir::Snapshots, &name);
         let streamed = read_stream(&bytes[..], &path, &mut by_stream, DEFAULT_RECORD_LIMIT);
         let read = read_snapshot(&disk, &name, &mut by_file, DEFAULT_RECORD_LIMIT);
         match (streamed, read) {

@@ -1,4 +1,5 @@
-//! Figures, not checks: `cargo test --release -p oxkeeper-storage --test it speed:: -- --ignored --nocapture`.
+//! Measures speed. Run it with
+//! `cargo test --release -p oxkeeper-storage --test it speed:: -- --ignored --nocapture`.
 
 use std::time::{Duration, Instant};
 
@@ -8,8 +9,8 @@ use oxkeeper_proto::snapshot::{
 use oxkeeper_proto::{Acl, Zxid};
 use oxkeeper_state::{Options, StateDatabase};
 use oxkeeper_storage::{
-    Compression, Disk, DiskFile, LoadOptions, LogOptions, LogReader, Place, RealDisk,
-    SnapshotWriter, TxnLog, load, read_snapshot,
+    Compression, Dir, Disk, DiskFile, LoadOptions, LogOptions, LogReader, RealDisk, SnapshotWriter,
+    TxnLog, load, read_snapshot,
 };
 
 use crate::common::payload;
@@ -67,15 +68,15 @@ fn log() {
     }
 }
 
-/// The same writes by turns to files with different kinds of space: what pre-written zeros are
-/// worth. By turns, so that other load on the disk meets all of them alike.
+/// Measures the benefit of preallocation, with a growing, a sparse and a zero-filled file. The
+/// writes alternate between the files, so that other load on the disk affects them equally.
 #[test]
 #[ignore = "measures"]
 fn space() {
     const ZEROS: u64 = 4 << 20;
     let kinds = ["growing", "sparse 64 MiB", "pre-written zeros"];
     let (_dir, disk) = disk();
-    let files = kinds.map(|name| disk.create(Place::Logs, name).unwrap());
+    let files = kinds.map(|name| disk.create(Dir::Logs, name).unwrap());
     files[1].write_at(&[0], 64 << 20).unwrap();
     files[2].write_at(&vec![0; ZEROS as usize], 0).unwrap();
     for file in &files {
@@ -161,7 +162,7 @@ fn replay() {
     println!("{count} records, {} MB read in {took:.2?}", bytes / 1_000_000);
 }
 
-/// A start on a snapshot of a million znodes and a log of which most is preallocated.
+/// Measures startup with a snapshot of a million znodes and a mostly preallocated log.
 #[test]
 #[ignore = "measures"]
 fn start() {
@@ -185,8 +186,8 @@ fn start() {
     }
     log.sync().unwrap();
     for len in [log.file_len(), 256 << 20] {
-        // As Apache preallocates.
-        disk.open_for_write(Place::Logs, "log.1").unwrap().set_len(len).unwrap();
+        // Extend the file sparsely, as Apache ZooKeeper does.
+        disk.open_for_write(Dir::Logs, "log.1").unwrap().set_len(len).unwrap();
         for _ in 0..2 {
             let begun = Instant::now();
             let make = || StateDatabase::new(1, Options::default());

@@ -11,7 +11,7 @@ use oxkeeper_proto::quorum::Notification;
 use oxkeeper_replica::{Client, Now};
 use oxkeeper_state::Options;
 use oxkeeper_state::prepare::PrepareSettings;
-use oxkeeper_storage::{Compression, Disk, LoadOptions, LogOptions, MemDisk, Place};
+use oxkeeper_storage::{Compression, Dir, Disk, LoadOptions, LogOptions, MemDisk};
 use oxkeeper_zab::{CloseReason, DiskRequest, LinkId, LogRead, Membership};
 
 pub fn store_settings() -> StoreSettings {
@@ -55,7 +55,7 @@ pub fn server(disk: &MemDisk, zab: Option<oxkeeper_zab::Config>) -> Started<MemD
 }
 
 pub fn names(disk: &MemDisk, prefix: &str) -> Vec<String> {
-    let names = disk.list(Place::Snapshots).unwrap().into_iter();
+    let names = disk.list(Dir::Snapshots).unwrap().into_iter();
     names.filter(|name| name.starts_with(prefix)).collect()
 }
 

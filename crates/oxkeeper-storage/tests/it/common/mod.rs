@@ -10,10 +10,14 @@ use oxkeeper_proto::{Acl, OpCode};
 use oxkeeper_state::{Options, State, StateDatabase};
 use oxkeeper_storage::log_file::{HEADER, put_record};
 use oxkeeper_storage::{
-    CompleteSnapshot, Disk, LoadOptions, Loaded, LogOptions, MemDisk, Place, StorageError, TxnLog,
+    CompleteSnapshot, Dir, Disk, LoadOptions, Loaded, LogOptions, MemDisk, StorageError, TxnLog,
     load, names,
 };
 use serde_json::Value;
+
+pub fn z(epoch: u32, counter: u32) -> Zxid {
+    Zxid::new(epoch, counter)
+}
 
 pub fn vectors() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/vectors/storage")
@@ -49,7 +53,7 @@ pub fn disk_of(directory: &Path) -> MemDisk {
     for entry in std::fs::read_dir(directory.join("version-2")).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_str().unwrap();
-        disk.put(Place::Logs, name, &std::fs::read(&path).unwrap());
+        disk.put(Dir::Logs, name, &std::fs::read(&path).unwrap());
     }
     disk
 }
@@ -81,8 +85,8 @@ pub fn load_state(disk: &MemDisk) -> Result<(State, Loaded<()>), StorageError> {
     load_with(disk, &LoadOptions::default())
 }
 
-/// A payload of `zxid` that is at least `len` bytes long: an error transaction and, behind its
-/// record, filler that readers ignore. The filler is `fill` throughout.
+/// Returns an error transaction for `zxid`, padded to at least `len` bytes with `fill`. Readers
+/// ignore the padding.
 pub fn payload(zxid: Zxid, len: usize, fill: u8) -> Vec<u8> {
     let header = TxnHeader { client_id: 7, cxid: 1, zxid: zxid.0, time_ms: zxid.0, kind: -1 };
     let mut bytes = Vec::new();
@@ -91,17 +95,17 @@ pub fn payload(zxid: Zxid, len: usize, fill: u8) -> Vec<u8> {
     bytes
 }
 
-/// A snapshot of nothing but the nodes that every tree has.
+/// Publishes a snapshot that has only the built-in znodes.
 pub fn put_snapshot(disk: &MemDisk, zxid: Zxid) {
     snapshot(disk, zxid).publish().unwrap();
 }
 
-/// The same, not yet named.
+/// Writes a snapshot of the built-in znodes without publishing it.
 pub fn snapshot(disk: &MemDisk, zxid: Zxid) -> CompleteSnapshot<MemDisk> {
     try_snapshot(disk, zxid).unwrap()
 }
 
-/// The same, on a disk that may fail.
+/// Like [`snapshot`], but returns disk errors.
 pub fn try_snapshot(disk: &MemDisk, zxid: Zxid) -> Result<CompleteSnapshot<MemDisk>, StorageError> {
     use oxkeeper_proto::snapshot::{StatPersisted, put_node, put_nodes_end, put_tables};
     let mut body = Vec::new();
@@ -110,7 +114,7 @@ pub fn try_snapshot(disk: &MemDisk, zxid: Zxid) -> Result<CompleteSnapshot<MemDi
         put_node(&mut body, path, Some(b""), -1, &StatPersisted::default());
     }
     put_nodes_end(&mut body);
-    let mut writer = oxkeeper_storage::SnapshotWriter::create_adopted(
+    let mut writer = oxkeeper_storage::SnapshotWriter::create_for_install(
         disk.clone(),
         zxid,
         oxkeeper_storage::Compression::None,
@@ -119,12 +123,12 @@ pub fn try_snapshot(disk: &MemDisk, zxid: Zxid) -> Result<CompleteSnapshot<MemDi
     writer.complete(&Default::default())
 }
 
-/// A log that goes on behind `last`.
+/// Opens a log that continues after `last`.
 pub fn open_log(disk: &MemDisk, last: Zxid) -> TxnLog<MemDisk> {
     TxnLog::open(disk.clone(), LogOptions::default(), last).unwrap()
 }
 
-/// Logs these records of sixty bytes behind `last`.
+/// Logs a 60-byte transaction for each of `zxids`, in a new file after `last`.
 pub fn append(disk: &MemDisk, last: Zxid, zxids: impl IntoIterator<Item = Zxid>) -> Zxid {
     let mut log = open_log(disk, last);
     for zxid in zxids {
@@ -134,9 +138,9 @@ pub fn append(disk: &MemDisk, last: Zxid, zxids: impl IntoIterator<Item = Zxid>)
 }
 
 /// Deterministic numbers for [`MemDisk::crash`].
-pub struct Dice(pub u64);
+pub struct Rng(pub u64);
 
-impl Dice {
+impl Rng {
     pub fn below(&mut self, n: u64) -> u64 {
         self.0 =
             self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -144,7 +148,7 @@ impl Dice {
     }
 }
 
-/// A transaction that changes the tree of `state`, with the digest that its leader would put into it.
+/// Creates `path` in `state`, and returns the transaction with the resulting digest.
 pub fn digested(state: &mut State, zxid: Zxid, path: &str) -> Vec<u8> {
     let header = TxnHeader { client_id: 7, cxid: 1, zxid: zxid.0, time_ms: 1, kind: 1 };
     let create = CreateTxn {
@@ -163,19 +167,19 @@ pub fn digested(state: &mut State, zxid: Zxid, path: &str) -> Vec<u8> {
     bytes
 }
 
-/// A log as Apache writes it: nothing is noted of it anywhere.
+/// Writes a log as Apache ZooKeeper does, without updating `seams` or the watermark.
 pub fn put_log(disk: &MemDisk, first: Zxid, payloads: &[Vec<u8>]) {
     let mut bytes = HEADER.to_vec();
     for payload in payloads {
         put_record(&mut bytes, payload);
     }
-    disk.put(Place::Logs, &names::log(first), &bytes);
+    disk.put(Dir::Logs, &names::log(first), &bytes);
 }
 
-/// The logs and snapshots there.
+/// Lists the logs and snapshots of `disk`.
 pub fn data_files(disk: &MemDisk) -> Vec<String> {
-    let mut names = disk.list(Place::Snapshots).unwrap();
-    names.extend(disk.list(Place::Logs).unwrap());
+    let mut names = disk.list(Dir::Snapshots).unwrap();
+    names.extend(disk.list(Dir::Logs).unwrap());
     names.retain(|name| name.starts_with("log.") || name.starts_with("snapshot."));
     names.sort();
     names.dedup();

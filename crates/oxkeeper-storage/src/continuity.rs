@@ -1,0 +1,150 @@
+//! The rule for log continuity, which the loader, DIFFs and backups share.
+//!
+//! Within an epoch, zxids are consecutive, so a missing record is obvious. A new epoch counts from
+//! 1 again, which hides how the previous one ended. The file `seams` therefore stores the zxid that
+//! precedes each recent log. Only [`TxnLog`](crate::TxnLog) has written the logs listed there, and
+//! it never skips a transaction, so they have no gap at a change of epoch either. Source:
+//! `docs/spec/storage-formats.md` 7.2 and 10.5.
+
+use std::collections::BTreeMap;
+
+use oxkeeper_proto::Zxid;
+
+use crate::acknowledged::{self, Found};
+use crate::disk::{Dir, Disk, DiskError};
+use crate::epochs::current_epoch;
+use crate::log_reader::{LogRecord, log_files};
+use crate::text_file::{self, Content};
+use crate::{StorageError, names};
+
+/// Name of the file that stores [`PreviousZxids`], in the log directory.
+pub const SEAMS: &str = "seams";
+const TITLE: &str = "oxkeeper seams 1";
+/// Maximum number of logs that the file describes. Every log roll rewrites the file, so its length
+/// must not grow with the number of logs. An older log is treated like one of Apache ZooKeeper.
+const MAX_ENTRIES: usize = 4096;
+/// Maximum number of entries of purged logs that one log roll drops. Each costs a system call.
+const MAX_DROPPED_PER_ROLL: usize = 64;
+
+/// Whether a log record directly follows a given transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Continuity {
+    /// No transaction is missing between them.
+    Proven,
+    /// The record begins an epoch, and nothing shows how the previous epoch ended. The caller must
+    /// find other evidence, such as a digest.
+    Unproven,
+    /// Transactions are missing. Holds one that is known to have preceded the record, if any.
+    Gap(Option<Zxid>),
+}
+
+/// Maps the first zxid of each log to the zxid before it. It is stored in the file `seams`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PreviousZxids(BTreeMap<Zxid, Zxid>);
+
+impl PreviousZxids {
+    /// Reads the file; `None` if it is damaged.
+    pub fn read<D: Disk>(disk: &D) -> Result<Option<PreviousZxids>, DiskError> {
+        Ok(match text_file::read(disk, Dir::Logs, SEAMS, TITLE)? {
+            Content::Missing => Some(PreviousZxids::default()),
+            Content::Damaged => None,
+            Content::Lines(lines) => {
+                let pairs: Option<BTreeMap<Zxid, Zxid>> = lines.iter().map(|l| pair(l)).collect();
+                pairs.map(PreviousZxids)
+            }
+        })
+    }
+
+    /// Reads the file while a server may be running. The result is empty if the file is damaged, or
+    /// if another program has used the directory since and may have replaced the logs.
+    pub fn read_current<D: Disk>(disk: &D) -> Result<PreviousZxids, StorageError> {
+        let epoch = current_epoch(disk)?.unwrap_or(0);
+        Ok(match acknowledged::read(disk)? {
+            Found::Intact(watermark) if epoch <= watermark.epoch => {
+                PreviousZxids::read(disk)?.unwrap_or_default()
+            }
+            _ => PreviousZxids::default(),
+        })
+    }
+
+    /// Whether this server has written the log that begins with `first`.
+    pub fn has_file(&self, first: Zxid) -> bool {
+        self.0.contains_key(&first)
+    }
+
+    /// Notes that `first` follows `previous`, forgets some purged logs, and writes the file. It is
+    /// durable after the next sync of the directory. The work does not depend on the number of
+    /// logs.
+    pub fn begin_file<D: Disk>(
+        &mut self,
+        disk: &D,
+        first: Zxid,
+        previous: Zxid,
+    ) -> Result<(), DiskError> {
+        self.forget_purged(disk);
+        self.0.insert(first, previous);
+        while self.0.len() > MAX_ENTRIES {
+            self.0.pop_first();
+        }
+        let line = |(first, previous): (&Zxid, &Zxid)| format!("{:x} {:x}", first.0, previous.0);
+        let lines: Vec<String> = self.0.iter().map(line).collect();
+        text_file::write(disk, Dir::Logs, SEAMS, TITLE, &lines)
+    }
+
+    /// Forgets the oldest logs if they are gone. A purge removes logs oldest first, so the
+    /// directory need not be listed.
+    fn forget_purged<D: Disk>(&mut self, disk: &D) {
+        let is_gone = |first: Zxid| {
+            disk.open(Dir::Logs, &names::log(first)).is_err_and(|error| error.is_not_found())
+        };
+        for _ in 0..MAX_DROPPED_PER_ROLL {
+            match self.0.first_entry() {
+                Some(oldest) if is_gone(*oldest.key()) => oldest.remove(),
+                _ => break,
+            };
+        }
+    }
+
+    /// Lists the directory and drops the entries of missing logs, without writing the file.
+    pub fn prune<D: Disk>(&mut self, disk: &D) -> Result<(), StorageError> {
+        let there = log_files(disk)?;
+        self.0.retain(|zxid, _| there.binary_search_by_key(zxid, |(first, _)| *first).is_ok());
+        Ok(())
+    }
+
+    /// Decides whether `record` directly follows the transaction or snapshot `previous`.
+    pub fn continuity(&self, previous: Zxid, record: &LogRecord<'_>) -> Continuity {
+        if record.zxid.is_next(previous) {
+            Continuity::Proven
+        } else if record.zxid.may_follow(previous) {
+            self.across_epochs(previous, record)
+        } else {
+            Continuity::Gap(None)
+        }
+    }
+
+    /// Decides whether `record`, the first of its epoch, directly follows `previous`.
+    pub(crate) fn across_epochs(&self, previous: Zxid, record: &LogRecord<'_>) -> Continuity {
+        if record.previous_in_file.is_none() && record.file_zxid < record.zxid {
+            // Every writer names a log after its first record, so that record is missing.
+            return Continuity::Gap(Some(record.file_zxid));
+        }
+        let Some(before_file) = self.0.get(&record.file_zxid) else { return Continuity::Unproven };
+        let expected = record.previous_in_file.unwrap_or(*before_file);
+        if expected == previous || (previous.counter() == 0 && expected < previous) {
+            // Counter 0 names the snapshot of a leader that had proposed nothing yet.
+            Continuity::Proven
+        } else if expected.epoch() == record.zxid.epoch() {
+            // The log began after a snapshot with counter 0, whose last transaction is unknown.
+            Continuity::Unproven
+        } else {
+            Continuity::Gap(Some(expected))
+        }
+    }
+}
+
+fn pair(line: &str) -> Option<(Zxid, Zxid)> {
+    let (first, previous) = line.split_once(' ')?;
+    let number = |text| u64::from_str_radix(text, 16).ok().map(|zxid| Zxid(zxid as i64));
+    Some((number(first)?, number(previous)?))
+}
