@@ -100,11 +100,8 @@ impl Turn {
         server.tree = tree;
         let epochs = Epochs { accepted: server.disk.accepted, current: server.disk.current };
         let mut out = Vec::new();
-        let mut zab = Zab::new(config(server.id, fine), epochs, history, NOW_MS, &mut out);
-        if failover {
-            zab.set_failover(FAILOVER);
-        }
-        server.zab = Some(zab);
+        let config = config(server.id, fine, failover);
+        server.zab = Some(Zab::new(config, epochs, history, NOW_MS, &mut out));
         self.perform(out);
     }
 
@@ -299,7 +296,7 @@ impl Turn {
 }
 
 /// Server `id`'s settings.
-fn config(id: ServerId, fine: bool) -> Config {
+fn config(id: ServerId, fine: bool, failover: bool) -> Config {
     let member = |id| format!("server.{id}=127.0.0.1:{}:{}:participant\n", 2000 + id, 3000 + id);
     let text: String = (1..=SERVERS).map(member).collect();
     Config {
@@ -315,5 +312,7 @@ fn config(id: ServerId, fine: bool) -> Config {
         observers: oxkeeper_zab::ObserverRules::default(),
         limits: oxkeeper_zab::Limits::default(),
         fast_election: !fine,
+        failover: if failover { FAILOVER } else { oxkeeper_zab::Failover::default() },
+        keeper_writes: false,
     }
 }

@@ -10,7 +10,7 @@ use oxkeeper_proto::ServerId;
 use oxkeeper_proto::quorum::Notification;
 use oxkeeper_replica::{Client, Input, KeeperSettings, Now, Output, Replica};
 use oxkeeper_zab::{
-    CloseReason, DiskRequest, ElectionRequest, Failover, LinkId, LogRead, Membership, PortRequest,
+    CloseReason, DiskRequest, ElectionRequest, LinkId, LogRead, Membership, PortRequest,
 };
 
 use crate::port::{Port, PortEvent, RoleId};
@@ -116,11 +116,6 @@ impl Node {
             notified: Vec::new(),
             calm: false,
         }
-    }
-
-    /// Replaces the default [`Failover`] of an ensemble member. Call it before the first event.
-    pub fn set_failover(&mut self, failover: Failover) {
-        self.replica.set_failover(failover);
     }
 
     /// See [`Replica::set_keeper_settings`].

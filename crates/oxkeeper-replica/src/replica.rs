@@ -338,8 +338,7 @@ impl Replica {
     ) -> Replica {
         let mut zab_out = Vec::new();
         let lag = FollowerLag::new(zab.sync_limit * zab.tick_ms);
-        let mut zab = Zab::new(zab, epochs, history, now.mono_ms, &mut zab_out);
-        zab.set_keeper_writes(shared.keeper_settings().enabled);
+        let zab = Zab::new(zab, epochs, history, now.mono_ms, &mut zab_out);
         let mode = Mode::Ensemble(Box::new(zab));
         let mut replica = Replica::new(shared, config, mode, now);
         replica.lag = lag;

@@ -281,7 +281,6 @@ impl World<'_> {
         };
         let Started { shared, mut node, store, epochs } =
             oxkeeper_node::start(disk, loaded, settings, self.clocks_of_next(server))?;
-        node.set_failover(self.plan.features.failover(server, self.plan.tick_ms));
         node.set_keeper_settings(self.plan.features.keeper_settings(server));
         shared.set_flow_limits(self.plan.features.flow_limits);
         shared.set_maintenance_limits(self.plan.work.maintenance);
@@ -330,6 +329,8 @@ impl World<'_> {
             force_snapshot_sync: self.plan.shape.force_snapshot_sync,
             observers: self.plan.features.observer_rules(server),
             fast_election: self.plan.shape.fast_election,
+            failover: self.plan.features.failover(server, self.plan.tick_ms),
+            keeper_writes: self.plan.features.keeper_settings(server).enabled,
             limits: self.plan.shape.limits,
         }
     }

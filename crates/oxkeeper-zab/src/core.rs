@@ -11,7 +11,6 @@ use oxkeeper_proto::quorum::{NO_VOTE, Notification, ServerState};
 use oxkeeper_proto::{Epoch, Epochs, ServerId, Zxid};
 
 use crate::error::Lost;
-use crate::failover::Failover;
 use crate::history::{CommittedLog, HistorySummary};
 use crate::identity::{Identities, Lineage};
 use crate::queue::Unflushed;
@@ -96,14 +95,10 @@ pub struct Core {
     /// The log could not be cut where a leader said: only a snapshot can bring this server in line, so
     /// it tells leaders that it has nothing. (It still votes with what it has.)
     pub needs_snapshot: bool,
-    /// How this server behaves when a leader fails.
-    pub failover: Failover,
     /// See [`crate::Zab::expiry_start_ms`].
     pub expiry_start_ms: u64,
     /// Whether the leader of the current or last role logs move records.
     pub logs_moves: bool,
-    /// Whether this server serves ClickHouse Keeper's writes when it leads.
-    pub keeper_writes: bool,
     /// Whether the leader of the current or last role does.
     pub leader_keeper_writes: bool,
     /// Whether the leader of the current or last role closes ending sessions.
@@ -171,10 +166,8 @@ impl Core {
             adopted_unsaved: false,
             fuzzy: false,
             needs_snapshot: false,
-            failover: Failover::default(),
             expiry_start_ms: 0,
             logs_moves: false,
-            keeper_writes: false,
             leader_keeper_writes: false,
             leader_ends_sessions: false,
             held_epoch: None,

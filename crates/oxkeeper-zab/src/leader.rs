@@ -272,7 +272,7 @@ impl Leader {
     /// See [`crate::Zab::quorum_followed_ms`].
     pub fn quorum_followed_ms(&self, core: &Core, asking: Option<LinkId>) -> Option<u64> {
         // Without a leader timeout, a follower stays until syncLimit or until its connection ends.
-        let is_patient = core.failover.leader_timeout_ms == 0;
+        let is_patient = core.config.failover.leader_timeout_ms == 0;
         let stays_ms = if is_patient { core.ticks_ms(core.config.sync_limit) } else { 0 };
         let voters = self.links.iter().filter_map(|(id, link)| {
             let followed_ms = link.followed_ms().map(|ms| core.now_ms.min(ms + stays_ms));

@@ -219,7 +219,7 @@ impl Learner {
     /// A heartbeat shows that the leader's process runs. It does not extend `syncLimit`.
     fn on_heartbeat(&mut self, core: &mut Core, packet: &Packet, out: &mut Vec<Output>) {
         let is_synchronized = matches!(self.step, Step::Acknowledged { .. } | Step::Broadcast);
-        let watches = core.failover.leader_timeout_ms > 0;
+        let watches = core.config.failover.leader_timeout_ms > 0;
         match Heartbeat::of(packet) {
             Some(heartbeat) if is_synchronized => {
                 core.logs_moves = heartbeat.logs_moves;
@@ -246,7 +246,7 @@ impl Learner {
     /// Another voter suspects the leader. A learner that is still joining may not have received the
     /// leader's timeout, so it agrees if the leader has been silent for its own timeout.
     pub fn join_suspicion(&mut self, core: &Core) {
-        let timeout_ms = u64::from(core.failover.leader_timeout_ms);
+        let timeout_ms = u64::from(core.config.failover.leader_timeout_ms);
         let is_silent =
             timeout_ms > 0 && self.heard_ms.max(self.silence.ended_ms) + timeout_ms <= core.now_ms;
         if is_silent && !self.is_up_to_date() && !self.silence.is_too_long() {

@@ -80,6 +80,10 @@ pub struct Config {
     pub observers: ObserverRules,
     /// What ends a role; others than the default are for tests.
     pub limits: Limits,
+    /// How this server behaves when a leader fails.
+    pub failover: Failover,
+    /// Whether this server serves ClickHouse Keeper's writes when it leads.
+    pub keeper_writes: bool,
 }
 
 /// Who serves observers, and how these go about it.
@@ -231,10 +235,10 @@ pub enum Input {
     Handover(Option<ServerId>),
     /// Leader only: the driver holds a tree ready, as behind [`Input::SnapshotReceived`], that is to be the
     /// ensemble's. [`Effect::AdoptSnapshot`] follows, unless the role ends before or gives way.
-    Restore,
-    /// As [`Input::Restore`], for a tree with zxids up to this epoch. The ensemble goes on in a
-    /// higher one.
-    RestoreAbove(Epoch),
+    Restore {
+        /// The highest epoch of any zxid in the tree. The ensemble continues in a higher one.
+        above: Epoch,
+    },
 
     // ---- from the driver of a pod without data
     /// Sets [`Membership::may_found`].

@@ -12,7 +12,7 @@ use oxkeeper_proto::Zxid;
 
 use crate::Proposal;
 
-/// Bytes that may wait in one place, if nothing else is said ([`crate::Zab::limit_queues`]). A disk that
+/// Bytes that may wait in one place, if nothing else is said ([`crate::Limits::queued_bytes`]). A disk that
 /// writes 100 MB a second is 5 s behind then, and `syncLimit` is about to end the role anyway.
 pub const MAX_QUEUED_BYTES: usize = 512 << 20;
 /// What a proposal takes beside its payload, about.

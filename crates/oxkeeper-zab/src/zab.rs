@@ -342,11 +342,6 @@ impl Zab {
         self.core.config.limits.queued_bytes
     }
 
-    /// Replaces [`Limits::queued_bytes`](crate::Limits::queued_bytes).
-    pub fn limit_queues(&mut self, bytes: usize) {
-        std::sync::Arc::make_mut(&mut self.core.config).limits.queued_bytes = bytes;
-    }
-
     // ---- time
 
     /// When [`Self::on_timeout`] must be called, in ms.
@@ -433,8 +428,7 @@ impl Zab {
             | Input::ToLearner(..)
             | Input::StepDown
             | Input::Handover(_)
-            | Input::Restore
-            | Input::RestoreAbove(_) => self.on_replica(input, out),
+            | Input::Restore { .. } => self.on_replica(input, out),
             Input::Recovery(requested) => self.on_recovery(requested, out),
             Input::MayFound(may_found) => {
                 self.core.members.may_found = may_found;
@@ -541,11 +535,8 @@ impl Zab {
             (Role::Leading(leader), Input::Handover(wanted)) => {
                 leader.hand_over(&self.core, wanted, out);
             }
-            (Role::Leading(leader), Input::Restore) => {
-                leader.restore(&mut self.core, 0, out);
-            }
-            (Role::Leading(leader), Input::RestoreAbove(epoch)) => {
-                leader.restore(&mut self.core, epoch, out);
+            (Role::Leading(leader), Input::Restore { above }) => {
+                leader.restore(&mut self.core, above, out);
             }
             (Role::Learning(_), Input::Forward(packet)) if serving => {
                 out.push(Output::to_leader(packet));
@@ -685,10 +676,11 @@ impl Zab {
         self.elections += 1;
         self.vote = vote;
         self.election.set_silent(None);
-        self.core.logs_moves = vote.leader == self.core.config.me && self.core.failover.hold_ms > 0;
+        self.core.logs_moves =
+            vote.leader == self.core.config.me && self.core.config.failover.hold_ms > 0;
         self.core.leader_ends_sessions = vote.leader == self.core.config.me;
         self.core.leader_keeper_writes =
-            vote.leader == self.core.config.me && self.core.keeper_writes;
+            vote.leader == self.core.config.me && self.core.config.keeper_writes;
         let config = &self.core.config;
         tracing::info!(
             server = config.me,

@@ -105,7 +105,7 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "observer-master-promises-for-itself",
         bugs: &[],
         rule: "An observer master passes on whether its leader serves Keeper's writes.",
-        edits: &[edit(LINKS, "core.leader_keeper_writes.then", "core.keeper_writes.then")],
+        edits: &[edit(LINKS, "core.leader_keeper_writes.then", "core.config.keeper_writes.then")],
         blind: &[],
         test: SEEDS,
         expected: "KeeperOffer",

@@ -27,6 +27,8 @@ fn member() -> Node {
         force_snapshot_sync: false,
         observers: oxkeeper_zab::ObserverRules::default(),
         fast_election: true,
+        failover: oxkeeper_zab::Failover::default(),
+        keeper_writes: true,
         limits: oxkeeper_zab::Limits::default(),
     };
     common::server(&MemDisk::new("d"), Some(zab)).node

@@ -10,9 +10,9 @@ use std::cmp::Reverse;
 use std::sync::atomic::Ordering;
 
 use oxkeeper_proto::SessionId;
-use oxkeeper_zab::{Failover, Zab};
+use oxkeeper_zab::Zab;
 
-use super::{Mode, Now, Replica};
+use super::{Now, Replica};
 use crate::shared::Service;
 
 /// A voter has this long to connect to a quorum of voters before it gives up its clients, in ms.
@@ -38,13 +38,6 @@ impl Hold {
 }
 
 impl Replica {
-    /// Replaces the default [`Failover`] of an ensemble member. Call it before the first input.
-    pub fn set_failover(&mut self, failover: Failover) {
-        if let Mode::Ensemble(zab) = &mut self.mode {
-            zab.set_failover(failover);
-        }
-    }
-
     /// Whether this member has no leader, and keeps its clients until it has the next one.
     pub fn holds_clients(&self) -> bool {
         self.hold.is_some()

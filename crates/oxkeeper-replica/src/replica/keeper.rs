@@ -6,7 +6,7 @@
 
 use oxkeeper_proto::keeper::Features;
 
-use super::{Mode, Replica};
+use super::Replica;
 use crate::keeper::KeeperSettings;
 
 impl Replica {
@@ -16,9 +16,6 @@ impl Replica {
     ///
     /// If it is called twice.
     pub fn set_keeper_settings(&mut self, settings: KeeperSettings) {
-        if let Mode::Ensemble(zab) = &mut self.mode {
-            zab.set_keeper_writes(settings.enabled);
-        }
         self.shared.set_keeper_settings(settings);
     }
 

@@ -45,7 +45,7 @@ impl Replica {
         self.restored = Restored::Waiting;
         let Mode::Solo(solo) = &self.mode else {
             self.received = Some(state);
-            self.zab_input(now, oxkeeper_zab::Input::RestoreAbove(highest), out);
+            self.zab_input(now, oxkeeper_zab::Input::Restore { above: highest }, out);
             return self.check_restore();
         };
         let zxid = solo.next_zxid().max(Zxid::new(highest + 1, 0));

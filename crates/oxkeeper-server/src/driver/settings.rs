@@ -74,6 +74,8 @@ fn zab_config(config: &ServerConfig, quorum: &QuorumConfig) -> oxkeeper_zab::Con
             reconnect_delay_ms: quorum.observers.reconnect_delay_ms,
         },
         fast_election: true,
+        failover: quorum.failover,
+        keeper_writes: config.keeper.enabled,
         limits: oxkeeper_zab::Limits {
             queued_bytes: max_queued_bytes(config.max_record()),
             last_counter: quorum.last_zxid_counter.map_or(last_counter, |it| it.min(last_counter)),

@@ -187,9 +187,6 @@ impl Prepared {
         }
         let Started { shared, mut node, store, .. } =
             oxkeeper_node::start(disk, loaded, node_settings, clock.now())?;
-        if let Some(quorum) = &config.quorum {
-            node.set_failover(quorum.failover);
-        }
         node.set_keeper_settings(config.keeper.clone());
         let mailbox = Arc::new(Mailbox::default());
         let (election, peers) =

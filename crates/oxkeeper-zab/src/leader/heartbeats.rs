@@ -25,7 +25,7 @@ pub(super) struct Heartbeats {
 }
 
 fn interval_ms(core: &Core) -> u64 {
-    u64::from(core.failover.leader_timeout_ms).div_ceil(HEARTBEATS_PER_TIMEOUT)
+    u64::from(core.config.failover.leader_timeout_ms).div_ceil(HEARTBEATS_PER_TIMEOUT)
 }
 
 /// Whether the learner answers heartbeats, or is an Oxkeeper server that is not synchronized yet.
@@ -36,7 +36,7 @@ fn gets_heartbeats(link: &Link) -> bool {
 impl Leader {
     fn heartbeat(&self, core: &Core) -> Heartbeat {
         let all_have = !self.heartbeats.members_without.iter().any(|id| core.members.contains(*id));
-        let timeout_ms = if all_have { core.failover.leader_timeout_ms } else { 0 };
+        let timeout_ms = if all_have { core.config.failover.leader_timeout_ms } else { 0 };
         Heartbeat { timeout_ms, logs_moves: core.logs_moves }
     }
 
@@ -54,7 +54,7 @@ impl Leader {
     pub(super) fn offer_heartbeats(&mut self, core: &Core, id: LinkId, out: &mut Vec<Output>) {
         // Only Oxkeeper reports an identity. Apache ZooKeeper would log a warning for the packet.
         let is_oxkeeper = self.links.get(&id).is_some_and(|link| link.identity.is_some());
-        if is_oxkeeper && core.failover != Failover::default() {
+        if is_oxkeeper && core.config.failover != Failover::default() {
             out.push(Output::to_learner(id, self.heartbeat(core).packet()));
         }
     }

@@ -33,16 +33,15 @@ pub(super) enum Restore {
 }
 
 impl Leader {
-    /// Takes over the tree that the driver holds ready. False: this leader cannot now.
-    pub fn restore(&mut self, core: &mut Core, above: Epoch, out: &mut Vec<Output>) -> bool {
+    /// Takes over the tree that the driver holds ready.
+    pub fn restore(&mut self, core: &mut Core, above: Epoch, out: &mut Vec<Output>) {
         if self.next_zxid(core).is_none() || self.gives_way() || MAX_EPOCH <= above {
-            return false;
+            return;
         }
         let until_ms = core.now_ms + core.ticks_ms(core.config.sync_limit);
         self.restore = Some(Restore::Draining { until_ms, above });
         out.push(Output::Replica(Effect::Drain));
         self.go_on_with_restore(core, out);
-        true
     }
 
     /// Is it taking over a tree?

@@ -12,28 +12,14 @@ use crate::error::{Lost, Misbehaved};
 use crate::{Failover, LinkId, Output};
 
 impl Zab {
-    /// Replaces the default [`Failover`]. Call it before the first input.
-    pub fn set_failover(&mut self, failover: Failover) {
-        self.core.failover = failover;
-        // A single voter has elected itself already.
-        self.core.logs_moves = matches!(self.role, Role::Leading(_)) && failover.hold_ms > 0;
-    }
-
     /// This server's own failover settings.
     pub fn failover(&self) -> Failover {
-        self.core.failover
+        self.core.config.failover
     }
 
     /// Whether the current leader logs a move record when a session changes its server.
     pub fn logs_moves(&self) -> bool {
         self.core.logs_moves
-    }
-
-    /// Sets whether this server, as the leader, tells its learners that it serves ClickHouse
-    /// Keeper's writes. By default it does not. Call it before the first input.
-    pub fn set_keeper_writes(&mut self, serves: bool) {
-        self.core.keeper_writes = serves;
-        self.core.leader_keeper_writes = matches!(self.role, Role::Leading(_)) && serves;
     }
 
     /// Whether the current leader has said that it serves ClickHouse Keeper's writes.
@@ -197,7 +183,7 @@ impl Zab {
             }
             _ => return None,
         };
-        let until_ms = limit_ms.min(core.now_ms + core.failover.hold_ms);
+        let until_ms = limit_ms.min(core.now_ms + core.config.failover.hold_ms);
         (self.serving() && core.logs_moves && core.now_ms < until_ms).then_some(until_ms)
     }
 }

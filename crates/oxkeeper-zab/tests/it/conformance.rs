@@ -17,7 +17,7 @@ use oxkeeper_zab::{
     Proposal, Zab,
 };
 
-use crate::common::ensemble;
+use crate::common::{alone, ensemble};
 
 type Said = Vec<(PacketKind, Zxid)>;
 
@@ -59,18 +59,7 @@ fn proposals(up_to: u32) -> Vec<Proposal> {
 }
 
 fn config(me: ServerId, voters: i64, observers: i64) -> Config {
-    Config {
-        me,
-        members: Membership::fixed(ensemble(voters, observers)),
-        tick_ms: 500,
-        init_limit: 20,
-        sync_limit: 10,
-        commit_log_count: 500,
-        force_snapshot_sync: false,
-        observers: oxkeeper_zab::ObserverRules::default(),
-        fast_election: false,
-        limits: oxkeeper_zab::Limits::default(),
-    }
+    Config { tick_ms: 500, init_limit: 20, sync_limit: 10, ..alone::config(me, voters, observers) }
 }
 
 fn vote(state: ServerState, leader: ServerId) -> Notification {

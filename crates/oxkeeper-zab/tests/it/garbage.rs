@@ -7,12 +7,12 @@ use oxkeeper_proto::quorum::{
 };
 use oxkeeper_proto::{Encode, Epochs, Zxid};
 use oxkeeper_zab::{
-    Config, DiskRequest, Effect, History, Input, LinkId, LogRead, Membership, Output, PortRequest,
-    Proposal, Zab,
+    Config, DiskRequest, Effect, History, Input, LinkId, LogRead, Output, PortRequest, Proposal,
+    Zab,
 };
 
 use crate::common;
-use crate::common::{ensemble, proposal};
+use crate::common::{alone, proposal};
 
 struct Random(u64);
 
@@ -251,16 +251,10 @@ fn no_packet_brings_a_server_down() {
         let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let me = [1, 2, 3, 3, 4][random.below(5) as usize];
         let config = Config {
-            me,
-            members: Membership::fixed(ensemble(3, 1)),
-            tick_ms: 200,
-            init_limit: 10,
-            sync_limit: 5,
             commit_log_count: 3,
             force_snapshot_sync: random.below(10) == 0,
-            observers: oxkeeper_zab::ObserverRules::default(),
             fast_election: random.below(2) == 0,
-            limits: oxkeeper_zab::Limits::default(),
+            ..alone::config(me, 3, 1)
         };
         let log: Vec<_> = (1..=random.below(4) as u32).map(|n| proposal(1, n)).collect();
         let last_zxid = log.last().map_or(Zxid::ZERO, |last| last.zxid);

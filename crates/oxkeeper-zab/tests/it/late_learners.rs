@@ -2,9 +2,9 @@
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::quorum::PacketKind;
-use oxkeeper_zab::{Failover, Input, LinkId, LogRead, Output};
+use oxkeeper_zab::{Config, Failover, Input, LinkId, LogRead, Output};
 
-use crate::common::alone::{Alone, to_learner};
+use crate::common::alone::{Alone, config, to_learner};
 use crate::common::proposal;
 
 const HOLD_MS: u64 = 300;
@@ -13,8 +13,9 @@ const WRITES: u32 = 600;
 
 /// Server 3 leads epoch 2 with server 2, and has committed [`WRITES`]. Server 1 is absent.
 fn busy_leader(hold_ms: u64) -> Alone {
-    let mut server = Alone::new_leader_sent();
-    server.zab.set_failover(Failover { hold_ms, leader_timeout_ms: 0 });
+    let failover = Failover { hold_ms, leader_timeout_ms: 0 };
+    let config = Config { failover, ..config(3, 3, 0) };
+    let mut server = Alone::new(config, 1, 1, &[(1, 1)]).lead().send_new_leader();
     server.ack(1, Zxid::new(2, 0));
     commit(&mut server, WRITES);
     server

@@ -11,25 +11,14 @@ use oxkeeper_proto::quorum::{
     ServerState, ack_epoch_data,
 };
 use oxkeeper_proto::{Encode, Epochs, Zxid};
-use oxkeeper_zab::{Config, Effect, History, Input, LinkId, Membership, Output, Proposal, Zab};
+use oxkeeper_zab::{Config, Effect, History, Input, LinkId, Output, Proposal, Zab};
 
-use crate::common::{ensemble, payload};
+use crate::common::{alone, payload};
 
 const COUNT: u32 = 400_000;
 
 fn config(me: i64) -> Config {
-    Config {
-        me,
-        members: Membership::fixed(ensemble(3, 0)),
-        tick_ms: 2_000,
-        init_limit: 10,
-        sync_limit: 5,
-        commit_log_count: 500,
-        force_snapshot_sync: false,
-        observers: oxkeeper_zab::ObserverRules::default(),
-        fast_election: false,
-        limits: oxkeeper_zab::Limits::default(),
-    }
+    Config { tick_ms: 2_000, ..alone::config(me, 3, 0) }
 }
 
 fn vote(state: ServerState) -> Input {

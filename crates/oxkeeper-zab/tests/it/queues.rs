@@ -94,11 +94,10 @@ fn a_leader_steps_down_when_512_mib_wait_for_its_quorum() {
 }
 
 fn serving_follower() -> Alone {
-    let mut server = Alone::synchronizing(2, &[]);
+    let mut server = Alone::with_queue_limit(1, 10_000, &[]).follow().begin_diff(2);
     server.leader_says(PacketKind::NewLeader, Zxid::new(2, 0));
     server.input(Input::CurrentEpochSaved(2));
     server.leader_says(PacketKind::UpToDate, Zxid(-1));
-    server.zab.limit_queues(10_000);
     server
 }
 
@@ -126,8 +125,7 @@ fn a_learner_leaves_a_leader_that_proposes_and_never_commits() {
 /// What is too much to be remembered until NEWLEADER comes as a snapshot the next time.
 #[test]
 fn a_synchronization_beyond_the_limit_is_followed_by_a_snapshot() {
-    let mut server = Alone::synchronizing(2, &[]);
-    server.zab.limit_queues(10_000);
+    let mut server = Alone::with_queue_limit(1, 10_000, &[]).follow().begin_diff(2);
     for counter in 1..100 {
         server.proposes(1, counter);
         server.leader_says(PacketKind::Commit, Zxid::new(1, counter));
@@ -139,8 +137,7 @@ fn a_synchronization_beyond_the_limit_is_followed_by_a_snapshot() {
 /// Packets wait while the log is being cut; pings need not.
 #[test]
 fn what_waits_for_a_cut_is_bounded() {
-    let mut server = Alone::follower(1, 1, &[(1, 1), (1, 2)]);
-    server.zab.limit_queues(10_000);
+    let mut server = Alone::with_queue_limit(1, 10_000, &[(1, 1), (1, 2)]).follow();
     server.leader_says(PacketKind::LeaderInfo, Zxid::new(2, 0));
     server.input(Input::AcceptedEpochSaved(2));
     server.leader_says(PacketKind::Trunc, Zxid::new(1, 1));
@@ -203,9 +200,9 @@ fn an_ensemble_goes_on_without_a_leader_whose_disk_hangs() {
 
 #[test]
 fn outputs_of_a_role_that_ended_are_not_made() {
-    let mut server = Alone::serving();
+    let mut server = Alone::with_queue_limit(3, 10_000, &[(1, 1)]).lead().send_new_leader();
+    server.ack(1, Zxid::new(2, 0));
     let payload = Bytes::from(vec![0; 20_000]);
-    server.zab.limit_queues(10_000);
     let out = server.input(Input::Propose(big(1, &payload)));
     assert!(
         matches!(out.last(), Some(Output::Replica(Effect::Apply(_)))),

@@ -102,7 +102,7 @@ fn step(world: &mut World, random: &mut Random, weather: &Weather, ids: &[Server
         }
     } else if random.chance(weather.restore) {
         if let Some(leader) = world.leader() {
-            world.restore(leader);
+            world.restore(leader, 0);
         }
     } else if random.chance(weather.propose) {
         match random.below(4) {

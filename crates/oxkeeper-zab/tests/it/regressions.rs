@@ -577,13 +577,10 @@ fn a_learner_whose_role_ends_closes_its_link_whatever_the_reason() {
         |server| server.timeout(),
         |server| server.input(Input::LeaderClosed),
         |server| server.leader_says(PacketKind::Commit, Zxid::new(9, 9)),
-        |server| {
-            server.zab.limit_queues(10);
-            server.proposes(2, 1)
-        },
+        |server| server.proposes(2, 1),
     ];
     for (number, end) in reasons.into_iter().enumerate() {
-        let mut server = Alone::synchronizing(2, &[]);
+        let mut server = Alone::with_queue_limit(1, 10, &[]).follow().begin_diff(2);
         server.leader_says(PacketKind::NewLeader, Zxid::new(2, 0));
         server.input(Input::CurrentEpochSaved(2));
         server.leader_says(PacketKind::UpToDate, Zxid(-1));

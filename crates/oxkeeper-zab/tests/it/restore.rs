@@ -18,7 +18,7 @@ fn the_leaders_new_tree_is_soon_that_of_all() {
     for _ in 0..3 {
         world.propose(leader);
     }
-    world.restore(leader);
+    world.restore(leader, 0);
     let restored = |world: &World| {
         let has =
             |id| world.server(id).tree.last().is_some_and(|last| *last.payload == *b"restored");
@@ -35,7 +35,7 @@ fn a_leader_that_fails_meanwhile_takes_its_new_tree_along() {
     let leader = world.leader().unwrap();
     world.propose(leader);
     assert!(world.settle(TICK_MS, World::all_equal));
-    world.restore(leader);
+    world.restore(leader, 0);
     world.crash(leader);
     let others_serve = |world: &World| world.leader().is_some_and(|next| next != leader);
     assert!(world.settle(10 * TICK_MS, others_serve));
@@ -49,7 +49,7 @@ fn a_leader_that_fails_meanwhile_takes_its_new_tree_along() {
 fn only_a_leader_restores() {
     let mut world = serving(&Settings::default());
     let follower = world.ids().into_iter().find(|id| Some(*id) != world.leader()).unwrap();
-    world.restore(follower);
+    world.restore(follower, 0);
     world.pass(4 * TICK_MS);
     assert!(world.all_serve() && world.server(follower).tree.is_empty());
 }
@@ -59,7 +59,7 @@ fn the_ensemble_goes_on_in_an_epoch_above_the_backups() {
     for crashes in [false, true] {
         let mut world = serving(&Settings::default());
         let leader = world.leader().unwrap();
-        world.restore_by(leader, oxkeeper_zab::Input::RestoreAbove(70));
+        world.restore(leader, 70);
         assert!(world.settle(TICK_MS, |world| !world.server(leader).disk.snapshots.is_empty()));
         if crashes {
             world.crash(leader);
@@ -76,7 +76,7 @@ fn the_others_go_on_if_the_leaders_disk_hangs_during_a_restore() {
     let mut world = serving(&Settings::default());
     let leader = world.leader().unwrap();
     world.stalled.insert(leader);
-    world.restore(leader);
+    world.restore(leader, 0);
     let others_serve = |world: &World| world.leader().is_some_and(|next| next != leader);
     assert!(world.settle(70 * TICK_MS, others_serve));
 }

@@ -251,6 +251,11 @@ impl World {
                     ..Default::default()
                 },
                 fast_election: false,
+                failover: match has_failover {
+                    true => Failover { hold_ms: 2_000, leader_timeout_ms: 300 },
+                    false => Failover::default(),
+                },
+                keeper_writes: true,
                 limits,
             };
             let epochs = Epochs { accepted: server.disk.accepted, current: server.disk.current };
@@ -258,9 +263,6 @@ impl World {
         });
         if let Some(replica) = &mut server.replica {
             replica.set_keeper_settings(oxkeeper_replica::KeeperSettings::default());
-        }
-        if let Some(replica) = server.replica.as_mut().filter(|_| has_failover) {
-            replica.set_failover(Failover { hold_ms: 2_000, leader_timeout_ms: 300 });
         }
         self.perform(id, out);
         self.meet();

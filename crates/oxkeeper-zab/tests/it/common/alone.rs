@@ -23,6 +23,8 @@ pub fn config(me: ServerId, voters: i64, observers: i64) -> Config {
         force_snapshot_sync: false,
         observers: oxkeeper_zab::ObserverRules::default(),
         fast_election: false,
+        failover: oxkeeper_zab::Failover::default(),
+        keeper_writes: false,
         limits: oxkeeper_zab::Limits::default(),
     }
 }
@@ -59,15 +61,18 @@ impl Alone {
 
     /// Server 1 follows 3, and has told its epoch.
     pub fn follower(accepted: Epoch, current: Epoch, log: &[(u32, u32)]) -> Alone {
-        let mut server = Alone::new(config(1, 3, 0), accepted, current, log);
+        Alone::new(config(1, 3, 0), accepted, current, log).follow()
+    }
+
+    /// Makes this server a learner of server 3, up to its first packet.
+    pub fn follow(mut self) -> Alone {
         for (from, state) in [(2, ServerState::Following), (3, ServerState::Leading)] {
-            let zxid = server.zab.applied();
-            let notification = vote(state, 3, zxid, 7, i64::from(current));
-            server.input(Input::Notified { from, notification });
+            let notification = vote(state, 3, self.zab.applied(), 7, self.zab.epoch().into());
+            self.input(Input::Notified { from, notification });
         }
-        assert_eq!(server.zab.leader(), Some(3));
-        server.input(Input::LeaderConnected);
-        server
+        assert_eq!(self.zab.leader(), Some(3));
+        self.input(Input::LeaderConnected);
+        self
     }
 
     /// The same, synchronized up to NEWLEADER of `epoch` by DIFF; the ACK is not sent yet.
@@ -83,22 +88,37 @@ impl Alone {
 
     /// A follower behind LEADERINFO and DIFF.
     pub fn synchronizing(epoch: Epoch, log: &[(u32, u32)]) -> Alone {
-        let mut server = Alone::follower(epoch - 1, epoch - 1, log);
-        server.leader_says(PacketKind::LeaderInfo, Zxid::new(epoch, 0));
-        server.input(Input::AcceptedEpochSaved(epoch));
-        server.leader_says(PacketKind::Diff, Zxid::new(epoch - 1, 9));
-        server
+        Alone::follower(epoch - 1, epoch - 1, log).begin_diff(epoch)
+    }
+
+    /// Sends this learner LEADERINFO and DIFF.
+    pub fn begin_diff(mut self, epoch: Epoch) -> Alone {
+        self.leader_says(PacketKind::LeaderInfo, Zxid::new(epoch, 0));
+        self.input(Input::AcceptedEpochSaved(epoch));
+        self.leader_says(PacketKind::Diff, Zxid::new(epoch - 1, 9));
+        self
+    }
+
+    /// A server in epoch 1 whose queues hold at most `bytes`.
+    pub fn with_queue_limit(me: ServerId, bytes: usize, log: &[(u32, u32)]) -> Alone {
+        let mut config = config(me, 3, 0);
+        config.limits.queued_bytes = bytes;
+        Alone::new(config, 1, 1, log)
     }
 
     /// Server 3 leads, and waits for epochs.
     pub fn leader(accepted: Epoch, current: Epoch, log: &[(u32, u32)]) -> Alone {
-        let mut server = Alone::new(config(3, 3, 0), accepted, current, log);
-        let zxid = server.zab.applied();
-        let notification = vote(ServerState::Looking, 3, zxid, 1, i64::from(current));
-        server.input(Input::Notified { from: 2, notification });
-        server.timeout();
-        assert_eq!(server.zab.state(), ServerState::Leading);
-        server
+        Alone::new(config(3, 3, 0), accepted, current, log).lead()
+    }
+
+    /// Elects this server, which must be server 3.
+    pub fn lead(mut self) -> Alone {
+        let (zxid, epoch) = (self.zab.applied(), self.zab.epoch().into());
+        let notification = vote(ServerState::Looking, 3, zxid, 1, epoch);
+        self.input(Input::Notified { from: 2, notification });
+        self.timeout();
+        assert_eq!(self.zab.state(), ServerState::Leading);
+        self
     }
 
     pub fn learner_says(&mut self, link: LinkId, packet: Packet) -> Vec<Output> {
@@ -123,12 +143,16 @@ impl Alone {
 
     /// A leader of epoch 2 behind the NEWLEADER of its first follower, 2.
     pub fn new_leader_sent() -> Alone {
-        let mut server = Alone::leader(1, 1, &[(1, 1)]);
-        server.info(1, 2, 1);
-        server.input(Input::AcceptedEpochSaved(2));
-        server.ack_epoch(1, Zxid::new(1, 1), Some(1));
-        server.input(Input::CurrentEpochSaved(2));
-        server
+        Alone::leader(1, 1, &[(1, 1)]).send_new_leader()
+    }
+
+    /// Lets server 2 join this leader on link 1, up to NEWLEADER of epoch 2.
+    pub fn send_new_leader(mut self) -> Alone {
+        self.info(1, 2, 1);
+        self.input(Input::AcceptedEpochSaved(2));
+        self.ack_epoch(1, Zxid::new(1, 1), Some(1));
+        self.input(Input::CurrentEpochSaved(2));
+        self
     }
 
     pub fn serving() -> Alone {
@@ -199,12 +223,7 @@ pub fn appended(out: &[Output]) -> Vec<Zxid> {
 impl Alone {
     /// Observer 4 of leader 3, which has announced epoch 2.
     pub fn observer() -> Alone {
-        let mut server = Alone::new(config(4, 3, 1), 1, 1, &[(1, 1)]);
-        for (from, state) in [(2, ServerState::Following), (3, ServerState::Leading)] {
-            let notification = vote(state, 3, Zxid::new(1, 1), 7, 1);
-            server.input(Input::Notified { from, notification });
-        }
-        server.input(Input::LeaderConnected);
+        let mut server = Alone::new(config(4, 3, 1), 1, 1, &[(1, 1)]).follow();
         server.leader_says(PacketKind::LeaderInfo, Zxid::new(2, 0));
         server.input(Input::AcceptedEpochSaved(2));
         server
@@ -213,9 +232,7 @@ impl Alone {
     pub fn leader_sends(&mut self, kind: PacketKind, zxid: Zxid, data: Bytes) -> Vec<Output> {
         self.input(Input::FromLeader(Packet::with(kind, zxid, data)))
     }
-}
 
-impl Alone {
     /// Server 1 has 1.1 and 1.2, could not cut its log to 1.1, and follows 3 again, whose vote is this.
     pub fn needs_snapshot(zxid: Zxid, peer_epoch: i64) -> Alone {
         let mut server = Alone::follower(1, 1, &[(1, 1), (1, 2)]);

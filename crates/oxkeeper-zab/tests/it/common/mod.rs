@@ -223,6 +223,8 @@ impl World {
                     ..ObserverRules::default()
                 },
                 fast_election: settings.fast_election,
+                failover: oxkeeper_zab::Failover::default(),
+                keeper_writes: false,
                 limits: oxkeeper_zab::Limits::default(),
             };
             (id, Server::new(id, config))
@@ -650,13 +652,9 @@ impl World {
     }
 
     /// Gives the ensemble another tree, if this server leads it.
-    pub fn restore(&mut self, id: ServerId) {
-        self.restore_by(id, Input::Restore);
-    }
-
-    pub fn restore_by(&mut self, id: ServerId, input: Input) {
+    pub fn restore(&mut self, id: ServerId, above: u32) {
         self.mut_server(id).restores = true;
-        self.input(id, input);
+        self.input(id, Input::Restore { above });
         let restores = self.servers[&id].zab.as_ref().is_some_and(Zab::restores);
         self.mut_server(id).restores &= restores;
     }
