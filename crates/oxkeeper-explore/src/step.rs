@@ -157,7 +157,7 @@ impl World {
             steps.push(Step::GiveUp(id));
         }
         if spent.timeouts < most.timeouts {
-            if server.serving == Some(false) && zab.logs_moves() {
+            if server.serving == Some(false) && zab.leader_capabilities().move_records {
                 steps.push(Step::Suspect(id));
             }
             steps.extend(led.iter().map(|link| Step::Break(id, link.id)));

@@ -73,7 +73,9 @@ impl Turn {
             Event::Disk => self.disk(),
             Event::GiveUp => {
                 // These roles have earlier timeouts than the one that ends them.
-                let jumps = |zab: &Zab| zab.state() == ServerState::Leading || zab.logs_moves();
+                let jumps = |zab: &Zab| {
+                    zab.state() == ServerState::Leading || zab.leader_capabilities().move_records
+                };
                 let all_ms = TICK_MS * (INIT_LIMIT + SYNC_LIMIT);
                 self.timeout(if self.server.zab.as_ref().is_some_and(jumps) { all_ms } else { 0 });
             }

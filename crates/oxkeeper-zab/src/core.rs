@@ -10,6 +10,7 @@ use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
 use oxkeeper_proto::quorum::{NO_VOTE, Notification, ServerState};
 use oxkeeper_proto::{Epoch, Epochs, ServerId, Zxid};
 
+use crate::capabilities::LeaderCapabilities;
 use crate::error::Lost;
 use crate::history::{CommittedLog, HistorySummary};
 use crate::identity::{Identities, Lineage};
@@ -97,12 +98,8 @@ pub struct Core {
     pub needs_snapshot: bool,
     /// See [`crate::Zab::expiry_start_ms`].
     pub expiry_start_ms: u64,
-    /// Whether the leader of the current or last role logs move records.
-    pub logs_moves: bool,
-    /// Whether the leader of the current or last role does.
-    pub leader_keeper_writes: bool,
-    /// Whether the leader of the current or last role closes ending sessions.
-    pub leader_ends_sessions: bool,
+    /// The capabilities of the leader of the current or last role.
+    pub leader: LeaderCapabilities,
     /// The epoch of the last role, if its clients may still be waiting for the next.
     pub held_epoch: Option<Epoch>,
     /// The last load of the tree that was asked for is the end of a cut.
@@ -125,7 +122,7 @@ impl Hash for Core {
             ..
         } = self;
         let Core { config: _, changed: _, refused_newer: _, said_newer: _, now_ms: _, .. } = self;
-        (&self.members, &self.identities, self.fuzzy, self.logs_moves, self.held_epoch)
+        (&self.members, &self.identities, self.fuzzy, self.leader.move_records, self.held_epoch)
             .hash(hasher);
         (accepted, current, seen_epoch, histories, marks, unflushed, log).hash(hasher);
         (lost_tail, in_memory, adopted_unsaved, needs_snapshot, cutting, disk_pending).hash(hasher);
@@ -167,9 +164,7 @@ impl Core {
             fuzzy: false,
             needs_snapshot: false,
             expiry_start_ms: 0,
-            logs_moves: false,
-            leader_keeper_writes: false,
-            leader_ends_sessions: false,
+            leader: LeaderCapabilities::default(),
             held_epoch: None,
             cutting: false,
             disk_pending: 0,
@@ -332,7 +327,8 @@ impl Core {
         self.fuzzy = false;
         // In the same epoch, writes of the old link may still be committed. A leader in between, or
         // one without move records, may have given the sessions to other servers unnoticed.
-        if self.held_epoch.take().is_some_and(|held| held + 1 != epoch || !self.logs_moves) {
+        if self.held_epoch.take().is_some_and(|held| held + 1 != epoch || !self.leader.move_records)
+        {
             out.push(Output::Replica(Effect::StopServing));
         }
         out.push(Output::Replica(Effect::StartServing { epoch, leading }));

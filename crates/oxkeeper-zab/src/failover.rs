@@ -13,16 +13,9 @@ const EXPIRY_DELAY_SCHEME: &str = "oxkeeper-expiry-delay";
 
 /// The zxid of a leader's HEARTBEAT if it has received nothing from the learner for its timeout.
 pub const NOT_HEARD: Zxid = Zxid(1);
-/// The zxid of a learner's answer to a HEARTBEAT if it knows the lease and the expiry delay.
-pub const PROTECTS_SESSIONS: Zxid = Zxid(1);
 
 /// The zxid of a PING by which a learner reports its sessions without having been pinged.
 pub const UNSOLICITED: Zxid = Zxid(-1);
-
-/// In UPTODATE, this identity says that the sender takes no [`UNSOLICITED`] PING for an answer.
-pub fn unsolicited_reports_marker() -> Id {
-    Id::new("oxkeeper", "unsolicited-reports")
-}
 
 /// A learner suspects its leader at this check in a row without a packet. The first check comes
 /// after half the timeout, and each later one after a tenth.

@@ -370,7 +370,7 @@ impl Leader {
             }
             // Old followers acknowledge proposals of the synchronization as soon as they can.
             (Stage::Acknowledged | Stage::UpToDate, Some(PacketKind::Ack)) => {
-                link.together |= packet.data.as_deref() == Some(links::TOGETHER);
+                link.read_capabilities(id, &packet, out);
                 self.on_ack(core, id, packet.zxid, out)
             }
             (Stage::UpToDate, Some(PacketKind::Ping)) => {
@@ -390,7 +390,7 @@ impl Leader {
                 Ok(())
             }
             (Stage::UpToDate, Some(PacketKind::Handover)) => {
-                link.heeds_handover = true;
+                link.capabilities.read_handover();
                 self.go_on_with_handover(core, out);
                 Ok(())
             }
@@ -569,7 +569,7 @@ impl Leader {
             }
             if link.observer {
                 observers.push(*id);
-            } else if link.stage == Stage::UpToDate && link.together {
+            } else if link.stage == Stage::UpToDate && link.capabilities.cumulative_acks {
                 link.committed = Some(zxid);
             } else if link.stage == Stage::UpToDate {
                 out.push(Output::to_learner(*id, commit.clone()));

@@ -12,18 +12,17 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use oxkeeper_proto::ensemble::EnsembleConfig;
-use oxkeeper_proto::failover::hides_ending_sessions_marker;
 use oxkeeper_proto::failover::{CONFIRMATION, Heartbeat};
 use oxkeeper_proto::identity::Identity;
-use oxkeeper_proto::keeper::serves_writes_marker;
 use oxkeeper_proto::quorum::{LearnerInfo, PROTOCOL_VERSION, Packet, PacketKind, ack_epoch_data};
 use oxkeeper_proto::{Encode, Epoch, ServerId, Zxid};
 
+use crate::capabilities::heartbeat_answer;
 use crate::core::{Core, DiskAnswer};
 use crate::election::Vote;
 use crate::error::{Lost, Misbehaved};
-use crate::failover::{NOT_HEARD, PROTECTS_SESSIONS, Silence, unsolicited_reports_marker};
-use crate::links::{MAX_EPOCH, SyncFor, TOGETHER};
+use crate::failover::{NOT_HEARD, Silence};
+use crate::links::{MAX_EPOCH, SyncFor};
 use crate::observer_master::ObserverMaster;
 use crate::queue::ProposalQueue;
 use crate::{DiskRequest, Effect, Input, Output, PortRequest, Proposal};
@@ -94,10 +93,6 @@ pub struct Learner {
     commits: VecDeque<Zxid>,
     /// Appended, not yet committed. In broadcast only.
     pending: ProposalQueue,
-    /// ACKs and COMMITs stand for all before them.
-    together: bool,
-    /// See [`crate::Zab::may_report_unsolicited`].
-    pub may_report_unsolicited: bool,
     /// Appended, not yet acknowledged.
     unacked: VecDeque<Zxid>,
     /// The last zxid of the history so far, for the check against holes.
@@ -145,8 +140,6 @@ impl Learner {
             remembered: ProposalQueue::default(),
             commits: VecDeque::new(),
             pending: ProposalQueue::default(),
-            together: false,
-            may_report_unsolicited: false,
             unacked: VecDeque::new(),
             last_seen: core.marks.applied(),
             held: VecDeque::new(),
@@ -222,17 +215,14 @@ impl Learner {
         let watches = core.config.failover.leader_timeout_ms > 0;
         match Heartbeat::of(packet) {
             Some(heartbeat) if is_synchronized => {
-                core.logs_moves = heartbeat.logs_moves;
+                core.leader.read_heartbeat(heartbeat);
                 if watches {
                     if packet.zxid == NOT_HEARD && heartbeat.timeout_ms > 0 {
                         self.silence.is_one_way = true;
                     } else {
                         self.silence = Silence::new(heartbeat.timeout_ms.into());
                     }
-                    out.push(Output::to_leader(Packet {
-                        zxid: PROTECTS_SESSIONS,
-                        ..heartbeat.packet()
-                    }));
+                    out.push(Output::to_leader(heartbeat_answer(heartbeat)));
                 }
             }
             Some(heartbeat) if watches => {
@@ -433,13 +423,7 @@ impl Learner {
             }
             Step::Acknowledged { epoch } => {
                 if packet.known_kind() == Some(PacketKind::UpToDate) {
-                    self.together = packet.data.as_deref() == Some(TOGETHER);
-                    let has =
-                        |marker| packet.auth.as_ref().is_some_and(|ids| ids.contains(&marker));
-                    core.leader_keeper_writes = has(serves_writes_marker());
-                    core.leader_ends_sessions = has(hides_ending_sessions_marker());
-                    self.may_report_unsolicited =
-                        !self.together || has(unsolicited_reports_marker());
+                    core.leader.read_up_to_date(&packet);
                     core.note_expiry_delay(&packet);
                     self.on_up_to_date(core, epoch, out)
                 } else {
@@ -566,10 +550,7 @@ impl Learner {
         {
             core.activate_members(config, None, out);
         }
-        let mut ack = Packet::bare(PacketKind::Ack, Zxid::new(epoch, 0));
-        ack.data = self.together.then_some(Bytes::from_static(TOGETHER));
-        ack.auth = self.together.then(|| vec![hides_ending_sessions_marker()].into());
-        out.push(Output::to_leader(ack));
+        out.push(Output::to_leader(core.leader.ack_up_to_date(epoch)));
         self.step = Step::Broadcast;
         if core.fuzzy {
             // The snapshot was made before UPTODATE, so it holds nothing beyond the proposals
@@ -654,7 +635,7 @@ impl Learner {
                 self.log(core, proposal, out);
             }
             Some(PacketKind::Commit) if !self.observer => {
-                while self.together
+                while core.leader.cumulative_acks
                     && let Some(earlier) = self.pending.front().map(|proposal| proposal.zxid)
                     && earlier < packet.zxid
                 {

@@ -18,6 +18,7 @@
 //!
 //! Source: `docs/spec/quorum-protocol.md`.
 
+mod capabilities;
 mod core;
 mod election;
 mod error;
@@ -36,6 +37,7 @@ mod voted;
 mod watermarks;
 mod zab;
 
+pub use capabilities::{LeaderCapabilities, LearnerCapabilities};
 pub use election::Vote;
 pub use error::{CloseReason, Lost, Misbehaved};
 pub use failover::{Failover, UNSOLICITED};

@@ -10,14 +10,12 @@ use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
 use oxkeeper_proto::failover::CONFIRMATION;
-use oxkeeper_proto::failover::hides_ending_sessions_marker;
-use oxkeeper_proto::keeper::serves_writes_marker;
 use oxkeeper_proto::quorum::{LearnerInfo, PROTOCOL_VERSION, Packet, PacketKind};
 use oxkeeper_proto::{Decode, Epoch, ServerId, Zxid};
 
+use crate::capabilities::LearnerCapabilities;
 use crate::core::Core;
 use crate::error::{CloseReason, Misbehaved};
-use crate::failover::unsolicited_reports_marker;
 use crate::history::Choice;
 use crate::{Effect, LinkId, LogRead, Output, PortRequest, Proposal};
 pub use link::{Link, Stage, commit_and_activate};
@@ -79,6 +77,8 @@ pub struct LearnerStatus {
     pub observer: bool,
     /// Does it serve?
     pub up_to_date: bool,
+    /// The extensions that the learner has announced so far.
+    pub capabilities: LearnerCapabilities,
 }
 
 /// The links by their ids, and what is done with them in the same way whoever serves them.
@@ -108,14 +108,7 @@ impl DerefMut for Links {
 impl Links {
     /// Those who have introduced themselves.
     pub fn learners(&self) -> impl Iterator<Item = LearnerStatus> + '_ {
-        self.links.iter().filter_map(|(id, link)| {
-            Some(LearnerStatus {
-                link: *id,
-                server: link.server?,
-                observer: link.observer,
-                up_to_date: link.stage == Stage::UpToDate,
-            })
-        })
+        self.links.iter().filter_map(|(id, link)| link.status(*id))
     }
 
     /// Those that are being brought up to date now.
@@ -234,19 +227,7 @@ impl Links {
     pub fn up_to_date(&mut self, core: &Core, id: LinkId, out: &mut Vec<Output>) {
         let Some(link) = self.links.get_mut(&id) else { return };
         link.up_to_date(core.now_ms, core.ticks_ms(core.config.sync_limit), self.syncs);
-        let markers = [
-            core.leader_keeper_writes.then(serves_writes_marker),
-            core.leader_ends_sessions.then(hides_ending_sessions_marker),
-            core.expiry_delay_marker(),
-            Some(unsolicited_reports_marker()),
-        ];
-        let markers: Vec<_> = markers.into_iter().flatten().collect();
-        let up_to_date = Packet {
-            // Other servers ignore this field of UPTODATE, while older releases compare its data.
-            auth: Some(markers.into()),
-            ..Packet::with(PacketKind::UpToDate, Zxid(-1), Bytes::from_static(TOGETHER))
-        };
-        out.push(Output::to_learner(id, up_to_date));
+        out.push(Output::to_learner(id, core.leader.up_to_date(core.expiry_delay_marker())));
         // Old followers cannot take a commit between NEWLEADER and UPTODATE.
         for packet in link.held_commits.take() {
             out.push(Output::to_learner(id, packet));
@@ -271,7 +252,7 @@ impl Links {
             if votes && link.has_answered_all() && !link.followed_since(sync) {
                 link.pinged(proposed, self.syncs, core.now_ms);
                 // Reporting its sessions would cost an Oxkeeper learner a walk over all of them.
-                let data = link.together.then_some(Bytes::from_static(CONFIRMATION));
+                let data = link.capabilities.confirmation_pings.then(|| CONFIRMATION.into());
                 let ping = Packet { data, ..Packet::bare(PacketKind::Ping, proposed) };
                 out.push(Output::to_learner(*id, ping));
             }
@@ -285,10 +266,6 @@ impl Links {
         }
     }
 }
-
-/// The data of UPTODATE, and of its ACK, by which two of our servers agree that an ACK or a COMMIT stands for all before
-/// it, too. Apache's servers send and read no data there. Source: `docs/spec/quorum-protocol.md` 11.4.
-pub const TOGETHER: &[u8] = b"+";
 
 /// What a learner tells of itself in its first packet.
 pub fn learner_info(core: &Core, packet: &Packet) -> Result<LearnerInfo, Misbehaved> {

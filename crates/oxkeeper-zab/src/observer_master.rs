@@ -98,7 +98,10 @@ impl ObserverMaster {
                 self.links.up_to_date(core, id, out);
             }
             // Of UPTODATE. Observers have nothing else to acknowledge.
-            (Stage::UpToDate, Some(PacketKind::Ack)) => link.acknowledged_up_to_date(),
+            (Stage::UpToDate, Some(PacketKind::Ack)) => {
+                link.read_capabilities(id, &packet, out);
+                link.acknowledged_up_to_date();
+            }
             (Stage::UpToDate, Some(PacketKind::Ping)) => {
                 link.answered_ping(packet.zxid);
                 let touches = packet.data.unwrap_or_default();

@@ -193,9 +193,9 @@ pub enum Effect {
     /// Leadership is being given away: propose nothing more, drop what learners forward (they keep it), and let
     /// local clients' requests wait for the next [`Effect::StartServing`] or [`Effect::StopServing`].
     Drain,
-    /// These learners are about to be told whom to follow; their clients stay connected. They must know before
-    /// which sessions have turned to another server.
-    Farewell(Vec<LinkId>),
+    /// Send this learner TURNED for all sessions that have moved to other servers. Its clients may
+    /// stay connected through a transfer, so it needs them before HANDOVER and after it has joined.
+    SendMovedSessions(LinkId),
     /// Learner: these sessions have turned to other servers. Data of a TURNED packet.
     Turned(Bytes),
     /// The role has ended, and the next leader is known and has all there is. What the last one has not answered

@@ -13,6 +13,7 @@ use oxkeeper_proto::failover::SUSPECTING;
 use oxkeeper_proto::quorum::{Notification, ServerState};
 use oxkeeper_proto::{Epoch, Epochs, ServerId, Zxid};
 
+use crate::capabilities::LeaderCapabilities;
 use crate::core::{Core, MembersChanged};
 use crate::election::{At, Elected, Election, Vote};
 use crate::error::Lost;
@@ -20,7 +21,9 @@ use crate::leader::Leader;
 use crate::learner::{Learner, SyncKind};
 use crate::links::{LearnerStatus, Links, SyncCounts};
 use crate::queue::ProposalQueue;
-use crate::{Config, DiskRequest, Effect, History, Input, Membership, Output, Phase, PortRequest};
+use crate::{
+    Config, DiskRequest, Effect, History, Input, LinkId, Membership, Output, Phase, PortRequest,
+};
 
 /// A leader that turns this server away at once is not asked again at once: the pause before the next
 /// election grows by this with each failure, in ms.
@@ -92,7 +95,11 @@ impl Hash for Zab {
         (core, role, vote, next_vote, masters_tried, aside).hash(hasher);
         match role {
             Role::Looking => election.hash(hasher),
-            _ => election.hash_between(hasher),
+            Role::Learning(_) => {
+                core.leader.hash(hasher);
+                election.hash_between(hasher);
+            }
+            Role::Leading(_) | Role::Stopping => election.hash_between(hasher),
         }
     }
 }
@@ -230,6 +237,16 @@ impl Zab {
     /// Leader: its learners. Follower: the observers that it serves.
     pub fn learners(&self) -> impl Iterator<Item = LearnerStatus> + '_ {
         self.role.links().into_iter().flat_map(Links::learners)
+    }
+
+    /// The learner on `link`, unless the link is closed or the learner has sent no packet yet.
+    pub fn learner(&self, link: LinkId) -> Option<LearnerStatus> {
+        self.role.links()?.get(&link)?.status(link)
+    }
+
+    /// The capabilities of the leader of the current or last role, which may be this server.
+    pub fn leader_capabilities(&self) -> LeaderCapabilities {
+        self.core.leader
     }
 
     /// Leader: how many proposals each of its voters has still to acknowledge.
@@ -676,11 +693,6 @@ impl Zab {
         self.elections += 1;
         self.vote = vote;
         self.election.set_silent(None);
-        self.core.logs_moves =
-            vote.leader == self.core.config.me && self.core.config.failover.hold_ms > 0;
-        self.core.leader_ends_sessions = vote.leader == self.core.config.me;
-        self.core.leader_keeper_writes =
-            vote.leader == self.core.config.me && self.core.config.keeper_writes;
         let config = &self.core.config;
         tracing::info!(
             server = config.me,
@@ -691,9 +703,11 @@ impl Zab {
         );
         if vote.leader == config.me {
             assert!(self.core.lost_tail.is_none(), "who lacks what it acknowledged does not lead");
+            self.core.leader = LeaderCapabilities::own(config);
             let leader = Leader::new(&mut self.core, self.failures, out);
             self.role = Role::Leading(Box::new(leader));
         } else {
+            self.core.leader = LeaderCapabilities::default();
             if observer && self.core.config.observers.in_memory {
                 self.core.keep_in_memory();
             }

@@ -105,7 +105,12 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "observer-master-promises-for-itself",
         bugs: &[],
         rule: "An observer master passes on whether its leader serves Keeper's writes.",
-        edits: &[edit(LINKS, "core.leader_keeper_writes.then", "core.config.keeper_writes.then")],
+        edits: &[edit(
+            LINKS,
+            "core.leader.up_to_date",
+            "crate::LeaderCapabilities { keeper_writes: core.config.keeper_writes, \
+             ..core.leader }.up_to_date",
+        )],
         blind: &[],
         test: SEEDS,
         expected: "KeeperOffer",

@@ -40,7 +40,7 @@ impl Leader {
             return;
         }
         for (id, link) in self.links.iter() {
-            if link.stage == Stage::UpToDate && !link.heeds_handover {
+            if link.stage == Stage::UpToDate && !link.capabilities.handover {
                 let question = Packet::bare(PacketKind::Handover, Zxid::ZERO);
                 out.push(Output::to_learner(*id, question));
             }
@@ -84,7 +84,7 @@ impl Leader {
     pub(super) fn go_on_with_handover(&mut self, core: &Core, out: &mut Vec<Output>) {
         if let Some(Handover::Asking { wanted, until_ms }) = self.handover {
             let mut serving = self.links.values().filter(|link| link.stage == Stage::UpToDate);
-            let answered = serving.all(|link| link.heeds_handover);
+            let answered = serving.all(|link| link.capabilities.handover);
             if !answered && core.now_ms < until_ms {
                 return;
             }
@@ -141,9 +141,8 @@ impl Leader {
         let data = Bytes::copy_from_slice(&heir.to_be_bytes());
         let packet = Packet::with(PacketKind::Handover, self.committed, data);
         let told = self.links.iter().filter(|(_, link)| link.was_told()).map(|(id, _)| *id);
-        let told: Vec<_> = told.collect();
-        out.push(Output::Replica(Effect::Farewell(told.clone())));
-        out.extend(told.into_iter().map(|link| Output::to_learner(link, packet.clone())));
+        out.extend(told.clone().map(|link| Output::Replica(Effect::SendMovedSessions(link))));
+        out.extend(told.map(|link| Output::to_learner(link, packet.clone())));
         self.retires_ms = Some(core.now_ms + core.config.tick_ms);
     }
 
@@ -163,15 +162,18 @@ impl Leader {
         core: &'a Core,
     ) -> impl Iterator<Item = (Zxid, Reverse<ServerId>, ServerId)> + 'a {
         let suffice = self.heeding_suffice(core);
-        let ready = self.voters(core).filter(move |(link, _)| suffice && link.heeds_handover);
+        let ready =
+            self.voters(core).filter(move |(link, _)| suffice && link.capabilities.handover);
         ready.map(|(_, id)| (self.acked.get(&id).copied().unwrap_or_default(), Reverse(id), id))
     }
 
     /// Can an heir lead without those that do not heed a handover? They follow nobody who has no quorum yet, so an
     /// heir that needs them would wait for them, and they for a vote of its.
     fn heeding_suffice(&self, core: &Core) -> bool {
-        let heeds = |id| self.voters(core).any(|(link, voter)| voter == id && link.heeds_handover);
-        self.voters(core).all(|(link, _)| link.heeds_handover) || core.members.is_quorum(heeds)
+        let heeds =
+            |id| self.voters(core).any(|(link, voter)| voter == id && link.capabilities.handover);
+        self.voters(core).all(|(link, _)| link.capabilities.handover)
+            || core.members.is_quorum(heeds)
     }
 
     /// Everyone who was told has left: it has nothing more to wait for.
@@ -186,6 +188,6 @@ impl Leader {
 impl Link {
     /// Does it go where the leader sends it?
     fn was_told(&self) -> bool {
-        self.stage == Stage::UpToDate && self.heeds_handover
+        self.stage == Stage::UpToDate && self.capabilities.handover
     }
 }

@@ -10,7 +10,7 @@ use oxkeeper_proto::{ServerId, Zxid};
 
 use super::Leader;
 use crate::core::Core;
-use crate::failover::{NOT_HEARD, PROTECTS_SESSIONS};
+use crate::failover::NOT_HEARD;
 use crate::links::{Link, Stage};
 use crate::{Failover, LinkId, Output};
 
@@ -30,14 +30,14 @@ fn interval_ms(core: &Core) -> u64 {
 
 /// Whether the learner answers heartbeats, or is an Oxkeeper server that is not synchronized yet.
 fn gets_heartbeats(link: &Link) -> bool {
-    link.heartbeat.is_some() || link.identity.is_some() && link.stage != Stage::UpToDate
+    link.capabilities.heartbeats || link.capabilities.ensemble_ids && link.stage != Stage::UpToDate
 }
 
 impl Leader {
     fn heartbeat(&self, core: &Core) -> Heartbeat {
         let all_have = !self.heartbeats.members_without.iter().any(|id| core.members.contains(*id));
         let timeout_ms = if all_have { core.config.failover.leader_timeout_ms } else { 0 };
-        Heartbeat { timeout_ms, logs_moves: core.logs_moves }
+        Heartbeat { timeout_ms, logs_moves: core.leader.move_records }
     }
 
     /// Begins to send heartbeats to a learner that has introduced itself, so that it notices if this
@@ -53,7 +53,7 @@ impl Leader {
     /// before the ACK of UPTODATE.
     pub(super) fn offer_heartbeats(&mut self, core: &Core, id: LinkId, out: &mut Vec<Output>) {
         // Only Oxkeeper reports an identity. Apache ZooKeeper would log a warning for the packet.
-        let is_oxkeeper = self.links.get(&id).is_some_and(|link| link.identity.is_some());
+        let is_oxkeeper = self.links.get(&id).is_some_and(|link| link.capabilities.ensemble_ids);
         if is_oxkeeper && core.config.failover != Failover::default() {
             out.push(Output::to_learner(id, self.heartbeat(core).packet()));
         }
@@ -73,7 +73,7 @@ impl Leader {
         self.heartbeats
             .members_without
             .retain(|id| core.members.contains(*id) || is_connected(*id));
-        let changed = match link.protects_sessions {
+        let changed = match link.capabilities.protects_sessions {
             true => self.heartbeats.members_without.remove(&server),
             false => self.heartbeats.members_without.insert(server),
         };
@@ -86,8 +86,7 @@ impl Leader {
     pub(super) fn on_heartbeat(&mut self, core: &Core, id: LinkId, packet: &Packet) {
         let Some(link) = self.links.get_mut(&id).filter(|_| interval_ms(core) > 0) else { return };
         link.missed_heartbeats = 0;
-        link.heartbeat = Heartbeat::of(packet).or(link.heartbeat);
-        link.protects_sessions |= packet.zxid == PROTECTS_SESSIONS;
+        link.capabilities.read_heartbeat(packet);
         self.heartbeats.next_ms.get_or_insert(core.now_ms + interval_ms(core));
     }
 
@@ -95,7 +94,7 @@ impl Leader {
         for (id, link) in self.links.iter().filter(|(_, link)| gets_heartbeats(link)) {
             // A leader that can send but not receive would otherwise never look silent.
             let is_unheard =
-                link.heartbeat.is_some() && HEARTBEATS_PER_TIMEOUT <= link.missed_heartbeats;
+                link.capabilities.heartbeats && HEARTBEATS_PER_TIMEOUT <= link.missed_heartbeats;
             let zxid = if is_unheard { NOT_HEARD } else { Zxid::ZERO };
             out.push(Output::to_learner(*id, Packet { zxid, ..heartbeat.packet() }));
         }
@@ -112,8 +111,8 @@ impl Leader {
 
     /// Tells the remaining learners that they have no quorum, so that they keep no clients.
     pub fn forbid_hold(&self, core: &Core, out: &mut Vec<Output>) {
-        let learners = self.links.iter().filter(|(_, link)| link.identity.is_some());
-        for (id, _) in learners.filter(|_| core.logs_moves) {
+        let learners = self.links.iter().filter(|(_, link)| link.capabilities.ensemble_ids);
+        for (id, _) in learners.filter(|_| core.leader.move_records) {
             self.links.send(*id, Heartbeat::default().packet(), out);
         }
     }

@@ -130,7 +130,8 @@ impl Leader {
         assert_eq!(core.current, self.epoch, "currentEpoch is durable before the epoch is served");
         self.committed = Zxid::new(self.epoch, 0);
         core.marks.begin_epoch(self.committed);
-        self.holds_end_ms = core.logs_moves.then(|| core.now_ms + core.config.failover.hold_ms);
+        self.holds_end_ms =
+            core.leader.move_records.then(|| core.now_ms + core.config.failover.hold_ms);
         // Before UPTODATE and any proposal: each server stores the id before it logs in this epoch.
         self.go_on_with_identity(core, out);
         self.complete_change(core, out);

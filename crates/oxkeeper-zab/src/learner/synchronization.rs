@@ -298,7 +298,8 @@ impl Learner {
                 while let Some(zxid) = self.unacked.pop_front_if(|zxid| *zxid <= flushed) {
                     let next = self.unacked.front();
                     // The next ACK stands for this one, too.
-                    let covered = self.together && next.is_some_and(|next| *next <= flushed);
+                    let covered =
+                        core.leader.cumulative_acks && next.is_some_and(|next| *next <= flushed);
                     if !covered {
                         out.push(Output::to_leader(Packet::bare(PacketKind::Ack, zxid)));
                     }

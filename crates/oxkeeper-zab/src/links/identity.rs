@@ -9,9 +9,6 @@ use crate::core::Core;
 use crate::error::Misbehaved;
 use crate::{LinkId, Output, identity};
 
-/// Length of the fields of FOLLOWERINFO and OBSERVERINFO that Apache ZooKeeper defines.
-const LEARNER_INFO_LEN: usize = 20;
-
 impl Links {
     /// Answers the identity in a learner's first packet with `announced`, if it has one.
     ///
@@ -24,11 +21,8 @@ impl Links {
         announced: &Identity,
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
-        let trailer = info.data.as_deref().and_then(|data| data.get(LEARNER_INFO_LEN..));
-        let (Some(link), Some(theirs)) = (self.get_mut(&id), trailer.and_then(Identity::decode))
-        else {
-            return Ok(());
-        };
+        let Some(link) = self.get_mut(&id) else { return Ok(()) };
+        let Some(theirs) = link.capabilities.read_info(info) else { return Ok(()) };
         out.push(Output::to_learner(id, identity::packet(announced)));
         let ours = announced.id;
         match link.identity.insert(theirs).confirmed() {
@@ -56,7 +50,7 @@ impl Links {
 
     /// Sends a changed identity to every learner that exchanges ensemble ids.
     pub fn announce(&self, identity: &Identity, out: &mut Vec<Output>) {
-        let capable = self.iter().filter(|(_, link)| link.identity.is_some());
+        let capable = self.iter().filter(|(_, link)| link.capabilities.ensemble_ids);
         out.extend(capable.map(|(id, _)| Output::to_learner(*id, identity::packet(identity))));
     }
 }

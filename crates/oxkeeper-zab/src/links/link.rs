@@ -3,12 +3,12 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use oxkeeper_proto::failover::Heartbeat;
 use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
 use crate::error::Misbehaved;
+use crate::{Effect, LearnerCapabilities, LearnerStatus, LinkId, Output};
 
 /// Bytes in a millisecond that a learner is believed to read and write of a snapshot at least: 16 MB/s.
 const SNAPSHOT_BYTES_PER_MS: u64 = 16_000;
@@ -17,9 +17,10 @@ const SNAPSHOT_BYTES_PER_MS: u64 = 16_000;
 const MAX_PINGS: usize = 2000;
 
 /// How far a learner has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Stage {
     /// Connected; FOLLOWERINFO or OBSERVERINFO must come.
+    #[default]
     New,
     /// Has reported; the epoch is not final yet.
     WaitingForEpoch,
@@ -156,24 +157,17 @@ impl Proof {
 }
 
 /// A connection from a learner.
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug, Default, Hash)]
 pub struct Link {
     pub stage: Stage,
     /// Known from its first packet on.
     pub server: Option<ServerId>,
     pub observer: bool,
-    /// Has it said that it would follow whom this leader names?
-    pub heeds_handover: bool,
-    /// Does a COMMIT stand for all before it?
-    pub together: bool,
+    pub capabilities: LearnerCapabilities,
     /// Of these COMMITs the last, not sent yet.
     pub committed: Option<Zxid>,
     /// The identity that it has reported. `None` if it ignores ensemble ids.
     pub identity: Option<Identity>,
-    /// The last heartbeat that it has echoed. `None` if it answers none.
-    pub heartbeat: Option<Heartbeat>,
-    /// Whether its echo has said that it knows the lease and the expiry delay.
-    pub protects_sessions: bool,
     /// The number of heartbeat intervals that have ended since its last packet.
     pub missed_heartbeats: u64,
     /// Its acceptedEpoch: it follows no older leader.
@@ -204,28 +198,31 @@ pub struct Link {
 impl Link {
     pub fn new(now_ms: u64, limit_ms: u64) -> Link {
         Link {
-            stage: Stage::New,
-            server: None,
-            observer: false,
-            heeds_handover: false,
-            together: false,
-            committed: None,
-            identity: None,
-            heartbeat: None,
-            protects_sessions: false,
-            missed_heartbeats: 0,
-            promised: 0,
-            sync: None,
-            last_zxid: Zxid::ZERO,
-            streamed: None,
-            proof: Proof::default(),
             heard_ms: now_ms,
             init_limit_ms: limit_ms,
             limit_ms,
             next_limit_ms: limit_ms,
-            held_commits: HeldCommits::default(),
-            sent: Zxid::ZERO,
-            unacked_since_ms: None,
+            ..Link::default()
+        }
+    }
+
+    /// Returns `None` until the learner has sent its server id.
+    pub fn status(&self, id: LinkId) -> Option<LearnerStatus> {
+        Some(LearnerStatus {
+            link: id,
+            server: self.server?,
+            observer: self.observer,
+            up_to_date: self.stage == Stage::UpToDate,
+            capabilities: self.capabilities,
+        })
+    }
+
+    /// Records the capabilities that an ACK announces.
+    pub fn read_capabilities(&mut self, id: LinkId, ack: &Packet, out: &mut Vec<Output>) {
+        let before = self.capabilities;
+        self.capabilities.read_ack(ack);
+        if self.capabilities.moved_sessions && !before.moved_sessions {
+            out.push(Output::Replica(Effect::SendMovedSessions(id)));
         }
     }
 

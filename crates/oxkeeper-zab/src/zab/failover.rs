@@ -17,22 +17,6 @@ impl Zab {
         self.core.config.failover
     }
 
-    /// Whether the current leader logs a move record when a session changes its server.
-    pub fn logs_moves(&self) -> bool {
-        self.core.logs_moves
-    }
-
-    /// Whether the current leader has said that it serves ClickHouse Keeper's writes.
-    pub fn leader_serves_keeper_writes(&self) -> bool {
-        self.core.leader_keeper_writes
-    }
-
-    /// Whether the current leader closes ending sessions. Apache ZooKeeper and earlier releases take
-    /// them for live ones.
-    pub fn leader_ends_sessions(&self) -> bool {
-        self.core.leader_ends_sessions
-    }
-
     /// The earliest time at which a new leader may start the timeouts of inherited sessions, in ms.
     ///
     /// After a silent leader, it is the time at which Apache ZooKeeper would have elected the next
@@ -61,10 +45,10 @@ impl Zab {
         }
     }
 
-    /// Whether this learner may send a PING with the zxid [`crate::UNSOLICITED`]. Apache ZooKeeper
-    /// accepts it, but Oxkeeper 0.2.0 would take it for the answer to a later ping.
+    /// Whether this learner may send a PING with the zxid [`crate::UNSOLICITED`].
     pub fn may_report_unsolicited(&self) -> bool {
-        matches!(&self.role, Role::Learning(learner) if learner.serving() && learner.may_report_unsolicited)
+        matches!(&self.role, Role::Learning(learner) if learner.serving())
+            && self.core.leader.unsolicited_reports
     }
 
     /// Whether this server may be able to reach a quorum. A voter needs election connections to
@@ -184,6 +168,6 @@ impl Zab {
             _ => return None,
         };
         let until_ms = limit_ms.min(core.now_ms + core.config.failover.hold_ms);
-        (self.serving() && core.logs_moves && core.now_ms < until_ms).then_some(until_ms)
+        (self.serving() && core.leader.move_records && core.now_ms < until_ms).then_some(until_ms)
     }
 }

@@ -13,8 +13,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "Leadership is handed over only to who can lead with those that heed it.",
         edits: &[edit(
             HANDOVER,
-            "suffice && link.heeds_handover",
-            "(suffice || true) && link.heeds_handover",
+            "suffice && link.capabilities.handover",
+            "(suffice || true) && link.capabilities.handover",
         )],
         blind: &[],
         test: Test(

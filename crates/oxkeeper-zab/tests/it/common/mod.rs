@@ -615,7 +615,9 @@ impl World {
                 self.input(id, Input::PingReply { zxid, touches: Bytes::new() });
             }
             Output::Replica(Effect::Revalidate { .. })
-            | Output::Replica(Effect::Touched { .. } | Effect::Farewell(_) | Effect::Turned(_))
+            | Output::Replica(
+                Effect::Touched { .. } | Effect::SendMovedSessions(_) | Effect::Turned(_),
+            )
             | Output::Replica(Effect::Revalidated(_)) => {}
         }
     }
