@@ -145,7 +145,8 @@ impl Replica {
         let (Some(link), Some(zab)) = (work.link(), self.zab()) else { return true };
         let is_linked = |server| zab.learners().any(|learner| learner.server == server);
         let members = zab.members().committed();
-        self.moves.hiding_links.contains(&link)
+        // The work of a closed link is dropped when it runs, so its order does not matter.
+        zab.learner(link).is_none_or(|it| it.capabilities.ending_sessions)
             && members.servers.keys().all(|id| members.is_voter(*id) || is_linked(*id))
     }
 

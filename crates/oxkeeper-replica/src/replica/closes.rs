@@ -133,7 +133,7 @@ impl Replica {
             server == self.shared.settings.server || zab.learners().any(|it| it.server == server)
         };
         let members = [zab.members().committed(), zab.members().last_seen()];
-        zab.learners().all(|learner| self.moves.hiding_links.contains(&learner.link))
+        zab.learners().all(|learner| learner.capabilities.ending_sessions)
             && members.iter().flat_map(|config| config.servers.keys().copied()).all(is_here)
     }
 

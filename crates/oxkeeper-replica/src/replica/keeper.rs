@@ -21,7 +21,8 @@ impl Replica {
 
     /// Adapts the feature flags to the role that begins.
     pub(super) fn update_keeper_offer(&mut self, leading: bool) {
-        let served = leading || self.zab().is_some_and(|zab| zab.leader_serves_keeper_writes());
+        let served =
+            leading || self.zab().is_some_and(|zab| zab.leader_capabilities().keeper_writes);
         self.offer_keeper_writes(served);
     }
 

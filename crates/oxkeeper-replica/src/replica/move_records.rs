@@ -7,7 +7,6 @@
 
 use oxkeeper_proto::failover::MOVE_CXID;
 use oxkeeper_proto::{ErrorCode, SessionId, Zxid};
-use oxkeeper_zab::Zab;
 
 use super::{Now, Output, Replica};
 use crate::Map;
@@ -63,7 +62,7 @@ impl Replica {
         out: &mut Vec<Output>,
     ) -> bool {
         let from = self.tracker.owner(session);
-        if !self.zab().is_some_and(Zab::logs_moves)
+        if !self.zab().is_some_and(|zab| zab.leader_capabilities().move_records)
             || [Some(to), Some(Owner::Local)].contains(&from)
         {
             return true;

@@ -9,14 +9,13 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use oxkeeper_proto::failover::hides_ending_sessions_marker;
 use oxkeeper_proto::quorum::{Packet, PacketKind, Request, decode_turned};
 use oxkeeper_proto::{Encode, OpCode, SessionId, Zxid};
 use oxkeeper_state::watch::WatcherId;
 use oxkeeper_zab::LinkId;
 
 use super::move_records::MoveRecords;
-use super::{Mode, Now, Output, Replica};
+use super::{Now, Output, Replica};
 use crate::Map;
 use crate::session::Owner;
 
@@ -30,10 +29,6 @@ pub(super) struct Moves {
     pub owners: Map<SessionId, Owner>,
     /// The moves that the leader has logged.
     pub records: MoveRecords,
-    /// The links of the learners that are Oxkeeper servers and understand TURNED.
-    oxkeeper_links: BTreeSet<LinkId>,
-    /// Those of them whose servers hide the ephemerals of ending sessions.
-    pub hiding_links: BTreeSet<LinkId>,
 }
 
 impl Moves {
@@ -74,8 +69,7 @@ impl Replica {
             let learner = Owner::Learner(*link);
             learner != to && from.is_none_or(|from| from == learner)
         };
-        let links = self.moves.oxkeeper_links.iter().copied().filter(may_have_it);
-        for link in links.collect::<Vec<_>>() {
+        for link in self.links_that_track_moves().into_iter().filter(may_have_it) {
             self.send_turned(now, link, session.to_bytes().into(), out);
         }
     }
@@ -108,6 +102,12 @@ impl Replica {
         }
     }
 
+    /// The links of the learners that understand TURNED.
+    fn links_that_track_moves(&self) -> Vec<LinkId> {
+        let learners = self.zab().into_iter().flat_map(|zab| zab.learners());
+        learners.filter(|it| it.capabilities.moved_sessions).map(|it| it.link).collect()
+    }
+
     fn send_turned(&mut self, now: Now, link: LinkId, sessions: Bytes, out: &mut Vec<Output>) {
         let packet = Packet::with(PacketKind::Turned, Zxid::ZERO, sessions);
         self.zab_input(now, oxkeeper_zab::Input::ToLearner(link, packet), out);
@@ -116,7 +116,7 @@ impl Replica {
     /// Handles the data of a TURNED packet: these sessions have moved away from this learner.
     pub(super) fn on_turned(&mut self, now: Now, sessions: &Bytes, out: &mut Vec<Output>) {
         decode_turned(sessions).for_each(|session| self.on_session_left(session));
-        for link in self.moves.oxkeeper_links.clone() {
+        for link in self.links_that_track_moves() {
             self.send_turned(now, link, sessions.clone(), out);
         }
     }
@@ -161,20 +161,9 @@ impl Replica {
         packet: &Packet,
         out: &mut Vec<Output>,
     ) -> bool {
-        // Only Oxkeeper puts data into the ACK of UPTODATE.
-        if packet.data.as_ref().is_some_and(|data| !data.is_empty())
-            && packet.known_kind() == Some(PacketKind::Ack)
-        {
-            self.on_oxkeeper_learner(now, link, out);
-            let Moves { hiding_links, oxkeeper_links, .. } = &mut self.moves;
-            hiding_links.retain(|known| oxkeeper_links.contains(known));
-            if packet.auth.as_ref().is_some_and(|ids| ids.contains(&hides_ending_sessions_marker()))
-            {
-                hiding_links.insert(link);
-            }
-        }
         let Some((session, owner)) = self.moves.late_write(link, packet) else { return true };
-        if self.moves.oxkeeper_links.contains(&link) {
+        let learner = self.zab().and_then(|zab| zab.learner(link));
+        if learner.is_some_and(|it| it.capabilities.moved_sessions) {
             self.send_turned(now, link, session.to_bytes().into(), out);
             return false;
         }
@@ -185,15 +174,5 @@ impl Replica {
             Owner::Learner(link) => self.send_turned(now, link, session.to_bytes().into(), out),
         }
         true
-    }
-
-    fn on_oxkeeper_learner(&mut self, now: Now, link: LinkId, out: &mut Vec<Output>) {
-        let Mode::Ensemble(zab) = &self.mode else { return };
-        let links = &mut self.moves.oxkeeper_links;
-        links.retain(|known| zab.learners().any(|learner| learner.link == *known));
-        if links.insert(link) {
-            // It may have kept its clients through a leadership transfer, and missed some moves.
-            self.send_all_turned(now, link, out);
-        }
     }
 }

@@ -153,9 +153,7 @@ impl Replica {
                 self.stop_serving(now);
             }
             Effect::Drain => self.pause(now),
-            Effect::Farewell(links) => {
-                links.into_iter().for_each(|link| self.send_all_turned(now, link, out));
-            }
+            Effect::SendMovedSessions(link) => self.send_all_turned(now, link, out),
             Effect::Turned(sessions) => self.on_turned(now, &sessions, out),
             Effect::Pause => self.pause_between_roles(now),
             Effect::Hold { until_ms } => self.begin_hold(now, until_ms),
@@ -228,7 +226,9 @@ impl Replica {
             self.prepare = Prepare::new(&state, self.config.prepare.clone());
         }
         self.closes = Default::default();
-        self.set_closes_finish(leading || self.zab().is_some_and(|zab| zab.leader_ends_sessions()));
+        self.set_closes_finish(
+            leading || self.zab().is_some_and(|zab| zab.leader_capabilities().ending_sessions),
+        );
         if leading {
             self.take_over_closes();
         }
