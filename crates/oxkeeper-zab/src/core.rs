@@ -11,6 +11,7 @@ use oxkeeper_proto::quorum::{NO_VOTE, Notification, ServerState};
 use oxkeeper_proto::{Epoch, Epochs, ServerId, Zxid};
 
 use crate::capabilities::LeaderCapabilities;
+use crate::clients::Clients;
 use crate::error::Lost;
 use crate::history::{CommittedLog, HistorySummary};
 use crate::identity::{Identities, Lineage};
@@ -100,8 +101,8 @@ pub struct Core {
     pub expiry_start_ms: u64,
     /// The capabilities of the leader of the current or last role.
     pub leader: LeaderCapabilities,
-    /// The epoch of the last role, if its clients may still be waiting for the next.
-    pub held_epoch: Option<Epoch>,
+    /// Whether clients are served, or wait for the next role.
+    pub clients: Clients,
     /// The last load of the tree that was asked for is the end of a cut.
     cutting: bool,
     /// Disk requests (other than appends) without an answer.
@@ -122,7 +123,7 @@ impl Hash for Core {
             ..
         } = self;
         let Core { config: _, changed: _, refused_newer: _, said_newer: _, now_ms: _, .. } = self;
-        (&self.members, &self.identities, self.fuzzy, self.leader.move_records, self.held_epoch)
+        (&self.members, &self.identities, self.fuzzy, self.leader.move_records, self.clients)
             .hash(hasher);
         (accepted, current, seen_epoch, histories, marks, unflushed, log).hash(hasher);
         (lost_tail, in_memory, adopted_unsaved, needs_snapshot, cutting, disk_pending).hash(hasher);
@@ -165,7 +166,7 @@ impl Core {
             needs_snapshot: false,
             expiry_start_ms: 0,
             leader: LeaderCapabilities::default(),
-            held_epoch: None,
+            clients: Clients::Disconnected,
             cutting: false,
             disk_pending: 0,
         };
@@ -325,13 +326,7 @@ impl Core {
     pub fn serve(&mut self, epoch: Epoch, leading: bool, out: &mut Vec<Output>) {
         self.note_voters(out);
         self.fuzzy = false;
-        // In the same epoch, writes of the old link may still be committed. A leader in between, or
-        // one without move records, may have given the sessions to other servers unnoticed.
-        if self.held_epoch.take().is_some_and(|held| held + 1 != epoch || !self.leader.move_records)
-        {
-            out.push(Output::Replica(Effect::StopServing));
-        }
-        out.push(Output::Replica(Effect::StartServing { epoch, leading }));
+        self.clients.serve(epoch, leading, self.leader.move_records, out);
     }
 
     /// The change of members that the role has not looked at yet.

@@ -19,6 +19,7 @@
 //! Source: `docs/spec/quorum-protocol.md`.
 
 mod capabilities;
+mod clients;
 mod core;
 mod election;
 mod error;

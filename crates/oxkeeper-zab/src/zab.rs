@@ -14,6 +14,7 @@ use oxkeeper_proto::quorum::{Notification, ServerState};
 use oxkeeper_proto::{Epoch, Epochs, ServerId, Zxid};
 
 use crate::capabilities::LeaderCapabilities;
+use crate::clients::Clients;
 use crate::core::{Core, MembersChanged};
 use crate::election::{At, Elected, Election, Vote};
 use crate::error::Lost;
@@ -21,9 +22,7 @@ use crate::leader::Leader;
 use crate::learner::{Learner, SyncKind};
 use crate::links::{LearnerStatus, Links, SyncCounts};
 use crate::queue::ProposalQueue;
-use crate::{
-    Config, DiskRequest, Effect, History, Input, LinkId, Membership, Output, Phase, PortRequest,
-};
+use crate::{Config, DiskRequest, History, Input, LinkId, Membership, Output, Phase, PortRequest};
 
 /// A leader that turns this server away at once is not asked again at once: the pause before the next
 /// election grows by this with each failure, in ms.
@@ -55,6 +54,15 @@ enum Role {
     Stopping,
 }
 
+/// The parts of an ended role that decide what happens next.
+#[derive(Default)]
+struct EndedRole {
+    /// Proposals that are logged but not committed.
+    pending: ProposalQueue,
+    /// The server to which leadership was transferred.
+    heir: Option<ServerId>,
+}
+
 /// One server's Zab state machine; see the crate's documentation for the driver's duties.
 #[derive(Clone, Debug)]
 pub struct Zab {
@@ -64,8 +72,6 @@ pub struct Zab {
     vote: Vote,
     /// Whom to follow next without an election: a leader that gives way has named it.
     next_vote: Option<Vote>,
-    /// Clients that the last role has left connected wait for the next.
-    clients_wait: bool,
     /// Until when this server does not vote, so that another one leads.
     aside_until_ms: Option<u64>,
     last_sync: Option<SyncKind>,
@@ -90,7 +96,7 @@ impl Hash for Zab {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Zab { core, election, role, vote, next_vote, masters_tried, .. } = self;
         let Zab { last_sync: _, last_loss: _, sync_counts: _, elections: _, .. } = self;
-        let Zab { failures: _, look_at_ms: _, idle_since_ms: _, clients_wait: _, .. } = self;
+        let Zab { failures: _, look_at_ms: _, idle_since_ms: _, .. } = self;
         let aside = self.aside_until_ms.is_some();
         (core, role, vote, next_vote, masters_tried, aside).hash(hasher);
         match role {
@@ -139,7 +145,6 @@ impl Zab {
             role: Role::Looking,
             vote,
             next_vote: None,
-            clients_wait: false,
             aside_until_ms: None,
             last_sync: None,
             last_loss: None,
@@ -485,7 +490,6 @@ impl Zab {
         }
         if self.serving() {
             self.failures = 0;
-            self.clients_wait = false;
             self.aside_until_ms = None;
             if self.core.identities.is_recovery() {
                 self.end_recovery(out);
@@ -653,8 +657,8 @@ impl Zab {
 
     fn look(&mut self, out: &mut Vec<Output>) {
         self.role = Role::Looking;
-        if std::mem::take(&mut self.clients_wait) {
-            out.push(Output::Replica(Effect::StopServing));
+        if self.core.clients == Clients::Paused {
+            self.core.clients.disconnect(out);
         }
         self.election.set_abstains(self.abstains());
         self.publish_identity();
@@ -758,72 +762,71 @@ impl Zab {
     /// Ends the role. What it has logged but not committed goes to the tree, for tree and log must
     /// agree when the server votes next; whether it survives is decided by the next leader.
     fn end_role(&mut self, lost: Lost, out: &mut Vec<Output>) {
-        let serving = self.serving();
         let hold_until_ms = self.hold_until_ms(&lost);
-        let history_is_in_doubt = matches!(lost, Lost::Recovering | Lost::Overruled);
-        if let (Role::Leading(leader), Lost::NoQuorum) = (&self.role, &lost) {
-            leader.forbid_hold(&self.core, out);
-        }
-        let mut heir = None;
-        let mut pause_ms = (PAUSE_MS * self.failures).min(LONGEST_PAUSE_MS);
-        if let Some(links) = self.role.links() {
-            out.push(Output::Port(PortRequest::StopListening));
-            self.sync_counts += links.sync_counts;
-        }
-        let pending = match std::mem::replace(&mut self.role, Role::Stopping) {
-            Role::Learning(learner) => {
-                out.push(Output::Port(PortRequest::CloseLeader));
-                if learner.observer {
-                    pause_ms += self.observer_pause_ms();
-                }
-                self.last_sync = learner.sync.or(self.last_sync);
-                if let Lost::HandedOver(to) = lost {
-                    heir = Some(to);
-                }
-                learner.into_pending()
-            }
-            Role::Leading(leader) => {
-                self.core.log.set_extended(false);
-                heir = leader.heir();
-                if leader.steps_aside() {
-                    let ms = self.core.ticks_ms(ASIDE_TICKS);
-                    self.aside_until_ms = Some(self.core.now_ms + ms);
-                }
-                leader.into_outstanding()
-            }
-            Role::Looking | Role::Stopping => ProposalQueue::default(),
-        };
-        self.look_at_ms = self.core.now_ms + pause_ms;
-        if serving {
-            self.idle_since_ms = self.core.now_ms;
-        } else {
-            self.failures += 1;
-        }
+        self.schedule_election();
+        let EndedRole { pending, heir } = self.close_role(&lost, out);
         tracing::info!(
             server = self.core.config.me,
             reason = %lost,
             "This server is leaving the role that it took after the last election"
         );
-        self.last_loss = Some(lost);
         if let Some(leader) = heir {
-            let zxid = self.core.marks.applied();
-            self.next_vote = Some(Vote { leader, zxid, ..self.vote });
+            self.next_vote = Some(Vote { leader, zxid: self.core.marks.applied(), ..self.vote });
         }
-        if let Some(until_ms) = hold_until_ms {
-            self.core.held_epoch = Some(self.core.current);
-            out.push(Output::Replica(Effect::Hold { until_ms }));
-        } else if self.core.held_epoch.take_if(|_| history_is_in_doubt).is_some() {
-            out.push(Output::Replica(Effect::StopServing));
-        } else if serving || self.clients_wait {
-            // What is not committed would reach the tree, and be seen.
-            self.clients_wait = serving && heir.is_some() && pending.is_empty();
-            let effect = if self.clients_wait { Effect::Pause } else { Effect::StopServing };
-            out.push(Output::Replica(effect));
+        let history_is_in_doubt = matches!(lost, Lost::Recovering | Lost::Overruled);
+        let clients = &mut self.core.clients;
+        match (*clients, hold_until_ms) {
+            (Clients::Served, Some(until_ms)) => clients.hold(self.core.current, until_ms, out),
+            // Paused clients would see the uncommitted proposals that are applied below.
+            (Clients::Served, None) if heir.is_some() && pending.is_empty() => clients.pause(out),
+            (Clients::Held { .. }, _) if !history_is_in_doubt => {}
+            _ => clients.disconnect(out),
         }
+        self.last_loss = Some(lost);
         for proposal in pending {
             self.core.apply(proposal, out);
         }
         self.finish_stop(out);
+    }
+
+    /// Sets the earliest time of the election that follows the current role.
+    fn schedule_election(&mut self) {
+        self.look_at_ms = self.core.now_ms + (PAUSE_MS * self.failures).min(LONGEST_PAUSE_MS);
+        if self.state() == ServerState::Observing {
+            self.look_at_ms += self.observer_pause_ms();
+        }
+        if self.serving() {
+            self.idle_since_ms = self.core.now_ms;
+        } else {
+            self.failures += 1;
+        }
+    }
+
+    /// Closes the links of the current role, keeps its statistics, and enters [`Role::Stopping`].
+    fn close_role(&mut self, lost: &Lost, out: &mut Vec<Output>) -> EndedRole {
+        (self.last_sync, self.sync_counts) = (self.last_sync_kind(), self.sync_counts());
+        match std::mem::replace(&mut self.role, Role::Stopping) {
+            Role::Learning(learner) => {
+                if learner.observers.is_some() {
+                    out.push(Output::Port(PortRequest::StopListening));
+                }
+                out.push(Output::Port(PortRequest::CloseLeader));
+                let heir = if let Lost::HandedOver(to) = lost { Some(*to) } else { None };
+                EndedRole { heir, pending: learner.into_pending() }
+            }
+            Role::Leading(leader) => {
+                if *lost == Lost::NoQuorum {
+                    leader.forbid_hold(&self.core, out);
+                }
+                out.push(Output::Port(PortRequest::StopListening));
+                self.core.log.set_extended(false);
+                if leader.steps_aside() {
+                    self.aside_until_ms = Some(self.core.now_ms + self.core.ticks_ms(ASIDE_TICKS));
+                }
+                EndedRole { heir: leader.heir(), pending: leader.into_outstanding() }
+            }
+            Role::Looking | Role::Stopping => EndedRole::default(),
+        }
     }
 
     /// Goes on to the election once the disk has caught up.

@@ -44,7 +44,11 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "hold-resumes-in-the-same-epoch",
         bugs: &[],
         rule: "Held clients are served again only in the next epoch.",
-        edits: &[edit(CORE, "held + 1 != epoch ||", "held + 1 < epoch ||")],
+        edits: &[edit(
+            "crates/oxkeeper-zab/src/clients.rs",
+            "held + 1 != epoch ||",
+            "held + 1 < epoch ||",
+        )],
         blind: &[],
         test: test("failover::clients_are_disconnected_after_a_snapshot_and_by_the_same_leader"),
         expected: "",

@@ -168,6 +168,6 @@ impl Zab {
             _ => return None,
         };
         let until_ms = limit_ms.min(core.now_ms + core.config.failover.hold_ms);
-        (self.serving() && core.leader.move_records && core.now_ms < until_ms).then_some(until_ms)
+        (core.leader.move_records && core.now_ms < until_ms).then_some(until_ms)
     }
 }

@@ -1,0 +1,50 @@
+//! Tracks whether clients are connected, from one role to the next.
+//!
+//! Source: `docs/spec/failover.md` 3, `docs/spec/quorum-protocol.md` 15.8.
+
+use oxkeeper_proto::Epoch;
+
+use crate::{Effect, Output};
+
+/// The state of this server's clients. Each change is sent to the replica as an [`Effect`]. The
+/// replica may also disconnect waiting clients by itself, when they have waited too long.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Clients {
+    Disconnected,
+    Served,
+    /// Clients wait for the target of a leadership transfer, but not for an election.
+    Paused,
+    /// Clients that were served in `epoch` wait, through any number of elections.
+    Held {
+        epoch: Epoch,
+    },
+}
+
+impl Clients {
+    /// Begins to serve `epoch`. Held clients are disconnected first, unless it is safe to keep them.
+    pub fn serve(&mut self, epoch: Epoch, leading: bool, logs_moves: bool, out: &mut Vec<Output>) {
+        // In the same epoch, writes of the old link may still be committed. A leader in between, or
+        // one without move records, may have given the sessions to other servers unnoticed.
+        if matches!(*self, Clients::Held { epoch: held } if held + 1 != epoch || !logs_moves) {
+            self.disconnect(out);
+        }
+        *self = Clients::Served;
+        out.push(Output::Replica(Effect::StartServing { epoch, leading }));
+    }
+
+    pub fn hold(&mut self, epoch: Epoch, until_ms: u64, out: &mut Vec<Output>) {
+        *self = Clients::Held { epoch };
+        out.push(Output::Replica(Effect::Hold { until_ms }));
+    }
+
+    pub fn pause(&mut self, out: &mut Vec<Output>) {
+        *self = Clients::Paused;
+        out.push(Output::Replica(Effect::Pause));
+    }
+
+    pub fn disconnect(&mut self, out: &mut Vec<Output>) {
+        if std::mem::replace(self, Clients::Disconnected) != Clients::Disconnected {
+            out.push(Output::Replica(Effect::StopServing));
+        }
+    }
+}
