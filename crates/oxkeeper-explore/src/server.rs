@@ -114,8 +114,18 @@ pub struct Server {
 /// All but the vote, which the core has too.
 impl Hash for Server {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Server { id, zab, disk, tree, received, serving, listening, .. } = self;
-        let Server { connecting, vote, announced, .. } = self;
+        let Server {
+            id,
+            zab,
+            disk,
+            tree,
+            received,
+            serving,
+            listening,
+            connecting,
+            vote,
+            announced,
+        } = self;
         (id, zab, disk, tree, received, serving, listening).hash(hasher);
         (connecting, vote.is_some(), announced).hash(hasher);
     }

@@ -292,7 +292,15 @@ impl Turn {
             }
             Effect::StopServing | Effect::Pause | Effect::Hold { .. } => server.serving = None,
             // Clients, their syncs and sessions, and pings are not in the model.
-            _ => {}
+            Effect::Drain
+            | Effect::SendMovedSessions(_)
+            | Effect::Turned(_)
+            | Effect::SyncDone
+            | Effect::Forwarded { .. }
+            | Effect::Revalidate { .. }
+            | Effect::Touched { .. }
+            | Effect::Pinged(_)
+            | Effect::Revalidated(_) => {}
         }
     }
 }

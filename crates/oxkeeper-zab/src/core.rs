@@ -12,12 +12,13 @@ use oxkeeper_proto::{Epoch, Epochs, ServerId, Zxid};
 
 use crate::capabilities::LeaderCapabilities;
 use crate::clients::Clients;
+use crate::election::At;
 use crate::error::Lost;
 use crate::history::{CommittedLog, HistorySummary};
 use crate::identity::{Identities, Lineage};
 use crate::queue::Unflushed;
 use crate::watermarks::Watermarks;
-use crate::{Config, DiskRequest, Effect, History, Input, LinkId, Membership, Output, Proposal};
+use crate::{Config, DiskRequest, Effect, History, LinkId, Membership, Output, Proposal};
 
 /// For so many ticks a member is believed that it has no history.
 const BLANK_TICKS: u64 = 2;
@@ -26,7 +27,7 @@ const BLANK_TICKS: u64 = 2;
 #[derive(Debug)]
 pub enum DiskAnswer {
     /// The log is durable up to the mark.
-    Flushed,
+    Flushed(Zxid),
     /// acceptedEpoch is durable.
     AcceptedEpoch(Epoch),
     /// currentEpoch is durable.
@@ -36,7 +37,7 @@ pub enum DiskAnswer {
     /// The snapshot of the adopted tree is durable.
     Snapshot,
     /// The tree was loaded anew.
-    Reloaded,
+    Reloaded(History),
     /// The log could not be cut.
     CannotCut,
     /// What the log has for a learner.
@@ -112,19 +113,33 @@ pub struct Core {
 /// Without settings, counts for operators, and the time, which every input brings anew.
 impl Hash for Core {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Core { accepted, current, seen_epoch, histories, marks, unflushed, log, .. } = self;
         let Core {
+            members,
+            identities,
+            accepted,
+            current,
+            seen_epoch,
+            histories,
+            marks,
+            unflushed,
+            log,
             lost_tail,
             in_memory,
             adopted_unsaved,
+            fuzzy,
             needs_snapshot,
+            leader,
+            clients,
             cutting,
             disk_pending,
-            ..
+            config: _,
+            changed: _,
+            refused_newer: _,
+            said_newer: _,
+            now_ms: _,
+            expiry_start_ms: _,
         } = self;
-        let Core { config: _, changed: _, refused_newer: _, said_newer: _, now_ms: _, .. } = self;
-        (&self.members, &self.identities, self.fuzzy, self.leader.move_records, self.clients)
-            .hash(hasher);
+        (members, identities, fuzzy, leader.move_records, clients).hash(hasher);
         (accepted, current, seen_epoch, histories, marks, unflushed, log).hash(hasher);
         (lost_tail, in_memory, adopted_unsaved, needs_snapshot, cutting, disk_pending).hash(hasher);
     }
@@ -476,53 +491,37 @@ impl Core {
     }
 
     /// The disk has carried out something: notes what is durable now.
-    pub fn on_disk(&mut self, input: Input) -> DiskAnswer {
-        if !matches!(input, Input::Flushed(_) | Input::LogRead { .. }) {
+    pub fn on_disk(&mut self, answer: &DiskAnswer) {
+        if !matches!(answer, DiskAnswer::Flushed(_) | DiskAnswer::LogRead { .. }) {
             assert!(self.disk_pending > 0, "the disk answers only what it was asked");
             self.disk_pending -= 1;
         }
-        match input {
-            Input::Flushed(zxid) => {
+        match *answer {
+            DiskAnswer::Flushed(zxid) => {
                 self.marks.flush(zxid);
                 self.unflushed.flushed(zxid);
                 // All of it is back. Storage says so, too, from now on.
                 self.lost_tail = self.lost_tail.filter(|to| self.marks.flushed() < *to);
-                DiskAnswer::Flushed
             }
-            Input::AcceptedEpochSaved(epoch) => {
-                self.accepted = self.accepted.max(epoch);
-                DiskAnswer::AcceptedEpoch(epoch)
-            }
-            Input::CurrentEpochSaved(epoch) => {
-                self.current = self.current.max(epoch);
-                DiskAnswer::CurrentEpoch(epoch)
-            }
-            Input::IdentitySaved => {
-                self.identities.saving -= 1;
-                DiskAnswer::Identity
-            }
-            Input::SnapshotSaved => {
+            DiskAnswer::AcceptedEpoch(epoch) => self.accepted = self.accepted.max(epoch),
+            DiskAnswer::CurrentEpoch(epoch) => self.current = self.current.max(epoch),
+            DiskAnswer::Identity => self.identities.saving -= 1,
+            DiskAnswer::Snapshot => {
                 self.adopted_unsaved = false;
                 self.needs_snapshot = false;
                 // A leader's history, as a whole and durable, is its own.
                 self.lost_tail = None;
-                DiskAnswer::Snapshot
             }
-            Input::Reloaded(history) => {
+            DiskAnswer::Reloaded(ref history) => {
                 let before = self.lost_tail;
-                self.reloaded(history);
+                self.reloaded(history.clone());
                 if self.cutting {
                     // Half a synchronization: the rest is still to come.
                     self.lost_tail = self.lost_tail.or(before);
                 }
-                DiskAnswer::Reloaded
             }
-            Input::TruncateFailed => {
-                self.needs_snapshot = true;
-                DiskAnswer::CannotCut
-            }
-            Input::LogRead { link, proposals } => DiskAnswer::LogRead { link, proposals },
-            _ => unreachable!("only the disk's answers come here"),
+            DiskAnswer::CannotCut => self.needs_snapshot = true,
+            DiskAnswer::LogRead { .. } => {}
         }
     }
 
@@ -540,6 +539,11 @@ impl Core {
     /// each ping renews the lease of the learner's sessions.
     pub fn next_ping_ms(&self) -> u64 {
         self.now_ms + (self.config.tick_ms / 4).max(1)
+    }
+
+    /// The members and the time, as the election needs them.
+    pub fn at(&self) -> At<'_> {
+        At { members: &self.members, now_ms: self.now_ms }
     }
 
     /// Ticks as ms.

@@ -131,17 +131,6 @@ pub struct Election {
     foreign_answers: BTreeMap<ServerId, u64>,
 }
 
-/// Without settings, and what operators were told.
-impl Hash for Election {
-    fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Election { initial, proposal, received, outside, wait_ms, resend_at_ms, .. } = self;
-        let Election { settled_at_ms, told_at_ms, me: _, fast: _, .. } = self;
-        self.hash_between(hasher);
-        (initial, proposal, received, outside, wait_ms, resend_at_ms).hash(hasher);
-        (settled_at_ms, told_at_ms).hash(hasher);
-    }
-}
-
 impl Election {
     /// No election has begun.
     pub fn new(me: ServerId, fast: bool) -> Election {
@@ -169,10 +158,33 @@ impl Election {
         }
     }
 
-    /// Hashes what matters while this server has a leader: the rest is cleared by [`Self::start`].
-    pub fn hash_between<H: Hasher>(&self, hasher: &mut H) {
-        let Election { abstains, clock, links, early, askers, silent, .. } = self;
+    /// Hashes the state for the explorer. The votes and timers of a round count only while
+    /// `looking`, because [`Self::start`] resets them.
+    pub fn hash<H: Hasher>(&self, looking: bool, hasher: &mut H) {
+        let Election {
+            abstains,
+            clock,
+            initial,
+            proposal,
+            received,
+            outside,
+            wait_ms,
+            resend_at_ms,
+            told_at_ms,
+            settled_at_ms,
+            links,
+            silent,
+            early,
+            askers,
+            me: _,
+            fast: _,
+            told_of: _,
+            identity: _,
+            foreign_answers: _,
+        } = self;
         (abstains, clock, links, early, askers, silent).hash(hasher);
+        let timers = (wait_ms, resend_at_ms, settled_at_ms, told_at_ms);
+        looking.then_some((initial, proposal, received, outside, timers)).hash(hasher);
     }
 
     /// Notes whether `peer` has an election connection. A new one is a reason to ask soon again: it

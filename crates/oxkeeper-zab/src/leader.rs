@@ -20,9 +20,9 @@ use oxkeeper_proto::{Epoch, ServerId, Zxid};
 use crate::core::{Core, DiskAnswer};
 use crate::error::{CloseReason, Fault, Lost, Misbehaved};
 use crate::history::HistorySummary;
-use crate::links::{self, Link, Links, Stage, SyncFor};
+use crate::links::{self, Link, LinkEvent, Links, Stage, SyncFor};
 use crate::queue::ProposalQueue;
-use crate::{Effect, LinkId, Output, PortRequest, Proposal};
+use crate::{LinkId, Output, PortRequest, Proposal};
 use handover::Handover;
 use heartbeats::Heartbeats;
 use restore::Restore;
@@ -305,11 +305,38 @@ impl Leader {
 
     // ---- links
 
-    /// A link broke.
-    pub fn on_closed(&mut self, core: &Core, link: LinkId) -> Result<(), Lost> {
-        self.links.remove(&link);
-        self.forget_syncs(link);
-        self.check_quorum(core)
+    /// Handles an event on a link. A learner that misbehaves loses its link.
+    pub fn on_link(
+        &mut self,
+        core: &mut Core,
+        link: LinkId,
+        event: LinkEvent,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Lost> {
+        match event {
+            LinkEvent::Connected if self.saves_restored_tree() => {
+                let reason = CloseReason::Restoring;
+                out.push(Output::Port(PortRequest::CloseLearner { link, reason }));
+            }
+            LinkEvent::Connected => self.links.connected(core, link, out),
+            LinkEvent::Streamed { bytes, ended } => self.links.streamed(core, link, bytes, ended),
+            LinkEvent::Closed => {
+                self.links.remove(&link);
+                self.forget_syncs(link);
+                self.check_quorum(core)?;
+            }
+            LinkEvent::Packet(packet) => {
+                match self.packet(core, link, packet, out) {
+                    Ok(()) => {}
+                    Err(Fault::Link(error)) => self.misbehaved(link, error, out),
+                    Err(Fault::Role(lost)) => return Err(lost),
+                }
+                self.answer_syncs(core, out);
+                self.go_on_with_restore(core, out);
+                self.check_quorum(core)?;
+            }
+        }
+        Ok(())
     }
 
     fn forget_syncs(&mut self, link: LinkId) {
@@ -324,24 +351,6 @@ impl Leader {
     fn close(&mut self, link: LinkId, reason: CloseReason, out: &mut Vec<Output>) {
         self.links.close(link, reason, out);
         self.forget_syncs(link);
-    }
-
-    /// A packet of a learner. Misbehaviour closes its link.
-    pub fn on_packet(
-        &mut self,
-        core: &mut Core,
-        id: LinkId,
-        packet: Packet,
-        out: &mut Vec<Output>,
-    ) -> Result<(), Lost> {
-        match self.packet(core, id, packet, out) {
-            Ok(()) => {}
-            Err(Fault::Link(error)) => self.misbehaved(id, error, out),
-            Err(Fault::Role(lost)) => return Err(lost),
-        }
-        self.answer_syncs(core, out);
-        self.go_on_with_restore(core, out);
-        self.check_quorum(core)
     }
 
     fn packet(
@@ -360,49 +369,41 @@ impl Leader {
         link.heard(core.now_ms);
         match (link.stage, packet.known_kind()) {
             (Stage::New, Some(PacketKind::FollowerInfo | PacketKind::ObserverInfo)) => {
-                return self.on_info(core, id, &packet, out);
+                self.on_info(core, id, &packet, out)?;
             }
             (Stage::LeaderInfoSent, Some(PacketKind::AckEpoch)) => {
-                self.on_ack_epoch(core, id, &packet, out)
+                self.on_ack_epoch(core, id, &packet, out)?;
             }
             (Stage::NewLeaderSent, Some(PacketKind::Ack)) => {
-                self.on_new_leader_ack(core, id, packet.zxid, out)
+                self.on_new_leader_ack(core, id, packet.zxid, out)?;
             }
             // Old followers acknowledge proposals of the synchronization as soon as they can.
             (Stage::Acknowledged | Stage::UpToDate, Some(PacketKind::Ack)) => {
                 link.read_capabilities(id, &packet, out);
-                self.on_ack(core, id, packet.zxid, out)
+                self.on_ack(core, id, packet.zxid, out)?;
             }
             (Stage::UpToDate, Some(PacketKind::Ping)) => {
                 link.answered_ping(packet.zxid);
                 self.answer_syncs(core, out);
                 self.confirm_leadership(core, out);
-                let touches = packet.data.unwrap_or_default();
-                if !touches.is_empty() {
-                    out.push(Output::Replica(Effect::Touched { link: id, touches }));
-                }
-                Ok(())
+                links::on_session_packet(id, packet, out);
             }
-            (Stage::UpToDate, Some(PacketKind::Request)) => self.on_request(core, id, packet, out),
-            (Stage::UpToDate, Some(PacketKind::Revalidate)) => {
-                let data = packet.data.unwrap_or_default();
-                out.push(Output::Replica(Effect::Revalidate { link: id, data }));
-                Ok(())
+            (Stage::UpToDate, Some(PacketKind::Request)) => {
+                self.on_request(core, id, packet, out)?;
             }
             (Stage::UpToDate, Some(PacketKind::Handover)) => {
                 link.capabilities.read_handover();
                 self.go_on_with_handover(core, out);
-                Ok(())
             }
             (stage, Some(PacketKind::Identity)) if stage != Stage::New => {
-                self.on_identity(core, id, &packet, out)
+                self.on_identity(core, id, &packet, out)?;
             }
             // Says that it is still reading or writing.
-            (Stage::NewLeaderSent | Stage::Acknowledged, Some(PacketKind::Ping)) => Ok(()),
-            (Stage::UpToDate, _) => Ok(()),
-            (stage, _) => Err(links::unexpected(stage, &packet)),
+            (Stage::NewLeaderSent | Stage::Acknowledged, Some(PacketKind::Ping)) => {}
+            (Stage::UpToDate, _) => links::on_session_packet(id, packet, out),
+            (stage, _) => return Err(links::unexpected(stage, &packet).into()),
         }
-        .map_err(Fault::Link)
+        Ok(())
     }
 
     /// The disk has carried out something.
@@ -414,7 +415,7 @@ impl Leader {
     ) -> Result<(), Lost> {
         self.check_restored(&answer)?;
         match answer {
-            DiskAnswer::Flushed => self.on_flushed(core, out),
+            DiskAnswer::Flushed(_) => self.on_flushed(core, out),
             DiskAnswer::AcceptedEpoch(_) => self.on_accepted_saved(core, out),
             DiskAnswer::CurrentEpoch(_) => self.on_current_saved(core, out),
             DiskAnswer::Identity => self.go_on_with_identity(core, out),
@@ -422,7 +423,7 @@ impl Leader {
                 self.on_log_read(core, link, proposals, out);
             }
             // Asked for in an earlier role.
-            DiskAnswer::Snapshot | DiskAnswer::Reloaded | DiskAnswer::CannotCut => {}
+            DiskAnswer::Snapshot | DiskAnswer::Reloaded(_) | DiskAnswer::CannotCut => {}
         }
         self.go_on_with_restore(core, out);
         Ok(())

@@ -25,7 +25,7 @@ use crate::failover::{NOT_HEARD, Silence};
 use crate::links::{MAX_EPOCH, SyncFor};
 use crate::observer_master::ObserverMaster;
 use crate::queue::ProposalQueue;
-use crate::{DiskRequest, Effect, Input, Output, PortRequest, Proposal};
+use crate::{DiskRequest, Effect, Output, PortRequest, Proposal};
 
 /// How a learner was brought up to date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -204,7 +204,7 @@ impl Learner {
     }
 
     /// A sign of life.
-    fn heard(&mut self, core: &Core) {
+    pub fn heard(&mut self, core: &Core) {
         self.heard_ms = core.now_ms;
         self.silence.end(core.now_ms);
     }
@@ -262,50 +262,42 @@ impl Learner {
         self.master.unwrap_or(self.leader)
     }
 
-    fn lost(&self, error: Misbehaved) -> Lost {
+    pub fn lost(&self, error: Misbehaved) -> Lost {
         Lost::Leader { leader: self.serving_server(), error }
     }
 
-    /// Something happened on the connection to the leader.
-    pub fn on_leader(
+    /// Handles a packet from the leader.
+    pub fn receive(
         &mut self,
         core: &mut Core,
-        input: Input,
+        packet: Packet,
         out: &mut Vec<Output>,
     ) -> Result<(), Lost> {
-        match input {
-            Input::LeaderConnected => self.on_connected(core, out),
-            Input::LeaderClosed => return Err(Lost::LeaderClosed(self.serving_server())),
-            Input::FromLeader(packet) if self.is_handover(&packet) => {
-                return Err(self.on_handover(core, &packet));
-            }
-            Input::FromLeader(packet) if packet.kind == PacketKind::Heartbeat as i32 => {
-                self.on_heartbeat(core, &packet, out);
-            }
-            Input::FromLeader(packet) => {
-                self.on_packet(core, packet, out).map_err(|error| self.lost(error))?;
-                return self.check_queues(core);
-            }
-            Input::SnapshotProgress => self.heard(core),
-            Input::SnapshotReceived => self.on_snapshot_received(core, out),
-            Input::SnapshotUnrelated => {
-                self.keep_unrelated_history(core, out).map_err(|error| self.lost(error))?;
-            }
-            // Of observers; or left over from a role that has ended.
-            input => {
-                if let Some(input) = self.observer_identity(core, input, out)
-                    && let Some(observers) = &mut self.observers
-                {
-                    observers.on_observer(core, input, out);
-                }
-            }
+        let kind = packet.known_kind();
+        if kind == Some(PacketKind::Handover) && packet.data.is_some() && self.is_up_to_date() {
+            return Err(self.on_handover(core, &packet));
         }
-        Ok(())
+        if kind == Some(PacketKind::Heartbeat) {
+            self.on_heartbeat(core, &packet, out);
+            return Ok(());
+        }
+        self.on_packet(core, packet, out).map_err(|error| self.lost(error))?;
+        self.check_queues(core)
     }
 
-    fn is_handover(&self, packet: &Packet) -> bool {
-        let names_heir = packet.known_kind() == Some(PacketKind::Handover) && packet.data.is_some();
-        self.is_up_to_date() && names_heir
+    /// Sends a request to the leader, or drops it if this learner does not serve yet.
+    pub fn forward(&self, packet: Packet, out: &mut Vec<Output>) {
+        if self.serving() {
+            out.push(Output::to_leader(packet));
+        }
+    }
+
+    /// Forwards the sync of a local client.
+    pub fn local_sync(&mut self, packet: Packet, out: &mut Vec<Output>) {
+        if let Some(observers) = &mut self.observers {
+            observers.local_sync();
+        }
+        self.forward(packet, out);
     }
 
     /// The leader says whom to follow instead of it: why this role ends.
@@ -354,14 +346,14 @@ impl Learner {
         out: &mut Vec<Output>,
     ) -> Result<(), Lost> {
         match answer {
-            DiskAnswer::Flushed => self.on_flushed(core, out),
+            DiskAnswer::Flushed(_) => self.on_flushed(core, out),
             DiskAnswer::AcceptedEpoch(epoch) => {
                 return self.on_accepted_saved(core, epoch, out).map_err(|error| self.lost(error));
             }
             DiskAnswer::CurrentEpoch(epoch) => self.on_current_saved(core, epoch, out),
             DiskAnswer::Identity => self.on_identity_saved(core, out),
             DiskAnswer::Snapshot => self.on_snapshot_saved(core, out),
-            DiskAnswer::Reloaded => {
+            DiskAnswer::Reloaded(_) => {
                 return self.on_truncated(core, out).map_err(|error| self.lost(error));
             }
             DiskAnswer::CannotCut => return Err(Lost::CannotCut(self.leader)),
@@ -375,7 +367,7 @@ impl Learner {
     }
 
     /// The connection stands: introduce ourselves.
-    fn on_connected(&mut self, core: &Core, out: &mut Vec<Output>) {
+    pub fn on_connected(&mut self, core: &Core, out: &mut Vec<Output>) {
         if self.step != Step::Connecting {
             return;
         }
@@ -583,7 +575,8 @@ impl Learner {
 
     fn serve_observers(&mut self, core: &Core, out: &mut Vec<Output>) {
         if core.config.observers.masters && !self.observer {
-            self.observers = Some(Box::new(ObserverMaster::new(core, self.epoch, out)));
+            let identity = self.leader_identity.clone().unwrap_or_default();
+            self.observers = Some(Box::new(ObserverMaster::new(core, self.epoch, identity, out)));
         }
     }
 
@@ -629,12 +622,14 @@ impl Learner {
         packet: Packet,
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
-        match packet.known_kind() {
-            Some(PacketKind::Proposal) if !self.observer => {
+        use PacketKind::*;
+        let Some(kind) = packet.known_kind() else { return Ok(()) };
+        match kind {
+            Proposal if !self.observer => {
                 let proposal = self.proposal(core, packet.zxid, packet.data, out)?;
                 self.log(core, proposal, out);
             }
-            Some(PacketKind::Commit) if !self.observer => {
+            Commit if !self.observer => {
                 while core.leader.cumulative_acks
                     && let Some(earlier) = self.pending.front().map(|proposal| proposal.zxid)
                     && earlier < packet.zxid
@@ -643,11 +638,11 @@ impl Learner {
                 }
                 self.commit(core, packet.zxid, None, out)?;
             }
-            Some(PacketKind::CommitAndActivate) if !self.observer => {
+            CommitAndActivate if !self.observer => {
                 let leader = Self::activate(core, &packet, self.pending.front(), out)?;
                 self.commit(core, packet.zxid, leader, out)?;
             }
-            Some(PacketKind::Inform | PacketKind::InformAndActivate) if self.observer => {
+            Inform | InformAndActivate if self.observer => {
                 let data = Self::informed(&packet)?;
                 let proposal = self.proposal(core, packet.zxid, data, out)?;
                 let zxid = proposal.zxid;
@@ -655,25 +650,27 @@ impl Learner {
                 self.log(core, proposal, out);
                 self.commit(core, zxid, None, out)?;
             }
-            Some(PacketKind::Ping) if packet.data.as_deref() == Some(CONFIRMATION) => {
-                out.push(Output::to_leader(Packet::bare(PacketKind::Ping, packet.zxid)));
+            Ping if packet.data.as_deref() == Some(CONFIRMATION) => {
+                out.push(Output::to_leader(Packet::bare(Ping, packet.zxid)));
             }
-            Some(PacketKind::Ping) => out.push(Output::Replica(Effect::Pinged(packet.zxid))),
-            Some(PacketKind::Revalidate) => {
+            Ping => out.push(Output::Replica(Effect::Pinged(packet.zxid))),
+            Revalidate => {
                 out.push(Output::Replica(Effect::Revalidated(packet.data.unwrap_or_default())));
             }
-            Some(PacketKind::Sync) => match &mut self.observers {
+            Sync => match &mut self.observers {
                 None => SyncFor::Local.done(out),
                 Some(observers) => observers.synced(out),
             },
-            Some(PacketKind::Turned) => {
+            Turned => {
                 out.push(Output::Replica(Effect::Turned(packet.data.unwrap_or_default())));
             }
-            Some(PacketKind::Handover) => {
-                out.push(Output::to_leader(Packet::bare(PacketKind::Handover, packet.zxid)));
+            Handover => {
+                out.push(Output::to_leader(Packet::bare(Handover, packet.zxid)));
             }
             // Observers get no proposals; what else there is does not concern a learner that serves.
-            _ => {}
+            Proposal | Commit | CommitAndActivate | Inform | InformAndActivate | Request | Ack
+            | NewLeader | FollowerInfo | UpToDate | Diff | Trunc | Snap | ObserverInfo
+            | LeaderInfo | AckEpoch | Identity | Heartbeat => {}
         }
         Ok(())
     }

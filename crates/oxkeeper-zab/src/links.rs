@@ -28,6 +28,14 @@ pub const MAX_SYNCS: usize = 1 << 20;
 /// Learners, and connections that may become some, at most.
 const MAX_LINKS: usize = 4_096;
 
+/// An event on the link to a learner; see the matching variants of [`crate::Input`].
+pub enum LinkEvent {
+    Connected,
+    Closed,
+    Packet(Packet),
+    Streamed { bytes: u64, ended: bool },
+}
+
 /// Who waits for a sync.
 #[derive(Clone, Copy, Debug, Hash)]
 pub enum SyncFor {
@@ -282,6 +290,21 @@ pub fn learner_info(core: &Core, packet: &Packet) -> Result<LearnerInfo, Misbeha
         return Err(Misbehaved::NewerConfig { server, theirs, ours });
     }
     Ok(info)
+}
+
+/// Passes a serving learner's PING or REVALIDATE on to the replica, and ignores any other packet.
+pub fn on_session_packet(link: LinkId, packet: Packet, out: &mut Vec<Output>) {
+    use PacketKind::*;
+    let Some(kind) = packet.known_kind() else { return };
+    let data = packet.data.unwrap_or_default();
+    match kind {
+        Ping if data.is_empty() => {}
+        Ping => out.push(Output::Replica(Effect::Touched { link, touches: data })),
+        Revalidate => out.push(Output::Replica(Effect::Revalidate { link, data })),
+        Request | Proposal | Ack | Commit | Sync | Inform | CommitAndActivate | NewLeader
+        | FollowerInfo | UpToDate | Diff | Trunc | Snap | ObserverInfo | LeaderInfo | AckEpoch
+        | InformAndActivate | Handover | Turned | Identity | Heartbeat => {}
+    }
 }
 
 /// Announces the epoch.

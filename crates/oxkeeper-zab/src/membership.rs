@@ -44,9 +44,20 @@ pub struct Membership {
 /// A version is the zxid that made it: equal ones have equal members.
 impl Hash for Membership {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let logged = self.logged.as_ref().map(|config| config.version);
-        (self.committed.version, self.last_seen().version, logged).hash(hasher);
-        (&self.voted, self.has_znodes, self.may_found).hash(hasher);
+        let Membership {
+            committed,
+            proposed,
+            logged,
+            voted,
+            has_znodes,
+            may_found,
+            dynamic: _,
+            text: _,
+            identity: _,
+            recover_above: _,
+        } = self;
+        let versions = [proposed, logged].map(|config| config.as_ref().map(|it| it.version));
+        (committed.version, versions, voted, has_znodes, may_found).hash(hasher);
     }
 }
 

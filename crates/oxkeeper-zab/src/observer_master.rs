@@ -7,22 +7,25 @@
 
 use std::collections::VecDeque;
 
+use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{Packet, PacketKind, Request};
 use oxkeeper_proto::{Epoch, OpCode, ServerId, Zxid};
 
 use crate::core::Core;
 use crate::error::{CloseReason, Misbehaved};
 use crate::links::{
-    Link, Links, MAX_SYNCS, Stage, SyncFor, inform_and_activate, leader_info, learner_info,
-    unexpected,
+    Link, LinkEvent, Links, MAX_SYNCS, Stage, SyncFor, inform_and_activate, leader_info,
+    learner_info, on_session_packet, unexpected,
 };
-use crate::{Effect, Input, LinkId, Output, PortRequest, Proposal};
+use crate::{LinkId, Output, PortRequest, Proposal};
 
 /// The part of a follower that serves observers.
 #[derive(Clone, Debug, Hash)]
 pub struct ObserverMaster {
     /// Of the leader.
     epoch: Epoch,
+    /// The leader's identity, which this server passes on to its observers.
+    pub identity: Identity,
     /// Its observers.
     pub links: Links,
     /// For whom the leader's answers to syncs are, in the order in which they were asked for.
@@ -32,10 +35,10 @@ pub struct ObserverMaster {
 
 impl ObserverMaster {
     /// Opens the port.
-    pub fn new(core: &Core, epoch: Epoch, out: &mut Vec<Output>) -> ObserverMaster {
+    pub fn new(core: &Core, epoch: Epoch, identity: Identity, out: &mut Vec<Output>) -> Self {
         out.push(Output::Port(PortRequest::ListenForObservers));
         let next_ping_ms = core.next_ping_ms();
-        ObserverMaster { epoch, links: Links::default(), syncs: VecDeque::new(), next_ping_ms }
+        Self { epoch, identity, links: Links::default(), syncs: VecDeque::new(), next_ping_ms }
     }
 
     /// The next deadline of any kind.
@@ -55,21 +58,18 @@ impl ObserverMaster {
     }
 
     /// Something happened on the port. Misbehaviour closes a link.
-    pub fn on_observer(&mut self, core: &Core, input: Input, out: &mut Vec<Output>) {
-        match input {
-            Input::LearnerConnected(id) => self.links.connected(core, id, out),
-            Input::LearnerClosed(id) => {
-                self.links.remove(&id);
-            }
-            Input::SnapshotStreamed { link, bytes, ended } => {
-                self.links.streamed(core, link, bytes, ended);
-            }
-            Input::FromLearner(id, packet) => {
+    pub fn on_link(&mut self, core: &Core, id: LinkId, event: LinkEvent, out: &mut Vec<Output>) {
+        match event {
+            LinkEvent::Connected => self.links.connected(core, id, out),
+            LinkEvent::Closed => drop(self.links.remove(&id)),
+            LinkEvent::Streamed { bytes, ended } => self.links.streamed(core, id, bytes, ended),
+            // No quorum counts an observer's identity.
+            LinkEvent::Packet(packet) if packet.kind == PacketKind::Identity as i32 => {}
+            LinkEvent::Packet(packet) => {
                 if let Err(error) = self.packet(core, id, packet, out) {
                     self.misbehaved(id, error, out);
                 }
             }
-            _ => {}
         }
     }
 
@@ -104,18 +104,12 @@ impl ObserverMaster {
             }
             (Stage::UpToDate, Some(PacketKind::Ping)) => {
                 link.answered_ping(packet.zxid);
-                let touches = packet.data.unwrap_or_default();
-                if !touches.is_empty() {
-                    out.push(Output::Replica(Effect::Touched { link: id, touches }));
-                }
+                on_session_packet(id, packet, out);
             }
             (Stage::UpToDate, Some(PacketKind::Request)) => self.on_request(id, packet, out)?,
-            (Stage::UpToDate, Some(PacketKind::Revalidate)) => {
-                let data = packet.data.unwrap_or_default();
-                out.push(Output::Replica(Effect::Revalidate { link: id, data }));
-            }
+            (Stage::UpToDate, _) => on_session_packet(id, packet, out),
             // Says that it is still reading or writing.
-            (Stage::NewLeaderSent, Some(PacketKind::Ping)) | (Stage::UpToDate, _) => {}
+            (Stage::NewLeaderSent, Some(PacketKind::Ping)) => {}
             (stage, _) => return Err(unexpected(stage, &packet)),
         }
         Ok(())
@@ -128,6 +122,7 @@ impl ObserverMaster {
         packet: &Packet,
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
+        self.links.greet(core, id, packet, &self.identity, out)?;
         let server = learner_info(core, packet)?.server;
         for other in self.links.others_of(server, id) {
             self.links.close(other, CloseReason::ConnectedAgain(server), out);

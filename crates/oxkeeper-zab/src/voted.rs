@@ -25,8 +25,9 @@ pub struct Voted {
 /// Without times.
 impl Hash for Voted {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        (&self.ids, self.lenient, self.recovery).hash(hasher);
-        self.blank.keys().for_each(|id| id.hash(hasher));
+        let Voted { ids, blank, lenient, recovery } = self;
+        (ids, lenient, recovery).hash(hasher);
+        blank.keys().for_each(|id| id.hash(hasher));
     }
 }
 

@@ -10,17 +10,17 @@ use std::hash::{Hash, Hasher};
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::failover::SUSPECTING;
-use oxkeeper_proto::quorum::{Notification, ServerState};
+use oxkeeper_proto::quorum::{Notification, Packet, PacketKind, ServerState};
 use oxkeeper_proto::{Epoch, Epochs, ServerId, Zxid};
 
 use crate::capabilities::LeaderCapabilities;
 use crate::clients::Clients;
-use crate::core::{Core, MembersChanged};
-use crate::election::{At, Elected, Election, Vote};
+use crate::core::{Core, DiskAnswer, MembersChanged};
+use crate::election::{Elected, Election, Vote};
 use crate::error::Lost;
 use crate::leader::Leader;
 use crate::learner::{Learner, SyncKind};
-use crate::links::{LearnerStatus, Links, SyncCounts};
+use crate::links::{LearnerStatus, LinkEvent, Links, SyncCounts};
 use crate::queue::ProposalQueue;
 use crate::{Config, DiskRequest, History, Input, LinkId, Membership, Output, Phase, PortRequest};
 
@@ -94,19 +94,25 @@ pub struct Zab {
 /// election clears.
 impl Hash for Zab {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Zab { core, election, role, vote, next_vote, masters_tried, .. } = self;
-        let Zab { last_sync: _, last_loss: _, sync_counts: _, elections: _, .. } = self;
-        let Zab { failures: _, look_at_ms: _, idle_since_ms: _, .. } = self;
-        let aside = self.aside_until_ms.is_some();
-        (core, role, vote, next_vote, masters_tried, aside).hash(hasher);
-        match role {
-            Role::Looking => election.hash(hasher),
-            Role::Learning(_) => {
-                core.leader.hash(hasher);
-                election.hash_between(hasher);
-            }
-            Role::Leading(_) | Role::Stopping => election.hash_between(hasher),
-        }
+        let Zab {
+            core,
+            election,
+            role,
+            vote,
+            next_vote,
+            aside_until_ms,
+            masters_tried,
+            last_sync: _,
+            last_loss: _,
+            sync_counts: _,
+            elections: _,
+            failures: _,
+            look_at_ms: _,
+            idle_since_ms: _,
+        } = self;
+        (core, role, vote, next_vote, masters_tried, aside_until_ms.is_some()).hash(hasher);
+        matches!(role, Role::Learning(_)).then_some(core.leader).hash(hasher);
+        election.hash(matches!(role, Role::Looking), hasher);
     }
 }
 
@@ -388,8 +394,7 @@ impl Zab {
         }
         match &mut self.role {
             Role::Looking => {
-                let at = At { members: &self.core.members, now_ms };
-                let elected = self.election.on_timeout(at, out);
+                let elected = self.election.on_timeout(self.core.at(), out);
                 self.elected(elected, out);
             }
             Role::Learning(learner) => {
@@ -410,72 +415,145 @@ impl Zab {
 
     /// Takes one input; appends what must be done.
     pub fn handle(&mut self, now_ms: u64, input: Input, out: &mut Vec<Output>) {
+        use Role::{Leading, Learning};
         self.core.pass_time(now_ms);
-        match input {
-            Input::Notified { from, notification } => {
-                if !self.admits(from, &notification, out) {
-                    return;
-                }
-                self.core.note_history(from, &notification);
-                self.learn_members(&notification, out);
-                let at = At { members: &self.core.members, now_ms };
-                if notification.state == SUSPECTING {
-                    self.answer_suspicion(from, &notification, out);
-                } else if matches!(self.role, Role::Stopping) {
-                    self.election.keep_early(at, from, notification);
-                    return;
-                } else {
-                    let (state, vote) = (self.state(), self.vote);
-                    let elected =
-                        self.election.on_notification(at, from, &notification, state, vote, out);
-                    self.elected(elected, out);
-                }
-                self.note_suspicion(from, &notification, out);
+        let core = &mut self.core;
+        let mut result = Ok(());
+        match (input, &mut self.role) {
+            (Input::Notified { from, notification }, _) => {
+                return self.on_notification(from, notification, out);
             }
-            Input::ElectionLink { peer, up } => {
+            (Input::ElectionLink { peer, up }, _) => {
                 self.election.set_link(now_ms, peer, up);
                 if !up {
                     self.forget_peer(peer);
-                }
-                if matches!(self.role, Role::Looking) && !up {
-                    // It may have been the only one whose opinion was missing.
-                    let elected = self.election.decide(At { members: &self.core.members, now_ms });
-                    self.elected(elected, out);
+                    // The election may have been waiting only for this peer's vote.
+                    self.count_votes(out);
                 }
             }
-            Input::Propose(_)
-            | Input::Forward(_)
-            | Input::Sync(_)
-            | Input::PingReply { .. }
-            | Input::ToLearner(..)
-            | Input::StepDown
-            | Input::Handover(_)
-            | Input::Restore { .. } => self.on_replica(input, out),
-            Input::Recovery(requested) => self.on_recovery(requested, out),
-            Input::MayFound(may_found) => {
-                self.core.members.may_found = may_found;
-                if matches!(self.role, Role::Looking) {
-                    let elected = self.election.decide(At { members: &self.core.members, now_ms });
-                    self.elected(elected, out);
+            (Input::MayFound(may_found), _) => {
+                core.members.may_found = may_found;
+                self.count_votes(out);
+            }
+            (Input::SendVote(_), Role::Stopping) => {}
+            (Input::SendVote(to), _) => {
+                self.election.tell(&self.core.members, to, (self.state(), self.vote), out);
+            }
+            (Input::Recovery(requested), _) => self.on_recovery(requested, out),
+
+            (Input::Flushed(zxid), _) => self.on_disk(DiskAnswer::Flushed(zxid), out),
+            (Input::AcceptedEpochSaved(it), _) => self.on_disk(DiskAnswer::AcceptedEpoch(it), out),
+            (Input::CurrentEpochSaved(it), _) => self.on_disk(DiskAnswer::CurrentEpoch(it), out),
+            (Input::IdentitySaved, _) => self.on_disk(DiskAnswer::Identity, out),
+            (Input::SnapshotSaved, _) => self.on_disk(DiskAnswer::Snapshot, out),
+            (Input::Reloaded(history), _) => self.on_disk(DiskAnswer::Reloaded(history), out),
+            (Input::TruncateFailed, _) => self.on_disk(DiskAnswer::CannotCut, out),
+            (Input::LogRead { link, proposals }, _) => {
+                self.on_disk(DiskAnswer::LogRead { link, proposals }, out);
+            }
+
+            (Input::LeaderConnected, Learning(learner)) => learner.on_connected(core, out),
+            (Input::LeaderClosed, Learning(learner)) => {
+                result = Err(Lost::LeaderClosed(learner.serving_server()));
+            }
+            (Input::FromLeader(it), Learning(learner)) => result = learner.receive(core, it, out),
+            (Input::SnapshotProgress, Learning(learner)) => learner.heard(core),
+            (Input::SnapshotReceived, Learning(learner)) => learner.on_snapshot_received(core, out),
+            (Input::SnapshotUnrelated, Learning(learner)) => {
+                result = learner.keep_unrelated_history(core, out).map_err(|it| learner.lost(it));
+            }
+            (Input::Forward(packet), Learning(learner)) => learner.forward(packet, out),
+            (Input::Sync(packet), Learning(learner)) => learner.local_sync(packet, out),
+            (Input::PingReply { zxid, touches }, Learning(learner)) if learner.is_up_to_date() => {
+                out.push(Output::to_leader(Packet::with(PacketKind::Ping, zxid, touches)));
+            }
+
+            (Input::Propose(it), Leading(leader)) => result = leader.propose(core, it, out),
+            (Input::Sync(packet), Leading(leader)) if leader.serving() => {
+                leader.local_sync(core, &packet, out);
+            }
+            // A retiring leader must keep its links until the learners have read whom to follow.
+            (Input::StepDown, Leading(leader)) if leader.retires() || leader.restores() => {}
+            (Input::StepDown, Leading(_)) => result = Err(Lost::ZxidsUsedUp),
+            (Input::Handover(wanted), Leading(leader)) => leader.hand_over(core, wanted, out),
+            (Input::Restore { above }, Leading(leader)) => leader.restore(core, above, out),
+
+            (Input::LearnerConnected(link), _) => self.on_link(link, LinkEvent::Connected, out),
+            (Input::LearnerClosed(link), _) => self.on_link(link, LinkEvent::Closed, out),
+            (Input::FromLearner(link, it), _) => self.on_link(link, LinkEvent::Packet(it), out),
+            (Input::SnapshotStreamed { link, bytes, ended }, _) => {
+                self.on_link(link, LinkEvent::Streamed { bytes, ended }, out);
+            }
+            (Input::ToLearner(link, packet), role) => {
+                if let Some(links) = role.links() {
+                    links.send(link, packet, out);
                 }
             }
-            Input::SendVote(to) => {
-                if !matches!(self.role, Role::Stopping) {
-                    self.election.tell(&self.core.members, to, (self.state(), self.vote), out);
-                }
-            }
-            Input::Flushed(_)
-            | Input::AcceptedEpochSaved(_)
-            | Input::CurrentEpochSaved(_)
-            | Input::IdentitySaved
-            | Input::SnapshotSaved
-            | Input::Reloaded(_)
-            | Input::TruncateFailed
-            | Input::LogRead { .. } => self.on_disk(input, out),
-            _ => self.on_peer(input, out),
+
+            // The input was meant for a role that has ended. An effect has told the replica so.
+            (
+                Input::LeaderConnected
+                | Input::LeaderClosed
+                | Input::FromLeader(_)
+                | Input::SnapshotProgress
+                | Input::SnapshotReceived
+                | Input::SnapshotUnrelated
+                | Input::Forward(_)
+                | Input::Sync(_)
+                | Input::PingReply { .. }
+                | Input::Propose(_)
+                | Input::StepDown
+                | Input::Handover(_)
+                | Input::Restore { .. },
+                _,
+            ) => {}
         }
+        self.end_if_lost(result, out);
         self.follow_members(out);
         self.note_serving(out);
+    }
+
+    fn on_notification(&mut self, from: ServerId, n: Notification, out: &mut Vec<Output>) {
+        if !self.admits(from, &n, out) {
+            return;
+        }
+        self.core.note_history(from, &n);
+        self.learn_members(&n, out);
+        if n.state == SUSPECTING {
+            self.answer_suspicion(from, &n, out);
+        } else if matches!(self.role, Role::Stopping) {
+            return self.election.keep_early(self.core.at(), from, n);
+        } else {
+            let (at, state) = (self.core.at(), self.state());
+            let elected = self.election.on_notification(at, from, &n, state, self.vote, out);
+            self.elected(elected, out);
+        }
+        self.note_suspicion(from, &n, out);
+        self.follow_members(out);
+        self.note_serving(out);
+    }
+
+    /// Ends the election, if one is running and the votes so far decide it.
+    fn count_votes(&mut self, out: &mut Vec<Output>) {
+        if matches!(self.role, Role::Looking) {
+            let elected = self.election.decide(self.core.at());
+            self.elected(elected, out);
+        }
+    }
+
+    fn on_link(&mut self, link: LinkId, event: LinkEvent, out: &mut Vec<Output>) {
+        match &mut self.role {
+            Role::Leading(leader) => {
+                let result = leader.on_link(&mut self.core, link, event, out);
+                self.end_if_lost(result, out);
+            }
+            Role::Learning(learner) => {
+                if let Some(observers) = &mut learner.observers {
+                    observers.on_link(&self.core, link, event, out);
+                }
+            }
+            Role::Looking | Role::Stopping => {}
+        }
     }
 
     /// What others may count on.
@@ -501,31 +579,9 @@ impl Zab {
         self.core.lost_tail.is_some() || self.aside_until_ms.is_some()
     }
 
-    fn on_peer(&mut self, input: Input, out: &mut Vec<Output>) {
+    fn on_disk(&mut self, answer: DiskAnswer, out: &mut Vec<Output>) {
         let core = &mut self.core;
-        let result = match (&mut self.role, input) {
-            (Role::Learning(learner), input) => learner.on_leader(core, input, out),
-            (Role::Leading(leader), Input::LearnerConnected(link)) => {
-                leader.connected(core, link, out);
-                Ok(())
-            }
-            (Role::Leading(leader), Input::LearnerClosed(link)) => leader.on_closed(core, link),
-            (Role::Leading(leader), Input::FromLearner(link, packet)) => {
-                leader.on_packet(core, link, packet, out)
-            }
-            (Role::Leading(leader), Input::SnapshotStreamed { link, bytes, ended }) => {
-                leader.links.streamed(core, link, bytes, ended);
-                Ok(())
-            }
-            // Left over from a role that has ended.
-            _ => Ok(()),
-        };
-        self.end_if_lost(result, out);
-    }
-
-    fn on_disk(&mut self, input: Input, out: &mut Vec<Output>) {
-        let core = &mut self.core;
-        let answer = core.on_disk(input);
+        core.on_disk(&answer);
         let result = match &mut self.role {
             Role::Learning(learner) => learner.on_disk(core, answer, out),
             Role::Leading(leader) => leader.on_disk(core, answer, out),
@@ -533,55 +589,6 @@ impl Zab {
         };
         self.end_if_lost(result, out);
         self.finish_stop(out);
-    }
-
-    fn on_replica(&mut self, input: Input, out: &mut Vec<Output>) {
-        let serving = self.serving();
-        match (&mut self.role, input) {
-            (Role::Leading(leader), Input::Propose(proposal)) => {
-                let result = leader.propose(&mut self.core, proposal, out);
-                self.end_if_lost(result, out);
-            }
-            (Role::Leading(leader), Input::Sync(packet)) if serving => {
-                leader.local_sync(&self.core, &packet, out)
-            }
-            (Role::Leading(leader), Input::ToLearner(link, packet)) => {
-                leader.links.send(link, packet, out);
-            }
-            // It would take the others' connections along before they have read whom to follow.
-            (Role::Leading(leader), Input::StepDown) if leader.retires() || leader.restores() => {}
-            (Role::Leading(_), Input::StepDown) => {
-                self.end_role(Lost::ZxidsUsedUp, out);
-            }
-            (Role::Leading(leader), Input::Handover(wanted)) => {
-                leader.hand_over(&self.core, wanted, out);
-            }
-            (Role::Leading(leader), Input::Restore { above }) => {
-                leader.restore(&mut self.core, above, out);
-            }
-            (Role::Learning(_), Input::Forward(packet)) if serving => {
-                out.push(Output::to_leader(packet));
-            }
-            (Role::Learning(learner), Input::Sync(packet)) if serving => {
-                if let Some(observers) = &mut learner.observers {
-                    observers.local_sync();
-                }
-                out.push(Output::to_leader(packet));
-            }
-            (Role::Learning(learner), Input::ToLearner(link, packet)) => {
-                if let Some(observers) = &learner.observers {
-                    observers.links.send(link, packet, out);
-                }
-            }
-            (Role::Learning(learner), Input::PingReply { zxid, touches })
-                if learner.is_up_to_date() =>
-            {
-                use oxkeeper_proto::quorum::{Packet, PacketKind};
-                out.push(Output::to_leader(Packet::with(PacketKind::Ping, zxid, touches)));
-            }
-            // The role has ended; whoever asked is told by `StopServing`.
-            _ => {}
-        }
     }
 
     // ---- members
@@ -671,9 +678,8 @@ impl Zab {
                 self.core.marks.applied()
             );
         }
-        let at = At { members: &self.core.members, now_ms: self.core.now_ms };
         let (current, last) = self.core.claimed_history();
-        let elected = self.election.start(at, last, current, out);
+        let elected = self.election.start(self.core.at(), last, current, out);
         self.elected(elected, out);
     }
 

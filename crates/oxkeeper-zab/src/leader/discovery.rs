@@ -29,7 +29,7 @@ impl Leader {
         let info = learner_info(core, packet)?;
         let (server, promised) = (info.server, packet.zxid.epoch());
         // First, so that a server of another ensemble cannot displace the member with its id.
-        self.greet(core, id, packet, out)?;
+        self.links.greet(core, id, packet, &self.identity, out)?;
         if !self.serving() {
             core.note_expiry_delay(packet);
         }

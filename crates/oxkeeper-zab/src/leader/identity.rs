@@ -36,20 +36,6 @@ impl Leader {
         }
     }
 
-    /// Exchanges identities with a learner that has sent its first packet.
-    pub(super) fn greet(
-        &mut self,
-        core: &Core,
-        id: LinkId,
-        info: &Packet,
-        out: &mut Vec<Output>,
-    ) -> Result<(), Misbehaved> {
-        if !core.identities.is_enabled() {
-            return Ok(());
-        }
-        self.links.greet(id, info, &self.identity, out)
-    }
-
     /// Stores the identity of the new epoch. The caller saves currentEpoch next, so a server that
     /// has founded an ensemble can never be found without its id.
     pub(super) fn enter_epoch_with_identity(&mut self, core: &mut Core, out: &mut Vec<Output>) {

@@ -17,7 +17,7 @@ use crate::core::{Core, DiskAnswer};
 use crate::error::{CloseReason, Lost};
 use crate::identity::Lineage;
 use crate::links::{MAX_EPOCH, Stage, SyncFor};
-use crate::{DiskRequest, Effect, LinkId, Output, PortRequest};
+use crate::{DiskRequest, Effect, Output};
 
 /// The disk may take this many times initLimit to write the tree. That is generous, because a restore
 /// that runs out of time is dropped, but a disk that hangs must not keep the ensemble from serving.
@@ -49,17 +49,6 @@ impl Leader {
         self.restore.is_some()
     }
 
-    /// A learner connected.
-    pub fn connected(&mut self, core: &Core, link: LinkId, out: &mut Vec<Output>) {
-        match self.saves_restored_tree() {
-            true => out.push(Output::Port(PortRequest::CloseLearner {
-                link,
-                reason: CloseReason::Restoring,
-            })),
-            false => self.links.connected(core, link, out),
-        }
-    }
-
     pub(super) fn go_on_with_restore(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         let Some(Restore::Draining { above, .. }) = self.restore else { return };
         let asked = self.syncs.iter().any(|sync| matches!(sync.who, SyncFor::Local));
@@ -85,7 +74,7 @@ impl Leader {
         self.restore = Some(Restore::Saving { until_ms });
     }
 
-    fn saves_restored_tree(&self) -> bool {
+    pub(super) fn saves_restored_tree(&self) -> bool {
         matches!(self.restore, Some(Restore::Saving { .. }))
     }
 

@@ -4,14 +4,13 @@
 
 use oxkeeper_proto::Epoch;
 use oxkeeper_proto::identity::{EnsembleId, Identity, Standing};
-use oxkeeper_proto::quorum::{Packet, PacketKind};
+use oxkeeper_proto::quorum::Packet;
 
 use super::{Learner, Step};
+use crate::Output;
 use crate::core::Core;
 use crate::error::Misbehaved;
 use crate::identity::{self, Lineage};
-use crate::links::Stage;
-use crate::{Input, Output};
 
 impl Learner {
     /// The leader announces its identity: before LEADERINFO, and whenever it changes.
@@ -31,7 +30,8 @@ impl Learner {
             }
             return Err(Misbehaved::ForeignEnsemble { theirs: theirs.id, ours });
         }
-        if let Some(observers) = &self.observers {
+        if let Some(observers) = &mut self.observers {
+            observers.identity.clone_from(&theirs);
             observers.links.announce(&theirs, out);
         }
         self.leader_identity = Some(theirs);
@@ -87,7 +87,7 @@ impl Learner {
 
     /// Refuses a doubted leader whose history has proved to be another one. This server takes an
     /// ensemble id of its own, which keeps the two apart in all later elections.
-    pub(super) fn keep_unrelated_history(
+    pub fn keep_unrelated_history(
         &self,
         core: &mut Core,
         out: &mut Vec<Output>,
@@ -141,34 +141,5 @@ impl Learner {
         if self.leader_identity.is_some() && core.identities.saving == 0 {
             out.push(Output::to_leader(identity::packet(&core.identities.own)));
         }
-    }
-
-    /// Exchanges identities with the observers of this follower. Returns the input unless it has
-    /// been consumed.
-    pub(super) fn observer_identity(
-        &mut self,
-        core: &Core,
-        input: Input,
-        out: &mut Vec<Output>,
-    ) -> Option<Input> {
-        let (Input::FromLearner(id, packet), Some(observers)) = (&input, &mut self.observers)
-        else {
-            return Some(input);
-        };
-        let links = &mut observers.links;
-        let is_new = links.get(id).is_some_and(|link| link.stage == Stage::New);
-        match packet.known_kind() {
-            // No quorum counts an observer's identity.
-            Some(PacketKind::Identity) => return None,
-            Some(PacketKind::ObserverInfo) if is_new && core.identities.is_enabled() => {
-                let announced = self.leader_identity.clone().unwrap_or_default();
-                if let Err(error) = links.greet(*id, packet, &announced, out) {
-                    links.close(*id, links.blame(*id, error), out);
-                    return None;
-                }
-            }
-            _ => {}
-        }
-        Some(input)
     }
 }

@@ -49,7 +49,7 @@ impl Learner {
     }
 
     /// The snapshot stream is complete.
-    pub(super) fn on_snapshot_received(&mut self, core: &mut Core, out: &mut Vec<Output>) {
+    pub fn on_snapshot_received(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         self.heard(core);
         if let Step::Receiving { epoch, zxid } = self.step {
             if !core.is_in_memory() || core.identities.is_abandoned() {

@@ -16,12 +16,14 @@ impl Links {
     /// The learner belongs to another ensemble. It has been sent the id, and its link must be closed.
     pub fn greet(
         &mut self,
+        core: &Core,
         id: LinkId,
         info: &Packet,
         announced: &Identity,
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
-        let Some(link) = self.get_mut(&id) else { return Ok(()) };
+        let link = self.get_mut(&id).filter(|_| core.identities.is_enabled());
+        let Some(link) = link else { return Ok(()) };
         let Some(theirs) = link.capabilities.read_info(info) else { return Ok(()) };
         out.push(Output::to_learner(id, identity::packet(announced)));
         let ours = announced.id;

@@ -7,7 +7,6 @@ use oxkeeper_proto::quorum::{Notification, ServerState};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
 use super::{Role, Zab};
-use crate::election::At;
 use crate::error::Lost;
 use crate::history::HistorySummary;
 use crate::identity::{RECOVERY_EPOCH_GAP, Relation};
@@ -83,7 +82,9 @@ impl Zab {
                 {
                     identities.note_foreign(from, theirs.id);
                 }
-                self.answer_foreign(from, n, out);
+                // With this server's identity, the peer can report the conflict or abandon its data.
+                let current = (self.state(), self.vote);
+                self.election.answer_foreign(self.core.at(), from, n, current, out);
                 return false;
             }
             Relation::Compatible if theirs.recovering && members.is_voter(from) => {
@@ -111,13 +112,6 @@ impl Zab {
             Some(theirs) => !own.recovering || theirs.id == own.id,
             None => !own.recovering && own.standing != Standing::Abandoned,
         }
-    }
-
-    /// Sends this server's identity to a member of another ensemble, so that it can report the
-    /// conflict, or abandon its history.
-    fn answer_foreign(&mut self, from: ServerId, n: &Notification, out: &mut Vec<Output>) {
-        let at = At { members: &self.core.members, now_ms: self.core.now_ms };
-        self.election.answer_foreign(at, from, n, (self.state(), self.vote), out);
     }
 
     /// Another survivor of this ensemble recovers it. The newest history among the survivors wins,

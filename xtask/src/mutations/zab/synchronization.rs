@@ -338,8 +338,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A cut that fails after the end of its role is answered by a snapshot from the next leader.",
         edits: &[edit(
             ZAB,
-            "        let answer = core.on_disk(input);\n",
-            "        let answer = core.on_disk(input);\n        if let (Role::Stopping, \
+            "        core.on_disk(&answer);\n",
+            "        core.on_disk(&answer);\n        if let (Role::Stopping, \
              crate::core::DiskAnswer::CannotCut) = (&self.role, &answer) {\n            \
              core.needs_snapshot = false;\n        }\n",
         )],
