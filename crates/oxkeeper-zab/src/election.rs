@@ -29,7 +29,7 @@ const EARLY_MS: u64 = 500;
 const MAX_ROUND: i64 = i64::MAX / 2;
 
 /// A vote: which leader, and how new its history is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Vote {
     /// Proposed leader, or [`NO_VOTE`].
     pub leader: ServerId,
@@ -82,10 +82,6 @@ pub struct At<'a> {
     pub now_ms: u64,
 }
 
-/// The election's result.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Elected(pub Vote);
-
 #[derive(Clone, Copy, Debug, Hash)]
 struct Entry {
     vote: Vote,
@@ -93,7 +89,7 @@ struct Entry {
 }
 
 /// One server's part in all elections of its life.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Election {
     me: ServerId,
     fast: bool,
@@ -134,28 +130,8 @@ pub struct Election {
 impl Election {
     /// No election has begun.
     pub fn new(me: ServerId, fast: bool) -> Election {
-        let none = Vote { leader: me, zxid: Zxid::ZERO, round: 0, peer_epoch: 0 };
-        Election {
-            me,
-            fast,
-            abstains: false,
-            clock: 0,
-            initial: none,
-            proposal: none,
-            received: BTreeMap::new(),
-            outside: BTreeMap::new(),
-            wait_ms: QUIET_MS,
-            resend_at_ms: 0,
-            told_at_ms: 0,
-            settled_at_ms: None,
-            links: BTreeSet::new(),
-            silent: None,
-            early: BTreeMap::new(),
-            askers: BTreeSet::new(),
-            told_of: Vec::new(),
-            identity: None,
-            foreign_answers: BTreeMap::new(),
-        }
+        let initial = Vote { leader: me, ..Vote::default() };
+        Election { me, fast, initial, proposal: initial, wait_ms: QUIET_MS, ..Election::default() }
     }
 
     /// Hashes the state for the explorer. The votes and timers of a round count only while
@@ -237,8 +213,7 @@ impl Election {
         self.foreign_answers.retain(|_, at_ms| at.now_ms < *at_ms + QUIET_MS);
         if n.state == ServerState::Looking as i32 && !self.foreign_answers.contains_key(&from) {
             self.foreign_answers.insert(from, at.now_ms);
-            let vote = if state == ServerState::Looking { self.proposal } else { current };
-            self.send(at.members, from, state, vote, out);
+            self.tell(at.members, from, (state, current), out);
         }
     }
 
@@ -299,7 +274,7 @@ impl Election {
         zxid: Zxid,
         current: Epoch,
         out: &mut Vec<Output>,
-    ) -> Option<Elected> {
+    ) -> Option<Vote> {
         let At { members, now_ms } = at;
         self.clock += 1;
         // Who has no vote still tells its history: a leader asks for it before it makes way.
@@ -332,10 +307,10 @@ impl Election {
     }
 
     /// Nothing (better) came in time.
-    pub fn on_timeout(&mut self, at: At<'_>, out: &mut Vec<Output>) -> Option<Elected> {
+    pub fn on_timeout(&mut self, at: At<'_>, out: &mut Vec<Output>) -> Option<Vote> {
         let At { members, now_ms } = at;
         if self.settled_at_ms.is_some_and(|at| at <= now_ms) {
-            return Some(self.elected());
+            return Some(self.own_vote());
         }
         if self.resend_at_ms <= now_ms {
             if self.links.is_empty() {
@@ -360,7 +335,7 @@ impl Election {
         state: ServerState,
         current: Vote,
         out: &mut Vec<Output>,
-    ) -> Option<Elected> {
+    ) -> Option<Vote> {
         let At { members, now_ms } = at;
         let sender = ServerState::from_code(n.state);
         self.silent.take_if(|silent| *silent == from);
@@ -438,7 +413,7 @@ impl Election {
         from: ServerId,
         n: &Notification,
         out: &mut Vec<Output>,
-    ) -> Option<Elected> {
+    ) -> Option<Vote> {
         let At { members, now_ms } = at;
         if members.is_dynamic() && members.is_voter(from) && n.leader == NO_VOTE {
             self.join_round(at, n, out);
@@ -446,9 +421,7 @@ impl Election {
         let looks = n.state == ServerState::Looking as i32;
         if looks && n.leader == NO_VOTE && self.proposal.leader == from && from != self.me {
             // It stood before it started anew, or before it heard of a change of members.
-            self.settled_at_ms = None;
-            self.proposal = Vote { round: self.clock, ..self.initial };
-            self.send_to_all(at, out);
+            self.vote_for(at, self.initial, out);
         }
         let known = members.is_voter(from) && members.is_voter(n.leader);
         if !known || MAX_ROUND < n.election_epoch {
@@ -482,9 +455,7 @@ impl Election {
         if looks && self.clock < n.election_epoch && n.election_epoch <= MAX_ROUND {
             self.clock = n.election_epoch;
             self.received.clear();
-            self.settled_at_ms = None;
-            self.proposal = Vote { round: self.clock, ..self.initial };
-            self.send_to_all(at, out);
+            self.vote_for(at, self.initial, out);
         }
     }
 
@@ -494,7 +465,7 @@ impl Election {
         from: ServerId,
         vote: Vote,
         out: &mut Vec<Output>,
-    ) -> Option<Elected> {
+    ) -> Option<Vote> {
         let At { members, now_ms } = at;
         if self.initial.zxid == Zxid(-1) || vote.zxid == Zxid(-1) || vote.round < self.clock {
             return None;
@@ -509,17 +480,12 @@ impl Election {
         if self.clock < vote.round {
             self.clock = vote.round;
             self.received.clear();
-            self.settled_at_ms = None;
             // Soon there may be a leader that waits for this server, while those who know it do not know this one.
             self.wait_ms = QUIET_MS;
             self.resend_at_ms = now_ms + self.wait_ms;
-            let mine = Vote { round: self.clock, ..self.initial };
-            self.proposal = if wins(&mine) { vote } else { mine };
-            self.send_to_all(at, out);
+            self.vote_for(at, if wins(&self.initial) { vote } else { self.initial }, out);
         } else if wins(&self.proposal) {
-            self.settled_at_ms = None;
-            self.proposal = vote;
-            self.send_to_all(at, out);
+            self.vote_for(at, vote, out);
         } else if self.proposal.beats(&vote, members) && self.told_at_ms + QUIET_MS <= now_ms {
             // It began to look after all were told, and what it says would only put off the next time.
             self.send(members, from, ServerState::Looking, self.proposal, out);
@@ -529,12 +495,7 @@ impl Election {
     }
 
     /// A voter that has a leader already.
-    fn on_settled(
-        &mut self,
-        members: &Membership,
-        from: ServerId,
-        entry: Entry,
-    ) -> Option<Elected> {
+    fn on_settled(&mut self, members: &Membership, from: ServerId, entry: Entry) -> Option<Vote> {
         let vote = entry.vote;
         let known = |table: &BTreeMap<ServerId, Entry>| {
             if vote.leader == self.me {
@@ -545,7 +506,7 @@ impl Election {
         };
         if vote.round == self.clock {
             self.received.insert(from, entry);
-            let mine = Vote { round: self.clock, ..self.proposal };
+            let mine = self.own_vote();
             let agrees = |id: ServerId| {
                 if id == self.me {
                     return mine == vote;
@@ -557,7 +518,7 @@ impl Election {
                 })
             };
             if members.is_quorum_of_either(agrees) && known(&self.received) {
-                return Some(Elected(vote));
+                return Some(vote);
             }
         }
         self.outside.insert(from, entry);
@@ -569,13 +530,13 @@ impl Election {
         };
         if members.is_quorum_of_either(agrees) && known(&self.outside) {
             self.clock = vote.round;
-            return Some(Elected(vote));
+            return Some(vote);
         }
         None
     }
 
     /// Does a quorum agree with the proposal, and has it for long enough?
-    pub fn decide(&mut self, at: At<'_>) -> Option<Elected> {
+    pub fn decide(&mut self, at: At<'_>) -> Option<Vote> {
         let At { members, now_ms } = at;
         if !members.may_found && self.proposal.is_for_empty_server() {
             self.settled_at_ms = None;
@@ -585,7 +546,7 @@ impl Election {
         if nobody || !self.votes(members) || self.initial.zxid == Zxid(-1) {
             return None;
         }
-        let mine = Vote { round: self.clock, ..self.proposal };
+        let mine = self.own_vote();
         let agrees = |id: ServerId| {
             id == self.me || self.received.get(&id).is_some_and(|entry| entry.vote == mine)
         };
@@ -600,7 +561,7 @@ impl Election {
         let is_absent = |id| !self.links.contains(&id) || self.silent == Some(id);
         if self.fast && others.all(|id| agrees(id) || is_absent(id)) {
             // Nobody is left who could know better.
-            return Some(self.elected());
+            return Some(self.own_vote());
         }
         self.settled_at_ms.get_or_insert(now_ms + QUIET_MS);
         None
@@ -638,8 +599,16 @@ impl Election {
         }
     }
 
-    fn elected(&self) -> Elected {
-        Elected(Vote { round: self.clock, ..self.proposal })
+    /// This server's vote in the current round.
+    fn own_vote(&self) -> Vote {
+        Vote { round: self.clock, ..self.proposal }
+    }
+
+    /// Changes this server's vote, and sends it to all voters.
+    fn vote_for(&mut self, at: At<'_>, vote: Vote, out: &mut Vec<Output>) {
+        self.settled_at_ms = None;
+        self.proposal = Vote { round: self.clock, ..vote };
+        self.send_to_all(at, out);
     }
 
     fn send_to_all(&mut self, at: At<'_>, out: &mut Vec<Output>) {

@@ -24,7 +24,7 @@ pub struct CommittedLog {
 }
 
 /// How new a server's history is: the newer one is the greater.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HistorySummary {
     /// currentEpoch, as wide as notifications have it.
     pub epoch: i64,
@@ -99,7 +99,7 @@ impl CommittedLog {
         learner: Zxid,
         last: Zxid,
         force_snapshot: bool,
-        logged: Option<Option<&[Proposal]>>,
+        logged: Option<&[Proposal]>,
     ) -> Choice {
         let min = self.proposals.front().map_or(last, |proposal| proposal.zxid);
         let max = self.proposals.back().map_or(last, |proposal| proposal.zxid);
@@ -114,8 +114,7 @@ impl CommittedLog {
         } else if learner < min {
             match logged {
                 None => Choice::ReadLog { to: min },
-                Some(None) => Choice::Snap,
-                Some(Some(logged)) => self.with_logged(learner, max, min, logged),
+                Some(logged) => self.with_logged(learner, max, min, logged),
             }
         } else {
             Choice::Snap
@@ -231,14 +230,13 @@ mod tests {
     #[test]
     fn the_log_on_disk_fills_in_only_without_a_gap() {
         let log = log(&[(1, 4), (1, 5)]);
-        let choose =
-            |logged: Option<&[Proposal]>| log.choose(z(1, 1), z(1, 5), false, Some(logged));
+        let choose = |logged: &[Proposal]| log.choose(z(1, 1), z(1, 5), false, Some(logged));
         assert_eq!(log.choose(z(1, 1), z(1, 5), false, None), Choice::ReadLog { to: z(1, 4) });
-        assert_eq!(choose(None), Choice::Snap);
-        assert_eq!(choose(Some(&proposals(&[(1, 1), (1, 2)]))), Choice::Snap);
-        assert_eq!(choose(Some(&proposals(&[(1, 2), (1, 3)]))), Choice::Snap);
+        assert_eq!(choose(&[]), Choice::Snap);
+        assert_eq!(choose(&proposals(&[(1, 1), (1, 2)])), Choice::Snap);
+        assert_eq!(choose(&proposals(&[(1, 2), (1, 3)])), Choice::Snap);
         assert_eq!(
-            choose(Some(&proposals(&[(1, 1), (1, 2), (1, 3)]))),
+            choose(&proposals(&[(1, 1), (1, 2), (1, 3)])),
             Choice::Diff(z(1, 5), proposals(&[(1, 2), (1, 3), (1, 4), (1, 5)]))
         );
     }
@@ -249,7 +247,7 @@ mod tests {
         assert_eq!(log.choose(z(1, 1), z(1, 3), false, None), Choice::ReadLog { to: z(1, 3) });
         let logged = proposals(&[(1, 1), (1, 2), (1, 3)]);
         assert_eq!(
-            log.choose(z(1, 1), z(1, 3), false, Some(Some(&logged))),
+            log.choose(z(1, 1), z(1, 3), false, Some(&logged)),
             Choice::Diff(z(1, 3), proposals(&[(1, 2), (1, 3)]))
         );
     }
@@ -258,11 +256,10 @@ mod tests {
     fn the_log_on_disk_must_overlap_a_memory_that_begins_with_an_epoch() {
         // The log was asked up to 1.2; meanwhile the memory has lost 1.2 and 1.3.
         let log = log(&[(2, 1), (2, 2)]);
-        let choose =
-            |logged: Option<&[Proposal]>| log.choose(z(1, 1), z(2, 2), false, Some(logged));
-        assert_eq!(choose(Some(&proposals(&[(1, 1), (1, 2)]))), Choice::Snap);
+        let choose = |logged: &[Proposal]| log.choose(z(1, 1), z(2, 2), false, Some(logged));
+        assert_eq!(choose(&proposals(&[(1, 1), (1, 2)])), Choice::Snap);
         assert_eq!(
-            choose(Some(&proposals(&[(1, 1), (1, 2), (1, 3), (2, 1)]))),
+            choose(&proposals(&[(1, 1), (1, 2), (1, 3), (2, 1)])),
             Choice::Diff(z(2, 2), proposals(&[(1, 2), (1, 3), (2, 1), (2, 2)]))
         );
     }

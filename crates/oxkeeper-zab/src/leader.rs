@@ -28,9 +28,10 @@ use heartbeats::Heartbeats;
 use restore::Restore;
 
 /// What the leader is waiting for; it comes to each of these once, in this order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Wait {
     /// A quorum must report its accepted epochs.
+    #[default]
     Epoch,
     /// The new epoch is being written to acceptedEpoch.
     SavingAccepted,
@@ -70,7 +71,7 @@ struct Sync {
 }
 
 /// The leading role.
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug, Default, Hash)]
 pub struct Leader {
     wait: Wait,
     /// The new epoch; final once a quorum has reported.
@@ -126,22 +127,11 @@ impl Leader {
             reported: BTreeSet::from([core.config.me]),
             summary: core.summary(),
             identity: Self::first_identity(core),
-            epoch_acks: BTreeSet::new(),
-            new_leader_acks: BTreeSet::new(),
-            links: Links::default(),
             proposed: core.marks.applied(),
             committed: core.marks.applied(),
-            outstanding: ProposalQueue::default(),
-            acked: BTreeMap::new(),
-            syncs: VecDeque::new(),
-            unconfirmed_sync: 0,
-            heartbeats: Heartbeats::default(),
-            retires_ms: None,
-            handover: None,
-            restore: None,
             wait_deadline_ms: core.now_ms + first_ms.min(core.ticks_ms(core.config.init_limit)),
             next_ping_ms: core.next_ping_ms(),
-            holds_end_ms: None,
+            ..Leader::default()
         };
         leader.check_epoch(core, out);
         leader

@@ -37,9 +37,10 @@ pub enum SyncKind {
 }
 
 /// How far the learner has come, or what it waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 enum Step {
     /// Waiting for the connection.
+    #[default]
     Connecting,
     /// FOLLOWERINFO or OBSERVERINFO is sent.
     LeaderInfo,
@@ -64,7 +65,7 @@ enum Step {
 }
 
 /// A follower or observer.
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug, Default, Hash)]
 pub struct Learner {
     /// The leader.
     pub leader: ServerId,
@@ -128,27 +129,13 @@ impl Learner {
         Learner {
             leader: vote.leader,
             master,
-            observers: None,
             vote,
             observer,
-            step: Step::Connecting,
-            epoch: 0,
-            leader_identity: None,
-            exact_at: None,
-            sync: None,
-            announced: None,
-            remembered: ProposalQueue::default(),
-            commits: VecDeque::new(),
-            pending: ProposalQueue::default(),
-            unacked: VecDeque::new(),
             last_seen: core.marks.applied(),
-            held: VecDeque::new(),
-            held_bytes: 0,
             heard_ms: core.now_ms,
             limit_ms: core.ticks_ms(core.config.init_limit),
-            silence: Silence::default(),
-            lost_by: BTreeMap::new(),
             backoff: 1 << failures.min(10),
+            ..Learner::default()
         }
     }
 
@@ -196,7 +183,9 @@ impl Learner {
 
     /// A deadline has passed.
     pub fn on_timeout(&mut self, core: &Core, out: &mut Vec<Output>) -> Result<(), Lost> {
-        self.check_deadline(core)?;
+        if self.deadline_ms() <= core.now_ms {
+            return Err(self.lost(Misbehaved::Silent(self.limit_ms)));
+        }
         if let Some(observers) = &mut self.observers {
             observers.on_timeout(core, out);
         }
@@ -247,14 +236,6 @@ impl Learner {
     /// The newest epoch that the leader is known to have, as notifications carry it.
     pub fn leader_epoch(&self) -> i64 {
         self.vote.peer_epoch.max(self.epoch.into())
-    }
-
-    /// Is the deadline over?
-    fn check_deadline(&self, core: &Core) -> Result<(), Lost> {
-        if self.deadline_ms() <= core.now_ms {
-            return Err(self.lost(Misbehaved::Silent(self.limit_ms)));
-        }
-        Ok(())
     }
 
     /// The server at the other end.
@@ -643,12 +624,9 @@ impl Learner {
                 self.commit(core, packet.zxid, leader, out)?;
             }
             Inform | InformAndActivate if self.observer => {
-                let data = Self::informed(&packet)?;
-                let proposal = self.proposal(core, packet.zxid, data, out)?;
-                let zxid = proposal.zxid;
-                Self::activate(core, &packet, Some(&proposal), out)?;
+                let proposal = self.read_inform(core, &packet, out)?;
                 self.log(core, proposal, out);
-                self.commit(core, zxid, None, out)?;
+                self.commit(core, packet.zxid, None, out)?;
             }
             Ping if packet.data.as_deref() == Some(CONFIRMATION) => {
                 out.push(Output::to_leader(Packet::bare(Ping, packet.zxid)));

@@ -39,7 +39,6 @@ mod watermarks;
 mod zab;
 
 pub use capabilities::{LeaderCapabilities, LearnerCapabilities};
-pub use election::Vote;
 pub use error::{CloseReason, Lost, Misbehaved};
 pub use failover::{Failover, UNSOLICITED};
 pub use history::HistorySummary;

@@ -17,7 +17,7 @@ use crate::capabilities::LearnerCapabilities;
 use crate::core::Core;
 use crate::error::{CloseReason, Misbehaved};
 use crate::history::Choice;
-use crate::{Effect, LinkId, LogRead, Output, PortRequest, Proposal};
+use crate::{Effect, LinkId, LogRead, Output, PortRequest, Proposal, SyncKind};
 pub use link::{Link, Stage, commit_and_activate};
 
 /// Highest epoch believed of a peer. zxids are signed on the wire, and no ensemble ever gets there.
@@ -64,6 +64,16 @@ pub struct SyncCounts {
     pub diff: u64,
     pub trunc: u64,
     pub snap: u64,
+}
+
+impl SyncCounts {
+    fn add(&mut self, kind: SyncKind) {
+        match kind {
+            SyncKind::Diff => self.diff += 1,
+            SyncKind::Trunc => self.trunc += 1,
+            SyncKind::Snap => self.snap += 1,
+        }
+    }
 }
 
 impl std::ops::AddAssign for SyncCounts {
@@ -122,14 +132,8 @@ impl Links {
     /// Those that are being brought up to date now.
     pub fn syncing(&self) -> SyncCounts {
         let mut counts = SyncCounts::default();
-        for link in self.links.values().filter(|link| link.stage == Stage::NewLeaderSent) {
-            match link.sync {
-                Some(PacketKind::Diff) => counts.diff += 1,
-                Some(PacketKind::Trunc) => counts.trunc += 1,
-                Some(PacketKind::Snap) => counts.snap += 1,
-                _ => {}
-            }
-        }
+        let syncing = self.links.values().filter(|link| link.stage == Stage::NewLeaderSent);
+        syncing.filter_map(|link| link.sync).for_each(|kind| counts.add(kind));
         counts
     }
 
@@ -192,31 +196,23 @@ impl Links {
         &mut self,
         core: &Core,
         id: LinkId,
-        logged: Option<Option<&[Proposal]>>,
+        logged: Option<&[Proposal]>,
         out: &mut Vec<Output>,
     ) -> bool {
         let Some(link) = self.links.get_mut(&id) else { return false };
         let (from, last) = (link.last_zxid, core.marks.applied());
-        let (kind, zxid, missing) =
-            match core.log.choose(from, last, core.config.force_snapshot_sync, logged) {
-                Choice::ReadLog { to } => {
-                    link.stage = Stage::ReadingLog;
-                    out.push(Output::ReadLog(LogRead { link: id, from, to }));
-                    return false;
-                }
-                Choice::Diff(zxid, missing) => {
-                    self.sync_counts.diff += 1;
-                    (PacketKind::Diff, zxid, missing)
-                }
-                Choice::Trunc(zxid, missing) => {
-                    self.sync_counts.trunc += 1;
-                    (PacketKind::Trunc, zxid, missing)
-                }
-                Choice::Snap => {
-                    self.sync_counts.snap += 1;
-                    (PacketKind::Snap, last, Vec::new())
-                }
-            };
+        let choice = core.log.choose(from, last, core.config.force_snapshot_sync, logged);
+        let (sync, kind, zxid, missing) = match choice {
+            Choice::ReadLog { to } => {
+                link.stage = Stage::ReadingLog;
+                out.push(Output::ReadLog(LogRead { link: id, from, to }));
+                return false;
+            }
+            Choice::Diff(zxid, missing) => (SyncKind::Diff, PacketKind::Diff, zxid, missing),
+            Choice::Trunc(zxid, missing) => (SyncKind::Trunc, PacketKind::Trunc, zxid, missing),
+            Choice::Snap => (SyncKind::Snap, PacketKind::Snap, last, Vec::new()),
+        };
+        self.sync_counts.add(sync);
         out.push(Output::to_learner(id, Packet::bare(kind, zxid)));
         if kind == PacketKind::Snap {
             out.push(Output::Port(PortRequest::SnapshotToLearner(id)));
@@ -226,7 +222,7 @@ impl Links {
             out.push(Output::proposal(id, proposal));
             out.push(Output::to_learner(id, commit));
         }
-        link.sync = Some(kind);
+        link.sync = Some(sync);
         link.stage = Stage::NewLeaderSent;
         true
     }

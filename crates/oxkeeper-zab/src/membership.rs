@@ -226,6 +226,12 @@ impl Membership {
     }
 }
 
+/// Whether `server` is a voter with the same quorum addresses in both configurations.
+pub fn stays_voter(old: &EnsembleConfig, new: &EnsembleConfig, server: ServerId) -> bool {
+    let [old, new] = [old, new].map(|it| it.servers.get(&server).filter(|_| it.is_voter(server)));
+    old.zip(new).is_some_and(|(old, new)| old.quorum_addresses().eq(new.quorum_addresses()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -145,7 +145,7 @@ impl ObserverMaster {
         out: &mut Vec<Output>,
     ) {
         if self.links.get(&id).is_some_and(|link| link.stage == Stage::ReadingLog) {
-            self.synchronize(core, id, Some(proposals.as_deref()), out);
+            self.synchronize(core, id, Some(&proposals.unwrap_or_default()), out);
         }
     }
 
@@ -153,7 +153,7 @@ impl ObserverMaster {
         &mut self,
         core: &Core,
         id: LinkId,
-        logged: Option<Option<&[Proposal]>>,
+        logged: Option<&[Proposal]>,
         out: &mut Vec<Output>,
     ) {
         if core.identities.own.confirmed().is_some() {

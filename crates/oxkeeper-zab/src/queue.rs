@@ -49,33 +49,17 @@ impl ProposalQueue {
         if self.front()?.zxid == zxid { self.pop_front() } else { None }
     }
 
-    pub fn front(&self) -> Option<&Proposal> {
-        self.proposals.front()
-    }
-
-    pub fn back(&self) -> Option<&Proposal> {
-        self.proposals.back()
-    }
-
-    pub fn get(&self, index: usize) -> Option<&Proposal> {
-        self.proposals.get(index)
-    }
-
-    pub fn len(&self) -> usize {
-        self.proposals.len()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.proposals.is_empty()
-    }
-
-    pub fn iter(&self) -> impl Iterator<Item = &Proposal> {
-        self.proposals.iter()
-    }
-
     /// Bytes held, about.
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+}
+
+impl std::ops::Deref for ProposalQueue {
+    type Target = VecDeque<Proposal>;
+
+    fn deref(&self) -> &VecDeque<Proposal> {
+        &self.proposals
     }
 }
 

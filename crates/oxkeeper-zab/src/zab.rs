@@ -16,11 +16,12 @@ use oxkeeper_proto::{Epoch, Epochs, ServerId, Zxid};
 use crate::capabilities::LeaderCapabilities;
 use crate::clients::Clients;
 use crate::core::{Core, DiskAnswer, MembersChanged};
-use crate::election::{Elected, Election, Vote};
+use crate::election::{Election, Vote};
 use crate::error::Lost;
 use crate::leader::Leader;
 use crate::learner::{Learner, SyncKind};
 use crate::links::{LearnerStatus, LinkEvent, Links, SyncCounts};
+use crate::membership::stays_voter;
 use crate::queue::ProposalQueue;
 use crate::{Config, DiskRequest, History, Input, LinkId, Membership, Output, Phase, PortRequest};
 
@@ -640,15 +641,7 @@ impl Zab {
             Role::Learning(learner) => {
                 let stays = match leader {
                     Some(leader) => leader == learner.leader,
-                    None => {
-                        let address = |config: &EnsembleConfig| {
-                            let spec = config.servers.get(&learner.leader);
-                            let voter = spec.filter(|_| config.is_voter(learner.leader));
-                            voter.map(|spec| spec.quorum_addresses().collect::<Vec<_>>())
-                        };
-                        let now = address(members.committed());
-                        now.is_some() && now == address(&before)
-                    }
+                    None => stays_voter(&before, members.committed(), learner.leader),
                 };
                 if !stays || learner.observer != members.observes(me) {
                     self.next_vote = named;
@@ -683,8 +676,8 @@ impl Zab {
         self.elected(elected, out);
     }
 
-    fn elected(&mut self, elected: Option<Elected>, out: &mut Vec<Output>) {
-        let Some(Elected(vote)) = elected else { return };
+    fn elected(&mut self, elected: Option<Vote>, out: &mut Vec<Output>) {
+        let Some(vote) = elected else { return };
         if self.core.only_follows() && vote.leader == self.core.config.me {
             // Members without data have elected it. It waits for the survivor instead.
             return self.end_role(Lost::Overruled, out);
@@ -850,7 +843,7 @@ impl Zab {
             let leads = |vote: &Vote| vote.leader == self.core.config.me;
             let lacks = self.core.lost_tail.is_some();
             match self.next_vote.take().filter(|vote| !leads(vote) || !lacks) {
-                Some(vote) => self.elected(Some(Elected(vote)), out),
+                Some(vote) => self.elected(Some(vote), out),
                 None => self.look(out),
             }
         }

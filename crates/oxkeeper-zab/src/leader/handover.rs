@@ -112,7 +112,7 @@ impl Leader {
         if self.proposed.epoch() != self.epoch {
             return Err("it has not proposed a transaction in this epoch yet".to_owned());
         }
-        let mut heirs = self.heirs(core).map(|(_, _, id)| id);
+        let mut heirs = self.heirs(core);
         match wanted {
             Some(wanted) if !heirs.any(|id| id == wanted) => Err(format!(
                 "server {wanted} has not confirmed that it can take over. It must be a \
@@ -130,9 +130,9 @@ impl Leader {
     }
 
     fn tell_heir(&mut self, core: &Core, wanted: Option<ServerId>, out: &mut Vec<Output>) {
-        let best =
-            self.heirs(core).max_by_key(|(logged, id, _)| (wanted == Some(id.0), *logged, *id));
-        let heir = best.map(|(_, _, id)| id);
+        // Ties go to the lowest id, because rolling restarts usually begin with the highest.
+        let logged = |id| self.acked.get(&id).copied().unwrap_or_default();
+        let heir = self.heirs(core).max_by_key(|&id| (wanted == Some(id), logged(id), Reverse(id)));
         self.handover = Some(Handover::Told(heir));
         let Some(heir) = heir else {
             self.retires_ms = Some(core.now_ms);
@@ -155,16 +155,12 @@ impl Leader {
         })
     }
 
-    /// Those that can take over at once, with what they have logged; then the lowest id goes first, as rolling
-    /// restarts mostly begin with the highest.
-    fn heirs<'a>(
-        &'a self,
-        core: &'a Core,
-    ) -> impl Iterator<Item = (Zxid, Reverse<ServerId>, ServerId)> + 'a {
+    /// The voters that can take over at once.
+    fn heirs<'a>(&'a self, core: &'a Core) -> impl Iterator<Item = ServerId> {
         let suffice = self.heeding_suffice(core);
         let ready =
             self.voters(core).filter(move |(link, _)| suffice && link.capabilities.handover);
-        ready.map(|(_, id)| (self.acked.get(&id).copied().unwrap_or_default(), Reverse(id), id))
+        ready.map(|(_, id)| id)
     }
 
     /// Can an heir lead without those that do not heed a handover? They follow nobody who has no quorum yet, so an

@@ -2,12 +2,13 @@
 //!
 //! Source: `docs/spec/quorum-protocol.md` 9.3, 11.1, 15.
 
-use oxkeeper_proto::ensemble::{EnsembleConfig, HostPort};
+use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::{ServerId, Zxid};
 
 use super::Leader;
 use crate::core::Core;
 use crate::links::{Stage, commit_and_activate, inform_and_activate};
+use crate::membership::stays_voter;
 use crate::{Output, Proposal};
 
 impl Leader {
@@ -78,13 +79,7 @@ impl Leader {
     /// know it; else `best`.
     fn leader_of(&self, core: &Core, config: &EnsembleConfig, best: Option<ServerId>) -> ServerId {
         let me = core.config.me;
-        let address = |config: &EnsembleConfig| {
-            let spec = config.servers.get(&me).filter(|_| config.is_voter(me))?;
-            Some(spec.quorum_addresses().collect::<Vec<HostPort>>())
-        };
-        let new = address(config);
-        let stays = new.is_some() && new == address(core.members.committed());
-        if stays { me } else { best.unwrap_or(me) }
+        if stays_voter(core.members.committed(), config, me) { me } else { best.unwrap_or(me) }
     }
 
     /// Another server leads from now on. The connections stay until the others have read that.

@@ -52,8 +52,7 @@ impl Leader {
 
     /// A zxid after which no outstanding proposal belongs to the session.
     fn last_proposal_of(&self, session: SessionId) -> Zxid {
-        let newest_first =
-            (0..self.outstanding.len()).rev().filter_map(|at| self.outstanding.get(at));
+        let newest_first = self.outstanding.iter().rev();
         // A transaction begins with its session id.
         let found = newest_first.enumerate().find(|(searched, proposal)| {
             *searched == MAX_SEARCHED_PROPOSALS

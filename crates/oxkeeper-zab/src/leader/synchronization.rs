@@ -35,7 +35,7 @@ impl Leader {
         out: &mut Vec<Output>,
     ) {
         if self.links.get(&id).is_some_and(|link| link.stage == Stage::ReadingLog) {
-            self.synchronize(core, id, Some(proposals.as_deref()), out);
+            self.synchronize(core, id, Some(&proposals.unwrap_or_default()), out);
         }
     }
 
@@ -46,7 +46,7 @@ impl Leader {
         &mut self,
         core: &mut Core,
         id: LinkId,
-        logged: Option<Option<&[Proposal]>>,
+        logged: Option<&[Proposal]>,
         out: &mut Vec<Output>,
     ) {
         assert!(

@@ -2,7 +2,7 @@
 //!
 //! Source: `docs/spec/quorum-protocol.md` 10.7, 10.8.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
@@ -136,17 +136,21 @@ impl Learner {
         Ok(())
     }
 
-    /// The bytes of INFORM, or of INFORMANDACTIVATE behind its designated leader.
-    pub(super) fn informed(packet: &Packet) -> Result<Option<Bytes>, Misbehaved> {
-        let data = packet.data.clone();
-        if packet.known_kind() != Some(PacketKind::InformAndActivate) {
-            return Ok(data);
+    /// Decodes INFORM or INFORMANDACTIVATE, and activates the configuration of the latter.
+    pub(super) fn read_inform(
+        &mut self,
+        core: &mut Core,
+        packet: &Packet,
+        out: &mut Vec<Output>,
+    ) -> Result<Proposal, Misbehaved> {
+        let mut data = packet.data.clone().unwrap_or_default();
+        // The id of the designated leader precedes the transaction.
+        if packet.known_kind() == Some(PacketKind::InformAndActivate) {
+            data.try_get_i64().map_err(|_| unexpected("reading INFORMANDACTIVATE", packet))?;
         }
-        let data = data.unwrap_or_default();
-        if data.len() < 8 {
-            return Err(unexpected("reading INFORMANDACTIVATE", packet));
-        }
-        Ok(Some(data.slice(8..)))
+        let proposal = self.proposal(core, packet.zxid, Some(data), out)?;
+        Self::activate(core, packet, Some(&proposal), out)?;
+        Ok(proposal)
     }
 
     /// Before NEWLEADER, after SNAP or TRUNC: the tree runs ahead of the log, a snapshot follows.
@@ -167,17 +171,11 @@ impl Learner {
             }
             Some(PacketKind::Commit | PacketKind::CommitAndActivate) => {
                 Self::activate(core, &packet, self.remembered.front(), out)?;
-                match self.remembered.front() {
-                    Some(head) if head.zxid == packet.zxid => {
-                        if let Some(proposal) = self.remembered.pop_front() {
-                            core.apply_unlogged(proposal, out);
-                        }
-                    }
-                    _ if packet.zxid <= core.marks.applied() => {}
-                    oldest => {
-                        let oldest = oldest.map(|proposal| proposal.zxid);
-                        return Err(Misbehaved::CommitOutOfOrder { oldest, got: packet.zxid });
-                    }
+                if let Some(proposal) = self.remembered.pop_front_if(packet.zxid) {
+                    core.apply_unlogged(proposal, out);
+                } else if core.marks.applied() < packet.zxid {
+                    let oldest = self.remembered.front().map(|proposal| proposal.zxid);
+                    return Err(Misbehaved::CommitOutOfOrder { oldest, got: packet.zxid });
                 }
             }
             Some(PacketKind::Inform | PacketKind::InformAndActivate) => {
@@ -185,9 +183,7 @@ impl Learner {
                     let oldest = Some(oldest.zxid);
                     return Err(Misbehaved::CommitOutOfOrder { oldest, got: packet.zxid });
                 }
-                let data = Self::informed(&packet)?;
-                let proposal = self.proposal(core, packet.zxid, data, out)?;
-                Self::activate(core, &packet, Some(&proposal), out)?;
+                let proposal = self.read_inform(core, &packet, out)?;
                 core.apply_unlogged(proposal, out);
             }
             Some(PacketKind::NewLeader) => {
@@ -234,9 +230,7 @@ impl Learner {
                     let oldest = self.remembered.get(self.commits.len()).map(|first| first.zxid);
                     return Err(Misbehaved::CommitOutOfOrder { oldest, got: packet.zxid });
                 }
-                let data = Self::informed(&packet)?;
-                let proposal = self.proposal(core, packet.zxid, data, out)?;
-                Self::activate(core, &packet, Some(&proposal), out)?;
+                let proposal = self.read_inform(core, &packet, out)?;
                 self.commits.push_back(proposal.zxid);
                 self.remembered.push_back(proposal);
             }
@@ -329,12 +323,10 @@ impl Learner {
             core.complete_in_memory(epoch);
         }
         self.adopt_identity(core, out);
-        if core.current == epoch {
-            self.step = Step::SavingCurrent { epoch };
-            self.on_current_saved(core, epoch, out);
-            return;
-        }
         self.step = Step::SavingCurrent { epoch };
+        if core.current == epoch {
+            return self.on_current_saved(core, epoch, out);
+        }
         core.disk(DiskRequest::SaveCurrentEpoch(epoch), out);
     }
 

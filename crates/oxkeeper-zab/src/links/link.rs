@@ -8,7 +8,7 @@ use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
 use crate::error::Misbehaved;
-use crate::{Effect, LearnerCapabilities, LearnerStatus, LinkId, Output};
+use crate::{Effect, LearnerCapabilities, LearnerStatus, LinkId, Output, SyncKind};
 
 /// Bytes in a millisecond that a learner is believed to read and write of a snapshot at least: 16 MB/s.
 const SNAPSHOT_BYTES_PER_MS: u64 = 16_000;
@@ -173,7 +173,7 @@ pub struct Link {
     /// Its acceptedEpoch: it follows no older leader.
     pub promised: Epoch,
     /// How it is being synchronized.
-    pub sync: Option<PacketKind>,
+    pub sync: Option<SyncKind>,
     /// Its last logged zxid, from ACKEPOCH.
     pub last_zxid: Zxid,
     /// The first reports of its snapshot make this, the ACK of NEWLEADER ends it.
@@ -294,7 +294,7 @@ impl Link {
 
     /// The driver reports how far its snapshot is.
     pub fn streamed(&mut self, now_ms: u64, bytes: u64, ended: bool) {
-        if self.stage != Stage::NewLeaderSent || self.sync != Some(PacketKind::Snap) {
+        if self.stage != Stage::NewLeaderSent || self.sync != Some(SyncKind::Snap) {
             return;
         }
         let before = self.streamed;

@@ -106,7 +106,7 @@ pub const MUTATIONS: &[Mutation] = &[
                 "crates/oxkeeper-zab/src/queue.rs",
                 "    pub fn pop_front(&mut self) -> Option<Proposal> {\n",
                 "    pub fn pop_back(&mut self) -> Option<Proposal> {\n        \
-             let proposal = self.proposals.pop_back()?;\n        self.bytes -= cost(&proposal);\n        \
+             let proposal = self.proposals.pop_back()?;\n        self.bytes -= proposal.queued_bytes();\n        \
              Some(proposal)\n    }\n\n    pub fn pop_front(&mut self) -> Option<Proposal> {\n",
             ),
         ],
