@@ -5,6 +5,8 @@
 //! NEWLEADER; each proposal before its own ACK.
 //! Source: `docs/spec/quorum-protocol.md` 9.2, 10.7, 10.8, 11.4, 11.5.
 
+mod broadcast;
+mod discovery;
 mod identity;
 mod synchronization;
 
@@ -12,20 +14,19 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use oxkeeper_proto::ensemble::EnsembleConfig;
-use oxkeeper_proto::failover::{CONFIRMATION, Heartbeat};
+use oxkeeper_proto::failover::Heartbeat;
 use oxkeeper_proto::identity::Identity;
-use oxkeeper_proto::quorum::{LearnerInfo, PROTOCOL_VERSION, Packet, PacketKind, ack_epoch_data};
-use oxkeeper_proto::{Encode, Epoch, ServerId, Zxid};
+use oxkeeper_proto::quorum::{Packet, PacketKind};
+use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
 use crate::capabilities::heartbeat_answer;
 use crate::core::{Core, DiskAnswer};
 use crate::election::Vote;
 use crate::error::{Lost, Misbehaved};
 use crate::failover::{NOT_HEARD, Silence};
-use crate::links::{MAX_EPOCH, SyncFor};
 use crate::observer_master::ObserverMaster;
 use crate::queue::ProposalQueue;
-use crate::{DiskRequest, Effect, Output, PortRequest, Proposal};
+use crate::{Output, PortRequest};
 
 /// How a learner was brought up to date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -266,21 +267,6 @@ impl Learner {
         self.check_queues(core)
     }
 
-    /// Sends a request to the leader, or drops it if this learner does not serve yet.
-    pub fn forward(&self, packet: Packet, out: &mut Vec<Output>) {
-        if self.serving() {
-            out.push(Output::to_leader(packet));
-        }
-    }
-
-    /// Forwards the sync of a local client.
-    pub fn local_sync(&mut self, packet: Packet, out: &mut Vec<Output>) {
-        if let Some(observers) = &mut self.observers {
-            observers.local_sync();
-        }
-        self.forward(packet, out);
-    }
-
     /// The leader says whom to follow instead of it: why this role ends.
     fn on_handover(&self, core: &Core, packet: &Packet) -> Lost {
         let id = packet.data.as_deref().and_then(|data| data.try_into().ok());
@@ -347,28 +333,6 @@ impl Learner {
         Ok(())
     }
 
-    /// The connection stands: introduce ourselves.
-    pub fn on_connected(&mut self, core: &Core, out: &mut Vec<Output>) {
-        if self.step != Step::Connecting {
-            return;
-        }
-        self.heard(core);
-        let info = LearnerInfo {
-            server: core.config.me,
-            protocol: PROTOCOL_VERSION,
-            config_version: core.members.committed().version,
-        };
-        let kind = if self.observer { PacketKind::ObserverInfo } else { PacketKind::FollowerInfo };
-        let mut data = info.to_bytes();
-        if let Some(identity) = core.identities.claim() {
-            identity.encode(&mut data);
-        }
-        let mut packet = Packet::with(kind, Zxid::new(core.accepted, 0), data);
-        packet.auth = core.expiry_delay_marker().map(|marker| vec![marker].into());
-        out.push(Output::to_leader(packet));
-        self.step = Step::LeaderInfo;
-    }
-
     /// A packet of the leader.
     fn on_packet(
         &mut self,
@@ -412,245 +376,6 @@ impl Learner {
                 Err(unexpected("waiting", &packet))
             }
         }
-    }
-
-    fn on_leader_info(
-        &mut self,
-        core: &mut Core,
-        packet: &Packet,
-        out: &mut Vec<Output>,
-    ) -> Result<(), Misbehaved> {
-        if packet.known_kind() != Some(PacketKind::LeaderInfo) {
-            return Err(unexpected("waiting for LEADERINFO", packet));
-        }
-        let epoch = packet.zxid.epoch();
-        if MAX_EPOCH < epoch {
-            return Err(unexpected("waiting for LEADERINFO", packet));
-        }
-        self.check_leader_identity(core)?;
-        self.check_origin(core, epoch, out)?;
-        if epoch < core.accepted {
-            // A master may not have heard of the new leader yet.
-            if self.master.is_none() {
-                self.turned_away(core, epoch);
-            }
-            return Err(Misbehaved::OldEpoch { accepted: core.accepted, got: epoch });
-        }
-        self.epoch = epoch;
-        if epoch == core.accepted {
-            // Promised before: this ack does not count, but synchronization goes on.
-            self.ack_epoch(core, epoch, None, out)?;
-        } else {
-            // A quorum of ACKEPOCHs must know all that was acknowledged before.
-            let current = core.lost_tail.is_none().then_some(core.claimed_history().0);
-            self.step = Step::SavingAccepted { epoch, current };
-            core.disk(DiskRequest::SaveAcceptedEpoch(epoch), out);
-        }
-        Ok(())
-    }
-
-    /// Not only a promise, also the history is newer than this leader: the operator must know.
-    fn turned_away(&self, core: &mut Core, epoch: Epoch) {
-        let (leader, me) = (self.leader, core.config.me);
-        if epoch < core.claimed_history().0 && core.refuse_newer(leader, epoch) {
-            tracing::error!(
-                "Refusing to follow leader {leader}: its epoch {epoch:#x} is older than the \
-                 history of this server {me} (epoch {:#x}, last zxid {}, accepted epoch {:#x}). \
-                 Have other members lost their data? Keep this server's data directory, which may \
-                 hold the only copy of committed writes. See \"A majority has lost its data\" in \
-                 the manual",
-                core.current,
-                core.marks.applied(),
-                core.accepted
-            );
-        }
-    }
-
-    fn ack_epoch(
-        &mut self,
-        core: &Core,
-        epoch: Epoch,
-        current: Option<Epoch>,
-        out: &mut Vec<Output>,
-    ) -> Result<(), Misbehaved> {
-        self.check_leader(core, current)?;
-        let data = ack_epoch_data(current);
-        let last = if core.wants_snapshot() { Zxid::ZERO } else { core.claimed_history().1 };
-        out.push(Output::to_leader(Packet::with(PacketKind::AckEpoch, last, data)));
-        self.step = Step::FirstPacket { epoch };
-        Ok(())
-    }
-
-    /// A leader refuses learners that are ahead of it. To one that needs a snapshot and says that it
-    /// has nothing it cannot do that, so the learner does. An established leader's vote names its own
-    /// epoch, and is past this question, as is an ACK that does not count.
-    fn check_leader(&self, core: &Core, counts: Option<Epoch>) -> Result<(), Misbehaved> {
-        let (theirs, ours) = (self.vote.zxid, core.marks.applied());
-        let behind = self.vote.peer_epoch == i64::from(core.current) && theirs < ours;
-        let behind = behind && !core.identities.is_abandoned();
-        if core.needs_snapshot && counts.is_some() && behind {
-            return Err(Misbehaved::BehindLearner { epoch: core.current, theirs, ours });
-        }
-        Ok(())
-    }
-
-    /// acceptedEpoch is durable.
-    fn on_accepted_saved(
-        &mut self,
-        core: &Core,
-        saved: Epoch,
-        out: &mut Vec<Output>,
-    ) -> Result<(), Misbehaved> {
-        match self.step {
-            Step::SavingAccepted { epoch, current } if epoch == saved => {
-                self.ack_epoch(core, epoch, current, out)
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// A quorum has this history: serve. What came since NEWLEADER is logged and committed now.
-    fn on_up_to_date(
-        &mut self,
-        core: &mut Core,
-        epoch: Epoch,
-        out: &mut Vec<Output>,
-    ) -> Result<(), Misbehaved> {
-        assert_eq!(core.current, epoch, "currentEpoch is durable before the epoch is served");
-        assert!(!core.adopted_unsaved, "so is the history");
-        if let Some(config) = self.announced.take()
-            && !self.awaits_commit(Zxid(config.version))
-        {
-            core.activate_members(config, None, out);
-        }
-        out.push(Output::to_leader(core.leader.ack_up_to_date(epoch)));
-        self.step = Step::Broadcast;
-        if core.fuzzy {
-            // The snapshot was made before UPTODATE, so it holds nothing beyond the proposals
-            // received so far. Their commits may come behind UPTODATE.
-            self.exact_at = Some(self.last_seen);
-            core.note_voters(out);
-        } else {
-            core.serve(epoch, false, out);
-        }
-        for proposal in std::mem::take(&mut self.remembered) {
-            self.log(core, proposal, out);
-        }
-        for zxid in std::mem::take(&mut self.commits) {
-            self.commit(core, zxid, None, out)?;
-        }
-        match self.exact_at {
-            Some(_) => self.serve_if_exact(core, out),
-            None => self.serve_observers(core, out),
-        }
-        Ok(())
-    }
-
-    /// Begins to serve once the commits that a fuzzy tree was waiting for are applied.
-    fn serve_if_exact(&mut self, core: &mut Core, out: &mut Vec<Output>) {
-        if self.exact_at.take_if(|zxid| *zxid <= core.marks.applied()).is_some() {
-            core.serve(self.epoch, false, out);
-            self.serve_observers(core, out);
-        }
-    }
-
-    fn serve_observers(&mut self, core: &Core, out: &mut Vec<Output>) {
-        if core.config.observers.masters && !self.observer {
-            let identity = self.leader_identity.clone().unwrap_or_default();
-            self.observers = Some(Box::new(ObserverMaster::new(core, self.epoch, identity, out)));
-        }
-    }
-
-    /// Is it proposed and not committed? Apache's leaders announce members that are no more than that with
-    /// NEWLEADER; to put them in force would be to forget the quorum of the old ones.
-    fn awaits_commit(&self, zxid: Zxid) -> bool {
-        self.remembered.iter().skip(self.commits.len()).any(|proposal| proposal.zxid == zxid)
-    }
-
-    fn log(&mut self, core: &mut Core, proposal: Proposal, out: &mut Vec<Output>) {
-        if !self.observer {
-            self.unacked.push_back(proposal.zxid);
-        }
-        self.pending.push_back(proposal.clone());
-        core.append(proposal, out);
-    }
-
-    /// `new_leader`: of the members that this commit puts in force.
-    fn commit(
-        &mut self,
-        core: &mut Core,
-        zxid: Zxid,
-        new_leader: Option<ServerId>,
-        out: &mut Vec<Output>,
-    ) -> Result<(), Misbehaved> {
-        let Some(proposal) = self.pending.pop_front_if(zxid) else {
-            let oldest = self.pending.front().map(|proposal| proposal.zxid);
-            return Err(Misbehaved::CommitOutOfOrder { oldest, got: zxid });
-        };
-        match &mut self.observers {
-            None => core.apply(proposal, out),
-            Some(observers) => {
-                core.apply(proposal.clone(), out);
-                observers.committed(core, proposal, new_leader, out);
-            }
-        }
-        Ok(())
-    }
-
-    fn on_broadcast(
-        &mut self,
-        core: &mut Core,
-        packet: Packet,
-        out: &mut Vec<Output>,
-    ) -> Result<(), Misbehaved> {
-        use PacketKind::*;
-        let Some(kind) = packet.known_kind() else { return Ok(()) };
-        match kind {
-            Proposal if !self.observer => {
-                let proposal = self.proposal(core, packet.zxid, packet.data, out)?;
-                self.log(core, proposal, out);
-            }
-            Commit if !self.observer => {
-                while core.leader.cumulative_acks
-                    && let Some(earlier) = self.pending.front().map(|proposal| proposal.zxid)
-                    && earlier < packet.zxid
-                {
-                    self.commit(core, earlier, None, out)?;
-                }
-                self.commit(core, packet.zxid, None, out)?;
-            }
-            CommitAndActivate if !self.observer => {
-                let leader = Self::activate(core, &packet, self.pending.front(), out)?;
-                self.commit(core, packet.zxid, leader, out)?;
-            }
-            Inform | InformAndActivate if self.observer => {
-                let proposal = self.read_inform(core, &packet, out)?;
-                self.log(core, proposal, out);
-                self.commit(core, packet.zxid, None, out)?;
-            }
-            Ping if packet.data.as_deref() == Some(CONFIRMATION) => {
-                out.push(Output::to_leader(Packet::bare(Ping, packet.zxid)));
-            }
-            Ping => out.push(Output::Replica(Effect::Pinged(packet.zxid))),
-            Revalidate => {
-                out.push(Output::Replica(Effect::Revalidated(packet.data.unwrap_or_default())));
-            }
-            Sync => match &mut self.observers {
-                None => SyncFor::Local.done(out),
-                Some(observers) => observers.synced(out),
-            },
-            Turned => {
-                out.push(Output::Replica(Effect::Turned(packet.data.unwrap_or_default())));
-            }
-            Handover => {
-                out.push(Output::to_leader(Packet::bare(Handover, packet.zxid)));
-            }
-            // Observers get no proposals; what else there is does not concern a learner that serves.
-            Proposal | Commit | CommitAndActivate | Inform | InformAndActivate | Request | Ack
-            | NewLeader | FollowerInfo | UpToDate | Diff | Trunc | Snap | ObserverInfo
-            | LeaderInfo | AckEpoch | Identity | Heartbeat => {}
-        }
-        Ok(())
     }
 }
 

@@ -9,6 +9,9 @@ mod synchronization;
 use super::{Edit, Mutation, Test, edit};
 
 const ZAB: &str = "crates/oxkeeper-zab/src/zab.rs";
+const ROLES: &str = "crates/oxkeeper-zab/src/zab/roles.rs";
+const LEARNER_DISCOVERY: &str = "crates/oxkeeper-zab/src/learner/discovery.rs";
+const LEARNER_BROADCAST: &str = "crates/oxkeeper-zab/src/learner/broadcast.rs";
 const ELECTION: &str = "crates/oxkeeper-zab/src/election.rs";
 const MEMBERSHIP: &str = "crates/oxkeeper-zab/src/membership.rs";
 const LEARNER: &str = "crates/oxkeeper-zab/src/learner.rs";
@@ -34,12 +37,12 @@ const APPENDS_IN_ANY_ORDER: Edit = edit(
     "",
 );
 const EPOCH_SERVED_BEFORE_DURABLE: Edit = edit(
-    LEARNER,
+    LEARNER_BROADCAST,
     r#"        assert_eq!(core.current, epoch, "currentEpoch is durable before the epoch is served");"#,
     "",
 );
 const ADOPTED_SERVED_BEFORE_DURABLE: Edit =
-    edit(LEARNER, r#"        assert!(!core.adopted_unsaved, "so is the history");"#, "");
+    edit(LEARNER_BROADCAST, r#"        assert!(!core.adopted_unsaved, "so is the history");"#, "");
 const EPOCH_BEGINS_WITH_ANY_LOG: Edit = edit(
     WATERMARKS,
     r#"        assert!(self.all_flushed() && self.appended <= start, "nothing was proposed: {self:?}");"#,

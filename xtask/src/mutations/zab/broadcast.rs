@@ -1,6 +1,6 @@
 //! Proposals, their ACKs and commits, syncs, and what may wait.
 
-use super::{LEADER, LEARNER, LINK, WATERMARKS, regression};
+use super::{LEADER, LEARNER, LEARNER_BROADCAST, LINK, WATERMARKS, regression};
 use crate::mutations::{Mutation, Test, edit};
 
 pub const MUTATIONS: &[Mutation] = &[
@@ -35,7 +35,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A follower acknowledges a proposal when its log has it durably.",
         edits: &[edit(
-            LEARNER,
+            LEARNER_BROADCAST,
             "        self.pending.push_back(proposal.clone());\n        core.append(proposal, out);\n",
             "        let zxid = proposal.zxid;\n        self.pending.push_back(proposal.clone());\n        \
              core.append(proposal, out);\n        if self.unacked.pop_back().is_some() {\n            \

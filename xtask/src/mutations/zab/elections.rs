@@ -2,7 +2,7 @@
 
 use super::{
     APPENDS_IN_ANY_ORDER, DISCOVERY, ELECTION, ENSEMBLE, EPOCH_BEGINS_WITH_ANY_LOG, HANDOVER,
-    LEARNER, ZAB, regression,
+    LEARNER_DISCOVERY, ROLES, regression,
 };
 use crate::mutations::{Mutation, Test, edit};
 
@@ -29,7 +29,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[2845],
         rule: "A vote counts all that the log has, committed or not.",
         edits: &[edit(
-            ZAB,
+            ROLES,
             "        for proposal in pending {\n            self.core.apply(proposal, out);\n        }\n",
             "        drop(pending);\n",
         )],
@@ -42,7 +42,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[4712],
         rule: "No election begins before the disk has done all that it was asked.",
         edits: &[edit(
-            ZAB,
+            ROLES,
             "        if !matches!(self.role, Role::Stopping) || !self.core.disk_idle() {\n",
             "        if !matches!(self.role, Role::Stopping) {\n",
         )],
@@ -98,7 +98,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[3240],
         rule: "A learner whose role ends closes its link to the leader, whatever the reason.",
         edits: &[edit(
-            ZAB,
+            ROLES,
             "                out.push(Output::Port(PortRequest::CloseLeader));\n",
             "",
         )],
@@ -111,7 +111,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "An epoch is promised to a leader when acceptedEpoch says so durably.",
         edits: &[edit(
-            LEARNER,
+            LEARNER_DISCOVERY,
             "            core.disk(DiskRequest::SaveAcceptedEpoch(epoch), out);\n",
             "            core.disk(DiskRequest::SaveAcceptedEpoch(epoch), out);\n            \
              self.ack_epoch(core, epoch, current, out)?;\n",
@@ -125,7 +125,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "An epoch that a follower has promised before does not count toward a leader's quorum.",
         edits: &[edit(
-            LEARNER,
+            LEARNER_DISCOVERY,
             "            self.ack_epoch(core, epoch, None, out)?;\n",
             "            self.ack_epoch(core, epoch, Some(core.current), out)?;\n",
         )],
@@ -138,7 +138,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A leader of an older epoch than the promised one is left.",
         edits: &[edit(
-            LEARNER,
+            LEARNER_DISCOVERY,
             "        if epoch < core.accepted {\n",
             "        if epoch < core.current {\n",
         )],
@@ -183,13 +183,13 @@ pub const MUTATIONS: &[Mutation] = &[
                 "        self.abstains = abstains && self.clock < 0;\n",
             ),
             edit(
-                LEARNER,
+                LEARNER_DISCOVERY,
                 "            let current = core.lost_tail.is_none().then_some(core.claimed_history().0);\n",
                 "            let current = Some(core.current);\n",
             ),
         ],
         blind: &[edit(
-            ZAB,
+            ROLES,
             r#"            assert!(self.core.lost_tail.is_none(), "who lacks what it acknowledged does not lead");"#,
             "",
         )],

@@ -1,6 +1,6 @@
 //! Ensemble ids, recovery from a lost majority, restores, and trees that came by SNAP.
 
-use super::{ELECTION, LEARNER};
+use super::{ELECTION, LEARNER_BROADCAST, ROLES};
 use crate::mutations::{Mutation, Test, edit};
 
 const IDENTITY: &str = "crates/oxkeeper-zab/src/identity.rs";
@@ -81,7 +81,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A recovered ensemble continues above every epoch that the backup has seen.",
         edits: &[edit(
-            "crates/oxkeeper-zab/src/zab.rs",
+            ROLES,
             "self.core.accepted < self.core.identities.used_epoch {",
             "self.core.accepted < self.core.identities.used_epoch.min(1) {",
         )],
@@ -128,7 +128,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A learner serves a snapshot only after the commits within it are applied.",
         edits: &[edit(
-            LEARNER,
+            LEARNER_BROADCAST,
             "        if core.fuzzy {\n",
             "        if core.fuzzy && epoch == 0 {\n",
         )],

@@ -2,7 +2,7 @@
 
 use super::{
     ADOPTED_SERVED_BEFORE_DURABLE, EARLY_ACK, EPOCH_SERVED_BEFORE_DURABLE, HOLES_ARE_FOLLOWED,
-    HOLES_ARE_LOGGED, LEADER, LEADER_SYNC, LINK, OBSERVER_MASTER, SYNC, ZAB, regression,
+    HOLES_ARE_LOGGED, LEADER, LEADER_SYNC, LINK, OBSERVER_MASTER, ROLES, SYNC, ZAB, regression,
 };
 use crate::mutations::{Mutation, Test, edit};
 
@@ -91,7 +91,7 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "unsaved-snapshot-stays-in-memory",
         bugs: &[3642],
         rule: "A tree that came by SNAP and was not saved is dropped before the next vote.",
-        edits: &[edit(ZAB, "        if self.core.adopted_unsaved {\n", "        if false {\n")],
+        edits: &[edit(ROLES, "        if self.core.adopted_unsaved {\n", "        if false {\n")],
         blind: &[ADOPTED_SERVED_BEFORE_DURABLE],
         test: regression("an_adopted_snapshot_that_was_not_saved_is_dropped_before_the_vote"),
         expected: "CommittedHistory, Durability",
@@ -255,7 +255,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "An observer that keeps its history in memory writes it before others count on it.",
         edits: &[edit(
-            ZAB,
+            ROLES,
             "        if self.core.is_in_memory() && !observer {\n",
             "        if self.core.is_in_memory() && !observer && vote.round == i64::MIN {\n",
         )],

@@ -1,0 +1,173 @@
+//! From UPTODATE on, the learner logs proposals, applies commits and forwards requests.
+//!
+//! Source: `docs/spec/quorum-protocol.md` 11.4, 11.5.
+
+use oxkeeper_proto::failover::CONFIRMATION;
+use oxkeeper_proto::quorum::{Packet, PacketKind};
+use oxkeeper_proto::{Epoch, ServerId, Zxid};
+
+use super::{Learner, ObserverMaster, Step};
+use crate::core::Core;
+use crate::links::SyncFor;
+use crate::{Effect, Misbehaved, Output, Proposal};
+
+impl Learner {
+    /// A quorum has this history: serve. What came since NEWLEADER is logged and committed now.
+    pub(super) fn on_up_to_date(
+        &mut self,
+        core: &mut Core,
+        epoch: Epoch,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Misbehaved> {
+        assert_eq!(core.current, epoch, "currentEpoch is durable before the epoch is served");
+        assert!(!core.adopted_unsaved, "so is the history");
+        if let Some(config) = self.announced.take()
+            && !self.awaits_commit(Zxid(config.version))
+        {
+            core.activate_members(config, None, out);
+        }
+        out.push(Output::to_leader(core.leader.ack_up_to_date(epoch)));
+        self.step = Step::Broadcast;
+        if core.fuzzy {
+            // The snapshot was made before UPTODATE, so it holds nothing beyond the proposals
+            // received so far. Their commits may come behind UPTODATE.
+            self.exact_at = Some(self.last_seen);
+            core.note_voters(out);
+        } else {
+            core.serve(epoch, false, out);
+        }
+        for proposal in std::mem::take(&mut self.remembered) {
+            self.log(core, proposal, out);
+        }
+        for zxid in std::mem::take(&mut self.commits) {
+            self.commit(core, zxid, None, out)?;
+        }
+        match self.exact_at {
+            Some(_) => self.serve_if_exact(core, out),
+            None => self.serve_observers(core, out),
+        }
+        Ok(())
+    }
+
+    /// Begins to serve once the commits that a fuzzy tree was waiting for are applied.
+    pub(super) fn serve_if_exact(&mut self, core: &mut Core, out: &mut Vec<Output>) {
+        if self.exact_at.take_if(|zxid| *zxid <= core.marks.applied()).is_some() {
+            core.serve(self.epoch, false, out);
+            self.serve_observers(core, out);
+        }
+    }
+
+    fn serve_observers(&mut self, core: &Core, out: &mut Vec<Output>) {
+        if core.config.observers.masters && !self.observer {
+            let identity = self.leader_identity.clone().unwrap_or_default();
+            self.observers = Some(Box::new(ObserverMaster::new(core, self.epoch, identity, out)));
+        }
+    }
+
+    /// Is it proposed and not committed? Apache's leaders announce members that are no more than that with
+    /// NEWLEADER; to put them in force would be to forget the quorum of the old ones.
+    fn awaits_commit(&self, zxid: Zxid) -> bool {
+        self.remembered.iter().skip(self.commits.len()).any(|proposal| proposal.zxid == zxid)
+    }
+
+    /// Sends a request to the leader, or drops it if this learner does not serve yet.
+    pub fn forward(&self, packet: Packet, out: &mut Vec<Output>) {
+        if self.serving() {
+            out.push(Output::to_leader(packet));
+        }
+    }
+
+    /// Forwards the sync of a local client.
+    pub fn local_sync(&mut self, packet: Packet, out: &mut Vec<Output>) {
+        if let Some(observers) = &mut self.observers {
+            observers.local_sync();
+        }
+        self.forward(packet, out);
+    }
+
+    fn log(&mut self, core: &mut Core, proposal: Proposal, out: &mut Vec<Output>) {
+        if !self.observer {
+            self.unacked.push_back(proposal.zxid);
+        }
+        self.pending.push_back(proposal.clone());
+        core.append(proposal, out);
+    }
+
+    /// `new_leader`: of the members that this commit puts in force.
+    fn commit(
+        &mut self,
+        core: &mut Core,
+        zxid: Zxid,
+        new_leader: Option<ServerId>,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Misbehaved> {
+        let Some(proposal) = self.pending.pop_front_if(zxid) else {
+            let oldest = self.pending.front().map(|proposal| proposal.zxid);
+            return Err(Misbehaved::CommitOutOfOrder { oldest, got: zxid });
+        };
+        match &mut self.observers {
+            None => core.apply(proposal, out),
+            Some(observers) => {
+                core.apply(proposal.clone(), out);
+                observers.committed(core, proposal, new_leader, out);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn on_broadcast(
+        &mut self,
+        core: &mut Core,
+        packet: Packet,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Misbehaved> {
+        use PacketKind::*;
+        let Some(kind) = packet.known_kind() else { return Ok(()) };
+        match kind {
+            Proposal if !self.observer => {
+                let proposal = self.proposal(core, packet.zxid, packet.data, out)?;
+                self.log(core, proposal, out);
+            }
+            Commit if !self.observer => {
+                while core.leader.cumulative_acks
+                    && let Some(earlier) = self.pending.front().map(|proposal| proposal.zxid)
+                    && earlier < packet.zxid
+                {
+                    self.commit(core, earlier, None, out)?;
+                }
+                self.commit(core, packet.zxid, None, out)?;
+            }
+            CommitAndActivate if !self.observer => {
+                let leader = Self::activate(core, &packet, self.pending.front(), out)?;
+                self.commit(core, packet.zxid, leader, out)?;
+            }
+            Inform | InformAndActivate if self.observer => {
+                let proposal = self.read_inform(core, &packet, out)?;
+                self.log(core, proposal, out);
+                self.commit(core, packet.zxid, None, out)?;
+            }
+            Ping if packet.data.as_deref() == Some(CONFIRMATION) => {
+                out.push(Output::to_leader(Packet::bare(Ping, packet.zxid)));
+            }
+            Ping => out.push(Output::Replica(Effect::Pinged(packet.zxid))),
+            Revalidate => {
+                out.push(Output::Replica(Effect::Revalidated(packet.data.unwrap_or_default())));
+            }
+            Sync => match &mut self.observers {
+                None => SyncFor::Local.done(out),
+                Some(observers) => observers.synced(out),
+            },
+            Turned => {
+                out.push(Output::Replica(Effect::Turned(packet.data.unwrap_or_default())));
+            }
+            Handover => {
+                out.push(Output::to_leader(Packet::bare(Handover, packet.zxid)));
+            }
+            // Observers get no proposals; what else there is does not concern a learner that serves.
+            Proposal | Commit | CommitAndActivate | Inform | InformAndActivate | Request | Ack
+            | NewLeader | FollowerInfo | UpToDate | Diff | Trunc | Snap | ObserverInfo
+            | LeaderInfo | AckEpoch | Identity | Heartbeat => {}
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,130 @@
+//! The learner reports its epoch, and accepts the epoch of the leader.
+//!
+//! Source: `docs/spec/quorum-protocol.md` 9.2.
+
+use oxkeeper_proto::quorum::{LearnerInfo, PROTOCOL_VERSION, Packet, PacketKind, ack_epoch_data};
+use oxkeeper_proto::{Encode, Epoch, Zxid};
+
+use super::{Learner, Step, unexpected};
+use crate::core::Core;
+use crate::links::MAX_EPOCH;
+use crate::{DiskRequest, Misbehaved, Output};
+
+impl Learner {
+    /// The connection stands: introduce ourselves.
+    pub fn on_connected(&mut self, core: &Core, out: &mut Vec<Output>) {
+        if self.step != Step::Connecting {
+            return;
+        }
+        self.heard(core);
+        let info = LearnerInfo {
+            server: core.config.me,
+            protocol: PROTOCOL_VERSION,
+            config_version: core.members.committed().version,
+        };
+        let kind = if self.observer { PacketKind::ObserverInfo } else { PacketKind::FollowerInfo };
+        let mut data = info.to_bytes();
+        if let Some(identity) = core.identities.claim() {
+            identity.encode(&mut data);
+        }
+        let mut packet = Packet::with(kind, Zxid::new(core.accepted, 0), data);
+        packet.auth = core.expiry_delay_marker().map(|marker| vec![marker].into());
+        out.push(Output::to_leader(packet));
+        self.step = Step::LeaderInfo;
+    }
+
+    pub(super) fn on_leader_info(
+        &mut self,
+        core: &mut Core,
+        packet: &Packet,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Misbehaved> {
+        if packet.known_kind() != Some(PacketKind::LeaderInfo) {
+            return Err(unexpected("waiting for LEADERINFO", packet));
+        }
+        let epoch = packet.zxid.epoch();
+        if MAX_EPOCH < epoch {
+            return Err(unexpected("waiting for LEADERINFO", packet));
+        }
+        self.check_leader_identity(core)?;
+        self.check_origin(core, epoch, out)?;
+        if epoch < core.accepted {
+            // A master may not have heard of the new leader yet.
+            if self.master.is_none() {
+                self.turned_away(core, epoch);
+            }
+            return Err(Misbehaved::OldEpoch { accepted: core.accepted, got: epoch });
+        }
+        self.epoch = epoch;
+        if epoch == core.accepted {
+            // Promised before: this ack does not count, but synchronization goes on.
+            self.ack_epoch(core, epoch, None, out)?;
+        } else {
+            // A quorum of ACKEPOCHs must know all that was acknowledged before.
+            let current = core.lost_tail.is_none().then_some(core.claimed_history().0);
+            self.step = Step::SavingAccepted { epoch, current };
+            core.disk(DiskRequest::SaveAcceptedEpoch(epoch), out);
+        }
+        Ok(())
+    }
+
+    /// Not only a promise, also the history is newer than this leader: the operator must know.
+    fn turned_away(&self, core: &mut Core, epoch: Epoch) {
+        let (leader, me) = (self.leader, core.config.me);
+        if epoch < core.claimed_history().0 && core.refuse_newer(leader, epoch) {
+            tracing::error!(
+                "Refusing to follow leader {leader}: its epoch {epoch:#x} is older than the \
+                 history of this server {me} (epoch {:#x}, last zxid {}, accepted epoch {:#x}). \
+                 Have other members lost their data? Keep this server's data directory, which may \
+                 hold the only copy of committed writes. See \"A majority has lost its data\" in \
+                 the manual",
+                core.current,
+                core.marks.applied(),
+                core.accepted
+            );
+        }
+    }
+
+    fn ack_epoch(
+        &mut self,
+        core: &Core,
+        epoch: Epoch,
+        current: Option<Epoch>,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Misbehaved> {
+        self.check_leader(core, current)?;
+        let data = ack_epoch_data(current);
+        let last = if core.wants_snapshot() { Zxid::ZERO } else { core.claimed_history().1 };
+        out.push(Output::to_leader(Packet::with(PacketKind::AckEpoch, last, data)));
+        self.step = Step::FirstPacket { epoch };
+        Ok(())
+    }
+
+    /// A leader refuses learners that are ahead of it. To one that needs a snapshot and says that it
+    /// has nothing it cannot do that, so the learner does. An established leader's vote names its own
+    /// epoch, and is past this question, as is an ACK that does not count.
+    fn check_leader(&self, core: &Core, counts: Option<Epoch>) -> Result<(), Misbehaved> {
+        let (theirs, ours) = (self.vote.zxid, core.marks.applied());
+        let behind = self.vote.peer_epoch == i64::from(core.current) && theirs < ours;
+        let behind = behind && !core.identities.is_abandoned();
+        if core.needs_snapshot && counts.is_some() && behind {
+            return Err(Misbehaved::BehindLearner { epoch: core.current, theirs, ours });
+        }
+        Ok(())
+    }
+
+    /// acceptedEpoch is durable.
+    pub(super) fn on_accepted_saved(
+        &mut self,
+        core: &Core,
+        saved: Epoch,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Misbehaved> {
+        match self.step {
+            Step::SavingAccepted { epoch, current } if epoch == saved => {
+                self.ack_epoch(core, epoch, current, out)
+            }
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,233 @@
+//! Begins and ends roles.
+//!
+//! Source: `docs/spec/quorum-protocol.md` 4.
+
+use oxkeeper_proto::ServerId;
+use oxkeeper_proto::quorum::ServerState;
+
+use super::{Leader, Learner, Role, Vote, Zab};
+use crate::clients::Clients;
+use crate::queue::ProposalQueue;
+use crate::{DiskRequest, LeaderCapabilities, Lost, Output, PortRequest};
+
+/// A leader that turns this server away at once is not asked again at once: the pause before the next
+/// election grows by this with each failure, in ms.
+const PAUSE_MS: u64 = 50;
+/// Longest pause, in ms.
+const LONGEST_PAUSE_MS: u64 = 200;
+/// An observer that no master has served for so long turns to the leader itself, and to a master only every fourth
+/// time: a leader may need several such servers at once.
+const MASTERS_ALONE_MS: u64 = 3_000;
+/// A leader that left leadership to whomever the others elect is no candidate for so many ticks.
+const ASIDE_TICKS: u64 = 2;
+
+/// Spreads numbers over all of their range: neighbours go far apart.
+fn mix(number: u64) -> u64 {
+    let mixed = (number ^ (number >> 32)).wrapping_mul(0x9E37_79B9_7F4A_7C15);
+    (mixed ^ (mixed >> 32)).wrapping_mul(0xD6E8_FEB8_6659_FD93)
+}
+
+/// The parts of an ended role that decide what happens next.
+#[derive(Default)]
+struct EndedRole {
+    /// Proposals that are logged but not committed.
+    pending: ProposalQueue,
+    /// The server to which leadership was transferred.
+    heir: Option<ServerId>,
+}
+
+impl Zab {
+    pub(super) fn look(&mut self, out: &mut Vec<Output>) {
+        self.role = Role::Looking;
+        if self.core.clients == Clients::Paused {
+            self.core.clients.disconnect(out);
+        }
+        self.election.set_abstains(self.abstains());
+        self.publish_identity();
+        if let Some(acknowledged) = self.core.lost_tail {
+            tracing::warn!(
+                "This server has acknowledged transactions up to zxid {acknowledged}, but its log \
+                 ends at zxid {}. It cannot vote until a leader has synchronized it, so the other \
+                 members must form a quorum without it. Until they do, keep the data directories \
+                 of all members",
+                self.core.marks.applied()
+            );
+        }
+        let (current, last) = self.core.claimed_history();
+        let elected = self.election.start(self.core.at(), last, current, out);
+        self.elected(elected, out);
+    }
+
+    pub(super) fn elected(&mut self, elected: Option<Vote>, out: &mut Vec<Output>) {
+        let Some(vote) = elected else { return };
+        if self.core.only_follows() && vote.leader == self.core.config.me {
+            // Members without data have elected it. It waits for the survivor instead.
+            return self.end_role(Lost::Overruled, out);
+        }
+        let observer = self.core.members.observes(self.core.config.me);
+        if self.core.is_in_memory() && !observer {
+            // Others will count on it: first its disk must have what it tells them.
+            (self.role, self.next_vote) = (Role::Stopping, Some(vote));
+            let epoch = self.core.current;
+            self.core.keep_on_disk(epoch, out);
+            if self.core.current < epoch {
+                self.core.disk(DiskRequest::SaveCurrentEpoch(epoch), out);
+            }
+            return;
+        }
+        self.elections += 1;
+        self.vote = vote;
+        self.election.set_silent(None);
+        let config = &self.core.config;
+        tracing::info!(
+            server = config.me,
+            leader = vote.leader,
+            zxid = %vote.zxid,
+            round = vote.round,
+            "A leader is elected"
+        );
+        if vote.leader == config.me {
+            assert!(self.core.lost_tail.is_none(), "who lacks what it acknowledged does not lead");
+            self.core.leader = LeaderCapabilities::own(config);
+            let leader = Leader::new(&mut self.core, self.failures, out);
+            self.role = Role::Leading(Box::new(leader));
+        } else {
+            self.core.leader = LeaderCapabilities::default();
+            if observer && self.core.config.observers.in_memory {
+                self.core.keep_in_memory();
+            }
+            let master = if observer { self.next_master(vote.leader) } else { None };
+            let learner = Learner::new(&self.core, vote, observer, master, self.failures, out);
+            self.role = Role::Learning(Box::new(learner));
+        }
+        self.election.tell_askers(&self.core.members, self.state(), vote, out);
+    }
+
+    /// Whom an observer turns to in the leader's stead: each of the other voters in turn, in an order of its
+    /// own. The leader has no port for that. `None`: to the leader itself, also if the others do not help for
+    /// long: perhaps none of them serves observers, or none serves at all, because this server is to be a voter
+    /// by a change that is under way, and the leader waits for its word.
+    fn next_master(&mut self, leader: ServerId) -> Option<ServerId> {
+        let rules = self.core.config.observers;
+        let idle = self.idle_since_ms + MASTERS_ALONE_MS <= self.core.now_ms;
+        let in_vain = idle && !self.failures.is_multiple_of(4);
+        if !rules.masters || in_vain || self.core.members.is_voter(self.core.config.me) {
+            return None;
+        }
+        let voters = self.core.members.committed().voters();
+        let mut masters: Vec<_> = voters.filter(|voter| *voter != leader).collect();
+        masters.sort_by_key(|id| mix(rules.seed ^ *id as u64));
+        let turn = self.masters_tried as usize;
+        self.masters_tried += 1;
+        masters.get(turn % masters.len().max(1)).copied()
+    }
+
+    /// How long this observer waits before it looks for a leader: a fleet that has lost its own must not
+    /// come back all at once.
+    fn observer_pause_ms(&self) -> u64 {
+        let rules = self.core.config.observers;
+        let masters = self.core.members.committed().voters().count().saturating_sub(1) as u64;
+        let all_tried = !rules.masters || self.masters_tried.is_multiple_of(masters.max(1));
+        let reconnect_delay_ms = if all_tried { rules.reconnect_delay_ms } else { 0 };
+        let draw = mix(rules.seed.wrapping_add(self.elections)) >> 32;
+        let part = |limit_ms: u64| (draw * limit_ms.min(u64::from(u32::MAX))) >> 32;
+        part(rules.election_delay_ms) + part(reconnect_delay_ms)
+    }
+
+    pub(super) fn end_if_lost(&mut self, result: Result<(), Lost>, out: &mut Vec<Output>) {
+        if let Err(lost) = result {
+            self.end_role(lost, out);
+        }
+    }
+
+    /// Ends the role. What it has logged but not committed goes to the tree, for tree and log must
+    /// agree when the server votes next; whether it survives is decided by the next leader.
+    pub(super) fn end_role(&mut self, lost: Lost, out: &mut Vec<Output>) {
+        let hold_until_ms = self.hold_until_ms(&lost);
+        self.schedule_election();
+        let EndedRole { pending, heir } = self.close_role(&lost, out);
+        tracing::info!(
+            server = self.core.config.me,
+            reason = %lost,
+            "This server is leaving the role that it took after the last election"
+        );
+        if let Some(leader) = heir {
+            self.next_vote = Some(Vote { leader, zxid: self.core.marks.applied(), ..self.vote });
+        }
+        let history_is_in_doubt = matches!(lost, Lost::Recovering | Lost::Overruled);
+        let clients = &mut self.core.clients;
+        match (*clients, hold_until_ms) {
+            (Clients::Served, Some(until_ms)) => clients.hold(self.core.current, until_ms, out),
+            // Paused clients would see the uncommitted proposals that are applied below.
+            (Clients::Served, None) if heir.is_some() && pending.is_empty() => clients.pause(out),
+            (Clients::Held { .. }, _) if !history_is_in_doubt => {}
+            _ => clients.disconnect(out),
+        }
+        self.last_loss = Some(lost);
+        for proposal in pending {
+            self.core.apply(proposal, out);
+        }
+        self.finish_stop(out);
+    }
+
+    /// Sets the earliest time of the election that follows the current role.
+    fn schedule_election(&mut self) {
+        self.look_at_ms = self.core.now_ms + (PAUSE_MS * self.failures).min(LONGEST_PAUSE_MS);
+        if self.state() == ServerState::Observing {
+            self.look_at_ms += self.observer_pause_ms();
+        }
+        if self.serving() {
+            self.idle_since_ms = self.core.now_ms;
+        } else {
+            self.failures += 1;
+        }
+    }
+
+    /// Closes the links of the current role, keeps its statistics, and enters [`Role::Stopping`].
+    fn close_role(&mut self, lost: &Lost, out: &mut Vec<Output>) -> EndedRole {
+        (self.last_sync, self.sync_counts) = (self.last_sync_kind(), self.sync_counts());
+        match std::mem::replace(&mut self.role, Role::Stopping) {
+            Role::Learning(learner) => {
+                if learner.observers.is_some() {
+                    out.push(Output::Port(PortRequest::StopListening));
+                }
+                out.push(Output::Port(PortRequest::CloseLeader));
+                let heir = if let Lost::HandedOver(to) = lost { Some(*to) } else { None };
+                EndedRole { heir, pending: learner.into_pending() }
+            }
+            Role::Leading(leader) => {
+                if *lost == Lost::NoQuorum {
+                    leader.forbid_hold(&self.core, out);
+                }
+                out.push(Output::Port(PortRequest::StopListening));
+                self.core.log.set_extended(false);
+                if leader.steps_aside() {
+                    self.aside_until_ms = Some(self.core.now_ms + self.core.ticks_ms(ASIDE_TICKS));
+                }
+                EndedRole { heir: leader.heir(), pending: leader.into_outstanding() }
+            }
+            Role::Looking | Role::Stopping => EndedRole::default(),
+        }
+    }
+
+    /// Goes on to the election once the disk has caught up.
+    pub(super) fn finish_stop(&mut self, out: &mut Vec<Output>) {
+        if !matches!(self.role, Role::Stopping) || !self.core.disk_idle() {
+            return;
+        }
+        if self.core.adopted_unsaved {
+            // The tree came from a leader, the disk has not seen it.
+            self.core.disk(DiskRequest::Reload, out);
+        } else if self.is_recovering() && self.core.accepted < self.core.identities.used_epoch {
+            // As a promise, the epoch also binds another survivor that leads the recovery.
+            self.core.disk(DiskRequest::SaveAcceptedEpoch(self.core.identities.used_epoch), out);
+        } else if self.look_at_ms <= self.core.now_ms {
+            let leads = |vote: &Vote| vote.leader == self.core.config.me;
+            let lacks = self.core.lost_tail.is_some();
+            match self.next_vote.take().filter(|vote| !leads(vote) || !lacks) {
+                Some(vote) => self.elected(Some(vote), out),
+                None => self.look(out),
+            }
+        }
+    }
+}
