@@ -10,6 +10,7 @@
 //! `oxkeeper-sim` has these, in long runs from seeds.
 #![allow(clippy::expect_used, reason = "a model that cannot be built is a bug of this crate")]
 
+pub mod describe;
 pub mod disk;
 pub mod driver;
 pub mod election;
@@ -21,5 +22,4 @@ pub mod server;
 pub mod step;
 pub mod stuck;
 pub mod turn;
-pub mod words;
 pub mod world;

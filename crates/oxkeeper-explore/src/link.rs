@@ -4,9 +4,9 @@ use oxkeeper_proto::ServerId;
 use oxkeeper_proto::quorum::PacketKind;
 use oxkeeper_zab::LinkId;
 
+use crate::describe;
 use crate::rules::{Broken, Rule};
 use crate::server::Message;
-use crate::words;
 use crate::world::Held;
 
 /// A quorum connection. Each direction keeps its order. What was sent before an end closed (or its server
@@ -73,7 +73,7 @@ impl Link {
         }
         let first = !std::mem::replace(&mut self.acknowledged, true);
         if first && packet.zxid.counter() != 0 {
-            let (learner, packet) = (self.learner, words::packet(packet));
+            let (learner, packet) = (self.learner, describe::packet(packet));
             let what = format!("follower {learner} sends {packet} before the ACK of NEWLEADER");
             return Err(Broken { rule: Rule::OldPeers, what });
         }
@@ -90,7 +90,8 @@ impl Link {
             Some(PacketKind::NewLeader) => self.synchronizing = true,
             Some(PacketKind::UpToDate) => self.synchronizing = false,
             Some(PacketKind::Commit) if self.synchronizing => {
-                let (leader, learner, packet) = (self.leader, self.learner, words::packet(packet));
+                let (leader, learner, packet) =
+                    (self.leader, self.learner, describe::packet(packet));
                 let what =
                     format!("{leader} sends {packet} to {learner} between NEWLEADER and UPTODATE");
                 return Err(Broken { rule: Rule::OldPeers, what });

@@ -8,11 +8,11 @@ use oxkeeper_zab::{
     Zab,
 };
 
+use crate::describe;
 use crate::disk::{COMMIT_LOG_COUNT, Done, Request, Txn, short};
 use crate::driver::Hashed;
 use crate::rules::{Broken, Rule};
 use crate::server::{Event, Message, SERVERS, Seen, Sent, Server};
-use crate::words;
 
 const TICK_MS: u64 = 200;
 const INIT_LIMIT: u64 = 10;
@@ -161,7 +161,7 @@ impl Turn {
         let mut reads = Vec::new();
         for output in out {
             if let Some(said) = &mut self.said
-                && let Some(line) = words::output(self.server.id, &output)
+                && let Some(line) = describe::output(self.server.id, &output)
             {
                 said.push(line);
             }
@@ -274,7 +274,7 @@ impl Turn {
     fn replica(&mut self, effect: Effect) {
         let server = &mut self.server;
         match effect {
-            Effect::AdoptSnapshot(_) => server.tree = server.received.take().unwrap_or_default(),
+            Effect::InstallSnapshot(_) => server.tree = server.received.take().unwrap_or_default(),
             Effect::Apply(proposal) => {
                 // Applying again what a snapshot had already changes nothing.
                 if server.tree.last().is_none_or(|last| last.zxid < proposal.zxid) {
@@ -294,7 +294,7 @@ impl Turn {
             // Clients, their syncs and sessions, and pings are not in the model.
             Effect::Drain
             | Effect::SendMovedSessions(_)
-            | Effect::Turned(_)
+            | Effect::SessionsMoved(_)
             | Effect::SyncDone
             | Effect::Forwarded { .. }
             | Effect::Revalidate { .. }

@@ -9,12 +9,12 @@ use oxkeeper_proto::ServerId;
 use oxkeeper_proto::quorum::{Notification, PacketKind};
 use oxkeeper_zab::{Input, LinkId};
 
+use crate::describe;
 use crate::disk::Txn;
 use crate::driver::{Driver, Hashed, hash_of};
 use crate::link::Link;
 use crate::rules::{self, Broken, Ghost};
 use crate::server::{Event, Message, SERVERS, Seen, Sent, Server};
-use crate::words;
 
 /// What has been used up of the bounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -300,7 +300,7 @@ impl World {
         driver: &mut Driver,
     ) -> Option<Held<()>> {
         let message = self.next_to_learner(learner)?.clone();
-        driver.say(&[format!("{learner} gets {} from its leader", words::message(&message))]);
+        driver.say(&[format!("{learner} gets {} from its leader", describe::message(&message))]);
         self.change(
             |link| link.is_of(learner),
             |link| {
@@ -320,7 +320,7 @@ impl World {
         driver: &mut Driver,
     ) -> Option<Held<()>> {
         let message = self.next_to_leader(leader, id)?.clone();
-        driver.say(&[format!("{leader} gets {} from {}", words::message(&message), id % 10)]);
+        driver.say(&[format!("{leader} gets {} from {}", describe::message(&message), id % 10)]);
         self.change(
             |link| link.is_led_by(leader) && link.id == id,
             |link| {

@@ -269,7 +269,7 @@ pub struct Replica {
     unreported_touches: Bytes,
     /// Committed, not yet applied.
     to_apply: Vec<Proposal>,
-    /// Waiting for `AdoptSnapshot`.
+    /// Waiting for `InstallSnapshot`.
     received: Option<Box<State>>,
     restored: Restored,
     /// What was applied and is not entered into [`Shared::activity`] yet.
@@ -545,7 +545,7 @@ impl Replica {
     /// Whether this server decides about session expiry now. A leader that has been removed could
     /// not propose the closeSession, and would refuse a session that lives on at its successor.
     fn expires_sessions(&self) -> bool {
-        self.proposes() && !self.zab().is_some_and(Zab::retires)
+        self.proposes() && !self.zab().is_some_and(Zab::is_retiring)
     }
 
     /// Standalone counts as leading.

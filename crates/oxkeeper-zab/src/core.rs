@@ -21,7 +21,7 @@ use crate::watermarks::Watermarks;
 use crate::{Config, DiskRequest, Effect, History, LinkId, Membership, Output, Proposal};
 
 /// For so many ticks a member is believed that it has no history.
-const BLANK_TICKS: u64 = 2;
+const EMPTY_REPORT_TICKS: u64 = 2;
 
 /// What the disk has answered, once the core has noted it.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub enum DiskAnswer {
     /// The tree was loaded anew.
     Reloaded(History),
     /// The log could not be cut.
-    CannotCut,
+    TruncateFailed,
     /// What the log has for a learner.
     LogRead { link: LinkId, proposals: Option<Vec<Proposal>> },
 }
@@ -75,7 +75,7 @@ pub struct Core {
     /// How often this server was the one, or met one, whose history is newer than a leader's epoch.
     pub refused_newer: u64,
     /// What has been said of it already, so that it is said once: (server, epoch of the leader).
-    said_newer: Option<(ServerId, Epoch)>,
+    logged_newer: Option<(ServerId, Epoch)>,
     /// How far log and tree are.
     pub marks: Watermarks,
     /// Appended, and not durable yet.
@@ -91,7 +91,7 @@ pub struct Core {
     /// currentEpoch belongs.
     in_memory: Option<Epoch>,
     /// A snapshot was adopted and is not saved yet: tree and disk disagree.
-    pub adopted_unsaved: bool,
+    pub has_unsaved_tree: bool,
     /// The tree came from a leader's snapshot, and may hold parts of transactions that have not
     /// been applied yet.
     pub fuzzy: bool,
@@ -105,7 +105,7 @@ pub struct Core {
     /// Whether clients are served, or wait for the next role.
     pub clients: Clients,
     /// The last load of the tree that was asked for is the end of a cut.
-    cutting: bool,
+    truncating: bool,
     /// Disk requests (other than appends) without an answer.
     disk_pending: u32,
 }
@@ -125,23 +125,24 @@ impl Hash for Core {
             log,
             lost_tail,
             in_memory,
-            adopted_unsaved,
+            has_unsaved_tree,
             fuzzy,
             needs_snapshot,
             leader,
             clients,
-            cutting,
+            truncating,
             disk_pending,
             config: _,
             changed: _,
             refused_newer: _,
-            said_newer: _,
+            logged_newer: _,
             now_ms: _,
             expiry_start_ms: _,
         } = self;
         (members, identities, fuzzy, leader.move_records, clients).hash(hasher);
         (accepted, current, seen_epoch, histories, marks, unflushed, log).hash(hasher);
-        (lost_tail, in_memory, adopted_unsaved, needs_snapshot, cutting, disk_pending).hash(hasher);
+        (lost_tail, in_memory, has_unsaved_tree, needs_snapshot, truncating, disk_pending)
+            .hash(hasher);
     }
 }
 
@@ -169,20 +170,20 @@ impl Core {
             seen_epoch: 0,
             histories: BTreeMap::new(),
             refused_newer: 0,
-            said_newer: None,
+            logged_newer: None,
             marks: Watermarks::at(history.last_zxid),
             unflushed: Unflushed::default(),
             now_ms,
             log: CommittedLog::new(limit, Vec::new()),
             lost_tail: None,
             in_memory: None,
-            adopted_unsaved: false,
+            has_unsaved_tree: false,
             fuzzy: false,
             needs_snapshot: false,
             expiry_start_ms: 0,
             leader: LeaderCapabilities::default(),
             clients: Clients::Disconnected,
-            cutting: false,
+            truncating: false,
             disk_pending: 0,
         };
         core.reloaded(history);
@@ -193,7 +194,7 @@ impl Core {
     pub fn reloaded(&mut self, history: History) {
         self.marks = Watermarks::at(history.last_zxid);
         self.log = CommittedLog::new(self.config.commit_log_count, history.recent);
-        self.adopted_unsaved = false;
+        self.has_unsaved_tree = false;
         self.lost_tail = history.lost_tail;
         self.current = self.in_memory.unwrap_or(self.current);
     }
@@ -211,7 +212,7 @@ impl Core {
     /// What a leader has sent is complete, and nobody writes it.
     pub fn complete_in_memory(&mut self, epoch: Epoch) {
         self.current = epoch;
-        self.adopted_unsaved = false;
+        self.has_unsaved_tree = false;
         self.needs_snapshot = false;
     }
 
@@ -358,9 +359,9 @@ impl Core {
     }
 
     /// A member has a history, or none.
-    pub fn tells_of_history(&mut self, server: ServerId, has_history: bool) {
-        let until_ms = self.now_ms + self.ticks_ms(BLANK_TICKS);
-        self.members.voted.tells(server, has_history, until_ms);
+    pub fn note_has_history(&mut self, server: ServerId, has_history: bool) {
+        let until_ms = self.now_ms + self.ticks_ms(EMPTY_REPORT_TICKS);
+        self.members.voted.reports_history(server, has_history, until_ms);
     }
 
     /// Remembers what a member tells of its own history: a LOOKING server's vote for itself, or for
@@ -369,14 +370,15 @@ impl Core {
         let looks = n.state == ServerState::Looking as i32;
         if looks && self.current > 0 && (n.peer_epoch == 0 || n.leader == from) {
             // Nobody votes for an older history than its own.
-            self.tells_of_history(from, n.peer_epoch != 0);
+            self.note_has_history(from, n.peer_epoch != 0);
         } else if n.peer_epoch > 0 && (n.state == SUSPECTING || self.is_synchronized_sender(n)) {
             // A suspicion names the sender's own currentEpoch. A vote for another server does not,
             // and may have replaced the sender's vote for itself on its way.
-            self.tells_of_history(from, true);
+            self.note_has_history(from, true);
         }
-        let tells = looks && (n.leader == from || n.leader == NO_VOTE && n.zxid.0 != NO_VOTE);
-        if tells && self.members.contains(from) {
+        let reports_history =
+            looks && (n.leader == from || n.leader == NO_VOTE && n.zxid.0 != NO_VOTE);
+        if reports_history && self.members.contains(from) {
             self.histories.insert(from, HistorySummary { epoch: n.peer_epoch, last: n.zxid });
         }
     }
@@ -407,7 +409,7 @@ impl Core {
     /// Counts a history that is newer than the epoch of a leader; true if the operator must hear of it.
     pub fn refuse_newer(&mut self, server: ServerId, epoch: Epoch) -> bool {
         self.refused_newer += 1;
-        self.said_newer.replace((server, epoch)) != Some((server, epoch))
+        self.logged_newer.replace((server, epoch)) != Some((server, epoch))
     }
 
     /// Appends to the own log.
@@ -423,17 +425,17 @@ impl Core {
     /// Applies to the tree and remembers for learners.
     pub fn apply(&mut self, proposal: Proposal, out: &mut Vec<Output>) {
         self.marks.apply(proposal.zxid);
-        self.give(proposal, out);
+        self.deliver(proposal, out);
     }
 
     /// Applies a proposal that a snapshot will make durable instead of the log.
     pub fn apply_unlogged(&mut self, proposal: Proposal, out: &mut Vec<Output>) {
         self.marks.apply_unlogged(proposal.zxid);
-        self.adopted_unsaved = true;
-        self.give(proposal, out);
+        self.has_unsaved_tree = true;
+        self.deliver(proposal, out);
     }
 
-    fn give(&mut self, proposal: Proposal, out: &mut Vec<Output>) {
+    fn deliver(&mut self, proposal: Proposal, out: &mut Vec<Output>) {
         self.log.push(proposal.clone());
         out.push(Output::Replica(Effect::Apply(proposal)));
     }
@@ -447,11 +449,11 @@ impl Core {
     }
 
     /// Takes over a snapshot received from the leader.
-    pub fn adopt_snapshot(&mut self, zxid: Zxid, out: &mut Vec<Output>) {
+    pub fn install_snapshot(&mut self, zxid: Zxid, out: &mut Vec<Output>) {
         self.marks = Watermarks::at(zxid);
         self.log.clear();
-        self.adopted_unsaved = true;
-        out.push(Output::Replica(Effect::AdoptSnapshot(zxid)));
+        self.has_unsaved_tree = true;
+        out.push(Output::Replica(Effect::InstallSnapshot(zxid)));
     }
 
     /// When an append that is not durable yet has waited too long.
@@ -483,8 +485,8 @@ impl Core {
     pub fn disk(&mut self, request: DiskRequest, out: &mut Vec<Output>) {
         self.disk_pending += 1;
         match request {
-            DiskRequest::Truncate(_) => self.cutting = true,
-            DiskRequest::Reload => self.cutting = false,
+            DiskRequest::Truncate(_) => self.truncating = true,
+            DiskRequest::Reload => self.truncating = false,
             _ => {}
         }
         out.push(Output::Disk(request));
@@ -507,7 +509,7 @@ impl Core {
             DiskAnswer::CurrentEpoch(epoch) => self.current = self.current.max(epoch),
             DiskAnswer::Identity => self.identities.saving -= 1,
             DiskAnswer::Snapshot => {
-                self.adopted_unsaved = false;
+                self.has_unsaved_tree = false;
                 self.needs_snapshot = false;
                 // A leader's history, as a whole and durable, is its own.
                 self.lost_tail = None;
@@ -515,12 +517,12 @@ impl Core {
             DiskAnswer::Reloaded(ref history) => {
                 let before = self.lost_tail;
                 self.reloaded(history.clone());
-                if self.cutting {
+                if self.truncating {
                     // Half a synchronization: the rest is still to come.
                     self.lost_tail = self.lost_tail.or(before);
                 }
             }
-            DiskAnswer::CannotCut => self.needs_snapshot = true,
+            DiskAnswer::TruncateFailed => self.needs_snapshot = true,
             DiskAnswer::LogRead { .. } => {}
         }
     }

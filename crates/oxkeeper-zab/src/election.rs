@@ -108,7 +108,7 @@ pub struct Election {
     /// When the proposal is sent again.
     resend_at_ms: u64,
     /// When all were told last.
-    told_at_ms: u64,
+    broadcast_at_ms: u64,
     /// When the election ends if nothing better comes; set while a quorum agrees.
     settled_at_ms: Option<u64>,
     /// Peers with an election connection.
@@ -120,7 +120,7 @@ pub struct Election {
     /// Members that look for a leader, as this one does, and do not count votes: they are told whom it has found.
     askers: BTreeSet<ServerId>,
     /// Who has lost its data, as the operator was told last.
-    told_of: Vec<ServerId>,
+    logged_empty: Vec<ServerId>,
     /// This server's identity, which every notification carries.
     identity: Option<Identity>,
     /// When members of another ensemble were answered last, in ms. Old entries are dropped.
@@ -146,7 +146,7 @@ impl Election {
             outside,
             wait_ms,
             resend_at_ms,
-            told_at_ms,
+            broadcast_at_ms,
             settled_at_ms,
             links,
             silent,
@@ -154,12 +154,12 @@ impl Election {
             askers,
             me: _,
             fast: _,
-            told_of: _,
+            logged_empty: _,
             identity: _,
             foreign_answers: _,
         } = self;
         (abstains, clock, links, early, askers, silent).hash(hasher);
-        let timers = (wait_ms, resend_at_ms, settled_at_ms, told_at_ms);
+        let timers = (wait_ms, resend_at_ms, settled_at_ms, broadcast_at_ms);
         looking.then_some((initial, proposal, received, outside, timers)).hash(hasher);
     }
 
@@ -213,24 +213,24 @@ impl Election {
         self.foreign_answers.retain(|_, at_ms| at.now_ms < *at_ms + QUIET_MS);
         if n.state == ServerState::Looking as i32 && !self.foreign_answers.contains_key(&from) {
             self.foreign_answers.insert(from, at.now_ms);
-            self.tell(at.members, from, (state, current), out);
+            self.send_vote(at.members, from, (state, current), out);
         }
     }
 
     /// Sends this server's state and current vote to all other voters.
-    pub fn tell_voters(
+    pub fn notify_voters(
         &self,
         members: &Membership,
         (state, current): (ServerState, Vote),
         out: &mut Vec<Output>,
     ) {
         for voter in members.voters().filter(|id| *id != self.me) {
-            self.tell(members, voter, (state, current), out);
+            self.send_vote(members, voter, (state, current), out);
         }
     }
 
     /// Sends this server's state and current vote to one member.
-    pub fn tell(
+    pub fn send_vote(
         &self,
         members: &Membership,
         to: ServerId,
@@ -257,7 +257,7 @@ impl Election {
 
     /// May it be elected? Only by the members in force: who has not heard of others would not know where to
     /// find it.
-    fn stands(&self, members: &Membership) -> bool {
+    fn is_candidate(&self, members: &Membership) -> bool {
         members.committed().is_voter(self.me) && !self.abstains
     }
 
@@ -279,7 +279,7 @@ impl Election {
         self.clock += 1;
         // Who has no vote still tells its history: a leader asks for it before it makes way.
         self.initial = Vote {
-            leader: if self.stands(members) { self.me } else { NO_VOTE },
+            leader: if self.is_candidate(members) { self.me } else { NO_VOTE },
             zxid,
             round: self.clock,
             peer_epoch: i64::from(current),
@@ -288,7 +288,7 @@ impl Election {
         self.received.clear();
         self.outside.clear();
         self.settled_at_ms = None;
-        self.told_of.clear();
+        self.logged_empty.clear();
         self.wait_ms = QUIET_MS;
         self.resend_at_ms = now_ms + self.wait_ms;
         self.send_to_all(at, out);
@@ -385,7 +385,7 @@ impl Election {
 
     /// This server has a leader now: who asked in vain need not ask again, which it would do only after
     /// seconds.
-    pub fn tell_askers(
+    pub fn notify_askers(
         &mut self,
         members: &Membership,
         state: ServerState,
@@ -437,7 +437,7 @@ impl Election {
         if would_found && !members.may_found && self.initial.is_for_empty_server() {
             return None;
         }
-        if n.leader == self.me && !self.stands(members) {
+        if n.leader == self.me && !self.is_candidate(members) {
             return None;
         }
         self.resend_at_ms = now_ms + self.wait_ms;
@@ -486,7 +486,7 @@ impl Election {
             self.vote_for(at, if wins(&self.initial) { vote } else { self.initial }, out);
         } else if wins(&self.proposal) {
             self.vote_for(at, vote, out);
-        } else if self.proposal.beats(&vote, members) && self.told_at_ms + QUIET_MS <= now_ms {
+        } else if self.proposal.beats(&vote, members) && self.broadcast_at_ms + QUIET_MS <= now_ms {
             // It began to look after all were told, and what it says would only put off the next time.
             self.send(members, from, ServerState::Looking, self.proposal, out);
         }
@@ -511,7 +511,7 @@ impl Election {
                 if id == self.me {
                     return mine == vote;
                 }
-                let heard = self.received.get(&id).filter(|_| self.heeds(members, id, vote));
+                let heard = self.received.get(&id).filter(|_| self.counts(members, id, vote));
                 heard.is_some_and(|other| match other.state {
                     ServerState::Looking => other.vote == vote,
                     _ => other.vote.leader == vote.leader,
@@ -523,7 +523,7 @@ impl Election {
         }
         self.outside.insert(from, entry);
         let agrees = |id: ServerId| {
-            let heard = self.outside.get(&id).filter(|_| self.heeds(members, id, vote));
+            let heard = self.outside.get(&id).filter(|_| self.counts(members, id, vote));
             heard.is_some_and(|other| {
                 other.vote.leader == vote.leader && other.vote.peer_epoch == vote.peer_epoch
             })
@@ -550,10 +550,10 @@ impl Election {
         let agrees = |id: ServerId| {
             id == self.me || self.received.get(&id).is_some_and(|entry| entry.vote == mine)
         };
-        if !members.is_quorum(|id| agrees(id) && self.heeds(members, id, mine)) {
+        if !members.is_quorum(|id| agrees(id) && self.counts(members, id, mine)) {
             self.settled_at_ms = None;
             if members.is_quorum(agrees) {
-                self.tell_who_is_missing(members);
+                self.log_missing_voters(members);
             }
             return None;
         }
@@ -569,17 +569,17 @@ impl Election {
 
     /// Does the support of `id` count? Who has forgotten what it acknowledged cannot make this server lead.
     /// (Whom else it supports is for that one to judge.)
-    fn heeds(&self, members: &Membership, id: ServerId, vote: Vote) -> bool {
-        vote.leader != self.me || !members.voted.has_forgotten(id)
+    fn counts(&self, members: &Membership, id: ServerId, vote: Vote) -> bool {
+        vote.leader != self.me || !members.voted.has_lost_data(id)
     }
 
     /// The operator must know why nobody leads, and whom to start.
-    fn tell_who_is_missing(&mut self, members: &Membership) {
-        let forgot = |id: &ServerId| members.voted.has_forgotten(*id);
-        let blank: Vec<_> = members.voters().filter(forgot).collect();
+    fn log_missing_voters(&mut self, members: &Membership) {
+        let lost_data = |id: &ServerId| members.voted.has_lost_data(*id);
+        let empty: Vec<_> = members.voters().filter(lost_data).collect();
         let heard = |id: &ServerId| *id == self.me || self.received.contains_key(id);
         let missing: Vec<_> = members.voters().filter(|id| !heard(id)).collect();
-        if self.told_of != blank {
+        if self.logged_empty != empty {
             let remedy = match missing.is_empty() {
                 true => "All other voters are running. If there is no other copy of the lost data,"
                     .to_owned(),
@@ -588,14 +588,14 @@ impl Election {
                 ),
             };
             tracing::warn!(
-                "Cannot elect a leader: servers {blank:?} have no data but have voted before, so \
+                "Cannot elect a leader: servers {empty:?} have no data but have voted before, so \
                  they may have acknowledged writes that this server lacks. Their votes do not \
                  count until a leader has synchronized them. Keep this server's data. {remedy} run \
                  `oxkeeper recover` on the member that has the newest data. See \"A majority has \
                  lost its data\" in the manual. oxkeeper.acceptEmptyVoters=true also lets their \
                  votes count, at the risk of losing those writes"
             );
-            self.told_of = blank;
+            self.logged_empty = empty;
         }
     }
 
@@ -613,8 +613,8 @@ impl Election {
 
     fn send_to_all(&mut self, at: At<'_>, out: &mut Vec<Output>) {
         let At { members, now_ms } = at;
-        self.told_at_ms = now_ms;
-        self.tell_voters(members, (ServerState::Looking, self.proposal), out);
+        self.broadcast_at_ms = now_ms;
+        self.notify_voters(members, (ServerState::Looking, self.proposal), out);
     }
 
     fn send(

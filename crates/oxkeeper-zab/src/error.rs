@@ -114,7 +114,7 @@ pub enum Lost {
     #[error("leadership was transferred to server {0}")]
     HandedOver(ServerId),
     #[error("this leader stepped down so that another member can be elected")]
-    SteppedAside,
+    SteppedDown,
     #[error("a reconfig has changed the leader, its address or the role of this server")]
     MembersChanged,
     #[error(
@@ -156,7 +156,7 @@ pub enum Lost {
         "the transaction log cannot be truncated at the zxid that leader {0} asked for, so this \
          server will ask for a snapshot"
     )]
-    CannotCut(ServerId),
+    TruncateFailed(ServerId),
     #[error("an operator has requested a recovery of this ensemble")]
     Recovering,
     #[error("a recovery on another member has overruled this server's history")]

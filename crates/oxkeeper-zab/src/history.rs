@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_phantom_of_the_same_epoch_is_cut_and_a_phantom_across_epochs_gets_a_snapshot() {
+    fn an_uncommitted_tail_gets_a_trunc_within_an_epoch_and_a_snap_across_epochs() {
         let log = log(&[(1, 1), (1, 2), (2, 1)]);
         assert_eq!(log.choose(z(1, 5), z(2, 1), false, None), Choice::Snap);
         let log = self::log(&[(1, 1), (1, 2), (1, 4), (1, 5)]);

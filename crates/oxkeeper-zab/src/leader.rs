@@ -155,11 +155,11 @@ impl Leader {
     pub fn next_zxid(&self, core: &Core) -> Option<Zxid> {
         let last = core.config.limits.last_counter;
         let next = self.proposed.next().filter(|next| next.counter() <= last);
-        next.filter(|_| self.serving() && !self.retires() && !self.restores())
+        next.filter(|_| self.serving() && !self.is_retiring() && !self.is_restoring())
     }
 
     /// Has it told the others to follow another leader? It has nothing left to do but to wait for them to go.
-    pub fn retires(&self) -> bool {
+    pub fn is_retiring(&self) -> bool {
         self.retires_ms.is_some()
     }
 
@@ -197,7 +197,7 @@ impl Leader {
         if !self.serving() {
             next = next.min(self.wait_deadline_ms(core));
         }
-        let waiting = self.links.values().filter(|link| self.must_speak(link));
+        let waiting = self.links.values().filter(|link| self.has_deadline(link));
         waiting.map(Link::deadline_ms).fold(next, u64::min)
     }
 
@@ -206,19 +206,19 @@ impl Leader {
         // Its followers make a quorum without it, and all it has not written would have to be made up
         // for by whoever leads next. The role's end waits for the disk, so it does not win again before.
         core.check_disk_time()?;
-        self.check_drained(core)?;
+        self.check_restore_deadline(core)?;
         if !self.serving() && self.wait_deadline_ms(core) <= core.now_ms {
             return Err(Lost::NoQuorumInTime { waiting: self.wait.name() });
         }
         if self.retires_ms.is_some_and(|at_ms| at_ms <= core.now_ms) {
             return Err(match self.handover {
-                Some(Handover::Told(Some(heir))) => Lost::HandedOver(heir),
-                Some(_) => Lost::SteppedAside,
+                Some(Handover::Announced(Some(transferee))) => Lost::HandedOver(transferee),
+                Some(_) => Lost::SteppedDown,
                 None => Lost::MembersChanged,
             });
         }
-        self.go_on_with_handover(core, out);
-        let late = self.links.late(core.now_ms, |link| self.must_speak(link));
+        self.advance_handover(core, out);
+        let late = self.links.late(core.now_ms, |link| self.has_deadline(link));
         for (id, error) in late {
             self.misbehaved(id, error, out);
         }
@@ -232,7 +232,7 @@ impl Leader {
     }
 
     /// Who has acknowledged NEWLEADER has nothing to say before UPTODATE.
-    fn must_speak(&self, link: &Link) -> bool {
+    fn has_deadline(&self, link: &Link) -> bool {
         self.serving() || link.stage != Stage::Acknowledged
     }
 
@@ -248,22 +248,22 @@ impl Leader {
     /// A leader that serves needs a quorum of live, synchronized voters. Without one nobody could join
     /// it either, since a joiner must hear of the leader from a quorum: waiting would help nobody.
     fn check_quorum(&self, core: &Core) -> Result<(), Lost> {
-        if !self.serving() || self.heir().is_some() {
-            return self.check_told();
+        if !self.serving() || self.transferee().is_some() {
+            return self.check_learners_left();
         }
         // An observer acknowledges nothing. Only an election can complete a change that needs one.
         let observes =
             |id| self.links.values().any(|link| link.server == Some(id) && link.observer);
         let is_changing = core.members.proposed().is_some();
-        let alive = |id| self.is_with(core, id) && !(is_changing && observes(id));
+        let alive = |id| self.is_alive(core, id) && !(is_changing && observes(id));
         if core.members.is_quorum(alive) { Ok(()) } else { Err(Lost::NoQuorum) }
     }
 
     /// See [`crate::Zab::quorum_followed_ms`].
     pub fn quorum_followed_ms(&self, core: &Core, asking: Option<LinkId>) -> Option<u64> {
         // Without a leader timeout, a follower stays until syncLimit or until its connection ends.
-        let is_patient = core.config.failover.leader_timeout_ms == 0;
-        let stays_ms = if is_patient { core.ticks_ms(core.config.sync_limit) } else { 0 };
+        let has_no_timeout = core.config.failover.leader_timeout_ms == 0;
+        let stays_ms = if has_no_timeout { core.ticks_ms(core.config.sync_limit) } else { 0 };
         let voters = self.links.iter().filter_map(|(id, link)| {
             let followed_ms = link.followed_ms().map(|ms| core.now_ms.min(ms + stays_ms));
             let server = link.server.filter(|server| core.members.is_voter(*server))?;
@@ -278,7 +278,7 @@ impl Leader {
     }
 
     /// Is the server connected and alive? (This one is.)
-    fn is_with(&self, core: &Core, server: ServerId) -> bool {
+    fn is_alive(&self, core: &Core, server: ServerId) -> bool {
         let alive = |link: &Link| link.server == Some(server) && link.alive(core.now_ms);
         server == core.config.me || self.links.values().any(alive)
     }
@@ -322,7 +322,7 @@ impl Leader {
                     Err(Fault::Role(lost)) => return Err(lost),
                 }
                 self.answer_syncs(core, out);
-                self.go_on_with_restore(core, out);
+                self.advance_restore(core, out);
                 self.check_quorum(core)?;
             }
         }
@@ -383,7 +383,7 @@ impl Leader {
             }
             (Stage::UpToDate, Some(PacketKind::Handover)) => {
                 link.capabilities.read_handover();
-                self.go_on_with_handover(core, out);
+                self.advance_handover(core, out);
             }
             (stage, Some(PacketKind::Identity)) if stage != Stage::New => {
                 self.on_identity(core, id, &packet, out)?;
@@ -408,14 +408,14 @@ impl Leader {
             DiskAnswer::Flushed(_) => self.on_flushed(core, out),
             DiskAnswer::AcceptedEpoch(_) => self.on_accepted_saved(core, out),
             DiskAnswer::CurrentEpoch(_) => self.on_current_saved(core, out),
-            DiskAnswer::Identity => self.go_on_with_identity(core, out),
+            DiskAnswer::Identity => self.advance_identity(core, out),
             DiskAnswer::LogRead { link, proposals } => {
                 self.on_log_read(core, link, proposals, out);
             }
             // Asked for in an earlier role.
-            DiskAnswer::Snapshot | DiskAnswer::Reloaded(_) | DiskAnswer::CannotCut => {}
+            DiskAnswer::Snapshot | DiskAnswer::Reloaded(_) | DiskAnswer::TruncateFailed => {}
         }
-        self.go_on_with_restore(core, out);
+        self.advance_restore(core, out);
         Ok(())
     }
 
@@ -493,7 +493,7 @@ impl Leader {
         link.acked(zxid, core.now_ms);
         let server = link.server.unwrap_or_default();
         if !link.observer {
-            self.vouch(core, server, zxid)?;
+            self.record_ack(core, server, zxid)?;
             self.commit_acknowledged(core, zxid, out);
         }
         Ok(())
@@ -501,7 +501,7 @@ impl Leader {
 
     /// `server` has logged everything up to `zxid`. Learners log in order, so an ACK vouches for all
     /// earlier proposals.
-    fn vouch(&mut self, core: &Core, server: ServerId, zxid: Zxid) -> Result<(), Misbehaved> {
+    fn record_ack(&mut self, core: &Core, server: ServerId, zxid: Zxid) -> Result<(), Misbehaved> {
         if self.proposed < zxid {
             return Err(Misbehaved::AckOfUnproposed { proposed: self.proposed, got: zxid });
         }
@@ -513,13 +513,13 @@ impl Leader {
     }
 
     /// Somebody has acknowledged all up to `news`: what is behind it lacks a quorum as before.
-    fn commit_acknowledged(&mut self, core: &mut Core, mut news: Zxid, out: &mut Vec<Output>) {
+    fn commit_acknowledged(&mut self, core: &mut Core, mut up_to: Zxid, out: &mut Vec<Output>) {
         if !self.serving() {
             return;
         }
         self.keep_history_for_learners(core);
-        while !self.retires()
-            && let Some(head) = self.outstanding.front().filter(|head| head.zxid <= news)
+        while !self.is_retiring()
+            && let Some(head) = self.outstanding.front().filter(|head| head.zxid <= up_to)
         {
             let zxid = head.zxid;
             let logged = |id: ServerId| self.acked.get(&id).is_some_and(|acked| zxid <= *acked);
@@ -529,12 +529,12 @@ impl Leader {
             let Some(proposal) = self.outstanding.pop_front() else { break };
             if self.commit(core, proposal, out) {
                 // What is behind it may have a quorum among the new members.
-                news = self.proposed;
+                up_to = self.proposed;
             }
         }
         self.send_commits(out);
-        self.go_on_with_handover(core, out);
-        self.go_on_with_restore(core, out);
+        self.advance_handover(core, out);
+        self.advance_restore(core, out);
     }
 
     /// True: other members are in force now.
@@ -565,7 +565,7 @@ impl Leader {
             } else if link.stage == Stage::UpToDate {
                 out.push(Output::to_learner(*id, commit.clone()));
             } else {
-                link.held_commits.push(zxid, None);
+                link.deferred_commits.push(zxid, None);
             }
         }
         Output::inform(observers, &proposal, out);

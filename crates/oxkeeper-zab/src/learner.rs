@@ -51,7 +51,7 @@ enum Step {
     FirstPacket { epoch: Epoch },
     /// The stream behind SNAP is arriving.
     Receiving { epoch: Epoch, zxid: Zxid },
-    /// The log is being cut; packets wait in `held`.
+    /// The log is being cut; packets wait in `buffered`.
     Truncating { epoch: Epoch, zxid: Zxid },
     /// Until NEWLEADER. In memory mode commits go to the tree at once, and a snapshot follows.
     Synchronizing { epoch: Epoch, memory: bool },
@@ -90,7 +90,7 @@ pub struct Learner {
     /// The members that came with NEWLEADER, in force with UPTODATE.
     announced: Option<EnsembleConfig>,
     /// Proposals that came during synchronization and are not logged yet.
-    remembered: ProposalQueue,
+    unlogged: ProposalQueue,
     /// Commits for them, in order.
     commits: VecDeque<Zxid>,
     /// Appended, not yet committed. In broadcast only.
@@ -100,8 +100,8 @@ pub struct Learner {
     /// The last zxid of the history so far, for the check against holes.
     last_seen: Zxid,
     /// Packets that arrived while the log was being cut.
-    held: VecDeque<Packet>,
-    held_bytes: usize,
+    buffered: VecDeque<Packet>,
+    buffered_bytes: usize,
     heard_ms: u64,
     limit_ms: u64,
     /// The leader's silence, measured against its own timeout.
@@ -271,7 +271,9 @@ impl Learner {
     fn on_handover(&self, core: &Core, packet: &Packet) -> Lost {
         let id = packet.data.as_deref().and_then(|data| data.try_into().ok());
         match id.map(ServerId::from_be_bytes) {
-            Some(heir) if core.members.committed().is_voter(heir) => Lost::HandedOver(heir),
+            Some(transferee) if core.members.committed().is_voter(transferee) => {
+                Lost::HandedOver(transferee)
+            }
             _ => self.lost(unexpected("serving", packet)),
         }
     }
@@ -294,14 +296,14 @@ impl Learner {
 
     /// Bytes of what is not committed, or waits for NEWLEADER or for a cut of the log.
     pub fn queued_bytes(&self) -> usize {
-        self.remembered.bytes() + self.pending.bytes() + self.held_bytes
+        self.unlogged.bytes() + self.pending.bytes() + self.buffered_bytes
     }
 
     /// Keeps a packet until the log is cut. A ping was a sign of life, and is done with.
-    fn hold(&mut self, packet: Packet) {
+    fn buffer(&mut self, packet: Packet) {
         if packet.known_kind() != Some(PacketKind::Ping) {
-            self.held_bytes += packet.data.as_ref().map_or(0, Bytes::len) + 100;
-            self.held.push_back(packet);
+            self.buffered_bytes += packet.data.as_ref().map_or(0, Bytes::len) + 100;
+            self.buffered.push_back(packet);
         }
     }
 
@@ -323,7 +325,7 @@ impl Learner {
             DiskAnswer::Reloaded(_) => {
                 return self.on_truncated(core, out).map_err(|error| self.lost(error));
             }
-            DiskAnswer::CannotCut => return Err(Lost::CannotCut(self.leader)),
+            DiskAnswer::TruncateFailed => return Err(Lost::TruncateFailed(self.leader)),
             DiskAnswer::LogRead { link, proposals } => {
                 if let Some(observers) = &mut self.observers {
                     observers.on_log_read(core, link, proposals, out);
@@ -346,12 +348,14 @@ impl Learner {
         }
         match self.step {
             Step::Truncating { .. } => {
-                self.hold(packet);
+                self.buffer(packet);
                 Ok(())
             }
             Step::LeaderInfo => self.on_leader_info(core, &packet, out),
             Step::FirstPacket { epoch } => self.on_first(core, epoch, &packet, out),
-            Step::Synchronizing { epoch, memory: true } => self.on_memory(core, epoch, packet, out),
+            Step::Synchronizing { epoch, memory: true } => {
+                self.on_memory_mode(core, epoch, packet, out)
+            }
             Step::Synchronizing { epoch, memory: false } => {
                 self.on_log_mode(core, Some(epoch), packet, out)
             }

@@ -164,7 +164,7 @@ pub enum Input {
     /// The snapshot stream behind a SNAP packet is arriving (counts as a sign of life).
     SnapshotProgress,
     /// The snapshot stream behind a SNAP packet has been read completely, its signature is right; the
-    /// driver holds the new tree ready for [`Effect::AdoptSnapshot`].
+    /// driver holds the new tree ready for [`Effect::InstallSnapshot`].
     SnapshotReceived,
     /// Replaces [`Input::SnapshotReceived`] if [`Zab::doubts_leader`] holds, and the received tree
     /// cannot stem from this server's history. The driver has discarded it.
@@ -236,7 +236,7 @@ pub enum Input {
     /// none can, or nothing has been proposed in this epoch.
     Handover(Option<ServerId>),
     /// Leader only: the driver holds a tree ready, as behind [`Input::SnapshotReceived`], that is to be the
-    /// ensemble's. [`Effect::AdoptSnapshot`] follows, unless the role ends before or gives way.
+    /// ensemble's. [`Effect::InstallSnapshot`] follows, unless the role ends before or gives way.
     Restore {
         /// The highest epoch of any zxid in the tree. The ensemble continues in a higher one.
         above: Epoch,

@@ -177,10 +177,10 @@ impl Links {
     pub fn late(
         &self,
         now_ms: u64,
-        must_speak: impl Fn(&Link) -> bool,
+        has_deadline: impl Fn(&Link) -> bool,
     ) -> Vec<(LinkId, Misbehaved)> {
-        let speakers = self.links.iter().filter(|(_, link)| must_speak(link));
-        speakers.filter_map(|(id, link)| Some((*id, link.check_deadline(now_ms).err()?))).collect()
+        let timed = self.links.iter().filter(|(_, link)| has_deadline(link));
+        timed.filter_map(|(id, link)| Some((*id, link.check_deadline(now_ms).err()?))).collect()
     }
 
     /// The driver tells how far the snapshot for a learner is.
@@ -233,7 +233,7 @@ impl Links {
         link.up_to_date(core.now_ms, core.ticks_ms(core.config.sync_limit), self.syncs);
         out.push(Output::to_learner(id, core.leader.up_to_date(core.expiry_delay_marker())));
         // Old followers cannot take a commit between NEWLEADER and UPTODATE.
-        for packet in link.held_commits.take() {
+        for packet in link.deferred_commits.take() {
             out.push(Output::to_learner(id, packet));
         }
     }
@@ -242,7 +242,7 @@ impl Links {
     pub fn ping(&mut self, proposed: Zxid, now_ms: u64, out: &mut Vec<Output>) {
         let ping = Packet::bare(PacketKind::Ping, proposed);
         for (id, link) in self.links.iter_mut().filter(|(_, link)| link.forwards()) {
-            assert!(link.server.is_some(), "who is synchronized has introduced itself");
+            assert!(link.server.is_some(), "a synchronized learner has sent its id");
             link.pinged(proposed, self.syncs, now_ms);
             out.push(Output::to_learner(*id, ping.clone()));
         }

@@ -122,7 +122,7 @@ impl ObserverMaster {
         packet: &Packet,
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
-        self.links.greet(core, id, packet, &self.identity, out)?;
+        self.links.exchange_identities(core, id, packet, &self.identity, out)?;
         let server = learner_info(core, packet)?.server;
         for other in self.links.others_of(server, id) {
             self.links.close(other, CloseReason::ConnectedAgain(server), out);

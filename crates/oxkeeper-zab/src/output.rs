@@ -176,7 +176,7 @@ pub struct LogRead {
 pub enum Effect {
     // ---- the tree and the clients
     /// Replace the tree by the one received. `Apply` before this one belongs to the old tree.
-    AdoptSnapshot(Zxid),
+    InstallSnapshot(Zxid),
     /// Apply to the tree. In zxid order, each proposal once (per load of the tree).
     Apply(Proposal),
     /// The role is established: serve clients. For a leader, `lastProcessedZxid` becomes
@@ -197,7 +197,7 @@ pub enum Effect {
     /// stay connected through a transfer, so it needs them before HANDOVER and after it has joined.
     SendMovedSessions(LinkId),
     /// Learner: these sessions have turned to other servers. Data of a TURNED packet.
-    Turned(Bytes),
+    SessionsMoved(Bytes),
     /// The role has ended, and the next leader is known and has all there is. What the last one has not answered
     /// it has not proposed: clients may stay, and be served by the next role. If that comes to nothing,
     /// [`Effect::StopServing`] follows.

@@ -15,7 +15,7 @@ pub struct Voted {
     /// Participants of all lists by which this server has served: they may have voted.
     ids: BTreeSet<ServerId>,
     /// Those of them that have no history, as they have said themselves, and until when that is believed, in ms.
-    blank: BTreeMap<ServerId, u64>,
+    empty: BTreeMap<ServerId, u64>,
     /// Their votes count all the same, as with Apache's servers.
     lenient: bool,
     /// Their votes count because an operator has declared the majority lost.
@@ -25,16 +25,16 @@ pub struct Voted {
 /// Without times.
 impl Hash for Voted {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Voted { ids, blank, lenient, recovery } = self;
+        let Voted { ids, empty, lenient, recovery } = self;
         (ids, lenient, recovery).hash(hasher);
-        blank.keys().for_each(|id| id.hash(hasher));
+        empty.keys().for_each(|id| id.hash(hasher));
     }
 }
 
 impl Voted {
     /// What was noted before this start. `lenient`: every vote counts.
     pub fn new(ids: BTreeSet<ServerId>, lenient: bool) -> Voted {
-        Voted { ids, blank: BTreeMap::new(), lenient, recovery: false }
+        Voted { ids, empty: BTreeMap::new(), lenient, recovery: false }
     }
 
     /// To be noted for later starts.
@@ -52,18 +52,18 @@ impl Voted {
     /// A member tells that it has a history, or that no leader has ever brought it up to date. That is believed
     /// for a while only: it may have been brought up to date since, and the vote that says so may have been
     /// replaced on its way by one for another server. Who leads asks again, with the epoch.
-    pub(crate) fn tells(&mut self, server: ServerId, has_history: bool, until_ms: u64) {
+    pub(crate) fn reports_history(&mut self, server: ServerId, has_history: bool, until_ms: u64) {
         if has_history {
-            self.blank.remove(&server);
+            self.empty.remove(&server);
         } else if self.ids.contains(&server) && !self.lenient {
-            self.blank.insert(server, until_ms);
+            self.empty.insert(server, until_ms);
         }
     }
 
     /// Time has passed.
     pub(crate) fn expire(&mut self, now_ms: u64) {
-        if !self.blank.is_empty() {
-            self.blank.retain(|_, until_ms| now_ms < *until_ms);
+        if !self.empty.is_empty() {
+            self.empty.retain(|_, until_ms| now_ms < *until_ms);
         }
     }
 
@@ -73,7 +73,7 @@ impl Voted {
     }
 
     /// Has it lost what it may have acknowledged?
-    pub(crate) fn has_forgotten(&self, server: ServerId) -> bool {
-        !self.recovery && self.blank.contains_key(&server)
+    pub(crate) fn has_lost_data(&self, server: ServerId) -> bool {
+        !self.recovery && self.empty.contains_key(&server)
     }
 }

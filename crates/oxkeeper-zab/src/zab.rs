@@ -43,7 +43,7 @@ pub struct Zab {
     /// Whom to follow next without an election: a leader that gives way has named it.
     next_vote: Option<Vote>,
     /// Until when this server does not vote, so that another one leads.
-    aside_until_ms: Option<u64>,
+    abstain_until_ms: Option<u64>,
     last_sync: Option<SyncKind>,
     /// Why the last role ended.
     last_loss: Option<Lost>,
@@ -54,7 +54,7 @@ pub struct Zab {
     /// Observer: how often it has turned to a master.
     masters_tried: u64,
     /// When the next election may begin.
-    look_at_ms: u64,
+    election_at_ms: u64,
     /// When the last role ended in which this server served, or it started.
     idle_since_ms: u64,
 }
@@ -70,17 +70,17 @@ impl Hash for Zab {
             role,
             vote,
             next_vote,
-            aside_until_ms,
+            abstain_until_ms,
             masters_tried,
             last_sync: _,
             last_loss: _,
             sync_counts: _,
             elections: _,
             failures: _,
-            look_at_ms: _,
+            election_at_ms: _,
             idle_since_ms: _,
         } = self;
-        (core, role, vote, next_vote, masters_tried, aside_until_ms.is_some()).hash(hasher);
+        (core, role, vote, next_vote, masters_tried, abstain_until_ms.is_some()).hash(hasher);
         matches!(role, Role::Learning(_)).then_some(core.leader).hash(hasher);
         election.hash(matches!(role, Role::Looking), hasher);
     }
@@ -121,19 +121,19 @@ impl Zab {
             role: Role::Looking,
             vote,
             next_vote: None,
-            aside_until_ms: None,
+            abstain_until_ms: None,
             last_sync: None,
             last_loss: None,
             sync_counts: SyncCounts::default(),
             elections: 0,
             failures: 0,
             masters_tried: 0,
-            look_at_ms: now_ms,
+            election_at_ms: now_ms,
             idle_since_ms: now_ms,
         };
         zab.on_recovery(recover, out);
         if !zab.is_recovering() {
-            zab.look(out);
+            zab.start_election(out);
         }
         zab
     }
@@ -142,21 +142,21 @@ impl Zab {
     pub fn next_timeout(&self) -> Option<u64> {
         match &self.role {
             Role::Looking => {
-                let votes_ms = self.aside_until_ms.unwrap_or(u64::MAX);
+                let votes_ms = self.abstain_until_ms.unwrap_or(u64::MAX);
                 Some(self.election.next_timeout().min(votes_ms))
             }
             Role::Learning(learner) => Some(learner.next_timeout()),
             Role::Leading(leader) => Some(leader.next_timeout(&self.core)),
-            Role::Stopping => self.core.disk_idle().then_some(self.look_at_ms),
+            Role::Stopping => self.core.disk_idle().then_some(self.election_at_ms),
         }
     }
 
     /// A deadline has passed.
     pub fn on_timeout(&mut self, now_ms: u64, out: &mut Vec<Output>) {
         self.core.pass_time(now_ms);
-        let votes_again = self.aside_until_ms.take_if(|until_ms| *until_ms <= now_ms).is_some();
+        let votes_again = self.abstain_until_ms.take_if(|until_ms| *until_ms <= now_ms).is_some();
         if matches!(self.role, Role::Looking) && (self.forget_members(out) || votes_again) {
-            self.look(out);
+            self.start_election(out);
         }
         match &mut self.role {
             Role::Looking => {
@@ -174,7 +174,7 @@ impl Zab {
             }
             Role::Stopping => self.finish_stop(out),
         }
-        self.follow_members(out);
+        self.apply_members_change(out);
     }
 
     /// Takes one input; appends what must be done.
@@ -201,7 +201,7 @@ impl Zab {
             }
             (Input::SendVote(_), Role::Stopping) => {}
             (Input::SendVote(to), _) => {
-                self.election.tell(&self.core.members, to, (self.state(), self.vote), out);
+                self.election.send_vote(&self.core.members, to, (self.state(), self.vote), out);
             }
             (Input::Recovery(requested), _) => self.on_recovery(requested, out),
 
@@ -211,7 +211,7 @@ impl Zab {
             (Input::IdentitySaved, _) => self.on_disk(DiskAnswer::Identity, out),
             (Input::SnapshotSaved, _) => self.on_disk(DiskAnswer::Snapshot, out),
             (Input::Reloaded(history), _) => self.on_disk(DiskAnswer::Reloaded(history), out),
-            (Input::TruncateFailed, _) => self.on_disk(DiskAnswer::CannotCut, out),
+            (Input::TruncateFailed, _) => self.on_disk(DiskAnswer::TruncateFailed, out),
             (Input::LogRead { link, proposals }, _) => {
                 self.on_disk(DiskAnswer::LogRead { link, proposals }, out);
             }
@@ -237,7 +237,8 @@ impl Zab {
                 leader.local_sync(core, &packet, out);
             }
             // A retiring leader must keep its links until the learners have read whom to follow.
-            (Input::StepDown, Leading(leader)) if leader.retires() || leader.restores() => {}
+            (Input::StepDown, Leading(leader)) if leader.is_retiring() || leader.is_restoring() => {
+            }
             (Input::StepDown, Leading(_)) => result = Err(Lost::ZxidsUsedUp),
             (Input::Handover(wanted), Leading(leader)) => leader.hand_over(core, wanted, out),
             (Input::Restore { above }, Leading(leader)) => leader.restore(core, above, out),
@@ -273,7 +274,7 @@ impl Zab {
             ) => {}
         }
         self.end_if_lost(result, out);
-        self.follow_members(out);
+        self.apply_members_change(out);
         self.note_serving(out);
     }
 
@@ -293,7 +294,7 @@ impl Zab {
             self.elected(elected, out);
         }
         self.note_suspicion(from, &n, out);
-        self.follow_members(out);
+        self.apply_members_change(out);
         self.note_serving(out);
     }
 
@@ -332,7 +333,7 @@ impl Zab {
         }
         if self.serving() {
             self.failures = 0;
-            self.aside_until_ms = None;
+            self.abstain_until_ms = None;
             if self.core.identities.is_recovery() {
                 self.end_recovery(out);
             }
@@ -340,7 +341,7 @@ impl Zab {
     }
 
     fn abstains(&self) -> bool {
-        self.core.lost_tail.is_some() || self.aside_until_ms.is_some()
+        self.core.lost_tail.is_some() || self.abstain_until_ms.is_some()
     }
 
     fn on_disk(&mut self, answer: DiskAnswer, out: &mut Vec<Output>) {

@@ -56,8 +56,8 @@ pub const MUTATIONS: &[Mutation] = &[
         edits: &[
             edit(
                 REQUESTS,
-                "        if self.is_draining() || self.retires() || self.restores() {\n",
-                "        let drops = self.is_draining() || self.retires() || self.restores();\n        if drops && request.op != OpCode::Sync.code() {\n",
+                "        if self.is_draining() || self.is_retiring() || self.is_restoring() {\n",
+                "        let drops = self.is_draining() || self.is_retiring() || self.is_restoring();\n        if drops && request.op != OpCode::Sync.code() {\n",
             ),
             // The session's single queue is a second guard, which would hide the first from clients.
             edit(

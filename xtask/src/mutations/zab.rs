@@ -41,8 +41,11 @@ const EPOCH_SERVED_BEFORE_DURABLE: Edit = edit(
     r#"        assert_eq!(core.current, epoch, "currentEpoch is durable before the epoch is served");"#,
     "",
 );
-const ADOPTED_SERVED_BEFORE_DURABLE: Edit =
-    edit(LEARNER_BROADCAST, r#"        assert!(!core.adopted_unsaved, "so is the history");"#, "");
+const SNAPSHOT_SERVED_BEFORE_DURABLE: Edit = edit(
+    LEARNER_BROADCAST,
+    r#"        assert!(!core.has_unsaved_tree, "the history is durable before it is served");"#,
+    "",
+);
 const EPOCH_BEGINS_WITH_ANY_LOG: Edit = edit(
     WATERMARKS,
     r#"        assert!(self.all_flushed() && self.appended <= start, "nothing was proposed: {self:?}");"#,

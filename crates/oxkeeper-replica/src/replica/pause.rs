@@ -70,7 +70,7 @@ impl Replica {
 
     /// Is it about to give leadership away?
     pub fn gives_way(&self) -> bool {
-        self.zab().is_some_and(oxkeeper_zab::Zab::gives_way)
+        self.zab().is_some_and(oxkeeper_zab::Zab::is_transferring)
     }
 
     /// Clients' requests wait from now on: nothing more is proposed here.

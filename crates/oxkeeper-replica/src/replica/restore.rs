@@ -82,7 +82,7 @@ impl Replica {
 
     /// Is the role over that was to take it over?
     pub(super) fn check_restore(&mut self) {
-        let restores = self.zab().is_some_and(oxkeeper_zab::Zab::restores);
+        let restores = self.zab().is_some_and(oxkeeper_zab::Zab::is_restoring);
         if self.restored == Restored::Waiting && !restores {
             self.restored = Restored::GivenUp;
             self.received = None;

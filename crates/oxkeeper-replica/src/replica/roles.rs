@@ -135,7 +135,7 @@ impl Replica {
     fn effect(&mut self, effect: Effect, now: Now, out: &mut Vec<Output>) {
         match effect {
             Effect::Apply(proposal) => self.to_apply.push(proposal),
-            Effect::AdoptSnapshot(zxid) => {
+            Effect::InstallSnapshot(zxid) => {
                 self.apply_committed(now);
                 let mut state =
                     self.received.take().expect("a snapshot is adopted once it was received");
@@ -154,7 +154,7 @@ impl Replica {
             }
             Effect::Drain => self.pause(now),
             Effect::SendMovedSessions(link) => self.send_all_turned(now, link, out),
-            Effect::Turned(sessions) => self.on_turned(now, &sessions, out),
+            Effect::SessionsMoved(sessions) => self.on_turned(now, &sessions, out),
             Effect::Pause => self.pause_between_roles(now),
             Effect::Hold { until_ms } => self.begin_hold(now, until_ms),
             Effect::SyncDone => {

@@ -144,7 +144,7 @@ pub(super) fn name_of(lost: &Lost) -> &'static str {
         Lost::PromisedNewer { .. } => "newer epoch promised",
         Lost::ZxidsUsedUp => ZXIDS_USED_UP,
         Lost::HandedOver(_) => "handed over",
-        Lost::SteppedAside => "stepped aside",
+        Lost::SteppedDown => "stepped aside",
         Lost::Restored => "restored",
         Lost::Recovering => "recovering",
         Lost::Overruled => "overruled",
@@ -157,6 +157,6 @@ pub(super) fn name_of(lost: &Lost) -> &'static str {
         Lost::Leader { error: Misbehaved::Silent(_), .. } => "leader silent",
         Lost::LeaderSilent { .. } => LEADER_GIVEN_UP,
         Lost::Leader { .. } => "leader refused",
-        Lost::CannotCut(_) => "cannot cut",
+        Lost::TruncateFailed(_) => "cannot cut",
     }
 }

@@ -29,7 +29,7 @@ impl Leader {
         let info = learner_info(core, packet)?;
         let (server, promised) = (info.server, packet.zxid.epoch());
         // First, so that a server of another ensemble cannot displace the member with its id.
-        self.links.greet(core, id, packet, &self.identity, out)?;
+        self.links.exchange_identities(core, id, packet, &self.identity, out)?;
         if !self.serving() {
             core.note_expiry_delay(packet);
         }
@@ -171,17 +171,17 @@ impl Leader {
                 return Err(Misbehaved::NewerThanLeader { server, theirs, ours: self.summary });
             }
             if core.current > 0 {
-                core.tells_of_history(server, has_history);
+                core.note_has_history(server, has_history);
             }
-            let forgot = core.members.voted.has_forgotten(server);
-            if packet.zxid != Zxid(-1) && core.members.is_voter(server) && !forgot {
+            let lost_data = core.members.voted.has_lost_data(server);
+            if packet.zxid != Zxid(-1) && core.members.is_voter(server) && !lost_data {
                 self.epoch_acks.insert(server);
             }
         }
         match self.wait {
             Wait::EpochAcks => {
                 self.check_epoch_acks(core, out);
-                self.check_forgotten(core);
+                self.shorten_wait_for_voters(core);
             }
             Wait::NewLeaderAcks | Wait::Broadcast => self.synchronize(core, id, None, out),
             _ => {}
@@ -198,9 +198,9 @@ impl Leader {
     }
 
     /// Those who made it lead have forgotten what they acknowledged: if the others are there, they come soon.
-    fn check_forgotten(&mut self, core: &Core) {
+    fn shorten_wait_for_voters(&mut self, core: &Core) {
         let voted = &core.members.voted;
-        let came = |id| self.epoch_acks.contains(&id) || voted.has_forgotten(id);
+        let came = |id| self.epoch_acks.contains(&id) || voted.has_lost_data(id);
         if self.wait == Wait::EpochAcks && core.members.is_quorum(came) {
             let wait_ms = core.config.tick_ms.max(MIN_WAIT_FOR_OTHERS_MS);
             self.wait_deadline_ms = self.wait_deadline_ms.min(core.now_ms + wait_ms);

@@ -28,14 +28,14 @@ pub(super) enum Handover {
     /// What is proposed must be committed first.
     Draining { wanted: Option<ServerId> },
     /// The others know. `None`: nobody could be told, so they elect.
-    Told(Option<ServerId>),
+    Announced(Option<ServerId>),
 }
 
 impl Leader {
     /// Begins to give leadership away: to `wanted`, if that can have it, or to the best.
     pub fn hand_over(&mut self, core: &Core, wanted: Option<ServerId>, out: &mut Vec<Output>) {
         let leads_already = wanted == Some(core.config.me);
-        let busy = self.retires() || self.handover.is_some() || self.restores();
+        let busy = self.is_retiring() || self.handover.is_some() || self.is_restoring();
         if leads_already || !self.serving() || busy {
             return;
         }
@@ -46,30 +46,30 @@ impl Leader {
             }
         }
         self.handover = Some(Handover::Asking { wanted, until_ms: core.now_ms + ANSWER_MS });
-        self.go_on_with_handover(core, out);
+        self.advance_handover(core, out);
     }
 
     /// Does it give leadership away, or has it?
-    pub fn gives_way(&self) -> bool {
+    pub fn is_transferring(&self) -> bool {
         self.handover.is_some()
     }
 
     /// Whether it has stopped taking requests in order to transfer leadership.
     pub(super) fn is_draining(&self) -> bool {
-        matches!(self.handover, Some(Handover::Draining { .. } | Handover::Told(_)))
+        matches!(self.handover, Some(Handover::Draining { .. } | Handover::Announced(_)))
     }
 
     /// Whom the others were told to follow.
-    pub fn heir(&self) -> Option<ServerId> {
+    pub fn transferee(&self) -> Option<ServerId> {
         match self.handover {
-            Some(Handover::Told(heir)) => heir,
+            Some(Handover::Announced(transferee)) => transferee,
             _ => None,
         }
     }
 
     /// Did it give leadership away, to whomever the others elect?
-    pub fn steps_aside(&self) -> bool {
-        matches!(self.handover, Some(Handover::Told(None)))
+    pub fn steps_down(&self) -> bool {
+        matches!(self.handover, Some(Handover::Announced(None)))
     }
 
     /// When it waits no longer for answers.
@@ -81,14 +81,14 @@ impl Leader {
     }
 
     /// Something was answered or committed, or time has passed.
-    pub(super) fn go_on_with_handover(&mut self, core: &Core, out: &mut Vec<Output>) {
+    pub(super) fn advance_handover(&mut self, core: &Core, out: &mut Vec<Output>) {
         if let Some(Handover::Asking { wanted, until_ms }) = self.handover {
             let mut serving = self.links.values().filter(|link| link.stage == Stage::UpToDate);
             let answered = serving.all(|link| link.capabilities.handover);
             if !answered && core.now_ms < until_ms {
                 return;
             }
-            if let Err(why) = self.check_others(core, wanted) {
+            if let Err(why) = self.check_successor(core, wanted) {
                 tracing::info!(
                     "Cannot transfer leadership, so this server remains the leader: {why}"
                 );
@@ -100,26 +100,26 @@ impl Leader {
         }
         if let Some(Handover::Draining { wanted }) = self.handover
             && self.outstanding.is_empty()
-            && !self.retires()
+            && !self.is_retiring()
         {
-            self.tell_heir(core, wanted, out);
+            self.announce_transferee(core, wanted, out);
         }
     }
 
     /// Can another member lead?
-    fn check_others(&self, core: &Core, wanted: Option<ServerId>) -> Result<(), String> {
+    fn check_successor(&self, core: &Core, wanted: Option<ServerId>) -> Result<(), String> {
         // Before, some say that they have the epoch's start, and would not follow one that has less.
         if self.proposed.epoch() != self.epoch {
             return Err("it has not proposed a transaction in this epoch yet".to_owned());
         }
-        let mut heirs = self.heirs(core);
+        let mut candidates = self.candidates(core);
         match wanted {
-            Some(wanted) if !heirs.any(|id| id == wanted) => Err(format!(
+            Some(wanted) if !candidates.any(|id| id == wanted) => Err(format!(
                 "server {wanted} has not confirmed that it can take over. It must be a \
                  synchronized voting follower that runs Oxkeeper"
             )),
-            None if heirs.next().is_none() => {
-                let others = |id| id != core.config.me && self.is_with(core, id);
+            None if candidates.next().is_none() => {
+                let others = |id| id != core.config.me && self.is_alive(core, id);
                 let can = core.members.is_quorum(others);
                 can.then_some(()).ok_or_else(|| {
                     "the other connected members do not form a quorum without it".to_owned()
@@ -129,20 +129,27 @@ impl Leader {
         }
     }
 
-    fn tell_heir(&mut self, core: &Core, wanted: Option<ServerId>, out: &mut Vec<Output>) {
+    fn announce_transferee(
+        &mut self,
+        core: &Core,
+        wanted: Option<ServerId>,
+        out: &mut Vec<Output>,
+    ) {
         // Ties go to the lowest id, because rolling restarts usually begin with the highest.
         let logged = |id| self.acked.get(&id).copied().unwrap_or_default();
-        let heir = self.heirs(core).max_by_key(|&id| (wanted == Some(id), logged(id), Reverse(id)));
-        self.handover = Some(Handover::Told(heir));
-        let Some(heir) = heir else {
+        let transferee =
+            self.candidates(core).max_by_key(|&id| (wanted == Some(id), logged(id), Reverse(id)));
+        self.handover = Some(Handover::Announced(transferee));
+        let Some(transferee) = transferee else {
             self.retires_ms = Some(core.now_ms);
             return;
         };
-        let data = Bytes::copy_from_slice(&heir.to_be_bytes());
+        let data = Bytes::copy_from_slice(&transferee.to_be_bytes());
         let packet = Packet::with(PacketKind::Handover, self.committed, data);
-        let told = self.links.iter().filter(|(_, link)| link.was_told()).map(|(id, _)| *id);
-        out.extend(told.clone().map(|link| Output::Replica(Effect::SendMovedSessions(link))));
-        out.extend(told.map(|link| Output::to_learner(link, packet.clone())));
+        let notified =
+            self.links.iter().filter(|(_, link)| link.follows_handover()).map(|(id, _)| *id);
+        out.extend(notified.clone().map(|link| Output::Replica(Effect::SendMovedSessions(link))));
+        out.extend(notified.map(|link| Output::to_learner(link, packet.clone())));
         self.retires_ms = Some(core.now_ms + core.config.tick_ms);
     }
 
@@ -156,26 +163,28 @@ impl Leader {
     }
 
     /// The voters that can take over at once.
-    fn heirs<'a>(&'a self, core: &'a Core) -> impl Iterator<Item = ServerId> {
-        let suffice = self.heeding_suffice(core);
+    fn candidates<'a>(&'a self, core: &'a Core) -> impl Iterator<Item = ServerId> {
+        let has_quorum = self.handover_has_quorum(core);
         let ready =
-            self.voters(core).filter(move |(link, _)| suffice && link.capabilities.handover);
+            self.voters(core).filter(move |(link, _)| has_quorum && link.capabilities.handover);
         ready.map(|(_, id)| id)
     }
 
     /// Can an heir lead without those that do not heed a handover? They follow nobody who has no quorum yet, so an
     /// heir that needs them would wait for them, and they for a vote of its.
-    fn heeding_suffice(&self, core: &Core) -> bool {
-        let heeds =
+    fn handover_has_quorum(&self, core: &Core) -> bool {
+        let counts =
             |id| self.voters(core).any(|(link, voter)| voter == id && link.capabilities.handover);
         self.voters(core).all(|(link, _)| link.capabilities.handover)
-            || core.members.is_quorum(heeds)
+            || core.members.is_quorum(counts)
     }
 
     /// Everyone who was told has left: it has nothing more to wait for.
-    pub(super) fn check_told(&self) -> Result<(), Lost> {
-        match self.heir() {
-            Some(heir) if !self.links.values().any(Link::was_told) => Err(Lost::HandedOver(heir)),
+    pub(super) fn check_learners_left(&self) -> Result<(), Lost> {
+        match self.transferee() {
+            Some(transferee) if !self.links.values().any(Link::follows_handover) => {
+                Err(Lost::HandedOver(transferee))
+            }
             _ => Ok(()),
         }
     }
@@ -183,7 +192,7 @@ impl Leader {
 
 impl Link {
     /// Does it go where the leader sends it?
-    fn was_told(&self) -> bool {
+    fn follows_handover(&self) -> bool {
         self.stage == Stage::UpToDate && self.capabilities.handover
     }
 }

@@ -74,12 +74,12 @@ impl Leader {
         if let Some(known) = self.links.get_mut(&id).and_then(|link| link.identity.as_mut()) {
             *known = theirs;
         }
-        self.go_on_with_identity(core, out);
+        self.advance_identity(core, out);
         Ok(())
     }
 
     /// Proposes or confirms an id if the synchronized learners now allow it.
-    pub(super) fn go_on_with_identity(&mut self, core: &mut Core, out: &mut Vec<Output>) {
+    pub(super) fn advance_identity(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         if self.wait != Wait::Broadcast || !core.identities.is_enabled() {
             return;
         }

@@ -56,12 +56,12 @@ impl Leader {
             } else if link.stage == Stage::UpToDate {
                 out.push(Output::to_learner(*id, commit_and_activate(zxid, leader)));
             } else {
-                link.held_commits.push(zxid, Some(leader));
+                link.deferred_commits.push(zxid, Some(leader));
             }
         }
         core.activate_members(config, Some(leader), out);
         self.retire_unless(core, leader);
-        if !self.retires() {
+        if !self.is_retiring() {
             for proposal in self.outstanding.clone() {
                 self.send_proposal(core, &proposal, out);
             }

@@ -27,7 +27,7 @@ impl Leader {
         let data = packet.data.unwrap_or_default();
         let request = Request::decode(&data)
             .map_err(|error| Misbehaved::Malformed { packet: "REQUEST", error })?;
-        if self.is_draining() || self.retires() || self.restores() {
+        if self.is_draining() || self.is_retiring() || self.is_restoring() {
             // No write is proposed any more, so a sync would overtake the writes before it. The
             // learner sends both to the next leader, or closes its clients' connections.
             return Ok(());

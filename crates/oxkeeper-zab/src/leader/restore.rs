@@ -35,21 +35,21 @@ pub(super) enum Restore {
 impl Leader {
     /// Takes over the tree that the driver holds ready.
     pub fn restore(&mut self, core: &mut Core, above: Epoch, out: &mut Vec<Output>) {
-        if self.next_zxid(core).is_none() || self.gives_way() || MAX_EPOCH <= above {
+        if self.next_zxid(core).is_none() || self.is_transferring() || MAX_EPOCH <= above {
             return;
         }
         let until_ms = core.now_ms + core.ticks_ms(core.config.sync_limit);
         self.restore = Some(Restore::Draining { until_ms, above });
         out.push(Output::Replica(Effect::Drain));
-        self.go_on_with_restore(core, out);
+        self.advance_restore(core, out);
     }
 
     /// Is it taking over a tree?
-    pub fn restores(&self) -> bool {
+    pub fn is_restoring(&self) -> bool {
         self.restore.is_some()
     }
 
-    pub(super) fn go_on_with_restore(&mut self, core: &mut Core, out: &mut Vec<Output>) {
+    pub(super) fn advance_restore(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         let Some(Restore::Draining { above, .. }) = self.restore else { return };
         let asked = self.syncs.iter().any(|sync| matches!(sync.who, SyncFor::Local));
         if asked || !self.outstanding.is_empty() || !core.disk_idle() {
@@ -68,7 +68,7 @@ impl Leader {
             core.disk(DiskRequest::SaveAcceptedEpoch(above), out);
         }
         core.replacing(Lineage::Overruled, out);
-        core.adopt_snapshot(zxid, out);
+        core.install_snapshot(zxid, out);
         core.disk(DiskRequest::SaveSnapshot, out);
         let until_ms = core.now_ms + core.ticks_ms(SAVING_INIT_LIMITS * core.config.init_limit);
         self.restore = Some(Restore::Saving { until_ms });
@@ -79,7 +79,7 @@ impl Leader {
     }
 
     /// Clients wait, and must not do so for ever.
-    pub(super) fn check_drained(&self, core: &Core) -> Result<(), Lost> {
+    pub(super) fn check_restore_deadline(&self, core: &Core) -> Result<(), Lost> {
         match self.restore {
             Some(Restore::Draining { until_ms, .. }) if until_ms <= core.now_ms => {
                 Err(Lost::NoQuorumInTime {

@@ -100,7 +100,7 @@ impl Leader {
         if zxid != Zxid::new(self.epoch, 0) {
             // Old followers acknowledge proposals before NEWLEADER: count them, go on waiting.
             if !link.observer {
-                self.vouch(core, server, zxid)?;
+                self.record_ack(core, server, zxid)?;
                 self.commit_acknowledged(core, zxid, out);
             }
             return Ok(());
@@ -111,7 +111,7 @@ impl Leader {
             self.new_leader_acks.insert(server);
         }
         if self.serving() {
-            self.go_on_with_identity(core, out);
+            self.advance_identity(core, out);
             self.up_to_date(core, id, out);
         } else {
             self.check_new_leader_acks(core, out);
@@ -121,7 +121,7 @@ impl Leader {
 
     pub(super) fn check_new_leader_acks(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         // Who has left since may have elected another leader already.
-        let acked = |id| self.new_leader_acks.contains(&id) && self.is_with(core, id);
+        let acked = |id| self.new_leader_acks.contains(&id) && self.is_alive(core, id);
         let quorum = core.members.is_quorum(acked);
         if self.wait != Wait::NewLeaderAcks || !quorum {
             return;
@@ -133,7 +133,7 @@ impl Leader {
         self.holds_end_ms =
             core.leader.move_records.then(|| core.now_ms + core.config.failover.hold_ms);
         // Before UPTODATE and any proposal: each server stores the id before it logs in this epoch.
-        self.go_on_with_identity(core, out);
+        self.advance_identity(core, out);
         self.complete_change(core, out);
         core.serve(self.epoch, true, out);
         for id in self.links.at(Stage::Acknowledged) {

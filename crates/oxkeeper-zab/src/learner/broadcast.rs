@@ -20,7 +20,7 @@ impl Learner {
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
         assert_eq!(core.current, epoch, "currentEpoch is durable before the epoch is served");
-        assert!(!core.adopted_unsaved, "so is the history");
+        assert!(!core.has_unsaved_tree, "the history is durable before it is served");
         if let Some(config) = self.announced.take()
             && !self.awaits_commit(Zxid(config.version))
         {
@@ -36,7 +36,7 @@ impl Learner {
         } else {
             core.serve(epoch, false, out);
         }
-        for proposal in std::mem::take(&mut self.remembered) {
+        for proposal in std::mem::take(&mut self.unlogged) {
             self.log(core, proposal, out);
         }
         for zxid in std::mem::take(&mut self.commits) {
@@ -67,7 +67,7 @@ impl Learner {
     /// Is it proposed and not committed? Apache's leaders announce members that are no more than that with
     /// NEWLEADER; to put them in force would be to forget the quorum of the old ones.
     fn awaits_commit(&self, zxid: Zxid) -> bool {
-        self.remembered.iter().skip(self.commits.len()).any(|proposal| proposal.zxid == zxid)
+        self.unlogged.iter().skip(self.commits.len()).any(|proposal| proposal.zxid == zxid)
     }
 
     /// Sends a request to the leader, or drops it if this learner does not serve yet.
@@ -158,7 +158,7 @@ impl Learner {
                 Some(observers) => observers.synced(out),
             },
             Turned => {
-                out.push(Output::Replica(Effect::Turned(packet.data.unwrap_or_default())));
+                out.push(Output::Replica(Effect::SessionsMoved(packet.data.unwrap_or_default())));
             }
             Handover => {
                 out.push(Output::to_leader(Packet::bare(Handover, packet.zxid)));

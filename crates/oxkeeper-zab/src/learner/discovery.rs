@@ -51,7 +51,7 @@ impl Learner {
         if epoch < core.accepted {
             // A master may not have heard of the new leader yet.
             if self.master.is_none() {
-                self.turned_away(core, epoch);
+                self.log_newer_history(core, epoch);
             }
             return Err(Misbehaved::OldEpoch { accepted: core.accepted, got: epoch });
         }
@@ -69,7 +69,7 @@ impl Learner {
     }
 
     /// Not only a promise, also the history is newer than this leader: the operator must know.
-    fn turned_away(&self, core: &mut Core, epoch: Epoch) {
+    fn log_newer_history(&self, core: &mut Core, epoch: Epoch) {
         let (leader, me) = (self.leader, core.config.me);
         if epoch < core.claimed_history().0 && core.refuse_newer(leader, epoch) {
             tracing::error!(

@@ -55,7 +55,7 @@ impl Learner {
             if !core.is_in_memory() || core.identities.is_abandoned() {
                 core.replacing(self.lineage(core), out);
             }
-            core.adopt_snapshot(zxid, out);
+            core.install_snapshot(zxid, out);
             core.fuzzy = true;
             self.last_seen = zxid;
             self.step = Step::Synchronizing { epoch, memory: true };
@@ -75,8 +75,8 @@ impl Learner {
             }
             self.last_seen = core.marks.applied();
             self.step = Step::Synchronizing { epoch, memory: true };
-            self.held_bytes = 0;
-            for packet in std::mem::take(&mut self.held) {
+            self.buffered_bytes = 0;
+            for packet in std::mem::take(&mut self.buffered) {
                 self.on_packet(core, packet, out)?;
             }
         }
@@ -154,7 +154,7 @@ impl Learner {
     }
 
     /// Before NEWLEADER, after SNAP or TRUNC: the tree runs ahead of the log, a snapshot follows.
-    pub(super) fn on_memory(
+    pub(super) fn on_memory_mode(
         &mut self,
         core: &mut Core,
         epoch: Epoch,
@@ -164,22 +164,22 @@ impl Learner {
         match packet.known_kind() {
             // The stream is fuzzy: what was queued while it was being made may be in it already.
             Some(PacketKind::Proposal | PacketKind::Inform | PacketKind::InformAndActivate)
-                if packet.zxid <= core.marks.applied() && self.remembered.is_empty() => {}
+                if packet.zxid <= core.marks.applied() && self.unlogged.is_empty() => {}
             Some(PacketKind::Proposal) => {
                 let proposal = self.proposal(core, packet.zxid, packet.data, out)?;
-                self.remembered.push_back(proposal);
+                self.unlogged.push_back(proposal);
             }
             Some(PacketKind::Commit | PacketKind::CommitAndActivate) => {
-                Self::activate(core, &packet, self.remembered.front(), out)?;
-                if let Some(proposal) = self.remembered.pop_front_if(packet.zxid) {
+                Self::activate(core, &packet, self.unlogged.front(), out)?;
+                if let Some(proposal) = self.unlogged.pop_front_if(packet.zxid) {
                     core.apply_unlogged(proposal, out);
                 } else if core.marks.applied() < packet.zxid {
-                    let oldest = self.remembered.front().map(|proposal| proposal.zxid);
+                    let oldest = self.unlogged.front().map(|proposal| proposal.zxid);
                     return Err(Misbehaved::CommitOutOfOrder { oldest, got: packet.zxid });
                 }
             }
             Some(PacketKind::Inform | PacketKind::InformAndActivate) => {
-                if let Some(oldest) = self.remembered.front() {
+                if let Some(oldest) = self.unlogged.front() {
                     let oldest = Some(oldest.zxid);
                     return Err(Misbehaved::CommitOutOfOrder { oldest, got: packet.zxid });
                 }
@@ -213,10 +213,10 @@ impl Learner {
         match (packet.known_kind(), new_leader) {
             (Some(PacketKind::Proposal), _) => {
                 let proposal = self.proposal(core, packet.zxid, packet.data, out)?;
-                self.remembered.push_back(proposal);
+                self.unlogged.push_back(proposal);
             }
             (Some(PacketKind::Commit | PacketKind::CommitAndActivate), _) => {
-                let next = self.remembered.get(self.commits.len());
+                let next = self.unlogged.get(self.commits.len());
                 Self::activate(core, &packet, next, out)?;
                 let next = next.map(|proposal| proposal.zxid);
                 if next == Some(packet.zxid) {
@@ -226,13 +226,13 @@ impl Learner {
                 }
             }
             (Some(PacketKind::Inform | PacketKind::InformAndActivate), _) => {
-                if self.commits.len() != self.remembered.len() {
-                    let oldest = self.remembered.get(self.commits.len()).map(|first| first.zxid);
+                if self.commits.len() != self.unlogged.len() {
+                    let oldest = self.unlogged.get(self.commits.len()).map(|first| first.zxid);
                     return Err(Misbehaved::CommitOutOfOrder { oldest, got: packet.zxid });
                 }
                 let proposal = self.read_inform(core, &packet, out)?;
                 self.commits.push_back(proposal.zxid);
-                self.remembered.push_back(proposal);
+                self.unlogged.push_back(proposal);
             }
             (Some(PacketKind::NewLeader), Some(epoch)) => {
                 self.on_announced(core, &packet, out)?;
@@ -271,7 +271,7 @@ impl Learner {
     fn log_committed(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         let mut announced = core.current;
         while self.commits.pop_front().is_some() {
-            let Some(proposal) = self.remembered.pop_front() else { break };
+            let Some(proposal) = self.unlogged.pop_front() else { break };
             if announced < proposal.zxid.epoch() {
                 announced = proposal.zxid.epoch();
                 core.prepare_current(announced, out);

@@ -14,7 +14,7 @@ impl Links {
     ///
     /// # Errors
     /// The learner belongs to another ensemble. It has been sent the id, and its link must be closed.
-    pub fn greet(
+    pub fn exchange_identities(
         &mut self,
         core: &Core,
         id: LinkId,

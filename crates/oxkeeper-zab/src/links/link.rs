@@ -56,13 +56,13 @@ impl Stage {
 /// Commits that wait. An epoch's commits have no gaps, so the first and the last say all, but for those that
 /// change the members.
 #[derive(Clone, Debug, Default, Hash)]
-pub struct HeldCommits {
+pub struct DeferredCommits {
     range: Option<(Zxid, Zxid)>,
     /// With the leader that each change names.
     changes: Vec<(Zxid, ServerId)>,
 }
 
-impl HeldCommits {
+impl DeferredCommits {
     /// `leader`: of the members that this commit puts in force.
     pub fn push(&mut self, zxid: Zxid, leader: Option<ServerId>) {
         let first = self.range.map_or(zxid, |(first, last)| {
@@ -75,7 +75,7 @@ impl HeldCommits {
 
     /// The packets that were held.
     pub fn take(&mut self) -> impl Iterator<Item = Packet> + use<> {
-        let HeldCommits { range, changes } = std::mem::take(self);
+        let DeferredCommits { range, changes } = std::mem::take(self);
         let (first, last) = range.unwrap_or((Zxid(1), Zxid(0)));
         (first.0..=last.0).map(Zxid).map(move |zxid| {
             let change = changes.iter().find(|(at, _)| *at == zxid);
@@ -189,7 +189,7 @@ pub struct Link {
     /// The limit from its next sign of life on.
     next_limit_ms: u64,
     /// Commits made between NEWLEADER and UPTODATE.
-    pub held_commits: HeldCommits,
+    pub deferred_commits: DeferredCommits,
     /// Last proposal sent, and since when one has been waiting for its ACK.
     sent: Zxid,
     unacked_since_ms: Option<u64>,
@@ -277,7 +277,7 @@ impl Link {
     /// It may serve. It has had no reason to speak since its ACK: it has its time to answer, and the
     /// shorter limit starts with its next words.
     pub fn up_to_date(&mut self, now_ms: u64, limit_ms: u64, syncs: u64) {
-        assert_eq!(self.stage, Stage::Acknowledged, "who serves has the leader's history durably");
+        assert_eq!(self.stage, Stage::Acknowledged, "UPTODATE follows the ACK of NEWLEADER");
         self.stage = Stage::UpToDate;
         self.proof.syncs_before_up_to_date = syncs;
         self.proof.up_to_date_ms = now_ms;

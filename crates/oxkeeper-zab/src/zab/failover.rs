@@ -97,7 +97,7 @@ impl Zab {
             _ => self.leader() != Some(n.leader) || n.peer_epoch < self.vote.peer_epoch,
         };
         if has_left && self.core.members.contains(from) && !self.abstains() {
-            self.election.tell(&self.core.members, from, (self.state(), self.vote), out);
+            self.election.send_vote(&self.core.members, from, (self.state(), self.vote), out);
         }
     }
 

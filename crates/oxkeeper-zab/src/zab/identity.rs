@@ -155,7 +155,7 @@ impl Zab {
             let abstained = self.core.claimed_history().1 < Zxid::ZERO;
             self.core.identities.helps_recovery = true;
             if abstained && matches!(self.role, Role::Looking) {
-                self.look(out);
+                self.start_election(out);
             }
             return;
         }
@@ -230,7 +230,7 @@ impl Zab {
         if was_recovering {
             out.push(Output::Disk(DiskRequest::EndRecovery));
             // The election port repeats the last notification on each new connection.
-            self.election.tell_voters(&self.core.members, (self.state(), self.vote), out);
+            self.election.notify_voters(&self.core.members, (self.state(), self.vote), out);
         }
     }
 

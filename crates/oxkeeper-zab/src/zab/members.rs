@@ -10,7 +10,7 @@ use crate::{Lost, Output};
 
 /// A server that has not served for so long no longer waits for members that were proposed and are not in its
 /// log.
-const FORGET_MS: u64 = 90_000;
+const UNLOGGED_CONFIG_TIMEOUT_MS: u64 = 90_000;
 
 impl Zab {
     /// A server that looks for a leader takes over newer members from whoever tells of them; one that has a
@@ -29,7 +29,7 @@ impl Zab {
             std::str::from_utf8(text).ok().and_then(|text| EnsembleConfig::parse(text).ok());
         if let Some(config) = config.filter(|config| newest < config.version) {
             self.core.activate_members(config, None, out);
-            self.follow_members(out);
+            self.apply_members_change(out);
         }
     }
 
@@ -37,9 +37,9 @@ impl Zab {
     /// acknowledged, if such a quorum elects this server. At first it tries to win theirs, too, which completes
     /// the change; but they may be of no help. True: it waits for them no longer.
     pub(super) fn forget_members(&mut self, out: &mut Vec<Output>) -> bool {
-        let patient =
-            self.core.now_ms < self.idle_since_ms + FORGET_MS && !self.core.needs_newer_joiner();
-        if patient || !self.core.members.forget_unlogged(self.core.marks.applied()) {
+        let keeps_waiting = self.core.now_ms < self.idle_since_ms + UNLOGGED_CONFIG_TIMEOUT_MS
+            && !self.core.needs_newer_joiner();
+        if keeps_waiting || !self.core.members.forget_unlogged(self.core.marks.applied()) {
             return false;
         }
         out.push(Output::Members(Box::new(self.core.members.clone())));
@@ -48,14 +48,14 @@ impl Zab {
 
     /// Other members are in force: does this server still play the same part under the same leader?
     /// Source: `docs/spec/quorum-protocol.md` 15.4, 15.5.
-    pub(super) fn follow_members(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn apply_members_change(&mut self, out: &mut Vec<Output>) {
         let Some(MembersChanged { before, leader }) = self.core.take_change() else { return };
         let (me, members) = (self.core.config.me, &self.core.members);
         let zxid = self.core.marks.applied();
         let named = leader.map(|leader| Vote { leader, zxid, ..self.vote });
         match &self.role {
             // The votes so far were given to other members.
-            Role::Looking => self.look(out),
+            Role::Looking => self.start_election(out),
             Role::Stopping => {}
             Role::Learning(learner) => {
                 let stays = match leader {

@@ -12,14 +12,14 @@ use crate::{DiskRequest, LeaderCapabilities, Lost, Output, PortRequest};
 
 /// A leader that turns this server away at once is not asked again at once: the pause before the next
 /// election grows by this with each failure, in ms.
-const PAUSE_MS: u64 = 50;
+const BACKOFF_STEP_MS: u64 = 50;
 /// Longest pause, in ms.
-const LONGEST_PAUSE_MS: u64 = 200;
+const MAX_BACKOFF_MS: u64 = 200;
 /// An observer that no master has served for so long turns to the leader itself, and to a master only every fourth
 /// time: a leader may need several such servers at once.
-const MASTERS_ALONE_MS: u64 = 3_000;
+const MASTERS_ONLY_MS: u64 = 3_000;
 /// A leader that left leadership to whomever the others elect is no candidate for so many ticks.
-const ASIDE_TICKS: u64 = 2;
+const ABSTAIN_TICKS: u64 = 2;
 
 /// Spreads numbers over all of their range: neighbours go far apart.
 fn mix(number: u64) -> u64 {
@@ -33,11 +33,11 @@ struct EndedRole {
     /// Proposals that are logged but not committed.
     pending: ProposalQueue,
     /// The server to which leadership was transferred.
-    heir: Option<ServerId>,
+    transferee: Option<ServerId>,
 }
 
 impl Zab {
-    pub(super) fn look(&mut self, out: &mut Vec<Output>) {
+    pub(super) fn start_election(&mut self, out: &mut Vec<Output>) {
         self.role = Role::Looking;
         if self.core.clients == Clients::Paused {
             self.core.clients.disconnect(out);
@@ -87,7 +87,7 @@ impl Zab {
             "A leader is elected"
         );
         if vote.leader == config.me {
-            assert!(self.core.lost_tail.is_none(), "who lacks what it acknowledged does not lead");
+            assert!(self.core.lost_tail.is_none(), "a server with a lost tail does not lead");
             self.core.leader = LeaderCapabilities::own(config);
             let leader = Leader::new(&mut self.core, self.failures, out);
             self.role = Role::Leading(Box::new(leader));
@@ -100,7 +100,7 @@ impl Zab {
             let learner = Learner::new(&self.core, vote, observer, master, self.failures, out);
             self.role = Role::Learning(Box::new(learner));
         }
-        self.election.tell_askers(&self.core.members, self.state(), vote, out);
+        self.election.notify_askers(&self.core.members, self.state(), vote, out);
     }
 
     /// Whom an observer turns to in the leader's stead: each of the other voters in turn, in an order of its
@@ -109,9 +109,9 @@ impl Zab {
     /// by a change that is under way, and the leader waits for its word.
     fn next_master(&mut self, leader: ServerId) -> Option<ServerId> {
         let rules = self.core.config.observers;
-        let idle = self.idle_since_ms + MASTERS_ALONE_MS <= self.core.now_ms;
-        let in_vain = idle && !self.failures.is_multiple_of(4);
-        if !rules.masters || in_vain || self.core.members.is_voter(self.core.config.me) {
+        let idle = self.idle_since_ms + MASTERS_ONLY_MS <= self.core.now_ms;
+        let tries_leader = idle && !self.failures.is_multiple_of(4);
+        if !rules.masters || tries_leader || self.core.members.is_voter(self.core.config.me) {
             return None;
         }
         let voters = self.core.members.committed().voters();
@@ -145,13 +145,13 @@ impl Zab {
     pub(super) fn end_role(&mut self, lost: Lost, out: &mut Vec<Output>) {
         let hold_until_ms = self.hold_until_ms(&lost);
         self.schedule_election();
-        let EndedRole { pending, heir } = self.close_role(&lost, out);
+        let EndedRole { pending, transferee } = self.close_role(&lost, out);
         tracing::info!(
             server = self.core.config.me,
             reason = %lost,
             "This server is leaving the role that it took after the last election"
         );
-        if let Some(leader) = heir {
+        if let Some(leader) = transferee {
             self.next_vote = Some(Vote { leader, zxid: self.core.marks.applied(), ..self.vote });
         }
         let history_is_in_doubt = matches!(lost, Lost::Recovering | Lost::Overruled);
@@ -159,7 +159,9 @@ impl Zab {
         match (*clients, hold_until_ms) {
             (Clients::Served, Some(until_ms)) => clients.hold(self.core.current, until_ms, out),
             // Paused clients would see the uncommitted proposals that are applied below.
-            (Clients::Served, None) if heir.is_some() && pending.is_empty() => clients.pause(out),
+            (Clients::Served, None) if transferee.is_some() && pending.is_empty() => {
+                clients.pause(out)
+            }
             (Clients::Held { .. }, _) if !history_is_in_doubt => {}
             _ => clients.disconnect(out),
         }
@@ -172,9 +174,10 @@ impl Zab {
 
     /// Sets the earliest time of the election that follows the current role.
     fn schedule_election(&mut self) {
-        self.look_at_ms = self.core.now_ms + (PAUSE_MS * self.failures).min(LONGEST_PAUSE_MS);
+        self.election_at_ms =
+            self.core.now_ms + (BACKOFF_STEP_MS * self.failures).min(MAX_BACKOFF_MS);
         if self.state() == ServerState::Observing {
-            self.look_at_ms += self.observer_pause_ms();
+            self.election_at_ms += self.observer_pause_ms();
         }
         if self.serving() {
             self.idle_since_ms = self.core.now_ms;
@@ -192,8 +195,8 @@ impl Zab {
                     out.push(Output::Port(PortRequest::StopListening));
                 }
                 out.push(Output::Port(PortRequest::CloseLeader));
-                let heir = if let Lost::HandedOver(to) = lost { Some(*to) } else { None };
-                EndedRole { heir, pending: learner.into_pending() }
+                let transferee = if let Lost::HandedOver(to) = lost { Some(*to) } else { None };
+                EndedRole { transferee, pending: learner.into_pending() }
             }
             Role::Leading(leader) => {
                 if *lost == Lost::NoQuorum {
@@ -201,10 +204,11 @@ impl Zab {
                 }
                 out.push(Output::Port(PortRequest::StopListening));
                 self.core.log.set_extended(false);
-                if leader.steps_aside() {
-                    self.aside_until_ms = Some(self.core.now_ms + self.core.ticks_ms(ASIDE_TICKS));
+                if leader.steps_down() {
+                    self.abstain_until_ms =
+                        Some(self.core.now_ms + self.core.ticks_ms(ABSTAIN_TICKS));
                 }
-                EndedRole { heir: leader.heir(), pending: leader.into_outstanding() }
+                EndedRole { transferee: leader.transferee(), pending: leader.into_outstanding() }
             }
             Role::Looking | Role::Stopping => EndedRole::default(),
         }
@@ -215,18 +219,18 @@ impl Zab {
         if !matches!(self.role, Role::Stopping) || !self.core.disk_idle() {
             return;
         }
-        if self.core.adopted_unsaved {
+        if self.core.has_unsaved_tree {
             // The tree came from a leader, the disk has not seen it.
             self.core.disk(DiskRequest::Reload, out);
         } else if self.is_recovering() && self.core.accepted < self.core.identities.used_epoch {
             // As a promise, the epoch also binds another survivor that leads the recovery.
             self.core.disk(DiskRequest::SaveAcceptedEpoch(self.core.identities.used_epoch), out);
-        } else if self.look_at_ms <= self.core.now_ms {
+        } else if self.election_at_ms <= self.core.now_ms {
             let leads = |vote: &Vote| vote.leader == self.core.config.me;
             let lacks = self.core.lost_tail.is_some();
             match self.next_vote.take().filter(|vote| !leads(vote) || !lacks) {
                 Some(vote) => self.elected(Some(vote), out),
-                None => self.look(out),
+                None => self.start_election(out),
             }
         }
     }

@@ -112,13 +112,13 @@ impl Zab {
     }
 
     /// Is this a leader that takes over a tree, and has not come to that yet?
-    pub fn restores(&self) -> bool {
-        matches!(&self.role, Role::Leading(leader) if leader.restores())
+    pub fn is_restoring(&self) -> bool {
+        matches!(&self.role, Role::Leading(leader) if leader.is_restoring())
     }
 
     /// Whether this leader has named its successor, and will propose nothing more.
-    pub fn retires(&self) -> bool {
-        matches!(&self.role, Role::Leading(leader) if leader.retires())
+    pub fn is_retiring(&self) -> bool {
+        matches!(&self.role, Role::Leading(leader) if leader.is_retiring())
     }
 
     /// Observer: the server that serves it, be it the leader.
@@ -143,8 +143,8 @@ impl Zab {
     }
 
     /// Does this server lead, and is it about to give leadership away?
-    pub fn gives_way(&self) -> bool {
-        matches!(&self.role, Role::Leading(leader) if leader.gives_way())
+    pub fn is_transferring(&self) -> bool {
+        matches!(&self.role, Role::Leading(leader) if leader.is_transferring())
     }
 
     /// How this server was brought up to date last, if it is or was a learner.

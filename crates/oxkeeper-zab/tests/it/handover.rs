@@ -67,7 +67,7 @@ fn a_member_that_is_not_there_gets_nothing() {
 
 /// A server of the reference follows nobody it is sent to. If there is none else, it and its like elect.
 #[test]
-fn who_does_not_understand_elects() {
+fn members_without_handover_support_hold_an_election() {
     let mut world = World::new(&Settings::default());
     world.deaf = [1, 2].into();
     world.ids().into_iter().for_each(|id| world.start(id));
@@ -79,12 +79,12 @@ fn who_does_not_understand_elects() {
     assert!(world.settle(20 * TICK_MS, |world| {
         world.all_serve() && world.leader().is_some_and(|next| next != leader)
     }));
-    assert_eq!(world.zab(leader).last_loss(), Some(&Lost::SteppedAside));
+    assert_eq!(world.zab(leader).last_loss(), Some(&Lost::SteppedDown));
 }
 
 /// Two servers of three are left, of which one would heed: an heir would wait for the other until initLimit ends.
 #[test]
-fn nobody_is_made_leader_who_needs_one_that_does_not_understand() {
+fn no_transferee_is_named_whose_quorum_lacks_handover_support() {
     let mut world = World::new(&Settings::default());
     world.deaf = [2].into();
     world.ids().into_iter().for_each(|id| world.start(id));
@@ -98,7 +98,7 @@ fn nobody_is_made_leader_who_needs_one_that_does_not_understand() {
 }
 
 #[test]
-fn who_has_no_quorum_of_others_goes_on() {
+fn a_leader_stays_if_the_others_have_no_quorum_without_it() {
     let (mut world, leader) = serving(&Settings { voters: 2, observers: 1, ..Settings::default() });
     world.deaf = world.ids().into_iter().collect();
     world.hand_over(leader, None);
@@ -110,7 +110,7 @@ fn who_has_no_quorum_of_others_goes_on() {
 
 /// The heir has gone by the time the others turn to it.
 #[test]
-fn a_lost_heir_costs_an_election_and_nothing_else() {
+fn a_lost_transferee_costs_an_election_and_nothing_else() {
     let (mut world, leader) = serving(&Settings::default());
     let heir = world.ids().into_iter().find(|id| *id != leader).unwrap();
     world.propose(leader);

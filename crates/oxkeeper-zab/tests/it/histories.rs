@@ -38,7 +38,7 @@ fn a_newer_history_does_not_unseat_a_leader_that_serves() {
 /// Whoever only promised a newer epoch has nothing that this leader lacks. But the leader makes way only
 /// if it knows that, from the vote the learner had for itself.
 #[test]
-fn a_leader_makes_way_for_a_promise_only_on_evidence() {
+fn a_leader_steps_down_for_a_promise_only_on_evidence() {
     let mut leader = Alone::serving();
     let out = leader.info(2, 1, 7);
     assert!(leader.zab.serving(), "nobody knows its history");
@@ -122,7 +122,7 @@ fn a_server_that_needs_a_snapshot_refuses_a_leader_that_is_behind_it() {
 /// Apache's servers take over what is announced as it stands: a member with part of epoch 2 called
 /// itself one of epoch 3, and outranked those who had all of it.
 #[test]
-fn an_epoch_is_announced_only_behind_all_history_before_it() {
+fn an_epoch_is_announced_only_after_all_history_before_it() {
     let mut server = Alone::synchronizing(3, &[(1, 1)]);
     for (epoch, counter) in [(1, 2), (2, 1), (2, 2)] {
         server.proposes(epoch, counter);

@@ -29,7 +29,7 @@ fn supported_by_an_empty(server: &mut Alone, from: ServerId) -> ServerState {
 }
 
 #[test]
-fn who_has_forgotten_its_votes_makes_nobody_lead() {
+fn the_vote_of_a_member_that_lost_its_data_elects_no_leader() {
     let mut server = server(&[1, 2, 3], false);
     assert_eq!(supported_by_an_empty(&mut server, 2), ServerState::Looking);
     // Nor does it by following.
@@ -89,7 +89,7 @@ fn an_operator_can_let_the_votes_of_empty_members_count() {
 
 /// The leader may not have heard before that it is empty.
 #[test]
-fn an_epoch_is_not_acknowledged_by_who_has_forgotten_its_promises() {
+fn an_epoch_is_not_acknowledged_by_a_member_that_lost_its_data() {
     let mut server = server(&[1, 2, 3], false);
     let notification = vote(ServerState::Looking, 3, Zxid::new(1, 1), 1, 1);
     server.input(Input::Notified { from: 1, notification });
@@ -126,7 +126,7 @@ fn a_leader_with_a_short_tick_waits_for_the_next_dial_of_a_member_with_data() {
 }
 
 #[test]
-fn who_serves_notes_with_whom() {
+fn a_serving_member_records_its_voters() {
     let mut server = Alone::new_leader_sent();
     let out = server.ack(1, Zxid::new(2, 0));
     let noted = out.iter().find_map(|output| match output {

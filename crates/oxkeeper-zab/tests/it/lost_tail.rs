@@ -166,7 +166,7 @@ fn notified(out: &[Output]) -> Vec<Notification> {
 }
 
 #[test]
-fn it_asks_for_a_leader_and_proposes_none() {
+fn a_member_with_a_lost_tail_asks_for_a_leader_and_proposes_none() {
     let mut server = Alone::lost(1, 3);
     let (mut asked, end) = (0, server.now + 30_000);
     while server.now < end {
@@ -201,7 +201,7 @@ fn a_single_voter_does_not_elect_itself() {
 
 /// Its ACKEPOCH does not count, it answers nobody, and the ACK of NEWLEADER makes it a member.
 #[test]
-fn it_has_a_say_from_the_ack_of_new_leader_on() {
+fn a_member_with_a_lost_tail_votes_from_the_ack_of_new_leader_on() {
     let mut server = Alone::lost(1, 3);
     for (from, state) in [(2, ServerState::Following), (3, ServerState::Leading)] {
         let notification = vote(state, 3, Zxid::new(1, 3), 7, 1);
@@ -303,7 +303,7 @@ fn once_a_snapshot_is_durable_it_votes_whatever_becomes_of_the_leader() {
 
 /// A cut log is shorter than any acknowledgement; the driver may take that for the whole truth.
 #[test]
-fn a_cut_in_the_synchronization_does_not_make_it_whole() {
+fn a_truncation_in_the_synchronization_does_not_make_it_whole() {
     let mut server = Alone::lost(1, 3);
     for (from, state) in [(2, ServerState::Following), (3, ServerState::Leading)] {
         let notification = vote(state, 3, Zxid::new(1, 0), 7, 1);
@@ -338,7 +338,7 @@ fn a_leader_does_not_count_it_before_the_ack_of_new_leader() {
 
 /// An election among the others is not held up by one that takes no side.
 #[test]
-fn its_silence_delays_an_election_by_no_more_than_the_usual_quiet() {
+fn a_lost_tail_delays_an_election_only_by_the_quiet_period() {
     let mut config = config(3, 3, 0);
     config.fast_election = true;
     let mut server = Alone::new(config, 1, 1, &[(1, 1)]);
@@ -360,7 +360,7 @@ fn its_silence_delays_an_election_by_no_more_than_the_usual_quiet() {
 
 /// And its questions do not keep a voter from asking.
 #[test]
-fn its_questions_do_not_put_off_those_of_others() {
+fn notifications_without_a_vote_do_not_delay_resending() {
     let mut server = Alone::new(config(3, 3, 0), 1, 1, &[(1, 1)]);
     let due = server.zab.next_timeout().expect("a deadline");
     server.now += 100;

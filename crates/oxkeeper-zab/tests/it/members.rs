@@ -116,7 +116,7 @@ fn a_leader_that_leaves_names_the_next_and_follows_it() {
 
 /// A change that its leader could not complete is completed by the next one, who has it in its log.
 #[test]
-fn a_change_cut_by_a_crash_is_completed() {
+fn a_change_interrupted_by_a_crash_is_completed() {
     let mut world = three_of_five();
     let leader = world.leader().unwrap();
     assert!(world.change_members(leader, &members(&[1, 2, 3, 4, 5], &[])));

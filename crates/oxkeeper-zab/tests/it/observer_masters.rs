@@ -59,7 +59,7 @@ fn an_observer_turns_to_the_next_follower_when_its_own_is_gone() {
 /// It has seen commits that its new master has not: they are under way there. A cut would take its clients back in
 /// time, and cost a load of the whole tree.
 #[test]
-fn an_observer_that_is_ahead_of_its_next_master_is_not_cut_back() {
+fn an_observer_that_is_ahead_of_its_next_master_is_not_truncated() {
     let mut world = observed(1);
     let (leader, first) = (leader(&world), master(&world, 4));
     let second = 6 - leader - first;
@@ -86,7 +86,7 @@ fn an_observer_that_is_ahead_of_its_next_master_is_not_cut_back() {
 
 /// Its own clients and its observers ask in one row, and are answered in one.
 #[test]
-fn every_sync_gets_its_own_answer_behind_what_it_must_see() {
+fn every_sync_gets_its_own_answer_after_what_it_must_see() {
     let mut world = observed(2);
     let (leader, follower) = (leader(&world), master(&world, 4));
     for round in 0..30 {

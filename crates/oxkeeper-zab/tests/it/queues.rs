@@ -136,7 +136,7 @@ fn a_synchronization_beyond_the_limit_is_followed_by_a_snapshot() {
 
 /// Packets wait while the log is being cut; pings need not.
 #[test]
-fn what_waits_for_a_cut_is_bounded() {
+fn what_waits_for_a_truncation_is_bounded() {
     let mut server = Alone::with_queue_limit(1, 10_000, &[(1, 1), (1, 2)]).follow();
     server.leader_says(PacketKind::LeaderInfo, Zxid::new(2, 0));
     server.input(Input::AcceptedEpochSaved(2));

@@ -241,7 +241,7 @@ fn seed_passes(seed: u64, trace: bool, dynamic: bool) -> Option<World> {
 }
 
 const FIXED: &str = "no_schedule_breaks_the_promises_of_the_protocol";
-const CHANGING: &str = "nor_does_one_in_which_the_members_change";
+const CHANGING: &str = "no_schedule_with_reconfigurations_breaks_the_protocol";
 
 #[test]
 fn no_schedule_breaks_the_promises_of_the_protocol() {
@@ -251,7 +251,7 @@ fn no_schedule_breaks_the_promises_of_the_protocol() {
 /// What one side of a change has committed, the other must not forget: joint quorums, at every point of the
 /// change, also for those who come back from a crash amid it.
 #[test]
-fn nor_does_one_in_which_the_members_change() {
+fn no_schedule_with_reconfigurations_breaks_the_protocol() {
     pass(2_000, true);
 }
 

@@ -137,7 +137,7 @@ fn proposals_of_a_synchronization_are_acknowledged_after_up_to_date() {
 /// The leader's half of the same (ZOOKEEPER-4685): ACKs of proposals from old followers are counted,
 /// and the ACK of NEWLEADER is still awaited.
 #[test]
-fn a_leader_bears_proposal_acks_around_the_ack_of_new_leader() {
+fn a_leader_tolerates_proposal_acks_around_the_ack_of_new_leader() {
     let mut server = Alone::new_leader_sent();
     let out = server.ack(1, Zxid::new(1, 1));
     assert!(!closes(&out, 1) && !server.zab.serving());
@@ -257,7 +257,7 @@ fn a_leader_counts_its_own_log_only_after_its_flush() {
 /// A follower was cut back by TRUNC, and the acknowledgements it had given before still counted: a
 /// proposal was committed that a majority no longer had on disk.
 #[test]
-fn acknowledgements_end_where_the_log_is_cut() {
+fn acknowledgements_end_where_the_log_is_truncated() {
     let mut server = Alone::new(config(5, 5, 0), 1, 1, &[(1, 1)]);
     for from in [1, 2] {
         let notification = vote(ServerState::Looking, 5, Zxid::new(1, 1), 1, 1);
@@ -293,14 +293,14 @@ fn acknowledgements_end_where_the_log_is_cut() {
 /// An interrupted SNAP left a half new tree in memory, and the server voted with the zxid of the old
 /// one; later it was served as if complete (ZOOKEEPER-3642).
 #[test]
-fn an_adopted_snapshot_that_was_not_saved_is_dropped_before_the_vote() {
+fn an_installed_snapshot_that_was_not_saved_is_dropped_before_the_vote() {
     let mut server = Alone::follower(1, 1, &[(1, 1)]);
     server.leader_says(PacketKind::LeaderInfo, Zxid::new(2, 0));
     server.input(Input::AcceptedEpochSaved(2));
     server.leader_says(PacketKind::Snap, Zxid::new(1, 7));
     let out = server.input(Input::SnapshotReceived);
     assert!(
-        matches!(out[..], [Output::Replica(Effect::AdoptSnapshot(zxid))] if zxid == Zxid::new(1, 7))
+        matches!(out[..], [Output::Replica(Effect::InstallSnapshot(zxid))] if zxid == Zxid::new(1, 7))
     );
     let out = server.input(Input::LeaderClosed);
     assert!(matches!(
@@ -425,7 +425,7 @@ fn a_silent_learner_is_given_up_and_the_leader_without_quorum_stops() {
 /// A phantom proposal is not only forgotten in memory: TRUNC goes to the disk, a snapshot follows, and
 /// only then the learner acknowledges.
 #[test]
-fn a_cut_is_on_disk_before_new_leader_is_acknowledged() {
+fn a_truncation_is_on_disk_before_new_leader_is_acknowledged() {
     let mut server = Alone::follower(1, 1, &[(1, 1), (1, 2)]);
     server.leader_says(PacketKind::LeaderInfo, Zxid::new(2, 0));
     server.input(Input::AcceptedEpochSaved(2));
@@ -450,7 +450,7 @@ fn a_cut_is_on_disk_before_new_leader_is_acknowledged() {
 /// On a full disk the log was not cut as told; nobody noticed, and the server went on with a history of
 /// its own (ZOOKEEPER-3701). Also a cut that ends before its zxid leaves a hole.
 #[test]
-fn a_cut_that_misses_its_zxid_ends_the_role() {
+fn a_truncation_that_misses_its_zxid_ends_the_role() {
     let mut server = Alone::follower(1, 1, &[(1, 1), (1, 4)]);
     server.leader_says(PacketKind::LeaderInfo, Zxid::new(2, 0));
     server.input(Input::AcceptedEpochSaved(2));
@@ -533,7 +533,7 @@ fn a_looking_voter_and_an_observer_do_not_answer_each_other_without_end() {
 /// An observer that had asked just before a leader was found learned of it seconds later, when it asked
 /// again.
 #[test]
-fn who_asked_without_a_vote_during_an_election_is_told_its_result() {
+fn a_member_that_asked_without_a_vote_during_an_election_is_told_its_result() {
     let mut voter = Alone::new(config(1, 3, 1), 1, 1, &[(1, 1)]);
     let mine = voter.zab.applied();
     let asks = vote(ServerState::Looking, NO_VOTE, mine, 1, 1);
@@ -601,7 +601,7 @@ fn a_learner_with_the_leaders_own_id_is_refused() {
 /// A sync was answered before the commits that it must see had been sent (the guarantee of
 /// `docs/spec/quorum-protocol.md` 13.2).
 #[test]
-fn a_sync_is_answered_behind_the_commit_of_what_was_outstanding() {
+fn a_sync_is_answered_after_the_commit_of_what_was_outstanding() {
     let mut server = Alone::serving();
     server.input(Input::Propose(proposal(2, 1)));
     server.input(Input::Flushed(Zxid::new(2, 1)));

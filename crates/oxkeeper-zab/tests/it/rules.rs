@@ -179,7 +179,7 @@ fn whom_server_3_supports(members: Membership) -> Option<ServerId> {
 /// The leader was gone before the disk said that it could not cut: the next one must be asked for a snapshot
 /// all the same, or it would ask for the same cut again.
 #[test]
-fn a_cut_that_fails_after_the_end_of_its_role_is_remembered() {
+fn a_truncation_that_fails_after_the_end_of_its_role_is_remembered() {
     let mut server = Alone::follower(1, 1, &[(1, 1), (1, 2)]);
     server.leader_says(PacketKind::LeaderInfo, Zxid::new(2, 0));
     server.input(Input::AcceptedEpochSaved(2));
@@ -192,7 +192,7 @@ fn a_cut_that_fails_after_the_end_of_its_role_is_remembered() {
 
 /// A zxid behind the counter's end would be one of the next epoch.
 #[test]
-fn an_epoch_has_no_zxid_behind_the_counters_end() {
+fn an_epoch_has_no_zxid_after_the_counters_end() {
     let mut config = config(3, 5, 1);
     config.limits.last_counter = 2;
     let mut server = with_new_leader_sent(config);

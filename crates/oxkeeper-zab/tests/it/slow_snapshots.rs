@@ -46,7 +46,7 @@ fn serving() -> Alone {
 }
 
 #[test]
-fn progress_of_the_stream_is_a_sign_of_life() {
+fn progress_of_the_stream_extends_the_deadline() {
     let mut server = serving();
     for step in 1..100 {
         assert!(!pass(&mut server, INIT_MS - 100, 1, 2), "step {step}");
@@ -119,7 +119,7 @@ fn a_stream_alone_does_not_keep_a_leader() {
 
 /// A learner may ping while it reads or writes: then it lives, and counts.
 #[test]
-fn pings_of_a_learner_that_is_being_synchronized_are_signs_of_life() {
+fn pings_of_a_learner_that_is_being_synchronized_extend_its_deadline() {
     let mut server = serving();
     server.input(Input::LearnerClosed(1));
     for _ in 0..50 {
@@ -164,7 +164,7 @@ fn a_new_leader_waits_for_the_snapshot_that_its_quorum_needs() {
 
 /// The others have nothing to say while the new leader waits.
 #[test]
-fn who_has_acknowledged_is_not_closed_while_another_gets_its_snapshot() {
+fn a_member_that_has_acknowledged_is_not_closed_while_another_gets_its_snapshot() {
     let mut server = Alone::new(config(5, 5, 0), 1, 1, &[(1, 1)]);
     for from in [1, 2] {
         let notification = vote(ServerState::Looking, 5, Zxid::new(1, 1), 1, 1);
@@ -192,7 +192,7 @@ fn who_has_acknowledged_is_not_closed_while_another_gets_its_snapshot() {
 
 /// The learner's half: the stream's progress, then the leader's pings, keep it.
 #[test]
-fn a_learner_bears_a_slow_stream_and_a_slow_disk() {
+fn a_learner_tolerates_a_slow_stream_and_a_slow_disk() {
     let mut server = Alone::follower(1, 1, &[(1, 1)]);
     server.leader_says(PacketKind::LeaderInfo, Zxid::new(2, 0));
     server.input(Input::AcceptedEpochSaved(2));

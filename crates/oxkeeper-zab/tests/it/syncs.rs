@@ -73,7 +73,7 @@ fn a_deposed_leader_answers_no_sync() {
 
 /// A proposal whose ACKs are older than the sync proves nothing about now, when it is committed.
 #[test]
-fn behind_outstanding_proposals_a_quorum_must_have_been_heard_too() {
+fn after_outstanding_proposals_a_quorum_must_have_been_heard_too() {
     let mut server = serving();
     server.input(Input::Propose(proposal(2, 1)));
     server.ack(1, Zxid::new(2, 1));
@@ -110,7 +110,7 @@ fn an_ack_of_a_proposal_that_follows_a_ping_proves_as_much_as_an_answer() {
 
 /// Who asks while a question is under way waits for the next one, which is asked when the answer comes.
 #[test]
-fn one_question_at_a_time_serves_all_who_ask() {
+fn waiting_syncs_share_one_ping() {
     let mut server = serving();
     server.now += TICK_MS + 1;
     assert_eq!(done(&server.input(Input::Sync(sync()))), 0);
@@ -127,7 +127,7 @@ fn one_question_at_a_time_serves_all_who_ask() {
 
 /// The learner that asks speaks by asking.
 #[test]
-fn a_followers_own_question_is_a_sign_of_life() {
+fn a_follower_that_forwards_a_sync_counts_for_its_quorum() {
     let mut server = serving();
     server.now += 3 * TICK_MS;
     let out = server.learner_says(1, sync());

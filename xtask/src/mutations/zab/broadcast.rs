@@ -10,11 +10,11 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A leader whose epoch has no zxid left steps down.",
         edits: &[edit(
             LEADER,
-            "        next.filter(|_| self.serving() && !self.retires() && !self.restores())\n",
+            "        next.filter(|_| self.serving() && !self.is_retiring() && !self.is_restoring())\n",
             "        next.or(Some(Zxid(self.proposed.0 + 1))).filter(|_| self.serving())\n",
         )],
         blind: &[],
-        test: Test("zab", "rules", "an_epoch_has_no_zxid_behind_the_counters_end"),
+        test: Test("zab", "rules", "an_epoch_has_no_zxid_after_the_counters_end"),
         expected: "",
     },
     Mutation {
@@ -94,7 +94,7 @@ pub const MUTATIONS: &[Mutation] = &[
         edits: &[
             edit(
                 LEADER,
-                "            && let Some(head) = self.outstanding.front().filter(|head| head.zxid <= news)\n",
+                "            && let Some(head) = self.outstanding.front().filter(|head| head.zxid <= up_to)\n",
                 "            && let Some(head) = self.outstanding.back()\n",
             ),
             edit(
@@ -150,7 +150,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "            if self.committed < oxkeeper_proto::Zxid(awaited.0.min(0))\n                || !self.followed_by_quorum(core, number, who)\n            {\n",
         )],
         blind: &[],
-        test: regression("a_sync_is_answered_behind_the_commit_of_what_was_outstanding"),
+        test: regression("a_sync_is_answered_after_the_commit_of_what_was_outstanding"),
         expected: "Linearizability",
     },
     Mutation {

@@ -13,15 +13,11 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "Leadership is handed over only to who can lead with those that heed it.",
         edits: &[edit(
             HANDOVER,
-            "suffice && link.capabilities.handover",
-            "(suffice || true) && link.capabilities.handover",
+            "has_quorum && link.capabilities.handover",
+            "(has_quorum || true) && link.capabilities.handover",
         )],
         blind: &[],
-        test: Test(
-            "zab",
-            "handover",
-            "nobody_is_made_leader_who_needs_one_that_does_not_understand",
-        ),
+        test: Test("zab", "handover", "no_transferee_is_named_whose_quorum_lacks_handover_support"),
         expected: "",
     },
     Mutation {
@@ -190,10 +186,14 @@ pub const MUTATIONS: &[Mutation] = &[
         ],
         blind: &[edit(
             ROLES,
-            r#"            assert!(self.core.lost_tail.is_none(), "who lacks what it acknowledged does not lead");"#,
+            r#"            assert!(self.core.lost_tail.is_none(), "a server with a lost tail does not lead");"#,
             "",
         )],
-        test: Test("zab", "lost_tail", "it_asks_for_a_leader_and_proposes_none"),
+        test: Test(
+            "zab",
+            "lost_tail",
+            "a_member_with_a_lost_tail_asks_for_a_leader_and_proposes_none",
+        ),
         expected: "CommittedHistory, Durability",
     },
     Mutation {
@@ -246,7 +246,9 @@ pub const MUTATIONS: &[Mutation] = &[
             "        for asker in std::mem::take(&mut self.askers).into_iter().take(0) {\n",
         )],
         blind: &[],
-        test: regression("who_asked_without_a_vote_during_an_election_is_told_its_result"),
+        test: regression(
+            "a_member_that_asked_without_a_vote_during_an_election_is_told_its_result",
+        ),
         expected: "Liveness",
     },
 ];

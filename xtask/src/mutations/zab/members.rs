@@ -50,17 +50,17 @@ pub const MUTATIONS: &[Mutation] = &[
         edits: &[
             edit(
                 ELECTION,
-                "        vote.leader != self.me || !members.voted.has_forgotten(id)\n",
-                "        vote.leader != self.me || !members.voted.has_forgotten(id) || id > 0\n",
+                "        vote.leader != self.me || !members.voted.has_lost_data(id)\n",
+                "        vote.leader != self.me || !members.voted.has_lost_data(id) || id > 0\n",
             ),
             edit(
                 DISCOVERY,
-                "            let forgot = core.members.voted.has_forgotten(server);\n",
-                "            let forgot = false;\n",
+                "            let lost_data = core.members.voted.has_lost_data(server);\n",
+                "            let lost_data = false;\n",
             ),
         ],
         blind: &[],
-        test: Test("zab", "lost_disk", "who_has_forgotten_its_votes_makes_nobody_lead"),
+        test: Test("zab", "lost_disk", "the_vote_of_a_member_that_lost_its_data_elects_no_leader"),
         expected: "CommittedHistory, Durability",
     },
 ];

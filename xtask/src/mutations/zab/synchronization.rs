@@ -1,8 +1,9 @@
 //! A leader's history becomes its learners'.
 
 use super::{
-    ADOPTED_SERVED_BEFORE_DURABLE, EARLY_ACK, EPOCH_SERVED_BEFORE_DURABLE, HOLES_ARE_FOLLOWED,
-    HOLES_ARE_LOGGED, LEADER, LEADER_SYNC, LINK, OBSERVER_MASTER, ROLES, SYNC, ZAB, regression,
+    EARLY_ACK, EPOCH_SERVED_BEFORE_DURABLE, HOLES_ARE_FOLLOWED, HOLES_ARE_LOGGED, LEADER,
+    LEADER_SYNC, LINK, OBSERVER_MASTER, ROLES, SNAPSHOT_SERVED_BEFORE_DURABLE, SYNC, ZAB,
+    regression,
 };
 use crate::mutations::{Mutation, Test, edit};
 
@@ -63,7 +64,7 @@ pub const MUTATIONS: &[Mutation] = &[
              if zxid != Zxid::new(self.epoch, 0) {\n",
         )],
         blind: &[],
-        test: regression("a_leader_bears_proposal_acks_around_the_ack_of_new_leader"),
+        test: regression("a_leader_tolerates_proposal_acks_around_the_ack_of_new_leader"),
         // No follower of ours says such a thing.
         expected: "",
     },
@@ -91,9 +92,9 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "unsaved-snapshot-stays-in-memory",
         bugs: &[3642],
         rule: "A tree that came by SNAP and was not saved is dropped before the next vote.",
-        edits: &[edit(ROLES, "        if self.core.adopted_unsaved {\n", "        if false {\n")],
-        blind: &[ADOPTED_SERVED_BEFORE_DURABLE],
-        test: regression("an_adopted_snapshot_that_was_not_saved_is_dropped_before_the_vote"),
+        edits: &[edit(ROLES, "        if self.core.has_unsaved_tree {\n", "        if false {\n")],
+        blind: &[SNAPSHOT_SERVED_BEFORE_DURABLE],
+        test: regression("an_installed_snapshot_that_was_not_saved_is_dropped_before_the_vote"),
         expected: "CommittedHistory, Durability",
     },
     Mutation {
@@ -106,7 +107,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "                self.save_current(core, epoch, out);\n                \
              core.disk(DiskRequest::SaveSnapshot, out);\n",
         )],
-        blind: &[ADOPTED_SERVED_BEFORE_DURABLE],
+        blind: &[SNAPSHOT_SERVED_BEFORE_DURABLE],
         test: regression("after_snap_new_leader_is_acknowledged_only_when_the_snapshot_is_saved"),
         expected: "CommittedHistory, Durability",
     },
@@ -120,7 +121,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "            if core.marks.applied() != zxid && zxid.0 < 0 {\n",
         )],
         blind: &[],
-        test: regression("a_cut_that_misses_its_zxid_ends_the_role"),
+        test: regression("a_truncation_that_misses_its_zxid_ends_the_role"),
         expected: "Digest",
     },
     Mutation {
@@ -203,7 +204,7 @@ pub const MUTATIONS: &[Mutation] = &[
             "            let _ = server;\n",
         )],
         blind: &[],
-        test: regression("acknowledgements_end_where_the_log_is_cut"),
+        test: regression("acknowledgements_end_where_the_log_is_truncated"),
         expected: "CommittedHistory, Durability",
     },
     Mutation {
@@ -217,7 +218,7 @@ pub const MUTATIONS: &[Mutation] = &[
              self.streamed = Some(Streamed { bytes, ended, at_ms });\n",
         )],
         blind: &[],
-        test: Test("zab", "slow_snapshots", "progress_of_the_stream_is_a_sign_of_life"),
+        test: Test("zab", "slow_snapshots", "progress_of_the_stream_extends_the_deadline"),
         expected: "",
     },
     Mutation {
@@ -246,7 +247,7 @@ pub const MUTATIONS: &[Mutation] = &[
         test: Test(
             "zab",
             "observer_masters",
-            "an_observer_that_is_ahead_of_its_next_master_is_not_cut_back",
+            "an_observer_that_is_ahead_of_its_next_master_is_not_truncated",
         ),
         expected: "",
     },
@@ -273,7 +274,7 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "An epoch is announced right before its first record, behind all history before it.",
         edits: &[edit(SYNC, "                core.prepare_current(announced, out);\n", "")],
         blind: &[],
-        test: Test("zab", "histories", "an_epoch_is_announced_only_behind_all_history_before_it"),
+        test: Test("zab", "histories", "an_epoch_is_announced_only_after_all_history_before_it"),
         expected: "Storage",
     },
     Mutation {
@@ -295,8 +296,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "An INFORM does not overtake a proposal that waits for its commit.",
         edits: &[edit(
             SYNC,
-            "                if self.commits.len() != self.remembered.len() {\n",
-            "                if self.commits.len() > self.remembered.len() {\n",
+            "                if self.commits.len() != self.unlogged.len() {\n",
+            "                if self.commits.len() > self.unlogged.len() {\n",
         )],
         blind: &[],
         test: Test("zab", "wire", "an_inform_does_not_overtake_a_proposal_of_the_synchronization"),
@@ -340,11 +341,15 @@ pub const MUTATIONS: &[Mutation] = &[
             ZAB,
             "        core.on_disk(&answer);\n",
             "        core.on_disk(&answer);\n        if let (Role::Stopping, \
-             crate::core::DiskAnswer::CannotCut) = (&self.role, &answer) {\n            \
+             crate::core::DiskAnswer::TruncateFailed) = (&self.role, &answer) {\n            \
              core.needs_snapshot = false;\n        }\n",
         )],
         blind: &[],
-        test: Test("zab", "rules", "a_cut_that_fails_after_the_end_of_its_role_is_remembered"),
+        test: Test(
+            "zab",
+            "rules",
+            "a_truncation_that_fails_after_the_end_of_its_role_is_remembered",
+        ),
         expected: "",
     },
     Mutation {
@@ -404,13 +409,13 @@ pub const MUTATIONS: &[Mutation] = &[
             EARLY_ACK,
             edit(
                 LEADER_SYNC,
-                "            if !link.observer {\n                self.vouch(core, server, zxid)?;\n                \
+                "            if !link.observer {\n                self.record_ack(core, server, zxid)?;\n                \
                  self.commit_acknowledged(core, zxid, out);\n            }\n            return Ok(());\n",
                 "            return Err(Misbehaved::AckOfUnproposed { proposed: self.proposed, got: zxid });\n",
             ),
         ],
         blind: &[],
-        test: regression("a_leader_bears_proposal_acks_around_the_ack_of_new_leader"),
+        test: regression("a_leader_tolerates_proposal_acks_around_the_ack_of_new_leader"),
         expected: "Accusation; explorer: OldPeers, Peers",
     },
 ];

@@ -537,11 +537,11 @@ impl World {
                 push(&mut link.to_learner, Message::Closed);
             }
             // To the protocol another tree is one more transaction.
-            Output::Replica(Effect::AdoptSnapshot(zxid)) if server.restores => {
+            Output::Replica(Effect::InstallSnapshot(zxid)) if server.restores => {
                 server.restores = false;
                 server.tree.push(Proposal { zxid, payload: Bytes::from_static(b"restored") });
             }
-            Output::Replica(Effect::AdoptSnapshot(_)) => {
+            Output::Replica(Effect::InstallSnapshot(_)) => {
                 server.tree = server.received.take().expect("a snapshot was received");
             }
             Output::Disk(DiskRequest::Append(proposal)) => {
@@ -616,7 +616,7 @@ impl World {
             }
             Output::Replica(Effect::Revalidate { .. })
             | Output::Replica(
-                Effect::Touched { .. } | Effect::SendMovedSessions(_) | Effect::Turned(_),
+                Effect::Touched { .. } | Effect::SendMovedSessions(_) | Effect::SessionsMoved(_),
             )
             | Output::Replica(Effect::Revalidated(_)) => {}
         }
@@ -657,7 +657,7 @@ impl World {
     pub fn restore(&mut self, id: ServerId, above: u32) {
         self.mut_server(id).restores = true;
         self.input(id, Input::Restore { above });
-        let restores = self.servers[&id].zab.as_ref().is_some_and(Zab::restores);
+        let restores = self.servers[&id].zab.as_ref().is_some_and(Zab::is_restoring);
         self.mut_server(id).restores &= restores;
     }
 

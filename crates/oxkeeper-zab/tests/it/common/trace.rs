@@ -59,7 +59,7 @@ impl Trace {
             Output::Port(PortRequest::ToLeader(packet)) => {
                 format!("-> leader: {}", self.packet(packet)?)
             }
-            Output::Replica(Effect::AdoptSnapshot(zxid)) => {
+            Output::Replica(Effect::InstallSnapshot(zxid)) => {
                 format!("adopts the snapshot {}", show(*zxid))
             }
             Output::Port(PortRequest::Listen) => "leads".to_owned(),
@@ -112,7 +112,7 @@ impl Trace {
             }
             Output::Replica(Effect::StopServing) => "stops serving".to_owned(),
             Output::Replica(Effect::SendMovedSessions(_)) => return None,
-            Output::Replica(Effect::Turned(_)) => "lets sessions go".to_owned(),
+            Output::Replica(Effect::SessionsMoved(_)) => "lets sessions go".to_owned(),
             Output::Replica(Effect::Drain) => "takes no more requests".to_owned(),
             Output::Replica(Effect::Pause) => "pauses".to_owned(),
             Output::Replica(Effect::Hold { .. }) => "holds its clients".to_owned(),

@@ -1,4 +1,4 @@
-//! What is sent, in words.
+//! Describes packets and outputs as text.
 
 use oxkeeper_proto::quorum::{Packet, PacketKind, ServerState};
 use oxkeeper_proto::{Reader, ServerId};
@@ -66,14 +66,14 @@ pub fn output(id: ServerId, output: &Output) -> Option<String> {
         Output::Members(members) => format!("goes by members {:?}", members.last_seen().servers),
         Output::ReadLog(read) => format!("reads its log from {}", short(read.from)),
         Output::Replica(Effect::Apply(proposal)) => format!("applies {:?}", Txn::of(proposal)),
-        Output::Replica(Effect::AdoptSnapshot(zxid)) => {
+        Output::Replica(Effect::InstallSnapshot(zxid)) => {
             format!("adopts the tree at {}", short(*zxid))
         }
         Output::Replica(Effect::StartServing { epoch, leading }) => {
             format!("serves epoch {epoch}{}", if *leading { " as leader" } else { "" })
         }
         Output::Replica(Effect::StopServing) => "stops serving".to_owned(),
-        Output::Replica(Effect::Turned(_)) => "lets sessions go".to_owned(),
+        Output::Replica(Effect::SessionsMoved(_)) => "lets sessions go".to_owned(),
         Output::Replica(Effect::Drain) => "takes no more requests".to_owned(),
         Output::Replica(Effect::Pause) => "pauses".to_owned(),
         Output::Replica(_) => return None,
