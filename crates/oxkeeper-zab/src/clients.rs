@@ -21,7 +21,7 @@ pub enum Clients {
 }
 
 impl Clients {
-    /// Begins to serve `epoch`. Held clients are disconnected first, unless it is safe to keep them.
+    /// Begins to serve `epoch`. Disconnects held clients first, unless it is safe to keep them.
     pub fn serve(&mut self, epoch: Epoch, leading: bool, logs_moves: bool, out: &mut Vec<Output>) {
         // In the same epoch, writes of the old link may still be committed. A leader in between, or
         // one without move records, may have given the sessions to other servers unnoticed.

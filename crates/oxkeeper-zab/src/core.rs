@@ -1,4 +1,4 @@
-//! What all roles of a server share: durable facts, watermarks, the newest proposals.
+//! The state that all roles share: epochs, watermarks, the membership and the newest proposals.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -20,83 +20,69 @@ use crate::queue::Unflushed;
 use crate::watermarks::Watermarks;
 use crate::{Config, DiskRequest, Effect, History, LinkId, Membership, Output, Proposal};
 
-/// For so many ticks a member is believed that it has no history.
+/// A member's report that it has no history is trusted for this many ticks.
 const EMPTY_REPORT_TICKS: u64 = 2;
 
-/// What the disk has answered, once the core has noted it.
+/// A result from the disk; see the matching variants of [`crate::Input`].
 #[derive(Debug)]
 pub enum DiskAnswer {
-    /// The log is durable up to the mark.
     Flushed(Zxid),
-    /// acceptedEpoch is durable.
     AcceptedEpoch(Epoch),
-    /// currentEpoch is durable.
     CurrentEpoch(Epoch),
-    /// The identity is durable.
     Identity,
-    /// The snapshot of the adopted tree is durable.
     Snapshot,
-    /// The tree was loaded anew.
     Reloaded(History),
-    /// The log could not be cut.
     TruncateFailed,
-    /// What the log has for a learner.
     LogRead { link: LinkId, proposals: Option<Vec<Proposal>> },
 }
 
-/// Other members are in force.
+/// A new configuration with different members has taken effect.
 #[derive(Clone, Debug)]
 pub struct MembersChanged {
-    /// Those before.
+    /// The previous configuration.
     pub before: Arc<EnsembleConfig>,
-    /// Who leads them, if the leader that made the change has said so.
+    /// The leader of the new configuration, if the old leader has designated one.
     pub leader: Option<ServerId>,
 }
 
-/// Facts that outlive a role.
+/// The state that outlives a role.
 #[derive(Clone, Debug)]
 pub struct Core {
-    /// Settings.
     pub config: Arc<Config>,
-    /// Who belongs to the ensemble.
     pub members: Membership,
     /// Which ensemble this server and its peers belong to.
     pub identities: Identities,
-    /// Other members are in force since the role was last looked at.
+    /// A change of the members that has not been applied to the role yet.
     changed: Option<MembersChanged>,
-    /// Highest epoch promised, durable.
+    /// The durable acceptedEpoch. This server follows no leader of an older epoch.
     pub accepted: Epoch,
-    /// Epoch of the last leader whose history was adopted, durable.
+    /// The durable currentEpoch: the epoch of the last leader whose history this server has.
     pub current: Epoch,
-    /// Highest epoch that a learner has reported to this server as a leader that was too old for it.
+    /// The highest acceptedEpoch of a learner that made this server step down as the leader.
     pub seen_epoch: Epoch,
-    /// The history of each member as it last told it.
+    /// The history that each member last reported in an election.
     histories: BTreeMap<ServerId, HistorySummary>,
-    /// How often this server was the one, or met one, whose history is newer than a leader's epoch.
+    /// See [`crate::Zab::refused_newer_histories`].
     pub refused_newer: u64,
-    /// What has been said of it already, so that it is said once: (server, epoch of the leader).
+    /// The peer and the leader's epoch of the last refusal, so that it is logged only once.
     logged_newer: Option<(ServerId, Epoch)>,
-    /// How far log and tree are.
     pub marks: Watermarks,
-    /// Appended, and not durable yet.
     pub unflushed: Unflushed,
-    /// The time of the input that is being treated: roles read it here alone.
+    /// The time of the current input. The roles have no other clock.
     pub now_ms: u64,
-    /// The newest committed proposals.
     pub log: CommittedLog,
-    /// The zxid up to which this server had acknowledged, if its history ends before: it has no say
-    /// until a leader's history is its own.
+    /// See [`History::lost_tail`].
     pub lost_tail: Option<Zxid>,
-    /// An observer that writes nothing: the history in memory is newer than that on its disk, to which this
-    /// currentEpoch belongs.
+    /// Set while an observer writes no history. Holds the currentEpoch of the older history on
+    /// disk.
     in_memory: Option<Epoch>,
-    /// A snapshot was adopted and is not saved yet: tree and disk disagree.
+    /// Whether a synchronization or restore has changed the tree without saving it yet.
     pub has_unsaved_tree: bool,
     /// The tree came from a leader's snapshot, and may hold parts of transactions that have not
     /// been applied yet.
     pub fuzzy: bool,
-    /// The log could not be cut where a leader said: only a snapshot can bring this server in line, so
-    /// it tells leaders that it has nothing. (It still votes with what it has.)
+    /// Set if a TRUNC has failed or a DIFF was too large. This server then reports zxid 0 to its
+    /// leader in order to get a SNAP, but still votes with its real history.
     pub needs_snapshot: bool,
     /// See [`crate::Zab::expiry_start_ms`].
     pub expiry_start_ms: u64,
@@ -104,13 +90,13 @@ pub struct Core {
     pub leader: LeaderCapabilities,
     /// Whether clients are served, or wait for the next role.
     pub clients: Clients,
-    /// The last load of the tree that was asked for is the end of a cut.
+    /// Whether the last requested reload of the tree is part of a truncation.
     truncating: bool,
-    /// Disk requests (other than appends) without an answer.
+    /// The number of unanswered disk requests, not counting appends.
     disk_pending: u32,
 }
 
-/// Without settings, counts for operators, and the time, which every input brings anew.
+/// Leaves out settings, statistics and times, which do not distinguish the explorer's states.
 impl Hash for Core {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Core {
@@ -147,7 +133,7 @@ impl Hash for Core {
 }
 
 impl Core {
-    /// The state as the disk has it.
+    /// Builds the state from the contents of the disk.
     pub fn new(mut config: Config, epochs: Epochs, history: History, now_ms: u64) -> Core {
         assert!(
             epochs.current <= epochs.accepted,
@@ -190,7 +176,7 @@ impl Core {
         core
     }
 
-    /// The tree was loaded anew from disk.
+    /// Resets the watermarks and the cached proposals after the tree was loaded from disk.
     pub fn reloaded(&mut self, history: History) {
         self.marks = Watermarks::at(history.last_zxid);
         self.log = CommittedLog::new(self.config.commit_log_count, history.recent);
@@ -199,25 +185,25 @@ impl Core {
         self.current = self.in_memory.unwrap_or(self.current);
     }
 
-    /// From now on the history is kept in memory alone.
+    /// Stops writing the history to disk.
     pub fn keep_in_memory(&mut self) {
         self.in_memory.get_or_insert(self.current);
     }
 
-    /// Is it?
+    /// Whether this observer keeps its history only in memory.
     pub fn is_in_memory(&self) -> bool {
         self.in_memory.is_some()
     }
 
-    /// What a leader has sent is complete, and nobody writes it.
+    /// Completes a synchronization without writing the history or the epoch to disk.
     pub fn complete_in_memory(&mut self, epoch: Epoch) {
         self.current = epoch;
         self.has_unsaved_tree = false;
         self.needs_snapshot = false;
     }
 
-    /// From now on the disk has the history again: all of it, to begin with, which is of this epoch. currentEpoch
-    /// is still to be saved then.
+    /// Resumes writing to disk, beginning with a snapshot of the history of `epoch`. The caller
+    /// must save currentEpoch afterwards.
     pub fn keep_on_disk(&mut self, epoch: Epoch, out: &mut Vec<Output>) {
         self.current = self.in_memory.take().expect("it was kept in memory");
         self.prepare_current(epoch, out);
@@ -251,7 +237,7 @@ impl Core {
         self.has_data_of_its_own() && self.identities.own.id != theirs.id && began_empty && !is_copy
     }
 
-    /// Whether this server has znodes, but neither an ensemble id nor a record of other members.
+    /// Whether this server has znodes, but no confirmed ensemble id and no record of other members.
     fn has_data_of_its_own(&self) -> bool {
         self.members.has_znodes
             && matches!(self.identities.own.standing, Standing::Unassigned | Standing::Proposed(_))
@@ -286,8 +272,7 @@ impl Core {
 
     // ---- members
 
-    /// A transaction that changes the members is about to be logged: from now on a quorum of the new ones
-    /// is needed, too.
+    /// Call it before logging a proposal. After a reconfig, the new members must form a quorum too.
     pub fn propose_members(&mut self, proposal: &Proposal, out: &mut Vec<Output>) {
         if self.members.is_dynamic()
             && let Some(config) = proposal.members()
@@ -297,15 +282,15 @@ impl Core {
         }
     }
 
-    /// A leader tells, with NEWLEADER, which members it goes by.
+    /// Records the configuration that a leader announces with NEWLEADER.
     pub fn announce_members(&mut self, config: EnsembleConfig, out: &mut Vec<Output>) {
         if self.members.announce(config) {
             out.push(Output::Members(Box::new(self.members.clone())));
         }
     }
 
-    /// Puts members in force, unless newer ones are. `leader`: who is to lead them, if that was said.
-    /// What it means to this server's role is settled when the input has been treated.
+    /// Activates `config` if it is newer than the active one. `leader` is its designated leader, if
+    /// known. The role is adapted after the current input; see [`Self::take_change`].
     pub fn activate_members(
         &mut self,
         config: EnsembleConfig,
@@ -322,54 +307,53 @@ impl Core {
         if !before.same_members(members) {
             self.changed = Some(MembersChanged { before, leader });
         }
-        // A quorum of them has been brought up to date. A server that has only heard of them in a
-        // vote may have other data, and notes them when it is synchronized.
+        // A quorum of the new voters is synchronized, so record them. A server with data of its own
+        // may know them only from a vote, and records them when it is synchronized.
         if !self.has_data_of_its_own() {
             self.members.serve();
         }
         out.push(Output::Members(Box::new(self.members.clone())));
     }
 
-    /// A quorum has acknowledged the epoch's history: from now on every member may vote for what comes. Behind
-    /// this, and not before, the log grows in this epoch.
+    /// Records that all current voters may acknowledge proposals from now on. Call it after a
+    /// quorum has acknowledged NEWLEADER, and before logging the proposals that follow.
     pub fn note_voters(&mut self, out: &mut Vec<Output>) {
         if self.members.serve() {
             out.push(Output::Members(Box::new(self.members.clone())));
         }
     }
 
-    /// Opens the client port. The tree must be exact.
+    /// Begins to serve clients. The tree must not be fuzzy any more.
     pub fn serve(&mut self, epoch: Epoch, leading: bool, out: &mut Vec<Output>) {
         self.note_voters(out);
         self.fuzzy = false;
         self.clients.serve(epoch, leading, self.leader.move_records, out);
     }
 
-    /// The change of members that the role has not looked at yet.
+    /// Takes the change of members that has not been applied to the role yet.
     pub fn take_change(&mut self) -> Option<MembersChanged> {
         self.changed.take()
     }
 
     // ---- history
 
-    /// It is later.
     pub fn pass_time(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
         self.members.voted.expire(now_ms);
     }
 
-    /// A member has a history, or none.
+    /// Records whether `server` has any history, so that the loss of its disk is detected.
     pub fn note_has_history(&mut self, server: ServerId, has_history: bool) {
         let until_ms = self.now_ms + self.ticks_ms(EMPTY_REPORT_TICKS);
         self.members.voted.reports_history(server, has_history, until_ms);
     }
 
-    /// Remembers what a member tells of its own history: a LOOKING server's vote for itself, or for
-    /// nobody if it has no vote. (Apache's observers do not tell.)
+    /// Records what a notification reveals about its sender's history. A LOOKING server reports it
+    /// in a vote for itself or for [`NO_VOTE`]. Apache ZooKeeper's observers do not.
     pub fn note_history(&mut self, from: ServerId, n: &Notification) {
         let looks = n.state == ServerState::Looking as i32;
         if looks && self.current > 0 && (n.peer_epoch == 0 || n.leader == from) {
-            // Nobody votes for an older history than its own.
+            // No server votes for an older history than its own, so epoch 0 means an empty sender.
             self.note_has_history(from, n.peer_epoch != 0);
         } else if n.peer_epoch > 0 && (n.state == SUSPECTING || self.is_synchronized_sender(n)) {
             // A suspicion names the sender's own currentEpoch. A vote for another server does not,
@@ -401,18 +385,18 @@ impl Core {
         self.members.proposed().is_some_and(|proposed| !proposed.is_quorum(may_support))
     }
 
-    /// What `server` last told of its history. Serves once: by the next time it must have told anew.
+    /// Takes the history that `server` last reported. It is used only once, because it gets stale.
     pub fn take_history(&mut self, server: ServerId) -> Option<HistorySummary> {
         self.histories.remove(&server)
     }
 
-    /// Counts a history that is newer than the epoch of a leader; true if the operator must hear of it.
+    /// Counts the refusal of a history newer than a leader's epoch. Returns whether to log it.
     pub fn refuse_newer(&mut self, server: ServerId, epoch: Epoch) -> bool {
         self.refused_newer += 1;
         self.logged_newer.replace((server, epoch)) != Some((server, epoch))
     }
 
-    /// Appends to the own log.
+    /// Appends a proposal to this server's log.
     pub fn append(&mut self, proposal: Proposal, out: &mut Vec<Output>) {
         self.marks.append(proposal.zxid);
         if self.is_in_memory() {
@@ -422,7 +406,7 @@ impl Core {
         out.push(Output::Disk(DiskRequest::Append(proposal)));
     }
 
-    /// Applies to the tree and remembers for learners.
+    /// Applies a proposal to the tree, and caches it for the synchronization of learners.
     pub fn apply(&mut self, proposal: Proposal, out: &mut Vec<Output>) {
         self.marks.apply(proposal.zxid);
         self.deliver(proposal, out);
@@ -440,15 +424,15 @@ impl Core {
         out.push(Output::Replica(Effect::Apply(proposal)));
     }
 
-    /// Announces an epoch whose history is about to be written, behind all that is before it. A crash
-    /// before [`DiskRequest::SaveCurrentEpoch`] is then recognized at the next start.
+    /// Records on disk that history of `epoch` is about to be written, so that the next start
+    /// recognizes a crash before [`DiskRequest::SaveCurrentEpoch`].
     pub fn prepare_current(&mut self, epoch: Epoch, out: &mut Vec<Output>) {
         if self.current < epoch && !self.is_in_memory() {
             out.push(Output::Disk(DiskRequest::PrepareCurrentEpoch(epoch)));
         }
     }
 
-    /// Takes over a snapshot received from the leader.
+    /// Replaces the tree by the one from a SNAP or a restore.
     pub fn install_snapshot(&mut self, zxid: Zxid, out: &mut Vec<Output>) {
         self.marks = Watermarks::at(zxid);
         self.log.clear();
@@ -456,12 +440,12 @@ impl Core {
         out.push(Output::Replica(Effect::InstallSnapshot(zxid)));
     }
 
-    /// When an append that is not durable yet has waited too long.
+    /// The time by which the oldest unflushed append must be durable.
     pub fn disk_deadline_ms(&self) -> Option<u64> {
         self.unflushed.oldest().map(|append| append.at_ms + self.ticks_ms(self.config.sync_limit))
     }
 
-    /// Has the oldest append waited for syncLimit?
+    /// Fails if the oldest unflushed append has waited for `syncLimit`.
     pub fn check_disk_time(&self) -> Result<(), Lost> {
         match self.unflushed.oldest() {
             Some(append) if self.disk_deadline_ms() <= Some(self.now_ms) => {
@@ -471,7 +455,7 @@ impl Core {
         }
     }
 
-    /// Do more bytes wait for the disk than may?
+    /// Fails if the unflushed appends exceed the queue limit.
     pub fn check_disk_bytes(&self) -> Result<(), Lost> {
         let bytes = self.unflushed.bytes();
         if self.config.limits.queued_bytes < bytes {
@@ -481,7 +465,7 @@ impl Core {
         }
     }
 
-    /// Asks the disk for something that is answered.
+    /// Sends a disk request, and counts it as pending until [`Self::on_disk`] gets its answer.
     pub fn disk(&mut self, request: DiskRequest, out: &mut Vec<Output>) {
         self.disk_pending += 1;
         match request {
@@ -492,7 +476,7 @@ impl Core {
         out.push(Output::Disk(request));
     }
 
-    /// The disk has carried out something: notes what is durable now.
+    /// Records what the disk has made durable.
     pub fn on_disk(&mut self, answer: &DiskAnswer) {
         if !matches!(answer, DiskAnswer::Flushed(_) | DiskAnswer::LogRead { .. }) {
             assert!(self.disk_pending > 0, "the disk answers only what it was asked");
@@ -502,7 +486,7 @@ impl Core {
             DiskAnswer::Flushed(zxid) => {
                 self.marks.flush(zxid);
                 self.unflushed.flushed(zxid);
-                // All of it is back. Storage says so, too, from now on.
+                // The tail is restored once the log reaches it again. Storage uses the same rule.
                 self.lost_tail = self.lost_tail.filter(|to| self.marks.flushed() < *to);
             }
             DiskAnswer::AcceptedEpoch(epoch) => self.accepted = self.accepted.max(epoch),
@@ -511,14 +495,14 @@ impl Core {
             DiskAnswer::Snapshot => {
                 self.has_unsaved_tree = false;
                 self.needs_snapshot = false;
-                // A leader's history, as a whole and durable, is its own.
+                // The leader's complete history is durable here, so nothing is missing any more.
                 self.lost_tail = None;
             }
             DiskAnswer::Reloaded(ref history) => {
                 let before = self.lost_tail;
                 self.reloaded(history.clone());
                 if self.truncating {
-                    // Half a synchronization: the rest is still to come.
+                    // A truncation does not restore the tail: the missing proposals come after it.
                     self.lost_tail = self.lost_tail.or(before);
                 }
             }
@@ -527,12 +511,12 @@ impl Core {
         }
     }
 
-    /// Is every disk request answered and every append durable?
+    /// Whether every disk request is answered and every append is durable.
     pub fn disk_idle(&self) -> bool {
         self.disk_pending == 0 && self.marks.all_flushed()
     }
 
-    /// This server's own history.
+    /// This server's currentEpoch and last applied zxid.
     pub fn summary(&self) -> HistorySummary {
         HistorySummary { epoch: i64::from(self.current), last: self.marks.applied() }
     }
@@ -548,7 +532,6 @@ impl Core {
         At { members: &self.members, now_ms: self.now_ms }
     }
 
-    /// Ticks as ms.
     pub fn ticks_ms(&self, ticks: u64) -> u64 {
         ticks * self.config.tick_ms
     }

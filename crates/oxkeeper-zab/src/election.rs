@@ -1,7 +1,7 @@
-//! Fast leader election: agreeing on the member with the newest history.
+//! Fast leader election: the members agree on the one with the newest history.
 //!
-//! Sans-IO; the value lives as long as its server, since it also answers for the current vote while
-//! the server leads or follows. Source: `docs/spec/quorum-protocol.md` 6 and 7.
+//! The state lives as long as the server, which also answers votes while it leads or follows.
+//! Source: `docs/spec/quorum-protocol.md` 6 and 7.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
@@ -14,18 +14,18 @@ use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
 use crate::{ElectionRequest, Membership, Output};
 
-/// Shortest time without news before the proposal is sent again, and how long a quorum must stay
-/// undisturbed before the election ends, in ms.
+/// The initial interval for resending a vote, and the time that a quorum's agreement must last
+/// before the election ends.
 const QUIET_MS: u64 = 200;
-/// Longest time between two sendings, in ms.
+/// The maximum interval for resending a vote.
 const MAX_WAIT_MS: u64 = 60_000;
-/// The same for a server without a vote: nobody tells it of a new leader unless it asks, or has asked.
+/// The maximum resend interval of a non-voter, which learns of a new leader only by asking.
 const MAX_WAIT_NO_VOTE_MS: u64 = 1_600;
-/// How long a LOOKING notification that came while this server was not LOOKING stays of use, in ms.
-/// Servers notice a leader's end at slightly different times.
+/// How long a LOOKING notification is kept if it arrives before this server is LOOKING. Servers
+/// notice the loss of a leader at slightly different times.
 const EARLY_MS: u64 = 500;
 
-/// Highest round believed of a peer: there must always be a next one.
+/// The highest round accepted from a peer, so that the counter cannot overflow.
 const MAX_ROUND: i64 = i64::MAX / 2;
 
 /// A vote: which leader, and how new its history is.
@@ -33,11 +33,11 @@ const MAX_ROUND: i64 = i64::MAX / 2;
 pub struct Vote {
     /// Proposed leader, or [`NO_VOTE`].
     pub leader: ServerId,
-    /// Its last logged zxid.
+    /// The candidate's last logged zxid.
     pub zxid: Zxid,
     /// Round of the election.
     pub round: i64,
-    /// Its currentEpoch.
+    /// The candidate's currentEpoch.
     pub peer_epoch: i64,
 }
 
@@ -51,9 +51,10 @@ impl Vote {
         self.peer_epoch == 0 && self.zxid <= Zxid::ZERO
     }
 
-    /// Newer history, then higher id; a server of weight 0 is never preferred, not even by itself. While weights are
-    /// being changed, either counts: the one whose weight grows may be the only one that has the change. But one that had
-    /// a weight before goes first, since those who have not heard of the change support no other.
+    /// Whether this candidate is better: the newer history wins, then the higher id. A candidate of
+    /// weight 0 never wins. A weight in the proposed configuration suffices, because only this
+    /// candidate may have logged that reconfig. Among equal histories a committed weight ranks
+    /// higher, because members that do not know the reconfig support no other candidate.
     fn beats(&self, other: &Vote, members: &Membership) -> bool {
         self.has_weight(members).1 && self.outranks(other, members)
     }
@@ -73,12 +74,10 @@ impl Vote {
     }
 }
 
-/// What an election goes by, beside what peers say.
+/// The membership and the time at which a step of the election happens.
 #[derive(Clone, Copy)]
 pub struct At<'a> {
-    /// Who may vote.
     pub members: &'a Membership,
-    /// The time.
     pub now_ms: u64,
 }
 
@@ -88,16 +87,16 @@ struct Entry {
     state: ServerState,
 }
 
-/// One server's part in all elections of its life.
+/// One server's election state, which is kept from one election to the next.
 #[derive(Clone, Debug, Default)]
 pub struct Election {
     me: ServerId,
     fast: bool,
-    /// This server has a vote by the configuration, and may not use it now.
+    /// See [`Self::set_abstains`].
     abstains: bool,
-    /// Logical clock: the round.
+    /// The current round, which Apache ZooKeeper calls the logical clock.
     clock: i64,
-    /// What this server would vote for on its own, at the start of the election.
+    /// This server's vote at the start of the election, based on its own history.
     initial: Vote,
     proposal: Vote,
     /// Votes of this round.
@@ -105,21 +104,21 @@ pub struct Election {
     /// Votes of servers that have a leader already, whatever their round.
     outside: BTreeMap<ServerId, Entry>,
     wait_ms: u64,
-    /// When the proposal is sent again.
+    /// When this server's vote is sent again.
     resend_at_ms: u64,
-    /// When all were told last.
+    /// When this server last sent its vote to all voters.
     broadcast_at_ms: u64,
-    /// When the election ends if nothing better comes; set while a quorum agrees.
+    /// Set while a quorum agrees: when the election ends, unless a better vote arrives.
     settled_at_ms: Option<u64>,
     /// Peers with an election connection.
     links: BTreeSet<ServerId>,
     /// The last leader, if it has gone silent. Its connection looks open, but no vote will come.
     silent: Option<ServerId>,
-    /// LOOKING notifications that arrived while this server was not, with their time.
+    /// LOOKING notifications that arrived before this server was LOOKING, with their arrival times.
     early: BTreeMap<ServerId, (u64, Notification)>,
-    /// Members that look for a leader, as this one does, and do not count votes: they are told whom it has found.
+    /// Non-voting members that asked for the leader during this election. They get its result.
     askers: BTreeSet<ServerId>,
-    /// Who has lost its data, as the operator was told last.
+    /// The members without data that the last warning named, so that it is not repeated.
     logged_empty: Vec<ServerId>,
     /// This server's identity, which every notification carries.
     identity: Option<Identity>,
@@ -128,7 +127,6 @@ pub struct Election {
 }
 
 impl Election {
-    /// No election has begun.
     pub fn new(me: ServerId, fast: bool) -> Election {
         let initial = Vote { leader: me, ..Vote::default() };
         Election { me, fast, initial, proposal: initial, wait_ms: QUIET_MS, ..Election::default() }
@@ -163,8 +161,8 @@ impl Election {
         looking.then_some((initial, proposal, received, outside, timers)).hash(hasher);
     }
 
-    /// Notes whether `peer` has an election connection. A new one is a reason to ask soon again: it
-    /// may end a partition.
+    /// Records whether `peer` has an election connection. A new connection may end a partition, so
+    /// the vote is sent again soon.
     pub fn set_link(&mut self, now_ms: u64, peer: ServerId, up: bool) {
         if up {
             self.links.insert(peer);
@@ -185,8 +183,8 @@ impl Election {
         self.silent = silent;
     }
 
-    /// While this server's history lacks what it has acknowledged, its vote must not count, nor what it
-    /// tells others of a leader.
+    /// Sets whether this voter abstains, because its log has a lost tail or it has stepped down. It
+    /// then neither votes nor confirms a leader to other servers.
     pub fn set_abstains(&mut self, abstains: bool) {
         self.abstains = abstains;
     }
@@ -196,8 +194,9 @@ impl Election {
         self.identity = identity;
     }
 
-    /// Answers a LOOKING member of another ensemble, whose vote is ignored. Each is answered at most
-    /// once in [`QUIET_MS`], because two LOOKING servers would otherwise answer each other for ever.
+    /// Answers a LOOKING member of another ensemble, whose vote is ignored. Each is answered at
+    /// most once in [`QUIET_MS`], because two LOOKING servers would otherwise answer each other for
+    /// ever.
     pub fn answer_foreign(
         &mut self,
         at: At<'_>,
@@ -206,7 +205,7 @@ impl Election {
         (state, current): (ServerState, Vote),
         out: &mut Vec<Output>,
     ) {
-        // Its earlier vote may be from a time when it had no data.
+        // The sender's earlier vote may be from a time when it had no data.
         self.received.remove(&from);
         self.outside.remove(&from);
         self.early.remove(&from);
@@ -250,24 +249,24 @@ impl Election {
         }
     }
 
-    /// Does its vote count, by the members in force or by those that are proposed?
+    /// Whether this server's vote counts, in the active or the proposed configuration.
     fn votes(&self, members: &Membership) -> bool {
         members.is_voter(self.me) && !self.abstains
     }
 
-    /// May it be elected? Only by the members in force: who has not heard of others would not know where to
-    /// find it.
+    /// Whether this server may be elected. It must be a voter of the active configuration, because
+    /// members that do not know the proposed one could not find it.
     fn is_candidate(&self, members: &Membership) -> bool {
         members.committed().is_voter(self.me) && !self.abstains
     }
 
-    /// Does it support others? One without a vote may have one by a change of members that it has not heard
-    /// of, and that cannot be completed without it.
+    /// Whether this server votes for other candidates. With dynamic membership even a non-voter
+    /// does, because a reconfig that it does not know yet may need its vote.
     fn supports(&self, members: &Membership) -> bool {
         !self.abstains && (members.is_dynamic() || members.is_voter(self.me))
     }
 
-    /// Begins a round with the own history.
+    /// Begins a new round with this server's history. Returns the winning vote, if decided already.
     pub fn start(
         &mut self,
         at: At<'_>,
@@ -277,7 +276,7 @@ impl Election {
     ) -> Option<Vote> {
         let At { members, now_ms } = at;
         self.clock += 1;
-        // Who has no vote still tells its history: a leader asks for it before it makes way.
+        // A non-candidate reports its history too, which `Leader::on_newer_promise` needs.
         self.initial = Vote {
             leader: if self.is_candidate(members) { self.me } else { NO_VOTE },
             zxid,
@@ -306,7 +305,7 @@ impl Election {
         self.settled_at_ms.unwrap_or(u64::MAX).min(self.resend_at_ms)
     }
 
-    /// Nothing (better) came in time.
+    /// Ends the election if a quorum has agreed for long enough, or sends the vote again.
     pub fn on_timeout(&mut self, at: At<'_>, out: &mut Vec<Output>) -> Option<Vote> {
         let At { members, now_ms } = at;
         if self.settled_at_ms.is_some_and(|at| at <= now_ms) {
@@ -316,7 +315,7 @@ impl Election {
             if self.links.is_empty() {
                 out.push(Output::Election(ElectionRequest::Connect));
             }
-            // A message to a peer without a connection also makes one.
+            // Sending to a peer without a connection also opens one.
             self.send_to_all(at, out);
             let longest = if self.votes(members) { MAX_WAIT_MS } else { MAX_WAIT_NO_VOTE_MS };
             self.wait_ms = (2 * self.wait_ms).min(longest);
@@ -325,8 +324,8 @@ impl Election {
         None
     }
 
-    /// Treats a notification in any state. `current` is the vote this server stands by while it is
-    /// not LOOKING, or stood by before.
+    /// Handles a notification in any state, and returns the winning vote if it ends the election.
+    /// `current` is the result of this server's last election.
     pub fn on_notification(
         &mut self,
         at: At<'_>,
@@ -339,19 +338,18 @@ impl Election {
         let At { members, now_ms } = at;
         let sender = ServerState::from_code(n.state);
         self.silent.take_if(|silent| *silent == from);
-        // Members only: a stranger may come under any number of ids.
+        // Only members are remembered, because an unknown server can use any number of ids.
         let member = members.contains(from);
-        // One that is to have a vote by a change under way may not know of it, and does not count votes.
+        // A voter of only the proposed configuration may not know it, and then counts no votes.
         let counts = members.committed().is_voter(from) && n.leader != NO_VOTE;
         let asks = member && !counts;
         if state == ServerState::Looking && sender == Some(ServerState::Looking) && asks {
             self.askers.insert(from);
         }
         if !members.is_voter(from) {
-            // Observers and strangers learn the leader this way. One that answers LOOKING voters, as
-            // Apache's observers do, gets nothing that it would answer again: that never ends.
-            // Nor does one that has a leader already: after a change of members two may take each other for
-            // strangers.
+            // Non-voters learn the leader from this answer. Two cases would loop for ever, and get
+            // none: Apache ZooKeeper's observers answer LOOKING votes of their own round, and after
+            // a reconfig two servers that have a leader may both regard the other as a non-voter.
             let knows = state != ServerState::Looking && !self.abstains;
             let ends =
                 sender == Some(ServerState::Looking) && (knows || n.election_epoch < self.clock);
@@ -362,8 +360,8 @@ impl Election {
             return None;
         }
         let sender = sender?;
-        // Voters do not read what others answer; but who has an old list may take this server for a voter, and
-        // learns the new one from its answer.
+        // Voters ignore a non-voter's answer. But a sender with an old configuration may regard
+        // this server as a voter, and learns the new configuration from the answer.
         let answers = self.supports(members);
         if state == ServerState::Looking {
             if answers && sender == ServerState::Looking && n.election_epoch < self.clock {
@@ -377,14 +375,14 @@ impl Election {
             }
             self.early.insert(from, (now_ms, n.clone()));
         } else {
-            // It has found a leader meanwhile.
+            // The sender has found a leader meanwhile.
             self.early.remove(&from);
         }
         None
     }
 
-    /// This server has a leader now: who asked in vain need not ask again, which it would do only after
-    /// seconds.
+    /// Sends the election's result to the non-voters that asked for it. They would otherwise learn
+    /// it only when they ask again, seconds later.
     pub fn notify_askers(
         &mut self,
         members: &Membership,
@@ -420,7 +418,7 @@ impl Election {
         }
         let looks = n.state == ServerState::Looking as i32;
         if looks && n.leader == NO_VOTE && self.proposal.leader == from && from != self.me {
-            // It stood before it started anew, or before it heard of a change of members.
+            // This server's candidate has withdrawn, after a restart or a reconfig.
             self.vote_for(at, self.initial, out);
         }
         let known = members.is_voter(from) && members.is_voter(n.leader);
@@ -429,7 +427,7 @@ impl Election {
         }
         let vote = Vote::of(n);
         if looks && !self.supports(members) {
-            // Only those who have found a leader can help.
+            // This server takes no part in the vote, and waits for members that have a leader.
             return None;
         }
         // A vote that credits this empty server with data dates from before it lost its disk.
@@ -448,8 +446,8 @@ impl Election {
         }
     }
 
-    /// One that has a vote only by a change it has not heard of is in a later round: it hears nothing of an
-    /// earlier one.
+    /// Advances to the sender's round, because it ignores earlier ones. The sender is a voter only
+    /// through a reconfig that it does not know yet.
     fn join_round(&mut self, at: At<'_>, n: &Notification, out: &mut Vec<Output>) {
         let looks = n.state == ServerState::Looking as i32;
         if looks && self.clock < n.election_epoch && n.election_epoch <= MAX_ROUND {
@@ -470,8 +468,9 @@ impl Election {
         if self.initial.zxid == Zxid(-1) || vote.zxid == Zxid(-1) || vote.round < self.clock {
             return None;
         }
-        // A member that votes for a candidate without weight has logged a reconfiguration that gives
-        // it one. That member votes for no other candidate, so refusing could block the election.
+        // A member that votes for a candidate without weight has logged a reconfiguration that
+        // gives it one. That member votes for no other candidate, so refusing could block the
+        // election.
         let seconded = members.is_dynamic() && from != vote.leader;
         let wins = |other: &Vote| match seconded {
             true => vote.outranks(other, members),
@@ -480,21 +479,22 @@ impl Election {
         if self.clock < vote.round {
             self.clock = vote.round;
             self.received.clear();
-            // Soon there may be a leader that waits for this server, while those who know it do not know this one.
+            // Resend soon: the next leader may need this server, although its followers do not know
+            // this server and will not notify it.
             self.wait_ms = QUIET_MS;
             self.resend_at_ms = now_ms + self.wait_ms;
             self.vote_for(at, if wins(&self.initial) { vote } else { self.initial }, out);
         } else if wins(&self.proposal) {
             self.vote_for(at, vote, out);
         } else if self.proposal.beats(&vote, members) && self.broadcast_at_ms + QUIET_MS <= now_ms {
-            // It began to look after all were told, and what it says would only put off the next time.
+            // The sender missed the last broadcast, and each of its votes postpones the next one.
             self.send(members, from, ServerState::Looking, self.proposal, out);
         }
         self.received.insert(from, Entry { vote, state: ServerState::Looking });
         self.decide(at)
     }
 
-    /// A voter that has a leader already.
+    /// Handles the vote of a FOLLOWING or LEADING voter. Returns it if a quorum confirms it.
     fn on_settled(&mut self, members: &Membership, from: ServerId, entry: Entry) -> Option<Vote> {
         let vote = entry.vote;
         let known = |table: &BTreeMap<ServerId, Entry>| {
@@ -535,7 +535,8 @@ impl Election {
         None
     }
 
-    /// Does a quorum agree with the proposal, and has it for long enough?
+    /// Returns this server's vote if it wins now. If a quorum agrees but a better vote could still
+    /// arrive, starts the quiet period instead.
     pub fn decide(&mut self, at: At<'_>) -> Option<Vote> {
         let At { members, now_ms } = at;
         if !members.may_found && self.proposal.is_for_empty_server() {
@@ -560,20 +561,20 @@ impl Election {
         let mut others = members.voters().filter(|id| *id != self.me);
         let is_absent = |id| !self.links.contains(&id) || self.silent == Some(id);
         if self.fast && others.all(|id| agrees(id) || is_absent(id)) {
-            // Nobody is left who could know better.
+            // No reachable voter is left that could send a better vote.
             return Some(self.own_vote());
         }
         self.settled_at_ms.get_or_insert(now_ms + QUIET_MS);
         None
     }
 
-    /// Does the support of `id` count? Who has forgotten what it acknowledged cannot make this server lead.
-    /// (Whom else it supports is for that one to judge.)
+    /// Whether the vote of `id` counts. A member that has lost its data cannot elect this server.
+    /// If it votes for another candidate, that candidate makes the check.
     fn counts(&self, members: &Membership, id: ServerId, vote: Vote) -> bool {
         vote.leader != self.me || !members.voted.has_lost_data(id)
     }
 
-    /// The operator must know why nobody leads, and whom to start.
+    /// Logs why no leader can be elected, and which servers the operator should start.
     fn log_missing_voters(&mut self, members: &Membership) {
         let lost_data = |id: &ServerId| members.voted.has_lost_data(*id);
         let empty: Vec<_> = members.voters().filter(lost_data).collect();
@@ -634,7 +635,7 @@ impl Election {
             state: state as i32,
             leader: vote.leader,
             zxid: vote.zxid,
-            // A LOOKING server always speaks for its own round.
+            // A LOOKING server always sends its own round.
             election_epoch: if state == ServerState::Looking { self.clock } else { vote.round },
             peer_epoch: vote.peer_epoch,
             version: NOTIFICATION_VERSION,

@@ -1,12 +1,11 @@
-//! What a peer did wrong, and why links and roles end.
+//! Protocol errors of peers, and the reasons for which links and roles end.
 
 use oxkeeper_proto::identity::EnsembleId;
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
 use crate::history::HistorySummary;
 
-/// A peer broke the protocol, or cannot go on with this server. Its connection is closed; nothing else
-/// changes.
+/// A peer broke the protocol or cannot work with this server, so its connection is closed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[allow(missing_docs)]
 pub enum Misbehaved {
@@ -65,8 +64,8 @@ pub enum Misbehaved {
 }
 
 impl Misbehaved {
-    /// Did the peer break the protocol? If not, it is silent or slow, or has a history, a promise or a
-    /// configuration that elections sort out.
+    /// Whether the peer broke the protocol. Otherwise it is silent or slow, or has a conflicting
+    /// history, epoch or configuration, which an election can resolve.
     pub fn breaks_protocol(&self) -> bool {
         match self {
             Misbehaved::Unexpected { .. }
@@ -191,7 +190,7 @@ impl CloseReason {
     }
 }
 
-/// What a learner's packet can end: its own link, or the whole role.
+/// An error that a learner's packet causes. It ends either that link or the leader's role.
 #[derive(Debug)]
 pub(crate) enum Fault {
     Link(Misbehaved),

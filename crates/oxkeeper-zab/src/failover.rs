@@ -8,7 +8,7 @@ use oxkeeper_proto::quorum::Packet;
 
 use crate::core::Core;
 
-/// The scheme of the identity in FOLLOWERINFO and UPTODATE that carries the expiry delay, in ms.
+/// The scheme of the marker in FOLLOWERINFO and UPTODATE that carries the expiry delay, in ms.
 const EXPIRY_DELAY_SCHEME: &str = "oxkeeper-expiry-delay";
 
 /// The zxid of a leader's HEARTBEAT if it has received nothing from the learner for its timeout.
@@ -17,8 +17,8 @@ pub const NOT_HEARD: Zxid = Zxid(1);
 /// The zxid of a PING by which a learner reports its sessions without having been pinged.
 pub const UNSOLICITED: Zxid = Zxid(-1);
 
-/// A learner suspects its leader at this check in a row without a packet. The first check comes
-/// after half the timeout, and each later one after a tenth.
+/// A learner suspects its leader after this many checks in a row without a packet. The first check
+/// comes after half the timeout, and each later one after a tenth.
 const CHECKS: u32 = 6;
 
 /// How a member behaves when its leader fails. The default is Apache ZooKeeper's behavior.
@@ -51,7 +51,7 @@ pub struct Silence {
 }
 
 impl Silence {
-    /// The leader has announced its timeout. The checks begin with the next [`Self::end`].
+    /// Uses the leader's announced timeout. The checks begin with the next [`Self::end`].
     pub fn new(timeout_ms: u64) -> Silence {
         Silence { timeout_ms, ..Silence::default() }
     }
@@ -66,7 +66,7 @@ impl Silence {
         }
     }
 
-    /// Something has arrived from the leader.
+    /// Ends the silence, because a packet has arrived from the leader.
     pub fn end(&mut self, now_ms: u64) {
         if self.is_joined {
             *self = Silence::default();
@@ -82,7 +82,7 @@ impl Silence {
         (self.timeout_ms > 0).then_some(self.next_check_ms)
     }
 
-    /// Makes a check if one is due. Returns whether it did, and the leader is suspected.
+    /// Makes a check if one is due. Returns true if it made one and the leader is now suspected.
     pub fn check(&mut self, now_ms: u64) -> bool {
         if self.next_check_ms().is_none_or(|due_ms| now_ms < due_ms) {
             return false;
@@ -104,7 +104,7 @@ impl Core {
         self.expiry_start_ms = self.expiry_start_ms.max(until_ms);
     }
 
-    /// The identity that passes the rest of the expiry delay on to another server, if any is left.
+    /// The marker that passes the rest of the expiry delay on to another server, if any is left.
     pub fn expiry_delay_marker(&self) -> Option<Id> {
         let delay_ms = self.expiry_start_ms.saturating_sub(self.now_ms);
         (delay_ms > 0).then(|| Id::new(EXPIRY_DELAY_SCHEME, delay_ms.to_string()))

@@ -1,4 +1,4 @@
-//! The newest proposals in memory, and which way a learner is brought up to date.
+//! Caches the newest committed proposals, and chooses DIFF, TRUNC or SNAP for a learner.
 //!
 //! Source: `docs/spec/quorum-protocol.md` 10.1 to 10.4.
 
@@ -8,7 +8,7 @@ use oxkeeper_proto::Zxid;
 
 use crate::Proposal;
 
-/// Payload bytes kept at most; large transactions shorten the log instead of filling the memory.
+/// The limit on cached payload bytes, so that large transactions cannot fill the memory.
 const MAX_BYTES: usize = 64 << 20;
 /// Maximum number of proposals while the log is [extended](CommittedLog::set_extended). A DIFF is
 /// built in one step, so this also bounds that pause.
@@ -23,10 +23,10 @@ pub struct CommittedLog {
     is_extended: bool,
 }
 
-/// How new a server's history is: the newer one is the greater.
+/// The end of a server's history. A newer history compares as greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HistorySummary {
-    /// currentEpoch, as wide as notifications have it.
+    /// The currentEpoch, as an `i64` like in notifications.
     pub epoch: i64,
     /// The last logged zxid.
     pub last: Zxid,
@@ -41,13 +41,13 @@ impl std::fmt::Display for HistorySummary {
 /// How a learner is synchronized.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Choice {
-    /// Send these; the learner will then have everything up to the zxid.
+    /// Send these proposals, which bring the learner up to the zxid.
     Diff(Zxid, Vec<Proposal>),
-    /// The learner cuts its log back to the zxid; then these.
+    /// The learner truncates its log after the zxid, and then gets these proposals.
     Trunc(Zxid, Vec<Proposal>),
     /// Send the whole tree.
     Snap,
-    /// Ask the log for what lies between the learner's last zxid and the oldest in memory.
+    /// First read the proposals between the learner's last zxid and the cache from the log on disk.
     ReadLog {
         /// Oldest zxid in memory.
         to: Zxid,
@@ -86,14 +86,14 @@ impl CommittedLog {
         }
     }
 
-    /// Forgets everything; the tree was replaced.
+    /// Empties the cache after the tree was replaced.
     pub fn clear(&mut self) {
         self.proposals.clear();
         self.bytes = 0;
     }
 
-    /// Chooses for a learner whose last zxid is `learner`, while this server's is `last`. `logged` is
-    /// what the log answered, if it was asked.
+    /// Chooses how to synchronize a learner whose last zxid is `learner`, while this server's is
+    /// `last`. `logged` is `None` until the log on disk has been read, and empty if that failed.
     pub fn choose(
         &self,
         learner: Zxid,
@@ -121,18 +121,18 @@ impl CommittedLog {
         }
     }
 
-    /// The learner is older than the memory: what the log has, then the memory.
+    /// Combines the log on disk and the cached proposals, for a learner that is behind the cache.
     fn with_logged(&self, learner: Zxid, max: Zxid, min: Zxid, logged: &[Proposal]) -> Choice {
-        // The log must reach back to the learner and forward to the memory, or there is a gap. The
-        // memory may have moved on since the log was asked, and an epoch's first proposal does not
-        // tell how the epoch before it ended.
+        // The log must reach back to the learner and forward to the cache, or there is a gap. The
+        // cache may have advanced since the read was requested, and an epoch's first proposal does
+        // not show where the previous epoch ended.
         let reaches_back = logged.first().is_some_and(|first| first.zxid <= learner);
         let reaches_memory =
             logged.last().is_some_and(|last| min <= last.zxid || last.zxid.0 + 1 == min.0);
         if !reaches_back || !reaches_memory {
             return Choice::Snap;
         }
-        // After a start from a fresh snapshot the memory is empty: then the log's last one counts too.
+        // After a start from a fresh snapshot the cache is empty, so the log must supply `max` too.
         let empty = self.proposals.is_empty();
         let only_logged = |zxid: Zxid| if empty { zxid <= max } else { zxid < min };
         let from_log = logged.iter().filter(|proposal| only_logged(proposal.zxid));
@@ -254,7 +254,7 @@ mod tests {
 
     #[test]
     fn the_log_on_disk_must_overlap_a_memory_that_begins_with_an_epoch() {
-        // The log was asked up to 1.2; meanwhile the memory has lost 1.2 and 1.3.
+        // The log was read up to 1.2. Meanwhile the cache has dropped 1.2 and 1.3.
         let log = log(&[(2, 1), (2, 2)]);
         let choose = |logged: &[Proposal]| log.choose(z(1, 1), z(2, 2), false, Some(logged));
         assert_eq!(choose(&proposals(&[(1, 1), (1, 2)])), Choice::Snap);

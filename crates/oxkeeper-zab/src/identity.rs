@@ -1,4 +1,4 @@
-//! Which ensemble this server belongs to, and what it makes of its peers' ensemble ids.
+//! This server's ensemble id, and its comparison with the ids of peers.
 //!
 //! Zab compares histories by epoch and zxid alone. That is wrong for two histories that began
 //! separately, as after the loss of a majority of disks. The ensemble id tells them apart.
@@ -52,7 +52,7 @@ pub enum Relation {
     Overrules,
 }
 
-/// This server's identity, and those of its peers that matter.
+/// This server's identity, and the state of conflicts and recoveries that involve its peers.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Identities {
     /// False for a server that ignores ensemble ids, as Apache ZooKeeper does.
@@ -105,12 +105,12 @@ impl Identities {
         self.enabled
     }
 
-    /// What this server tells its peers.
+    /// The identity that this server sends to its peers, unless it ignores ensemble ids.
     pub fn claim(&self) -> Option<Identity> {
         self.enabled.then(|| self.own.clone())
     }
 
-    /// The identity with which this server stands for its history without a quorum.
+    /// This server's identity, confirmed without a quorum. It gets a fresh id if it has none.
     pub fn confirmed_alone(&self) -> Identity {
         let id = if self.own.id == EnsembleId::NONE { self.fresh } else { self.own.id };
         Identity { id, standing: Standing::Confirmed, ..self.own.clone() }

@@ -27,7 +27,7 @@ use handover::Handover;
 use heartbeats::Heartbeats;
 use restore::Restore;
 
-/// What the leader is waiting for; it comes to each of these once, in this order.
+/// The stages of a leader. It passes through each of them once, in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Wait {
     /// A quorum must report its accepted epochs.
@@ -41,7 +41,7 @@ enum Wait {
     SavingCurrent,
     /// A quorum must acknowledge NEWLEADER.
     NewLeaderAcks,
-    /// Serving.
+    /// The leader serves clients.
     Broadcast,
 }
 
@@ -58,19 +58,19 @@ impl Wait {
     }
 }
 
-/// A sync that waits.
+/// A sync request that is not answered yet.
 #[derive(Clone, Copy, Debug, Hash)]
 struct Sync {
     /// The newest proposal when the sync arrived.
     after: Zxid,
-    /// It waits for the commit of this zxid, which is `after` except for a barrier.
+    /// The sync waits for the commit of this zxid, which is `after` except for a barrier.
     awaited: Zxid,
-    /// It also waits for a quorum that still followed this leader after the sync with this number arrived.
+    /// The sync's serial number. A quorum must confirm this leader after the sync has arrived.
     number: u64,
     who: SyncFor,
 }
 
-/// The leading role.
+/// The state of a server while it leads.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Leader {
     wait: Wait,
@@ -84,40 +84,39 @@ pub struct Leader {
     identity: Identity,
     epoch_acks: BTreeSet<ServerId>,
     new_leader_acks: BTreeSet<ServerId>,
-    /// Its learners.
     pub links: Links,
     proposed: Zxid,
     committed: Zxid,
     outstanding: ProposalQueue,
     /// Last zxid each voter has logged in this epoch.
     acked: BTreeMap<ServerId, Zxid>,
-    /// Syncs that wait, in the order in which they were asked for.
+    /// The unanswered syncs, oldest first.
     syncs: VecDeque<Sync>,
     /// The number of the newest sync that had no quorum when it arrived.
     unconfirmed_sync: u64,
     heartbeats: Heartbeats,
-    /// Another server leads from now on: nothing more is committed here, and this is
-    /// when the role ends if the others have not left before.
+    /// Set once this leader gives up leadership, after which it commits nothing. The role ends at
+    /// this time, unless the learners leave earlier.
     retires_ms: Option<u64>,
     handover: Option<Handover>,
     restore: Option<Restore>,
-    /// When the current wait has lasted too long.
+    /// The deadline of the current `wait`.
     wait_deadline_ms: u64,
     next_ping_ms: u64,
     /// Until when members that have not joined yet may still hold their clients.
     holds_end_ms: Option<u64>,
 }
 
-/// How long a new leader waits at first for a quorum to turn to it, at least, in ms. One that was elected has it
-/// within moments.
+/// The minimum time that a new leader waits for a quorum to connect, unless `initLimit` is shorter.
+/// After a sound election, the followers connect much sooner.
 const FIRST_WAIT_MS: u64 = 1_000;
 
 impl Leader {
     /// Starts to lead: opens the quorum port and reports its own epoch.
     ///
-    /// The votes that made it lead may have changed since, so that the others follow somebody else, and it keeps those
-    /// from them that still follow it. So it waits twice as long after each of `failures` in a row: in the end as long as
-    /// initLimit says, for networks in which nobody is faster.
+    /// The wait for a quorum is short at first: the votes may have changed, and this server's
+    /// followers would then be missing from the real leader's quorum. For slow networks, the wait
+    /// doubles with each of the consecutive `failures`, up to `initLimit`.
     pub fn new(core: &mut Core, failures: u64, out: &mut Vec<Output>) -> Leader {
         out.push(Output::Port(PortRequest::Listen));
         let first_ms = core.ticks_ms(2).max(FIRST_WAIT_MS) << failures.min(10);
@@ -137,12 +136,10 @@ impl Leader {
         leader
     }
 
-    /// Serving clients?
     pub fn serving(&self) -> bool {
         self.wait == Wait::Broadcast
     }
 
-    /// For operators.
     pub fn phase(&self) -> crate::Phase {
         match self.wait {
             Wait::Broadcast => crate::Phase::Broadcast,
@@ -151,14 +148,14 @@ impl Leader {
         }
     }
 
-    /// zxid of the next proposal; `None` before serving and at the counter's end.
+    /// See [`crate::Zab::next_zxid`].
     pub fn next_zxid(&self, core: &Core) -> Option<Zxid> {
         let last = core.config.limits.last_counter;
         let next = self.proposed.next().filter(|next| next.counter() <= last);
         next.filter(|_| self.serving() && !self.is_retiring() && !self.is_restoring())
     }
 
-    /// Has it told the others to follow another leader? It has nothing left to do but to wait for them to go.
+    /// Whether this leader has given up leadership, and only waits for its learners to leave.
     pub fn is_retiring(&self) -> bool {
         self.retires_ms.is_some()
     }
@@ -168,7 +165,7 @@ impl Leader {
         self.outstanding.bytes()
     }
 
-    /// Proposals without a quorum yet.
+    /// The number of proposals without a quorum yet.
     pub fn outstanding(&self) -> usize {
         self.outstanding.len()
     }
@@ -201,10 +198,10 @@ impl Leader {
         waiting.map(Link::deadline_ms).fold(next, u64::min)
     }
 
-    /// A deadline has passed.
+    /// Handles all deadlines that have passed.
     pub fn on_timeout(&mut self, core: &mut Core, out: &mut Vec<Output>) -> Result<(), Lost> {
-        // Its followers make a quorum without it, and all it has not written would have to be made up
-        // for by whoever leads next. The role's end waits for the disk, so it does not win again before.
+        // Step down if the disk hangs. The followers commit without it, and the next leader would
+        // have to resend all of that. This server cannot be elected again until its disk responds.
         core.check_disk_time()?;
         self.check_restore_deadline(core)?;
         if !self.serving() && self.wait_deadline_ms(core) <= core.now_ms {
@@ -231,13 +228,13 @@ impl Leader {
         self.check_quorum(core)
     }
 
-    /// Who has acknowledged NEWLEADER has nothing to say before UPTODATE.
+    /// Whether the link can time out. A learner that waits for UPTODATE has nothing to send.
     fn has_deadline(&self, link: &Link) -> bool {
         self.serving() || link.stage != Stage::Acknowledged
     }
 
-    /// When the wait for a quorum ends. A voter that is getting its snapshot is worth waiting for: the
-    /// next attempt would only begin the same stream anew.
+    /// When the wait for a quorum ends. It is extended while a voter receives a snapshot, because
+    /// the next attempt would only start the same stream again.
     fn wait_deadline_ms(&self, core: &Core) -> u64 {
         let voter = |id| core.members.is_voter(id);
         let waited_for = |link: &&Link| link.gets_snapshot() && link.server.is_some_and(voter);
@@ -245,8 +242,8 @@ impl Leader {
         self.wait_deadline_ms.max(latest.unwrap_or(0))
     }
 
-    /// A leader that serves needs a quorum of live, synchronized voters. Without one nobody could join
-    /// it either, since a joiner must hear of the leader from a quorum: waiting would help nobody.
+    /// Fails if a serving leader has no quorum of live, synchronized voters. Waiting would not
+    /// help, because a server joins only a leader that a quorum confirms.
     fn check_quorum(&self, core: &Core) -> Result<(), Lost> {
         if !self.serving() || self.transferee().is_some() {
             return self.check_learners_left();
@@ -277,14 +274,14 @@ impl Leader {
         voters.iter().map(|(_, ms)| *ms).filter(had_quorum).max()
     }
 
-    /// Is the server connected and alive? (This one is.)
+    /// Whether `server` is this leader, or has a link that is [`Link::alive`].
     fn is_alive(&self, core: &Core, server: ServerId) -> bool {
         let alive = |link: &Link| link.server == Some(server) && link.alive(core.now_ms);
         server == core.config.me || self.links.values().any(alive)
     }
 
-    /// Is the server connected and up to date, so that it acknowledges what is proposed? (This one does.) One that
-    /// is still being brought up to date may never get there, and members that need it could not go on.
+    /// Whether `server` is this leader, or a live follower that is up to date. One that is still
+    /// synchronizing may never finish, and a configuration that depends on it would be stuck.
     pub fn follows_now(&self, core: &Core, server: ServerId) -> bool {
         let follows = |link: &Link| {
             let ready = link.stage == Stage::UpToDate && !link.observer;
@@ -352,7 +349,7 @@ impl Leader {
     ) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         if packet.kind == PacketKind::Heartbeat as i32 && link.stage != Stage::New {
-            // It does not extend syncLimit, because a learner that hangs still sends it.
+            // A heartbeat does not extend syncLimit, because a learner that hangs still sends it.
             self.on_heartbeat(core, id, &packet);
             return Ok(());
         }
@@ -367,7 +364,7 @@ impl Leader {
             (Stage::NewLeaderSent, Some(PacketKind::Ack)) => {
                 self.on_new_leader_ack(core, id, packet.zxid, out)?;
             }
-            // Old followers acknowledge proposals of the synchronization as soon as they can.
+            // Older Apache ZooKeeper followers acknowledge proposals even before UPTODATE.
             (Stage::Acknowledged | Stage::UpToDate, Some(PacketKind::Ack)) => {
                 link.read_capabilities(id, &packet, out);
                 self.on_ack(core, id, packet.zxid, out)?;
@@ -388,7 +385,7 @@ impl Leader {
             (stage, Some(PacketKind::Identity)) if stage != Stage::New => {
                 self.on_identity(core, id, &packet, out)?;
             }
-            // Says that it is still reading or writing.
+            // The learner shows that it is still loading or saving the history.
             (Stage::NewLeaderSent | Stage::Acknowledged, Some(PacketKind::Ping)) => {}
             (Stage::UpToDate, _) => links::on_session_packet(id, packet, out),
             (stage, _) => return Err(links::unexpected(stage, &packet).into()),
@@ -396,7 +393,6 @@ impl Leader {
         Ok(())
     }
 
-    /// The disk has carried out something.
     pub fn on_disk(
         &mut self,
         core: &mut Core,
@@ -412,20 +408,20 @@ impl Leader {
             DiskAnswer::LogRead { link, proposals } => {
                 self.on_log_read(core, link, proposals, out);
             }
-            // Asked for in an earlier role.
+            // These answer a restore, which is handled above, or a request of an earlier role.
             DiskAnswer::Snapshot | DiskAnswer::Reloaded(_) | DiskAnswer::TruncateFailed => {}
         }
         self.advance_restore(core, out);
         Ok(())
     }
 
-    /// Goes on to the next wait. No wait comes back: an epoch is announced, and served, once.
+    /// Advances to a later stage. No stage repeats, so an epoch is announced and served only once.
     fn enter(&mut self, wait: Wait) {
         assert!(self.wait < wait, "{wait:?} comes before {:?}", self.wait);
         self.wait = wait;
     }
 
-    /// The same, for a wait that others end: it may last as long as initLimit says.
+    /// Advances to a stage that waits for the learners, for at most `initLimit`.
     fn enter_for_init_limit(&mut self, core: &Core, wait: Wait) {
         self.enter(wait);
         self.wait_deadline_ms = core.now_ms + core.ticks_ms(core.config.init_limit);
@@ -433,7 +429,7 @@ impl Leader {
 
     // ---- broadcast
 
-    /// A prepared transaction.
+    /// Sends a prepared transaction to the followers and logs it. Fails if a queue overflows.
     pub fn propose(
         &mut self,
         core: &mut Core,
@@ -455,7 +451,7 @@ impl Leader {
         core.check_disk_bytes()
     }
 
-    /// To all that log it.
+    /// Sends a proposal to all followers that have been sent the history before it.
     fn send_proposal(&mut self, core: &Core, proposal: &Proposal, out: &mut Vec<Output>) {
         for (id, link) in self.links.iter_mut() {
             if link.forwards() && !link.observer {
@@ -465,7 +461,7 @@ impl Leader {
         }
     }
 
-    /// The own log has grown.
+    /// Counts the flush of this server's own log as its ACK.
     fn on_flushed(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         let me = core.config.me;
         if self.serving() && core.members.is_voter(me) {
@@ -482,7 +478,7 @@ impl Leader {
         zxid: Zxid,
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
-        // The second ACK of a synchronization, after UPTODATE.
+        // An ACK with counter 0 acknowledges UPTODATE.
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         if zxid.counter() == 0 {
             link.acknowledged_up_to_date();
@@ -499,8 +495,7 @@ impl Leader {
         Ok(())
     }
 
-    /// `server` has logged everything up to `zxid`. Learners log in order, so an ACK vouches for all
-    /// earlier proposals.
+    /// Records that `server` has logged `zxid`, and thus all earlier proposals too.
     fn record_ack(&mut self, core: &Core, server: ServerId, zxid: Zxid) -> Result<(), Misbehaved> {
         if self.proposed < zxid {
             return Err(Misbehaved::AckOfUnproposed { proposed: self.proposed, got: zxid });
@@ -512,7 +507,8 @@ impl Leader {
         Ok(())
     }
 
-    /// Somebody has acknowledged all up to `news`: what is behind it lacks a quorum as before.
+    /// Commits, in zxid order, the outstanding proposals up to `up_to` that now have a quorum.
+    /// Later ones have gained no ACK, and are checked only if a reconfig changes the quorum.
     fn commit_acknowledged(&mut self, core: &mut Core, mut up_to: Zxid, out: &mut Vec<Output>) {
         if !self.serving() {
             return;
@@ -528,7 +524,7 @@ impl Leader {
             }
             let Some(proposal) = self.outstanding.pop_front() else { break };
             if self.commit(core, proposal, out) {
-                // What is behind it may have a quorum among the new members.
+                // Later proposals may have a quorum among the new members.
                 up_to = self.proposed;
             }
         }
@@ -537,7 +533,7 @@ impl Leader {
         self.advance_restore(core, out);
     }
 
-    /// True: other members are in force now.
+    /// Commits and applies a proposal. Returns whether it has activated a new configuration.
     fn commit(&mut self, core: &mut Core, proposal: Proposal, out: &mut Vec<Output>) -> bool {
         let zxid = proposal.zxid;
         assert!(self.committed < zxid && zxid <= self.proposed, "commits leave in zxid order");
@@ -571,14 +567,14 @@ impl Leader {
         Output::inform(observers, &proposal, out);
         core.apply(proposal, out);
         if !self.syncs.is_empty() {
-            // Whoever is told that a sync is done must have what was committed before.
+            // A learner must get the earlier commits before the answer to its sync.
             self.send_commits(out);
             self.answer_syncs(core, out);
         }
         false
     }
 
-    /// To those for whom one COMMIT stands for several.
+    /// Sends the pending cumulative COMMIT of each link.
     fn send_commits(&mut self, out: &mut Vec<Output>) {
         for (id, link) in self.links.iter_mut() {
             let commit = link.committed.take().map(|zxid| Packet::bare(PacketKind::Commit, zxid));

@@ -1,8 +1,8 @@
 //! The learner: a follower or an observer of one leader.
 //!
-//! Discovery, synchronization, broadcast. What must be durable before what is acknowledged:
-//! acceptedEpoch before ACKEPOCH; the committed history, then currentEpoch, before the ACK of
-//! NEWLEADER; each proposal before its own ACK.
+//! It passes through discovery, synchronization and broadcast, and acknowledges only durable data.
+//! It saves acceptedEpoch before ACKEPOCH, the committed history and then currentEpoch before the
+//! ACK of NEWLEADER, and each proposal before its own ACK.
 //! Source: `docs/spec/quorum-protocol.md` 9.2, 10.7, 10.8, 11.4, 11.5.
 
 mod broadcast;
@@ -37,27 +37,27 @@ pub enum SyncKind {
     Snap,
 }
 
-/// How far the learner has come, or what it waits for.
+/// The stages of a learner, in order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 enum Step {
     /// Waiting for the connection.
     #[default]
     Connecting,
-    /// FOLLOWERINFO or OBSERVERINFO is sent.
+    /// FOLLOWERINFO or OBSERVERINFO is sent. Waiting for LEADERINFO.
     LeaderInfo,
-    /// acceptedEpoch is being written; then ACKEPOCH with this currentEpoch.
+    /// acceptedEpoch is being written. ACKEPOCH will then report `current` as the currentEpoch.
     SavingAccepted { epoch: Epoch, current: Option<Epoch> },
-    /// DIFF, TRUNC or SNAP must come.
+    /// Waiting for DIFF, TRUNC or SNAP.
     FirstPacket { epoch: Epoch },
-    /// The stream behind SNAP is arriving.
+    /// The snapshot that follows SNAP is arriving.
     Receiving { epoch: Epoch, zxid: Zxid },
-    /// The log is being cut; packets wait in `buffered`.
+    /// The log is being truncated. Packets wait in `buffered`.
     Truncating { epoch: Epoch, zxid: Zxid },
-    /// Until NEWLEADER. In memory mode commits go to the tree at once, and a snapshot follows.
+    /// Waiting for NEWLEADER. With `memory`, commits bypass the log and a snapshot is saved later.
     Synchronizing { epoch: Epoch, memory: bool },
     /// NEWLEADER has come; the history is being made durable.
     SavingHistory { epoch: Epoch, snapshot: bool },
-    /// currentEpoch is being written; then the ACK of NEWLEADER.
+    /// currentEpoch is being written. NEWLEADER is acknowledged next.
     SavingCurrent { epoch: Epoch },
     /// Waiting for UPTODATE.
     Acknowledged { epoch: Epoch },
@@ -68,15 +68,14 @@ enum Step {
 /// A follower or observer.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Learner {
-    /// The leader.
     pub leader: ServerId,
-    /// Who serves this observer in the leader's stead.
+    /// The observer master that serves this observer in place of the leader.
     pub master: Option<ServerId>,
-    /// Those whom this follower serves in the leader's stead, once it serves.
+    /// Set while this follower is an observer master.
     pub observers: Option<Box<ObserverMaster>>,
-    /// The vote that made it the leader, with its history then.
+    /// The vote that elected the leader, with the leader's history at that time.
     vote: Vote,
-    /// Not a voter: gets INFORM instead of PROPOSAL and COMMIT.
+    /// Whether this is an observer, which gets INFORM instead of PROPOSAL and COMMIT.
     pub observer: bool,
     step: Step,
     /// The epoch that the leader has announced; 0 before.
@@ -85,26 +84,26 @@ pub struct Learner {
     leader_identity: Option<Identity>,
     /// The commit that makes a fuzzy tree exact. Clients are not served before it is applied.
     exact_at: Option<Zxid>,
-    /// How it was synchronized.
+    /// The kind of synchronization, once the leader has chosen it.
     pub sync: Option<SyncKind>,
-    /// The members that came with NEWLEADER, in force with UPTODATE.
+    /// The configuration from NEWLEADER, which UPTODATE activates.
     announced: Option<EnsembleConfig>,
     /// Proposals that came during synchronization and are not logged yet.
     unlogged: ProposalQueue,
-    /// Commits for them, in order.
+    /// The commits received for the proposals in `unlogged`, in order.
     commits: VecDeque<Zxid>,
-    /// Appended, not yet committed. In broadcast only.
+    /// Proposals that are appended but not committed. Empty before UPTODATE.
     pending: ProposalQueue,
-    /// Appended, not yet acknowledged.
+    /// The zxids that are appended but not acknowledged.
     unacked: VecDeque<Zxid>,
-    /// The last zxid of the history so far, for the check against holes.
+    /// The last zxid received so far, for detecting gaps.
     last_seen: Zxid,
-    /// Packets that arrived while the log was being cut.
+    /// Packets that arrived while the log was being truncated.
     buffered: VecDeque<Packet>,
     buffered_bytes: usize,
     heard_ms: u64,
     limit_ms: u64,
-    /// The leader's silence, measured against its own timeout.
+    /// Measures the leader's silence against the timeout that the leader has announced.
     pub silence: Silence,
     /// Voters that have lost this leader, and until when each report counts, in ms.
     pub lost_by: BTreeMap<ServerId, u64>,
@@ -114,7 +113,7 @@ pub struct Learner {
 }
 
 impl Learner {
-    /// Connects to the elected leader; an observer perhaps to a master of observers.
+    /// Connects to the elected leader, or to the observer master `master` if there is one.
     pub fn new(
         core: &Core,
         vote: Vote,
@@ -140,7 +139,6 @@ impl Learner {
         }
     }
 
-    /// Serving clients?
     pub fn serving(&self) -> bool {
         self.is_up_to_date() && self.exact_at.is_none()
     }
@@ -150,7 +148,6 @@ impl Learner {
         self.step == Step::Broadcast
     }
 
-    /// For operators.
     pub fn phase(&self) -> crate::Phase {
         match self.step {
             Step::Broadcast if self.serving() => crate::Phase::Broadcast,
@@ -166,12 +163,12 @@ impl Learner {
         self.pending
     }
 
-    /// Appended, not committed.
+    /// The number of proposals that are appended but not committed.
     pub fn outstanding(&self) -> usize {
         self.pending.len()
     }
 
-    /// When silence becomes too long.
+    /// When a silent leader is given up, by `initLimit` or `syncLimit`.
     pub fn deadline_ms(&self) -> u64 {
         self.heard_ms + self.limit_ms
     }
@@ -182,7 +179,7 @@ impl Learner {
         observers.into_iter().chain(self.silence.next_check_ms()).fold(self.deadline_ms(), u64::min)
     }
 
-    /// A deadline has passed.
+    /// Handles all deadlines that have passed.
     pub fn on_timeout(&mut self, core: &Core, out: &mut Vec<Output>) -> Result<(), Lost> {
         if self.deadline_ms() <= core.now_ms {
             return Err(self.lost(Misbehaved::Silent(self.limit_ms)));
@@ -193,7 +190,7 @@ impl Learner {
         Ok(())
     }
 
-    /// A sign of life.
+    /// Restarts the timeouts, because data has arrived from the leader.
     pub fn heard(&mut self, core: &Core) {
         self.heard_ms = core.now_ms;
         self.silence.end(core.now_ms);
@@ -239,7 +236,7 @@ impl Learner {
         self.vote.peer_epoch.max(self.epoch.into())
     }
 
-    /// The server at the other end.
+    /// The server that this learner is connected to: its observer master or the leader.
     pub fn serving_server(&self) -> ServerId {
         self.master.unwrap_or(self.leader)
     }
@@ -267,7 +264,7 @@ impl Learner {
         self.check_queues(core)
     }
 
-    /// The leader says whom to follow instead of it: why this role ends.
+    /// Reads the transferee from HANDOVER, and returns the reason for ending this role.
     fn on_handover(&self, core: &Core, packet: &Packet) -> Lost {
         let id = packet.data.as_deref().and_then(|data| data.try_into().ok());
         match id.map(ServerId::from_be_bytes) {
@@ -278,9 +275,9 @@ impl Learner {
         }
     }
 
-    /// Is what waits within its bounds? `commits` and `unacked` follow `remembered` and what the disk
-    /// has to write. (That its disk hangs the leader notices, by ACKs that do not come, and closes the
-    /// link; the role's end waits for the disk.)
+    /// Fails if a queue exceeds its limit. `commits` and `unacked` are bounded by `unlogged` and by
+    /// the unflushed appends. A hanging disk needs no check here: the leader misses the ACKs and
+    /// closes the link, and the next election waits for the disk.
     fn check_queues(&self, core: &mut Core) -> Result<(), Lost> {
         core.check_disk_bytes()?;
         let bytes = self.queued_bytes();
@@ -288,18 +285,18 @@ impl Learner {
             return Ok(());
         }
         if matches!(self.step, Step::Synchronizing { memory: false, .. }) {
-            // There is more to catch up with than can be remembered: next time as a snapshot.
+            // The DIFF does not fit into the queue, so ask for a snapshot next time.
             core.needs_snapshot = true;
         }
         Err(Lost::TooMuchQueued { leader: self.leader, bytes })
     }
 
-    /// Bytes of what is not committed, or waits for NEWLEADER or for a cut of the log.
+    /// The bytes that wait for a commit, for NEWLEADER or for a truncation.
     pub fn queued_bytes(&self) -> usize {
         self.unlogged.bytes() + self.pending.bytes() + self.buffered_bytes
     }
 
-    /// Keeps a packet until the log is cut. A ping was a sign of life, and is done with.
+    /// Keeps a packet until the log is truncated. A ping only restarts the timeout, and is dropped.
     fn buffer(&mut self, packet: Packet) {
         if packet.known_kind() != Some(PacketKind::Ping) {
             self.buffered_bytes += packet.data.as_ref().map_or(0, Bytes::len) + 100;
@@ -307,7 +304,6 @@ impl Learner {
         }
     }
 
-    /// The disk has carried out something.
     pub fn on_disk(
         &mut self,
         core: &mut Core,
@@ -335,7 +331,7 @@ impl Learner {
         Ok(())
     }
 
-    /// A packet of the leader.
+    /// Passes a packet from the leader to the handler for the current step.
     fn on_packet(
         &mut self,
         core: &mut Core,

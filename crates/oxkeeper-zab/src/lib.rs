@@ -1,20 +1,17 @@
 //! Zab without I/O: leader election and the roles of an ensemble member.
 //!
 //! [`Zab`] is one server's protocol state as a value. It is told what happened ([`Input`]) and the
-//! time, and answers with what must be done ([`Output`]), in order. It never sees a socket, a file, a
-//! clock or a thread. Of a transaction it knows the header, and that the whole decodes: a leader's
-//! proposal is read where it arrives ([`Proposal::from_wire`]), so that nobody behind it meets one that
-//! cannot be read. What a transaction means it does not know, except one that changes the members.
+//! time, and answers with what must be done ([`Output`]), in order. It never sees a socket, a file,
+//! a clock or a thread. It checks that each received transaction decodes ([`Proposal::from_wire`]),
+//! so that later code can rely on that. The only transaction that it interprets is a reconfig.
 //!
-//! Durability is an input: a proposal is acknowledged only when [`Input::Flushed`] has named it, an
-//! epoch is promised only when [`Input::AcceptedEpochSaved`] has.
+//! Durability is an input: a proposal is acknowledged only after [`Input::Flushed`], and an epoch
+//! only after [`Input::AcceptedEpochSaved`].
 //!
-//! **Duties of the driver.** Perform outputs in the order given. Disk outputs ([`DiskRequest::Append`],
-//! [`DiskRequest::SaveAcceptedEpoch`], [`DiskRequest::SaveCurrentEpoch`], [`DiskRequest::SaveSnapshot`],
-//! [`DiskRequest::Truncate`], [`DiskRequest::Reload`]) go through one queue, each is carried out after those
-//! before it, and each is answered by the input named at it. Packets to one link keep their order,
-//! and follow a snapshot stream requested before them. Inputs of one link keep their order. A link
-//! that was closed by an output delivers nothing more.
+//! **Duties of the driver.** Perform outputs in the order given. Carry out all [`DiskRequest`]s in
+//! one queue, and answer each with the input that its documentation names. Packets to one link keep
+//! their order, and follow a snapshot stream requested before them. Inputs of one link keep their
+//! order. A link that was closed by an output delivers nothing more.
 //!
 //! Source: `docs/spec/quorum-protocol.md`.
 
@@ -59,14 +56,14 @@ use oxkeeper_proto::{Epoch, ServerId, Zxid};
 /// One connection accepted on this server's quorum port. Never reused within a process.
 pub type LinkId = u64;
 
-/// What a server needs to know of itself and the ensemble.
+/// The settings of one ensemble member.
 #[derive(Clone, Debug, Hash)]
 pub struct Config {
-    /// This server.
+    /// This server's id.
     pub me: ServerId,
-    /// The members as this server knows them at its start; what holds later is [`Zab::members`].
+    /// The membership at startup. [`Zab::members`] returns the current one.
     pub members: Membership,
-    /// Unit of the limits, in ms.
+    /// `tickTime`, the unit of `init_limit` and `sync_limit`.
     pub tick_ms: u64,
     /// Ticks a learner may take to connect and synchronize.
     pub init_limit: u64,
@@ -76,11 +73,11 @@ pub struct Config {
     pub commit_log_count: usize,
     /// Always synchronize by SNAP.
     pub force_snapshot_sync: bool,
-    /// End an election at once when every connected voter agrees, instead of after 200 ms of quiet.
+    /// Ends an election as soon as all connected voters agree, without the 200 ms quiet period.
     pub fast_election: bool,
-    /// Who serves observers, and how these go about it.
+    /// The settings for observers and observer masters.
     pub observers: ObserverRules,
-    /// What ends a role; others than the default are for tests.
+    /// Limits on queued bytes and on the zxid counter.
     pub limits: Limits,
     /// How this server behaves when a leader fails.
     pub failover: Failover,
@@ -88,28 +85,27 @@ pub struct Config {
     pub keeper_writes: bool,
 }
 
-/// Who serves observers, and how these go about it.
+/// The settings for observers and observer masters.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub struct ObserverRules {
-    /// `observerMasterPort` is set: followers serve observers, and observers turn to them instead of the leader.
+    /// Whether `observerMasterPort` is set, so that observers connect to followers.
     pub masters: bool,
     /// `syncEnabled=false`: an observer keeps its history in memory alone.
     pub in_memory: bool,
-    /// Any number, another one on each server: observers go different ways at different times.
+    /// A number that differs between servers. It spreads observers over masters and over time.
     pub seed: u64,
-    /// `observer.election.DelayMs`: an observer whose role has ended waits up to so long before it looks for
-    /// a leader.
+    /// `observer.election.DelayMs`: the maximum delay before an observer looks for a new leader.
     pub election_delay_ms: u64,
-    /// `observer.reconnectDelayMs`: and up to so long in addition, if there is nobody left to try first.
+    /// `observer.reconnectDelayMs`: the maximum extra delay if no untried observer master is left.
     pub reconnect_delay_ms: u64,
 }
 
-/// What one role may come to.
+/// Limits that end the current role when they are exceeded.
 #[derive(Clone, Copy, Debug, Hash)]
 pub struct Limits {
-    /// Bytes that may wait in one place.
+    /// The maximum number of bytes in any one queue of proposals.
     pub queued_bytes: usize,
-    /// Counter of the last zxid that a leader gives out.
+    /// The highest zxid counter that a leader uses. Only tests lower it.
     pub last_counter: u32,
 }
 
@@ -119,23 +115,22 @@ impl Default for Limits {
     }
 }
 
-/// What the disk holds when the server starts, or after [`DiskRequest::Truncate`] / [`DiskRequest::Reload`].
+/// The history on disk at startup, or after [`DiskRequest::Truncate`] or [`DiskRequest::Reload`].
 #[derive(Clone, Debug, Default, Hash)]
 pub struct History {
-    /// zxid of the last logged transaction, all of which are applied to the tree; -1 if the database
-    /// is empty and not trusted.
+    /// zxid of the last logged transaction, all of which are applied to the tree; -1 if the
+    /// database is empty and not trusted.
     pub last_zxid: Zxid,
-    /// The newest logged proposals, ascending, up to `last_zxid`; at most `commit_log_count` are kept.
+    /// The newest logged proposals up to `last_zxid`, ascending. Zab keeps `commit_log_count`.
     pub recent: Vec<Proposal>,
-    /// The zxid up to which this server had acknowledged, if its log ends before: the disk has lost
-    /// what others count on. `None`: nothing is lost.
+    /// The last zxid that this server has acknowledged, if its log has lost that transaction.
     ///
     /// Such a member neither votes nor acknowledges until a leader has brought it up to date; see
     /// [`Zab::lost_tail`] and `docs/spec/quorum-protocol.md` 4.1.
     pub lost_tail: Option<Zxid>,
 }
 
-/// What happened.
+/// An event that the driver or the replica reports to [`Zab::handle`].
 #[derive(Clone, Debug, Hash)]
 pub enum Input {
     // ---- election port
@@ -143,49 +138,49 @@ pub enum Input {
     Notified {
         /// The sender.
         from: ServerId,
-        /// Its vote.
+        /// The sender's state and vote.
         notification: Notification,
     },
     /// The election connection to `peer` is up or down (a link that was never up is down).
     ElectionLink {
-        /// The other end.
+        /// The server at the other end of the connection.
         peer: ServerId,
-        /// Connected?
+        /// Whether the connection is open.
         up: bool,
     },
 
     // ---- quorum port, as a learner
-    /// The connection asked for by [`PortRequest::ConnectLeader`] stands.
+    /// The connection that [`PortRequest::ConnectLeader`] requested is open.
     LeaderConnected,
-    /// It cannot be made, or broke, or sent garbage.
+    /// The connection to the leader could not be opened, broke, or delivered invalid data.
     LeaderClosed,
     /// A packet from the leader.
     FromLeader(Packet),
-    /// The snapshot stream behind a SNAP packet is arriving (counts as a sign of life).
+    /// More of the snapshot after SNAP has arrived. This restarts the timeout for the leader.
     SnapshotProgress,
-    /// The snapshot stream behind a SNAP packet has been read completely, its signature is right; the
-    /// driver holds the new tree ready for [`Effect::InstallSnapshot`].
+    /// The snapshot after SNAP is complete and has a valid signature. The driver holds the new tree
+    /// ready for [`Effect::InstallSnapshot`].
     SnapshotReceived,
     /// Replaces [`Input::SnapshotReceived`] if [`Zab::doubts_leader`] holds, and the received tree
     /// cannot stem from this server's history. The driver has discarded it.
     SnapshotUnrelated,
 
     // ---- quorum port, as the leader, or observer master port
-    /// A learner connected (only after [`PortRequest::Listen`] or [`PortRequest::ListenForObservers`]).
+    /// A learner has connected, after [`PortRequest::Listen`] or `ListenForObservers`.
     LearnerConnected(LinkId),
-    /// The link broke or sent garbage.
+    /// A learner's link broke or delivered invalid data.
     LearnerClosed(LinkId),
     /// A packet from a learner.
     FromLearner(LinkId, Packet),
-    /// The stream behind [`PortRequest::SnapshotToLearner`] goes on. As long as it does, the learner has no
-    /// deadline; after its end it has time to read and write it, see `docs/spec/quorum-protocol.md` 12.
-    /// To be told every second or so; a driver that never does leaves the learner initLimit for all of it.
+    /// Reports the progress of [`PortRequest::SnapshotToLearner`], about once a second. Progress
+    /// extends the learner's deadline, and at the end it gets time to load and save the snapshot
+    /// (`docs/spec/quorum-protocol.md` 12). Without reports, it has `initLimit` for everything.
     SnapshotStreamed {
-        /// To which learner.
+        /// The learner's link.
         link: LinkId,
         /// Bytes taken by the socket since the stream began.
         bytes: u64,
-        /// Was that the last of it?
+        /// Whether the stream is complete.
         ended: bool,
     },
 
@@ -200,16 +195,16 @@ pub enum Input {
     IdentitySaved,
     /// Answer to [`DiskRequest::SaveSnapshot`].
     SnapshotSaved,
-    /// Answer to [`DiskRequest::Truncate`] and [`DiskRequest::Reload`]: the tree was loaded anew.
+    /// Answer to [`DiskRequest::Truncate`] and [`DiskRequest::Reload`]: the tree was reloaded.
     Reloaded(History),
-    /// Answer to [`DiskRequest::Truncate`] if the log cannot be cut there; nothing was changed.
+    /// Answer to [`DiskRequest::Truncate`] if that is impossible. The log is unchanged.
     TruncateFailed,
-    /// Answer to [`Output::ReadLog`]: logged proposals from the first with zxid > `from` (preceded by
-    /// the last one with zxid <= `from`, see there), ascending, or `None` if the log cannot serve.
+    /// Answer to [`Output::ReadLog`].
     LogRead {
-        /// For which learner.
+        /// The learner's link.
         link: LinkId,
-        /// The proposals.
+        /// The logged proposals in ascending order, beginning with the last one at or before
+        /// [`LogRead::from`]. `None` if the log cannot supply them.
         proposals: Option<Vec<Proposal>>,
     },
 
@@ -218,25 +213,25 @@ pub enum Input {
     Propose(Proposal),
     /// Learner only, while serving: a REQUEST packet for the leader.
     Forward(Packet),
-    /// While serving: a sync of a local client. A learner sends `request` (a REQUEST packet with
-    /// operation 9) to the leader; a leader waits for what it has proposed so far.
+    /// While serving: the sync of a local client, as a REQUEST packet. A learner forwards it to the
+    /// leader. A leader waits for the commit of its outstanding proposals.
     Sync(Packet),
-    /// Learner only: the answer to [`Effect::Pinged`], (session, timeout)* as in a PING reply.
+    /// Learner only: the answer to [`Effect::Pinged`].
     PingReply {
         /// zxid of the ping.
         zxid: Zxid,
-        /// Touched sessions.
+        /// The active sessions, as encoded pairs of session id and timeout.
         touches: Bytes,
     },
-    /// A packet for a learner that the replica made (REVALIDATE reply).
+    /// Sends a packet from the replica to a learner, such as the reply to a REVALIDATE.
     ToLearner(LinkId, Packet),
     /// Leader only: stop leading (the epoch's zxids are used up).
     StepDown,
-    /// Leader only: let another member lead, this one or the best. [`Effect::Drain`] follows, unless
-    /// none can, or nothing has been proposed in this epoch.
+    /// Leader only: transfers leadership to the given member, or to the best one. [`Effect::Drain`]
+    /// follows, unless no member can take over or nothing has been proposed in this epoch.
     Handover(Option<ServerId>),
-    /// Leader only: the driver holds a tree ready, as behind [`Input::SnapshotReceived`], that is to be the
-    /// ensemble's. [`Effect::InstallSnapshot`] follows, unless the role ends before or gives way.
+    /// Leader only: replaces the ensemble's tree by the one that the driver holds ready.
+    /// [`Effect::InstallSnapshot`] follows, unless the role ends first or a transfer has begun.
     Restore {
         /// The highest epoch of any zxid in the tree. The ensemble continues in a higher one.
         above: Epoch,

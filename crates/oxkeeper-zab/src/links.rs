@@ -1,4 +1,4 @@
-//! Links to learners, as whoever serves them sees them: their leader, or the master of observers.
+//! The links from a leader or an observer master to its learners.
 //!
 //! Source: `docs/spec/quorum-protocol.md` 9.3, 10, 12.
 
@@ -20,12 +20,12 @@ use crate::history::Choice;
 use crate::{Effect, LinkId, LogRead, Output, PortRequest, Proposal, SyncKind};
 pub use link::{Link, Stage, commit_and_activate};
 
-/// Highest epoch believed of a peer. zxids are signed on the wire, and no ensemble ever gets there.
+/// The highest epoch accepted from a peer, because zxids are signed. No real ensemble reaches it.
 pub const MAX_EPOCH: Epoch = i32::MAX as Epoch - 1;
-/// Syncs without an answer at most; a learner that asks for one more is closed. (Local clients are
-/// bounded by what their connections may have under way.)
+/// The limit on unanswered syncs. A learner that exceeds it is disconnected. The syncs of local
+/// clients are bounded by the request limits of their connections.
 pub const MAX_SYNCS: usize = 1 << 20;
-/// Learners, and connections that may become some, at most.
+/// The limit on links, including those that have not sent their first packet.
 const MAX_LINKS: usize = 4_096;
 
 /// An event on the link to a learner; see the matching variants of [`crate::Input`].
@@ -36,17 +36,17 @@ pub enum LinkEvent {
     Streamed { bytes: u64, ended: bool },
 }
 
-/// Who waits for a sync.
+/// The origin of a sync request.
 #[derive(Clone, Copy, Debug, Hash)]
 pub enum SyncFor {
     /// A client of this server.
     Local,
-    /// One of a learner.
+    /// A client of the learner on this link.
     Link(LinkId),
 }
 
 impl SyncFor {
-    /// Everything that it must see is on its way.
+    /// Answers the sync. All commits that it must see have to be in the output already.
     pub fn done(self, out: &mut Vec<Output>) {
         match self {
             SyncFor::Local => out.push(Output::Replica(Effect::SyncDone)),
@@ -84,28 +84,28 @@ impl std::ops::AddAssign for SyncCounts {
     }
 }
 
-/// A learner, as the server sees it that serves it.
+/// A learner, as seen by its leader or observer master.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LearnerStatus {
-    /// Its connection.
+    /// The learner's link.
     pub link: LinkId,
-    /// The server at the other end.
+    /// The learner's server id.
     pub server: ServerId,
-    /// Has it introduced itself as an observer?
+    /// Whether the learner has connected as an observer.
     pub observer: bool,
-    /// Does it serve?
+    /// Whether the learner has been sent UPTODATE.
     pub up_to_date: bool,
     /// The extensions that the learner has announced so far.
     pub capabilities: LearnerCapabilities,
 }
 
-/// The links by their ids, and what is done with them in the same way whoever serves them.
+/// The links by id, with the operations that leaders and observer masters share.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Links {
     links: BTreeMap<LinkId, Link>,
     /// How learners were synchronized.
     pub sync_counts: SyncCounts,
-    /// The number of sync requests that the leader has taken. It dates each ping.
+    /// The number of syncs that the leader has received. Each ping records it when it is sent.
     pub syncs: u64,
 }
 
@@ -124,12 +124,12 @@ impl DerefMut for Links {
 }
 
 impl Links {
-    /// Those who have introduced themselves.
+    /// The learners that have sent their server id, in the order of their links.
     pub fn learners(&self) -> impl Iterator<Item = LearnerStatus> + '_ {
         self.links.iter().filter_map(|(id, link)| link.status(*id))
     }
 
-    /// Those that are being brought up to date now.
+    /// Counts the synchronizations in progress.
     pub fn syncing(&self) -> SyncCounts {
         let mut counts = SyncCounts::default();
         let syncing = self.links.values().filter(|link| link.stage == Stage::NewLeaderSent);
@@ -137,7 +137,7 @@ impl Links {
         counts
     }
 
-    /// A learner connected.
+    /// Adds a new link, or closes it if there are too many.
     pub fn connected(&mut self, core: &Core, id: LinkId, out: &mut Vec<Output>) {
         if MAX_LINKS <= self.links.len() {
             let reason = CloseReason::TooMany(MAX_LINKS);
@@ -148,32 +148,32 @@ impl Links {
         self.links.insert(id, Link::new(core.now_ms, limit_ms));
     }
 
-    /// Closes a link, unless it has ended.
+    /// Closes a link if it is still open.
     pub fn close(&mut self, link: LinkId, reason: CloseReason, out: &mut Vec<Output>) {
         if self.links.remove(&link).is_some() {
             out.push(Output::Port(PortRequest::CloseLearner { link, reason }));
         }
     }
 
-    /// Why a link is closed whose learner is at fault.
+    /// Builds the reason for closing the link of a learner that has misbehaved.
     pub fn blame(&self, id: LinkId, error: Misbehaved) -> CloseReason {
         let server = self.links.get(&id).and_then(|link| link.server);
         CloseReason::Misbehaved { server, error }
     }
 
-    /// The other links of a server: one that connects again has lost them, noticed here or not.
+    /// The links of `server` other than `id`. They are stale once it has connected again.
     pub fn others_of(&self, server: ServerId, id: LinkId) -> Vec<LinkId> {
         let same = |(other, link): &(&LinkId, &Link)| link.server == Some(server) && **other != id;
         self.links.iter().filter(same).map(|(other, _)| *other).collect()
     }
 
-    /// Those that have come this far, and no further.
+    /// The links that are at exactly this stage.
     pub fn at(&self, stage: Stage) -> Vec<LinkId> {
         let there = self.links.iter().filter(|(_, link)| link.stage == stage);
         there.map(|(id, _)| *id).collect()
     }
 
-    /// Those whose time is over, of the ones that must speak.
+    /// The links that have missed their deadline, among those for which `has_deadline` holds.
     pub fn late(
         &self,
         now_ms: u64,
@@ -183,15 +183,15 @@ impl Links {
         timed.filter_map(|(id, link)| Some((*id, link.check_deadline(now_ms).err()?))).collect()
     }
 
-    /// The driver tells how far the snapshot for a learner is.
+    /// Records the progress of the snapshot stream to a learner.
     pub fn streamed(&mut self, core: &Core, id: LinkId, bytes: u64, ended: bool) {
         if let Some(link) = self.links.get_mut(&id) {
             link.streamed(core.now_ms, bytes, ended);
         }
     }
 
-    /// Brings a learner to the state that this server has given to `Apply`: all but NEWLEADER. `logged` is what
-    /// the log answered, if it was asked. False: the log must be read first.
+    /// Sends DIFF, TRUNC or SNAP with the applied history, but not NEWLEADER. Returns false if the
+    /// log on disk must be read first. The caller then calls again with the result in `logged`.
     pub fn send_history(
         &mut self,
         core: &Core,
@@ -227,18 +227,18 @@ impl Links {
         true
     }
 
-    /// The learner may serve.
+    /// Sends UPTODATE, which allows the learner to serve.
     pub fn up_to_date(&mut self, core: &Core, id: LinkId, out: &mut Vec<Output>) {
         let Some(link) = self.links.get_mut(&id) else { return };
         link.up_to_date(core.now_ms, core.ticks_ms(core.config.sync_limit), self.syncs);
         out.push(Output::to_learner(id, core.leader.up_to_date(core.expiry_delay_marker())));
-        // Old followers cannot take a commit between NEWLEADER and UPTODATE.
+        // Older Apache ZooKeeper followers cannot handle a commit between NEWLEADER and UPTODATE.
         for packet in link.deferred_commits.take() {
             out.push(Output::to_learner(id, packet));
         }
     }
 
-    /// Asks all that are synchronized for a sign of life. `proposed`: the last proposal before.
+    /// Pings all learners that have been sent the history. `proposed` is the last proposal so far.
     pub fn ping(&mut self, proposed: Zxid, now_ms: u64, out: &mut Vec<Output>) {
         let ping = Packet::bare(PacketKind::Ping, proposed);
         for (id, link) in self.links.iter_mut().filter(|(_, link)| link.forwards()) {
@@ -263,7 +263,7 @@ impl Links {
         }
     }
 
-    /// A packet for a learner that serves.
+    /// Sends a packet to a learner that is up to date, and drops it otherwise.
     pub fn send(&self, id: LinkId, packet: Packet, out: &mut Vec<Output>) {
         if self.links.get(&id).is_some_and(|link| link.stage == Stage::UpToDate) {
             out.push(Output::to_learner(id, packet));
@@ -271,7 +271,7 @@ impl Links {
     }
 }
 
-/// What a learner tells of itself in its first packet.
+/// Decodes and validates FOLLOWERINFO or OBSERVERINFO.
 pub fn learner_info(core: &Core, packet: &Packet) -> Result<LearnerInfo, Misbehaved> {
     let data = packet.data.as_deref().unwrap_or_default();
     let info = LearnerInfo::from_bytes(data)
@@ -303,20 +303,20 @@ pub fn on_session_packet(link: LinkId, packet: Packet, out: &mut Vec<Output>) {
     }
 }
 
-/// Announces the epoch.
+/// Builds LEADERINFO, which announces the epoch.
 pub fn leader_info(epoch: Epoch) -> Packet {
     let data = Bytes::copy_from_slice(&PROTOCOL_VERSION.to_be_bytes());
     Packet::with(PacketKind::LeaderInfo, Zxid::new(epoch, 0), data)
 }
 
-/// Tells an observer of a change of members, and who leads them.
+/// Builds the packet that sends an observer a committed reconfig and its designated leader.
 pub fn inform_and_activate(proposal: &Proposal, leader: ServerId) -> Packet {
     let mut data = leader.to_be_bytes().to_vec();
     data.extend_from_slice(&proposal.payload);
     Packet::with(PacketKind::InformAndActivate, proposal.zxid, Bytes::from(data))
 }
 
-/// A packet that was not due.
+/// The error for a packet that is not allowed at this stage.
 pub fn unexpected(stage: Stage, packet: &Packet) -> Misbehaved {
     let got = match packet.known_kind() {
         Some(kind) => format!("{kind:?}"),

@@ -1,9 +1,8 @@
-//! Who belongs to the ensemble, and who is about to.
+//! The active configuration of the ensemble, and the proposed one during a reconfig.
 //!
-//! A change of members is a transaction. From the moment it is proposed until it is in force, whatever
-//! needs a quorum needs one of the old members *and* one of the new: so no leader can be elected, and
-//! nothing committed, that only one side knows of. Everything that depends on who the members are asks the
-//! one [`Membership`] of a server.
+//! A reconfig is a transaction. From its proposal until its activation, every decision needs a
+//! quorum of the old members *and* one of the new. So no election or commit is known to only one
+//! side. All code that depends on the members asks the server's one [`Membership`].
 //! Source: `docs/spec/quorum-protocol.md` 3.3, 15.
 
 use std::hash::{Hash, Hasher};
@@ -15,19 +14,19 @@ use oxkeeper_proto::{ServerId, Zxid};
 
 use crate::{IdentityAtStart, Voted};
 
-/// The configuration in force and, while there is one, the newer one that is proposed or announced.
+/// The active configuration, and a newer one while that is proposed or announced.
 #[derive(Clone, Debug)]
 pub struct Membership {
     committed: Arc<EnsembleConfig>,
-    /// Newer than `committed`.
+    /// A configuration that is newer than `committed`, and not active yet.
     proposed: Option<Arc<EnsembleConfig>>,
-    /// What the log names, while an operator's list without a version stands instead.
+    /// The configuration from the log, while an operator's unversioned one overrides it.
     logged: Option<Arc<EnsembleConfig>>,
-    /// Can it change while the server runs (`reconfigEnabled`)?
+    /// Whether the members can change while the server runs (`reconfigEnabled`).
     dynamic: bool,
     /// The text of `committed`, as notifications carry it.
     text: Bytes,
-    /// Who of them may have voted, and has forgotten it.
+    /// The members that may have voted, and those of them that have lost their data.
     pub voted: Voted,
     /// Which ensemble this is, read once by [`Zab::new`](crate::Zab::new). With `None` the server
     /// ignores ensemble ids, as Apache ZooKeeper does.
@@ -41,7 +40,7 @@ pub struct Membership {
     pub may_found: bool,
 }
 
-/// A version is the zxid that made it: equal ones have equal members.
+/// Hashes configurations by version. That is the zxid of their reconfig, so it identifies them.
 impl Hash for Membership {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Membership {
@@ -62,14 +61,13 @@ impl Hash for Membership {
 }
 
 impl Membership {
-    /// Members that stay as the configuration file has them (`reconfigEnabled=false`): what peers say of
-    /// others is ignored.
+    /// A static membership (`reconfigEnabled=false`), which ignores configurations from peers.
     pub fn fixed(ensemble: EnsembleConfig) -> Membership {
         Membership::new(ensemble, None, false)
     }
 
-    /// Members that can change. `last_seen`: the newest configuration that this server has logged or been
-    /// told of, if that is newer than the one in force.
+    /// A membership that can change. `last_seen` is the newest configuration that this server has
+    /// logged or received. It is ignored unless it is newer than `committed`.
     pub fn dynamic(committed: EnsembleConfig, last_seen: Option<EnsembleConfig>) -> Membership {
         Membership::new(committed, last_seen, true)
     }
@@ -95,22 +93,22 @@ impl Membership {
         }
     }
 
-    /// The configuration in force.
+    /// The active configuration.
     pub fn committed(&self) -> &Arc<EnsembleConfig> {
         &self.committed
     }
 
-    /// The one that is about to replace it.
+    /// The configuration that is proposed but not active yet.
     pub fn proposed(&self) -> Option<&Arc<EnsembleConfig>> {
         self.proposed.as_ref()
     }
 
-    /// The newest of both.
+    /// The proposed configuration if there is one, and otherwise the active one.
     pub fn last_seen(&self) -> &Arc<EnsembleConfig> {
         self.proposed.as_ref().unwrap_or(&self.committed)
     }
 
-    /// Can members change while the server runs?
+    /// Whether the members can change while the server runs (`reconfigEnabled`).
     pub fn is_dynamic(&self) -> bool {
         self.dynamic
     }
@@ -120,53 +118,53 @@ impl Membership {
         &self.text
     }
 
-    /// Do these servers form a quorum, of the old members as well as of the new?
+    /// Whether the servers for which `has` holds are a quorum of both the old and the new members.
     pub fn is_quorum(&self, mut has: impl FnMut(ServerId) -> bool) -> bool {
         self.committed.is_quorum(&mut has)
             && self.proposed.as_ref().is_none_or(|config| config.is_quorum(&mut has))
     }
 
-    /// Do these servers form a quorum of one side at least? Enough for who looks for an established leader: that
-    /// has the quorums that it needs, and may know that a proposal came to nothing.
+    /// Whether the servers are a quorum of the old or the new members. That suffices for joining an
+    /// established leader, which has its quorums and may know that the reconfig has failed.
     pub fn is_quorum_of_either(&self, mut has: impl FnMut(ServerId) -> bool) -> bool {
         self.committed.is_quorum(&mut has)
             || self.proposed.as_ref().is_some_and(|config| config.is_quorum(&mut has))
     }
 
-    /// This server serves, and with it all that have a vote. True: that is news for some.
+    /// Records that this server serves with the current voters. Returns whether any is new.
     pub(crate) fn serve(&mut self) -> bool {
         let voters: Vec<_> = self.voters().collect();
         self.voted.serves_with(voters.into_iter())
     }
 
-    /// Has the server a vote, by the old configuration or by the new?
+    /// Whether `server` is a voter in the active or the proposed configuration.
     pub fn is_voter(&self, server: ServerId) -> bool {
         self.committed.is_voter(server)
             || self.proposed.as_ref().is_some_and(|config| config.is_voter(server))
     }
 
-    /// Is the server a member of either?
+    /// Whether `server` is a member of the active or the proposed configuration.
     pub fn contains(&self, server: ServerId) -> bool {
         self.committed.servers.contains_key(&server)
             || self.proposed.as_ref().is_some_and(|config| config.servers.contains_key(&server))
     }
 
-    /// All that have a vote by either, each once.
+    /// The voters of the active and the proposed configuration, each once.
     pub fn voters(&self) -> impl Iterator<Item = ServerId> + '_ {
         let new = self.proposed.iter().flat_map(|config| config.voters());
         self.committed.voters().chain(new.filter(|id| !self.committed.is_voter(*id)))
     }
 
-    /// Is the server an observer by the configuration in force? One that is no member follows without a
-    /// vote instead.
+    /// Whether `server` is an observer in the active configuration. A non-member is not: it joins
+    /// as a non-voting follower.
     pub fn observes(&self, server: ServerId) -> bool {
         self.committed.servers.contains_key(&server) && !self.committed.is_voter(server)
     }
 
-    /// What the log has says more than the files do: a change was logged, perhaps acknowledged, and not put in
-    /// force before this server ended. Files without a version were written by an operator, who may have
-    /// his reasons to name other members than the log: they stand as they are, until others tell of members with
-    /// a version. Those may be older than the log's, and are then no more than half of a quorum, too.
+    /// Treats a reconfig found in the log at startup as proposed, as it may have been acknowledged.
+    ///
+    /// An unversioned configuration file comes from an operator, and overrides the log until a peer
+    /// supplies a versioned configuration. If that is older than `logged`, both need a quorum.
     pub fn recover(&mut self, logged: EnsembleConfig) {
         if self.committed.version != 0 {
             self.propose(logged);
@@ -175,8 +173,7 @@ impl Membership {
         }
     }
 
-    /// A transaction proposes these members: those that are older than what is known change nothing. True:
-    /// they are new.
+    /// Records a proposed configuration if it is newer than all known ones. Returns whether it is.
     pub(crate) fn propose(&mut self, config: EnsembleConfig) -> bool {
         let newer = self.dynamic && self.last_seen().version < config.version;
         if newer {
@@ -185,8 +182,8 @@ impl Membership {
         newer
     }
 
-    /// This server's log ends at `last`. A change that it does not hold is none that a quorum has acknowledged,
-    /// if a quorum of the old members elects this server: it came to nothing. True: there was one.
+    /// Drops a proposed configuration beyond `last`, the end of the log, and returns whether it
+    /// did. If the old members elect this server, no quorum of them has acknowledged that reconfig.
     pub(crate) fn forget_unlogged(&mut self, last: Zxid) -> bool {
         self.proposed.take_if(|proposed| last.0 < proposed.version).is_some()
     }
@@ -201,8 +198,8 @@ impl Membership {
         }
     }
 
-    /// A leader announces with NEWLEADER what it has seen last. That holds even if this server has seen a
-    /// newer one: such a proposal came to nothing. True: something has changed.
+    /// Takes the configuration from NEWLEADER. It replaces even a newer proposed one, because that
+    /// reconfig has failed. Returns whether anything has changed.
     pub(crate) fn announce(&mut self, config: EnsembleConfig) -> bool {
         self.logged = None;
         if !self.dynamic || self.last_seen().version == config.version {
@@ -214,7 +211,7 @@ impl Membership {
         changes
     }
 
-    /// Puts a configuration in force. Returns the one before, or `None` if this one is not newer.
+    /// Activates `config`. Returns the previous configuration, or `None` if `config` is not newer.
     pub(crate) fn activate(&mut self, config: EnsembleConfig) -> Option<Arc<EnsembleConfig>> {
         if !self.dynamic || config.version <= self.committed.version {
             return None;

@@ -1,8 +1,7 @@
-//! A follower that serves observers as their leader would, so that the leader has fewer to send to.
+//! A follower that serves observers in place of the leader, to reduce the leader's load.
 //!
-//! It brings them up to date from its own committed history, tells them what is committed when it hears of it
-//! itself, and passes on what they ask. Synchronized like any learner ([`Links`]); there is no quorum to wait
-//! for, since the epoch is served already.
+//! It synchronizes them from its committed history ([`Links`]), relays commits to them, and
+//! forwards their requests. It waits for no quorum, because the epoch is established already.
 //! Source: `docs/spec/quorum-protocol.md` 16.1.
 
 use std::collections::VecDeque;
@@ -22,19 +21,18 @@ use crate::{LinkId, Output, PortRequest, Proposal};
 /// The part of a follower that serves observers.
 #[derive(Clone, Debug, Hash)]
 pub struct ObserverMaster {
-    /// Of the leader.
+    /// The leader's epoch.
     epoch: Epoch,
     /// The leader's identity, which this server passes on to its observers.
     pub identity: Identity,
-    /// Its observers.
     pub links: Links,
-    /// For whom the leader's answers to syncs are, in the order in which they were asked for.
+    /// The origins of the syncs that the leader has not answered, oldest first.
     syncs: VecDeque<SyncFor>,
     next_ping_ms: u64,
 }
 
 impl ObserverMaster {
-    /// Opens the port.
+    /// Opens the observer master port.
     pub fn new(core: &Core, epoch: Epoch, identity: Identity, out: &mut Vec<Output>) -> Self {
         out.push(Output::Port(PortRequest::ListenForObservers));
         let next_ping_ms = core.next_ping_ms();
@@ -46,7 +44,7 @@ impl ObserverMaster {
         self.links.values().map(Link::deadline_ms).fold(self.next_ping_ms, u64::min)
     }
 
-    /// A deadline has passed.
+    /// Closes the links that have timed out, and sends the pings that are due.
     pub fn on_timeout(&mut self, core: &Core, out: &mut Vec<Output>) {
         for (id, error) in self.links.late(core.now_ms, |_| true) {
             self.misbehaved(id, error, out);
@@ -57,7 +55,7 @@ impl ObserverMaster {
         }
     }
 
-    /// Something happened on the port. Misbehaviour closes a link.
+    /// Handles an event on a link. An observer that misbehaves loses its link.
     pub fn on_link(&mut self, core: &Core, id: LinkId, event: LinkEvent, out: &mut Vec<Output>) {
         match event {
             LinkEvent::Connected => self.links.connected(core, id, out),
@@ -97,7 +95,7 @@ impl ObserverMaster {
                 link.acknowledged();
                 self.links.up_to_date(core, id, out);
             }
-            // Of UPTODATE. Observers have nothing else to acknowledge.
+            // This is the ACK of UPTODATE, because observers acknowledge no proposals.
             (Stage::UpToDate, Some(PacketKind::Ack)) => {
                 link.read_capabilities(id, &packet, out);
                 link.acknowledged_up_to_date();
@@ -108,7 +106,7 @@ impl ObserverMaster {
             }
             (Stage::UpToDate, Some(PacketKind::Request)) => self.on_request(id, packet, out)?,
             (Stage::UpToDate, _) => on_session_packet(id, packet, out),
-            // Says that it is still reading or writing.
+            // The observer shows that it is still loading or saving the history.
             (Stage::NewLeaderSent, Some(PacketKind::Ping)) => {}
             (stage, _) => return Err(unexpected(stage, &packet)),
         }
@@ -136,7 +134,7 @@ impl ObserverMaster {
         Ok(())
     }
 
-    /// The log answered.
+    /// Continues a synchronization with the proposals that were read from the log on disk.
     pub fn on_log_read(
         &mut self,
         core: &Core,
@@ -163,11 +161,11 @@ impl ObserverMaster {
         let ours = core.marks.applied();
         if ours < link.last_zxid && link.last_zxid.epoch() == self.epoch {
             if link.last_zxid.counter() != 0 {
-                // What it has of this epoch is committed, or will be: to cut it off would be for nothing, and
-                // would show its clients an older state. It is here in a moment; see `committed`.
+                // The observer is ahead, with proposals that are or will be committed. A TRUNC
+                // would show its clients an older state, so wait until `committed` has caught up.
                 return;
             }
-            // The beginning of an epoch is no transaction.
+            // Counter 0 only marks the start of the epoch, so the observer is not really ahead.
             link.last_zxid = ours;
         }
         if self.links.send_history(core, id, logged, out) {
@@ -177,7 +175,7 @@ impl ObserverMaster {
         }
     }
 
-    /// This server has heard of a commit, and applies it. `new_leader`: of the members that it puts in force.
+    /// Relays a commit to the observers. For a reconfig, `new_leader` is its designated leader.
     pub fn committed(
         &mut self,
         core: &Core,
@@ -205,8 +203,8 @@ impl ObserverMaster {
         }
     }
 
-    /// Passes a request on, as if it were this server's own. The leader gives up a learner whose requests it
-    /// cannot read, so such a one must not get there.
+    /// Forwards an observer's request to the leader. It is validated first, because a malformed
+    /// request would make the leader disconnect this follower.
     fn on_request(
         &mut self,
         id: LinkId,
@@ -225,12 +223,12 @@ impl ObserverMaster {
         Ok(())
     }
 
-    /// A client of this server asks the leader for a sync.
+    /// Records that the sync of a local client is forwarded to the leader.
     pub fn local_sync(&mut self) {
         self.syncs.push_back(SyncFor::Local);
     }
 
-    /// The leader has answered a sync. Who asked may be gone.
+    /// Passes the leader's answer on to the origin of the oldest sync, if that is still connected.
     pub fn synced(&mut self, out: &mut Vec<Output>) {
         match self.syncs.pop_front() {
             Some(SyncFor::Link(id)) if !self.links.contains_key(&id) => {}

@@ -1,4 +1,4 @@
-//! What must be done, by who does it.
+//! The actions that Zab requests, grouped by the component that performs them.
 
 use std::sync::Arc;
 
@@ -10,20 +10,20 @@ use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
 use crate::{CloseReason, Lineage, LinkId, Membership, Proposal};
 
-/// What must be done, in order.
+/// An action for the driver or the replica. Outputs must be performed in order.
 #[derive(Clone, Debug)]
 pub enum Output {
-    /// By the election port.
+    /// A request to the election port.
     Election(ElectionRequest),
-    /// By the quorum port.
+    /// A request to the quorum port.
     Port(PortRequest),
-    /// By the disk's queue, each after those before it.
+    /// A request to the disk, which carries out its requests in order.
     Disk(DiskRequest),
-    /// By a reader of the log, beside the queue. Answer: [`Input::LogRead`](crate::Input::LogRead).
+    /// Read the log, outside the disk's queue. Answer: [`Input::LogRead`](crate::Input::LogRead).
     ReadLog(LogRead),
-    /// By the replica.
+    /// An effect on the tree or the clients.
     Replica(Effect),
-    /// By everyone who has to do with other members: they are these from now on.
+    /// The membership has changed. Pass it to every component that depends on it.
     Members(Box<Membership>),
 }
 
@@ -40,7 +40,7 @@ impl Output {
         Output::Port(PortRequest::ProposalToLearner { link, proposal })
     }
 
-    /// INFORM, for all observers at once; nothing without any.
+    /// Sends one INFORM to all of `links`, unless there are none.
     pub(crate) fn inform(links: Vec<LinkId>, proposal: &Proposal, out: &mut Vec<Output>) {
         if !links.is_empty() {
             out.push(Output::Port(PortRequest::Inform { links, proposal: proposal.clone() }));
@@ -48,94 +48,93 @@ impl Output {
     }
 }
 
-/// For the election port.
+/// A request to the election port.
 #[derive(Clone, Debug)]
 pub enum ElectionRequest {
-    /// Send a notification (one slot per peer: newest wins; resent on a new connection). Connects if
-    /// there is no connection.
+    /// Send a notification, and connect first if necessary. Only the newest one for each peer is
+    /// kept, and it is sent again on a new connection.
     Notify {
-        /// Receiver.
+        /// The receiving server.
         to: ServerId,
-        /// The vote.
+        /// This server's state and vote.
         notification: Notification,
     },
     /// Try to connect to every member that has no election connection.
     Connect,
 }
 
-/// For the quorum port.
+/// A request to the quorum port.
 #[derive(Clone, Debug)]
 pub enum PortRequest {
     // ---- as a learner
     /// Connect to this member's quorum port; a refused connection is tried again for a while.
     ConnectLeader(ServerId),
-    /// Connect to this member's observer master port instead. What is said of the leader holds for it.
+    /// Connect to this member's observer master port, and treat that as the link to the leader.
     ConnectMaster(ServerId),
-    /// Close that connection, or give up connecting.
+    /// Close the connection to the leader, or stop trying to connect.
     CloseLeader,
     /// Send a packet to the leader.
     ToLeader(Packet),
 
-    // ---- as the leader, or as the master of observers
+    // ---- as the leader or an observer master
     /// Accept learners on the quorum port.
     Listen,
-    /// Accept observers on the observer master port, beside the connection to the leader.
+    /// Accept observers on the observer master port, and stay connected to the leader.
     ListenForObservers,
     /// Stop accepting and close all learner links.
     StopListening,
     /// Send a packet to a learner.
     ToLearner(LinkId, Packet),
-    /// Send PROPOSAL around an encoded payload.
+    /// Send a PROPOSAL packet to a follower.
     ProposalToLearner {
-        /// Receiver.
+        /// The learner's link.
         link: LinkId,
-        /// The shared bytes.
+        /// The proposal, whose payload all receivers share.
         proposal: Proposal,
     },
-    /// Send INFORM around an encoded payload.
+    /// Send an INFORM packet to observers.
     Inform {
-        /// Receivers, ascending.
+        /// The observers' links, in ascending order.
         links: Vec<LinkId>,
-        /// The shared bytes.
+        /// The proposal, whose payload all receivers share.
         proposal: Proposal,
     },
-    /// Stream the tree, as it is when this output is performed or later, to a learner; packets for
-    /// it that follow wait until the stream's end.
+    /// Stream the tree to a learner, in its current state or a later one. Later packets to that
+    /// learner wait for the end of the stream.
     SnapshotToLearner(LinkId),
     /// Close a learner's link.
     CloseLearner {
-        /// Which.
+        /// The learner's link.
         link: LinkId,
-        /// Why; displayed in plain words.
+        /// The reason, for the log.
         reason: CloseReason,
     },
 }
 
-/// For the disk's queue.
+/// A request to the disk, which carries out its requests in order.
 #[derive(Clone)]
 pub enum DiskRequest {
-    /// Append to the log. Answer: [`Input::Flushed`](crate::Input::Flushed) with its zxid or a later one.
+    /// Append to the log. Answer: [`Flushed`](crate::Input::Flushed) with this or a later zxid.
     Append(Proposal),
-    /// Write acceptedEpoch. Answer: [`Input::AcceptedEpochSaved`](crate::Input::AcceptedEpochSaved).
+    /// Write acceptedEpoch. Answer: [`AcceptedEpochSaved`](crate::Input::AcceptedEpochSaved).
     SaveAcceptedEpoch(Epoch),
-    /// Write the epoch beside currentEpoch (`currentEpoch.tmp`), before history of that epoch follows.
-    /// No answer.
+    /// Write `currentEpoch.tmp`, because history of this epoch follows. No answer.
     PrepareCurrentEpoch(Epoch),
     /// Write currentEpoch. Answer: [`Input::CurrentEpochSaved`](crate::Input::CurrentEpochSaved).
     SaveCurrentEpoch(Epoch),
     /// Write and sync a snapshot of the tree as it is now; it replaces the log's history. Answer:
     /// [`Input::SnapshotSaved`](crate::Input::SnapshotSaved).
     SaveSnapshot,
-    /// Drop the tree, cut the log behind this zxid, load anew. Answer:
+    /// Drop the tree, truncate the log after this zxid, and reload. Answer:
     /// [`Input::Reloaded`](crate::Input::Reloaded), or
     /// [`Input::TruncateFailed`](crate::Input::TruncateFailed).
     Truncate(Zxid),
-    /// Drop the tree and load it anew. Answer: [`Input::Reloaded`](crate::Input::Reloaded).
+    /// Drop the tree and load it again. Answer: [`Input::Reloaded`](crate::Input::Reloaded).
     Reload,
     /// Write the identity. Answer: [`Input::IdentitySaved`](crate::Input::IdentitySaved).
     SaveIdentity(Identity),
-    /// The history is about to be truncated or replaced by one with this lineage. It decides what is
-    /// set aside, and snapshots that are being written are of no use. No answer.
+    /// The history is about to be truncated or replaced, so snapshots in progress are useless. The
+    /// lineage decides which files are set aside. No answer.
     Replacing(Lineage),
     /// Remove the request of `oxkeeper recover`. No answer.
     EndRecovery,
@@ -160,86 +159,86 @@ impl std::fmt::Debug for DiskRequest {
     }
 }
 
-/// Old proposals that a learner needs.
+/// A request to read the proposals that a learner lacks from the log on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogRead {
-    /// For which learner.
+    /// The learner's link.
     pub link: LinkId,
-    /// Its last zxid.
+    /// The learner's last zxid.
     pub from: Zxid,
-    /// The oldest zxid still in memory: the log is needed up to there at least.
+    /// The oldest cached zxid. The log must be read at least up to it.
     pub to: Zxid,
 }
 
-/// For the replica: what the protocol does to the tree, the clients and their sessions.
+/// An action of the replica on the tree, the clients or their sessions.
 #[derive(Clone, Debug)]
 pub enum Effect {
     // ---- the tree and the clients
-    /// Replace the tree by the one received. `Apply` before this one belongs to the old tree.
+    /// Replace the tree by the received one. Any earlier `Apply` belongs to the old tree.
     InstallSnapshot(Zxid),
-    /// Apply to the tree. In zxid order, each proposal once (per load of the tree).
+    /// Apply a proposal to the tree. Proposals come in zxid order, once per load of the tree.
     Apply(Proposal),
     /// The role is established: serve clients. For a leader, `lastProcessedZxid` becomes
     /// `epoch << 32` first.
     StartServing {
         /// The new epoch.
         epoch: Epoch,
-        /// Is this server the leader?
+        /// Whether this server is the leader.
         leading: bool,
     },
-    /// The role has ended: close all client connections (sessions survive), forget all requests that
-    /// were not answered. `Apply` may follow, for logged proposals whose fate the next leader decides.
+    /// The role has ended: close all client connections and drop their requests. Sessions survive.
+    /// `Apply` may follow for logged proposals, which the next leader commits or discards.
     StopServing,
-    /// Leadership is being given away: propose nothing more, drop what learners forward (they keep it), and let
-    /// local clients' requests wait for the next [`Effect::StartServing`] or [`Effect::StopServing`].
+    /// A transfer or restore begins: stop proposing. Drop forwarded requests, which the learners
+    /// keep. Local requests wait for [`Effect::StartServing`] or [`Effect::StopServing`].
     Drain,
     /// Send this learner TURNED for all sessions that have moved to other servers. Its clients may
     /// stay connected through a transfer, so it needs them before HANDOVER and after it has joined.
     SendMovedSessions(LinkId),
-    /// Learner: these sessions have turned to other servers. Data of a TURNED packet.
+    /// Learner only: the data of a TURNED packet, which lists sessions that have moved away.
     SessionsMoved(Bytes),
-    /// The role has ended, and the next leader is known and has all there is. What the last one has not answered
-    /// it has not proposed: clients may stay, and be served by the next role. If that comes to nothing,
-    /// [`Effect::StopServing`] follows.
+    /// The role has ended in a transfer, and the next leader has the whole history. No unanswered
+    /// request was proposed, so clients may stay connected and wait for the next role. If that role
+    /// fails, [`Effect::StopServing`] follows.
     Pause,
-    /// The role has ended, and clients may stay connected. The [`Effect::Apply`] that follow are not
-    /// known to be committed before the next [`Effect::StartServing`]. A write that they do not
+    /// The role has ended, and clients may stay connected. The [`Effect::Apply`] that follow are
+    /// not known to be committed before the next [`Effect::StartServing`]. A write that they do not
     /// answer by then was never committed. [`Effect::StopServing`] ends the hold early.
     Hold {
         /// When the replica must disconnect the clients, if it does not serve again by then.
         until_ms: u64,
     },
-    /// The oldest unanswered [`Input::Sync`](crate::Input::Sync) is done: everything it must see has been
-    /// given to `Apply`.
+    /// The oldest unanswered [`Input::Sync`](crate::Input::Sync) is done: everything it must see
+    /// has been given to `Apply`.
     SyncDone,
 
-    // ---- the business with sessions of those who serve learners
-    /// Leader only: a learner forwarded a client's request (not a sync): `data` and identities of its REQUEST.
+    // ---- requests and sessions, at a leader or an observer master
+    /// Leader only: a learner has forwarded a client's request other than a sync.
     Forwarded {
-        /// The learner.
+        /// The learner's link.
         link: LinkId,
-        /// [`oxkeeper_proto::quorum::Request`].
+        /// The encoded [`oxkeeper_proto::quorum::Request`].
         data: Bytes,
         /// Identities of the client.
         auth: Arc<Vec<Id>>,
     },
-    /// A learner asks whether a session lives: data of its REVALIDATE. Answer:
+    /// A learner asks with REVALIDATE whether a session is alive. Answer:
     /// [`Input::ToLearner`](crate::Input::ToLearner).
     Revalidate {
-        /// The learner.
+        /// The learner's link.
         link: LinkId,
-        /// [`oxkeeper_proto::quorum::RevalidateRequest`].
+        /// The encoded [`oxkeeper_proto::quorum::RevalidateRequest`].
         data: Bytes,
     },
-    /// A learner reports sessions that were active: data of its PING reply.
+    /// A learner reports its active sessions in a PING.
     Touched {
-        /// The learner.
+        /// The learner's link.
         link: LinkId,
-        /// (session, timeout)*.
+        /// Encoded pairs of session id and timeout.
         touches: Bytes,
     },
 
-    // ---- the learner's business with sessions
+    // ---- sessions, at a learner
     /// The leader pings. Answer: [`Input::PingReply`](crate::Input::PingReply).
     Pinged(Zxid),
     /// The leader's answer to a REVALIDATE.

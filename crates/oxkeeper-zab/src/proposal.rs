@@ -1,4 +1,4 @@
-//! A transaction between servers: the one place where a payload from the network is read.
+//! A transaction as servers exchange it, and the validation of those that come from the network.
 
 use bytes::Bytes;
 use oxkeeper_proto::ensemble::EnsembleConfig;
@@ -7,12 +7,11 @@ use oxkeeper_proto::{Decode, OpCode, Zxid};
 
 use crate::error::Misbehaved;
 
-/// A transaction on its way: its zxid and its log payload (header, record, digest), which the log
-/// and every learner share.
+/// A zxid and its encoded transaction (header, record, digest), shared by the log and all learners.
 ///
-/// It is known to decode, whoever carries it: it comes from [`Proposal::from_wire`], from a log whose
-/// records were read when it was loaded, or from this server's own preparation. (The one exception
-/// precedes the proposals of [`Input::LogRead`](crate::Input::LogRead), and serves only as a zxid.)
+/// The payload is known to decode: it comes from [`Proposal::from_wire`], from a validated log, or
+/// from this server itself. The exception is the first proposal of
+/// [`Input::LogRead`](crate::Input::LogRead), of which only the zxid is used.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Proposal {
     /// Position in the total order.
@@ -22,10 +21,9 @@ pub struct Proposal {
 }
 
 impl Proposal {
-    /// A proposal as a leader sent it, in PROPOSAL or INFORM: `zxid` of the packet, `payload` its data.
+    /// Validates the zxid and the data of a PROPOSAL or INFORM packet.
     ///
-    /// The whole payload is decoded: what cannot be read must not be logged, for it would come back at
-    /// every start. An error names what is wrong with it.
+    /// It decodes the whole payload, because an unreadable log record would break every start.
     /// Source: `docs/spec/quorum-protocol.md` 14.1, trap 4.
     pub fn from_wire(zxid: Zxid, payload: Bytes) -> Result<Proposal, Misbehaved> {
         let malformed = |error| Misbehaved::Malformed { packet: "PROPOSAL", error };
@@ -44,9 +42,9 @@ impl Proposal {
         Ok(proposal)
     }
 
-    /// The members that this transaction makes, if it is one that changes them.
+    /// The new configuration, if this transaction is a reconfig.
     pub fn members(&self) -> Option<EnsembleConfig> {
-        // Every proposal is asked: a look at its type must do.
+        // This runs for every proposal, so check the type before decoding anything.
         const KIND: std::ops::Range<usize> = 28..32;
         if self.payload.get(KIND)? != OpCode::Reconfig.code().to_be_bytes() {
             return None;

@@ -1,10 +1,9 @@
-//! What waits: for the disk, for a commit, for NEWLEADER. Each of these queues knows its bytes, so that
-//! a disk or a peer that does not keep up is noticed before memory ends.
+//! Queues of proposals that wait for the disk, a commit or NEWLEADER. Each counts its bytes, so
+//! that a slow disk or peer is noticed before the memory runs out.
 //!
-//! What else grows is bounded by something: votes and remembered histories by the number of members, a
-//! learner's commits by the proposals that they name, its ACKs to come by what the disk has to write, a
-//! link's held commits are a range, links and syncs have limits of their own in `leader`, the memory of
-//! committed proposals its own in `history`.
+//! All other collections are bounded too: votes and reported histories by the number of members, a
+//! learner's commits by their proposals, and its unsent ACKs by the unflushed appends. Deferred
+//! commits are a range. `links` limits links and syncs, and `history` the cached proposals.
 
 use std::collections::VecDeque;
 
@@ -12,10 +11,10 @@ use oxkeeper_proto::Zxid;
 
 use crate::Proposal;
 
-/// Bytes that may wait in one place, if nothing else is said ([`crate::Limits::queued_bytes`]). A disk that
-/// writes 100 MB a second is 5 s behind then, and `syncLimit` is about to end the role anyway.
+/// The default of [`crate::Limits::queued_bytes`]. A disk that writes 100 MB/s is 5 s behind at
+/// this limit, so `syncLimit` is about to end the role anyway.
 pub const MAX_QUEUED_BYTES: usize = 512 << 20;
-/// What a proposal takes beside its payload, about.
+/// The approximate number of bytes that a queued proposal uses in addition to its payload.
 const OVERHEAD: usize = 100;
 
 impl Proposal {
@@ -44,12 +43,12 @@ impl ProposalQueue {
         Some(proposal)
     }
 
-    /// Takes the oldest if it is this one.
+    /// Takes the oldest proposal if it has this zxid.
     pub fn pop_front_if(&mut self, zxid: Zxid) -> Option<Proposal> {
         if self.front()?.zxid == zxid { self.pop_front() } else { None }
     }
 
-    /// Bytes held, about.
+    /// The sum of [`Proposal::queued_bytes`] over the queue.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -77,7 +76,7 @@ impl IntoIterator for ProposalQueue {
 pub struct Append {
     pub zxid: Zxid,
     bytes: usize,
-    /// When it was given to the disk.
+    /// When the append was requested.
     pub at_ms: u64,
 }
 
@@ -95,19 +94,18 @@ impl Unflushed {
         self.appends.push_back(Append { zxid: proposal.zxid, bytes, at_ms });
     }
 
-    /// Everything up to here is durable.
+    /// Removes the appends up to `zxid`, which are durable now.
     pub fn flushed(&mut self, zxid: Zxid) {
         while let Some(append) = self.appends.pop_front_if(|append| append.zxid <= zxid) {
             self.bytes -= append.bytes;
         }
     }
 
-    /// The oldest.
     pub fn oldest(&self) -> Option<&Append> {
         self.appends.front()
     }
 
-    /// Bytes held, about.
+    /// The sum of [`Proposal::queued_bytes`] over the queue.
     pub fn bytes(&self) -> usize {
         self.bytes
     }

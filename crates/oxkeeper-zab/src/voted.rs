@@ -1,7 +1,7 @@
-//! Members that have voted, and have forgotten it.
+//! Detects members that have voted before and have since lost their data.
 //!
-//! A server that has lost its disk looks as new as one that never ran. But those beside it know: it may have
-//! acknowledged what they lack, so its vote must not help them to lead without that.
+//! A server that has lost its disk looks like a new one, but its peers remember it. It may have
+//! acknowledged writes that they lack, so its vote must not elect one of them.
 //! Source: `docs/spec/quorum-protocol.md` 4.2.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,20 +9,20 @@ use std::hash::{Hash, Hasher};
 
 use oxkeeper_proto::ServerId;
 
-/// What a server knows of the others' votes.
+/// The members that may have voted before, and those of them that now report no history.
 #[derive(Clone, Debug, Default)]
 pub struct Voted {
-    /// Participants of all lists by which this server has served: they may have voted.
+    /// The voters of all configurations in which this server has served.
     ids: BTreeSet<ServerId>,
-    /// Those of them that have no history, as they have said themselves, and until when that is believed, in ms.
+    /// The members in `ids` that have reported no history, and when each report expires, in ms.
     empty: BTreeMap<ServerId, u64>,
-    /// Their votes count all the same, as with Apache's servers.
+    /// Whether the votes of empty members always count, as in Apache ZooKeeper.
     lenient: bool,
-    /// Their votes count because an operator has declared the majority lost.
+    /// Whether the votes of empty members count because an operator has requested a recovery.
     recovery: bool,
 }
 
-/// Without times.
+/// Leaves out the expiry times.
 impl Hash for Voted {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Voted { ids, empty, lenient, recovery } = self;
@@ -32,26 +32,26 @@ impl Hash for Voted {
 }
 
 impl Voted {
-    /// What was noted before this start. `lenient`: every vote counts.
+    /// Starts with the stored [`Self::ids`]. With `lenient`, the votes of empty members count.
     pub fn new(ids: BTreeSet<ServerId>, lenient: bool) -> Voted {
         Voted { ids, empty: BTreeMap::new(), lenient, recovery: false }
     }
 
-    /// To be noted for later starts.
+    /// The members that may have voted. The driver stores them for the next start.
     pub fn ids(&self) -> &BTreeSet<ServerId> {
         &self.ids
     }
 
-    /// This server serves with these participants. True: some are new.
+    /// Records the voters with which this server serves. Returns whether any of them is new.
     pub(crate) fn serves_with(&mut self, voters: impl Iterator<Item = ServerId>) -> bool {
         let before = self.ids.len();
         self.ids.extend(voters);
         before < self.ids.len()
     }
 
-    /// A member tells that it has a history, or that no leader has ever brought it up to date. That is believed
-    /// for a while only: it may have been brought up to date since, and the vote that says so may have been
-    /// replaced on its way by one for another server. Who leads asks again, with the epoch.
+    /// Records whether a member has a history. A report of none expires at `until_ms`: the member
+    /// may be synchronized later, and the vote that shows it may be replaced before it is sent. A
+    /// new leader checks again with ACKEPOCH.
     pub(crate) fn reports_history(&mut self, server: ServerId, has_history: bool, until_ms: u64) {
         if has_history {
             self.empty.remove(&server);
@@ -60,7 +60,7 @@ impl Voted {
         }
     }
 
-    /// Time has passed.
+    /// Drops the expired reports.
     pub(crate) fn expire(&mut self, now_ms: u64) {
         if !self.empty.is_empty() {
             self.empty.retain(|_, until_ms| now_ms < *until_ms);
@@ -72,7 +72,7 @@ impl Voted {
         self.recovery = recovery;
     }
 
-    /// Has it lost what it may have acknowledged?
+    /// Whether `server` has lost writes that it may have acknowledged, so that its vote is void.
     pub(crate) fn has_lost_data(&self, server: ServerId) -> bool {
         !self.recovery && self.empty.contains_key(&server)
     }

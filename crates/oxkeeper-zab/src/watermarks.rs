@@ -1,9 +1,9 @@
-//! How far the log and the tree have come.
+//! The last zxids that were appended, flushed and applied.
 
 use oxkeeper_proto::Zxid;
 
-/// `flushed <= appended` and `applied <= appended`, always. A commit may be applied before this server's
-/// own disk has it: others make up the quorum.
+/// Invariant: `flushed <= appended` and `applied <= appended`. A commit may be applied before this
+/// server has flushed it, because other servers can form the quorum.
 #[derive(Clone, Copy, Debug, Hash)]
 pub struct Watermarks {
     /// Last zxid given to `Append`.
@@ -13,7 +13,7 @@ pub struct Watermarks {
 }
 
 impl Watermarks {
-    /// Log and tree end here, and all is durable, or the whole tree was replaced.
+    /// Sets all watermarks to `zxid`, as after loading or replacing the tree.
     pub fn at(zxid: Zxid) -> Watermarks {
         Watermarks { appended: zxid, flushed: zxid, applied: zxid }
     }
@@ -23,43 +23,41 @@ impl Watermarks {
         self.flushed
     }
 
-    /// zxid of the last transaction given to `Apply` (or `epoch << 32` of a leader that serves, or the
-    /// zxid of an adopted snapshot).
+    /// The last zxid given to `Apply`, or else the zxid of an installed snapshot, or `epoch << 32`
+    /// at a leader that has just begun to serve.
     pub fn applied(&self) -> Zxid {
         self.applied
     }
 
-    /// Is everything appended durable?
     pub fn all_flushed(&self) -> bool {
         self.appended == self.flushed
     }
 
-    /// The log grows.
     pub fn append(&mut self, zxid: Zxid) {
         assert!(self.appended < zxid, "the log grows in zxid order: {zxid} after {self:?}");
         self.appended = zxid;
     }
 
-    /// Everything up to here is durable.
+    /// Records that the log is durable up to `zxid`.
     pub fn flush(&mut self, zxid: Zxid) {
         self.flushed = self.flushed.max(zxid);
         self.check();
     }
 
-    /// The tree takes a transaction that the log has.
+    /// Records that an appended transaction is applied to the tree.
     pub fn apply(&mut self, zxid: Zxid) {
         assert!(self.applied < zxid, "each transaction is applied once: {zxid} after {self:?}");
         self.applied = zxid;
         self.check();
     }
 
-    /// The tree takes a transaction that a snapshot will make durable instead of the log.
+    /// Records an applied transaction that a snapshot will make durable instead of the log.
     pub fn apply_unlogged(&mut self, zxid: Zxid) {
         assert!(self.applied < zxid && self.all_flushed(), "the log is not in use: {self:?}");
         *self = Watermarks::at(zxid);
     }
 
-    /// A leader begins to serve: everything of earlier epochs is here.
+    /// Moves to the epoch's start when a leader begins to serve. It has all earlier history.
     pub fn begin_epoch(&mut self, start: Zxid) {
         assert!(self.all_flushed() && self.appended <= start, "nothing was proposed: {self:?}");
         *self = Watermarks::at(start);

@@ -1,7 +1,7 @@
-//! One server's protocol state: which role it plays, and how roles follow each other.
+//! One server's state machine, which passes inputs and timeouts to the election or to its role.
 //!
-//! LOOKING, then FOLLOWING, OBSERVING or LEADING, then, when that ends for whatever reason, a stop in
-//! which the disk catches up, and LOOKING again. Source: `docs/spec/quorum-protocol.md` 4.
+//! A server is LOOKING, and then FOLLOWING, OBSERVING or LEADING. When that role ends, it waits for
+//! its disk to catch up, and is LOOKING again. Source: `docs/spec/quorum-protocol.md` 4.
 
 mod failover;
 mod identity;
@@ -28,8 +28,7 @@ enum Role {
     Looking,
     Learning(Box<Learner>),
     Leading(Box<Leader>),
-    /// The role has ended; the disk must answer everything it was asked before the next vote, and
-    /// after failures in a row some time must pass.
+    /// The role has ended. The next election waits for the disk to be idle, and for any backoff.
     Stopping,
 }
 
@@ -40,7 +39,7 @@ pub struct Zab {
     election: Election,
     role: Role,
     vote: Vote,
-    /// Whom to follow next without an election: a leader that gives way has named it.
+    /// The next leader, if it is known without an election, as after a transfer or a reconfig.
     next_vote: Option<Vote>,
     /// Until when this server does not vote, so that another one leads.
     abstain_until_ms: Option<u64>,
@@ -49,19 +48,18 @@ pub struct Zab {
     last_loss: Option<Lost>,
     sync_counts: SyncCounts,
     elections: u64,
-    /// Roles in a row that ended before they served.
+    /// The number of consecutive roles that ended before they served.
     failures: u64,
-    /// Observer: how often it has turned to a master.
+    /// How often this observer has tried to connect to an observer master.
     masters_tried: u64,
     /// When the next election may begin.
     election_at_ms: u64,
-    /// When the last role ended in which this server served, or it started.
+    /// When this server last stopped serving, or when it started.
     idle_since_ms: u64,
 }
 
-/// What decides how the server goes on, and nothing else: two that hash alike do the same from now on, but
-/// for the pause before an election. Counts and reasons for operators are left out, as is what the next
-/// election clears.
+/// The explorer merges states with equal hashes, so this covers the fields that decide behavior. It
+/// leaves out statistics, backoff, and the state that the next election resets.
 impl Hash for Zab {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Zab {
@@ -87,7 +85,7 @@ impl Hash for Zab {
 }
 
 impl Role {
-    /// The links to those that this server serves.
+    /// The links to this server's learners, if it is the leader or an observer master.
     fn links(&self) -> Option<&Links> {
         match self {
             Role::Leading(leader) => Some(&leader.links),
@@ -98,7 +96,7 @@ impl Role {
 }
 
 impl Zab {
-    /// A server with this on its disk. It starts LOOKING.
+    /// Creates a server from the epochs and the history on its disk. It starts LOOKING.
     pub fn new(
         config: Config,
         epochs: Epochs,
@@ -151,7 +149,7 @@ impl Zab {
         }
     }
 
-    /// A deadline has passed.
+    /// Handles all deadlines that have passed.
     pub fn on_timeout(&mut self, now_ms: u64, out: &mut Vec<Output>) {
         self.core.pass_time(now_ms);
         let votes_again = self.abstain_until_ms.take_if(|until_ms| *until_ms <= now_ms).is_some();
@@ -177,7 +175,7 @@ impl Zab {
         self.apply_members_change(out);
     }
 
-    /// Takes one input; appends what must be done.
+    /// Handles one input, and appends the resulting actions to `out`.
     pub fn handle(&mut self, now_ms: u64, input: Input, out: &mut Vec<Output>) {
         use Role::{Leading, Learning};
         self.core.pass_time(now_ms);
@@ -321,13 +319,13 @@ impl Zab {
         }
     }
 
-    /// What others may count on.
-    ///
-    /// After synchronization the vote names the new epoch, so that all members answer joiners alike.
+    /// Updates the vote after an input, and ends backoff and recovery once this server serves.
+    /// After synchronization the vote names the new epoch, so that all members answer joiners
+    /// alike.
     fn note_serving(&mut self, out: &mut Vec<Output>) {
         self.election.set_abstains(self.abstains());
-        // A learner that waits for a commit before it serves must vouch for its leader already: that
-        // commit may need the member that asks.
+        // A learner that waits for a commit before it serves must confirm its leader already,
+        // because that commit may need the ACK of the joining member.
         if self.serving() || matches!(&self.role, Role::Learning(role) if role.is_up_to_date()) {
             self.vote.peer_epoch = i64::from(self.core.current);
         }

@@ -1,4 +1,4 @@
-//! The leader finds an epoch that is newer than any a quorum has promised.
+//! The leader chooses an epoch that is newer than any that a quorum has accepted.
 //!
 //! Source: `docs/spec/quorum-protocol.md` 9.3, 9.4.
 
@@ -14,8 +14,8 @@ use crate::identity::RECOVERY_EPOCH_GAP;
 use crate::links::{MAX_EPOCH, Stage, leader_info, learner_info};
 use crate::{DiskRequest, LinkId, Output};
 
-/// A leader whose quorum depends on empty members waits at least this long for the others. A learner
-/// dials every 100 ms, so with a shorter tick it could miss one attempt after the other.
+/// A leader whose quorum depends on empty members waits at least this long for the others. A
+/// learner dials every 100 ms, so with a shorter tick it could miss one attempt after the other.
 const MIN_WAIT_FOR_OTHERS_MS: u64 = 200;
 
 impl Leader {
@@ -28,7 +28,7 @@ impl Leader {
     ) -> Result<(), Fault> {
         let info = learner_info(core, packet)?;
         let (server, promised) = (info.server, packet.zxid.epoch());
-        // First, so that a server of another ensemble cannot displace the member with its id.
+        // Check this first, so that a server of another ensemble cannot displace a member's link.
         self.links.exchange_identities(core, id, packet, &self.identity, out)?;
         if !self.serving() {
             core.note_expiry_delay(packet);
@@ -57,11 +57,12 @@ impl Leader {
         Ok(())
     }
 
-    /// A learner has promised to follow nobody as old as this leader, and would be turned away until
-    /// the next election. An election at once helps, if its outcome is a newer epoch; but only if the
-    /// learner's history is not newer, too: it would win, and what this leader's quorum has committed
-    /// would be lost. That happens where a quorum has lost its disks. Without a sign of its history
-    /// nothing is risked: the learner returns, and has voted again.
+    /// Handles a learner that has accepted a newer epoch than this leader's, and so cannot follow.
+    ///
+    /// The leader steps down, so that an election yields a newer epoch. It stays if the learner's
+    /// history is newer too, as after a quorum has lost its disks: the learner would win, and this
+    /// leader's commits would be lost. It also stays if that history is unknown, because the
+    /// learner reports it in its next vote and then returns.
     pub(super) fn on_newer_promise(
         &mut self,
         core: &mut Core,
@@ -79,7 +80,7 @@ impl Leader {
                 core.seen_epoch = core.seen_epoch.max(promised);
                 Err(Lost::PromisedNewer { server, theirs: promised, ours: self.epoch })
             }
-            // A tail that was never committed: nobody has lost anything.
+            // The learner may only have an uncommitted tail, which is no sign of data loss.
             Some(_) if !established => Ok(()),
             Some(theirs) => {
                 if core.refuse_newer(server, self.epoch) {
@@ -98,8 +99,8 @@ impl Leader {
     }
 
     pub(super) fn check_epoch(&mut self, core: &mut Core, out: &mut Vec<Output>) {
-        // Of the new members, too, while a change is under way: they may have put it in force already, and must
-        // not elect another leader with an older epoch than this one.
+        // During a reconfig this includes a quorum of the new members. They may have activated it
+        // already, and must not elect another leader with an older epoch than this one.
         if core.members.is_quorum(|id| self.reported.contains(&id)) {
             if core.identities.is_recovery() {
                 let skipped = self.epoch.saturating_add(RECOVERY_EPOCH_GAP).min(MAX_EPOCH);
@@ -155,7 +156,7 @@ impl Leader {
         if self.epoch < link.promised {
             return Err(Misbehaved::BrokenPromise { promised: link.promised, got: self.epoch });
         }
-        // Epochs without any transaction under another id are no history of this ensemble.
+        // Empty epochs under another ensemble id do not count as a history of this ensemble.
         let other_id = link
             .identity
             .as_ref()
@@ -163,7 +164,7 @@ impl Leader {
         let has_history = current != 0 && !(other_id && packet.zxid <= Zxid::ZERO);
         link.last_zxid = packet.zxid;
         link.stage = Stage::WaitingForSync;
-        // Once a quorum has acknowledged the epoch, a newer history is one that was never committed.
+        // Once a quorum has acknowledged the epoch, any newer history is an uncommitted tail.
         let open = self.wait < Wait::NewLeaderAcks;
         if open && current != -1 {
             let theirs = HistorySummary { epoch: i64::from(current as u32), last: packet.zxid };
@@ -197,7 +198,8 @@ impl Leader {
         }
     }
 
-    /// Those who made it lead have forgotten what they acknowledged: if the others are there, they come soon.
+    /// Shortens the wait if the quorum depends on members that have lost their data. Any other
+    /// voter that is running will connect soon.
     fn shorten_wait_for_voters(&mut self, core: &Core) {
         let voted = &core.members.voted;
         let came = |id| self.epoch_acks.contains(&id) || voted.has_lost_data(id);

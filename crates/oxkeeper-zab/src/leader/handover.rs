@@ -1,8 +1,8 @@
-//! The leader gives leadership to another member, without an election.
+//! The leader transfers leadership to another member, without an election.
 //!
-//! It asks who would heed it, takes no more requests, commits what is under way, and then tells everyone whom to
-//! follow. Nothing is lost and nothing is open by then, so that clients may stay connected meanwhile. Apache's
-//! servers do not understand it; they find the new leader by the votes of the others, or elect one.
+//! It asks which learners support HANDOVER, stops taking requests, commits the outstanding
+//! proposals, and names the transferee. No write is in doubt then, so clients may stay connected.
+//! Apache ZooKeeper ignores HANDOVER, and finds the new leader through an election.
 //! Source: `docs/spec/quorum-protocol.md` 15.8.
 
 use std::cmp::Reverse;
@@ -17,22 +17,22 @@ use crate::error::Lost;
 use crate::links::{Link, Stage};
 use crate::{Effect, Output};
 
-/// How long a learner may take to say that it heeds a handover. Until then the leader goes on as before.
+/// How long learners have to confirm that they support HANDOVER. The leader serves meanwhile.
 const ANSWER_MS: u64 = 50;
 
-/// How far a leader has come in giving leadership away.
+/// The stages of a leadership transfer.
 #[derive(Clone, Copy, Debug, Hash)]
 pub(super) enum Handover {
-    /// Who would follow whom this leader names?
+    /// Waiting for the learners to confirm that they support HANDOVER.
     Asking { wanted: Option<ServerId>, until_ms: u64 },
-    /// What is proposed must be committed first.
+    /// Waiting for the outstanding proposals to be committed.
     Draining { wanted: Option<ServerId> },
-    /// The others know. `None`: nobody could be told, so they elect.
+    /// The transferee has been announced. With `None`, the other members hold an election.
     Announced(Option<ServerId>),
 }
 
 impl Leader {
-    /// Begins to give leadership away: to `wanted`, if that can have it, or to the best.
+    /// Begins a transfer to `wanted`, or with `None` to the follower that has logged the most.
     pub fn hand_over(&mut self, core: &Core, wanted: Option<ServerId>, out: &mut Vec<Output>) {
         let leads_already = wanted == Some(core.config.me);
         let busy = self.is_retiring() || self.handover.is_some() || self.is_restoring();
@@ -49,17 +49,17 @@ impl Leader {
         self.advance_handover(core, out);
     }
 
-    /// Does it give leadership away, or has it?
+    /// Whether a leadership transfer has begun.
     pub fn is_transferring(&self) -> bool {
         self.handover.is_some()
     }
 
-    /// Whether it has stopped taking requests in order to transfer leadership.
+    /// Whether this leader has stopped taking requests in order to transfer leadership.
     pub(super) fn is_draining(&self) -> bool {
         matches!(self.handover, Some(Handover::Draining { .. } | Handover::Announced(_)))
     }
 
-    /// Whom the others were told to follow.
+    /// The server that was announced as the next leader.
     pub fn transferee(&self) -> Option<ServerId> {
         match self.handover {
             Some(Handover::Announced(transferee)) => transferee,
@@ -67,12 +67,12 @@ impl Leader {
         }
     }
 
-    /// Did it give leadership away, to whomever the others elect?
+    /// Whether this leader has given up leadership without naming a transferee.
     pub fn steps_down(&self) -> bool {
         matches!(self.handover, Some(Handover::Announced(None)))
     }
 
-    /// When it waits no longer for answers.
+    /// The deadline for the learners to confirm that they support HANDOVER.
     pub(super) fn handover_timeout_ms(&self) -> Option<u64> {
         match self.handover {
             Some(Handover::Asking { until_ms, .. }) => Some(until_ms),
@@ -80,7 +80,7 @@ impl Leader {
         }
     }
 
-    /// Something was answered or committed, or time has passed.
+    /// Advances the transfer if possible. Call it after an answer, a commit or a timeout.
     pub(super) fn advance_handover(&mut self, core: &Core, out: &mut Vec<Output>) {
         if let Some(Handover::Asking { wanted, until_ms }) = self.handover {
             let mut serving = self.links.values().filter(|link| link.stage == Stage::UpToDate);
@@ -106,9 +106,9 @@ impl Leader {
         }
     }
 
-    /// Can another member lead?
+    /// Checks that another member can take over. The error gives the reason for the log.
     fn check_successor(&self, core: &Core, wanted: Option<ServerId>) -> Result<(), String> {
-        // Before, some say that they have the epoch's start, and would not follow one that has less.
+        // Some learners may report the epoch's start as their zxid, and refuse a leader with less.
         if self.proposed.epoch() != self.epoch {
             return Err("it has not proposed a transaction in this epoch yet".to_owned());
         }
@@ -153,7 +153,7 @@ impl Leader {
         self.retires_ms = Some(core.now_ms + core.config.tick_ms);
     }
 
-    /// Voters that serve, with their links.
+    /// The live, up-to-date voting followers, with their links.
     fn voters<'a>(&'a self, core: &'a Core) -> impl Iterator<Item = (&'a Link, ServerId)> {
         let follows = |link: &&Link| link.stage == Stage::UpToDate && link.alive(core.now_ms);
         self.links.values().filter(follows).filter_map(|link| {
@@ -170,8 +170,8 @@ impl Leader {
         ready.map(|(_, id)| id)
     }
 
-    /// Can an heir lead without those that do not heed a handover? They follow nobody who has no quorum yet, so an
-    /// heir that needs them would wait for them, and they for a vote of its.
+    /// Whether a transferee has a quorum without the voters that ignore HANDOVER. Those join only a
+    /// leader that has a quorum already, so a transferee that needs them would wait for ever.
     fn handover_has_quorum(&self, core: &Core) -> bool {
         let counts =
             |id| self.voters(core).any(|(link, voter)| voter == id && link.capabilities.handover);
@@ -179,7 +179,7 @@ impl Leader {
             || core.members.is_quorum(counts)
     }
 
-    /// Everyone who was told has left: it has nothing more to wait for.
+    /// Ends the role once all learners that were sent the transferee have disconnected.
     pub(super) fn check_learners_left(&self) -> Result<(), Lost> {
         match self.transferee() {
             Some(transferee) if !self.links.values().any(Link::follows_handover) => {
@@ -191,7 +191,7 @@ impl Leader {
 }
 
 impl Link {
-    /// Does it go where the leader sends it?
+    /// Whether the learner will follow the transferee that this leader names.
     fn follows_handover(&self) -> bool {
         self.stage == Stage::UpToDate && self.capabilities.handover
     }

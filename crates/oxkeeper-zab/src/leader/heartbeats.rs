@@ -17,7 +17,7 @@ use crate::{Failover, LinkId, Output};
 /// The leader's part of the heartbeats.
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Heartbeats {
-    /// When the next ones are sent. `None` until an Oxkeeper learner has connected.
+    /// When the next heartbeats are sent. `None` until an Oxkeeper learner has connected.
     pub next_ms: Option<u64>,
     /// Members that answered no heartbeat when they last joined, or did so as Oxkeeper 0.2.0. They
     /// could stay with a replaced leader, or expire sessions too early as the next one.
@@ -40,8 +40,8 @@ impl Leader {
         Heartbeat { timeout_ms, logs_moves: core.leader.move_records }
     }
 
-    /// Begins to send heartbeats to a learner that has introduced itself, so that it notices if this
-    /// leader goes silent during the synchronization.
+    /// Begins to send heartbeats to a learner that has introduced itself, so that it notices if
+    /// this leader goes silent during the synchronization.
     pub(super) fn begin_heartbeats(&mut self, core: &Core, id: LinkId, out: &mut Vec<Output>) {
         if interval_ms(core) > 0 && self.links.get(&id).is_some_and(gets_heartbeats) {
             self.heartbeats.next_ms.get_or_insert(core.now_ms + interval_ms(core));

@@ -1,4 +1,4 @@
-//! The leader changes who belongs to the ensemble.
+//! The leader's part of a reconfiguration.
 //!
 //! Source: `docs/spec/quorum-protocol.md` 9.3, 11.1, 15.
 
@@ -12,8 +12,8 @@ use crate::membership::stays_voter;
 use crate::{Output, Proposal};
 
 impl Leader {
-    /// Members that were never established are from now on: with a version, so that they go before those
-    /// of a server that knows only its own file. They are announced with NEWLEADER.
+    /// Gives an unversioned configuration its first version, to be announced with NEWLEADER. It
+    /// then takes precedence over that of a server that knows only its own file.
     pub(super) fn establish_members(&self, core: &mut Core, out: &mut Vec<Output>) {
         if core.members.last_seen().version == 0 {
             let version = Zxid::new(self.epoch, 0).0;
@@ -23,8 +23,8 @@ impl Leader {
         }
     }
 
-    /// A quorum of the old members and of the new has acknowledged NEWLEADER: what was announced with it
-    /// is in force, be it a change that an earlier leader could not complete.
+    /// Activates the configuration of NEWLEADER, once quorums of the old and the new members have
+    /// acknowledged it. This also completes a reconfig that an earlier leader left unfinished.
     pub(super) fn complete_change(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         let Some(config) = core.members.proposed().cloned() else { return };
         let acked = |id: &ServerId| self.new_leader_acks.contains(id);
@@ -33,7 +33,7 @@ impl Leader {
         self.retire_unless(core, leader);
     }
 
-    /// The commit of a change of members: everyone is told to put them in force, and who leads them.
+    /// Commits a reconfig: tells all learners to activate it, and names its leader.
     pub(super) fn activate(
         &mut self,
         core: &mut Core,
@@ -41,7 +41,7 @@ impl Leader {
         proposal: &Proposal,
         out: &mut Vec<Output>,
     ) {
-        // The one that has logged most of what is under way, so that least of it is lost.
+        // Prefer the voter that has logged the most, so that the fewest proposals are lost.
         let acked = |id: &ServerId| self.acked.get(id).filter(|acked| proposal.zxid <= **acked);
         let voters = config.voters().filter(|id| *id != core.config.me);
         let best = voters.filter_map(|id| Some((*acked(&id)?, id))).max().map(|(_, id)| id);
@@ -68,21 +68,20 @@ impl Leader {
         }
     }
 
-    /// What is proposed behind a change of members is sent when that is committed. Else one that is about to
-    /// join could have more than all old members: it would refuse them, they do not know it, and nobody
-    /// could lead if this leader were gone.
+    /// Whether this proposal follows an uncommitted reconfig, and must not be sent yet. Otherwise a
+    /// joining server could get ahead of all old members. If this leader then failed, none could be
+    /// elected: the joiner would refuse the old members, and they would not know the joiner.
     pub(super) fn waits_for_change(core: &Core, zxid: Zxid) -> bool {
         core.members.proposed().is_some_and(|change| change.version < zxid.0)
     }
 
-    /// Who leads these members: this server, if it has a vote among them at the address where learners
-    /// know it; else `best`.
+    /// The leader of `config`: this server if it remains a voter at its address, otherwise `best`.
     fn leader_of(&self, core: &Core, config: &EnsembleConfig, best: Option<ServerId>) -> ServerId {
         let me = core.config.me;
         if stays_voter(core.members.committed(), config, me) { me } else { best.unwrap_or(me) }
     }
 
-    /// Another server leads from now on. The connections stay until the others have read that.
+    /// Retires if `leader` is another server. The links stay open until the learners know it.
     fn retire_unless(&mut self, core: &Core, leader: ServerId) {
         if leader != core.config.me {
             self.retires_ms = Some(core.now_ms + core.config.tick_ms);

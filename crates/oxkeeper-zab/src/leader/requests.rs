@@ -1,4 +1,4 @@
-//! What learners and local clients ask a leader that serves.
+//! The leader handles forwarded requests, and the syncs of learners and local clients.
 //!
 //! Source: `docs/spec/quorum-protocol.md` 13.
 
@@ -12,8 +12,8 @@ use crate::error::Misbehaved;
 use crate::links::{Link, MAX_SYNCS, SyncFor};
 use crate::{Effect, LinkId, Output};
 
-/// A barrier searches at most this many proposals for those of its session, and waits for all older
-/// ones. This bounds the work when many sessions resume together.
+/// A resumed session's barrier searches at most this many proposals for that session's writes, and
+/// waits for all older ones. This bounds the work when many sessions resume together.
 const MAX_SEARCHED_PROPOSALS: usize = 1024;
 
 impl Leader {
@@ -44,7 +44,7 @@ impl Leader {
         Ok(())
     }
 
-    /// A sync of a local client.
+    /// Queues the sync of a local client.
     pub fn local_sync(&mut self, core: &Core, packet: &Packet, out: &mut Vec<Output>) {
         let request = packet.data.as_deref().and_then(|data| Request::decode(data).ok());
         self.sync(core, SyncFor::Local, request, out);
@@ -61,9 +61,9 @@ impl Leader {
         found.map_or(self.committed, |(_, proposal)| proposal.zxid)
     }
 
-    /// Queues a sync. It is done once everything proposed so far is committed, and a quorum is known
-    /// to have followed this leader after the sync arrived. No other leader can have committed
-    /// anything before then, so a read after the sync is linearizable.
+    /// Queues a sync. It is done once everything proposed so far is committed, and a quorum is
+    /// known to have followed this leader after the sync arrived. No other leader can have
+    /// committed anything before then, so a read after the sync is linearizable.
     ///
     /// The barrier of a resumed session waits only for that session's proposals, so that a client
     /// without a write in flight can reconnect and read while disks are stalled.

@@ -1,13 +1,13 @@
-//! An operator gives the ensemble another tree, such as that of a backup.
+//! The leader replaces the ensemble's tree, for example by that of a backup.
 //!
-//! The leader takes no more requests and commits what is under way. The tree then has the next zxid of its epoch,
-//! which nobody else can use, and goes to its disk. With that the role ends: whoever has the newest history is
-//! elected, and the others cannot reach it but by a snapshot. If the leader fails before a quorum has the tree, either
-//! all of them go on with it or all of them without.
+//! It stops taking requests, commits the outstanding proposals, and saves the new tree under the
+//! next zxid of its epoch, which no other server can use. Then its role ends. The newest history
+//! wins the election, and the other members can get it only by SNAP. If the leader fails before a
+//! quorum has the tree, either all members continue with it or none does.
 //!
-//! Applications use zxids as fencing tokens, so later zxids must be above all that the tree contains.
-//! The leader raises its acceptedEpoch to the tree's highest epoch before it writes the tree. The tree
-//! can reach other members only in a later epoch of this leader, which is therefore higher.
+//! Applications use zxids as fencing tokens, so later zxids must be above all those in the tree.
+//! The leader raises its acceptedEpoch to the tree's highest epoch before it writes the tree. The
+//! tree can reach other members only in a later epoch of this leader, which is therefore higher.
 //! Source: `docs/spec/operations.md` 3.5.
 
 use oxkeeper_proto::Epoch;
@@ -19,21 +19,22 @@ use crate::identity::Lineage;
 use crate::links::{MAX_EPOCH, Stage, SyncFor};
 use crate::{DiskRequest, Effect, Output};
 
-/// The disk may take this many times initLimit to write the tree. That is generous, because a restore
-/// that runs out of time is dropped, but a disk that hangs must not keep the ensemble from serving.
+/// The disk may take this many times initLimit to write the tree. That is generous, because a
+/// restore that runs out of time is dropped, but a disk that hangs must not keep the ensemble from
+/// serving.
 const SAVING_INIT_LIMITS: u64 = 5;
 
-/// How far it has come.
+/// The stages of a restore, each with its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Restore {
-    /// What is proposed must be committed first, until then. `above` is the tree's highest epoch.
+    /// Waiting for the outstanding proposals to be committed. `above` is the tree's highest epoch.
     Draining { until_ms: u64, above: Epoch },
-    /// The disk is writing the tree, and has until then.
+    /// The disk is writing the tree.
     Saving { until_ms: u64 },
 }
 
 impl Leader {
-    /// Takes over the tree that the driver holds ready.
+    /// Begins to restore the tree that the driver holds ready, unless that is impossible now.
     pub fn restore(&mut self, core: &mut Core, above: Epoch, out: &mut Vec<Output>) {
         if self.next_zxid(core).is_none() || self.is_transferring() || MAX_EPOCH <= above {
             return;
@@ -44,7 +45,6 @@ impl Leader {
         self.advance_restore(core, out);
     }
 
-    /// Is it taking over a tree?
     pub fn is_restoring(&self) -> bool {
         self.restore.is_some()
     }
@@ -56,12 +56,12 @@ impl Leader {
             return;
         }
         let zxid = self.proposed.next().expect("looked at when it began");
-        // Who is not up to date would get the new tree, and serve it before a quorum has it.
+        // A joining learner would get the new tree, and serve it before a quorum has it.
         let late = self.links.iter().filter(|(_, link)| link.stage != Stage::UpToDate);
         for link in late.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.close(link, CloseReason::Restoring, out);
         }
-        // Of learners, whose clients are about to lose them.
+        // Only syncs of learners are left, and their clients are about to be disconnected.
         self.syncs.clear();
         out.push(Output::Replica(Effect::StopServing));
         if core.accepted < above {
@@ -78,7 +78,7 @@ impl Leader {
         matches!(self.restore, Some(Restore::Saving { .. }))
     }
 
-    /// Clients wait, and must not do so for ever.
+    /// Ends the role if the restore takes too long, because clients are waiting.
     pub(super) fn check_restore_deadline(&self, core: &Core) -> Result<(), Lost> {
         match self.restore {
             Some(Restore::Draining { until_ms, .. }) if until_ms <= core.now_ms => {
@@ -94,7 +94,7 @@ impl Leader {
         }
     }
 
-    /// The disk has the tree: the others are to have it.
+    /// Ends the role once the restored tree is durable, so that the others synchronize with it.
     pub(super) fn check_restored(&self, answer: &DiskAnswer) -> Result<(), Lost> {
         let saved = matches!(answer, DiskAnswer::Snapshot);
         if saved && self.saves_restored_tree() { Err(Lost::Restored) } else { Ok(()) }

@@ -12,9 +12,9 @@ use crate::links::{Link, Stage};
 use crate::{LinkId, Output, Proposal};
 
 impl Leader {
-    /// Keeps more than `commitLogCount` proposals in memory while the log is read for a learner, and
-    /// while members may still be joining after the election. Under load they would otherwise need
-    /// a SNAP, which disconnects their clients. Call it before any commit.
+    /// Keeps more than `commitLogCount` proposals in memory while the log is read for a learner,
+    /// and while members may still be joining after the election. Under load they would otherwise
+    /// need a SNAP, which disconnects their clients. Call it before any commit.
     pub(super) fn keep_history_for_learners(&mut self, core: &mut Core) {
         let has_joined = |server: &_| {
             let is_its = |link: &Link| link.server == Some(*server) && link.forwards();
@@ -26,7 +26,7 @@ impl Leader {
         core.log.set_extended(reads_log || self.holds_end_ms.is_some());
     }
 
-    /// The log answered.
+    /// Continues a synchronization with the proposals that were read from the log on disk.
     pub(super) fn on_log_read(
         &mut self,
         core: &mut Core,
@@ -39,9 +39,8 @@ impl Leader {
         }
     }
 
-    /// Brings a learner up to date and registers it for everything that follows; atomic, since nothing
-    /// is committed in between. Only once a quorum has acknowledged the epoch: what this server has is
-    /// the history then.
+    /// Sends a learner the history and registers it for the broadcast, with no commit in between. A
+    /// quorum must have acknowledged the epoch, which makes this server's history authoritative.
     pub(super) fn synchronize(
         &mut self,
         core: &mut Core,
@@ -59,18 +58,18 @@ impl Leader {
         }
         let Some(link) = self.links.get(&id) else { return };
         if let Some(server) = link.server {
-            // What it has logged and acknowledged beyond is about to go, or its disk has lost it: it
-            // gets that again, and must acknowledge again.
+            // Earlier ACKs no longer count: the learner may truncate those proposals, or its disk
+            // may have lost them. It gets them again and must acknowledge them again.
             self.acked.remove(&server);
         }
         let forwards = !link.observer;
-        // A change that is under way comes behind NEWLEADER, which would take it back.
+        // An outstanding reconfig must be sent after NEWLEADER, which would otherwise cancel it.
         let changing = self.serving() && core.members.proposed().is_some();
         if forwards && !changing {
             self.send_outstanding(core, id, out);
         }
-        // A change that is proposed in this epoch comes as a proposal. Only one that an earlier leader has left
-        // is put in force by the quorum that this packet waits for.
+        // A reconfig of this epoch is sent as a proposal. NEWLEADER carries an uncommitted one only
+        // if an earlier leader left it, and a quorum of ACKs then activates it.
         let members = &core.members;
         let config =
             if self.serving() { members.committed() } else { members.last_seen() }.to_string();
@@ -98,7 +97,7 @@ impl Leader {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let server = link.server.unwrap_or_default();
         if zxid != Zxid::new(self.epoch, 0) {
-            // Old followers acknowledge proposals before NEWLEADER: count them, go on waiting.
+            // Older Apache ZooKeeper followers acknowledge proposals first. Count that, and wait.
             if !link.observer {
                 self.record_ack(core, server, zxid)?;
                 self.commit_acknowledged(core, zxid, out);
@@ -106,7 +105,7 @@ impl Leader {
             return Ok(());
         }
         link.acknowledged();
-        // Also an observer, if it is to be a voter by a change that an earlier leader could not complete.
+        // This includes an observer that an earlier leader's unfinished reconfig makes a voter.
         if core.members.is_voter(server) {
             self.new_leader_acks.insert(server);
         }
@@ -120,7 +119,7 @@ impl Leader {
     }
 
     pub(super) fn check_new_leader_acks(&mut self, core: &mut Core, out: &mut Vec<Output>) {
-        // Who has left since may have elected another leader already.
+        // A follower that has disconnected since its ACK may have elected another leader already.
         let acked = |id| self.new_leader_acks.contains(&id) && self.is_alive(core, id);
         let quorum = core.members.is_quorum(acked);
         if self.wait != Wait::NewLeaderAcks || !quorum {
@@ -141,7 +140,7 @@ impl Leader {
         }
     }
 
-    /// The learner may serve: a quorum, it among others or not, has made the epoch's history durable.
+    /// Sends UPTODATE. A quorum, with or without this learner, has made the history durable.
     pub(super) fn up_to_date(&mut self, core: &Core, id: LinkId, out: &mut Vec<Output>) {
         assert!(self.serving(), "nobody serves an epoch before its leader");
         self.offer_heartbeats(core, id, out);

@@ -12,7 +12,7 @@ use crate::links::SyncFor;
 use crate::{Effect, Misbehaved, Output, Proposal};
 
 impl Learner {
-    /// A quorum has this history: serve. What came since NEWLEADER is logged and committed now.
+    /// Handles UPTODATE: begins to serve, and logs and commits what was queued until now.
     pub(super) fn on_up_to_date(
         &mut self,
         core: &mut Core,
@@ -30,7 +30,7 @@ impl Learner {
         self.step = Step::Broadcast;
         if core.fuzzy {
             // The snapshot was made before UPTODATE, so it holds nothing beyond the proposals
-            // received so far. Their commits may come behind UPTODATE.
+            // received so far. Their commits may come after UPTODATE.
             self.exact_at = Some(self.last_seen);
             core.note_voters(out);
         } else {
@@ -64,8 +64,8 @@ impl Learner {
         }
     }
 
-    /// Is it proposed and not committed? Apache's leaders announce members that are no more than that with
-    /// NEWLEADER; to put them in force would be to forget the quorum of the old ones.
+    /// Whether `zxid` is proposed but not committed. Apache ZooKeeper sends even such a reconfig
+    /// with NEWLEADER. Activating it would drop the need for a quorum of the old members.
     fn awaits_commit(&self, zxid: Zxid) -> bool {
         self.unlogged.iter().skip(self.commits.len()).any(|proposal| proposal.zxid == zxid)
     }
@@ -93,7 +93,7 @@ impl Learner {
         core.append(proposal, out);
     }
 
-    /// `new_leader`: of the members that this commit puts in force.
+    /// Commits the oldest pending proposal. For a reconfig, `new_leader` is its designated leader.
     fn commit(
         &mut self,
         core: &mut Core,
@@ -163,7 +163,7 @@ impl Learner {
             Handover => {
                 out.push(Output::to_leader(Packet::bare(Handover, packet.zxid)));
             }
-            // Observers get no proposals; what else there is does not concern a learner that serves.
+            // These are meant for the other kind of learner, for a leader, or for another phase.
             Proposal | Commit | CommitAndActivate | Inform | InformAndActivate | Request | Ack
             | NewLeader | FollowerInfo | UpToDate | Diff | Trunc | Snap | ObserverInfo
             | LeaderInfo | AckEpoch | Identity | Heartbeat => {}

@@ -11,7 +11,7 @@ use crate::links::MAX_EPOCH;
 use crate::{DiskRequest, Misbehaved, Output};
 
 impl Learner {
-    /// The connection stands: introduce ourselves.
+    /// Sends FOLLOWERINFO or OBSERVERINFO on the new connection.
     pub fn on_connected(&mut self, core: &Core, out: &mut Vec<Output>) {
         if self.step != Step::Connecting {
             return;
@@ -49,7 +49,7 @@ impl Learner {
         self.check_leader_identity(core)?;
         self.check_origin(core, epoch, out)?;
         if epoch < core.accepted {
-            // A master may not have heard of the new leader yet.
+            // An observer master may not have heard of the new leader yet.
             if self.master.is_none() {
                 self.log_newer_history(core, epoch);
             }
@@ -57,10 +57,10 @@ impl Learner {
         }
         self.epoch = epoch;
         if epoch == core.accepted {
-            // Promised before: this ack does not count, but synchronization goes on.
+            // The epoch was accepted before, so this ACKEPOCH must not count for the quorum.
             self.ack_epoch(core, epoch, None, out)?;
         } else {
-            // A quorum of ACKEPOCHs must know all that was acknowledged before.
+            // A quorum must hold all acknowledged proposals, so a lost tail must not count for it.
             let current = core.lost_tail.is_none().then_some(core.claimed_history().0);
             self.step = Step::SavingAccepted { epoch, current };
             core.disk(DiskRequest::SaveAcceptedEpoch(epoch), out);
@@ -68,7 +68,7 @@ impl Learner {
         Ok(())
     }
 
-    /// Not only a promise, also the history is newer than this leader: the operator must know.
+    /// Logs an error if this server's history, not only its acceptedEpoch, is newer than `epoch`.
     fn log_newer_history(&self, core: &mut Core, epoch: Epoch) {
         let (leader, me) = (self.leader, core.config.me);
         if epoch < core.claimed_history().0 && core.refuse_newer(leader, epoch) {
@@ -100,9 +100,9 @@ impl Learner {
         Ok(())
     }
 
-    /// A leader refuses learners that are ahead of it. To one that needs a snapshot and says that it
-    /// has nothing it cannot do that, so the learner does. An established leader's vote names its own
-    /// epoch, and is past this question, as is an ACK that does not count.
+    /// Refuses a leader that is behind this server. Normally the leader checks that, but it cannot
+    /// if this server reports zxid 0 to get a snapshot. The check does not apply to an established
+    /// leader, whose vote names its new epoch, or if this ACKEPOCH does not count.
     fn check_leader(&self, core: &Core, counts: Option<Epoch>) -> Result<(), Misbehaved> {
         let (theirs, ours) = (self.vote.zxid, core.marks.applied());
         let behind = self.vote.peer_epoch == i64::from(core.current) && theirs < ours;
@@ -113,7 +113,7 @@ impl Learner {
         Ok(())
     }
 
-    /// acceptedEpoch is durable.
+    /// Sends ACKEPOCH, now that acceptedEpoch is durable.
     pub(super) fn on_accepted_saved(
         &mut self,
         core: &Core,

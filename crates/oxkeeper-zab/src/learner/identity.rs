@@ -85,8 +85,8 @@ impl Learner {
         }
     }
 
-    /// Refuses a doubted leader whose history has proved to be another one. This server takes an
-    /// ensemble id of its own, which keeps the two apart in all later elections.
+    /// Refuses a [doubted](Self::doubted) leader whose history has proved unrelated. This server
+    /// takes an ensemble id of its own, which keeps the two apart in all later elections.
     pub fn keep_unrelated_history(
         &self,
         core: &mut Core,
@@ -120,7 +120,7 @@ impl Learner {
     }
 
     /// Stores the leader's id. The leader's history must be durable already: after a crash, the id
-    /// must never stand beside the history that was about to be replaced.
+    /// must never be found with the history that was about to be replaced.
     pub(super) fn adopt_identity(&self, core: &mut Core, out: &mut Vec<Output>) {
         let Some(theirs) = &self.leader_identity else { return };
         let confirmed = core.identities.own.confirmed() == Some(theirs.id);

@@ -1,4 +1,4 @@
-//! The learner makes the leader's history its own: from DIFF, TRUNC or SNAP to the ACK of NEWLEADER.
+//! The learner copies the leader's history, from DIFF, TRUNC or SNAP to the ACK of NEWLEADER.
 //!
 //! Source: `docs/spec/quorum-protocol.md` 10.7, 10.8.
 
@@ -41,14 +41,14 @@ impl Learner {
                 core.replacing(self.lineage(core), out);
                 core.disk(DiskRequest::Truncate(packet.zxid), out);
             }
-            // The leader pings as soon as it has a sender for this learner.
+            // A leader may begin to ping before the synchronization.
             Some(PacketKind::Ping) => {}
             _ => return Err(unexpected("waiting for DIFF, TRUNC or SNAP", packet)),
         }
         Ok(())
     }
 
-    /// The snapshot stream is complete.
+    /// Installs the snapshot once its stream is complete.
     pub fn on_snapshot_received(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         self.heard(core);
         if let Step::Receiving { epoch, zxid } = self.step {
@@ -62,7 +62,7 @@ impl Learner {
         }
     }
 
-    /// The log was cut and the tree loaded anew.
+    /// Handles the buffered packets, now that the log is truncated and the tree is reloaded.
     pub(super) fn on_truncated(
         &mut self,
         core: &mut Core,
@@ -70,7 +70,7 @@ impl Learner {
     ) -> Result<(), Misbehaved> {
         if let Step::Truncating { epoch, zxid } = self.step {
             if core.marks.applied() != zxid {
-                // What lies between is missing here. The leader finds a better way next time.
+                // This log lacks the leader's zxid. The next attempt starts from its new end.
                 return Err(Misbehaved::Gap { previous: core.marks.applied(), got: zxid });
             }
             self.last_seen = core.marks.applied();
@@ -83,9 +83,8 @@ impl Learner {
         Ok(())
     }
 
-    /// Reads a proposal that must continue the history.
-    ///
-    /// If it changes the members, a quorum of the new ones is needed from now on, too.
+    /// Decodes a proposal, checks that it continues the history, and records it if it is a
+    /// reconfig.
     pub(super) fn proposal(
         &mut self,
         core: &mut Core,
@@ -104,8 +103,8 @@ impl Learner {
         Ok(proposal)
     }
 
-    /// If the packet puts members in force, those of `proposal`, it does so before the transaction is
-    /// applied. Whether this server still follows, and whom, is settled behind that. Returns who leads them.
+    /// For COMMITANDACTIVATE and INFORMANDACTIVATE, activates the configuration in `proposal` and
+    /// returns its leader. Call it before applying the proposal. The role is adapted afterwards.
     pub(super) fn activate(
         core: &mut Core,
         packet: &Packet,
@@ -128,7 +127,7 @@ impl Learner {
         Ok(leader)
     }
 
-    /// No history reaches beyond the epoch that its leader has announced.
+    /// Fails if the zxid is negative, or beyond the epoch that the leader has announced.
     pub(super) fn within_epoch(&self, got: Zxid) -> Result<(), Misbehaved> {
         if got.0 < 0 || self.epoch < got.epoch() {
             return Err(Misbehaved::BeyondEpoch { epoch: self.epoch, got });
@@ -153,7 +152,8 @@ impl Learner {
         Ok(proposal)
     }
 
-    /// Before NEWLEADER, after SNAP or TRUNC: the tree runs ahead of the log, a snapshot follows.
+    /// Handles a packet between SNAP or TRUNC and NEWLEADER. Commits bypass the log, because a
+    /// snapshot is saved at NEWLEADER.
     pub(super) fn on_memory_mode(
         &mut self,
         core: &mut Core,
@@ -162,7 +162,7 @@ impl Learner {
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
         match packet.known_kind() {
-            // The stream is fuzzy: what was queued while it was being made may be in it already.
+            // The snapshot is fuzzy, so it may contain proposals that were queued meanwhile.
             Some(PacketKind::Proposal | PacketKind::Inform | PacketKind::InformAndActivate)
                 if packet.zxid <= core.marks.applied() && self.unlogged.is_empty() => {}
             Some(PacketKind::Proposal) => {
@@ -202,7 +202,8 @@ impl Learner {
         Ok(())
     }
 
-    /// Proposals and commits are remembered. `new_leader` is the epoch while NEWLEADER is awaited.
+    /// Queues the proposals and commits that follow DIFF or NEWLEADER, to be logged later.
+    /// `new_leader` is the epoch as long as NEWLEADER is still expected.
     pub(super) fn on_log_mode(
         &mut self,
         core: &mut Core,
@@ -246,8 +247,7 @@ impl Learner {
         Ok(())
     }
 
-    /// NEWLEADER names the members that the leader goes by: those in force, or newer ones that it is about to
-    /// put in force.
+    /// Records the configuration in NEWLEADER, which the leader uses or is about to activate.
     fn on_announced(
         &mut self,
         core: &mut Core,
@@ -266,8 +266,8 @@ impl Learner {
         Ok(())
     }
 
-    /// Logs what the leader has committed. An epoch is announced right before its first proposal, when all
-    /// history before it is on its way to the disk: Apache's servers take what is announced as it stands.
+    /// Logs and applies the committed proposals. Each epoch goes to `currentEpoch.tmp` only after
+    /// all earlier history, because Apache ZooKeeper would trust that file after a crash.
     fn log_committed(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         let mut announced = core.current;
         while self.commits.pop_front().is_some() {
@@ -281,7 +281,7 @@ impl Learner {
         }
     }
 
-    /// The log has grown: go on with what waited for it.
+    /// After a flush, continues the synchronization or acknowledges the durable proposals.
     pub(super) fn on_flushed(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         match self.step {
             Step::SavingHistory { epoch, snapshot: false } if core.marks.all_flushed() => {
@@ -291,7 +291,7 @@ impl Learner {
                 let flushed = core.marks.flushed();
                 while let Some(zxid) = self.unacked.pop_front_if(|zxid| *zxid <= flushed) {
                     let next = self.unacked.front();
-                    // The next ACK stands for this one, too.
+                    // A cumulative ACK of the next proposal covers this one too.
                     let covered =
                         core.leader.cumulative_acks && next.is_some_and(|next| *next <= flushed);
                     if !covered {
@@ -303,20 +303,20 @@ impl Learner {
         }
     }
 
-    /// The snapshot of the adopted tree is durable.
+    /// Continues once the snapshot of the synchronized tree is durable.
     pub(super) fn on_snapshot_saved(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         if let Step::SavingHistory { epoch, snapshot: true } = self.step {
             self.save_current(core, epoch, out);
         }
     }
 
-    /// The history is durable: now the epoch may say so.
+    /// Saves currentEpoch. The history of that epoch must be durable already.
     pub(super) fn save_current(&mut self, core: &mut Core, epoch: Epoch, out: &mut Vec<Output>) {
         assert!(core.current <= epoch, "no leader of an older epoch is followed");
         if core.is_in_memory() {
             if core.members.is_voter(core.config.me) || core.identities.is_abandoned() {
-                // By a change that is under way it may be counted on: it must write. An overruled
-                // history must leave the disk before the new ensemble id is stored.
+                // A pending reconfig makes this observer a voter, so it must write to disk. An
+                // overruled history must also leave the disk before the new ensemble id is stored.
                 self.step = Step::SavingHistory { epoch, snapshot: true };
                 return core.keep_on_disk(epoch, out);
             }
@@ -330,7 +330,7 @@ impl Learner {
         core.disk(DiskRequest::SaveCurrentEpoch(epoch), out);
     }
 
-    /// currentEpoch is durable: the leader's history is ours.
+    /// Acknowledges NEWLEADER, now that the history and currentEpoch are durable.
     pub(super) fn on_current_saved(
         &mut self,
         core: &mut Core,

@@ -12,8 +12,8 @@ use crate::{LinkId, Output, identity};
 impl Links {
     /// Answers the identity in a learner's first packet with `announced`, if it has one.
     ///
-    /// # Errors
-    /// The learner belongs to another ensemble. It has been sent the id, and its link must be closed.
+    /// Fails if the learner belongs to another ensemble. It has then been sent the id, and the
+    /// caller must close its link.
     pub fn exchange_identities(
         &mut self,
         core: &Core,

@@ -1,4 +1,4 @@
-//! A learner as its leader sees it.
+//! The state and the deadlines of the link to one learner.
 
 use std::collections::VecDeque;
 
@@ -10,31 +10,31 @@ use oxkeeper_proto::{Epoch, ServerId, Zxid};
 use crate::error::Misbehaved;
 use crate::{Effect, LearnerCapabilities, LearnerStatus, LinkId, Output, SyncKind};
 
-/// Bytes in a millisecond that a learner is believed to read and write of a snapshot at least: 16 MB/s.
+/// The lowest rate at which a learner is assumed to load and save a snapshot: 16 MB/s.
 const SNAPSHOT_BYTES_PER_MS: u64 = 16_000;
 
-/// Pings in a row without an answer, after which a learner that speaks of other things is given up.
+/// A learner with more unanswered pings than this is disconnected, even if it sends other packets.
 const MAX_PINGS: usize = 2000;
 
-/// How far a learner has come.
+/// The stages of a link, in order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Stage {
-    /// Connected; FOLLOWERINFO or OBSERVERINFO must come.
+    /// Waiting for FOLLOWERINFO or OBSERVERINFO.
     #[default]
     New,
-    /// Has reported; the epoch is not final yet.
+    /// The learner has reported its acceptedEpoch, but the new epoch is not chosen and saved yet.
     WaitingForEpoch,
-    /// ACKEPOCH must come.
+    /// Waiting for the learner's ACKEPOCH.
     LeaderInfoSent,
-    /// A quorum must acknowledge the epoch first.
+    /// Waiting for a quorum of ACKEPOCH, or for an observer master to catch up with the learner.
     WaitingForSync,
-    /// The log is being read for it.
+    /// The proposals that the learner lacks are being read from the log on disk.
     ReadingLog,
-    /// Gets everything; the ACK of NEWLEADER must come.
+    /// The learner receives the broadcast, but has not acknowledged NEWLEADER.
     NewLeaderSent,
-    /// Has acknowledged; a quorum must, too.
+    /// The learner has acknowledged NEWLEADER, but a quorum has not.
     Acknowledged,
-    /// Serves.
+    /// UPTODATE is sent, so the learner may serve.
     UpToDate,
 }
 
@@ -53,17 +53,16 @@ impl Stage {
     }
 }
 
-/// Commits that wait. An epoch's commits have no gaps, so the first and the last say all, but for those that
-/// change the members.
+/// The commits to send after UPTODATE. An epoch's commits have no gaps, so a range suffices.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct DeferredCommits {
     range: Option<(Zxid, Zxid)>,
-    /// With the leader that each change names.
+    /// The reconfigs in the range, each with its designated leader.
     changes: Vec<(Zxid, ServerId)>,
 }
 
 impl DeferredCommits {
-    /// `leader`: of the members that this commit puts in force.
+    /// Adds the next commit. For a reconfig, `leader` is its designated leader.
     pub fn push(&mut self, zxid: Zxid, leader: Option<ServerId>) {
         let first = self.range.map_or(zxid, |(first, last)| {
             assert_eq!(last.next(), Some(zxid), "every zxid is committed, in order");
@@ -73,7 +72,7 @@ impl DeferredCommits {
         self.changes.extend(leader.map(|leader| (zxid, leader)));
     }
 
-    /// The packets that were held.
+    /// Takes the commits as packets, in order.
     pub fn take(&mut self) -> impl Iterator<Item = Packet> + use<> {
         let DeferredCommits { range, changes } = std::mem::take(self);
         let (first, last) = range.unwrap_or((Zxid(1), Zxid(0)));
@@ -86,7 +85,7 @@ impl DeferredCommits {
     }
 }
 
-/// The commit of a change of members, with the leader that they follow from then on.
+/// Builds the packet that commits a reconfig and names its designated leader.
 pub fn commit_and_activate(zxid: Zxid, leader: ServerId) -> Packet {
     let data = Bytes::copy_from_slice(&leader.to_be_bytes());
     Packet::with(PacketKind::CommitAndActivate, zxid, data)
@@ -97,18 +96,18 @@ pub fn commit_and_activate(zxid: Zxid, leader: ServerId) -> Packet {
 struct Streamed {
     bytes: u64,
     ended: bool,
-    /// When the last bytes left.
+    /// When the stream last made progress.
     at_ms: u64,
 }
 
-/// Shows after which sync a learner still followed this leader. The arrival of a packet does not show
-/// that, because it may have waited in a socket for any time. The answer to a later packet does.
+/// Evidence of how recently a learner still followed this leader. The arrival of a packet proves
+/// nothing, because it may have waited in a socket. An answer does: it is newer than its ping.
 ///
-/// Answers come in the order of the pings, one for each ping that was sent after UPTODATE. Answers to
-/// earlier pings, which not all learners send, come before the ACK of UPTODATE.
+/// Each ping after UPTODATE gets one answer, in order. Answers to earlier pings, which not all
+/// learners send, arrive before the ACK of UPTODATE.
 #[derive(Clone, Debug, Default, Hash)]
 struct Proof {
-    /// The number of that sync, once the ACK of UPTODATE has come.
+    /// The last sync after which the learner still followed. `None` until the ACK of UPTODATE.
     sync: Option<u64>,
     /// The number of syncs before UPTODATE was sent.
     syncs_before_up_to_date: u64,
@@ -122,9 +121,9 @@ struct Proof {
 
 #[derive(Clone, Copy, Debug, Hash)]
 struct Ping {
-    /// The last proposal before it.
+    /// The last proposal before this ping.
     proposed: Zxid,
-    /// The number of syncs before it.
+    /// The number of syncs before this ping.
     syncs: u64,
     sent_ms: u64,
 }
@@ -160,37 +159,36 @@ impl Proof {
 #[derive(Clone, Debug, Default, Hash)]
 pub struct Link {
     pub stage: Stage,
-    /// Known from its first packet on.
+    /// The learner's id, known from its first packet.
     pub server: Option<ServerId>,
     pub observer: bool,
     pub capabilities: LearnerCapabilities,
-    /// Of these COMMITs the last, not sent yet.
+    /// The zxid of a cumulative COMMIT that is not sent yet.
     pub committed: Option<Zxid>,
-    /// The identity that it has reported. `None` if it ignores ensemble ids.
+    /// The identity that the learner has reported. `None` if it ignores ensemble ids.
     pub identity: Option<Identity>,
-    /// The number of heartbeat intervals that have ended since its last packet.
+    /// The number of heartbeat intervals that have ended since the learner's last packet.
     pub missed_heartbeats: u64,
-    /// Its acceptedEpoch: it follows no older leader.
+    /// The learner's acceptedEpoch. It follows no leader of an older epoch.
     pub promised: Epoch,
-    /// How it is being synchronized.
+    /// The kind of synchronization, once it is chosen.
     pub sync: Option<SyncKind>,
-    /// Its last logged zxid, from ACKEPOCH.
+    /// The learner's last logged zxid, from ACKEPOCH.
     pub last_zxid: Zxid,
-    /// The first reports of its snapshot make this, the ACK of NEWLEADER ends it.
+    /// The progress of the snapshot, from the driver's first report until the ACK of NEWLEADER.
     streamed: Option<Streamed>,
-    /// What shows since when it must still have followed this leader.
     proof: Proof,
-    /// From when on its silence counts.
+    /// The time from which the learner's silence is measured.
     heard_ms: u64,
-    /// Longest silence while it does not serve.
+    /// `initLimit`, the longest silence allowed during synchronization.
     init_limit_ms: u64,
-    /// Longest silence allowed.
+    /// The longest silence that is allowed now.
     limit_ms: u64,
-    /// The limit from its next sign of life on.
+    /// Replaces `limit_ms` when the next packet arrives.
     next_limit_ms: u64,
     /// Commits made between NEWLEADER and UPTODATE.
     pub deferred_commits: DeferredCommits,
-    /// Last proposal sent, and since when one has been waiting for its ACK.
+    /// The last proposal sent on this link.
     sent: Zxid,
     unacked_since_ms: Option<u64>,
 }
@@ -226,14 +224,14 @@ impl Link {
         }
     }
 
-    /// A sign of life.
+    /// Restarts the timeout, because a packet has arrived.
     pub fn heard(&mut self, now_ms: u64) {
         self.heard_ms = now_ms;
         self.limit_ms = self.next_limit_ms;
         self.missed_heartbeats = 0;
     }
 
-    /// Whether it is known to have followed this leader after the sync with this number arrived.
+    /// Whether the learner is known to have still followed after the sync with this number.
     pub fn followed_since(&self, sync: u64) -> bool {
         self.forwards() && Some(sync) <= self.proof.sync
     }
@@ -243,12 +241,12 @@ impl Link {
         self.proof.followed_ms
     }
 
-    /// Whether it has acknowledged UPTODATE and answered every ping since.
+    /// Whether the learner has acknowledged UPTODATE and answered every ping since.
     pub fn has_answered_all(&self) -> bool {
         self.proof.sync.is_some() && self.proof.pings.is_empty()
     }
 
-    /// A ping is sent after the proposal `proposed`, and after this many syncs.
+    /// Records a ping that is sent after the proposal `proposed`, and after this many syncs.
     pub fn pinged(&mut self, proposed: Zxid, syncs: u64, now_ms: u64) {
         if self.stage == Stage::UpToDate {
             self.proof.pings.push_back(Ping { proposed, syncs, sent_ms: now_ms });
@@ -267,15 +265,15 @@ impl Link {
         self.proof.followed_ms = self.proof.followed_ms.max(Some(sent_ms));
     }
 
-    /// It acknowledges UPTODATE: from here on its answers are to pings sent behind that.
+    /// Records the ACK of UPTODATE. All later answers belong to pings sent after UPTODATE.
     pub fn acknowledged_up_to_date(&mut self) {
         if self.stage == Stage::UpToDate {
             self.proof.begin();
         }
     }
 
-    /// It may serve. It has had no reason to speak since its ACK: it has its time to answer, and the
-    /// shorter limit starts with its next words.
+    /// Records that UPTODATE is sent. The learner had nothing to send since its ACK, so its timeout
+    /// restarts. The shorter `limit_ms` applies only from its next packet on.
     pub fn up_to_date(&mut self, now_ms: u64, limit_ms: u64, syncs: u64) {
         assert_eq!(self.stage, Stage::Acknowledged, "UPTODATE follows the ACK of NEWLEADER");
         self.stage = Stage::UpToDate;
@@ -285,14 +283,14 @@ impl Link {
         self.next_limit_ms = limit_ms;
     }
 
-    /// It has made the leader's history durable.
+    /// Records the ACK of NEWLEADER: the learner has made the leader's history durable.
     pub fn acknowledged(&mut self) {
         self.stage = Stage::Acknowledged;
         self.streamed = None;
         self.proof.followed_ms = Some(self.heard_ms);
     }
 
-    /// The driver reports how far its snapshot is.
+    /// Records the progress of the snapshot stream.
     pub fn streamed(&mut self, now_ms: u64, bytes: u64, ended: bool) {
         if self.stage != Stage::NewLeaderSent || self.sync != Some(SyncKind::Snap) {
             return;
@@ -304,18 +302,18 @@ impl Link {
         }
     }
 
-    /// Is a snapshot for it under way, or being read and written by it?
+    /// Whether the learner is receiving, loading or saving a snapshot.
     pub fn gets_snapshot(&self) -> bool {
         self.streamed.is_some()
     }
 
-    /// Registered for live traffic?
+    /// Whether the learner has been sent the history, and so receives the broadcast.
     pub fn forwards(&self) -> bool {
         matches!(self.stage, Stage::NewLeaderSent | Stage::Acknowledged | Stage::UpToDate)
     }
 
-    /// Does it count for the quorum of a leader that serves? What a socket takes of a snapshot proves
-    /// nothing about the other end: only its own words count, for as long as without a snapshot.
+    /// Whether the learner counts for the leader's quorum. Progress of a snapshot does not extend
+    /// that, because a socket that accepts data does not prove that the learner is running.
     pub fn alive(&self, now_ms: u64) -> bool {
         self.forwards() && (self.streamed.is_none() || now_ms < self.silent_ms())
     }

@@ -59,7 +59,7 @@ impl Zab {
         !members.is_voter(me) || members.is_quorum_of_either(reaches)
     }
 
-    /// Tells the voters, again and again, while the leader is silent.
+    /// Sends a suspicion to the voters at each check for as long as the leader is silent.
     pub(super) fn check_leader_silence(&mut self, out: &mut Vec<Output>) {
         let Role::Learning(learner) = &mut self.role else { return };
         let suspected = learner.silence.is_too_long();
@@ -86,7 +86,7 @@ impl Zab {
     /// Answers a learner's suspicion, if this server does not have that leader any more.
     pub(super) fn answer_suspicion(&self, from: ServerId, n: &Notification, out: &mut Vec<Output>) {
         let has_left = match &self.role {
-            // It has no vote to tell yet, and the learner asks again.
+            // This server has no vote to send yet, and the learner will ask again.
             Role::Stopping => false,
             // A vote would replace this server's own suspicion.
             Role::Learning(learner)

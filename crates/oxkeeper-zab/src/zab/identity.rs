@@ -1,4 +1,5 @@
-//! Ensemble ids in elections, and the recovery of an ensemble that has lost a majority of its disks.
+//! Ensemble ids in elections, and the recovery of an ensemble that has lost a majority of its
+//! disks.
 //!
 //! Source: `docs/spec/quorum-protocol.md` 4.3, 4.4.
 
@@ -13,7 +14,7 @@ use crate::identity::{RECOVERY_EPOCH_GAP, Relation};
 use crate::links::MAX_EPOCH;
 use crate::{DiskRequest, Output};
 
-/// With this many servers of other ensembles, no further one outside the configuration is noted.
+/// The limit on remembered servers of other ensembles. Configured members are exempt from it.
 const MAX_FOREIGN: usize = 16;
 
 impl Zab {
@@ -22,7 +23,7 @@ impl Zab {
         self.core.identities.own.confirmed()
     }
 
-    /// This server's identity, as it tells its peers.
+    /// The identity that this server sends to its peers.
     pub fn identity(&self) -> &Identity {
         &self.core.identities.own
     }
@@ -82,7 +83,7 @@ impl Zab {
                 {
                     identities.note_foreign(from, theirs.id);
                 }
-                // With this server's identity, the peer can report the conflict or abandon its data.
+                // The answer lets the peer report the conflict, or abandon its history.
                 let current = (self.state(), self.vote);
                 self.election.answer_foreign(self.core.at(), from, n, current, out);
                 return false;

@@ -8,13 +8,12 @@ use crate::core::MembersChanged;
 use crate::membership::stays_voter;
 use crate::{Lost, Output};
 
-/// A server that has not served for so long no longer waits for members that were proposed and are not in its
-/// log.
+/// After this long without serving, a server drops a proposed configuration that its log lacks.
 const UNLOGGED_CONFIG_TIMEOUT_MS: u64 = 90_000;
 
 impl Zab {
-    /// A server that looks for a leader takes over newer members from whoever tells of them; one that has a
-    /// leader hears of them from that.
+    /// While this server has no leader, activates a newer configuration from any notification. A
+    /// server that has a leader gets configurations only from that leader.
     pub(super) fn learn_members(&mut self, n: &Notification, out: &mut Vec<Output>) {
         let overruled = self.is_overruled() && matches!(self.role, Role::Stopping);
         let looks = overruled || matches!(self.role, Role::Looking);
@@ -24,7 +23,7 @@ impl Zab {
         if !members.is_dynamic() || text == members.text() || !self.trusts_members(n) {
             return;
         }
-        // What cannot be read is ignored; the vote still counts.
+        // An unreadable configuration is ignored, but the vote still counts.
         let config =
             std::str::from_utf8(text).ok().and_then(|text| EnsembleConfig::parse(text).ok());
         if let Some(config) = config.filter(|config| newest < config.version) {
@@ -33,9 +32,9 @@ impl Zab {
         }
     }
 
-    /// Members that were proposed, and are not in this server's log, are none that a quorum of the old ones has
-    /// acknowledged, if such a quorum elects this server. At first it tries to win theirs, too, which completes
-    /// the change; but they may be of no help. True: it waits for them no longer.
+    /// Drops a proposed configuration that is not in this server's log, and returns whether it did.
+    /// That is safe: if the old members elect this server, no quorum of them has acknowledged it.
+    /// The server first tries for a while to win the new members too, which completes the reconfig.
     pub(super) fn forget_members(&mut self, out: &mut Vec<Output>) -> bool {
         let keeps_waiting = self.core.now_ms < self.idle_since_ms + UNLOGGED_CONFIG_TIMEOUT_MS
             && !self.core.needs_newer_joiner();
@@ -46,7 +45,7 @@ impl Zab {
         true
     }
 
-    /// Other members are in force: does this server still play the same part under the same leader?
+    /// After a change of the members, restarts the election, or ends the role if it no longer fits.
     /// Source: `docs/spec/quorum-protocol.md` 15.4, 15.5.
     pub(super) fn apply_members_change(&mut self, out: &mut Vec<Output>) {
         let Some(MembersChanged { before, leader }) = self.core.take_change() else { return };
@@ -54,7 +53,7 @@ impl Zab {
         let zxid = self.core.marks.applied();
         let named = leader.map(|leader| Vote { leader, zxid, ..self.vote });
         match &self.role {
-            // The votes so far were given to other members.
+            // The votes so far belong to the old configuration.
             Role::Looking => self.start_election(out),
             Role::Stopping => {}
             Role::Learning(learner) => {
@@ -67,7 +66,7 @@ impl Zab {
                     self.end_role(Lost::MembersChanged, out);
                 }
             }
-            // The others leave it once they have heard who leads them; then it follows.
+            // The role ends when the learners have left. This server then follows the new leader.
             Role::Leading(_) => self.next_vote = named.filter(|vote| vote.leader != me),
         }
     }

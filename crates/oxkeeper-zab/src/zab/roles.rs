@@ -10,18 +10,18 @@ use crate::clients::Clients;
 use crate::queue::ProposalQueue;
 use crate::{DiskRequest, LeaderCapabilities, Lost, Output, PortRequest};
 
-/// A leader that turns this server away at once is not asked again at once: the pause before the next
-/// election grows by this with each failure, in ms.
+/// The delay before the next election grows by this with each failed role, so that a leader that
+/// refuses this server is not retried in a tight loop.
 const BACKOFF_STEP_MS: u64 = 50;
-/// Longest pause, in ms.
+/// The maximum delay that failed roles add before the next election.
 const MAX_BACKOFF_MS: u64 = 200;
-/// An observer that no master has served for so long turns to the leader itself, and to a master only every fourth
-/// time: a leader may need several such servers at once.
+/// After this long without service, an observer tries the leader itself in three of four attempts.
+/// The share is high because a leader may need several such servers at the same time.
 const MASTERS_ONLY_MS: u64 = 3_000;
-/// A leader that left leadership to whomever the others elect is no candidate for so many ticks.
+/// A leader that steps down without a transferee abstains from elections for this many ticks.
 const ABSTAIN_TICKS: u64 = 2;
 
-/// Spreads numbers over all of their range: neighbours go far apart.
+/// Hashes a number, so that neighboring inputs give unrelated results.
 fn mix(number: u64) -> u64 {
     let mixed = (number ^ (number >> 32)).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     (mixed ^ (mixed >> 32)).wrapping_mul(0xD6E8_FEB8_6659_FD93)
@@ -61,12 +61,12 @@ impl Zab {
     pub(super) fn elected(&mut self, elected: Option<Vote>, out: &mut Vec<Output>) {
         let Some(vote) = elected else { return };
         if self.core.only_follows() && vote.leader == self.core.config.me {
-            // Members without data have elected it. It waits for the survivor instead.
+            // Empty members have elected this server, but it must wait for the recovering one.
             return self.end_role(Lost::Overruled, out);
         }
         let observer = self.core.members.observes(self.core.config.me);
         if self.core.is_in_memory() && !observer {
-            // Others will count on it: first its disk must have what it tells them.
+            // This observer becomes a voter, so it must first make its history durable.
             (self.role, self.next_vote) = (Role::Stopping, Some(vote));
             let epoch = self.core.current;
             self.core.keep_on_disk(epoch, out);
@@ -103,10 +103,10 @@ impl Zab {
         self.election.notify_askers(&self.core.members, self.state(), vote, out);
     }
 
-    /// Whom an observer turns to in the leader's stead: each of the other voters in turn, in an order of its
-    /// own. The leader has no port for that. `None`: to the leader itself, also if the others do not help for
-    /// long: perhaps none of them serves observers, or none serves at all, because this server is to be a voter
-    /// by a change that is under way, and the leader waits for its word.
+    /// Chooses this observer's next master, rotating through the followers in an order of its own.
+    /// The leader has no observer master port. `None` means that it connects to the leader, which
+    /// it also does if the masters keep failing: they may not accept observers, or the leader may
+    /// be waiting for this server because a pending reconfig makes it a voter.
     fn next_master(&mut self, leader: ServerId) -> Option<ServerId> {
         let rules = self.core.config.observers;
         let idle = self.idle_since_ms + MASTERS_ONLY_MS <= self.core.now_ms;
@@ -122,8 +122,7 @@ impl Zab {
         masters.get(turn % masters.len().max(1)).copied()
     }
 
-    /// How long this observer waits before it looks for a leader: a fleet that has lost its own must not
-    /// come back all at once.
+    /// A random delay before this observer's next election, so that not all reconnect at once.
     fn observer_pause_ms(&self) -> u64 {
         let rules = self.core.config.observers;
         let masters = self.core.members.committed().voters().count().saturating_sub(1) as u64;
@@ -140,8 +139,8 @@ impl Zab {
         }
     }
 
-    /// Ends the role. What it has logged but not committed goes to the tree, for tree and log must
-    /// agree when the server votes next; whether it survives is decided by the next leader.
+    /// Ends the role. Its uncommitted proposals are applied, because the tree and the log must
+    /// agree when this server votes. The next leader decides whether they survive.
     pub(super) fn end_role(&mut self, lost: Lost, out: &mut Vec<Output>) {
         let hold_until_ms = self.hold_until_ms(&lost);
         self.schedule_election();
@@ -220,10 +219,10 @@ impl Zab {
             return;
         }
         if self.core.has_unsaved_tree {
-            // The tree came from a leader, the disk has not seen it.
+            // The tree has changes that were never saved, so return to the history on disk.
             self.core.disk(DiskRequest::Reload, out);
         } else if self.is_recovering() && self.core.accepted < self.core.identities.used_epoch {
-            // As a promise, the epoch also binds another survivor that leads the recovery.
+            // As acceptedEpoch, it also raises the epoch if another survivor leads the recovery.
             self.core.disk(DiskRequest::SaveAcceptedEpoch(self.core.identities.used_epoch), out);
         } else if self.election_at_ms <= self.core.now_ms {
             let leads = |vote: &Vote| vote.leader == self.core.config.me;

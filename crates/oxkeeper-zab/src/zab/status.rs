@@ -8,7 +8,7 @@ use crate::links::{LearnerStatus, Links, SyncCounts};
 use crate::{LeaderCapabilities, LinkId, Lost, Membership, Phase, SyncKind};
 
 impl Zab {
-    /// What the server is doing, as peers are told.
+    /// The state that this server reports in notifications.
     pub fn state(&self) -> ServerState {
         match &self.role {
             Role::Looking | Role::Stopping => ServerState::Looking,
@@ -18,7 +18,7 @@ impl Zab {
         }
     }
 
-    /// Where the role stands.
+    /// The current phase of the protocol.
     pub fn phase(&self) -> Phase {
         match &self.role {
             Role::Looking | Role::Stopping => Phase::Election,
@@ -27,7 +27,7 @@ impl Zab {
         }
     }
 
-    /// The leader followed, or this server.
+    /// The current leader, which may be this server.
     pub fn leader(&self) -> Option<ServerId> {
         match &self.role {
             Role::Looking | Role::Stopping => None,
@@ -36,12 +36,12 @@ impl Zab {
         }
     }
 
-    /// currentEpoch.
+    /// This server's currentEpoch.
     pub fn epoch(&self) -> Epoch {
         self.core.current
     }
 
-    /// acceptedEpoch.
+    /// This server's acceptedEpoch.
     pub fn accepted_epoch(&self) -> Epoch {
         self.core.accepted
     }
@@ -51,7 +51,7 @@ impl Zab {
         self.core.marks.applied()
     }
 
-    /// Are clients served?
+    /// Whether the current role serves clients.
     pub fn serving(&self) -> bool {
         match &self.role {
             Role::Looking | Role::Stopping => false,
@@ -60,13 +60,13 @@ impl Zab {
         }
     }
 
-    /// Whether the tree is exactly the result of the transactions applied to it, as far as the
-    /// protocol knows. It is not from a SNAP until the server serves, nor while it is overruled.
+    /// Whether the tree is exactly the result of the applied transactions, as far as Zab knows.
+    /// False between a SNAP and the start of serving, and while a recovery overrules the history.
     pub fn has_exact_tree(&self) -> bool {
         !self.core.fuzzy && !self.is_overruled()
     }
 
-    /// Leader that serves: zxid of the next proposal; `None` at the counter's end.
+    /// The zxid of the next proposal. `None` if this server may not propose, or has no zxid left.
     pub fn next_zxid(&self) -> Option<Zxid> {
         match &self.role {
             Role::Leading(leader) => leader.next_zxid(&self.core),
@@ -74,7 +74,7 @@ impl Zab {
         }
     }
 
-    /// Proposed (or, at a follower, logged), not committed.
+    /// The number of proposals that are appended but not committed.
     pub fn outstanding(&self) -> usize {
         match &self.role {
             Role::Leading(leader) => leader.outstanding(),
@@ -83,7 +83,7 @@ impl Zab {
         }
     }
 
-    /// Leader: its learners. Follower: the observers that it serves.
+    /// The learners of this leader, or the observers of this observer master.
     pub fn learners(&self) -> impl Iterator<Item = LearnerStatus> + '_ {
         self.role.links().into_iter().flat_map(Links::learners)
     }
@@ -106,12 +106,12 @@ impl Zab {
         }
     }
 
-    /// Learners that are being brought up to date now.
+    /// Counts the synchronizations of learners that are in progress.
     pub fn syncing(&self) -> SyncCounts {
         self.role.links().map(Links::syncing).unwrap_or_default()
     }
 
-    /// Is this a leader that takes over a tree, and has not come to that yet?
+    /// Whether this leader has a restore in progress.
     pub fn is_restoring(&self) -> bool {
         matches!(&self.role, Role::Leading(leader) if leader.is_restoring())
     }
@@ -121,7 +121,7 @@ impl Zab {
         matches!(&self.role, Role::Leading(leader) if leader.is_retiring())
     }
 
-    /// Observer: the server that serves it, be it the leader.
+    /// The server that this observer is connected to, which may be the leader.
     pub fn observer_master(&self) -> Option<ServerId> {
         match &self.role {
             Role::Learning(learner) if learner.observer => Some(learner.serving_server()),
@@ -129,12 +129,12 @@ impl Zab {
         }
     }
 
-    /// Who belongs to the ensemble.
+    /// The current membership.
     pub fn members(&self) -> &Membership {
         &self.core.members
     }
 
-    /// Leader: is the server up to date and connected, so that it can acknowledge what comes? (It is itself.)
+    /// Whether this server leads, and `server` is itself or a live follower that is up to date.
     pub fn follows_now(&self, server: ServerId) -> bool {
         match &self.role {
             Role::Leading(leader) => leader.follows_now(&self.core, server),
@@ -142,7 +142,7 @@ impl Zab {
         }
     }
 
-    /// Does this server lead, and is it about to give leadership away?
+    /// Whether this leader has begun to transfer leadership.
     pub fn is_transferring(&self) -> bool {
         matches!(&self.role, Role::Leading(leader) if leader.is_transferring())
     }
@@ -164,20 +164,19 @@ impl Zab {
         counts
     }
 
-    /// Elections this server has finished.
+    /// The number of elections that this server has finished.
     pub fn elections(&self) -> u64 {
         self.elections
     }
 
-    /// How often a history newer than a leader's epoch was refused: of a learner by this server as
-    /// leader, or this server's own by a leader. Anything but 0 means that members have lost data.
+    /// How often a learner's history was newer than its leader's epoch, with this server in either
+    /// role. Any value above 0 means that members have lost data.
     pub fn refused_newer_histories(&self) -> u64 {
         self.core.refused_newer
     }
 
-    /// The zxid up to which this server had acknowledged, if its disk has lost the end of that: it
-    /// has no vote, and must be brought up to date by a leader that others have elected. `None`: it is
-    /// a full member.
+    /// The last zxid that this server has acknowledged, if its log has lost that transaction. It
+    /// then cannot vote until a leader that the other members have elected synchronizes it.
     pub fn lost_tail(&self) -> Option<Zxid> {
         self.core.lost_tail
     }
@@ -187,13 +186,12 @@ impl Zab {
         self.last_loss.as_ref()
     }
 
-    /// Did a leader ask for a cut of the log that could not be made, so that only a snapshot can bring
-    /// this server in line?
+    /// Whether this server asks for a SNAP, because a TRUNC has failed or a DIFF was too large.
     pub fn needs_snapshot(&self) -> bool {
         self.core.needs_snapshot
     }
 
-    /// Bytes in the fullest of its queues: not on disk, not committed, or not synchronized yet.
+    /// The bytes in the fullest queue of unflushed, uncommitted or unsynchronized proposals.
     pub fn queued_bytes(&self) -> usize {
         let of_role = match &self.role {
             Role::Learning(learner) => learner.queued_bytes(),
@@ -203,7 +201,7 @@ impl Zab {
         of_role.max(self.core.unflushed.bytes())
     }
 
-    /// Most that may be in any of them: [`Limits::queued_bytes`](crate::Limits::queued_bytes).
+    /// The limit on [`Self::queued_bytes`]. Exceeding it ends the role.
     pub fn queue_limit(&self) -> usize {
         self.core.config.limits.queued_bytes
     }

@@ -1,6 +1,6 @@
-//! What Apache 3.9.5 servers said to each other, replayed: the learner's half of a recorded connection
-//! against our leader with the same history, the leader's half against our learner. The other half
-//! must come out packet for packet: same kinds, same zxids. Pings depend on time and are left out.
+//! Replays recorded connections between Apache ZooKeeper 3.9.5 servers. One direction is fed to our
+//! leader or learner, which must answer with the packet types and zxids of the other direction.
+//! Pings depend on timing and are left out.
 
 #![allow(clippy::disallowed_methods, reason = "it reads recorded files, or how much to run")]
 
@@ -78,7 +78,7 @@ fn vote(state: ServerState, leader: ServerId) -> Notification {
 /// A server whose disk answers at once.
 struct Server {
     zab: Zab,
-    /// What it says on the link of interest.
+    /// The packets that the server has sent on the link under test.
     said: Said,
     link: LinkId,
     log: Vec<Proposal>,
@@ -137,7 +137,7 @@ impl Server {
                     lost_tail: None,
                 }));
             }
-            // Apache, too, had no log that was worth reading.
+            // The recorded leader did not synchronize from its log on disk either.
             Output::ReadLog(LogRead { link, .. }) => {
                 self.input(Input::LogRead { link, proposals: None })
             }
@@ -161,7 +161,7 @@ impl Server {
     /// Server 2 of three leads epoch 1, and has committed this far with the help of server 3.
     fn leader(committed: u32) -> Server {
         let mut config = config(2, 3, 0);
-        // The recorded ensemble had made its configuration its own.
+        // The configuration of the recorded ensemble already had a version.
         let mut established = ensemble(3, 0);
         established.version = Zxid::new(1, 0).0;
         config.members = Membership::fixed(established);
@@ -199,7 +199,7 @@ impl Server {
         for packet in packets {
             let next = self.zab.next_zxid();
             if packet.known_kind() == Some(PacketKind::Ack) && next == Some(packet.zxid) {
-                // Someone else's request.
+                // This proposal came from the request of another server.
                 self.propose(&history);
             }
             let before = self.forwarded;
@@ -245,7 +245,7 @@ fn leader_says_the_same(connection: &str, committed: u32, end: u32) {
         kinds(&recorded(&format!("{connection}.s2c")), &[PacketKind::Ping, PacketKind::Revalidate]);
     until(&mut expected, end);
     let said = Server::leader(committed).serve(c2s);
-    // What is committed between two packets of this learner may come one packet sooner or later.
+    // A commit may come one packet earlier or later than in the recording.
     let order = |said: &Said, kinds: &[PacketKind]| -> Said {
         said.iter().filter(|(kind, _)| kinds.contains(kind)).copied().collect()
     };
@@ -279,7 +279,7 @@ fn our_leader_brings_recorded_learners_up_to_date_like_apache() {
     leader_says_the_same("026-quorum-s4-to-s2", 0x1a, 0x1b);
 }
 
-/// Feeds a leader's packets to a learner with the recorded state; what it sends must be what was sent.
+/// Feeds a leader's recorded packets to a learner, whose answers must match the recording.
 fn learner_says_the_same(connection: &str, me: ServerId, leader: ServerId, observers: i64) {
     let c2s = recorded(&format!("{connection}.c2s"));
     let s2c = recorded(&format!("{connection}.s2c"));
@@ -335,7 +335,7 @@ fn our_learner_answers_a_recorded_leader_like_apache() {
     learner_says_the_same("032-quorum-s2-to-s1", 2, 1, 0);
 }
 
-/// The first packets are the same to the byte, configuration apart.
+/// The first packets match the recording byte for byte, apart from the configuration.
 #[test]
 fn a_learner_introduces_itself_with_the_recorded_bytes() {
     let c2s = recorded("001-quorum-s1-to-s2.c2s");

@@ -1,4 +1,4 @@
-//! A peer may send anything: no packet and no notification, in whatever order, brings a server down.
+//! No sequence of packets or notifications from a peer can crash a server.
 
 use bytes::Bytes;
 use oxkeeper_proto::quorum::{
@@ -134,7 +134,7 @@ impl Victim {
         }));
     }
 
-    /// A conversation as it should be, up to some point.
+    /// Plays the first `depth` steps of a valid conversation.
     fn proper(&mut self, random: &mut Random, me: i64, depth: u64) {
         let (leads, last) = (random.below(2) == 0 && me == 3, self.zab.applied());
         let epoch = self.zab.epoch();

@@ -1,4 +1,4 @@
-//! A leader gives leadership away. Source: `docs/spec/quorum-protocol.md` 15.8.
+//! Leadership transfer. Source: `docs/spec/quorum-protocol.md` 15.8.
 
 use oxkeeper_proto::ServerId;
 use oxkeeper_zab::{Input, Lost};
@@ -33,7 +33,7 @@ fn the_named_member_leads_without_an_election() {
     }
 }
 
-/// What the leader has taken is committed first; what it has not, the next one gets. Nothing is carried out twice.
+/// The old leader commits the requests that it has accepted, and the new one gets the others.
 #[test]
 fn what_is_under_way_is_neither_lost_nor_repeated() {
     let (mut world, leader) = serving(&Settings::default());
@@ -65,7 +65,7 @@ fn a_member_that_is_not_there_gets_nothing() {
     assert!(world.settle(4 * TICK_MS, |world| leads(world, others[1])));
 }
 
-/// A server of the reference follows nobody it is sent to. If there is none else, it and its like elect.
+/// Apache ZooKeeper ignores HANDOVER. If all followers do, they elect the next leader.
 #[test]
 fn members_without_handover_support_hold_an_election() {
     let mut world = World::new(&Settings::default());
@@ -82,7 +82,8 @@ fn members_without_handover_support_hold_an_election() {
     assert_eq!(world.zab(leader).last_loss(), Some(&Lost::SteppedDown));
 }
 
-/// Two servers of three are left, of which one would heed: an heir would wait for the other until initLimit ends.
+/// Only one of two followers supports HANDOVER. As the transferee, it would wait for the other
+/// until `initLimit` ends.
 #[test]
 fn no_transferee_is_named_whose_quorum_lacks_handover_support() {
     let mut world = World::new(&Settings::default());
@@ -108,7 +109,7 @@ fn a_leader_stays_if_the_others_have_no_quorum_without_it() {
     assert!(world.settle(TICK_MS, |world| world.server(leader).tree.len() == 2));
 }
 
-/// The heir has gone by the time the others turn to it.
+/// The transferee fails before the others connect to it.
 #[test]
 fn a_lost_transferee_costs_an_election_and_nothing_else() {
     let (mut world, leader) = serving(&Settings::default());

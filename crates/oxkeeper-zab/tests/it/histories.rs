@@ -1,4 +1,4 @@
-//! Whose history counts when a leader and a learner disagree about it.
+//! Conflicts between the history of a leader and that of a learner.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::quorum::{PacketKind, ServerState};
@@ -7,8 +7,8 @@ use oxkeeper_zab::{DiskRequest, Input, Lost, Misbehaved, Output};
 use crate::common::alone::{Alone, closes, to_leader, to_learner, vote};
 use crate::common::{Settings, World, proposal};
 
-/// Four of five lost their disks, began anew and committed. The fifth came back with the old history;
-/// the leader made way for its newer epoch, and what the four had committed was wiped. Apache leaves the
+/// Four of five servers lose their disks, start again and commit. If their leader stepped down for
+/// the newer epoch of the fifth, those commits would be lost. Apache ZooKeeper also leaves the
 /// fifth out (`QuorumZxidSyncTest.testBehindLeader`).
 #[test]
 fn a_newer_history_does_not_unseat_a_leader_that_serves() {
@@ -35,8 +35,8 @@ fn a_newer_history_does_not_unseat_a_leader_that_serves() {
     assert!(world.zab(5).refused_newer_histories() > 0);
 }
 
-/// Whoever only promised a newer epoch has nothing that this leader lacks. But the leader makes way only
-/// if it knows that, from the vote the learner had for itself.
+/// A learner that has only accepted a newer epoch has no data that the leader lacks. The leader
+/// steps down only if the learner's vote for itself proves that.
 #[test]
 fn a_leader_steps_down_for_a_promise_only_on_evidence() {
     let mut leader = Alone::serving();
@@ -45,14 +45,14 @@ fn a_leader_steps_down_for_a_promise_only_on_evidence() {
     assert_eq!(to_learner(&out, 2), [(PacketKind::LeaderInfo, Zxid::new(2, 0))]);
     leader.input(Input::LearnerClosed(2));
 
-    // It votes for another: that says nothing of its own history.
+    // A vote for another server says nothing about the learner's own history.
     let notification = vote(ServerState::Looking, 2, Zxid::new(1, 1), 9, 1);
     leader.input(Input::Notified { from: 1, notification });
     leader.info(3, 1, 7);
     assert!(leader.zab.serving());
     leader.input(Input::LearnerClosed(3));
 
-    // Its own is newer.
+    // The learner's own history is newer.
     for (zxid, epoch) in [(Zxid::new(7, 1), 7), (Zxid::new(2, 9), 2)] {
         let notification = vote(ServerState::Looking, 1, zxid, 10, epoch);
         leader.input(Input::Notified { from: 1, notification });
@@ -63,7 +63,7 @@ fn a_leader_steps_down_for_a_promise_only_on_evidence() {
         leader.input(Input::LearnerClosed(4));
     }
 
-    // Evidence serves once: who comes again must have voted again.
+    // A reported history is used once, so a learner that reconnects must have voted again.
     let notification = vote(ServerState::Looking, 1, Zxid::new(1, 1), 11, 1);
     leader.input(Input::Notified { from: 1, notification });
     leader.info(5, 1, 7);
@@ -72,8 +72,8 @@ fn a_leader_steps_down_for_a_promise_only_on_evidence() {
     assert_eq!(*why, Lost::PromisedNewer { server: 1, theirs: 7, ours: 2 });
 }
 
-/// An unfinished tail is newer than what an elected server has, and nobody has lost anything. Before its
-/// epoch stands there is nothing to tell an operator: the learner returns, and is let in or leads.
+/// An uncommitted tail can be newer than the elected server's history without any data loss. So no
+/// error is reported before the epoch is established: the learner returns, and joins or leads.
 #[test]
 fn a_leader_to_be_accuses_nobody_of_a_newer_history() {
     let mut leader = Alone::leader(1, 1, &[(1, 1)]);
@@ -85,7 +85,7 @@ fn a_leader_to_be_accuses_nobody_of_a_newer_history() {
     assert_eq!(leader.zab.refused_newer_histories(), 0);
 }
 
-/// A learner that takes the epoch of a leader although it has promised a newer one breaks that promise.
+/// A learner must not acknowledge an older epoch than the one that it has accepted.
 #[test]
 fn a_leader_takes_no_ack_of_an_epoch_older_than_the_promise() {
     let mut leader = Alone::serving();
@@ -93,8 +93,8 @@ fn a_leader_takes_no_ack_of_an_epoch_older_than_the_promise() {
     assert!(closes(&leader.ack_epoch(2, Zxid::new(1, 1), Some(1)), 2));
 }
 
-/// A server that needs a snapshot says that it has nothing, so its leader could not see that it lacks
-/// what this server has. The server looks itself, at the vote that made the leader.
+/// A server that needs a snapshot reports zxid 0, so the leader cannot see that it is ahead. The
+/// server must compare its history with the leader's vote itself.
 #[test]
 fn a_server_that_needs_a_snapshot_refuses_a_leader_that_is_behind_it() {
     let mut server = Alone::needs_snapshot(Zxid::new(1, 1), 1);
@@ -105,7 +105,7 @@ fn a_server_that_needs_a_snapshot_refuses_a_leader_that_is_behind_it() {
     let error = Misbehaved::BehindLearner { epoch: 1, theirs, ours };
     assert_eq!(server.zab.last_loss(), Some(&Lost::Leader { leader: 3, error }));
 
-    // A leader as new as this server, one that is established, and an ACK that does not count.
+    // No refusal if the leader is equally new or established, or if the ACKEPOCH does not count.
     for (zxid, peer_epoch, epoch) in
         [(Zxid::new(1, 2), 1, 3), (Zxid::new(1, 1), 2, 3), (Zxid::new(1, 1), 1, 2)]
     {
@@ -118,9 +118,9 @@ fn a_server_that_needs_a_snapshot_refuses_a_leader_that_is_behind_it() {
     }
 }
 
-/// NEWLEADER's epoch was announced before history of older epochs was logged. After a crash in between,
-/// Apache's servers take over what is announced as it stands: a member with part of epoch 2 called
-/// itself one of epoch 3, and outranked those who had all of it.
+/// Apache ZooKeeper trusts `currentEpoch.tmp` after a crash. If it were written before the history
+/// of older epochs, a member with part of epoch 2 would claim epoch 3, and outrank the members that
+/// have all of epoch 2.
 #[test]
 fn an_epoch_is_announced_only_after_all_history_before_it() {
     let mut server = Alone::synchronizing(3, &[(1, 1)]);
@@ -128,7 +128,7 @@ fn an_epoch_is_announced_only_after_all_history_before_it() {
         server.proposes(epoch, counter);
         server.leader_says(PacketKind::Commit, Zxid::new(epoch, counter));
     }
-    // (It begins in epoch 2: nothing is said of that.)
+    // The server is in epoch 2 already, so that epoch is not announced.
     let out = server.leader_says(PacketKind::NewLeader, Zxid::new(3, 0));
     assert_eq!(
         told_to_the_disk(&out),

@@ -175,7 +175,7 @@ fn a_survivor_never_follows_the_ensemble_that_empty_servers_formed() {
         world.pass(10_000);
         assert_eq!(world.zab(1).foreign_members(), [(2, theirs), (3, theirs)]);
         assert_eq!(world.zab(2).foreign_members(), [(1, ours)]);
-        // Nor does its vote make a quorum with one of them.
+        // The survivor's vote does not form a quorum with a member of the other ensemble either.
         world.crash(3);
         world.pass(10_000);
         assert_eq!(world.leader(), None);
@@ -184,7 +184,7 @@ fn a_survivor_never_follows_the_ensemble_that_empty_servers_formed() {
     }
 }
 
-/// The protocol must not depend on the election for this.
+/// The learner must check the id itself, and not rely on the election to do so.
 #[test]
 fn a_survivor_refuses_a_foreign_leader_that_it_was_told_to_elect() {
     let mut world = serving(&Settings::default(), &[1, 2, 3]);
@@ -354,7 +354,7 @@ fn of_two_recoveries_with_different_ids_one_wins_for_good() {
     assert_all_serve(&mut world, &history);
 }
 
-/// Its zxids also occur in the new ensemble's log, so a DIFF would leave it with another tree.
+/// The survivor's zxids also occur in the new ensemble, so a DIFF would leave it with a wrong tree.
 #[test]
 fn a_survivor_without_an_id_gets_a_snapshot_from_an_ensemble_that_began_empty() {
     let mut world = serving(&Settings::default(), &[]);
@@ -521,7 +521,7 @@ fn a_leader_without_an_id_waits_for_a_slow_learner_that_has_one() {
     assert_eq!(the_id(&world), id);
 }
 
-/// It votes for the survivor's sake, and must not help to create a database. (Seed 9300643.)
+/// The empty server votes only to help the recovery. (Simulator seed 9300643.)
 #[test]
 fn a_server_that_may_not_create_a_database_founds_no_ensemble_when_the_survivor_fails() {
     let mut world = serving(&Settings::default(), &[1, 2, 3]);
@@ -537,7 +537,7 @@ fn a_server_that_may_not_create_a_database_founds_no_ensemble_when_the_survivor_
     assert_eq!(world.leader(), None);
 }
 
-/// It may hold the last copy of writes that the survivor lacked. (Seed 9407779.)
+/// The member may hold the last copy of writes that the survivor lacked. (Seed 9407779.)
 #[test]
 fn a_member_that_has_missed_the_recovery_keeps_its_history() {
     let mut world = serving(&Settings::default(), &[1, 2, 3]);
@@ -568,8 +568,8 @@ fn an_observer_master_sends_a_snapshot_to_an_observer_with_an_unrelated_history(
     assert_eq!(snapshots_sent(&world), before + 1);
 }
 
-/// Server 2 has the epoch of the overruled ensemble but none of its transactions. The survivor learns
-/// that ensemble's id only from server 2, and server 3 joins only if the id is on its list.
+/// Server 2 has the epoch of the overruled ensemble but none of its transactions. The survivor
+/// learns that ensemble's id only from server 2, and server 3 joins only if the id is on its list.
 #[test]
 fn an_overruled_member_without_transactions_keeps_the_id_over_a_restart() {
     let mut world = serving(&Settings::default(), &[1, 2, 3]);

@@ -1,4 +1,4 @@
-//! A member that has lost its disk, and those who know that it had one.
+//! A member has lost its disk, and its peers remember that it has voted before.
 //! Source: `docs/spec/quorum-protocol.md` 4.2.
 
 use std::collections::BTreeSet;
@@ -11,14 +11,14 @@ use oxkeeper_zab::{DiskRequest, IdentityAtStart, Input, Output, Voted};
 
 use crate::common::alone::{Alone, config, vote};
 
-/// Server 3 of three, in epoch 1 with 1.1, which has served with these.
+/// Server 3 of three, in epoch 1 with zxid 1.1, which has served with the members in `voted`.
 fn server(voted: &[ServerId], lenient: bool) -> Alone {
     let mut config = config(3, 3, 0);
     config.members.voted = Voted::new(voted.iter().copied().collect(), lenient);
     Alone::new(config, 1, 1, &[(1, 1)])
 }
 
-/// `from` has nothing, and votes for 3 once it has heard of it.
+/// The empty server `from` votes for server 3. Returns the resulting state of server 3.
 fn supported_by_an_empty(server: &mut Alone, from: ServerId) -> ServerState {
     for (leader, zxid, epoch) in [(from, Zxid::ZERO, 0), (3, Zxid::new(1, 1), 1)] {
         let notification = vote(ServerState::Looking, leader, zxid, 1, epoch);
@@ -32,7 +32,7 @@ fn supported_by_an_empty(server: &mut Alone, from: ServerId) -> ServerState {
 fn the_vote_of_a_member_that_lost_its_data_elects_no_leader() {
     let mut server = server(&[1, 2, 3], false);
     assert_eq!(supported_by_an_empty(&mut server, 2), ServerState::Looking);
-    // Nor does it by following.
+    // The empty member's vote does not count in the state FOLLOWING either.
     let notification = vote(ServerState::Following, 3, Zxid::new(1, 1), 1, 1);
     server.input(Input::Notified { from: 2, notification });
     assert_eq!(server.zab.state(), ServerState::Looking);
@@ -42,7 +42,7 @@ fn the_vote_of_a_member_that_lost_its_data_elects_no_leader() {
     assert_eq!(server.zab.state(), ServerState::Leading, "server 1 has not forgotten");
 }
 
-/// Its vote for itself would show that too, but a later vote can replace it before it is sent.
+/// A vote for itself would also show the member's history, but may be replaced before it is sent.
 #[test]
 fn a_member_that_suspects_a_leader_is_not_empty_any_more() {
     let mut server = server(&[1, 2, 3], false);
@@ -87,7 +87,7 @@ fn an_operator_can_let_the_votes_of_empty_members_count() {
     assert_eq!(supported_by_an_empty(&mut server(&[1, 2, 3], true), 2), ServerState::Leading);
 }
 
-/// The leader may not have heard before that it is empty.
+/// ACKEPOCH may be the leader's first sign that the member is empty.
 #[test]
 fn an_epoch_is_not_acknowledged_by_a_member_that_lost_its_data() {
     let mut server = server(&[1, 2, 3], false);

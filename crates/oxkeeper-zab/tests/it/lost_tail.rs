@@ -1,5 +1,4 @@
-//! A member whose log ends before what it has acknowledged: it has no say until a leader has brought it
-//! up to date.
+//! A member whose log has lost acknowledged proposals abstains until a leader has synchronized it.
 
 use oxkeeper_proto::quorum::{NO_VOTE, Notification, PacketKind, ServerState};
 use oxkeeper_proto::{Epochs, ServerId, Zxid};
@@ -8,7 +7,7 @@ use oxkeeper_zab::{ElectionRequest, History, Input, LinkId, Output, PortRequest,
 use crate::common::alone::{Alone, config, to_leader, to_learner, vote};
 use crate::common::{Settings, World, proposal};
 
-/// The one that has all, the one that lags, and the one that has lost 1.21 to 1.38.
+/// The server with the whole log, the one that lags, and the one that has lost 1.21 to 1.38.
 #[derive(Clone, Copy)]
 struct Cast {
     whole: ServerId,
@@ -16,7 +15,7 @@ struct Cast {
     lost: ServerId,
 }
 
-/// Whatever their ids are.
+/// All assignments of the three parts to server ids.
 const CASTS: [Cast; 6] = [
     Cast { whole: 1, lags: 2, lost: 3 },
     Cast { whole: 1, lags: 3, lost: 2 },
@@ -41,8 +40,8 @@ fn all_have_everything(world: &World) -> bool {
     world.all_serve() && world.all_equal() && world.ids().iter().all(|id| world.is_up(*id))
 }
 
-/// Two of three had acknowledged 1..38; one of them came back with 1..20, won with the third, and
-/// 21..38 were gone.
+/// Two of three servers have acknowledged 1..38, and one of them returns with only 1..20. If it
+/// formed a quorum with the third, 21..38 would be lost.
 #[test]
 fn nothing_acknowledged_is_lost_in_whatever_order_they_start() {
     let orders = CASTS.map(|cast| [cast.whole, cast.lags, cast.lost]);
@@ -73,7 +72,7 @@ fn all_at_once_in_every_cast_and_then_it_is_a_full_member_again() {
         assert_eq!(world.zab(cast.lost).lost_tail(), Some(Zxid::new(1, 38)));
         assert!(world.settle(20_000, all_have_everything));
         assert_eq!(world.leader(), Some(cast.whole));
-        // It commits with the one that lagged.
+        // The repaired member forms a quorum with the one that lagged.
         world.crash(cast.whole);
         assert!(world.settle(20_000, World::all_serve));
         let leader = world.leader().expect("a leader");
@@ -127,7 +126,7 @@ fn what_a_learner_has_lost_it_must_acknowledge_again() {
     leader.ack(1, Zxid::new(2, 2));
     leader.ack(2, Zxid::new(2, 1));
     assert_eq!(leader.zab.applied(), Zxid::new(2, 1));
-    // Server 1 comes back without the second.
+    // Server 1 comes back without the second proposal.
     leader.input(Input::LearnerClosed(1));
     leader.info(5, 1, 2);
     let out = leader.ack_epoch(5, Zxid::new(2, 1), None);
@@ -182,7 +181,7 @@ fn a_member_with_a_lost_tail_asks_for_a_leader_and_proposes_none() {
         assert_eq!(server.zab.leader(), None);
     }
     assert!(asked >= 2 * 8, "it asks {asked} times");
-    // Even if all others believe that it leads.
+    // The member does not lead even if all others name it as their leader.
     for from in [2, 3] {
         let notification = vote(ServerState::Following, 1, Zxid::new(1, 1), 1, 1);
         server.input(Input::Notified { from, notification });
@@ -199,7 +198,7 @@ fn a_single_voter_does_not_elect_itself() {
     }
 }
 
-/// Its ACKEPOCH does not count, it answers nobody, and the ACK of NEWLEADER makes it a member.
+/// Until it acknowledges NEWLEADER, the member's ACKEPOCH does not count and it answers no votes.
 #[test]
 fn a_member_with_a_lost_tail_votes_from_the_ack_of_new_leader_on() {
     let mut server = Alone::lost(1, 3);
@@ -232,7 +231,7 @@ fn a_member_with_a_lost_tail_votes_from_the_ack_of_new_leader_on() {
     assert_eq!(notified(&server.input(ask())).len(), 1);
 }
 
-/// The epoch is the one it had adopted before: there is no currentEpoch to write, yet the history is.
+/// The member is in this epoch already. It writes no currentEpoch, but must still flush its log.
 #[test]
 fn in_the_same_epoch_it_waits_for_its_log_too() {
     let mut server = Alone::lost(1, 3);
@@ -253,7 +252,7 @@ fn in_the_same_epoch_it_waits_for_its_log_too() {
     assert_eq!(server.zab.lost_tail(), None);
 }
 
-/// Storage would take it for whole from here on, so a restart would help; it must not need one.
+/// After a restart, storage would report no lost tail. The member must also vote without one.
 #[test]
 fn once_its_log_is_back_it_votes_even_if_the_leader_dies_before_the_end_of_the_synchronization() {
     let mut server = Alone::lost(1, 3);
@@ -280,7 +279,7 @@ fn once_its_log_is_back_it_votes_even_if_the_leader_dies_before_the_end_of_the_s
     assert_eq!(votes[0].zxid, Zxid::new(1, 4));
 }
 
-/// A snapshot is a leader's whole history.
+/// A snapshot holds the leader's whole history, so nothing is missing afterwards.
 #[test]
 fn once_a_snapshot_is_durable_it_votes_whatever_becomes_of_the_leader() {
     let mut server = Alone::lost(1, 3);
@@ -301,7 +300,7 @@ fn once_a_snapshot_is_durable_it_votes_whatever_becomes_of_the_leader() {
     assert!(!votes.is_empty() && votes.iter().all(|vote| vote.leader == 1), "{votes:?}");
 }
 
-/// A cut log is shorter than any acknowledgement; the driver may take that for the whole truth.
+/// After a truncation the driver may report no lost tail, although the proposals are still missing.
 #[test]
 fn a_truncation_in_the_synchronization_does_not_make_it_whole() {
     let mut server = Alone::lost(1, 3);
@@ -319,13 +318,13 @@ fn a_truncation_in_the_synchronization_does_not_make_it_whole() {
     assert!(notified(&out).iter().all(|notification| notification.leader == NO_VOTE));
 }
 
-/// The leader's half.
+/// The leader does not count a member with a lost tail for its quorum.
 #[test]
 fn a_leader_does_not_count_it_before_the_ack_of_new_leader() {
     let mut leader = Alone::leader(1, 1, &[(1, 1)]);
     leader.info(1, 2, 1);
     leader.input(Input::AcceptedEpochSaved(2));
-    // Even one that seems to be ahead: it is brought in line once a quorum of others is there.
+    // Even if the member seems to be ahead, it is synchronized once the others form a quorum.
     let out = leader.ack_epoch(1, Zxid::new(1, 2), None);
     assert!(out.is_empty());
     leader.info(2, 1, 1);
@@ -336,7 +335,7 @@ fn a_leader_does_not_count_it_before_the_ack_of_new_leader() {
     assert!(leader.zab.serving(), "now it holds the leader's history");
 }
 
-/// An election among the others is not held up by one that takes no side.
+/// A member that abstains does not block the election among the others.
 #[test]
 fn a_lost_tail_delays_an_election_only_by_the_quiet_period() {
     let mut config = config(3, 3, 0);
@@ -358,7 +357,7 @@ fn a_lost_tail_delays_an_election_only_by_the_quiet_period() {
     assert_eq!(server.zab.leader(), Some(3));
 }
 
-/// And its questions do not keep a voter from asking.
+/// The notifications of a member that abstains must not postpone a voter's own.
 #[test]
 fn notifications_without_a_vote_do_not_delay_resending() {
     let mut server = Alone::new(config(3, 3, 0), 1, 1, &[(1, 1)]);

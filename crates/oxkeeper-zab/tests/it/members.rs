@@ -9,7 +9,7 @@ use oxkeeper_zab::{Input, Membership};
 use crate::common::alone::{Alone, config, vote};
 use crate::common::{Settings, World, ensemble};
 
-/// Three voters of five servers serve; the other two know the same list, and that is all.
+/// Three of five servers are voters and serve. The other two only know the same configuration.
 fn three_of_five() -> World {
     let mut world = World::new(&Settings { voters: 5, dynamic: true, ..Settings::default() });
     let three = members(&[1, 2, 3], &[]);
@@ -62,7 +62,7 @@ fn a_change_is_committed_by_both_sides_or_not_at_all() {
     let mut world = three_of_five();
     let leader = world.leader().unwrap();
     let joined = members(&[1, 2, 3, 4, 5], &[]);
-    // The two that join have not written it yet: three of three are not three of five and two of three.
+    // Only two servers log the change: a quorum of the old three, but not of the new five.
     world.stalled.extend([4, 5]);
     let other = (1..4).find(|id| *id != leader).unwrap();
     world.stalled.insert(other);
@@ -98,7 +98,7 @@ fn a_voter_becomes_an_observer_and_a_voter_again() {
     assert_eq!(world.leader(), Some(leader));
 }
 
-/// The commit names who leads next: nobody has to vote, and nobody waits for a timeout.
+/// The commit names the next leader, so there is no election and no timeout.
 #[test]
 fn a_leader_that_leaves_names_the_next_and_follows_it() {
     let mut world = three_of_five();
@@ -114,7 +114,7 @@ fn a_leader_that_leaves_names_the_next_and_follows_it() {
     assert!(world.slots.len() <= elections, "no votes are under way");
 }
 
-/// A change that its leader could not complete is completed by the next one, who has it in its log.
+/// The next leader finds the unfinished reconfig in its log, and completes it.
 #[test]
 fn a_change_interrupted_by_a_crash_is_completed() {
     let mut world = three_of_five();
@@ -130,7 +130,7 @@ fn a_change_interrupted_by_a_crash_is_completed() {
     assert!(world.settle(20_000, |world| world.all_serve() && in_force(world, &[1, 2, 3, 4, 5])));
 }
 
-/// Who starts with an old or a partial list hears of the newer one from whoever answers its vote.
+/// A server with an old or partial configuration learns the current one from answers to its vote.
 #[test]
 fn a_server_that_was_away_learns_who_the_members_are() {
     let mut world = three_of_five();
@@ -142,8 +142,8 @@ fn a_server_that_was_away_learns_who_the_members_are() {
     assert!(world.settle(10_000, |world| world.all_serve() && in_force(world, &[1, 2, 3, 4, 5])));
 }
 
-/// One that was removed starts again with a list that an operator wrote. Another, which was away since before, tells
-/// of the members of then: both together would be a quorum of those, and lead beside the ensemble.
+/// A removed server restarts with an unversioned configuration. A server that was down for long
+/// sends it an outdated one, in which the two are a quorum. They must not form a second ensemble.
 #[test]
 fn members_that_the_log_has_seen_replaced_do_not_decide_alone() {
     let version = |version, voters: &[ServerId]| EnsembleConfig { version, ..members(voters, &[]) };

@@ -1,4 +1,4 @@
-//! Followers that serve observers in the leader's stead.
+//! Followers that serve observers in place of the leader.
 
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::quorum::ServerState;
@@ -27,7 +27,7 @@ fn link(world: &World, observer: ServerId) -> LinkId {
     world.server(observer).my_link.expect("it has a master")
 }
 
-/// Only these links deliver, and disks work.
+/// Runs the ensemble without delivering the packets of the link `held`.
 fn run_without(world: &mut World, held: LinkId) {
     let goes = |event: &Event| !matches!(event, Event::ToLearner(link) if *link == held);
     while let Some(event) = world.events().into_iter().find(goes) {
@@ -56,8 +56,8 @@ fn an_observer_turns_to_the_next_follower_when_its_own_is_gone() {
     assert_ne!(master(&world, 4), leader(&world));
 }
 
-/// It has seen commits that its new master has not: they are under way there. A cut would take its clients back in
-/// time, and cost a load of the whole tree.
+/// The observer has commits that are still on their way to its new master. A truncation would show
+/// its clients an older state, and would reload the whole tree.
 #[test]
 fn an_observer_that_is_ahead_of_its_next_master_is_not_truncated() {
     let mut world = observed(1);
@@ -70,7 +70,7 @@ fn an_observer_that_is_ahead_of_its_next_master_is_not_truncated() {
     }
     let ahead = world.zab(4).applied();
     assert!(world.zab(second).applied() < ahead);
-    // Its connection breaks; both followers live, so the order of the masters decides.
+    // The observer's link breaks. Both followers are up, so it tries the next master in its order.
     world.partition(4, first);
     while world.zab(4).observer_master() != Some(second) || world.server(4).my_link.is_none() {
         run_without(&mut world, held);
@@ -84,7 +84,7 @@ fn an_observer_that_is_ahead_of_its_next_master_is_not_truncated() {
     assert_eq!(world.zab(second).sync_counts().diff, 1);
 }
 
-/// Its own clients and its observers ask in one row, and are answered in one.
+/// The syncs of a master's own clients and of its observers share one queue.
 #[test]
 fn every_sync_gets_its_own_answer_after_what_it_must_see() {
     let mut world = observed(2);
@@ -123,7 +123,7 @@ fn observers_of_a_single_voter_turn_to_it() {
     assert_eq!(world.zab(2).observer_master(), Some(1));
 }
 
-/// `syncEnabled=false`.
+/// The observer runs with `syncEnabled=false`.
 #[test]
 fn an_observer_that_keeps_its_history_in_memory_writes_all_of_it_before_it_votes() {
     let settings = Settings { observers: 1, in_memory: true, dynamic: true, ..Settings::default() };
@@ -134,7 +134,7 @@ fn an_observer_that_keeps_its_history_in_memory_writes_all_of_it_before_it_votes
         world.propose(leader(&world));
     }
     assert!(world.settle(0, |world| world.server(4).tree.len() == 3));
-    // The next leader finds it where it was.
+    // The observer keeps its history in memory through a change of leader.
     world.crash(leader(&world));
     assert!(world.settle(60_000, World::all_serve));
     assert_eq!(world.zab(4).applied().counter(), 3);

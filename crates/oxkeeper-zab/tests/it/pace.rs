@@ -1,4 +1,4 @@
-//! What a proposal costs a leader, and a follower. Run it with
+//! Measures the time that a leader and a follower spend on each proposal. Run it with
 //! `cargo test --release -p oxkeeper-zab --test it pace:: -- --ignored --nocapture`.
 
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "it measures")]

@@ -1,4 +1,4 @@
-//! A disk or a peer that does not keep up: what waits for it is bounded, in time and in bytes.
+//! The queues for a slow disk or peer are bounded in time and in bytes.
 
 use bytes::Bytes;
 use oxkeeper_proto::Zxid;
@@ -9,8 +9,7 @@ use crate::common;
 use crate::common::alone::{Alone, appended, closes, to_learner};
 use crate::common::{Settings, World, proposal};
 
-/// A leader whose disk hung led for ever: its followers made a quorum without it, while what it had
-/// not written grew.
+/// The followers form a quorum without the leader's disk, so its queue would grow for ever.
 #[test]
 fn a_leader_whose_disk_hangs_steps_down_after_sync_limit() {
     let mut server = Alone::serving();
@@ -36,11 +35,11 @@ fn a_leader_whose_disk_hangs_steps_down_after_sync_limit() {
     assert_eq!(server.now, start + 5 * 200, "the oldest append counts, not the newest");
     let Some(Lost::DiskHangs { oldest, ms }) = server.zab.last_loss() else { panic!("leads on") };
     assert_eq!((*oldest, *ms), (Zxid::new(2, 2), 1_000));
-    // No vote before the disk has answered: it would win again.
+    // The server must not vote before its disk has answered, because it would win again.
     assert_eq!(server.zab.next_timeout(), None);
 }
 
-/// Slow is not hung: what is flushed step by step goes on.
+/// A disk that makes progress does not count as hanging.
 #[test]
 fn a_leader_whose_disk_is_slow_leads_on() {
     let mut server = Alone::serving();
@@ -74,7 +73,7 @@ fn a_leader_steps_down_when_512_mib_wait_for_its_disk() {
     for counter in 1..=512 {
         assert!(server.zab.serving(), "after {counter} MiB");
         server.input(Input::Propose(big(counter, &payload)));
-        // The others make a quorum without it.
+        // The followers form a quorum without the leader's disk.
         server.ack(1, Zxid::new(2, counter));
         server.ack(2, Zxid::new(2, counter));
     }
@@ -122,7 +121,7 @@ fn a_learner_leaves_a_leader_that_proposes_and_never_commits() {
     assert!(matches!(server.zab.last_loss(), Some(Lost::TooMuchQueued { .. })));
 }
 
-/// What is too much to be remembered until NEWLEADER comes as a snapshot the next time.
+/// A DIFF that overflows the queue before NEWLEADER is replaced by a SNAP in the next attempt.
 #[test]
 fn a_synchronization_beyond_the_limit_is_followed_by_a_snapshot() {
     let mut server = Alone::with_queue_limit(1, 10_000, &[]).follow().begin_diff(2);
@@ -134,7 +133,7 @@ fn a_synchronization_beyond_the_limit_is_followed_by_a_snapshot() {
     assert!(server.zab.needs_snapshot());
 }
 
-/// Packets wait while the log is being cut; pings need not.
+/// Packets are buffered while the log is truncated, except for pings.
 #[test]
 fn what_waits_for_a_truncation_is_bounded() {
     let mut server = Alone::with_queue_limit(1, 10_000, &[(1, 1), (1, 2)]).follow();
@@ -178,7 +177,7 @@ fn links_without_end_are_refused() {
     assert!(to_learner(&server.ack(1, Zxid::new(2, 0)), late).is_empty());
 }
 
-/// The world's view: another server leads, and the one with the hanging disk comes back when it works.
+/// Another server takes over, and the old leader rejoins when its disk works again.
 #[test]
 fn an_ensemble_goes_on_without_a_leader_whose_disk_hangs() {
     let mut world = World::new(&Settings::default());

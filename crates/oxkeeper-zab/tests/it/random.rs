@@ -1,8 +1,8 @@
-//! Random schedules: messages, flushes, crashes that lose what was not flushed, partitions. The world
-//! checks the protocol's promises after every step; at the end all servers must agree.
+//! Random schedules of messages, flushes, crashes and partitions. The invariants are checked after
+//! every step, and all servers must agree at the end.
 //!
-//! `SEED=n cargo test -p oxkeeper-zab --test it random::` replays one schedule with its whole
-//! conversation; `SEEDS=n` runs as many from 1 on.
+//! `SEED=n cargo test -p oxkeeper-zab --test it random::` replays one schedule with its trace.
+//! `SEEDS=n` runs the seeds from 1 to n.
 
 #![allow(clippy::disallowed_methods, reason = "it reads recorded files, or how much to run")]
 
@@ -17,7 +17,7 @@ use crate::common::{Server, Settings, World, ensemble};
 
 const STEPS: u32 = 400;
 
-/// How rough this run is: chances of faults in 1000 steps.
+/// The rates of the faults in this run, per 1000 steps.
 struct Weather {
     crash: u64,
     restart: u64,
@@ -25,13 +25,13 @@ struct Weather {
     heal: u64,
     hasty: u64,
     propose: u64,
-    /// Elections of whoever is named, in 1000 steps.
+    /// Forged elections of an arbitrary server, in 1000 steps.
     lies: u64,
     /// Crashes after which an acknowledged end of the log is gone, in 1000 crashes.
     lose: u64,
     /// Changes of the members, in 1000 steps.
     members: u64,
-    /// Leaders that give way, in 1000 steps.
+    /// Leadership transfers, in 1000 steps.
     handover: u64,
     /// Trees that an operator restores, in 1000 steps.
     restore: u64,
@@ -57,7 +57,7 @@ fn weather(random: &mut Random) -> Weather {
 fn run(world: &mut World, random: &mut Random, dynamic: bool) {
     let mut weather = weather(random);
     if dynamic {
-        // A disk that has lost what it acknowledged is one fault too many for a quorum of two.
+        // A reconfig may leave only two voters, which cannot also tolerate a lost tail.
         (weather.members, weather.lose, weather.lies) = (20, 0, 0);
     }
     let ids = world.ids();
@@ -108,7 +108,7 @@ fn step(world: &mut World, random: &mut Random, weather: &Weather, ids: &[Server
         match random.below(4) {
             0 => world.forward(id),
             1 => world.sync(id),
-            // Any leader, also one that was deposed and does not know.
+            // Use any leader, including one that does not know that it was replaced.
             _ => {
                 let leaders: Vec<_> =
                     ids.iter().copied().filter(|id| world.server(*id).leading).collect();
@@ -134,7 +134,7 @@ fn step(world: &mut World, random: &mut Random, weather: &Weather, ids: &[Server
     }
 }
 
-/// Two voters at least; the others observe, or are no members.
+/// A random configuration with at least two voters. The others are observers or non-members.
 fn members(random: &mut Random, ids: &[ServerId]) -> EnsembleConfig {
     loop {
         let mut config = ensemble(ids.len() as i64, 0);
@@ -151,11 +151,11 @@ fn members(random: &mut Random, ids: &[ServerId]) -> EnsembleConfig {
     }
 }
 
-/// A minority at a time may lack what it has acknowledged: what two of three have forgotten is lost.
+/// Crashes a server. Only a minority at a time may lose acknowledged data, or writes would be lost.
 fn crash(world: &mut World, random: &mut Random, weather: &Weather, id: ServerId) {
     let abstains =
         |server: &Server| server.zab.as_ref().is_some_and(|zab| zab.lost_tail().is_some());
-    // One that no leader has ever brought up to date is as one that has lost its disk.
+    // A server that was never synchronized counts like one that has lost its disk.
     let served = world.servers.values().any(|server| server.disk.current > 0);
     let blank = |server: &Server| served && server.disk.current == 0;
     let lacks = |server: &&Server| server.disk.lacks() || abstains(server) || blank(server);
@@ -170,13 +170,13 @@ fn crash(world: &mut World, random: &mut Random, weather: &Weather, id: ServerId
     }
 }
 
-/// The part of a learner's request that no other has.
+/// The bytes that identify the forwarded request in a proposal, if it has one.
 fn request_in(proposal: &Proposal) -> Option<Vec<u8>> {
     let start = proposal.payload.windows(8).position(|part| part == b"request ")?;
     Some(proposal.payload[start..start + 15].to_vec())
 }
 
-/// Once all is well again, all servers must end with the same tree, soon.
+/// Ends all faults. All servers must then soon have the same tree.
 fn recover(world: &mut World, ids: &[ServerId]) {
     world.heal();
     ids.iter().for_each(|&id| world.start(id));
@@ -248,8 +248,7 @@ fn no_schedule_breaks_the_promises_of_the_protocol() {
     pass(3_000, false);
 }
 
-/// What one side of a change has committed, the other must not forget: joint quorums, at every point of the
-/// change, also for those who come back from a crash amid it.
+/// No commit of the old or the new members may be lost, wherever a crash interrupts a reconfig.
 #[test]
 fn no_schedule_with_reconfigurations_breaks_the_protocol() {
     pass(2_000, true);

@@ -1,4 +1,4 @@
-//! Bugs that ZooKeeper had, each as the rule that it broke.
+//! Regression tests, most of them for bugs of Apache ZooKeeper. Each is named after its rule.
 
 use bytes::Bytes;
 use oxkeeper_proto::Zxid;
@@ -11,8 +11,9 @@ use crate::common;
 use crate::common::alone::{Alone, appended, closes, config, to_leader, to_learner, vote};
 use crate::common::{Settings, World, proposal};
 
-/// A leader that lost its quorum forgot a proposal that its own log had: its vote was too low, another
-/// server won, and trees differed for ever (ZOOKEEPER-2845). Log and tree must agree before a vote.
+/// A leader that lost its quorum forgot a proposal that its own log had: its vote was too low,
+/// another server won, and trees differed for ever (ZOOKEEPER-2845). Log and tree must agree before
+/// a vote.
 #[test]
 fn a_vote_counts_the_uncommitted_tail_of_the_log() {
     let mut world = World::new(&Settings::default());
@@ -29,8 +30,8 @@ fn a_vote_counts_the_uncommitted_tail_of_the_log() {
     assert!(world.settle(20_000, |world| world.all_serve() && world.all_equal()));
 }
 
-/// The survivors of a leader that was killed agree within a millisecond. Which of its connections a server sees
-/// end first decided whether it then waited for the dead one's opinion.
+/// After a leader is killed, the survivors may agree before they see its election connection close.
+/// They must stop waiting for its vote when they do.
 #[test]
 fn an_election_does_not_wait_for_a_connection_that_ends_after_all_others_agree() {
     let mut config = config(2, 3, 0);
@@ -62,8 +63,8 @@ fn current_epoch_is_written_only_after_the_history() {
     assert!(matches!(out[..], [Output::Disk(DiskRequest::SaveCurrentEpoch(2))]));
 }
 
-/// A follower handed what it had received to its log thread and acknowledged NEWLEADER without waiting
-/// for the disk. It crashed, and came back without it (ZOOKEEPER-4646, 4785, 3911, 3023).
+/// A follower handed what it had received to its log thread and acknowledged NEWLEADER without
+/// waiting for the disk. It crashed, and came back without it (ZOOKEEPER-4646, 4785, 3911, 3023).
 #[test]
 fn new_leader_is_acknowledged_only_after_history_and_epoch_are_durable() {
     let mut server = Alone::synchronizing(2, &[]);
@@ -76,8 +77,8 @@ fn new_leader_is_acknowledged_only_after_history_and_epoch_are_durable() {
     assert_eq!(to_leader(&out), [(PacketKind::Ack, Zxid::new(2, 0))]);
 }
 
-/// The same where the follower had entered the epoch before and came again: there was no epoch to write, and
-/// nothing that the ACK waited for (ZOOKEEPER-4785).
+/// A follower that rejoined its current epoch had no epoch to write, so its ACK of NEWLEADER did
+/// not wait for the disk at all (ZOOKEEPER-4785).
 #[test]
 fn new_leader_of_an_epoch_entered_before_waits_for_the_log_too() {
     let mut server = Alone::follower(2, 2, &[(2, 1)]);
@@ -91,7 +92,7 @@ fn new_leader_of_an_epoch_entered_before_waits_for_the_log_too() {
     assert_eq!(to_leader(&out), [(PacketKind::Ack, Zxid::new(2, 0))]);
 }
 
-/// A follower served before its tree had what the synchronization had brought (ZOOKEEPER-3023).
+/// A follower served before it had applied the synchronized transactions (ZOOKEEPER-3023).
 #[test]
 fn what_a_diff_has_committed_is_in_the_tree_before_the_epoch_is_served() {
     let mut server = Alone::synchronizing(2, &[]);
@@ -110,8 +111,8 @@ fn what_a_diff_has_committed_is_in_the_tree_before_the_epoch_is_served() {
     assert_eq!(applied, [Zxid::new(1, 1), Zxid::new(1, 2)]);
 }
 
-/// A follower acknowledged a proposal of the synchronization before NEWLEADER; the leader took that for
-/// something else and gave up (ZOOKEEPER-4685). Followers keep quiet until the ACK of NEWLEADER.
+/// A follower acknowledged a proposal before NEWLEADER. The leader mistook that for the ACK of
+/// NEWLEADER and gave up (ZOOKEEPER-4685).
 #[test]
 fn proposals_of_a_synchronization_are_acknowledged_after_up_to_date() {
     let mut server = Alone::synchronizing(2, &[]);
@@ -126,7 +127,7 @@ fn proposals_of_a_synchronization_are_acknowledged_after_up_to_date() {
     let out = server.input(Input::Flushed(Zxid::new(2, 1)));
     assert_eq!(to_leader(&out), [(PacketKind::Ack, Zxid::new(2, 1))]);
 
-    // Nor is one that is committed, and so logged before NEWLEADER is acknowledged.
+    // A committed proposal is logged before the ACK of NEWLEADER, but gets no early ACK either.
     let mut server = Alone::synchronizing(2, &[]);
     server.proposes(1, 1);
     server.leader_says(PacketKind::Commit, Zxid::new(1, 1));
@@ -134,8 +135,8 @@ fn proposals_of_a_synchronization_are_acknowledged_after_up_to_date() {
     assert_eq!(to_leader(&server.input(Input::Flushed(Zxid::new(1, 1)))), []);
 }
 
-/// The leader's half of the same (ZOOKEEPER-4685): ACKs of proposals from old followers are counted,
-/// and the ACK of NEWLEADER is still awaited.
+/// The leader counts early ACKs of proposals from older followers, and still waits for their ACK of
+/// NEWLEADER (ZOOKEEPER-4685).
 #[test]
 fn a_leader_tolerates_proposal_acks_around_the_ack_of_new_leader() {
     let mut server = Alone::new_leader_sent();
@@ -146,7 +147,7 @@ fn a_leader_tolerates_proposal_acks_around_the_ack_of_new_leader() {
     let out = server.ack(1, Zxid::new(1, 1));
     assert!(!closes(&out, 1));
 
-    // With a second follower missing to the quorum of five, the first one waits, acknowledged.
+    // With five voters, the first follower waits after its ACK until a second completes the quorum.
     let mut server = Alone::new(config(5, 5, 0), 1, 1, &[(1, 1)]);
     for from in [1, 2] {
         let notification = vote(ServerState::Looking, 5, Zxid::new(1, 1), 1, 1);
@@ -183,8 +184,7 @@ fn a_commit_between_the_ack_of_new_leader_and_up_to_date_is_kept() {
     );
 }
 
-/// And a leader does not send such a COMMIT to begin with, for old followers cannot take it
-/// (ZOOKEEPER-4394).
+/// Older followers cannot handle a COMMIT between NEWLEADER and UPTODATE (ZOOKEEPER-4394).
 #[test]
 fn commits_wait_for_up_to_date() {
     let mut server = Alone::serving();
@@ -200,8 +200,8 @@ fn commits_wait_for_up_to_date() {
     assert_eq!(to_learner(&out, 2), late);
 }
 
-/// While a follower shut down, its log thread still appended what the fast-forward had missed: the tree
-/// lacked it, the log did not (ZOOKEEPER-4712). No election before the disk is idle.
+/// While a follower shut down, its log thread appended proposals that its tree never got
+/// (ZOOKEEPER-4712). So an election must wait until the disk is idle.
 #[test]
 fn no_vote_before_everything_appended_is_durable_and_applied() {
     let mut server = Alone::synchronizing(2, &[]);
@@ -229,7 +229,7 @@ fn no_vote_before_everything_appended_is_durable_and_applied() {
     assert_eq!(votes, [Zxid::new(2, 1); 2]);
 }
 
-/// A quorum counts only logs that a power cut leaves as they are.
+/// A quorum may count only log records that survive a power failure.
 #[test]
 fn a_proposal_is_acknowledged_only_after_its_flush() {
     let mut server = Alone::synchronizing(2, &[]);
@@ -243,7 +243,7 @@ fn a_proposal_is_acknowledged_only_after_its_flush() {
     assert_eq!(to_leader(&out), [(PacketKind::Ack, Zxid::new(2, 1))]);
 }
 
-/// The leader counts itself no sooner (`docs/spec/quorum-protocol.md` 18, 38).
+/// The leader's own ACK also waits for the flush (`docs/spec/quorum-protocol.md` 18, 38).
 #[test]
 fn a_leader_counts_its_own_log_only_after_its_flush() {
     let mut server = Alone::serving();
@@ -254,8 +254,8 @@ fn a_leader_counts_its_own_log_only_after_its_flush() {
     assert_eq!(to_learner(&out, 1), [(PacketKind::Commit, Zxid::new(2, 1))]);
 }
 
-/// A follower was cut back by TRUNC, and the acknowledgements it had given before still counted: a
-/// proposal was committed that a majority no longer had on disk.
+/// If a follower's ACKs still counted after a TRUNC, a proposal could be committed that a majority
+/// no longer has on disk.
 #[test]
 fn acknowledgements_end_where_the_log_is_truncated() {
     let mut server = Alone::new(config(5, 5, 0), 1, 1, &[(1, 1)]);
@@ -278,7 +278,7 @@ fn acknowledgements_end_where_the_log_is_truncated() {
     server.input(Input::Propose(proposal(2, 1)));
     server.input(Input::Flushed(Zxid::new(2, 1)));
     server.ack(1, Zxid::new(2, 1));
-    // Server 1 comes back with the proposal in its log, and is told to cut it.
+    // Server 1 comes back with the proposal in its log, and is told to truncate it.
     server.input(Input::LearnerClosed(1));
     server.info(4, 1, 2);
     let out = server.ack_epoch(4, Zxid::new(2, 1), None);
@@ -290,8 +290,8 @@ fn acknowledgements_end_where_the_log_is_truncated() {
     assert_eq!(to_learner(&out, 4), [(PacketKind::Commit, Zxid::new(2, 1))]);
 }
 
-/// An interrupted SNAP left a half new tree in memory, and the server voted with the zxid of the old
-/// one; later it was served as if complete (ZOOKEEPER-3642).
+/// An interrupted SNAP left a half new tree in memory, and the server voted with the zxid of the
+/// old one; later it was served as if complete (ZOOKEEPER-3642).
 #[test]
 fn an_installed_snapshot_that_was_not_saved_is_dropped_before_the_vote() {
     let mut server = Alone::follower(1, 1, &[(1, 1)]);
@@ -316,8 +316,8 @@ fn an_installed_snapshot_that_was_not_saved_is_dropped_before_the_vote() {
     )));
 }
 
-/// A snapshot was made of what lay between SNAP and NEWLEADER only after the ACK: a crash lost the
-/// transactions in between (ZOOKEEPER-3104).
+/// The transactions between SNAP and NEWLEADER were saved only after the ACK, so a crash lost them
+/// (ZOOKEEPER-3104).
 #[test]
 fn after_snap_new_leader_is_acknowledged_only_when_the_snapshot_is_saved() {
     let mut server = Alone::follower(1, 1, &[(1, 1)]);
@@ -362,8 +362,8 @@ fn a_joiner_follows_only_a_leader_it_has_heard() {
     assert_eq!(server.zab.leader(), Some(5));
 }
 
-/// Who begins to look late has missed the votes of those who look already, and they have become patient: they
-/// repeat them after up to a minute, which each word of the late one puts off. They tell it at once.
+/// A server that joins an election late has missed the earlier votes. They are resent only after up
+/// to a minute, and each of its own votes postpones that. So it must be answered at once.
 #[test]
 fn a_late_and_worse_vote_is_answered_with_the_better_one() {
     let mut server = Alone::new(config(1, 3, 0), 1, 1, &[(1, 1), (1, 2)]);
@@ -389,8 +389,9 @@ fn the_own_vote_counts_beside_that_of_a_leader() {
     assert_eq!(server.zab.leader(), Some(3));
 }
 
-/// A leader's socket to a dead follower blocked its sender, and with it everything (ZOOKEEPER-2201).
-/// Here a learner that takes proposals and acknowledges none is given up after syncLimit.
+/// A leader's socket to a dead follower blocked its sender, and with it everything
+/// (ZOOKEEPER-2201). Here a learner that takes proposals and acknowledges none is given up after
+/// syncLimit.
 #[test]
 fn a_learner_that_acknowledges_nothing_is_given_up() {
     let mut server = Alone::serving();
@@ -410,7 +411,7 @@ fn a_learner_that_acknowledges_nothing_is_given_up() {
     assert_eq!(server.now, start + 5 * 200);
 }
 
-/// A learner that says nothing at all, likewise.
+/// A learner that sends nothing for `syncLimit` is disconnected.
 #[test]
 fn a_silent_learner_is_given_up_and_the_leader_without_quorum_stops() {
     let mut server = Alone::serving();
@@ -422,8 +423,8 @@ fn a_silent_learner_is_given_up_and_the_leader_without_quorum_stops() {
     }
 }
 
-/// A phantom proposal is not only forgotten in memory: TRUNC goes to the disk, a snapshot follows, and
-/// only then the learner acknowledges.
+/// An uncommitted proposal must leave the disk too. The learner truncates its log and saves a
+/// snapshot before it acknowledges NEWLEADER.
 #[test]
 fn a_truncation_is_on_disk_before_new_leader_is_acknowledged() {
     let mut server = Alone::follower(1, 1, &[(1, 1), (1, 2)]);
@@ -447,8 +448,8 @@ fn a_truncation_is_on_disk_before_new_leader_is_acknowledged() {
     ));
 }
 
-/// On a full disk the log was not cut as told; nobody noticed, and the server went on with a history of
-/// its own (ZOOKEEPER-3701). Also a cut that ends before its zxid leaves a hole.
+/// A truncation failed unnoticed on a full disk, and the server kept a diverging history
+/// (ZOOKEEPER-3701). A truncation that ends before its zxid is also wrong: it leaves a gap.
 #[test]
 fn a_truncation_that_misses_its_zxid_ends_the_role() {
     let mut server = Alone::follower(1, 1, &[(1, 1), (1, 4)]);
@@ -473,8 +474,8 @@ fn a_learner_leaves_a_leader_that_skips_a_zxid() {
     assert!(matches!(out[0], Output::Port(PortRequest::CloseLeader)));
 }
 
-/// An epoch that was promised before is acknowledged with -1, which does not count: two leaders of one
-/// epoch would be possible otherwise.
+/// An epoch that was promised before is acknowledged with -1, which does not count: two leaders of
+/// one epoch would be possible otherwise.
 #[test]
 fn an_epoch_promised_before_does_not_count_toward_the_quorum() {
     let mut follower = Alone::follower(2, 1, &[(1, 1)]);
@@ -501,8 +502,8 @@ fn a_leader_of_an_older_epoch_is_left() {
     assert_eq!(follower.zab.accepted_epoch(), 3);
 }
 
-/// A learner with a newer history is refused while the epoch is open, for the leader may lack what was
-/// committed; once a quorum has acknowledged the epoch, that history is a phantom, and is cut.
+/// A learner with a newer history is refused at first, because the leader may lack commits. Once a
+/// quorum has acknowledged the epoch, the extra proposals are known to be uncommitted.
 #[test]
 fn a_newer_learner_is_refused_until_a_quorum_has_acknowledged_the_epoch() {
     let mut leader = Alone::leader(1, 1, &[(1, 1)]);
@@ -518,8 +519,7 @@ fn a_newer_learner_is_refused_until_a_quorum_has_acknowledged_the_epoch() {
     assert_eq!(to_learner(&out, 3)[0], (PacketKind::Trunc, Zxid::new(1, 1)));
 }
 
-/// Observers answered LOOKING voters, who answered observers: two servers kept each other busy for
-/// nothing.
+/// If observers and LOOKING voters always answered each other, they would never stop.
 #[test]
 fn a_looking_voter_and_an_observer_do_not_answer_each_other_without_end() {
     let mut voter = Alone::new(config(1, 3, 1), 0, 0, &[]);
@@ -530,8 +530,7 @@ fn a_looking_voter_and_an_observer_do_not_answer_each_other_without_end() {
     assert!(observer.input(Input::Notified { from: 1, notification }).is_empty());
 }
 
-/// An observer that had asked just before a leader was found learned of it seconds later, when it asked
-/// again.
+/// Otherwise an observer would learn of the leader only when it asks again, seconds later.
 #[test]
 fn a_member_that_asked_without_a_vote_during_an_election_is_told_its_result() {
     let mut voter = Alone::new(config(1, 3, 1), 1, 1, &[(1, 1)]);
@@ -557,7 +556,7 @@ fn a_member_that_asked_without_a_vote_during_an_election_is_told_its_result() {
     assert_eq!(told(&voter.timeout(), ServerState::Following), [3, 4]);
 }
 
-/// No epoch from the network is so high that the next one does not exist.
+/// An epoch from the network must leave room for the next one.
 #[test]
 fn impossible_epochs_are_refused() {
     let mut leader = Alone::leader(1, 1, &[(1, 1)]);
@@ -568,8 +567,8 @@ fn impossible_epochs_are_refused() {
     assert!(matches!(out[0], Output::Port(PortRequest::CloseLeader)));
 }
 
-/// A follower went back to the election and left its socket open: the leader counted on it until the
-/// next timeout, and refused it when it came again (ZOOKEEPER-3240).
+/// A follower went back to the election and left its socket open: the leader counted on it until
+/// the next timeout, and refused it when it came again (ZOOKEEPER-3240).
 #[test]
 fn a_learner_whose_role_ends_closes_its_link_whatever_the_reason() {
     type Reason = fn(&mut Alone) -> Vec<Output>;
@@ -591,15 +590,15 @@ fn a_learner_whose_role_ends_closes_its_link_whatever_the_reason() {
     }
 }
 
-/// A second server with the leader's own id would vouch for the leader's log.
+/// The ACKs of a second server with the leader's id would count as the leader's own.
 #[test]
 fn a_learner_with_the_leaders_own_id_is_refused() {
     let mut leader = Alone::leader(1, 1, &[(1, 1)]);
     assert!(closes(&leader.info(1, 3, 1), 1));
 }
 
-/// A sync was answered before the commits that it must see had been sent (the guarantee of
-/// `docs/spec/quorum-protocol.md` 13.2).
+/// A sync's answer must follow the commits that it has to see (`docs/spec/quorum-protocol.md`
+/// 13.2).
 #[test]
 fn a_sync_is_answered_after_the_commit_of_what_was_outstanding() {
     let mut server = Alone::serving();
@@ -614,8 +613,8 @@ fn a_sync_is_answered_after_the_commit_of_what_was_outstanding() {
     assert_eq!(to_learner(&out, 1), [(PacketKind::Sync, Zxid::ZERO)]);
 }
 
-/// What a follower had received while it synchronized was missing in its memory of committed proposals;
-/// as leader it passed the hole on (ZOOKEEPER-4925).
+/// Proposals from a synchronization were missing in a follower's cache of committed proposals. As
+/// the leader, it later passed that gap on (ZOOKEEPER-4925).
 #[test]
 fn what_came_in_a_synchronization_is_passed_on_to_others() {
     let mut world = World::new(&Settings { voters: 5, ..Settings::default() });

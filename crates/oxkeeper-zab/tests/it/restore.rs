@@ -1,4 +1,4 @@
-//! An operator gives the ensemble another tree. Source: `docs/spec/operations.md` 3.5.
+//! An operator replaces the ensemble's tree. Source: `docs/spec/operations.md` 3.5.
 
 use oxkeeper_zab::Lost;
 

@@ -17,7 +17,7 @@ fn applied(out: &[Output]) -> Vec<Zxid> {
         .collect()
 }
 
-/// Forgetting a promise in a crash would let two leaders have one epoch.
+/// If a crash could lose an accepted epoch, two leaders could use the same one.
 #[test]
 fn an_epoch_is_promised_only_when_it_is_saved() {
     let mut follower = Alone::follower(1, 1, &[(1, 1)]);
@@ -33,8 +33,8 @@ fn an_epoch_is_promised_only_when_it_is_saved() {
     assert_eq!(to_learner(&out, 1), [(PacketKind::LeaderInfo, Zxid::new(2, 0))]);
 }
 
-/// The others have changed their minds since they voted for it, and follow somebody else: it must not keep those from
-/// them that still follow it.
+/// Some voters may have moved on to another leader. This one must give up soon, so that its
+/// remaining followers can join them.
 #[test]
 fn a_leader_to_whom_no_quorum_turns_waits_a_little_at_first_and_as_long_as_it_may_later() {
     let mut leader = Alone::leader(1, 1, &[(1, 1)]);
@@ -106,7 +106,7 @@ fn the_ack_of_an_observer_counts_in_no_quorum() {
     assert_eq!(applied(&server.ack(2, Zxid::new(2, 1))), [Zxid::new(2, 1)]);
 }
 
-/// One ACK vouches for all before it.
+/// An ACK also covers all earlier proposals.
 #[test]
 fn commits_leave_in_the_order_of_the_zxids() {
     let mut server = Alone::serving();
@@ -132,7 +132,7 @@ fn a_commit_that_skips_a_proposal_ends_the_role() {
     assert!(matches!(out[0], Output::Port(PortRequest::CloseLeader)), "{out:?}");
 }
 
-/// The log of an older epoch may be long: nobody has committed its end.
+/// The extra proposals in the log of an older epoch were never committed.
 #[test]
 fn a_newer_epoch_beats_a_longer_log() {
     let mut server = Alone::new(config(3, 3, 0), 2, 1, &[(1, 1), (1, 2), (1, 3)]);
@@ -142,13 +142,13 @@ fn a_newer_epoch_beats_a_longer_log() {
     assert_eq!(server.zab.leader(), Some(1));
 }
 
-/// Nobody counts on it as things are; but a change of members that is under way may need its support.
+/// The server's vote has no weight now, but a pending reconfig may need it.
 #[test]
 fn a_server_without_weight_supports_an_equal_one_that_may_lead() {
     assert_eq!(whom_server_3_supports(Membership::fixed(weighted("0"))), Some(2));
 }
 
-/// Those who have not heard that it is to have a weight would never support it.
+/// Members that do not know the reconfig would never vote for a server that it gives a weight.
 #[test]
 fn a_server_that_is_to_have_a_weight_supports_an_equal_one_that_has_one() {
     let proposed = EnsembleConfig { version: 0x1_0000_0001, ..weighted("1") };
@@ -164,7 +164,7 @@ fn weighted(weight: &str) -> EnsembleConfig {
     ensemble
 }
 
-/// The others, with equal histories, want server 2.
+/// Returns the vote of server 3 after the others, with equal histories, have voted for server 2.
 fn whom_server_3_supports(members: Membership) -> Option<ServerId> {
     let config = Config { members, ..config(3, 3, 0) };
     let mut server = Alone::new(config, 1, 1, &[(1, 1)]);
@@ -176,8 +176,8 @@ fn whom_server_3_supports(members: Membership) -> Option<ServerId> {
     server.zab.leader()
 }
 
-/// The leader was gone before the disk said that it could not cut: the next one must be asked for a snapshot
-/// all the same, or it would ask for the same cut again.
+/// The leader fails before the disk reports the failed truncation. The server must still ask the
+/// next leader for a snapshot, or it would get the same TRUNC again.
 #[test]
 fn a_truncation_that_fails_after_the_end_of_its_role_is_remembered() {
     let mut server = Alone::follower(1, 1, &[(1, 1), (1, 2)]);
@@ -190,7 +190,7 @@ fn a_truncation_that_fails_after_the_end_of_its_role_is_remembered() {
     assert!(server.zab.needs_snapshot());
 }
 
-/// A zxid behind the counter's end would be one of the next epoch.
+/// An overflow of the counter would produce a zxid of the next epoch.
 #[test]
 fn an_epoch_has_no_zxid_after_the_counters_end() {
     let mut config = config(3, 5, 1);

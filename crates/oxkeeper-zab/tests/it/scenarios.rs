@@ -1,5 +1,5 @@
-//! Recorded conversations: each file in `scenarios/` is a script, a line `----`, and what the servers
-//! said and did. `UPDATE=1 cargo test -p oxkeeper-zab --test it scenarios::` records them
+//! Recorded conversations: each file in `scenarios/` is a script, a line `----`, and what the
+//! servers said and did. `UPDATE=1 cargo test -p oxkeeper-zab --test it scenarios::` records them
 //! again; read the diff.
 //!
 //! Zxids are written `epoch.counter`. Votes and pings are left out unless the script says `votes`.
@@ -85,7 +85,7 @@ impl Stage {
     }
 }
 
-/// `id accepted=n current=n log=1.1-4,2.1`
+/// Fills a disk from a description such as `id accepted=n current=n log=1.1-4,2.1`.
 fn set_disk(world: &mut World, preset: &str) {
     let mut words = preset.split(' ');
     let id: ServerId = words.next().and_then(|id| id.parse().ok()).expect("a server");
@@ -115,14 +115,14 @@ fn propose(world: &mut World, count: i64) {
     (0..count).for_each(|_| world.propose(leader));
 }
 
-/// Only this disk works.
+/// Carries out the disk requests of this server only.
 fn flush(world: &mut World, id: ServerId) {
     while world.events().contains(&Event::Disk(id)) {
         world.run(Event::Disk(id));
     }
 }
 
-/// Only what a leader has sent to one learner arrives.
+/// Delivers only the packets from this leader to this learner.
 fn deliver(world: &mut World, from: ServerId, to: ServerId) {
     let links = world.links.iter();
     let links = links.filter(|(_, link)| link.leader == from && link.learner == to);

@@ -1,4 +1,4 @@
-//! A snapshot that takes longer than initLimit to send, to read and to write is delivered all the same.
+//! A snapshot is delivered even if sending, loading and saving it takes longer than `initLimit`.
 
 use bytes::Bytes;
 use oxkeeper_proto::Zxid;
@@ -11,7 +11,7 @@ use crate::common::alone::{Alone, closes, config, to_leader, to_learner, vote};
 const INIT_MS: u64 = 2_000;
 const GIB: u64 = 1 << 30;
 
-/// Time passes; the follower behind `alive` answers pings. Is `watched` closed meanwhile?
+/// Lets `ms` pass while the link `alive` answers pings. Returns whether `watched` was closed.
 fn pass(server: &mut Alone, ms: u64, alive: LinkId, watched: LinkId) -> bool {
     let end = server.now + ms;
     let mut closed = false;
@@ -31,7 +31,7 @@ fn streamed(server: &mut Alone, link: LinkId, bytes: u64, ended: bool) {
     server.input(Input::SnapshotStreamed { link, bytes, ended });
 }
 
-/// Server 3 serves with 2; server 1, behind link 2, gets a snapshot.
+/// Server 3 serves with server 2. Server 1 gets a snapshot on link 2.
 fn serving() -> Alone {
     let mut server = Alone::serving();
     server.ack(1, Zxid::new(2, 0));
@@ -52,7 +52,7 @@ fn progress_of_the_stream_extends_the_deadline() {
         assert!(!pass(&mut server, INIT_MS - 100, 1, 2), "step {step}");
         streamed(&mut server, 2, step * 1000, false);
     }
-    // Reports without progress are none.
+    // A report without progress does not extend the deadline.
     let mut closed = false;
     for _ in 0..4 {
         streamed(&mut server, 2, 99_000, false);
@@ -70,7 +70,7 @@ fn after_its_end_the_learner_has_time_to_read_and_write_it() {
     assert!(!pass(&mut server, INIT_MS + allowance_ms - 100, 1, 2));
     assert!(pass(&mut server, 200, 1, 2), "but not for ever");
 
-    // And then it is a follower like others.
+    // After the synchronization, the usual deadlines apply.
     let mut server = serving();
     streamed(&mut server, 2, GIB, true);
     pass(&mut server, 30_000, 1, 2);
@@ -87,7 +87,7 @@ fn a_driver_that_reports_nothing_gets_init_limit() {
     assert!(pass(&mut server, 200, 1, 2));
 }
 
-/// Nor do reports help who gets no snapshot.
+/// Progress reports do not extend the deadline of a learner that gets no snapshot.
 #[test]
 fn only_a_snapshot_under_way_makes_progress() {
     let mut server = Alone::serving();
@@ -100,8 +100,8 @@ fn only_a_snapshot_under_way_makes_progress() {
     assert!(pass(&mut server, 200, 1, 2));
 }
 
-/// What was handed to the socket of a dead learner proves nothing: a leader that has nobody else stops
-/// as soon as it did before there were reports.
+/// The socket of a dead learner may still accept data. So progress reports do not prolong the role
+/// of a leader that has no other follower.
 #[test]
 fn a_stream_alone_does_not_keep_a_leader() {
     let mut server = serving();
@@ -117,7 +117,7 @@ fn a_stream_alone_does_not_keep_a_leader() {
     assert_eq!(server.zab.last_loss(), Some(&Lost::NoQuorum));
 }
 
-/// A learner may ping while it reads or writes: then it lives, and counts.
+/// A learner that pings while it loads or saves a snapshot is alive, and counts for the quorum.
 #[test]
 fn pings_of_a_learner_that_is_being_synchronized_extend_its_deadline() {
     let mut server = serving();
@@ -128,8 +128,8 @@ fn pings_of_a_learner_that_is_being_synchronized_extend_its_deadline() {
     }
 }
 
-/// Two of three, one of them empty: the leader waits for the snapshot before it gives up, or it would
-/// begin the same stream anew for ever.
+/// Two of three servers run, and one is empty. The leader must wait for its snapshot, or it would
+/// restart the same stream for ever.
 #[test]
 fn a_new_leader_waits_for_the_snapshot_that_its_quorum_needs() {
     let begin = || {
@@ -162,7 +162,7 @@ fn a_new_leader_waits_for_the_snapshot_that_its_quorum_needs() {
     assert_eq!(server.zab.state(), ServerState::Looking, "no progress");
 }
 
-/// The others have nothing to say while the new leader waits.
+/// A synchronized learner has nothing to send while the leader waits for its quorum.
 #[test]
 fn a_member_that_has_acknowledged_is_not_closed_while_another_gets_its_snapshot() {
     let mut server = Alone::new(config(5, 5, 0), 1, 1, &[(1, 1)]);
@@ -190,7 +190,7 @@ fn a_member_that_has_acknowledged_is_not_closed_while_another_gets_its_snapshot(
     assert!(server.zab.serving());
 }
 
-/// The learner's half: the stream's progress, then the leader's pings, keep it.
+/// The progress of the stream, and then the leader's pings, keep the learner from timing out.
 #[test]
 fn a_learner_tolerates_a_slow_stream_and_a_slow_disk() {
     let mut server = Alone::follower(1, 1, &[(1, 1)]);

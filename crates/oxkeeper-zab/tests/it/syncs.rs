@@ -1,4 +1,4 @@
-//! When a leader may say that a sync is done: while it knows that no other has taken its place.
+//! A leader answers a sync only after confirming that no other leader has replaced it.
 
 use bytes::Bytes;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
@@ -22,7 +22,7 @@ fn pong(server: &mut Alone) -> Vec<Output> {
     server.learner_says(1, Packet::with(PacketKind::Ping, Zxid::ZERO, Bytes::new()))
 }
 
-/// Server 3 leads 2, which has spoken just now.
+/// Server 3 leads server 2, which has just sent a packet.
 fn serving() -> Alone {
     let mut server = Alone::serving();
     server.ack(1, Zxid::new(2, 0));
@@ -38,7 +38,7 @@ fn an_answer_from_before_the_sync_proves_nothing_however_recent() {
     assert_eq!(done(&pong(&mut server)), 1);
 }
 
-/// A leader that had been replaced answered from its own memory for up to syncLimit.
+/// Otherwise a replaced leader would answer from stale data for up to `syncLimit`.
 #[test]
 fn the_quorum_is_asked_first() {
     let mut server = serving();
@@ -53,7 +53,7 @@ fn the_quorum_is_asked_first() {
     assert_eq!(done(&pong(&mut server)), 1);
 }
 
-/// Of nobody it hears nothing more, so the role ends, and with it the wait.
+/// No follower answers, so the role ends and the sync is dropped.
 #[test]
 fn a_deposed_leader_answers_no_sync() {
     let mut server = serving();
@@ -71,7 +71,7 @@ fn a_deposed_leader_answers_no_sync() {
     assert!(stopped);
 }
 
-/// A proposal whose ACKs are older than the sync proves nothing about now, when it is committed.
+/// A commit does not confirm leadership if its ACKs are older than the sync.
 #[test]
 fn after_outstanding_proposals_a_quorum_must_have_been_heard_too() {
     let mut server = serving();
@@ -85,7 +85,7 @@ fn after_outstanding_proposals_a_quorum_must_have_been_heard_too() {
     assert_eq!(done(&pong(&mut server)), 1);
 }
 
-/// What has just arrived may have been sent long ago: by a learner that follows another leader by now.
+/// A packet may have been sent long before it arrives, by a learner that has left since.
 #[test]
 fn an_answer_that_was_long_under_way_proves_nothing_about_now() {
     let mut server = serving();
@@ -99,7 +99,7 @@ fn an_answer_that_was_long_under_way_proves_nothing_about_now() {
     assert_eq!(done(&pong(&mut server)), 1);
 }
 
-/// An ACK comes behind whatever was read before its proposal.
+/// A learner that acknowledges a proposal has read all packets before it.
 #[test]
 fn an_ack_of_a_proposal_that_follows_a_ping_proves_as_much_as_an_answer() {
     let mut server = serving();
@@ -108,7 +108,7 @@ fn an_ack_of_a_proposal_that_follows_a_ping_proves_as_much_as_an_answer() {
     assert_eq!(done(&server.ack(1, Zxid::new(2, 1))), 1);
 }
 
-/// Who asks while a question is under way waits for the next one, which is asked when the answer comes.
+/// A sync that arrives while a ping is unanswered waits for the ping that follows the answer.
 #[test]
 fn waiting_syncs_share_one_ping() {
     let mut server = serving();
@@ -119,13 +119,13 @@ fn waiting_syncs_share_one_ping() {
         assert!(server.input(Input::Sync(sync())).is_empty());
     }
     let out = pong(&mut server);
-    // The first is answered; the others came behind the question.
+    // Only the first sync is answered, because the others arrived after the ping.
     assert_eq!(done(&out), 1);
     assert_eq!(to_learner(&out, 1), [(PacketKind::Ping, Zxid::new(2, 0))]);
     assert_eq!(done(&pong(&mut server)), 3);
 }
 
-/// The learner that asks speaks by asking.
+/// By forwarding a sync, a learner shows that it still follows.
 #[test]
 fn a_follower_that_forwards_a_sync_counts_for_its_quorum() {
     let mut server = serving();

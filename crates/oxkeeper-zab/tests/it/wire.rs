@@ -1,4 +1,4 @@
-//! What a peer's bytes may not do.
+//! Invalid packets from a peer must not damage a server.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::quorum::PacketKind;
@@ -7,7 +7,7 @@ use oxkeeper_zab::Input;
 use crate::common;
 use crate::common::alone::{Alone, appended};
 
-/// The header of a transaction was read, its body was not, and the server fell over when it applied it.
+/// A transaction with a valid header and an unreadable body would crash the server when applied.
 #[test]
 fn a_transaction_that_cannot_be_read_is_never_logged_whatever_carries_it() {
     use PacketKind::{Inform, InformAndActivate, Proposal};
@@ -30,7 +30,7 @@ fn a_transaction_that_cannot_be_read_is_never_logged_whatever_carries_it() {
     }
 }
 
-/// Numbers that no zxid can have came from the network into sums and comparisons.
+/// Impossible zxids from the network must not reach arithmetic and comparisons.
 #[test]
 fn a_zxid_beyond_the_leaders_epoch_ends_the_role() {
     let far = [Zxid(i64::MAX), Zxid(i64::MIN), Zxid(-1), Zxid::new(3, 1), Zxid::new(u32::MAX, 1)];
@@ -53,7 +53,7 @@ fn a_zxid_beyond_the_leaders_epoch_ends_the_role() {
     }
 }
 
-/// INFORM overtook a proposal that waited for its commit; the log was to grow backwards.
+/// If INFORM overtook an uncommitted proposal, the log would be written out of order.
 #[test]
 fn an_inform_does_not_overtake_a_proposal_of_the_synchronization() {
     for (kind, first) in [(PacketKind::Snap, 8), (PacketKind::Diff, 2)] {

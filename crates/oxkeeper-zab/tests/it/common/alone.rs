@@ -1,4 +1,4 @@
-//! One server alone with the test, which plays its disk, its peers and its driver.
+//! A single server, for tests that play its disk, its peers and its driver.
 
 use bytes::Bytes;
 use oxkeeper_proto::quorum::{
@@ -29,7 +29,6 @@ pub fn config(me: ServerId, voters: i64, observers: i64) -> Config {
     }
 }
 
-/// One server, alone with the test.
 pub struct Alone {
     pub zab: Zab,
     pub now: u64,
@@ -59,7 +58,7 @@ impl Alone {
         out
     }
 
-    /// Server 1 follows 3, and has told its epoch.
+    /// Server 1 follows server 3, and has sent FOLLOWERINFO.
     pub fn follower(accepted: Epoch, current: Epoch, log: &[(u32, u32)]) -> Alone {
         Alone::new(config(1, 3, 0), accepted, current, log).follow()
     }
@@ -75,7 +74,6 @@ impl Alone {
         self
     }
 
-    /// The same, synchronized up to NEWLEADER of `epoch` by DIFF; the ACK is not sent yet.
     pub fn leader_says(&mut self, kind: PacketKind, zxid: Zxid) -> Vec<Output> {
         self.input(Input::FromLeader(Packet::bare(kind, zxid)))
     }
@@ -86,7 +84,7 @@ impl Alone {
         self.input(Input::FromLeader(packet))
     }
 
-    /// A follower behind LEADERINFO and DIFF.
+    /// A follower that has received LEADERINFO and DIFF.
     pub fn synchronizing(epoch: Epoch, log: &[(u32, u32)]) -> Alone {
         Alone::follower(epoch - 1, epoch - 1, log).begin_diff(epoch)
     }
@@ -106,7 +104,7 @@ impl Alone {
         Alone::new(config, 1, 1, log)
     }
 
-    /// Server 3 leads, and waits for epochs.
+    /// Server 3 leads, and waits for its followers to report their epochs.
     pub fn leader(accepted: Epoch, current: Epoch, log: &[(u32, u32)]) -> Alone {
         Alone::new(config(3, 3, 0), accepted, current, log).lead()
     }
@@ -141,7 +139,7 @@ impl Alone {
         self.learner_says(link, Packet::bare(PacketKind::Ack, zxid))
     }
 
-    /// A leader of epoch 2 behind the NEWLEADER of its first follower, 2.
+    /// A leader of epoch 2 that has sent NEWLEADER to its first follower, server 2.
     pub fn new_leader_sent() -> Alone {
         Alone::leader(1, 1, &[(1, 1)]).send_new_leader()
     }
@@ -233,7 +231,8 @@ impl Alone {
         self.input(Input::FromLeader(Packet::with(kind, zxid, data)))
     }
 
-    /// Server 1 has 1.1 and 1.2, could not cut its log to 1.1, and follows 3 again, whose vote is this.
+    /// Server 1 has failed to truncate its log from 1.2 to 1.1. It follows server 3 again, which
+    /// was elected with the given history.
     pub fn needs_snapshot(zxid: Zxid, peer_epoch: i64) -> Alone {
         let mut server = Alone::follower(1, 1, &[(1, 1), (1, 2)]);
         server.leader_says(PacketKind::LeaderInfo, Zxid::new(2, 0));

@@ -1,4 +1,4 @@
-//! What must hold after every step, whatever the schedule.
+//! The invariants that must hold after every step of every schedule.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,11 +11,11 @@ use super::disk::Disk;
 
 #[derive(Default)]
 pub struct Checker {
-    /// All that was ever committed, in order.
+    /// All proposals that were ever committed, in order.
     pub committed: Vec<Proposal>,
     /// Observers that keep nothing on their disks.
     forgetful: BTreeSet<ServerId>,
-    /// Who served as leader in which epoch.
+    /// The leader that served each epoch.
     pub leaders: BTreeMap<Epoch, ServerId>,
     /// The last epoch announced to each learner.
     announced: BTreeMap<ServerId, Epoch>,
@@ -35,14 +35,14 @@ impl Checker {
         self.epochs.remove(&id);
     }
 
-    /// A packet is about to be delivered to a learner.
+    /// Records a packet that is about to be delivered to a learner.
     pub fn leader_packet(&mut self, learner: ServerId, packet: &Packet) {
         if packet.known_kind() == Some(PacketKind::LeaderInfo) {
             self.announced.insert(learner, packet.zxid.epoch());
         }
     }
 
-    /// The disk has changed.
+    /// Checks a disk after it has changed.
     pub fn disk(&mut self, id: ServerId, disk: &Disk) {
         assert!(disk.current <= disk.accepted, "server {id}: acceptedEpoch >= currentEpoch");
         let before = self.epochs.insert(id, (disk.accepted, disk.current)).unwrap_or_default();
@@ -57,7 +57,7 @@ impl Checker {
         }
     }
 
-    /// An output is about to be performed.
+    /// Checks an output before it is performed.
     pub fn output(&mut self, id: ServerId, output: &Output, servers: &BTreeMap<ServerId, Server>) {
         let server = &servers[&id];
         match output {
@@ -105,7 +105,7 @@ impl Checker {
             Some(PacketKind::ObserverInfo) if server.config.observers.in_memory => {
                 self.forgetful.insert(id);
             }
-            // Nobody counts on it.
+            // The ACK of an in-memory observer counts for no quorum.
             Some(PacketKind::Ack) if self.forgetful.contains(&id) => {}
             Some(PacketKind::AckEpoch) => {
                 let announced = self.announced.get(&id).copied().unwrap_or_default();

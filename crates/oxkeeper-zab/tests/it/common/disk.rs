@@ -1,4 +1,4 @@
-//! A server's disk: what is durable, and what is queued for it.
+//! A model of a server's disk, with its durable contents and its queue of requests.
 
 use std::collections::VecDeque;
 
@@ -33,26 +33,26 @@ pub struct Disk {
     /// `currentEpoch.tmp`.
     pub prepared: Option<Epoch>,
     pub log: Vec<Proposal>,
-    /// Up to here it may have been acknowledged, as storage notes it (`docs/spec/storage-formats.md` 10.4).
+    /// The last zxid that may have been acknowledged (`docs/spec/storage-formats.md` 10.4).
     pub acknowledged: Zxid,
     /// Snapshots, oldest first: last zxid and what was applied.
     pub snapshots: Vec<(Zxid, Vec<Proposal>)>,
-    /// While it is empty, it loads as zxid -1 (`zookeeper.db.autocreate=false`).
+    /// Whether an empty disk loads as zxid -1 (`zookeeper.db.autocreate=false`).
     pub untrusted: bool,
     /// The file `ensemble`.
     pub identity: Identity,
     /// `oxkeeper recover` has left a request.
     pub recover: bool,
-    /// The transactions stand for znodes of clients.
+    /// Whether the transactions count as having created znodes of clients.
     pub has_znodes: bool,
     /// The lineage of each TRUNC and SNAP.
     pub replaced: Vec<Lineage>,
-    /// Not yet carried out.
+    /// The requests that are not carried out yet.
     pub queue: VecDeque<DiskOp>,
 }
 
 impl Disk {
-    /// Loads at the start of the process; an announced epoch whose history has begun to arrive counts.
+    /// Loads the disk at startup. A prepared epoch becomes current if some of its history is there.
     pub fn start(&mut self, limit: usize) -> (Vec<Proposal>, History) {
         let (tree, history) = self.load(limit);
         self.acknowledged = self.acknowledged.max(history.last_zxid);
@@ -87,19 +87,19 @@ impl Disk {
         self.load(1).1.last_zxid
     }
 
-    /// Is it noted that the log once reached further?
+    /// Whether the history ends before the acknowledged zxid.
     pub fn lacks(&self) -> bool {
         self.last() < self.acknowledged
     }
 
-    /// The file system forgets what the log ended with, up to `keep` at most.
+    /// Loses the log records after `keep`, as a faulty file system would.
     pub fn lose_tail(&mut self, keep: Zxid) {
         self.acknowledged = self.acknowledged.max(self.last());
         let base = self.snapshots.last().map_or(Zxid::ZERO, |(base, _)| *base);
         self.log.retain(|proposal| proposal.zxid <= keep.max(base));
     }
 
-    /// Is this zxid durable?
+    /// Whether this zxid is durable.
     pub fn has(&self, zxid: Zxid) -> bool {
         self.log.iter().any(|proposal| proposal.zxid == zxid)
             || self
@@ -108,19 +108,19 @@ impl Disk {
                 .is_some_and(|(_, tree)| tree.iter().any(|proposal| proposal.zxid == zxid))
     }
 
-    /// Is it durable, or has this server lost it and knows that? Then it has no say before it has it again.
+    /// Whether the zxid is durable, or the server knows that it has lost it and therefore abstains.
     pub fn vouches_for(&self, zxid: Zxid) -> bool {
         self.has(zxid) || self.lacks() && zxid <= self.acknowledged
     }
 
-    /// Everything after `from` and up to `to`, behind the last record at or before `from`.
+    /// The records up to `to`, beginning with the last one at or before `from`.
     pub fn read(&self, from: Zxid, to: Zxid) -> Option<Vec<Proposal>> {
         let first = self.log.iter().rposition(|proposal| proposal.zxid <= from)?;
         let read = self.log[first..].iter().take_while(|proposal| proposal.zxid <= to);
         Some(read.cloned().collect())
     }
 
-    /// Does it, and answers.
+    /// Carries out a request, and returns the answer.
     pub fn carry_out(&mut self, op: DiskOp, limit: usize, group: usize) -> Answer {
         match op {
             DiskOp::Append(proposal) => {
@@ -197,11 +197,11 @@ impl Disk {
         }
     }
 
-    /// False: it cannot be cut there, and nothing was changed.
+    /// Truncates the log after `zxid`. Returns false, and changes nothing, if that is impossible.
     fn truncate(&mut self, zxid: Zxid) -> bool {
         let newest = self.snapshots.last().map_or(Zxid::ZERO, |(base, _)| *base);
         if zxid < newest {
-            // Only a log that reaches back to an older snapshot can be cut that far.
+            // Only a log that reaches back to an older snapshot can be truncated that far.
             let older = self.snapshots.iter().rev().find(|(base, _)| *base <= zxid);
             let base = older.map_or(Zxid::ZERO, |(base, _)| *base);
             let reaches = self.log.first().is_some_and(|first| {

@@ -1,4 +1,4 @@
-//! What befalls servers and the connections between them, and how it ends.
+//! Injects and repairs faults of servers and of the network.
 
 use oxkeeper_proto::identity::EnsembleId;
 use oxkeeper_zab::IdentityAtStart;
@@ -83,8 +83,8 @@ impl World {
         }
     }
 
-    /// Everyone hears from everyone that this server is the best, true or not. The promises of the
-    /// protocol must not depend on the election.
+    /// Forges votes from all servers for `leader`, whatever its history. The protocol's safety must
+    /// not depend on the election.
     pub fn acclaim(&mut self, leader: ServerId, round: i64) {
         self.trace.note(format!("all are told to elect {leader}"));
         for from in self.ids() {
@@ -112,7 +112,7 @@ impl World {
         self.election_links();
     }
 
-    /// What is under way on the broken links is lost; both ends learn of it when they get to it.
+    /// Breaks links and drops their packets in flight. Each end notices that in a later step.
     fn break_links(&mut self, broken: impl Fn(&Link) -> bool) {
         for link in self.links.values_mut().filter(|link| broken(link)) {
             link.to_leader.clear();
@@ -130,7 +130,7 @@ impl World {
         }
     }
 
-    /// Election connections follow the network.
+    /// Opens and closes election connections to match the current partitions and crashes.
     fn election_links(&mut self) {
         if self.mute_links {
             return;

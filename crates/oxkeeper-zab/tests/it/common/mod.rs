@@ -1,8 +1,5 @@
-//! A deterministic world of servers, without files and sockets: the driver of N [`Zab`] values, as
-//! the crate's documentation asks for it. Nothing happens by itself; a schedule chooses the next
-//! [`Event`].
-//!
-//! The world checks while it runs: see `check.rs`.
+//! A deterministic ensemble of [`Zab`] values, without files and sockets. A schedule chooses each
+//! [`Event`], and `check.rs` checks the invariants meanwhile.
 
 pub mod alone;
 pub mod check;
@@ -60,14 +57,14 @@ impl Default for Settings {
 }
 
 pub const TICK_MS: u64 = 200;
-/// Between two attempts to connect to a leader that does not listen yet.
+/// The delay between two attempts to connect to a leader that does not listen yet.
 const DIAL_PAUSE_MS: u64 = 100;
 
-/// What travels on a quorum link.
+/// A message on a quorum link.
 #[derive(Clone, Debug)]
 pub enum Message {
     Packet(Packet),
-    /// The tree behind a SNAP packet.
+    /// The tree that follows a SNAP packet.
     Stream(Vec<Proposal>),
     Closed,
 }
@@ -83,7 +80,7 @@ pub struct Link {
     pub to_learner: VecDeque<Message>,
 }
 
-/// An attempt to connect, and those that may follow.
+/// A series of attempts to connect to a leader.
 #[derive(Clone, Copy, Debug)]
 pub struct Dial {
     leader: ServerId,
@@ -96,26 +93,25 @@ pub struct Server {
     pub config: Config,
     pub zab: Option<Zab>,
     pub disk: Disk,
-    /// What was applied, from the first transaction on.
+    /// The applied transactions, from the first one on.
     pub tree: Vec<Proposal>,
     received: Option<Vec<Proposal>>,
-    /// An operator has another tree for it.
+    /// Whether an operator has asked this server to restore a tree.
     restores: bool,
     pub serving: bool,
     pub leading: bool,
     pub listening: bool,
     /// The link this server has opened to its leader.
     pub my_link: Option<LinkId>,
-    /// A leader that it tries to connect to.
+    /// The leader that this server is trying to connect to.
     pub connecting: Option<Dial>,
     /// Log reads under way.
     pub reads: VecDeque<(LinkId, Zxid, Zxid)>,
-    /// Unanswered syncs: what must be applied when they are done.
+    /// For each unanswered sync, the number of transactions that must be applied before its answer.
     pub syncs: VecDeque<usize>,
-    /// Its clients' requests that the leader has not answered, by number. They outlive a role whose clients
-    /// may stay.
+    /// The numbers of the unanswered forwarded requests. They are kept if clients stay connected.
     pub waiting: VecDeque<i32>,
-    /// It gives leadership away, and proposes nothing.
+    /// Whether this leader is draining, and must propose nothing.
     pub giving: bool,
 }
 
@@ -152,17 +148,17 @@ pub struct World {
     pub no_log_reads: bool,
     /// Appends that one flush covers at most.
     pub flush_group: usize,
-    /// Servers that do not answer that they would follow whom a leader names, as those of the reference.
+    /// Servers that ignore HANDOVER, as Apache ZooKeeper does.
     pub deaf: BTreeSet<ServerId>,
     /// Servers that exchange ensemble ids from their next start on. The others ignore them.
     pub with_ids: BTreeSet<ServerId>,
-    /// No server hears that an election connection has come or gone.
+    /// Whether servers are not notified when election connections open or close.
     pub mute_links: bool,
-    /// Starts so far, from which each takes its fresh ensemble id.
+    /// The number of server starts so far. Each start derives a fresh ensemble id from it.
     starts: u64,
     /// Disks that do nothing for now.
     pub stalled: BTreeSet<ServerId>,
-    /// How long the end of a random schedule took.
+    /// How long the ensemble took to recover at the end of a random schedule.
     pub recovered_ms: u64,
 }
 
@@ -279,7 +275,7 @@ impl World {
 
     // ---- events
 
-    /// All that can happen now. Timeouts only when due.
+    /// All events that can happen now, including the timeouts that are due.
     pub fn events(&self) -> Vec<Event> {
         let mut events = Vec::new();
         for &(from, to) in self.slots.keys() {
@@ -525,7 +521,7 @@ impl World {
                 self.send_to_learner(link, Message::Stream(tree));
             }
             Output::ReadLog(LogRead { link, from, to }) => server.reads.push_back((link, from, to)),
-            // As the configuration files would keep them.
+            // Keep the membership for the next start, as the configuration files would.
             Output::Members(members) => {
                 let voted = Voted::new(members.voted.ids().clone(), false);
                 server.config.members = *members;
@@ -536,7 +532,7 @@ impl World {
                 link.leader_open = false;
                 push(&mut link.to_learner, Message::Closed);
             }
-            // To the protocol another tree is one more transaction.
+            // The model represents a restored tree as one more transaction.
             Output::Replica(Effect::InstallSnapshot(zxid)) if server.restores => {
                 server.restores = false;
                 server.tree.push(Proposal { zxid, payload: Bytes::from_static(b"restored") });
@@ -575,7 +571,7 @@ impl World {
                 server.disk.queue.push_back(DiskOp::EndRecovery);
             }
             Output::Replica(Effect::Apply(proposal)) => {
-                // Applying again what a snapshot had already changes nothing.
+                // Skip a transaction that the snapshot already contains.
                 if server.tree.last().is_none_or(|last| last.zxid < proposal.zxid) {
                     server.waiting.retain(|number| !answers(&proposal, *number));
                     server.tree.push(proposal);
@@ -648,12 +644,12 @@ impl World {
         self.input(id, Input::Propose(Proposal { zxid, payload }));
     }
 
-    /// Gives leadership away, if this server has it.
+    /// Transfers leadership, if this server leads.
     pub fn hand_over(&mut self, id: ServerId, to: Option<ServerId>) {
         self.input(id, Input::Handover(to));
     }
 
-    /// Gives the ensemble another tree, if this server leads it.
+    /// Restores a tree with epochs up to `above`, if this server leads.
     pub fn restore(&mut self, id: ServerId, above: u32) {
         self.mut_server(id).restores = true;
         self.input(id, Input::Restore { above });
@@ -661,8 +657,8 @@ impl World {
         self.mut_server(id).restores &= restores;
     }
 
-    /// Proposes other members, as the replica does: one change at a time, and only if enough of the new voters
-    /// follow. False: it may not be.
+    /// Proposes a reconfig. Like the replica, it refuses one while another is pending or too few of
+    /// the new voters follow, and then returns false.
     pub fn change_members(&mut self, id: ServerId, config: &EnsembleConfig) -> bool {
         let Server { zab: Some(zab), giving: false, .. } = &self.servers[&id] else { return false };
         let Some(zxid) = zab.next_zxid() else { return false };
@@ -714,7 +710,7 @@ impl World {
 
     // ---- fair schedules
 
-    /// Lets everything happen that can, then time pass, until `done` or `limit_ms` have passed.
+    /// Runs events, and advances the time when idle, until `done` holds or `limit_ms` has passed.
     pub fn settle(&mut self, limit_ms: u64, done: impl Fn(&World) -> bool) -> bool {
         let end = self.now + limit_ms;
         loop {
@@ -743,7 +739,7 @@ impl World {
         self.now = end;
     }
 
-    /// Does a leader serve, and everyone who is up with it?
+    /// Whether a leader and all running servers serve.
     pub fn all_serve(&self) -> bool {
         let Some(leader) = self.leader() else { return false };
         let epoch = self.zab(leader).epoch();
@@ -753,7 +749,7 @@ impl World {
             .all(|server| server.serving && self.zab(server.id).epoch() == epoch)
     }
 
-    /// What each server is and knows, into the trace.
+    /// Writes the state of each server into the trace.
     pub fn tell_servers(&mut self) {
         for server in self.servers.values() {
             let Some(zab) = &server.zab else { continue };
@@ -772,7 +768,7 @@ impl World {
         }
     }
 
-    /// Has everyone who is up applied and logged the same?
+    /// Whether all running servers have applied and logged the same transactions.
     pub fn all_equal(&self) -> bool {
         let mut trees = self.servers.values().filter(|server| server.zab.is_some());
         let Some(first) = trees.next() else { return true };
@@ -797,7 +793,7 @@ fn push(queue: &mut VecDeque<Message>, message: Message) {
     }
 }
 
-/// The transaction that a learner's request has become.
+/// Whether the proposal was made from the forwarded request with this number.
 fn answers(proposal: &Proposal, number: i32) -> bool {
     let value = format!("request {number}");
     proposal.payload.windows(value.len()).any(|part| part == value.as_bytes())

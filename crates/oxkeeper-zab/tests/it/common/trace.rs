@@ -1,17 +1,17 @@
-//! A conversation in words, for the scenarios and for failing seeds.
+//! Describes the servers' outputs as text, for the scenarios and for failing seeds.
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::quorum::{Packet, PacketKind, ServerState};
 use oxkeeper_proto::{Reader, ServerId, Zxid};
 use oxkeeper_zab::{DiskRequest, Effect, ElectionRequest, LogRead, Output, PortRequest};
 
-/// Lines, if anyone wants them.
+/// The lines of a trace, if tracing is enabled.
 #[derive(Default)]
 pub struct Trace {
     pub on: bool,
-    /// Also notifications.
+    /// Whether notifications are traced.
     pub votes: bool,
-    /// Also pings and the disk's answers.
+    /// Whether pings and the disk's answers are traced.
     pub verbose: bool,
     pub lines: Vec<String>,
 }
@@ -146,7 +146,7 @@ impl Trace {
     }
 }
 
-/// Version and ids.
+/// Formats the version and the voters of a configuration.
 pub fn voters(config: &EnsembleConfig) -> String {
     format!("{:x}:{:?}", config.version, config.voters().collect::<Vec<_>>())
 }
