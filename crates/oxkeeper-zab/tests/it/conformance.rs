@@ -8,9 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use oxkeeper_proto::quorum::{
-    NOTIFICATION_VERSION, Notification, Packet, PacketKind, ServerState, ack_epoch_data,
-};
+use oxkeeper_proto::quorum::{Notification, Packet, PacketKind, ServerState, ack_epoch_data};
 use oxkeeper_proto::{Encode, Epoch, Epochs, Reader, ServerId, Zxid};
 use oxkeeper_zab::{
     Config, DiskRequest, Effect, History, Input, LinkId, LogRead, Membership, Output, PortRequest,
@@ -63,16 +61,7 @@ fn config(me: ServerId, voters: i64, observers: i64) -> Config {
 }
 
 fn vote(state: ServerState, leader: ServerId) -> Notification {
-    Notification {
-        state: state as i32,
-        leader,
-        zxid: Zxid::ZERO,
-        election_epoch: 1,
-        peer_epoch: 0,
-        version: NOTIFICATION_VERSION,
-        config: None,
-        identity: None,
-    }
+    alone::vote(state, leader, Zxid::ZERO, 1, 0)
 }
 
 /// A server whose disk answers at once.

@@ -138,16 +138,7 @@ impl Victim {
     fn proper(&mut self, random: &mut Random, me: i64, depth: u64) {
         let (leads, last) = (random.below(2) == 0 && me == 3, self.zab.applied());
         let epoch = self.zab.epoch();
-        let settled = |state: ServerState, leader| Notification {
-            state: state as i32,
-            leader,
-            zxid: last,
-            election_epoch: 1,
-            peer_epoch: i64::from(epoch),
-            version: NOTIFICATION_VERSION,
-            config: None,
-            identity: None,
-        };
+        let settled = |state, leader| alone::vote(state, leader, last, 1, i64::from(epoch));
         let (zxid, next) = (Zxid::new(epoch + 1, 0), Zxid::new(epoch + 1, 1));
         let bare = Packet::bare;
         if leads {

@@ -6,11 +6,8 @@
 use std::time::Instant;
 
 use bytes::Bytes;
-use oxkeeper_proto::quorum::{
-    LearnerInfo, NOTIFICATION_VERSION, Notification, PROTOCOL_VERSION, Packet, PacketKind,
-    ServerState, ack_epoch_data,
-};
-use oxkeeper_proto::{Encode, Epochs, Zxid};
+use oxkeeper_proto::quorum::{Packet, PacketKind, ServerState};
+use oxkeeper_proto::{Epochs, Zxid};
 use oxkeeper_zab::{Config, Effect, History, Input, LinkId, Output, Proposal, Zab};
 
 use crate::common::{alone, payload};
@@ -22,47 +19,26 @@ fn config(me: i64) -> Config {
 }
 
 fn vote(state: ServerState) -> Input {
-    let notification = Notification {
-        state: state as i32,
-        leader: 3,
-        zxid: Zxid::ZERO,
-        election_epoch: 1,
-        peer_epoch: 0,
-        version: NOTIFICATION_VERSION,
-        config: None,
-        identity: None,
-    };
+    let notification = alone::vote(state, 3, Zxid::ZERO, 1, 0);
     Input::Notified { from: 2, notification }
 }
 
 fn leader() -> Zab {
-    let out = &mut Vec::new();
-    let mut zab = Zab::new(config(3), Epochs::default(), History::default(), 0, out);
-    zab.handle(0, vote(ServerState::Looking), out);
-    zab.on_timeout(200, out);
-    for link in [1, 2] {
-        let info =
-            LearnerInfo { server: link, protocol: PROTOCOL_VERSION, config_version: 0 }.to_bytes();
-        let link = link as LinkId;
-        zab.handle(200, Input::LearnerConnected(link), out);
-        let packet = Packet::with(PacketKind::FollowerInfo, Zxid::ZERO, info);
-        zab.handle(200, Input::FromLearner(link, packet), out);
-    }
-    zab.handle(200, Input::AcceptedEpochSaved(1), out);
-    for link in [1, 2] {
-        let packet = Packet::with(PacketKind::AckEpoch, Zxid::ZERO, ack_epoch_data(Some(0)));
-        zab.handle(200, Input::FromLearner(link, packet), out);
-    }
-    zab.handle(200, Input::CurrentEpochSaved(1), out);
-    for link in [1, 2] {
-        ack(&mut zab, link, Zxid::new(1, 0), out);
-    }
-    assert!(zab.serving());
-    zab
+    let mut server = alone::Alone::new(config(3), 0, 0, &[]).lead();
+    server.info(1, 1, 0);
+    server.info(2, 2, 0);
+    server.input(Input::AcceptedEpochSaved(1));
+    server.ack_epoch(1, Zxid::ZERO, Some(0));
+    server.ack_epoch(2, Zxid::ZERO, Some(0));
+    server.input(Input::CurrentEpochSaved(1));
+    server.ack(1, Zxid::new(1, 0));
+    server.ack(2, Zxid::new(1, 0));
+    assert!(server.zab.serving());
+    server.zab
 }
 
 fn ack(zab: &mut Zab, link: LinkId, zxid: Zxid, out: &mut Vec<Output>) {
-    zab.handle(300, Input::FromLearner(link, Packet::bare(PacketKind::Ack, zxid)), out);
+    zab.handle(1_300, Input::FromLearner(link, Packet::bare(PacketKind::Ack, zxid)), out);
 }
 
 /// Proposes in groups: each group is flushed at once, and acknowledged one by one.
@@ -77,10 +53,10 @@ fn measure(group: u32) -> f64 {
         for _ in 0..group {
             let zxid = zab.next_zxid().expect("room");
             let proposal = Proposal { zxid, payload: payload.clone() };
-            zab.handle(300, Input::Propose(proposal), &mut out);
+            zab.handle(1_300, Input::Propose(proposal), &mut out);
         }
         let last = first + group - 1;
-        zab.handle(300, Input::Flushed(Zxid::new(1, last)), &mut out);
+        zab.handle(1_300, Input::Flushed(Zxid::new(1, last)), &mut out);
         for link in [1, 2] {
             for counter in first..=last {
                 ack(&mut zab, link, Zxid::new(1, counter), &mut out);

@@ -90,16 +90,13 @@ impl World {
         for from in self.ids() {
             for to in self.ids() {
                 if from != to && self.can_talk(from, to) {
-                    let notification = Notification {
-                        state: ServerState::Looking as i32,
+                    let notification = alone::vote(
+                        ServerState::Looking,
                         leader,
-                        zxid: Zxid::new(1_000, 0),
-                        election_epoch: round,
-                        peer_epoch: 1_000,
-                        version: NOTIFICATION_VERSION,
-                        config: None,
-                        identity: None,
-                    };
+                        Zxid::new(1_000, 0),
+                        round,
+                        1_000,
+                    );
                     self.input(to, Input::Notified { from, notification });
                 }
             }

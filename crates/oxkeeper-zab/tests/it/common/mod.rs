@@ -12,9 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use oxkeeper_proto::ensemble::EnsembleConfig;
-use oxkeeper_proto::quorum::{
-    NOTIFICATION_VERSION, Notification, Packet, PacketKind, Request, ServerState,
-};
+use oxkeeper_proto::quorum::{Notification, Packet, PacketKind, Request, ServerState};
 use oxkeeper_proto::txn::{Txn, TxnHeader};
 use oxkeeper_proto::{Encode, Epochs, OpCode, ServerId, Zxid};
 use oxkeeper_zab::{
