@@ -8,11 +8,11 @@ use oxkeeper_zab::{
     Zab,
 };
 
+use crate::describe;
 use crate::disk::{COMMIT_LOG_COUNT, Done, Request, Txn, short};
 use crate::driver::Hashed;
 use crate::rules::{Broken, Rule};
 use crate::server::{Event, Message, SERVERS, Seen, Sent, Server};
-use crate::words;
 
 const TICK_MS: u64 = 200;
 const INIT_LIMIT: u64 = 10;
@@ -73,7 +73,9 @@ impl Turn {
             Event::Disk => self.disk(),
             Event::GiveUp => {
                 // These roles have earlier timeouts than the one that ends them.
-                let jumps = |zab: &Zab| zab.state() == ServerState::Leading || zab.logs_moves();
+                let jumps = |zab: &Zab| {
+                    zab.state() == ServerState::Leading || zab.leader_capabilities().move_records
+                };
                 let all_ms = TICK_MS * (INIT_LIMIT + SYNC_LIMIT);
                 self.timeout(if self.server.zab.as_ref().is_some_and(jumps) { all_ms } else { 0 });
             }
@@ -100,11 +102,8 @@ impl Turn {
         server.tree = tree;
         let epochs = Epochs { accepted: server.disk.accepted, current: server.disk.current };
         let mut out = Vec::new();
-        let mut zab = Zab::new(config(server.id, fine), epochs, history, NOW_MS, &mut out);
-        if failover {
-            zab.set_failover(FAILOVER);
-        }
-        server.zab = Some(zab);
+        let config = config(server.id, fine, failover);
+        server.zab = Some(Zab::new(config, epochs, history, NOW_MS, &mut out));
         self.perform(out);
     }
 
@@ -162,7 +161,7 @@ impl Turn {
         let mut reads = Vec::new();
         for output in out {
             if let Some(said) = &mut self.said
-                && let Some(line) = words::output(self.server.id, &output)
+                && let Some(line) = describe::output(self.server.id, &output)
             {
                 said.push(line);
             }
@@ -275,7 +274,7 @@ impl Turn {
     fn replica(&mut self, effect: Effect) {
         let server = &mut self.server;
         match effect {
-            Effect::AdoptSnapshot(_) => server.tree = server.received.take().unwrap_or_default(),
+            Effect::InstallSnapshot(_) => server.tree = server.received.take().unwrap_or_default(),
             Effect::Apply(proposal) => {
                 // Applying again what a snapshot had already changes nothing.
                 if server.tree.last().is_none_or(|last| last.zxid < proposal.zxid) {
@@ -293,13 +292,21 @@ impl Turn {
             }
             Effect::StopServing | Effect::Pause | Effect::Hold { .. } => server.serving = None,
             // Clients, their syncs and sessions, and pings are not in the model.
-            _ => {}
+            Effect::Drain
+            | Effect::SendMovedSessions(_)
+            | Effect::SessionsMoved(_)
+            | Effect::SyncDone
+            | Effect::Forwarded { .. }
+            | Effect::Revalidate { .. }
+            | Effect::Touched { .. }
+            | Effect::Pinged(_)
+            | Effect::Revalidated(_) => {}
         }
     }
 }
 
 /// Server `id`'s settings.
-fn config(id: ServerId, fine: bool) -> Config {
+fn config(id: ServerId, fine: bool, failover: bool) -> Config {
     let member = |id| format!("server.{id}=127.0.0.1:{}:{}:participant\n", 2000 + id, 3000 + id);
     let text: String = (1..=SERVERS).map(member).collect();
     Config {
@@ -315,5 +322,7 @@ fn config(id: ServerId, fine: bool) -> Config {
         observers: oxkeeper_zab::ObserverRules::default(),
         limits: oxkeeper_zab::Limits::default(),
         fast_election: !fine,
+        failover: if failover { FAILOVER } else { oxkeeper_zab::Failover::default() },
+        keeper_writes: false,
     }
 }

@@ -281,7 +281,6 @@ impl World<'_> {
         };
         let Started { shared, mut node, store, epochs } =
             oxkeeper_node::start(disk, loaded, settings, self.clocks_of_next(server))?;
-        node.set_failover(self.plan.features.failover(server, self.plan.tick_ms));
         let queue = Queue::new(store)?;
         self.servers[server].incarnation += 1;
         self.servers[server].durable = last.max(Zxid::ZERO);
@@ -327,6 +326,8 @@ impl World<'_> {
             force_snapshot_sync: self.plan.shape.force_snapshot_sync,
             observers: self.plan.features.observer_rules(server),
             fast_election: self.plan.shape.fast_election,
+            failover: self.plan.features.failover(server, self.plan.tick_ms),
+            keeper_writes: self.plan.features.keeper_settings(server).enabled,
             limits: self.plan.shape.limits,
         }
     }

@@ -20,17 +20,18 @@ use oxkeeper_proto::{Epoch, ServerId, Zxid};
 use crate::core::{Core, DiskAnswer};
 use crate::error::{CloseReason, Fault, Lost, Misbehaved};
 use crate::history::HistorySummary;
-use crate::links::{self, Link, Links, Stage, SyncFor};
+use crate::links::{self, Link, LinkEvent, Links, Stage, SyncFor};
 use crate::queue::ProposalQueue;
-use crate::{Effect, LinkId, Output, PortRequest, Proposal};
+use crate::{LinkId, Output, PortRequest, Proposal};
 use handover::Handover;
 use heartbeats::Heartbeats;
 use restore::Restore;
 
-/// What the leader is waiting for; it comes to each of these once, in this order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// The stages of a leader. It passes through each of them once, in this order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Wait {
     /// A quorum must report its accepted epochs.
+    #[default]
     Epoch,
     /// The new epoch is being written to acceptedEpoch.
     SavingAccepted,
@@ -40,7 +41,7 @@ enum Wait {
     SavingCurrent,
     /// A quorum must acknowledge NEWLEADER.
     NewLeaderAcks,
-    /// Serving.
+    /// The leader serves clients.
     Broadcast,
 }
 
@@ -57,20 +58,20 @@ impl Wait {
     }
 }
 
-/// A sync that waits.
+/// A sync request that is not answered yet.
 #[derive(Clone, Copy, Debug, Hash)]
 struct Sync {
     /// The newest proposal when the sync arrived.
     after: Zxid,
-    /// It waits for the commit of this zxid, which is `after` except for a barrier.
+    /// The sync waits for the commit of this zxid, which is `after` except for a barrier.
     awaited: Zxid,
-    /// It also waits for a quorum that still followed this leader after the sync with this number arrived.
+    /// The sync's serial number. A quorum must confirm this leader after the sync has arrived.
     number: u64,
     who: SyncFor,
 }
 
-/// The leading role.
-#[derive(Clone, Debug, Hash)]
+/// The state of a server while it leads.
+#[derive(Clone, Debug, Default, Hash)]
 pub struct Leader {
     wait: Wait,
     /// The new epoch; final once a quorum has reported.
@@ -83,40 +84,39 @@ pub struct Leader {
     identity: Identity,
     epoch_acks: BTreeSet<ServerId>,
     new_leader_acks: BTreeSet<ServerId>,
-    /// Its learners.
     pub links: Links,
     proposed: Zxid,
     committed: Zxid,
     outstanding: ProposalQueue,
     /// Last zxid each voter has logged in this epoch.
     acked: BTreeMap<ServerId, Zxid>,
-    /// Syncs that wait, in the order in which they were asked for.
+    /// The unanswered syncs, oldest first.
     syncs: VecDeque<Sync>,
     /// The number of the newest sync that had no quorum when it arrived.
     unconfirmed_sync: u64,
     heartbeats: Heartbeats,
-    /// Another server leads from now on: nothing more is committed here, and this is
-    /// when the role ends if the others have not left before.
+    /// Set once this leader gives up leadership, after which it commits nothing. The role ends at
+    /// this time, unless the learners leave earlier.
     retires_ms: Option<u64>,
     handover: Option<Handover>,
     restore: Option<Restore>,
-    /// When the current wait has lasted too long.
+    /// The deadline of the current `wait`.
     wait_deadline_ms: u64,
     next_ping_ms: u64,
     /// Until when members that have not joined yet may still hold their clients.
     holds_end_ms: Option<u64>,
 }
 
-/// How long a new leader waits at first for a quorum to turn to it, at least, in ms. One that was elected has it
-/// within moments.
+/// The minimum time that a new leader waits for a quorum to connect, unless `initLimit` is shorter.
+/// After a sound election, the followers connect much sooner.
 const FIRST_WAIT_MS: u64 = 1_000;
 
 impl Leader {
     /// Starts to lead: opens the quorum port and reports its own epoch.
     ///
-    /// The votes that made it lead may have changed since, so that the others follow somebody else, and it keeps those
-    /// from them that still follow it. So it waits twice as long after each of `failures` in a row: in the end as long as
-    /// initLimit says, for networks in which nobody is faster.
+    /// The wait for a quorum is short at first: the votes may have changed, and this server's
+    /// followers would then be missing from the real leader's quorum. For slow networks, the wait
+    /// doubles with each of the consecutive `failures`, up to `initLimit`.
     pub fn new(core: &mut Core, failures: u64, out: &mut Vec<Output>) -> Leader {
         out.push(Output::Port(PortRequest::Listen));
         let first_ms = core.ticks_ms(2).max(FIRST_WAIT_MS) << failures.min(10);
@@ -126,33 +126,20 @@ impl Leader {
             reported: BTreeSet::from([core.config.me]),
             summary: core.summary(),
             identity: Self::first_identity(core),
-            epoch_acks: BTreeSet::new(),
-            new_leader_acks: BTreeSet::new(),
-            links: Links::default(),
             proposed: core.marks.applied(),
             committed: core.marks.applied(),
-            outstanding: ProposalQueue::default(),
-            acked: BTreeMap::new(),
-            syncs: VecDeque::new(),
-            unconfirmed_sync: 0,
-            heartbeats: Heartbeats::default(),
-            retires_ms: None,
-            handover: None,
-            restore: None,
             wait_deadline_ms: core.now_ms + first_ms.min(core.ticks_ms(core.config.init_limit)),
             next_ping_ms: core.next_ping_ms(),
-            holds_end_ms: None,
+            ..Leader::default()
         };
         leader.check_epoch(core, out);
         leader
     }
 
-    /// Serving clients?
     pub fn serving(&self) -> bool {
         self.wait == Wait::Broadcast
     }
 
-    /// For operators.
     pub fn phase(&self) -> crate::Phase {
         match self.wait {
             Wait::Broadcast => crate::Phase::Broadcast,
@@ -161,15 +148,15 @@ impl Leader {
         }
     }
 
-    /// zxid of the next proposal; `None` before serving and at the counter's end.
+    /// See [`crate::Zab::next_zxid`].
     pub fn next_zxid(&self, core: &Core) -> Option<Zxid> {
         let last = core.config.limits.last_counter;
         let next = self.proposed.next().filter(|next| next.counter() <= last);
-        next.filter(|_| self.serving() && !self.retires() && !self.restores())
+        next.filter(|_| self.serving() && !self.is_retiring() && !self.is_restoring())
     }
 
-    /// Has it told the others to follow another leader? It has nothing left to do but to wait for them to go.
-    pub fn retires(&self) -> bool {
+    /// Whether this leader has given up leadership, and only waits for its learners to leave.
+    pub fn is_retiring(&self) -> bool {
         self.retires_ms.is_some()
     }
 
@@ -178,7 +165,7 @@ impl Leader {
         self.outstanding.bytes()
     }
 
-    /// Proposals without a quorum yet.
+    /// The number of proposals without a quorum yet.
     pub fn outstanding(&self) -> usize {
         self.outstanding.len()
     }
@@ -207,28 +194,28 @@ impl Leader {
         if !self.serving() {
             next = next.min(self.wait_deadline_ms(core));
         }
-        let waiting = self.links.values().filter(|link| self.must_speak(link));
+        let waiting = self.links.values().filter(|link| self.has_deadline(link));
         waiting.map(Link::deadline_ms).fold(next, u64::min)
     }
 
-    /// A deadline has passed.
+    /// Handles all deadlines that have passed.
     pub fn on_timeout(&mut self, core: &mut Core, out: &mut Vec<Output>) -> Result<(), Lost> {
-        // Its followers make a quorum without it, and all it has not written would have to be made up
-        // for by whoever leads next. The role's end waits for the disk, so it does not win again before.
+        // Step down if the disk hangs. The followers commit without it, and the next leader would
+        // have to resend all of that. This server cannot be elected again until its disk responds.
         core.check_disk_time()?;
-        self.check_drained(core)?;
+        self.check_restore_deadline(core)?;
         if !self.serving() && self.wait_deadline_ms(core) <= core.now_ms {
             return Err(Lost::NoQuorumInTime { waiting: self.wait.name() });
         }
         if self.retires_ms.is_some_and(|at_ms| at_ms <= core.now_ms) {
             return Err(match self.handover {
-                Some(Handover::Told(Some(heir))) => Lost::HandedOver(heir),
-                Some(_) => Lost::SteppedAside,
+                Some(Handover::Announced(Some(transferee))) => Lost::HandedOver(transferee),
+                Some(_) => Lost::SteppedDown,
                 None => Lost::MembersChanged,
             });
         }
-        self.go_on_with_handover(core, out);
-        let late = self.links.late(core.now_ms, |link| self.must_speak(link));
+        self.advance_handover(core, out);
+        let late = self.links.late(core.now_ms, |link| self.has_deadline(link));
         for (id, error) in late {
             self.misbehaved(id, error, out);
         }
@@ -241,13 +228,13 @@ impl Leader {
         self.check_quorum(core)
     }
 
-    /// Who has acknowledged NEWLEADER has nothing to say before UPTODATE.
-    fn must_speak(&self, link: &Link) -> bool {
+    /// Whether the link can time out. A learner that waits for UPTODATE has nothing to send.
+    fn has_deadline(&self, link: &Link) -> bool {
         self.serving() || link.stage != Stage::Acknowledged
     }
 
-    /// When the wait for a quorum ends. A voter that is getting its snapshot is worth waiting for: the
-    /// next attempt would only begin the same stream anew.
+    /// When the wait for a quorum ends. It is extended while a voter receives a snapshot, because
+    /// the next attempt would only start the same stream again.
     fn wait_deadline_ms(&self, core: &Core) -> u64 {
         let voter = |id| core.members.is_voter(id);
         let waited_for = |link: &&Link| link.gets_snapshot() && link.server.is_some_and(voter);
@@ -255,25 +242,25 @@ impl Leader {
         self.wait_deadline_ms.max(latest.unwrap_or(0))
     }
 
-    /// A leader that serves needs a quorum of live, synchronized voters. Without one nobody could join
-    /// it either, since a joiner must hear of the leader from a quorum: waiting would help nobody.
+    /// Fails if a serving leader has no quorum of live, synchronized voters. Waiting would not
+    /// help, because a server joins only a leader that a quorum confirms.
     fn check_quorum(&self, core: &Core) -> Result<(), Lost> {
-        if !self.serving() || self.heir().is_some() {
-            return self.check_told();
+        if !self.serving() || self.transferee().is_some() {
+            return self.check_learners_left();
         }
         // An observer acknowledges nothing. Only an election can complete a change that needs one.
         let observes =
             |id| self.links.values().any(|link| link.server == Some(id) && link.observer);
         let is_changing = core.members.proposed().is_some();
-        let alive = |id| self.is_with(core, id) && !(is_changing && observes(id));
+        let alive = |id| self.is_alive(core, id) && !(is_changing && observes(id));
         if core.members.is_quorum(alive) { Ok(()) } else { Err(Lost::NoQuorum) }
     }
 
     /// See [`crate::Zab::quorum_followed_ms`].
     pub fn quorum_followed_ms(&self, core: &Core, asking: Option<LinkId>) -> Option<u64> {
         // Without a leader timeout, a follower stays until syncLimit or until its connection ends.
-        let is_patient = core.failover.leader_timeout_ms == 0;
-        let stays_ms = if is_patient { core.ticks_ms(core.config.sync_limit) } else { 0 };
+        let has_no_timeout = core.config.failover.leader_timeout_ms == 0;
+        let stays_ms = if has_no_timeout { core.ticks_ms(core.config.sync_limit) } else { 0 };
         let voters = self.links.iter().filter_map(|(id, link)| {
             let followed_ms = link.followed_ms().map(|ms| core.now_ms.min(ms + stays_ms));
             let server = link.server.filter(|server| core.members.is_voter(*server))?;
@@ -287,14 +274,14 @@ impl Leader {
         voters.iter().map(|(_, ms)| *ms).filter(had_quorum).max()
     }
 
-    /// Is the server connected and alive? (This one is.)
-    fn is_with(&self, core: &Core, server: ServerId) -> bool {
+    /// Whether `server` is this leader, or has a link that is [`Link::alive`].
+    fn is_alive(&self, core: &Core, server: ServerId) -> bool {
         let alive = |link: &Link| link.server == Some(server) && link.alive(core.now_ms);
         server == core.config.me || self.links.values().any(alive)
     }
 
-    /// Is the server connected and up to date, so that it acknowledges what is proposed? (This one does.) One that
-    /// is still being brought up to date may never get there, and members that need it could not go on.
+    /// Whether `server` is this leader, or a live follower that is up to date. One that is still
+    /// synchronizing may never finish, and a configuration that depends on it would be stuck.
     pub fn follows_now(&self, core: &Core, server: ServerId) -> bool {
         let follows = |link: &Link| {
             let ready = link.stage == Stage::UpToDate && !link.observer;
@@ -305,11 +292,38 @@ impl Leader {
 
     // ---- links
 
-    /// A link broke.
-    pub fn on_closed(&mut self, core: &Core, link: LinkId) -> Result<(), Lost> {
-        self.links.remove(&link);
-        self.forget_syncs(link);
-        self.check_quorum(core)
+    /// Handles an event on a link. A learner that misbehaves loses its link.
+    pub fn on_link(
+        &mut self,
+        core: &mut Core,
+        link: LinkId,
+        event: LinkEvent,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Lost> {
+        match event {
+            LinkEvent::Connected if self.saves_restored_tree() => {
+                let reason = CloseReason::Restoring;
+                out.push(Output::Port(PortRequest::CloseLearner { link, reason }));
+            }
+            LinkEvent::Connected => self.links.connected(core, link, out),
+            LinkEvent::Streamed { bytes, ended } => self.links.streamed(core, link, bytes, ended),
+            LinkEvent::Closed => {
+                self.links.remove(&link);
+                self.forget_syncs(link);
+                self.check_quorum(core)?;
+            }
+            LinkEvent::Packet(packet) => {
+                match self.packet(core, link, packet, out) {
+                    Ok(()) => {}
+                    Err(Fault::Link(error)) => self.misbehaved(link, error, out),
+                    Err(Fault::Role(lost)) => return Err(lost),
+                }
+                self.answer_syncs(core, out);
+                self.advance_restore(core, out);
+                self.check_quorum(core)?;
+            }
+        }
+        Ok(())
     }
 
     fn forget_syncs(&mut self, link: LinkId) {
@@ -326,24 +340,6 @@ impl Leader {
         self.forget_syncs(link);
     }
 
-    /// A packet of a learner. Misbehaviour closes its link.
-    pub fn on_packet(
-        &mut self,
-        core: &mut Core,
-        id: LinkId,
-        packet: Packet,
-        out: &mut Vec<Output>,
-    ) -> Result<(), Lost> {
-        match self.packet(core, id, packet, out) {
-            Ok(()) => {}
-            Err(Fault::Link(error)) => self.misbehaved(id, error, out),
-            Err(Fault::Role(lost)) => return Err(lost),
-        }
-        self.answer_syncs(core, out);
-        self.go_on_with_restore(core, out);
-        self.check_quorum(core)
-    }
-
     fn packet(
         &mut self,
         core: &mut Core,
@@ -353,59 +349,50 @@ impl Leader {
     ) -> Result<(), Fault> {
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         if packet.kind == PacketKind::Heartbeat as i32 && link.stage != Stage::New {
-            // It does not extend syncLimit, because a learner that hangs still sends it.
+            // A heartbeat does not extend syncLimit, because a learner that hangs still sends it.
             self.on_heartbeat(core, id, &packet);
             return Ok(());
         }
         link.heard(core.now_ms);
         match (link.stage, packet.known_kind()) {
             (Stage::New, Some(PacketKind::FollowerInfo | PacketKind::ObserverInfo)) => {
-                return self.on_info(core, id, &packet, out);
+                self.on_info(core, id, &packet, out)?;
             }
             (Stage::LeaderInfoSent, Some(PacketKind::AckEpoch)) => {
-                self.on_ack_epoch(core, id, &packet, out)
+                self.on_ack_epoch(core, id, &packet, out)?;
             }
             (Stage::NewLeaderSent, Some(PacketKind::Ack)) => {
-                self.on_new_leader_ack(core, id, packet.zxid, out)
+                self.on_new_leader_ack(core, id, packet.zxid, out)?;
             }
-            // Old followers acknowledge proposals of the synchronization as soon as they can.
+            // Older Apache ZooKeeper followers acknowledge proposals even before UPTODATE.
             (Stage::Acknowledged | Stage::UpToDate, Some(PacketKind::Ack)) => {
-                link.together |= packet.data.as_deref() == Some(links::TOGETHER);
-                self.on_ack(core, id, packet.zxid, out)
+                link.read_capabilities(id, &packet, out);
+                self.on_ack(core, id, packet.zxid, out)?;
             }
             (Stage::UpToDate, Some(PacketKind::Ping)) => {
                 link.answered_ping(packet.zxid);
                 self.answer_syncs(core, out);
                 self.confirm_leadership(core, out);
-                let touches = packet.data.unwrap_or_default();
-                if !touches.is_empty() {
-                    out.push(Output::Replica(Effect::Touched { link: id, touches }));
-                }
-                Ok(())
+                links::on_session_packet(id, packet, out);
             }
-            (Stage::UpToDate, Some(PacketKind::Request)) => self.on_request(core, id, packet, out),
-            (Stage::UpToDate, Some(PacketKind::Revalidate)) => {
-                let data = packet.data.unwrap_or_default();
-                out.push(Output::Replica(Effect::Revalidate { link: id, data }));
-                Ok(())
+            (Stage::UpToDate, Some(PacketKind::Request)) => {
+                self.on_request(core, id, packet, out)?;
             }
             (Stage::UpToDate, Some(PacketKind::Handover)) => {
-                link.heeds_handover = true;
-                self.go_on_with_handover(core, out);
-                Ok(())
+                link.capabilities.read_handover();
+                self.advance_handover(core, out);
             }
             (stage, Some(PacketKind::Identity)) if stage != Stage::New => {
-                self.on_identity(core, id, &packet, out)
+                self.on_identity(core, id, &packet, out)?;
             }
-            // Says that it is still reading or writing.
-            (Stage::NewLeaderSent | Stage::Acknowledged, Some(PacketKind::Ping)) => Ok(()),
-            (Stage::UpToDate, _) => Ok(()),
-            (stage, _) => Err(links::unexpected(stage, &packet)),
+            // The learner shows that it is still loading or saving the history.
+            (Stage::NewLeaderSent | Stage::Acknowledged, Some(PacketKind::Ping)) => {}
+            (Stage::UpToDate, _) => links::on_session_packet(id, packet, out),
+            (stage, _) => return Err(links::unexpected(stage, &packet).into()),
         }
-        .map_err(Fault::Link)
+        Ok(())
     }
 
-    /// The disk has carried out something.
     pub fn on_disk(
         &mut self,
         core: &mut Core,
@@ -414,27 +401,27 @@ impl Leader {
     ) -> Result<(), Lost> {
         self.check_restored(&answer)?;
         match answer {
-            DiskAnswer::Flushed => self.on_flushed(core, out),
+            DiskAnswer::Flushed(_) => self.on_flushed(core, out),
             DiskAnswer::AcceptedEpoch(_) => self.on_accepted_saved(core, out),
             DiskAnswer::CurrentEpoch(_) => self.on_current_saved(core, out),
-            DiskAnswer::Identity => self.go_on_with_identity(core, out),
+            DiskAnswer::Identity => self.advance_identity(core, out),
             DiskAnswer::LogRead { link, proposals } => {
                 self.on_log_read(core, link, proposals, out);
             }
-            // Asked for in an earlier role.
-            DiskAnswer::Snapshot | DiskAnswer::Reloaded | DiskAnswer::CannotCut => {}
+            // These answer a restore, which is handled above, or a request of an earlier role.
+            DiskAnswer::Snapshot | DiskAnswer::Reloaded(_) | DiskAnswer::TruncateFailed => {}
         }
-        self.go_on_with_restore(core, out);
+        self.advance_restore(core, out);
         Ok(())
     }
 
-    /// Goes on to the next wait. No wait comes back: an epoch is announced, and served, once.
+    /// Advances to a later stage. No stage repeats, so an epoch is announced and served only once.
     fn enter(&mut self, wait: Wait) {
         assert!(self.wait < wait, "{wait:?} comes before {:?}", self.wait);
         self.wait = wait;
     }
 
-    /// The same, for a wait that others end: it may last as long as initLimit says.
+    /// Advances to a stage that waits for the learners, for at most `initLimit`.
     fn enter_for_init_limit(&mut self, core: &Core, wait: Wait) {
         self.enter(wait);
         self.wait_deadline_ms = core.now_ms + core.ticks_ms(core.config.init_limit);
@@ -442,7 +429,7 @@ impl Leader {
 
     // ---- broadcast
 
-    /// A prepared transaction.
+    /// Sends a prepared transaction to the followers and logs it. Fails if a queue overflows.
     pub fn propose(
         &mut self,
         core: &mut Core,
@@ -464,7 +451,7 @@ impl Leader {
         core.check_disk_bytes()
     }
 
-    /// To all that log it.
+    /// Sends a proposal to all followers that have been sent the history before it.
     fn send_proposal(&mut self, core: &Core, proposal: &Proposal, out: &mut Vec<Output>) {
         for (id, link) in self.links.iter_mut() {
             if link.forwards() && !link.observer {
@@ -474,7 +461,7 @@ impl Leader {
         }
     }
 
-    /// The own log has grown.
+    /// Counts the flush of this server's own log as its ACK.
     fn on_flushed(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         let me = core.config.me;
         if self.serving() && core.members.is_voter(me) {
@@ -491,7 +478,7 @@ impl Leader {
         zxid: Zxid,
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
-        // The second ACK of a synchronization, after UPTODATE.
+        // An ACK with counter 0 acknowledges UPTODATE.
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         if zxid.counter() == 0 {
             link.acknowledged_up_to_date();
@@ -502,15 +489,14 @@ impl Leader {
         link.acked(zxid, core.now_ms);
         let server = link.server.unwrap_or_default();
         if !link.observer {
-            self.vouch(core, server, zxid)?;
+            self.record_ack(core, server, zxid)?;
             self.commit_acknowledged(core, zxid, out);
         }
         Ok(())
     }
 
-    /// `server` has logged everything up to `zxid`. Learners log in order, so an ACK vouches for all
-    /// earlier proposals.
-    fn vouch(&mut self, core: &Core, server: ServerId, zxid: Zxid) -> Result<(), Misbehaved> {
+    /// Records that `server` has logged `zxid`, and thus all earlier proposals too.
+    fn record_ack(&mut self, core: &Core, server: ServerId, zxid: Zxid) -> Result<(), Misbehaved> {
         if self.proposed < zxid {
             return Err(Misbehaved::AckOfUnproposed { proposed: self.proposed, got: zxid });
         }
@@ -521,14 +507,15 @@ impl Leader {
         Ok(())
     }
 
-    /// Somebody has acknowledged all up to `news`: what is behind it lacks a quorum as before.
-    fn commit_acknowledged(&mut self, core: &mut Core, mut news: Zxid, out: &mut Vec<Output>) {
+    /// Commits, in zxid order, the outstanding proposals up to `up_to` that now have a quorum.
+    /// Later ones have gained no ACK, and are checked only if a reconfig changes the quorum.
+    fn commit_acknowledged(&mut self, core: &mut Core, mut up_to: Zxid, out: &mut Vec<Output>) {
         if !self.serving() {
             return;
         }
         self.keep_history_for_learners(core);
-        while !self.retires()
-            && let Some(head) = self.outstanding.front().filter(|head| head.zxid <= news)
+        while !self.is_retiring()
+            && let Some(head) = self.outstanding.front().filter(|head| head.zxid <= up_to)
         {
             let zxid = head.zxid;
             let logged = |id: ServerId| self.acked.get(&id).is_some_and(|acked| zxid <= *acked);
@@ -537,16 +524,16 @@ impl Leader {
             }
             let Some(proposal) = self.outstanding.pop_front() else { break };
             if self.commit(core, proposal, out) {
-                // What is behind it may have a quorum among the new members.
-                news = self.proposed;
+                // Later proposals may have a quorum among the new members.
+                up_to = self.proposed;
             }
         }
         self.send_commits(out);
-        self.go_on_with_handover(core, out);
-        self.go_on_with_restore(core, out);
+        self.advance_handover(core, out);
+        self.advance_restore(core, out);
     }
 
-    /// True: other members are in force now.
+    /// Commits and applies a proposal. Returns whether it has activated a new configuration.
     fn commit(&mut self, core: &mut Core, proposal: Proposal, out: &mut Vec<Output>) -> bool {
         let zxid = proposal.zxid;
         assert!(self.committed < zxid && zxid <= self.proposed, "commits leave in zxid order");
@@ -569,25 +556,25 @@ impl Leader {
             }
             if link.observer {
                 observers.push(*id);
-            } else if link.stage == Stage::UpToDate && link.together {
+            } else if link.stage == Stage::UpToDate && link.capabilities.cumulative_acks {
                 link.committed = Some(zxid);
             } else if link.stage == Stage::UpToDate {
                 out.push(Output::to_learner(*id, commit.clone()));
             } else {
-                link.held_commits.push(zxid, None);
+                link.deferred_commits.push(zxid, None);
             }
         }
         Output::inform(observers, &proposal, out);
         core.apply(proposal, out);
         if !self.syncs.is_empty() {
-            // Whoever is told that a sync is done must have what was committed before.
+            // A learner must get the earlier commits before the answer to its sync.
             self.send_commits(out);
             self.answer_syncs(core, out);
         }
         false
     }
 
-    /// To those for whom one COMMIT stands for several.
+    /// Sends the pending cumulative COMMIT of each link.
     fn send_commits(&mut self, out: &mut Vec<Output>) {
         for (id, link) in self.links.iter_mut() {
             let commit = link.committed.take().map(|zxid| Packet::bare(PacketKind::Commit, zxid));

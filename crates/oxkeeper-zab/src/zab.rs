@@ -1,54 +1,34 @@
-//! One server's protocol state: which role it plays, and how roles follow each other.
+//! One server's state machine, which passes inputs and timeouts to the election or to its role.
 //!
-//! LOOKING, then FOLLOWING, OBSERVING or LEADING, then, when that ends for whatever reason, a stop in
-//! which the disk catches up, and LOOKING again. Source: `docs/spec/quorum-protocol.md` 4.
+//! A server is LOOKING, and then FOLLOWING, OBSERVING or LEADING. When that role ends, it waits for
+//! its disk to catch up, and is LOOKING again. Source: `docs/spec/quorum-protocol.md` 4.
 
 mod failover;
 mod identity;
+mod members;
+mod roles;
+mod status;
 
 use std::hash::{Hash, Hasher};
 
-use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::failover::SUSPECTING;
-use oxkeeper_proto::quorum::{Notification, ServerState};
-use oxkeeper_proto::{Epoch, Epochs, ServerId, Zxid};
+use oxkeeper_proto::quorum::{Notification, Packet, PacketKind};
+use oxkeeper_proto::{Epochs, ServerId};
 
-use crate::core::{Core, MembersChanged};
-use crate::election::{At, Elected, Election, Vote};
+use crate::core::{Core, DiskAnswer};
+use crate::election::{Election, Vote};
 use crate::error::Lost;
 use crate::leader::Leader;
 use crate::learner::{Learner, SyncKind};
-use crate::links::{LearnerStatus, Links, SyncCounts};
-use crate::queue::ProposalQueue;
-use crate::{Config, DiskRequest, Effect, History, Input, Membership, Output, Phase, PortRequest};
-
-/// A leader that turns this server away at once is not asked again at once: the pause before the next
-/// election grows by this with each failure, in ms.
-const PAUSE_MS: u64 = 50;
-/// A server that has not served for so long no longer waits for members that were proposed and are not in its
-/// log.
-const FORGET_MS: u64 = 90_000;
-/// An observer that no master has served for so long turns to the leader itself, and to a master only every fourth
-/// time: a leader may need several such servers at once.
-const MASTERS_ALONE_MS: u64 = 3_000;
-/// Longest pause, in ms.
-const LONGEST_PAUSE_MS: u64 = 200;
-/// A leader that left leadership to whomever the others elect is no candidate for so many ticks.
-const ASIDE_TICKS: u64 = 2;
-
-/// Spreads numbers over all of their range: neighbours go far apart.
-fn mix(number: u64) -> u64 {
-    let mixed = (number ^ (number >> 32)).wrapping_mul(0x9E37_79B9_7F4A_7C15);
-    (mixed ^ (mixed >> 32)).wrapping_mul(0xD6E8_FEB8_6659_FD93)
-}
+use crate::links::{LinkEvent, Links, SyncCounts};
+use crate::{Config, History, Input, LinkId, Output};
 
 #[derive(Clone, Debug, Hash)]
 enum Role {
     Looking,
     Learning(Box<Learner>),
     Leading(Box<Leader>),
-    /// The role has ended; the disk must answer everything it was asked before the next vote, and
-    /// after failures in a row some time must pass.
+    /// The role has ended. The next election waits for the disk to be idle, and for any backoff.
     Stopping,
 }
 
@@ -59,46 +39,53 @@ pub struct Zab {
     election: Election,
     role: Role,
     vote: Vote,
-    /// Whom to follow next without an election: a leader that gives way has named it.
+    /// The next leader, if it is known without an election, as after a transfer or a reconfig.
     next_vote: Option<Vote>,
-    /// Clients that the last role has left connected wait for the next.
-    clients_wait: bool,
     /// Until when this server does not vote, so that another one leads.
-    aside_until_ms: Option<u64>,
+    abstain_until_ms: Option<u64>,
     last_sync: Option<SyncKind>,
     /// Why the last role ended.
     last_loss: Option<Lost>,
     sync_counts: SyncCounts,
     elections: u64,
-    /// Roles in a row that ended before they served.
+    /// The number of consecutive roles that ended before they served.
     failures: u64,
-    /// Observer: how often it has turned to a master.
+    /// How often this observer has tried to connect to an observer master.
     masters_tried: u64,
     /// When the next election may begin.
-    look_at_ms: u64,
-    /// When the last role ended in which this server served, or it started.
+    election_at_ms: u64,
+    /// When this server last stopped serving, or when it started.
     idle_since_ms: u64,
 }
 
-/// What decides how the server goes on, and nothing else: two that hash alike do the same from now on, but
-/// for the pause before an election. Counts and reasons for operators are left out, as is what the next
-/// election clears.
+/// The explorer merges states with equal hashes, so this covers the fields that decide behavior. It
+/// leaves out statistics, backoff, and the state that the next election resets.
 impl Hash for Zab {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        let Zab { core, election, role, vote, next_vote, masters_tried, .. } = self;
-        let Zab { last_sync: _, last_loss: _, sync_counts: _, elections: _, .. } = self;
-        let Zab { failures: _, look_at_ms: _, idle_since_ms: _, clients_wait: _, .. } = self;
-        let aside = self.aside_until_ms.is_some();
-        (core, role, vote, next_vote, masters_tried, aside).hash(hasher);
-        match role {
-            Role::Looking => election.hash(hasher),
-            _ => election.hash_between(hasher),
-        }
+        let Zab {
+            core,
+            election,
+            role,
+            vote,
+            next_vote,
+            abstain_until_ms,
+            masters_tried,
+            last_sync: _,
+            last_loss: _,
+            sync_counts: _,
+            elections: _,
+            failures: _,
+            election_at_ms: _,
+            idle_since_ms: _,
+        } = self;
+        (core, role, vote, next_vote, masters_tried, abstain_until_ms.is_some()).hash(hasher);
+        matches!(role, Role::Learning(_)).then_some(core.leader).hash(hasher);
+        election.hash(matches!(role, Role::Looking), hasher);
     }
 }
 
 impl Role {
-    /// The links to those that this server serves.
+    /// The links to this server's learners, if it is the leader or an observer master.
     fn links(&self) -> Option<&Links> {
         match self {
             Role::Leading(leader) => Some(&leader.links),
@@ -109,7 +96,7 @@ impl Role {
 }
 
 impl Zab {
-    /// A server with this on its disk. It starts LOOKING.
+    /// Creates a server from the epochs and the history on its disk. It starts LOOKING.
     pub fn new(
         config: Config,
         epochs: Epochs,
@@ -132,247 +119,46 @@ impl Zab {
             role: Role::Looking,
             vote,
             next_vote: None,
-            clients_wait: false,
-            aside_until_ms: None,
+            abstain_until_ms: None,
             last_sync: None,
             last_loss: None,
             sync_counts: SyncCounts::default(),
             elections: 0,
             failures: 0,
             masters_tried: 0,
-            look_at_ms: now_ms,
+            election_at_ms: now_ms,
             idle_since_ms: now_ms,
         };
         zab.on_recovery(recover, out);
         if !zab.is_recovering() {
-            zab.look(out);
+            zab.start_election(out);
         }
         zab
     }
-
-    // ---- for operators and the replica
-
-    /// What the server is doing, as peers are told.
-    pub fn state(&self) -> ServerState {
-        match &self.role {
-            Role::Looking | Role::Stopping => ServerState::Looking,
-            Role::Learning(learner) if learner.observer => ServerState::Observing,
-            Role::Learning(_) => ServerState::Following,
-            Role::Leading(_) => ServerState::Leading,
-        }
-    }
-
-    /// Where the role stands.
-    pub fn phase(&self) -> Phase {
-        match &self.role {
-            Role::Looking | Role::Stopping => Phase::Election,
-            Role::Learning(learner) => learner.phase(),
-            Role::Leading(leader) => leader.phase(),
-        }
-    }
-
-    /// The leader followed, or this server.
-    pub fn leader(&self) -> Option<ServerId> {
-        match &self.role {
-            Role::Looking | Role::Stopping => None,
-            Role::Learning(learner) => Some(learner.leader),
-            Role::Leading(_) => Some(self.core.config.me),
-        }
-    }
-
-    /// currentEpoch.
-    pub fn epoch(&self) -> Epoch {
-        self.core.current
-    }
-
-    /// acceptedEpoch.
-    pub fn accepted_epoch(&self) -> Epoch {
-        self.core.accepted
-    }
-
-    /// zxid of the last transaction given to `Apply`.
-    pub fn applied(&self) -> Zxid {
-        self.core.marks.applied()
-    }
-
-    /// Are clients served?
-    pub fn serving(&self) -> bool {
-        match &self.role {
-            Role::Looking | Role::Stopping => false,
-            Role::Learning(learner) => learner.serving(),
-            Role::Leading(leader) => leader.serving(),
-        }
-    }
-
-    /// Whether the tree is exactly the result of the transactions applied to it, as far as the
-    /// protocol knows. It is not from a SNAP until the server serves, nor while it is overruled.
-    pub fn has_exact_tree(&self) -> bool {
-        !self.core.fuzzy && !self.is_overruled()
-    }
-
-    /// Leader that serves: zxid of the next proposal; `None` at the counter's end.
-    pub fn next_zxid(&self) -> Option<Zxid> {
-        match &self.role {
-            Role::Leading(leader) => leader.next_zxid(&self.core),
-            _ => None,
-        }
-    }
-
-    /// Proposed (or, at a follower, logged), not committed.
-    pub fn outstanding(&self) -> usize {
-        match &self.role {
-            Role::Leading(leader) => leader.outstanding(),
-            Role::Learning(learner) => learner.outstanding(),
-            _ => 0,
-        }
-    }
-
-    /// Leader: its learners. Follower: the observers that it serves.
-    pub fn learners(&self) -> impl Iterator<Item = LearnerStatus> + '_ {
-        self.role.links().into_iter().flat_map(Links::learners)
-    }
-
-    /// Leader: how many proposals each of its voters has still to acknowledge.
-    pub fn lags(&self) -> Vec<(ServerId, u64)> {
-        match &self.role {
-            Role::Leading(leader) => leader.lags(),
-            _ => Vec::new(),
-        }
-    }
-
-    /// Learners that are being brought up to date now.
-    pub fn syncing(&self) -> SyncCounts {
-        self.role.links().map(Links::syncing).unwrap_or_default()
-    }
-
-    /// Is this a leader that takes over a tree, and has not come to that yet?
-    pub fn restores(&self) -> bool {
-        matches!(&self.role, Role::Leading(leader) if leader.restores())
-    }
-
-    /// Whether this leader has named its successor, and will propose nothing more.
-    pub fn retires(&self) -> bool {
-        matches!(&self.role, Role::Leading(leader) if leader.retires())
-    }
-
-    /// Observer: the server that serves it, be it the leader.
-    pub fn observer_master(&self) -> Option<ServerId> {
-        match &self.role {
-            Role::Learning(learner) if learner.observer => Some(learner.serving_server()),
-            _ => None,
-        }
-    }
-
-    /// Who belongs to the ensemble.
-    pub fn members(&self) -> &Membership {
-        &self.core.members
-    }
-
-    /// Leader: is the server up to date and connected, so that it can acknowledge what comes? (It is itself.)
-    pub fn follows_now(&self, server: ServerId) -> bool {
-        match &self.role {
-            Role::Leading(leader) => leader.follows_now(&self.core, server),
-            _ => false,
-        }
-    }
-
-    /// Does this server lead, and is it about to give leadership away?
-    pub fn gives_way(&self) -> bool {
-        matches!(&self.role, Role::Leading(leader) if leader.gives_way())
-    }
-
-    /// How this server was brought up to date last, if it is or was a learner.
-    pub fn last_sync_kind(&self) -> Option<SyncKind> {
-        match &self.role {
-            Role::Learning(learner) => learner.sync.or(self.last_sync),
-            _ => self.last_sync,
-        }
-    }
-
-    /// Learners brought up to date by this server, by kind.
-    pub fn sync_counts(&self) -> SyncCounts {
-        let mut counts = self.sync_counts;
-        if let Some(links) = self.role.links() {
-            counts += links.sync_counts;
-        }
-        counts
-    }
-
-    /// Elections this server has finished.
-    pub fn elections(&self) -> u64 {
-        self.elections
-    }
-
-    /// How often a history newer than a leader's epoch was refused: of a learner by this server as
-    /// leader, or this server's own by a leader. Anything but 0 means that members have lost data.
-    pub fn refused_newer_histories(&self) -> u64 {
-        self.core.refused_newer
-    }
-
-    /// The zxid up to which this server had acknowledged, if its disk has lost the end of that: it
-    /// has no vote, and must be brought up to date by a leader that others have elected. `None`: it is
-    /// a full member.
-    pub fn lost_tail(&self) -> Option<Zxid> {
-        self.core.lost_tail
-    }
-
-    /// Why the last role ended; `None` if none has yet.
-    pub fn last_loss(&self) -> Option<&Lost> {
-        self.last_loss.as_ref()
-    }
-
-    /// Did a leader ask for a cut of the log that could not be made, so that only a snapshot can bring
-    /// this server in line?
-    pub fn needs_snapshot(&self) -> bool {
-        self.core.needs_snapshot
-    }
-
-    /// Bytes in the fullest of its queues: not on disk, not committed, or not synchronized yet.
-    pub fn queued_bytes(&self) -> usize {
-        let of_role = match &self.role {
-            Role::Learning(learner) => learner.queued_bytes(),
-            Role::Leading(leader) => leader.queued_bytes(),
-            Role::Looking | Role::Stopping => 0,
-        };
-        of_role.max(self.core.unflushed.bytes())
-    }
-
-    /// Most that may be in any of them: [`Limits::queued_bytes`](crate::Limits::queued_bytes).
-    pub fn queue_limit(&self) -> usize {
-        self.core.config.limits.queued_bytes
-    }
-
-    /// Replaces [`Limits::queued_bytes`](crate::Limits::queued_bytes).
-    pub fn limit_queues(&mut self, bytes: usize) {
-        std::sync::Arc::make_mut(&mut self.core.config).limits.queued_bytes = bytes;
-    }
-
-    // ---- time
 
     /// When [`Self::on_timeout`] must be called, in ms.
     pub fn next_timeout(&self) -> Option<u64> {
         match &self.role {
             Role::Looking => {
-                let votes_ms = self.aside_until_ms.unwrap_or(u64::MAX);
+                let votes_ms = self.abstain_until_ms.unwrap_or(u64::MAX);
                 Some(self.election.next_timeout().min(votes_ms))
             }
             Role::Learning(learner) => Some(learner.next_timeout()),
             Role::Leading(leader) => Some(leader.next_timeout(&self.core)),
-            Role::Stopping => self.core.disk_idle().then_some(self.look_at_ms),
+            Role::Stopping => self.core.disk_idle().then_some(self.election_at_ms),
         }
     }
 
-    /// A deadline has passed.
+    /// Handles all deadlines that have passed.
     pub fn on_timeout(&mut self, now_ms: u64, out: &mut Vec<Output>) {
         self.core.pass_time(now_ms);
-        let votes_again = self.aside_until_ms.take_if(|until_ms| *until_ms <= now_ms).is_some();
+        let votes_again = self.abstain_until_ms.take_if(|until_ms| *until_ms <= now_ms).is_some();
         if matches!(self.role, Role::Looking) && (self.forget_members(out) || votes_again) {
-            self.look(out);
+            self.start_election(out);
         }
         match &mut self.role {
             Role::Looking => {
-                let at = At { members: &self.core.members, now_ms };
-                let elected = self.election.on_timeout(at, out);
+                let elected = self.election.on_timeout(self.core.at(), out);
                 self.elected(elected, out);
             }
             Role::Learning(learner) => {
@@ -386,96 +172,166 @@ impl Zab {
             }
             Role::Stopping => self.finish_stop(out),
         }
-        self.follow_members(out);
+        self.apply_members_change(out);
     }
 
-    // ---- inputs
-
-    /// Takes one input; appends what must be done.
+    /// Handles one input, and appends the resulting actions to `out`.
     pub fn handle(&mut self, now_ms: u64, input: Input, out: &mut Vec<Output>) {
+        use Role::{Leading, Learning};
         self.core.pass_time(now_ms);
-        match input {
-            Input::Notified { from, notification } => {
-                if !self.admits(from, &notification, out) {
-                    return;
-                }
-                self.core.note_history(from, &notification);
-                self.learn_members(&notification, out);
-                let at = At { members: &self.core.members, now_ms };
-                if notification.state == SUSPECTING {
-                    self.answer_suspicion(from, &notification, out);
-                } else if matches!(self.role, Role::Stopping) {
-                    self.election.keep_early(at, from, notification);
-                    return;
-                } else {
-                    let (state, vote) = (self.state(), self.vote);
-                    let elected =
-                        self.election.on_notification(at, from, &notification, state, vote, out);
-                    self.elected(elected, out);
-                }
-                self.note_suspicion(from, &notification, out);
+        let core = &mut self.core;
+        let mut result = Ok(());
+        match (input, &mut self.role) {
+            (Input::Notified { from, notification }, _) => {
+                return self.on_notification(from, notification, out);
             }
-            Input::ElectionLink { peer, up } => {
+            (Input::ElectionLink { peer, up }, _) => {
                 self.election.set_link(now_ms, peer, up);
                 if !up {
                     self.forget_peer(peer);
-                }
-                if matches!(self.role, Role::Looking) && !up {
-                    // It may have been the only one whose opinion was missing.
-                    let elected = self.election.decide(At { members: &self.core.members, now_ms });
-                    self.elected(elected, out);
+                    // The election may have been waiting only for this peer's vote.
+                    self.count_votes(out);
                 }
             }
-            Input::Propose(_)
-            | Input::Forward(_)
-            | Input::Sync(_)
-            | Input::PingReply { .. }
-            | Input::ToLearner(..)
-            | Input::StepDown
-            | Input::Handover(_)
-            | Input::Restore
-            | Input::RestoreAbove(_) => self.on_replica(input, out),
-            Input::Recovery(requested) => self.on_recovery(requested, out),
-            Input::MayFound(may_found) => {
-                self.core.members.may_found = may_found;
-                if matches!(self.role, Role::Looking) {
-                    let elected = self.election.decide(At { members: &self.core.members, now_ms });
-                    self.elected(elected, out);
+            (Input::MayFound(may_found), _) => {
+                core.members.may_found = may_found;
+                self.count_votes(out);
+            }
+            (Input::SendVote(_), Role::Stopping) => {}
+            (Input::SendVote(to), _) => {
+                self.election.send_vote(&self.core.members, to, (self.state(), self.vote), out);
+            }
+            (Input::Recovery(requested), _) => self.on_recovery(requested, out),
+
+            (Input::Flushed(zxid), _) => self.on_disk(DiskAnswer::Flushed(zxid), out),
+            (Input::AcceptedEpochSaved(it), _) => self.on_disk(DiskAnswer::AcceptedEpoch(it), out),
+            (Input::CurrentEpochSaved(it), _) => self.on_disk(DiskAnswer::CurrentEpoch(it), out),
+            (Input::IdentitySaved, _) => self.on_disk(DiskAnswer::Identity, out),
+            (Input::SnapshotSaved, _) => self.on_disk(DiskAnswer::Snapshot, out),
+            (Input::Reloaded(history), _) => self.on_disk(DiskAnswer::Reloaded(history), out),
+            (Input::TruncateFailed, _) => self.on_disk(DiskAnswer::TruncateFailed, out),
+            (Input::LogRead { link, proposals }, _) => {
+                self.on_disk(DiskAnswer::LogRead { link, proposals }, out);
+            }
+
+            (Input::LeaderConnected, Learning(learner)) => learner.on_connected(core, out),
+            (Input::LeaderClosed, Learning(learner)) => {
+                result = Err(Lost::LeaderClosed(learner.serving_server()));
+            }
+            (Input::FromLeader(it), Learning(learner)) => result = learner.receive(core, it, out),
+            (Input::SnapshotProgress, Learning(learner)) => learner.heard(core),
+            (Input::SnapshotReceived, Learning(learner)) => learner.on_snapshot_received(core, out),
+            (Input::SnapshotUnrelated, Learning(learner)) => {
+                result = learner.keep_unrelated_history(core, out).map_err(|it| learner.lost(it));
+            }
+            (Input::Forward(packet), Learning(learner)) => learner.forward(packet, out),
+            (Input::Sync(packet), Learning(learner)) => learner.local_sync(packet, out),
+            (Input::PingReply { zxid, touches }, Learning(learner)) if learner.is_up_to_date() => {
+                out.push(Output::to_leader(Packet::with(PacketKind::Ping, zxid, touches)));
+            }
+
+            (Input::Propose(it), Leading(leader)) => result = leader.propose(core, it, out),
+            (Input::Sync(packet), Leading(leader)) if leader.serving() => {
+                leader.local_sync(core, &packet, out);
+            }
+            // A retiring leader must keep its links until the learners have read whom to follow.
+            (Input::StepDown, Leading(leader)) if leader.is_retiring() || leader.is_restoring() => {
+            }
+            (Input::StepDown, Leading(_)) => result = Err(Lost::ZxidsUsedUp),
+            (Input::Handover(wanted), Leading(leader)) => leader.hand_over(core, wanted, out),
+            (Input::Restore { above }, Leading(leader)) => leader.restore(core, above, out),
+
+            (Input::LearnerConnected(link), _) => self.on_link(link, LinkEvent::Connected, out),
+            (Input::LearnerClosed(link), _) => self.on_link(link, LinkEvent::Closed, out),
+            (Input::FromLearner(link, it), _) => self.on_link(link, LinkEvent::Packet(it), out),
+            (Input::SnapshotStreamed { link, bytes, ended }, _) => {
+                self.on_link(link, LinkEvent::Streamed { bytes, ended }, out);
+            }
+            (Input::ToLearner(link, packet), role) => {
+                if let Some(links) = role.links() {
+                    links.send(link, packet, out);
                 }
             }
-            Input::SendVote(to) => {
-                if !matches!(self.role, Role::Stopping) {
-                    self.election.tell(&self.core.members, to, (self.state(), self.vote), out);
-                }
-            }
-            Input::Flushed(_)
-            | Input::AcceptedEpochSaved(_)
-            | Input::CurrentEpochSaved(_)
-            | Input::IdentitySaved
-            | Input::SnapshotSaved
-            | Input::Reloaded(_)
-            | Input::TruncateFailed
-            | Input::LogRead { .. } => self.on_disk(input, out),
-            _ => self.on_peer(input, out),
+
+            // The input was meant for a role that has ended. An effect has told the replica so.
+            (
+                Input::LeaderConnected
+                | Input::LeaderClosed
+                | Input::FromLeader(_)
+                | Input::SnapshotProgress
+                | Input::SnapshotReceived
+                | Input::SnapshotUnrelated
+                | Input::Forward(_)
+                | Input::Sync(_)
+                | Input::PingReply { .. }
+                | Input::Propose(_)
+                | Input::StepDown
+                | Input::Handover(_)
+                | Input::Restore { .. },
+                _,
+            ) => {}
         }
-        self.follow_members(out);
+        self.end_if_lost(result, out);
+        self.apply_members_change(out);
         self.note_serving(out);
     }
 
-    /// What others may count on.
-    ///
-    /// After synchronization the vote names the new epoch, so that all members answer joiners alike.
+    fn on_notification(&mut self, from: ServerId, n: Notification, out: &mut Vec<Output>) {
+        if !self.admits(from, &n, out) {
+            return;
+        }
+        self.core.note_history(from, &n);
+        self.learn_members(&n, out);
+        if n.state == SUSPECTING {
+            self.answer_suspicion(from, &n, out);
+        } else if matches!(self.role, Role::Stopping) {
+            return self.election.keep_early(self.core.at(), from, n);
+        } else {
+            let (at, state) = (self.core.at(), self.state());
+            let elected = self.election.on_notification(at, from, &n, state, self.vote, out);
+            self.elected(elected, out);
+        }
+        self.note_suspicion(from, &n, out);
+        self.apply_members_change(out);
+        self.note_serving(out);
+    }
+
+    /// Ends the election, if one is running and the votes so far decide it.
+    fn count_votes(&mut self, out: &mut Vec<Output>) {
+        if matches!(self.role, Role::Looking) {
+            let elected = self.election.decide(self.core.at());
+            self.elected(elected, out);
+        }
+    }
+
+    fn on_link(&mut self, link: LinkId, event: LinkEvent, out: &mut Vec<Output>) {
+        match &mut self.role {
+            Role::Leading(leader) => {
+                let result = leader.on_link(&mut self.core, link, event, out);
+                self.end_if_lost(result, out);
+            }
+            Role::Learning(learner) => {
+                if let Some(observers) = &mut learner.observers {
+                    observers.on_link(&self.core, link, event, out);
+                }
+            }
+            Role::Looking | Role::Stopping => {}
+        }
+    }
+
+    /// Updates the vote after an input, and ends backoff and recovery once this server serves.
+    /// After synchronization the vote names the new epoch, so that all members answer joiners
+    /// alike.
     fn note_serving(&mut self, out: &mut Vec<Output>) {
         self.election.set_abstains(self.abstains());
-        // A learner that waits for a commit before it serves must vouch for its leader already: that
-        // commit may need the member that asks.
+        // A learner that waits for a commit before it serves must confirm its leader already,
+        // because that commit may need the ACK of the joining member.
         if self.serving() || matches!(&self.role, Role::Learning(role) if role.is_up_to_date()) {
             self.vote.peer_epoch = i64::from(self.core.current);
         }
         if self.serving() {
             self.failures = 0;
-            self.clients_wait = false;
-            self.aside_until_ms = None;
+            self.abstain_until_ms = None;
             if self.core.identities.is_recovery() {
                 self.end_recovery(out);
             }
@@ -483,34 +339,12 @@ impl Zab {
     }
 
     fn abstains(&self) -> bool {
-        self.core.lost_tail.is_some() || self.aside_until_ms.is_some()
+        self.core.lost_tail.is_some() || self.abstain_until_ms.is_some()
     }
 
-    fn on_peer(&mut self, input: Input, out: &mut Vec<Output>) {
+    fn on_disk(&mut self, answer: DiskAnswer, out: &mut Vec<Output>) {
         let core = &mut self.core;
-        let result = match (&mut self.role, input) {
-            (Role::Learning(learner), input) => learner.on_leader(core, input, out),
-            (Role::Leading(leader), Input::LearnerConnected(link)) => {
-                leader.connected(core, link, out);
-                Ok(())
-            }
-            (Role::Leading(leader), Input::LearnerClosed(link)) => leader.on_closed(core, link),
-            (Role::Leading(leader), Input::FromLearner(link, packet)) => {
-                leader.on_packet(core, link, packet, out)
-            }
-            (Role::Leading(leader), Input::SnapshotStreamed { link, bytes, ended }) => {
-                leader.links.streamed(core, link, bytes, ended);
-                Ok(())
-            }
-            // Left over from a role that has ended.
-            _ => Ok(()),
-        };
-        self.end_if_lost(result, out);
-    }
-
-    fn on_disk(&mut self, input: Input, out: &mut Vec<Output>) {
-        let core = &mut self.core;
-        let answer = core.on_disk(input);
+        core.on_disk(&answer);
         let result = match &mut self.role {
             Role::Learning(learner) => learner.on_disk(core, answer, out),
             Role::Leading(leader) => leader.on_disk(core, answer, out),
@@ -518,326 +352,5 @@ impl Zab {
         };
         self.end_if_lost(result, out);
         self.finish_stop(out);
-    }
-
-    fn on_replica(&mut self, input: Input, out: &mut Vec<Output>) {
-        let serving = self.serving();
-        match (&mut self.role, input) {
-            (Role::Leading(leader), Input::Propose(proposal)) => {
-                let result = leader.propose(&mut self.core, proposal, out);
-                self.end_if_lost(result, out);
-            }
-            (Role::Leading(leader), Input::Sync(packet)) if serving => {
-                leader.local_sync(&self.core, &packet, out)
-            }
-            (Role::Leading(leader), Input::ToLearner(link, packet)) => {
-                leader.links.send(link, packet, out);
-            }
-            // It would take the others' connections along before they have read whom to follow.
-            (Role::Leading(leader), Input::StepDown) if leader.retires() || leader.restores() => {}
-            (Role::Leading(_), Input::StepDown) => {
-                self.end_role(Lost::ZxidsUsedUp, out);
-            }
-            (Role::Leading(leader), Input::Handover(wanted)) => {
-                leader.hand_over(&self.core, wanted, out);
-            }
-            (Role::Leading(leader), Input::Restore) => {
-                leader.restore(&mut self.core, 0, out);
-            }
-            (Role::Leading(leader), Input::RestoreAbove(epoch)) => {
-                leader.restore(&mut self.core, epoch, out);
-            }
-            (Role::Learning(_), Input::Forward(packet)) if serving => {
-                out.push(Output::to_leader(packet));
-            }
-            (Role::Learning(learner), Input::Sync(packet)) if serving => {
-                if let Some(observers) = &mut learner.observers {
-                    observers.local_sync();
-                }
-                out.push(Output::to_leader(packet));
-            }
-            (Role::Learning(learner), Input::ToLearner(link, packet)) => {
-                if let Some(observers) = &learner.observers {
-                    observers.links.send(link, packet, out);
-                }
-            }
-            (Role::Learning(learner), Input::PingReply { zxid, touches })
-                if learner.is_up_to_date() =>
-            {
-                use oxkeeper_proto::quorum::{Packet, PacketKind};
-                out.push(Output::to_leader(Packet::with(PacketKind::Ping, zxid, touches)));
-            }
-            // The role has ended; whoever asked is told by `StopServing`.
-            _ => {}
-        }
-    }
-
-    // ---- members
-
-    /// A server that looks for a leader takes over newer members from whoever tells of them; one that has a
-    /// leader hears of them from that.
-    fn learn_members(&mut self, n: &Notification, out: &mut Vec<Output>) {
-        let overruled = self.is_overruled() && matches!(self.role, Role::Stopping);
-        let looks = overruled || matches!(self.role, Role::Looking);
-        let Some(text) = n.config.as_deref().filter(|_| looks) else { return };
-        let newest = self.core.members.committed().version;
-        let members = &self.core.members;
-        if !members.is_dynamic() || text == members.text() || !self.trusts_members(n) {
-            return;
-        }
-        // What cannot be read is ignored; the vote still counts.
-        let config =
-            std::str::from_utf8(text).ok().and_then(|text| EnsembleConfig::parse(text).ok());
-        if let Some(config) = config.filter(|config| newest < config.version) {
-            self.core.activate_members(config, None, out);
-            self.follow_members(out);
-        }
-    }
-
-    /// Members that were proposed, and are not in this server's log, are none that a quorum of the old ones has
-    /// acknowledged, if such a quorum elects this server. At first it tries to win theirs, too, which completes
-    /// the change; but they may be of no help. True: it waits for them no longer.
-    fn forget_members(&mut self, out: &mut Vec<Output>) -> bool {
-        let patient =
-            self.core.now_ms < self.idle_since_ms + FORGET_MS && !self.core.needs_newer_joiner();
-        if patient || !self.core.members.forget_unlogged(self.core.marks.applied()) {
-            return false;
-        }
-        out.push(Output::Members(Box::new(self.core.members.clone())));
-        true
-    }
-
-    /// Other members are in force: does this server still play the same part under the same leader?
-    /// Source: `docs/spec/quorum-protocol.md` 15.4, 15.5.
-    fn follow_members(&mut self, out: &mut Vec<Output>) {
-        let Some(MembersChanged { before, leader }) = self.core.take_change() else { return };
-        let (me, members) = (self.core.config.me, &self.core.members);
-        let zxid = self.core.marks.applied();
-        let named = leader.map(|leader| Vote { leader, zxid, ..self.vote });
-        match &self.role {
-            // The votes so far were given to other members.
-            Role::Looking => self.look(out),
-            Role::Stopping => {}
-            Role::Learning(learner) => {
-                let stays = match leader {
-                    Some(leader) => leader == learner.leader,
-                    None => {
-                        let address = |config: &EnsembleConfig| {
-                            let spec = config.servers.get(&learner.leader);
-                            let voter = spec.filter(|_| config.is_voter(learner.leader));
-                            voter.map(|spec| spec.quorum_addresses().collect::<Vec<_>>())
-                        };
-                        let now = address(members.committed());
-                        now.is_some() && now == address(&before)
-                    }
-                };
-                if !stays || learner.observer != members.observes(me) {
-                    self.next_vote = named;
-                    self.end_role(Lost::MembersChanged, out);
-                }
-            }
-            // The others leave it once they have heard who leads them; then it follows.
-            Role::Leading(_) => self.next_vote = named.filter(|vote| vote.leader != me),
-        }
-    }
-
-    // ---- roles
-
-    fn look(&mut self, out: &mut Vec<Output>) {
-        self.role = Role::Looking;
-        if std::mem::take(&mut self.clients_wait) {
-            out.push(Output::Replica(Effect::StopServing));
-        }
-        self.election.set_abstains(self.abstains());
-        self.publish_identity();
-        if let Some(acknowledged) = self.core.lost_tail {
-            tracing::warn!(
-                "This server has acknowledged transactions up to zxid {acknowledged}, but its log \
-                 ends at zxid {}. It cannot vote until a leader has synchronized it, so the other \
-                 members must form a quorum without it. Until they do, keep the data directories \
-                 of all members",
-                self.core.marks.applied()
-            );
-        }
-        let at = At { members: &self.core.members, now_ms: self.core.now_ms };
-        let (current, last) = self.core.claimed_history();
-        let elected = self.election.start(at, last, current, out);
-        self.elected(elected, out);
-    }
-
-    fn elected(&mut self, elected: Option<Elected>, out: &mut Vec<Output>) {
-        let Some(Elected(vote)) = elected else { return };
-        if self.core.only_follows() && vote.leader == self.core.config.me {
-            // Members without data have elected it. It waits for the survivor instead.
-            return self.end_role(Lost::Overruled, out);
-        }
-        let observer = self.core.members.observes(self.core.config.me);
-        if self.core.is_in_memory() && !observer {
-            // Others will count on it: first its disk must have what it tells them.
-            (self.role, self.next_vote) = (Role::Stopping, Some(vote));
-            let epoch = self.core.current;
-            self.core.keep_on_disk(epoch, out);
-            if self.core.current < epoch {
-                self.core.disk(DiskRequest::SaveCurrentEpoch(epoch), out);
-            }
-            return;
-        }
-        self.elections += 1;
-        self.vote = vote;
-        self.election.set_silent(None);
-        self.core.logs_moves = vote.leader == self.core.config.me && self.core.failover.hold_ms > 0;
-        self.core.leader_ends_sessions = vote.leader == self.core.config.me;
-        self.core.leader_keeper_writes =
-            vote.leader == self.core.config.me && self.core.keeper_writes;
-        let config = &self.core.config;
-        tracing::info!(
-            server = config.me,
-            leader = vote.leader,
-            zxid = %vote.zxid,
-            round = vote.round,
-            "A leader is elected"
-        );
-        if vote.leader == config.me {
-            assert!(self.core.lost_tail.is_none(), "who lacks what it acknowledged does not lead");
-            let leader = Leader::new(&mut self.core, self.failures, out);
-            self.role = Role::Leading(Box::new(leader));
-        } else {
-            if observer && self.core.config.observers.in_memory {
-                self.core.keep_in_memory();
-            }
-            let master = if observer { self.next_master(vote.leader) } else { None };
-            let learner = Learner::new(&self.core, vote, observer, master, self.failures, out);
-            self.role = Role::Learning(Box::new(learner));
-        }
-        self.election.tell_askers(&self.core.members, self.state(), vote, out);
-    }
-
-    /// Whom an observer turns to in the leader's stead: each of the other voters in turn, in an order of its
-    /// own. The leader has no port for that. `None`: to the leader itself, also if the others do not help for
-    /// long: perhaps none of them serves observers, or none serves at all, because this server is to be a voter
-    /// by a change that is under way, and the leader waits for its word.
-    fn next_master(&mut self, leader: ServerId) -> Option<ServerId> {
-        let rules = self.core.config.observers;
-        let idle = self.idle_since_ms + MASTERS_ALONE_MS <= self.core.now_ms;
-        let in_vain = idle && !self.failures.is_multiple_of(4);
-        if !rules.masters || in_vain || self.core.members.is_voter(self.core.config.me) {
-            return None;
-        }
-        let voters = self.core.members.committed().voters();
-        let mut masters: Vec<_> = voters.filter(|voter| *voter != leader).collect();
-        masters.sort_by_key(|id| mix(rules.seed ^ *id as u64));
-        let turn = self.masters_tried as usize;
-        self.masters_tried += 1;
-        masters.get(turn % masters.len().max(1)).copied()
-    }
-
-    /// How long this observer waits before it looks for a leader: a fleet that has lost its own must not
-    /// come back all at once.
-    fn observer_pause_ms(&self) -> u64 {
-        let rules = self.core.config.observers;
-        let masters = self.core.members.committed().voters().count().saturating_sub(1) as u64;
-        let all_tried = !rules.masters || self.masters_tried.is_multiple_of(masters.max(1));
-        let reconnect_delay_ms = if all_tried { rules.reconnect_delay_ms } else { 0 };
-        let draw = mix(rules.seed.wrapping_add(self.elections)) >> 32;
-        let part = |limit_ms: u64| (draw * limit_ms.min(u64::from(u32::MAX))) >> 32;
-        part(rules.election_delay_ms) + part(reconnect_delay_ms)
-    }
-
-    fn end_if_lost(&mut self, result: Result<(), Lost>, out: &mut Vec<Output>) {
-        if let Err(lost) = result {
-            self.end_role(lost, out);
-        }
-    }
-
-    /// Ends the role. What it has logged but not committed goes to the tree, for tree and log must
-    /// agree when the server votes next; whether it survives is decided by the next leader.
-    fn end_role(&mut self, lost: Lost, out: &mut Vec<Output>) {
-        let serving = self.serving();
-        let hold_until_ms = self.hold_until_ms(&lost);
-        let history_is_in_doubt = matches!(lost, Lost::Recovering | Lost::Overruled);
-        if let (Role::Leading(leader), Lost::NoQuorum) = (&self.role, &lost) {
-            leader.forbid_hold(&self.core, out);
-        }
-        let mut heir = None;
-        let mut pause_ms = (PAUSE_MS * self.failures).min(LONGEST_PAUSE_MS);
-        if let Some(links) = self.role.links() {
-            out.push(Output::Port(PortRequest::StopListening));
-            self.sync_counts += links.sync_counts;
-        }
-        let pending = match std::mem::replace(&mut self.role, Role::Stopping) {
-            Role::Learning(learner) => {
-                out.push(Output::Port(PortRequest::CloseLeader));
-                if learner.observer {
-                    pause_ms += self.observer_pause_ms();
-                }
-                self.last_sync = learner.sync.or(self.last_sync);
-                if let Lost::HandedOver(to) = lost {
-                    heir = Some(to);
-                }
-                learner.into_pending()
-            }
-            Role::Leading(leader) => {
-                self.core.log.set_extended(false);
-                heir = leader.heir();
-                if leader.steps_aside() {
-                    let ms = self.core.ticks_ms(ASIDE_TICKS);
-                    self.aside_until_ms = Some(self.core.now_ms + ms);
-                }
-                leader.into_outstanding()
-            }
-            Role::Looking | Role::Stopping => ProposalQueue::default(),
-        };
-        self.look_at_ms = self.core.now_ms + pause_ms;
-        if serving {
-            self.idle_since_ms = self.core.now_ms;
-        } else {
-            self.failures += 1;
-        }
-        tracing::info!(
-            server = self.core.config.me,
-            reason = %lost,
-            "This server is leaving the role that it took after the last election"
-        );
-        self.last_loss = Some(lost);
-        if let Some(leader) = heir {
-            let zxid = self.core.marks.applied();
-            self.next_vote = Some(Vote { leader, zxid, ..self.vote });
-        }
-        if let Some(until_ms) = hold_until_ms {
-            self.core.held_epoch = Some(self.core.current);
-            out.push(Output::Replica(Effect::Hold { until_ms }));
-        } else if self.core.held_epoch.take_if(|_| history_is_in_doubt).is_some() {
-            out.push(Output::Replica(Effect::StopServing));
-        } else if serving || self.clients_wait {
-            // What is not committed would reach the tree, and be seen.
-            self.clients_wait = serving && heir.is_some() && pending.is_empty();
-            let effect = if self.clients_wait { Effect::Pause } else { Effect::StopServing };
-            out.push(Output::Replica(effect));
-        }
-        for proposal in pending {
-            self.core.apply(proposal, out);
-        }
-        self.finish_stop(out);
-    }
-
-    /// Goes on to the election once the disk has caught up.
-    fn finish_stop(&mut self, out: &mut Vec<Output>) {
-        if !matches!(self.role, Role::Stopping) || !self.core.disk_idle() {
-            return;
-        }
-        if self.core.adopted_unsaved {
-            // The tree came from a leader, the disk has not seen it.
-            self.core.disk(DiskRequest::Reload, out);
-        } else if self.is_recovering() && self.core.accepted < self.core.identities.used_epoch {
-            // As a promise, the epoch also binds another survivor that leads the recovery.
-            self.core.disk(DiskRequest::SaveAcceptedEpoch(self.core.identities.used_epoch), out);
-        } else if self.look_at_ms <= self.core.now_ms {
-            let leads = |vote: &Vote| vote.leader == self.core.config.me;
-            let lacks = self.core.lost_tail.is_some();
-            match self.next_vote.take().filter(|vote| !leads(vote) || !lacks) {
-                Some(vote) => self.elected(Some(Elected(vote)), out),
-                None => self.look(out),
-            }
-        }
     }
 }

@@ -45,7 +45,7 @@ impl Replica {
         self.restored = Restored::Waiting;
         let Mode::Solo(solo) = &self.mode else {
             self.received = Some(state);
-            self.zab_input(now, oxkeeper_zab::Input::RestoreAbove(highest), out);
+            self.zab_input(now, oxkeeper_zab::Input::Restore { above: highest }, out);
             return self.check_restore();
         };
         let zxid = solo.next_zxid().max(Zxid::new(highest + 1, 0));
@@ -82,7 +82,7 @@ impl Replica {
 
     /// Is the role over that was to take it over?
     pub(super) fn check_restore(&mut self) {
-        let restores = self.zab().is_some_and(oxkeeper_zab::Zab::restores);
+        let restores = self.zab().is_some_and(oxkeeper_zab::Zab::is_restoring);
         if self.restored == Restored::Waiting && !restores {
             self.restored = Restored::GivenUp;
             self.received = None;

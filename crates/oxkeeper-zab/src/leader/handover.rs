@@ -1,8 +1,8 @@
-//! The leader gives leadership to another member, without an election.
+//! The leader transfers leadership to another member, without an election.
 //!
-//! It asks who would heed it, takes no more requests, commits what is under way, and then tells everyone whom to
-//! follow. Nothing is lost and nothing is open by then, so that clients may stay connected meanwhile. Apache's
-//! servers do not understand it; they find the new leader by the votes of the others, or elect one.
+//! It asks which learners support HANDOVER, stops taking requests, commits the outstanding
+//! proposals, and names the transferee. No write is in doubt then, so clients may stay connected.
+//! Apache ZooKeeper ignores HANDOVER, and finds the new leader through an election.
 //! Source: `docs/spec/quorum-protocol.md` 15.8.
 
 use std::cmp::Reverse;
@@ -17,62 +17,62 @@ use crate::error::Lost;
 use crate::links::{Link, Stage};
 use crate::{Effect, Output};
 
-/// How long a learner may take to say that it heeds a handover. Until then the leader goes on as before.
+/// How long learners have to confirm that they support HANDOVER. The leader serves meanwhile.
 const ANSWER_MS: u64 = 50;
 
-/// How far a leader has come in giving leadership away.
+/// The stages of a leadership transfer.
 #[derive(Clone, Copy, Debug, Hash)]
 pub(super) enum Handover {
-    /// Who would follow whom this leader names?
+    /// Waiting for the learners to confirm that they support HANDOVER.
     Asking { wanted: Option<ServerId>, until_ms: u64 },
-    /// What is proposed must be committed first.
+    /// Waiting for the outstanding proposals to be committed.
     Draining { wanted: Option<ServerId> },
-    /// The others know. `None`: nobody could be told, so they elect.
-    Told(Option<ServerId>),
+    /// The transferee has been announced. With `None`, the other members hold an election.
+    Announced(Option<ServerId>),
 }
 
 impl Leader {
-    /// Begins to give leadership away: to `wanted`, if that can have it, or to the best.
+    /// Begins a transfer to `wanted`, or with `None` to the follower that has logged the most.
     pub fn hand_over(&mut self, core: &Core, wanted: Option<ServerId>, out: &mut Vec<Output>) {
         let leads_already = wanted == Some(core.config.me);
-        let busy = self.retires() || self.handover.is_some() || self.restores();
+        let busy = self.is_retiring() || self.handover.is_some() || self.is_restoring();
         if leads_already || !self.serving() || busy {
             return;
         }
         for (id, link) in self.links.iter() {
-            if link.stage == Stage::UpToDate && !link.heeds_handover {
+            if link.stage == Stage::UpToDate && !link.capabilities.handover {
                 let question = Packet::bare(PacketKind::Handover, Zxid::ZERO);
                 out.push(Output::to_learner(*id, question));
             }
         }
         self.handover = Some(Handover::Asking { wanted, until_ms: core.now_ms + ANSWER_MS });
-        self.go_on_with_handover(core, out);
+        self.advance_handover(core, out);
     }
 
-    /// Does it give leadership away, or has it?
-    pub fn gives_way(&self) -> bool {
+    /// Whether a leadership transfer has begun.
+    pub fn is_transferring(&self) -> bool {
         self.handover.is_some()
     }
 
-    /// Whether it has stopped taking requests in order to transfer leadership.
+    /// Whether this leader has stopped taking requests in order to transfer leadership.
     pub(super) fn is_draining(&self) -> bool {
-        matches!(self.handover, Some(Handover::Draining { .. } | Handover::Told(_)))
+        matches!(self.handover, Some(Handover::Draining { .. } | Handover::Announced(_)))
     }
 
-    /// Whom the others were told to follow.
-    pub fn heir(&self) -> Option<ServerId> {
+    /// The server that was announced as the next leader.
+    pub fn transferee(&self) -> Option<ServerId> {
         match self.handover {
-            Some(Handover::Told(heir)) => heir,
+            Some(Handover::Announced(transferee)) => transferee,
             _ => None,
         }
     }
 
-    /// Did it give leadership away, to whomever the others elect?
-    pub fn steps_aside(&self) -> bool {
-        matches!(self.handover, Some(Handover::Told(None)))
+    /// Whether this leader has given up leadership without naming a transferee.
+    pub fn steps_down(&self) -> bool {
+        matches!(self.handover, Some(Handover::Announced(None)))
     }
 
-    /// When it waits no longer for answers.
+    /// The deadline for the learners to confirm that they support HANDOVER.
     pub(super) fn handover_timeout_ms(&self) -> Option<u64> {
         match self.handover {
             Some(Handover::Asking { until_ms, .. }) => Some(until_ms),
@@ -80,15 +80,15 @@ impl Leader {
         }
     }
 
-    /// Something was answered or committed, or time has passed.
-    pub(super) fn go_on_with_handover(&mut self, core: &Core, out: &mut Vec<Output>) {
+    /// Advances the transfer if possible. Call it after an answer, a commit or a timeout.
+    pub(super) fn advance_handover(&mut self, core: &Core, out: &mut Vec<Output>) {
         if let Some(Handover::Asking { wanted, until_ms }) = self.handover {
             let mut serving = self.links.values().filter(|link| link.stage == Stage::UpToDate);
-            let answered = serving.all(|link| link.heeds_handover);
+            let answered = serving.all(|link| link.capabilities.handover);
             if !answered && core.now_ms < until_ms {
                 return;
             }
-            if let Err(why) = self.check_others(core, wanted) {
+            if let Err(why) = self.check_successor(core, wanted) {
                 tracing::info!(
                     "Cannot transfer leadership, so this server remains the leader: {why}"
                 );
@@ -100,26 +100,26 @@ impl Leader {
         }
         if let Some(Handover::Draining { wanted }) = self.handover
             && self.outstanding.is_empty()
-            && !self.retires()
+            && !self.is_retiring()
         {
-            self.tell_heir(core, wanted, out);
+            self.announce_transferee(core, wanted, out);
         }
     }
 
-    /// Can another member lead?
-    fn check_others(&self, core: &Core, wanted: Option<ServerId>) -> Result<(), String> {
-        // Before, some say that they have the epoch's start, and would not follow one that has less.
+    /// Checks that another member can take over. The error gives the reason for the log.
+    fn check_successor(&self, core: &Core, wanted: Option<ServerId>) -> Result<(), String> {
+        // Some learners may report the epoch's start as their zxid, and refuse a leader with less.
         if self.proposed.epoch() != self.epoch {
             return Err("it has not proposed a transaction in this epoch yet".to_owned());
         }
-        let mut heirs = self.heirs(core).map(|(_, _, id)| id);
+        let mut candidates = self.candidates(core);
         match wanted {
-            Some(wanted) if !heirs.any(|id| id == wanted) => Err(format!(
+            Some(wanted) if !candidates.any(|id| id == wanted) => Err(format!(
                 "server {wanted} has not confirmed that it can take over. It must be a \
                  synchronized voting follower that runs Oxkeeper"
             )),
-            None if heirs.next().is_none() => {
-                let others = |id| id != core.config.me && self.is_with(core, id);
+            None if candidates.next().is_none() => {
+                let others = |id| id != core.config.me && self.is_alive(core, id);
                 let can = core.members.is_quorum(others);
                 can.then_some(()).ok_or_else(|| {
                     "the other connected members do not form a quorum without it".to_owned()
@@ -129,25 +129,31 @@ impl Leader {
         }
     }
 
-    fn tell_heir(&mut self, core: &Core, wanted: Option<ServerId>, out: &mut Vec<Output>) {
-        let best =
-            self.heirs(core).max_by_key(|(logged, id, _)| (wanted == Some(id.0), *logged, *id));
-        let heir = best.map(|(_, _, id)| id);
-        self.handover = Some(Handover::Told(heir));
-        let Some(heir) = heir else {
+    fn announce_transferee(
+        &mut self,
+        core: &Core,
+        wanted: Option<ServerId>,
+        out: &mut Vec<Output>,
+    ) {
+        // Ties go to the lowest id, because rolling restarts usually begin with the highest.
+        let logged = |id| self.acked.get(&id).copied().unwrap_or_default();
+        let transferee =
+            self.candidates(core).max_by_key(|&id| (wanted == Some(id), logged(id), Reverse(id)));
+        self.handover = Some(Handover::Announced(transferee));
+        let Some(transferee) = transferee else {
             self.retires_ms = Some(core.now_ms);
             return;
         };
-        let data = Bytes::copy_from_slice(&heir.to_be_bytes());
+        let data = Bytes::copy_from_slice(&transferee.to_be_bytes());
         let packet = Packet::with(PacketKind::Handover, self.committed, data);
-        let told = self.links.iter().filter(|(_, link)| link.was_told()).map(|(id, _)| *id);
-        let told: Vec<_> = told.collect();
-        out.push(Output::Replica(Effect::Farewell(told.clone())));
-        out.extend(told.into_iter().map(|link| Output::to_learner(link, packet.clone())));
+        let notified =
+            self.links.iter().filter(|(_, link)| link.follows_handover()).map(|(id, _)| *id);
+        out.extend(notified.clone().map(|link| Output::Replica(Effect::SendMovedSessions(link))));
+        out.extend(notified.map(|link| Output::to_learner(link, packet.clone())));
         self.retires_ms = Some(core.now_ms + core.config.tick_ms);
     }
 
-    /// Voters that serve, with their links.
+    /// The live, up-to-date voting followers, with their links.
     fn voters<'a>(&'a self, core: &'a Core) -> impl Iterator<Item = (&'a Link, ServerId)> {
         let follows = |link: &&Link| link.stage == Stage::UpToDate && link.alive(core.now_ms);
         self.links.values().filter(follows).filter_map(|link| {
@@ -156,36 +162,37 @@ impl Leader {
         })
     }
 
-    /// Those that can take over at once, with what they have logged; then the lowest id goes first, as rolling
-    /// restarts mostly begin with the highest.
-    fn heirs<'a>(
-        &'a self,
-        core: &'a Core,
-    ) -> impl Iterator<Item = (Zxid, Reverse<ServerId>, ServerId)> + 'a {
-        let suffice = self.heeding_suffice(core);
-        let ready = self.voters(core).filter(move |(link, _)| suffice && link.heeds_handover);
-        ready.map(|(_, id)| (self.acked.get(&id).copied().unwrap_or_default(), Reverse(id), id))
+    /// The voters that can take over at once.
+    fn candidates<'a>(&'a self, core: &'a Core) -> impl Iterator<Item = ServerId> {
+        let has_quorum = self.handover_has_quorum(core);
+        let ready =
+            self.voters(core).filter(move |(link, _)| has_quorum && link.capabilities.handover);
+        ready.map(|(_, id)| id)
     }
 
-    /// Can an heir lead without those that do not heed a handover? They follow nobody who has no quorum yet, so an
-    /// heir that needs them would wait for them, and they for a vote of its.
-    fn heeding_suffice(&self, core: &Core) -> bool {
-        let heeds = |id| self.voters(core).any(|(link, voter)| voter == id && link.heeds_handover);
-        self.voters(core).all(|(link, _)| link.heeds_handover) || core.members.is_quorum(heeds)
+    /// Whether a transferee has a quorum without the voters that ignore HANDOVER. Those join only a
+    /// leader that has a quorum already, so a transferee that needs them would wait for ever.
+    fn handover_has_quorum(&self, core: &Core) -> bool {
+        let counts =
+            |id| self.voters(core).any(|(link, voter)| voter == id && link.capabilities.handover);
+        self.voters(core).all(|(link, _)| link.capabilities.handover)
+            || core.members.is_quorum(counts)
     }
 
-    /// Everyone who was told has left: it has nothing more to wait for.
-    pub(super) fn check_told(&self) -> Result<(), Lost> {
-        match self.heir() {
-            Some(heir) if !self.links.values().any(Link::was_told) => Err(Lost::HandedOver(heir)),
+    /// Ends the role once all learners that were sent the transferee have disconnected.
+    pub(super) fn check_learners_left(&self) -> Result<(), Lost> {
+        match self.transferee() {
+            Some(transferee) if !self.links.values().any(Link::follows_handover) => {
+                Err(Lost::HandedOver(transferee))
+            }
             _ => Ok(()),
         }
     }
 }
 
 impl Link {
-    /// Does it go where the leader sends it?
-    fn was_told(&self) -> bool {
-        self.stage == Stage::UpToDate && self.heeds_handover
+    /// Whether the learner will follow the transferee that this leader names.
+    fn follows_handover(&self) -> bool {
+        self.stage == Stage::UpToDate && self.capabilities.handover
     }
 }

@@ -1,8 +1,8 @@
-//! The learner makes the leader's history its own: from DIFF, TRUNC or SNAP to the ACK of NEWLEADER.
+//! The learner copies the leader's history, from DIFF, TRUNC or SNAP to the ACK of NEWLEADER.
 //!
 //! Source: `docs/spec/quorum-protocol.md` 10.7, 10.8.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
@@ -41,28 +41,28 @@ impl Learner {
                 core.replacing(self.lineage(core), out);
                 core.disk(DiskRequest::Truncate(packet.zxid), out);
             }
-            // The leader pings as soon as it has a sender for this learner.
+            // A leader may begin to ping before the synchronization.
             Some(PacketKind::Ping) => {}
             _ => return Err(unexpected("waiting for DIFF, TRUNC or SNAP", packet)),
         }
         Ok(())
     }
 
-    /// The snapshot stream is complete.
-    pub(super) fn on_snapshot_received(&mut self, core: &mut Core, out: &mut Vec<Output>) {
+    /// Installs the snapshot once its stream is complete.
+    pub fn on_snapshot_received(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         self.heard(core);
         if let Step::Receiving { epoch, zxid } = self.step {
             if !core.is_in_memory() || core.identities.is_abandoned() {
                 core.replacing(self.lineage(core), out);
             }
-            core.adopt_snapshot(zxid, out);
+            core.install_snapshot(zxid, out);
             core.fuzzy = true;
             self.last_seen = zxid;
             self.step = Step::Synchronizing { epoch, memory: true };
         }
     }
 
-    /// The log was cut and the tree loaded anew.
+    /// Handles the buffered packets, now that the log is truncated and the tree is reloaded.
     pub(super) fn on_truncated(
         &mut self,
         core: &mut Core,
@@ -70,22 +70,21 @@ impl Learner {
     ) -> Result<(), Misbehaved> {
         if let Step::Truncating { epoch, zxid } = self.step {
             if core.marks.applied() != zxid {
-                // What lies between is missing here. The leader finds a better way next time.
+                // This log lacks the leader's zxid. The next attempt starts from its new end.
                 return Err(Misbehaved::Gap { previous: core.marks.applied(), got: zxid });
             }
             self.last_seen = core.marks.applied();
             self.step = Step::Synchronizing { epoch, memory: true };
-            self.held_bytes = 0;
-            for packet in std::mem::take(&mut self.held) {
+            self.buffered_bytes = 0;
+            for packet in std::mem::take(&mut self.buffered) {
                 self.on_packet(core, packet, out)?;
             }
         }
         Ok(())
     }
 
-    /// Reads a proposal that must continue the history.
-    ///
-    /// If it changes the members, a quorum of the new ones is needed from now on, too.
+    /// Decodes a proposal, checks that it continues the history, and records it if it is a
+    /// reconfig.
     pub(super) fn proposal(
         &mut self,
         core: &mut Core,
@@ -104,8 +103,8 @@ impl Learner {
         Ok(proposal)
     }
 
-    /// If the packet puts members in force, those of `proposal`, it does so before the transaction is
-    /// applied. Whether this server still follows, and whom, is settled behind that. Returns who leads them.
+    /// For COMMITANDACTIVATE and INFORMANDACTIVATE, activates the configuration in `proposal` and
+    /// returns its leader. Call it before applying the proposal. The role is adapted afterwards.
     pub(super) fn activate(
         core: &mut Core,
         packet: &Packet,
@@ -128,7 +127,7 @@ impl Learner {
         Ok(leader)
     }
 
-    /// No history reaches beyond the epoch that its leader has announced.
+    /// Fails if the zxid is negative, or beyond the epoch that the leader has announced.
     pub(super) fn within_epoch(&self, got: Zxid) -> Result<(), Misbehaved> {
         if got.0 < 0 || self.epoch < got.epoch() {
             return Err(Misbehaved::BeyondEpoch { epoch: self.epoch, got });
@@ -136,21 +135,26 @@ impl Learner {
         Ok(())
     }
 
-    /// The bytes of INFORM, or of INFORMANDACTIVATE behind its designated leader.
-    pub(super) fn informed(packet: &Packet) -> Result<Option<Bytes>, Misbehaved> {
-        let data = packet.data.clone();
-        if packet.known_kind() != Some(PacketKind::InformAndActivate) {
-            return Ok(data);
+    /// Decodes INFORM or INFORMANDACTIVATE, and activates the configuration of the latter.
+    pub(super) fn read_inform(
+        &mut self,
+        core: &mut Core,
+        packet: &Packet,
+        out: &mut Vec<Output>,
+    ) -> Result<Proposal, Misbehaved> {
+        let mut data = packet.data.clone().unwrap_or_default();
+        // The id of the designated leader precedes the transaction.
+        if packet.known_kind() == Some(PacketKind::InformAndActivate) {
+            data.try_get_i64().map_err(|_| unexpected("reading INFORMANDACTIVATE", packet))?;
         }
-        let data = data.unwrap_or_default();
-        if data.len() < 8 {
-            return Err(unexpected("reading INFORMANDACTIVATE", packet));
-        }
-        Ok(Some(data.slice(8..)))
+        let proposal = self.proposal(core, packet.zxid, Some(data), out)?;
+        Self::activate(core, packet, Some(&proposal), out)?;
+        Ok(proposal)
     }
 
-    /// Before NEWLEADER, after SNAP or TRUNC: the tree runs ahead of the log, a snapshot follows.
-    pub(super) fn on_memory(
+    /// Handles a packet between SNAP or TRUNC and NEWLEADER. Commits bypass the log, because a
+    /// snapshot is saved at NEWLEADER.
+    pub(super) fn on_memory_mode(
         &mut self,
         core: &mut Core,
         epoch: Epoch,
@@ -158,36 +162,28 @@ impl Learner {
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
         match packet.known_kind() {
-            // The stream is fuzzy: what was queued while it was being made may be in it already.
+            // The snapshot is fuzzy, so it may contain proposals that were queued meanwhile.
             Some(PacketKind::Proposal | PacketKind::Inform | PacketKind::InformAndActivate)
-                if packet.zxid <= core.marks.applied() && self.remembered.is_empty() => {}
+                if packet.zxid <= core.marks.applied() && self.unlogged.is_empty() => {}
             Some(PacketKind::Proposal) => {
                 let proposal = self.proposal(core, packet.zxid, packet.data, out)?;
-                self.remembered.push_back(proposal);
+                self.unlogged.push_back(proposal);
             }
             Some(PacketKind::Commit | PacketKind::CommitAndActivate) => {
-                Self::activate(core, &packet, self.remembered.front(), out)?;
-                match self.remembered.front() {
-                    Some(head) if head.zxid == packet.zxid => {
-                        if let Some(proposal) = self.remembered.pop_front() {
-                            core.apply_unlogged(proposal, out);
-                        }
-                    }
-                    _ if packet.zxid <= core.marks.applied() => {}
-                    oldest => {
-                        let oldest = oldest.map(|proposal| proposal.zxid);
-                        return Err(Misbehaved::CommitOutOfOrder { oldest, got: packet.zxid });
-                    }
+                Self::activate(core, &packet, self.unlogged.front(), out)?;
+                if let Some(proposal) = self.unlogged.pop_front_if(packet.zxid) {
+                    core.apply_unlogged(proposal, out);
+                } else if core.marks.applied() < packet.zxid {
+                    let oldest = self.unlogged.front().map(|proposal| proposal.zxid);
+                    return Err(Misbehaved::CommitOutOfOrder { oldest, got: packet.zxid });
                 }
             }
             Some(PacketKind::Inform | PacketKind::InformAndActivate) => {
-                if let Some(oldest) = self.remembered.front() {
+                if let Some(oldest) = self.unlogged.front() {
                     let oldest = Some(oldest.zxid);
                     return Err(Misbehaved::CommitOutOfOrder { oldest, got: packet.zxid });
                 }
-                let data = Self::informed(&packet)?;
-                let proposal = self.proposal(core, packet.zxid, data, out)?;
-                Self::activate(core, &packet, Some(&proposal), out)?;
+                let proposal = self.read_inform(core, &packet, out)?;
                 core.apply_unlogged(proposal, out);
             }
             Some(PacketKind::NewLeader) => {
@@ -206,7 +202,8 @@ impl Learner {
         Ok(())
     }
 
-    /// Proposals and commits are remembered. `new_leader` is the epoch while NEWLEADER is awaited.
+    /// Queues the proposals and commits that follow DIFF or NEWLEADER, to be logged later.
+    /// `new_leader` is the epoch as long as NEWLEADER is still expected.
     pub(super) fn on_log_mode(
         &mut self,
         core: &mut Core,
@@ -217,10 +214,10 @@ impl Learner {
         match (packet.known_kind(), new_leader) {
             (Some(PacketKind::Proposal), _) => {
                 let proposal = self.proposal(core, packet.zxid, packet.data, out)?;
-                self.remembered.push_back(proposal);
+                self.unlogged.push_back(proposal);
             }
             (Some(PacketKind::Commit | PacketKind::CommitAndActivate), _) => {
-                let next = self.remembered.get(self.commits.len());
+                let next = self.unlogged.get(self.commits.len());
                 Self::activate(core, &packet, next, out)?;
                 let next = next.map(|proposal| proposal.zxid);
                 if next == Some(packet.zxid) {
@@ -230,15 +227,13 @@ impl Learner {
                 }
             }
             (Some(PacketKind::Inform | PacketKind::InformAndActivate), _) => {
-                if self.commits.len() != self.remembered.len() {
-                    let oldest = self.remembered.get(self.commits.len()).map(|first| first.zxid);
+                if self.commits.len() != self.unlogged.len() {
+                    let oldest = self.unlogged.get(self.commits.len()).map(|first| first.zxid);
                     return Err(Misbehaved::CommitOutOfOrder { oldest, got: packet.zxid });
                 }
-                let data = Self::informed(&packet)?;
-                let proposal = self.proposal(core, packet.zxid, data, out)?;
-                Self::activate(core, &packet, Some(&proposal), out)?;
+                let proposal = self.read_inform(core, &packet, out)?;
                 self.commits.push_back(proposal.zxid);
-                self.remembered.push_back(proposal);
+                self.unlogged.push_back(proposal);
             }
             (Some(PacketKind::NewLeader), Some(epoch)) => {
                 self.on_announced(core, &packet, out)?;
@@ -252,8 +247,7 @@ impl Learner {
         Ok(())
     }
 
-    /// NEWLEADER names the members that the leader goes by: those in force, or newer ones that it is about to
-    /// put in force.
+    /// Records the configuration in NEWLEADER, which the leader uses or is about to activate.
     fn on_announced(
         &mut self,
         core: &mut Core,
@@ -272,12 +266,12 @@ impl Learner {
         Ok(())
     }
 
-    /// Logs what the leader has committed. An epoch is announced right before its first proposal, when all
-    /// history before it is on its way to the disk: Apache's servers take what is announced as it stands.
+    /// Logs and applies the committed proposals. Each epoch goes to `currentEpoch.tmp` only after
+    /// all earlier history, because Apache ZooKeeper would trust that file after a crash.
     fn log_committed(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         let mut announced = core.current;
         while self.commits.pop_front().is_some() {
-            let Some(proposal) = self.remembered.pop_front() else { break };
+            let Some(proposal) = self.unlogged.pop_front() else { break };
             if announced < proposal.zxid.epoch() {
                 announced = proposal.zxid.epoch();
                 core.prepare_current(announced, out);
@@ -287,7 +281,7 @@ impl Learner {
         }
     }
 
-    /// The log has grown: go on with what waited for it.
+    /// After a flush, continues the synchronization or acknowledges the durable proposals.
     pub(super) fn on_flushed(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         match self.step {
             Step::SavingHistory { epoch, snapshot: false } if core.marks.all_flushed() => {
@@ -297,8 +291,9 @@ impl Learner {
                 let flushed = core.marks.flushed();
                 while let Some(zxid) = self.unacked.pop_front_if(|zxid| *zxid <= flushed) {
                     let next = self.unacked.front();
-                    // The next ACK stands for this one, too.
-                    let covered = self.together && next.is_some_and(|next| *next <= flushed);
+                    // A cumulative ACK of the next proposal covers this one too.
+                    let covered =
+                        core.leader.cumulative_acks && next.is_some_and(|next| *next <= flushed);
                     if !covered {
                         out.push(Output::to_leader(Packet::bare(PacketKind::Ack, zxid)));
                     }
@@ -308,36 +303,34 @@ impl Learner {
         }
     }
 
-    /// The snapshot of the adopted tree is durable.
+    /// Continues once the snapshot of the synchronized tree is durable.
     pub(super) fn on_snapshot_saved(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         if let Step::SavingHistory { epoch, snapshot: true } = self.step {
             self.save_current(core, epoch, out);
         }
     }
 
-    /// The history is durable: now the epoch may say so.
+    /// Saves currentEpoch. The history of that epoch must be durable already.
     pub(super) fn save_current(&mut self, core: &mut Core, epoch: Epoch, out: &mut Vec<Output>) {
         assert!(core.current <= epoch, "no leader of an older epoch is followed");
         if core.is_in_memory() {
             if core.members.is_voter(core.config.me) || core.identities.is_abandoned() {
-                // By a change that is under way it may be counted on: it must write. An overruled
-                // history must leave the disk before the new ensemble id is stored.
+                // A pending reconfig makes this observer a voter, so it must write to disk. An
+                // overruled history must also leave the disk before the new ensemble id is stored.
                 self.step = Step::SavingHistory { epoch, snapshot: true };
                 return core.keep_on_disk(epoch, out);
             }
             core.complete_in_memory(epoch);
         }
         self.adopt_identity(core, out);
-        if core.current == epoch {
-            self.step = Step::SavingCurrent { epoch };
-            self.on_current_saved(core, epoch, out);
-            return;
-        }
         self.step = Step::SavingCurrent { epoch };
+        if core.current == epoch {
+            return self.on_current_saved(core, epoch, out);
+        }
         core.disk(DiskRequest::SaveCurrentEpoch(epoch), out);
     }
 
-    /// currentEpoch is durable: the leader's history is ours.
+    /// Acknowledges NEWLEADER, now that the history and currentEpoch are durable.
     pub(super) fn on_current_saved(
         &mut self,
         core: &mut Core,

@@ -12,39 +12,9 @@ use crate::error::{Lost, Misbehaved};
 use crate::{Failover, LinkId, Output};
 
 impl Zab {
-    /// Replaces the default [`Failover`]. Call it before the first input.
-    pub fn set_failover(&mut self, failover: Failover) {
-        self.core.failover = failover;
-        // A single voter has elected itself already.
-        self.core.logs_moves = matches!(self.role, Role::Leading(_)) && failover.hold_ms > 0;
-    }
-
     /// This server's own failover settings.
     pub fn failover(&self) -> Failover {
-        self.core.failover
-    }
-
-    /// Whether the current leader logs a move record when a session changes its server.
-    pub fn logs_moves(&self) -> bool {
-        self.core.logs_moves
-    }
-
-    /// Sets whether this server, as the leader, tells its learners that it serves ClickHouse
-    /// Keeper's writes. By default it does not. Call it before the first input.
-    pub fn set_keeper_writes(&mut self, serves: bool) {
-        self.core.keeper_writes = serves;
-        self.core.leader_keeper_writes = matches!(self.role, Role::Leading(_)) && serves;
-    }
-
-    /// Whether the current leader has said that it serves ClickHouse Keeper's writes.
-    pub fn leader_serves_keeper_writes(&self) -> bool {
-        self.core.leader_keeper_writes
-    }
-
-    /// Whether the current leader closes ending sessions. Apache ZooKeeper and earlier releases take
-    /// them for live ones.
-    pub fn leader_ends_sessions(&self) -> bool {
-        self.core.leader_ends_sessions
+        self.core.config.failover
     }
 
     /// The earliest time at which a new leader may start the timeouts of inherited sessions, in ms.
@@ -75,10 +45,10 @@ impl Zab {
         }
     }
 
-    /// Whether this learner may send a PING with the zxid [`crate::UNSOLICITED`]. Apache ZooKeeper
-    /// accepts it, but Oxkeeper 0.2.0 would take it for the answer to a later ping.
+    /// Whether this learner may send a PING with the zxid [`crate::UNSOLICITED`].
     pub fn may_report_unsolicited(&self) -> bool {
-        matches!(&self.role, Role::Learning(learner) if learner.serving() && learner.may_report_unsolicited)
+        matches!(&self.role, Role::Learning(learner) if learner.serving())
+            && self.core.leader.unsolicited_reports
     }
 
     /// Whether this server may be able to reach a quorum. A voter needs election connections to
@@ -89,7 +59,7 @@ impl Zab {
         !members.is_voter(me) || members.is_quorum_of_either(reaches)
     }
 
-    /// Tells the voters, again and again, while the leader is silent.
+    /// Sends a suspicion to the voters at each check for as long as the leader is silent.
     pub(super) fn check_leader_silence(&mut self, out: &mut Vec<Output>) {
         let Role::Learning(learner) = &mut self.role else { return };
         let suspected = learner.silence.is_too_long();
@@ -116,7 +86,7 @@ impl Zab {
     /// Answers a learner's suspicion, if this server does not have that leader any more.
     pub(super) fn answer_suspicion(&self, from: ServerId, n: &Notification, out: &mut Vec<Output>) {
         let has_left = match &self.role {
-            // It has no vote to tell yet, and the learner asks again.
+            // This server has no vote to send yet, and the learner will ask again.
             Role::Stopping => false,
             // A vote would replace this server's own suspicion.
             Role::Learning(learner)
@@ -127,7 +97,7 @@ impl Zab {
             _ => self.leader() != Some(n.leader) || n.peer_epoch < self.vote.peer_epoch,
         };
         if has_left && self.core.members.contains(from) && !self.abstains() {
-            self.election.tell(&self.core.members, from, (self.state(), self.vote), out);
+            self.election.send_vote(&self.core.members, from, (self.state(), self.vote), out);
         }
     }
 
@@ -197,7 +167,7 @@ impl Zab {
             }
             _ => return None,
         };
-        let until_ms = limit_ms.min(core.now_ms + core.failover.hold_ms);
-        (self.serving() && core.logs_moves && core.now_ms < until_ms).then_some(until_ms)
+        let until_ms = limit_ms.min(core.now_ms + core.config.failover.hold_ms);
+        (core.leader.move_records && core.now_ms < until_ms).then_some(until_ms)
     }
 }

@@ -1,4 +1,5 @@
-//! Ensemble ids in elections, and the recovery of an ensemble that has lost a majority of its disks.
+//! Ensemble ids in elections, and the recovery of an ensemble that has lost a majority of its
+//! disks.
 //!
 //! Source: `docs/spec/quorum-protocol.md` 4.3, 4.4.
 
@@ -7,14 +8,13 @@ use oxkeeper_proto::quorum::{Notification, ServerState};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
 use super::{Role, Zab};
-use crate::election::At;
 use crate::error::Lost;
 use crate::history::HistorySummary;
 use crate::identity::{RECOVERY_EPOCH_GAP, Relation};
 use crate::links::MAX_EPOCH;
 use crate::{DiskRequest, Output};
 
-/// With this many servers of other ensembles, no further one outside the configuration is noted.
+/// The limit on remembered servers of other ensembles. Configured members are exempt from it.
 const MAX_FOREIGN: usize = 16;
 
 impl Zab {
@@ -23,7 +23,7 @@ impl Zab {
         self.core.identities.own.confirmed()
     }
 
-    /// This server's identity, as it tells its peers.
+    /// The identity that this server sends to its peers.
     pub fn identity(&self) -> &Identity {
         &self.core.identities.own
     }
@@ -83,7 +83,9 @@ impl Zab {
                 {
                     identities.note_foreign(from, theirs.id);
                 }
-                self.answer_foreign(from, n, out);
+                // The answer lets the peer report the conflict, or abandon its history.
+                let current = (self.state(), self.vote);
+                self.election.answer_foreign(self.core.at(), from, n, current, out);
                 return false;
             }
             Relation::Compatible if theirs.recovering && members.is_voter(from) => {
@@ -111,13 +113,6 @@ impl Zab {
             Some(theirs) => !own.recovering || theirs.id == own.id,
             None => !own.recovering && own.standing != Standing::Abandoned,
         }
-    }
-
-    /// Sends this server's identity to a member of another ensemble, so that it can report the
-    /// conflict, or abandon its history.
-    fn answer_foreign(&mut self, from: ServerId, n: &Notification, out: &mut Vec<Output>) {
-        let at = At { members: &self.core.members, now_ms: self.core.now_ms };
-        self.election.answer_foreign(at, from, n, (self.state(), self.vote), out);
     }
 
     /// Another survivor of this ensemble recovers it. The newest history among the survivors wins,
@@ -161,7 +156,7 @@ impl Zab {
             let abstained = self.core.claimed_history().1 < Zxid::ZERO;
             self.core.identities.helps_recovery = true;
             if abstained && matches!(self.role, Role::Looking) {
-                self.look(out);
+                self.start_election(out);
             }
             return;
         }
@@ -236,7 +231,7 @@ impl Zab {
         if was_recovering {
             out.push(Output::Disk(DiskRequest::EndRecovery));
             // The election port repeats the last notification on each new connection.
-            self.election.tell_voters(&self.core.members, (self.state(), self.vote), out);
+            self.election.notify_voters(&self.core.members, (self.state(), self.vote), out);
         }
     }
 

@@ -1,4 +1,4 @@
-//! A peer may send anything: no packet and no notification, in whatever order, brings a server down.
+//! No sequence of packets or notifications from a peer can crash a server.
 
 use bytes::Bytes;
 use oxkeeper_proto::quorum::{
@@ -7,12 +7,12 @@ use oxkeeper_proto::quorum::{
 };
 use oxkeeper_proto::{Encode, Epochs, Zxid};
 use oxkeeper_zab::{
-    Config, DiskRequest, Effect, History, Input, LinkId, LogRead, Membership, Output, PortRequest,
-    Proposal, Zab,
+    Config, DiskRequest, Effect, History, Input, LinkId, LogRead, Output, PortRequest, Proposal,
+    Zab,
 };
 
 use crate::common;
-use crate::common::{ensemble, proposal};
+use crate::common::{alone, proposal};
 
 struct Random(u64);
 
@@ -134,20 +134,11 @@ impl Victim {
         }));
     }
 
-    /// A conversation as it should be, up to some point.
+    /// Plays the first `depth` steps of a valid conversation.
     fn proper(&mut self, random: &mut Random, me: i64, depth: u64) {
         let (leads, last) = (random.below(2) == 0 && me == 3, self.zab.applied());
         let epoch = self.zab.epoch();
-        let settled = |state: ServerState, leader| Notification {
-            state: state as i32,
-            leader,
-            zxid: last,
-            election_epoch: 1,
-            peer_epoch: i64::from(epoch),
-            version: NOTIFICATION_VERSION,
-            config: None,
-            identity: None,
-        };
+        let settled = |state, leader| alone::vote(state, leader, last, 1, i64::from(epoch));
         let (zxid, next) = (Zxid::new(epoch + 1, 0), Zxid::new(epoch + 1, 1));
         let bare = Packet::bare;
         if leads {
@@ -251,16 +242,10 @@ fn no_packet_brings_a_server_down() {
         let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let me = [1, 2, 3, 3, 4][random.below(5) as usize];
         let config = Config {
-            me,
-            members: Membership::fixed(ensemble(3, 1)),
-            tick_ms: 200,
-            init_limit: 10,
-            sync_limit: 5,
             commit_log_count: 3,
             force_snapshot_sync: random.below(10) == 0,
-            observers: oxkeeper_zab::ObserverRules::default(),
             fast_election: random.below(2) == 0,
-            limits: oxkeeper_zab::Limits::default(),
+            ..alone::config(me, 3, 1)
         };
         let log: Vec<_> = (1..=random.below(4) as u32).map(|n| proposal(1, n)).collect();
         let last_zxid = log.last().map_or(Zxid::ZERO, |last| last.zxid);

@@ -2,7 +2,7 @@
 
 use super::{
     APPENDS_IN_ANY_ORDER, DISCOVERY, ELECTION, ENSEMBLE, EPOCH_BEGINS_WITH_ANY_LOG, HANDOVER,
-    LEARNER, ZAB, regression,
+    LEARNER_DISCOVERY, ROLES, regression,
 };
 use crate::mutations::{Mutation, Test, edit};
 
@@ -13,15 +13,11 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "Leadership is handed over only to who can lead with those that heed it.",
         edits: &[edit(
             HANDOVER,
-            "suffice && link.heeds_handover",
-            "(suffice || true) && link.heeds_handover",
+            "has_quorum && link.capabilities.handover",
+            "(has_quorum || true) && link.capabilities.handover",
         )],
         blind: &[],
-        test: Test(
-            "zab",
-            "handover",
-            "nobody_is_made_leader_who_needs_one_that_does_not_understand",
-        ),
+        test: Test("zab", "handover", "no_transferee_is_named_whose_quorum_lacks_handover_support"),
         expected: "",
     },
     Mutation {
@@ -29,7 +25,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[2845],
         rule: "A vote counts all that the log has, committed or not.",
         edits: &[edit(
-            ZAB,
+            ROLES,
             "        for proposal in pending {\n            self.core.apply(proposal, out);\n        }\n",
             "        drop(pending);\n",
         )],
@@ -42,7 +38,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[4712],
         rule: "No election begins before the disk has done all that it was asked.",
         edits: &[edit(
-            ZAB,
+            ROLES,
             "        if !matches!(self.role, Role::Stopping) || !self.core.disk_idle() {\n",
             "        if !matches!(self.role, Role::Stopping) {\n",
         )],
@@ -98,7 +94,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[3240],
         rule: "A learner whose role ends closes its link to the leader, whatever the reason.",
         edits: &[edit(
-            ZAB,
+            ROLES,
             "                out.push(Output::Port(PortRequest::CloseLeader));\n",
             "",
         )],
@@ -111,7 +107,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "An epoch is promised to a leader when acceptedEpoch says so durably.",
         edits: &[edit(
-            LEARNER,
+            LEARNER_DISCOVERY,
             "            core.disk(DiskRequest::SaveAcceptedEpoch(epoch), out);\n",
             "            core.disk(DiskRequest::SaveAcceptedEpoch(epoch), out);\n            \
              self.ack_epoch(core, epoch, current, out)?;\n",
@@ -125,7 +121,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "An epoch that a follower has promised before does not count toward a leader's quorum.",
         edits: &[edit(
-            LEARNER,
+            LEARNER_DISCOVERY,
             "            self.ack_epoch(core, epoch, None, out)?;\n",
             "            self.ack_epoch(core, epoch, Some(core.current), out)?;\n",
         )],
@@ -138,7 +134,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A leader of an older epoch than the promised one is left.",
         edits: &[edit(
-            LEARNER,
+            LEARNER_DISCOVERY,
             "        if epoch < core.accepted {\n",
             "        if epoch < core.current {\n",
         )],
@@ -183,17 +179,21 @@ pub const MUTATIONS: &[Mutation] = &[
                 "        self.abstains = abstains && self.clock < 0;\n",
             ),
             edit(
-                LEARNER,
+                LEARNER_DISCOVERY,
                 "            let current = core.lost_tail.is_none().then_some(core.claimed_history().0);\n",
                 "            let current = Some(core.current);\n",
             ),
         ],
         blind: &[edit(
-            ZAB,
-            r#"            assert!(self.core.lost_tail.is_none(), "who lacks what it acknowledged does not lead");"#,
+            ROLES,
+            r#"            assert!(self.core.lost_tail.is_none(), "a server with a lost tail does not lead");"#,
             "",
         )],
-        test: Test("zab", "lost_tail", "it_asks_for_a_leader_and_proposes_none"),
+        test: Test(
+            "zab",
+            "lost_tail",
+            "a_member_with_a_lost_tail_asks_for_a_leader_and_proposes_none",
+        ),
         expected: "CommittedHistory, Durability",
     },
     Mutation {
@@ -246,7 +246,9 @@ pub const MUTATIONS: &[Mutation] = &[
             "        for asker in std::mem::take(&mut self.askers).into_iter().take(0) {\n",
         )],
         blind: &[],
-        test: regression("who_asked_without_a_vote_during_an_election_is_told_its_result"),
+        test: regression(
+            "a_member_that_asked_without_a_vote_during_an_election_is_told_its_result",
+        ),
         expected: "Liveness",
     },
 ];

@@ -247,14 +247,16 @@ impl World {
                     ..Default::default()
                 },
                 fast_election: false,
+                failover: match has_failover {
+                    true => Failover { hold_ms: 2_000, leader_timeout_ms: 300 },
+                    false => Failover::default(),
+                },
+                keeper_writes: true,
                 limits,
             };
             let epochs = Epochs { accepted: server.disk.accepted, current: server.disk.current };
             Replica::member(shared, config, zab, epochs, history, now, &mut out)
         });
-        if let Some(replica) = server.replica.as_mut().filter(|_| has_failover) {
-            replica.set_failover(Failover { hold_ms: 2_000, leader_timeout_ms: 300 });
-        }
         self.perform(id, out);
         self.update_election_links();
     }

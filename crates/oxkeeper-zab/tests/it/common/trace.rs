@@ -1,17 +1,17 @@
-//! A conversation in words, for the scenarios and for failing seeds.
+//! Describes the servers' outputs as text, for the scenarios and for failing seeds.
 
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use oxkeeper_proto::quorum::{Packet, PacketKind, ServerState};
 use oxkeeper_proto::{Reader, ServerId, Zxid};
 use oxkeeper_zab::{DiskRequest, Effect, ElectionRequest, LogRead, Output, PortRequest};
 
-/// Lines, if anyone wants them.
+/// The lines of a trace, if tracing is enabled.
 #[derive(Default)]
 pub struct Trace {
     pub on: bool,
-    /// Also notifications.
+    /// Whether notifications are traced.
     pub votes: bool,
-    /// Also pings and the disk's answers.
+    /// Whether pings and the disk's answers are traced.
     pub verbose: bool,
     pub lines: Vec<String>,
 }
@@ -59,7 +59,7 @@ impl Trace {
             Output::Port(PortRequest::ToLeader(packet)) => {
                 format!("-> leader: {}", self.packet(packet)?)
             }
-            Output::Replica(Effect::AdoptSnapshot(zxid)) => {
+            Output::Replica(Effect::InstallSnapshot(zxid)) => {
                 format!("adopts the snapshot {}", show(*zxid))
             }
             Output::Port(PortRequest::Listen) => "leads".to_owned(),
@@ -111,8 +111,8 @@ impl Trace {
                 format!("serves epoch {epoch}{}", if *leading { " as leader" } else { "" })
             }
             Output::Replica(Effect::StopServing) => "stops serving".to_owned(),
-            Output::Replica(Effect::Farewell(_)) => "says farewell".to_owned(),
-            Output::Replica(Effect::Turned(_)) => "lets sessions go".to_owned(),
+            Output::Replica(Effect::SendMovedSessions(_)) => return None,
+            Output::Replica(Effect::SessionsMoved(_)) => "lets sessions go".to_owned(),
             Output::Replica(Effect::Drain) => "takes no more requests".to_owned(),
             Output::Replica(Effect::Pause) => "pauses".to_owned(),
             Output::Replica(Effect::Hold { .. }) => "holds its clients".to_owned(),
@@ -146,7 +146,7 @@ impl Trace {
     }
 }
 
-/// Version and ids.
+/// Formats the version and the voters of a configuration.
 pub fn voters(config: &EnsembleConfig) -> String {
     format!("{:x}:{:?}", config.version, config.voters().collect::<Vec<_>>())
 }

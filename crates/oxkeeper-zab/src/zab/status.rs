@@ -1,0 +1,208 @@
+//! Read-only queries for the replica and for monitoring.
+
+use oxkeeper_proto::quorum::ServerState;
+use oxkeeper_proto::{Epoch, ServerId, Zxid};
+
+use super::{Role, Zab};
+use crate::links::{LearnerStatus, Links, SyncCounts};
+use crate::{LeaderCapabilities, LinkId, Lost, Membership, Phase, SyncKind};
+
+impl Zab {
+    /// The state that this server reports in notifications.
+    pub fn state(&self) -> ServerState {
+        match &self.role {
+            Role::Looking | Role::Stopping => ServerState::Looking,
+            Role::Learning(learner) if learner.observer => ServerState::Observing,
+            Role::Learning(_) => ServerState::Following,
+            Role::Leading(_) => ServerState::Leading,
+        }
+    }
+
+    /// The current phase of the protocol.
+    pub fn phase(&self) -> Phase {
+        match &self.role {
+            Role::Looking | Role::Stopping => Phase::Election,
+            Role::Learning(learner) => learner.phase(),
+            Role::Leading(leader) => leader.phase(),
+        }
+    }
+
+    /// The current leader, which may be this server.
+    pub fn leader(&self) -> Option<ServerId> {
+        match &self.role {
+            Role::Looking | Role::Stopping => None,
+            Role::Learning(learner) => Some(learner.leader),
+            Role::Leading(_) => Some(self.core.config.me),
+        }
+    }
+
+    /// This server's currentEpoch.
+    pub fn epoch(&self) -> Epoch {
+        self.core.current
+    }
+
+    /// This server's acceptedEpoch.
+    pub fn accepted_epoch(&self) -> Epoch {
+        self.core.accepted
+    }
+
+    /// zxid of the last transaction given to `Apply`.
+    pub fn applied(&self) -> Zxid {
+        self.core.marks.applied()
+    }
+
+    /// Whether the current role serves clients.
+    pub fn serving(&self) -> bool {
+        match &self.role {
+            Role::Looking | Role::Stopping => false,
+            Role::Learning(learner) => learner.serving(),
+            Role::Leading(leader) => leader.serving(),
+        }
+    }
+
+    /// Whether the tree is exactly the result of the applied transactions, as far as Zab knows.
+    /// False between a SNAP and the start of serving, and while a recovery overrules the history.
+    pub fn has_exact_tree(&self) -> bool {
+        !self.core.fuzzy && !self.is_overruled()
+    }
+
+    /// The zxid of the next proposal. `None` if this server may not propose, or has no zxid left.
+    pub fn next_zxid(&self) -> Option<Zxid> {
+        match &self.role {
+            Role::Leading(leader) => leader.next_zxid(&self.core),
+            _ => None,
+        }
+    }
+
+    /// The number of proposals that are appended but not committed.
+    pub fn outstanding(&self) -> usize {
+        match &self.role {
+            Role::Leading(leader) => leader.outstanding(),
+            Role::Learning(learner) => learner.outstanding(),
+            _ => 0,
+        }
+    }
+
+    /// The learners of this leader, or the observers of this observer master.
+    pub fn learners(&self) -> impl Iterator<Item = LearnerStatus> + '_ {
+        self.role.links().into_iter().flat_map(Links::learners)
+    }
+
+    /// The learner on `link`, unless the link is closed or the learner has sent no packet yet.
+    pub fn learner(&self, link: LinkId) -> Option<LearnerStatus> {
+        self.role.links()?.get(&link)?.status(link)
+    }
+
+    /// The capabilities of the leader of the current or last role, which may be this server.
+    pub fn leader_capabilities(&self) -> LeaderCapabilities {
+        self.core.leader
+    }
+
+    /// Leader: how many proposals each of its voters has still to acknowledge.
+    pub fn lags(&self) -> Vec<(ServerId, u64)> {
+        match &self.role {
+            Role::Leading(leader) => leader.lags(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Counts the synchronizations of learners that are in progress.
+    pub fn syncing(&self) -> SyncCounts {
+        self.role.links().map(Links::syncing).unwrap_or_default()
+    }
+
+    /// Whether this leader has a restore in progress.
+    pub fn is_restoring(&self) -> bool {
+        matches!(&self.role, Role::Leading(leader) if leader.is_restoring())
+    }
+
+    /// Whether this leader has named its successor, and will propose nothing more.
+    pub fn is_retiring(&self) -> bool {
+        matches!(&self.role, Role::Leading(leader) if leader.is_retiring())
+    }
+
+    /// The server that this observer is connected to, which may be the leader.
+    pub fn observer_master(&self) -> Option<ServerId> {
+        match &self.role {
+            Role::Learning(learner) if learner.observer => Some(learner.serving_server()),
+            _ => None,
+        }
+    }
+
+    /// The current membership.
+    pub fn members(&self) -> &Membership {
+        &self.core.members
+    }
+
+    /// Whether this server leads, and `server` is itself or a live follower that is up to date.
+    pub fn follows_now(&self, server: ServerId) -> bool {
+        match &self.role {
+            Role::Leading(leader) => leader.follows_now(&self.core, server),
+            _ => false,
+        }
+    }
+
+    /// Whether this leader has begun to transfer leadership.
+    pub fn is_transferring(&self) -> bool {
+        matches!(&self.role, Role::Leading(leader) if leader.is_transferring())
+    }
+
+    /// How this server was brought up to date last, if it is or was a learner.
+    pub fn last_sync_kind(&self) -> Option<SyncKind> {
+        match &self.role {
+            Role::Learning(learner) => learner.sync.or(self.last_sync),
+            _ => self.last_sync,
+        }
+    }
+
+    /// Learners brought up to date by this server, by kind.
+    pub fn sync_counts(&self) -> SyncCounts {
+        let mut counts = self.sync_counts;
+        if let Some(links) = self.role.links() {
+            counts += links.sync_counts;
+        }
+        counts
+    }
+
+    /// The number of elections that this server has finished.
+    pub fn elections(&self) -> u64 {
+        self.elections
+    }
+
+    /// How often a learner's history was newer than its leader's epoch, with this server in either
+    /// role. Any value above 0 means that members have lost data.
+    pub fn refused_newer_histories(&self) -> u64 {
+        self.core.refused_newer
+    }
+
+    /// The last zxid that this server has acknowledged, if its log has lost that transaction. It
+    /// then cannot vote until a leader that the other members have elected synchronizes it.
+    pub fn lost_tail(&self) -> Option<Zxid> {
+        self.core.lost_tail
+    }
+
+    /// Why the last role ended; `None` if none has yet.
+    pub fn last_loss(&self) -> Option<&Lost> {
+        self.last_loss.as_ref()
+    }
+
+    /// Whether this server asks for a SNAP, because a TRUNC has failed or a DIFF was too large.
+    pub fn needs_snapshot(&self) -> bool {
+        self.core.needs_snapshot
+    }
+
+    /// The bytes in the fullest queue of unflushed, uncommitted or unsynchronized proposals.
+    pub fn queued_bytes(&self) -> usize {
+        let of_role = match &self.role {
+            Role::Learning(learner) => learner.queued_bytes(),
+            Role::Leading(leader) => leader.queued_bytes(),
+            Role::Looking | Role::Stopping => 0,
+        };
+        of_role.max(self.core.unflushed.bytes())
+    }
+
+    /// The limit on [`Self::queued_bytes`]. Exceeding it ends the role.
+    pub fn queue_limit(&self) -> usize {
+        self.core.config.limits.queued_bytes
+    }
+}
