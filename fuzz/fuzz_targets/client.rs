@@ -47,7 +47,7 @@ impl Server {
         let now = Now { mono_ms: 1000, mono_us: 1_000_000, wall_ms: 1_000_000 };
         let shared = Arc::new(Shared::new(State::new(1), settings, 1));
         let mut out = Vec::new();
-        let replica = Replica::solo(shared.clone(), config, now, &mut out);
+        let replica = Replica::standalone(shared.clone(), config, now, &mut out);
         let mut server = Server { shared, replica, now };
         server.perform(out);
         server

@@ -296,7 +296,7 @@ impl Turn {
             | Effect::SendMovedSessions(_)
             | Effect::SessionsMoved(_)
             | Effect::SyncDone
-            | Effect::Forwarded { .. }
+            | Effect::Forwarded(_)
             | Effect::Revalidate { .. }
             | Effect::Touched { .. }
             | Effect::Pinged(_)

@@ -91,7 +91,7 @@ pub fn start<D: Disk>(
             }
             Replica::member(shared.clone(), replica, zab, epochs, history, now, &mut outputs)
         }
-        _ => Replica::solo(shared.clone(), replica, now, &mut outputs),
+        _ => Replica::standalone(shared.clone(), replica, now, &mut outputs),
     };
     Ok(Started { shared, node: Node::new(replica, outputs), store, epochs })
 }

@@ -18,7 +18,6 @@
 //! | [`shared`] | the data that connections share with the replica |
 //! | [`replica`] | inputs, outputs, roles, application of commits |
 //! | [`session`] | who owns a session and when it expires |
-//! | [`solo`] | the sequencer of a standalone server |
 //! | [`limits`] | throttles of the client port |
 //! | `admission` | back-pressure by bytes on writes and syncs |
 //! | [`metrics`], [`summary`], [`histogram`] | counters and distributions for operators |
@@ -38,7 +37,6 @@ pub mod metrics;
 pub mod replica;
 pub mod session;
 pub mod shared;
-pub mod solo;
 pub mod summary;
 
 pub use audit::{Audit, AuditEvent};

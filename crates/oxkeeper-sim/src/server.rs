@@ -279,7 +279,7 @@ impl World<'_> {
             watch_seed: 11,
             random: Box::new(move || dice.any()),
         };
-        let Started { shared, mut node, store, epochs } =
+        let Started { shared, node, store, epochs } =
             oxkeeper_node::start(disk, loaded, settings, self.clocks_of_next(server))?;
         let queue = Queue::new(store)?;
         self.servers[server].incarnation += 1;
@@ -493,7 +493,7 @@ impl World<'_> {
         self.probe_exactness(server);
         self.schedule_wake(server);
         let process = self.servers[server].process.as_ref();
-        if process.is_some_and(|process| process.stopping && !process.replica().gives_way()) {
+        if process.is_some_and(|process| process.stopping && !process.replica().is_transferring()) {
             self.crash(server, Death::Stop);
         }
         Ok(())

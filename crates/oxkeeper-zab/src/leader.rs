@@ -22,7 +22,7 @@ use crate::error::{CloseReason, Fault, Lost, Misbehaved};
 use crate::history::HistorySummary;
 use crate::links::{self, Link, LinkEvent, Links, Stage, SyncFor};
 use crate::queue::ProposalQueue;
-use crate::{LinkId, Output, PortRequest, Proposal};
+use crate::{Forwarded, LinkId, Output, PortRequest, Proposal};
 use handover::Handover;
 use heartbeats::Heartbeats;
 use restore::Restore;
@@ -313,17 +313,33 @@ impl Leader {
                 self.check_quorum(core)?;
             }
             LinkEvent::Packet(packet) => {
-                match self.packet(core, link, packet, out) {
-                    Ok(()) => {}
-                    Err(Fault::Link(error)) => self.misbehaved(link, error, out),
-                    Err(Fault::Role(lost)) => return Err(lost),
-                }
-                self.answer_syncs(core, out);
-                self.advance_restore(core, out);
-                self.check_quorum(core)?;
+                let result = self.packet(core, link, packet, out);
+                self.after_packet(core, link, result, out)?;
+            }
+            LinkEvent::Request(request) => {
+                let result = self.on_request(core, request, out).map_err(Fault::Link);
+                self.after_packet(core, link, result, out)?;
             }
         }
         Ok(())
+    }
+
+    /// Acts on the result of handling a packet, and continues whatever the packet has unblocked.
+    fn after_packet(
+        &mut self,
+        core: &mut Core,
+        link: LinkId,
+        result: Result<(), Fault>,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Lost> {
+        match result {
+            Ok(()) => {}
+            Err(Fault::Link(error)) => self.misbehaved(link, error, out),
+            Err(Fault::Role(lost)) => return Err(lost),
+        }
+        self.answer_syncs(core, out);
+        self.advance_restore(core, out);
+        self.check_quorum(core)
     }
 
     fn forget_syncs(&mut self, link: LinkId) {
@@ -376,7 +392,8 @@ impl Leader {
                 links::on_session_packet(id, packet, out);
             }
             (Stage::UpToDate, Some(PacketKind::Request)) => {
-                self.on_request(core, id, packet, out)?;
+                let request = Forwarded::decode(id, packet).map_err(|(_, error)| error)?;
+                self.on_request(core, request, out)?;
             }
             (Stage::UpToDate, Some(PacketKind::Handover)) => {
                 link.capabilities.read_handover();

@@ -21,6 +21,7 @@ mod core;
 mod election;
 mod error;
 mod failover;
+mod forwarded;
 mod history;
 mod identity;
 mod leader;
@@ -38,6 +39,7 @@ mod zab;
 pub use capabilities::{LeaderCapabilities, LearnerCapabilities};
 pub use error::{CloseReason, Lost, Misbehaved};
 pub use failover::{Failover, UNSOLICITED};
+pub use forwarded::Forwarded;
 pub use history::HistorySummary;
 pub use identity::{HistoryRelation, IdentityAtStart, RECOVERY_EPOCH_GAP};
 pub use learner::SyncKind;
@@ -172,6 +174,8 @@ pub enum Input {
     LearnerClosed(LinkId),
     /// A packet from a learner.
     FromLearner(LinkId, Packet),
+    /// The same as [`Input::FromLearner`], for a REQUEST packet that the caller has decoded.
+    Request(Forwarded),
     /// Reports the progress of [`PortRequest::SnapshotToLearner`], about once a second. Progress
     /// extends the learner's deadline, and at the end it gets time to load and save the snapshot
     /// (`docs/spec/quorum-protocol.md` 12). Without reports, it has `initLimit` for everything.

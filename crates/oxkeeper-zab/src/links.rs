@@ -17,7 +17,7 @@ use crate::capabilities::LearnerCapabilities;
 use crate::core::Core;
 use crate::error::{CloseReason, Misbehaved};
 use crate::history::Choice;
-use crate::{Effect, LinkId, LogRead, Output, PortRequest, Proposal, SyncKind};
+use crate::{Effect, Forwarded, LinkId, LogRead, Output, PortRequest, Proposal, SyncKind};
 pub use link::{Link, Stage, commit_and_activate};
 
 /// The highest epoch accepted from a peer, because zxids are signed. No real ensemble reaches it.
@@ -33,6 +33,7 @@ pub enum LinkEvent {
     Connected,
     Closed,
     Packet(Packet),
+    Request(Forwarded),
     Streamed { bytes: u64, ended: bool },
 }
 
@@ -153,6 +154,17 @@ impl Links {
         if self.links.remove(&link).is_some() {
             out.push(Output::Port(PortRequest::CloseLearner { link, reason }));
         }
+    }
+
+    /// Checks that the link may forward requests, and records its activity. Returns false if the
+    /// link is closed.
+    pub fn accept_request(&mut self, request: &Forwarded, now_ms: u64) -> Result<bool, Misbehaved> {
+        let Some(link) = self.links.get_mut(&request.link) else { return Ok(false) };
+        link.heard(now_ms);
+        if link.stage != Stage::UpToDate {
+            return Err(unexpected(link.stage, &request.packet));
+        }
+        Ok(true)
     }
 
     /// Builds the reason for closing the link of a learner that has misbehaved.

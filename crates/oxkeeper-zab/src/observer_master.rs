@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use oxkeeper_proto::identity::Identity;
-use oxkeeper_proto::quorum::{Packet, PacketKind, Request};
+use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{Epoch, OpCode, ServerId, Zxid};
 
 use crate::core::Core;
@@ -16,7 +16,7 @@ use crate::links::{
     Link, LinkEvent, Links, MAX_SYNCS, Stage, SyncFor, inform_and_activate, leader_info,
     learner_info, on_session_packet, unexpected,
 };
-use crate::{LinkId, Output, PortRequest, Proposal};
+use crate::{Forwarded, LinkId, Output, PortRequest, Proposal};
 
 /// The part of a follower that serves observers.
 #[derive(Clone, Debug, Hash)]
@@ -63,6 +63,11 @@ impl ObserverMaster {
             LinkEvent::Streamed { bytes, ended } => self.links.streamed(core, id, bytes, ended),
             // No quorum counts an observer's identity.
             LinkEvent::Packet(packet) if packet.kind == PacketKind::Identity as i32 => {}
+            LinkEvent::Request(request) => {
+                if let Err(error) = self.on_request(core, request, out) {
+                    self.misbehaved(id, error, out);
+                }
+            }
             LinkEvent::Packet(packet) => {
                 if let Err(error) = self.packet(core, id, packet, out) {
                     self.misbehaved(id, error, out);
@@ -104,7 +109,10 @@ impl ObserverMaster {
                 link.answered_ping(packet.zxid);
                 on_session_packet(id, packet, out);
             }
-            (Stage::UpToDate, Some(PacketKind::Request)) => self.on_request(id, packet, out)?,
+            (Stage::UpToDate, Some(PacketKind::Request)) => {
+                let request = Forwarded::decode(id, packet).map_err(|(_, error)| error)?;
+                self.on_request(core, request, out)?;
+            }
             (Stage::UpToDate, _) => on_session_packet(id, packet, out),
             // The observer shows that it is still loading or saving the history.
             (Stage::NewLeaderSent, Some(PacketKind::Ping)) => {}
@@ -203,23 +211,24 @@ impl ObserverMaster {
         }
     }
 
-    /// Forwards an observer's request to the leader. It is validated first, because a malformed
+    /// Forwards an observer's request to the leader. It must be decoded first, because a malformed
     /// request would make the leader disconnect this follower.
     fn on_request(
         &mut self,
-        id: LinkId,
-        packet: Packet,
+        core: &Core,
+        request: Forwarded,
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
-        let request = Request::decode(packet.data.as_deref().unwrap_or_default())
-            .map_err(|error| Misbehaved::Malformed { packet: "REQUEST", error })?;
+        if !self.links.accept_request(&request, core.now_ms)? {
+            return Ok(());
+        }
         if request.op == OpCode::Sync.code() {
             if MAX_SYNCS <= self.syncs.len() {
                 return Err(Misbehaved::TooManySyncs(MAX_SYNCS));
             }
-            self.syncs.push_back(SyncFor::Link(id));
+            self.syncs.push_back(SyncFor::Link(request.link));
         }
-        out.push(Output::to_leader(packet));
+        out.push(Output::to_leader(request.packet));
         Ok(())
     }
 

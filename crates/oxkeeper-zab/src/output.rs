@@ -1,14 +1,11 @@
 //! The actions that Zab requests, grouped by the component that performs them.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
-use oxkeeper_proto::client::Id;
 use oxkeeper_proto::identity::Identity;
 use oxkeeper_proto::quorum::{Notification, Packet};
 use oxkeeper_proto::{Epoch, ServerId, Zxid};
 
-use crate::{CloseReason, HistoryRelation, LinkId, Membership, Proposal};
+use crate::{CloseReason, Forwarded, HistoryRelation, LinkId, Membership, Proposal};
 
 /// An action for the driver or the replica. Outputs must be performed in order.
 #[derive(Clone, Debug)]
@@ -214,14 +211,7 @@ pub enum Effect {
 
     // ---- requests and sessions, at a leader or an observer master
     /// Leader only: a learner has forwarded a client's request other than a sync.
-    Forwarded {
-        /// The learner's link.
-        link: LinkId,
-        /// The encoded [`oxkeeper_proto::quorum::Request`].
-        data: Bytes,
-        /// Identities of the client.
-        auth: Arc<Vec<Id>>,
-    },
+    Forwarded(Forwarded),
     /// A learner asks with REVALIDATE whether a session is alive. Answer:
     /// [`Input::ToLearner`](crate::Input::ToLearner).
     Revalidate {

@@ -243,6 +243,7 @@ impl Zab {
 
             (Input::LearnerConnected(link), _) => self.on_link(link, LinkEvent::Connected, out),
             (Input::LearnerClosed(link), _) => self.on_link(link, LinkEvent::Closed, out),
+            (Input::Request(it), _) => self.on_link(it.link, LinkEvent::Request(it), out),
             (Input::FromLearner(link, it), _) => self.on_link(link, LinkEvent::Packet(it), out),
             (Input::SnapshotStreamed { link, bytes, ended }, _) => {
                 self.on_link(link, LinkEvent::Streamed { bytes, ended }, out);

@@ -3,8 +3,8 @@
 use super::{Mutation, Test, edit};
 
 const APPLY: &str = "crates/oxkeeper-replica/src/replica/apply.rs";
-const HOLD: &str = "crates/oxkeeper-replica/src/replica/hold.rs";
-const MOVES: &str = "crates/oxkeeper-replica/src/replica/moves.rs";
+const CONNECTIONS: &str = "crates/oxkeeper-replica/src/replica/connections.rs";
+const ROLES: &str = "crates/oxkeeper-replica/src/replica/roles.rs";
 const CORE: &str = "crates/oxkeeper-zab/src/core.rs";
 const FAILOVER: &str = "crates/oxkeeper-zab/src/zab/failover.rs";
 const HEARTBEATS: &str = "crates/oxkeeper-zab/src/leader/heartbeats.rs";
@@ -30,9 +30,9 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "After an election, only the writes that were not committed are sent again.",
         edits: &[edit(
-            HOLD,
-            "let held = self.hold.take().is_some();\n",
-            "let held = self.hold.take().is_some();\nif held { self.requeue_unanswered(now); }\n",
+            ROLES,
+            "let held = self.holds_clients();\n",
+            "let held = self.holds_clients();\nif held { self.requeue_unanswered(now); }\n",
         )],
         blind: &[],
         test: test(
@@ -59,8 +59,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "The write of a connection that its session has left is not sent to the next leader.",
         edits: &[edit(
             APPLY,
-            "} else if is_move_record(payload) {",
-            "} else if is_move_record(payload) && false {",
+            "} else if is_move_record(payload)",
+            "} else if is_move_record(payload) && false",
         )],
         blind: &[],
         test: test(
@@ -73,9 +73,9 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A connection whose move record may be lost is not held.",
         edits: &[edit(
-            MOVES,
-            "records.unconfirmed(last_applied).for",
-            "records.unconfirmed(last_applied).take(0).for",
+            CONNECTIONS,
+            "records.unconfirmed(last_applied).chain",
+            "records.unconfirmed(last_applied).take(0).chain",
         )],
         blind: &[],
         test: test("failover::a_connection_whose_move_record_may_be_lost_is_closed"),

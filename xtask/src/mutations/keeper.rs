@@ -6,9 +6,8 @@ const CHILDREN: &str = "crates/oxkeeper-state/src/prepare/overlay/children.rs";
 const ENTRIES: &str = "crates/oxkeeper-state/src/tree/read_view/entries.rs";
 const LINKS: &str = "crates/oxkeeper-zab/src/links.rs";
 const LISTING: &str = "crates/oxkeeper-state/src/serve/listing.rs";
-const OFFER: &str = "crates/oxkeeper-replica/src/replica/keeper.rs";
-const RESULTS: &str = "crates/oxkeeper-state/src/prepare/keeper_results.rs";
 const ROLES: &str = "crates/oxkeeper-replica/src/replica/roles.rs";
+const RESULTS: &str = "crates/oxkeeper-state/src/prepare/keeper_results.rs";
 const WRITES: &str = "crates/oxkeeper-state/src/prepare/keeper.rs";
 
 const SEEDS: Test =
@@ -96,7 +95,7 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "promised-connections-stay-open",
         bugs: &[],
         rule: "A leader without Keeper's writes ends the connections that were promised them.",
-        edits: &[edit(OFFER, "in promised {", "in promised.into_iter().take(0) {")],
+        edits: &[edit(ROLES, "in promised {", "in promised.into_iter().take(0) {")],
         blind: &[],
         test: SEEDS,
         expected: "KeeperOffer",

@@ -3,7 +3,7 @@
 use super::{Mutation, Test, edit};
 
 const ENDING: &str = "crates/oxkeeper-state/src/ending.rs";
-const PARKED: &str = "crates/oxkeeper-replica/src/replica/backlog/parked.rs";
+const PARKED: &str = "crates/oxkeeper-replica/src/replica/leading/backlog/parked.rs";
 const STEPS: &str = "crates/oxkeeper-state/src/prepare/close_steps.rs";
 
 pub const MUTATIONS: &[Mutation] = &[
@@ -45,7 +45,11 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "a-session-overtakes-its-parked-write",
         bugs: &[],
         rule: "A session's requests wait behind its write that waits for an ending session.",
-        edits: &[edit(PARKED, "|session| *session != 0", "|session| *session == -1")],
+        edits: &[edit(
+            PARKED,
+            "session.map(Sequence::Session)",
+            "session.filter(|_| false).map(Sequence::Session)",
+        )],
         blind: &[],
         test: Test(
             "replica",
@@ -58,7 +62,7 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "a-sync-overtakes-a-parked-sync",
         bugs: &[],
         rule: "A learner's syncs are answered in order, also while one of them waits behind a write.",
-        edits: &[edit(PARKED, "Some(Class::Ordered)", "Some(Class::Resume)")],
+        edits: &[edit(PARKED, "Class::Ordered", "Class::Resume")],
         blind: &[],
         test: Test(
             "replica",

@@ -4,11 +4,12 @@ use super::{Mutation, Test, edit};
 
 const BARRIER: &str = "crates/oxkeeper-replica/src/client/barrier.rs";
 const CLIENT: &str = "crates/oxkeeper-replica/src/client.rs";
-const CLIENTS: &str = "crates/oxkeeper-replica/src/replica/clients.rs";
-const LEASE: &str = "crates/oxkeeper-replica/src/lease.rs";
+const CONTACTS: &str = "crates/oxkeeper-replica/src/replica/leading/contacts.rs";
+const LEADING: &str = "crates/oxkeeper-replica/src/replica/leading.rs";
 const LEASES: &str = "crates/oxkeeper-replica/src/replica/leases.rs";
-const RESUMED: &str = "crates/oxkeeper-replica/src/replica/resumed.rs";
-const ROLES: &str = "crates/oxkeeper-replica/src/replica/roles.rs";
+const MOVES: &str = "crates/oxkeeper-replica/src/replica/moves.rs";
+const SESSIONS: &str = "crates/oxkeeper-replica/src/replica/sessions.rs";
+const LEASE: &str = "crates/oxkeeper-replica/src/lease.rs";
 const FAILOVER: &str = "crates/oxkeeper-zab/src/failover.rs";
 
 const fn test(path: &'static str) -> Test {
@@ -34,7 +35,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A barrier without an answer is sent to the next leader.",
         edits: &[edit(
-            RESUMED,
+            MOVES,
             "if client.awaits_barrier() {",
             "if client.awaits_barrier() && false {",
         )],
@@ -47,9 +48,9 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "After a silent leader, no session expires earlier than in Apache ZooKeeper.",
         edits: &[edit(
-            ROLES,
-            "now.mono_ms.max(expiry_start_ms)",
-            "now.mono_ms.max(expiry_start_ms.min(1))",
+            LEADING,
+            "zab.map_or(0, Zab::expiry_start_ms)",
+            "zab.map_or(0, Zab::expiry_start_ms).min(1)",
         )],
         blind: &[],
         test: test(
@@ -86,7 +87,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "Only a round trip to the leader renews the lease.",
         edits: &[edit(
-            ROLES,
+            LEASES,
             "self.send_probe(now, out);",
             "self.send_probe(now, out); self.shared.lease.renew(now.mono_ms, true);",
         )],
@@ -99,7 +100,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A session's timeout counts from the last probe of a silent member.",
         edits: &[edit(
-            LEASES,
+            CONTACTS,
             ".filter(|ms| *ms < alive_until_ms)",
             ".filter(|ms| *ms < alive_until_ms && false)",
         )],
@@ -140,7 +141,7 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "locked-out-sessions-expire",
         bugs: &[],
         rule: "A time without a quorum does not count against a session.",
-        edits: &[edit(LEASES, "gap.map(|(_, end_ms)| *end_ms)", "gap.map(|_| 0)")],
+        edits: &[edit(CONTACTS, "gap.map(|(_, end_ms)| *end_ms)", "gap.map(|_| 0)")],
         blind: &[],
         test: test(
             "leases::a_leader_without_a_quorum_does_not_expire_the_sessions_that_it_turns_away",
@@ -161,7 +162,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "The lease fits the timeout that the next leader would use.",
         edits: &[edit(
-            RESUMED,
+            MOVES,
             "require_lease(client, logged_ms)",
             "require_lease(client, logged_ms.max(timeout_ms))",
         )],
@@ -173,7 +174,7 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "uncommitted-expiry-is-reported",
         bugs: &[],
         rule: "A client learns of its expiry only after the commit.",
-        edits: &[edit(CLIENTS, "if may_survive {", "if may_survive && false {")],
+        edits: &[edit(SESSIONS, "if may_survive {", "if may_survive && false {")],
         blind: &[],
         test: test("reconnects::a_session_is_reported_as_expired_only_when_its_close_is_committed"),
         expected: "",

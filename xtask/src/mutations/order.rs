@@ -2,14 +2,13 @@
 
 use super::{Mutation, Test, edit};
 
-const PAUSE: &str = "crates/oxkeeper-replica/src/replica/pause.rs";
-const REQUESTS: &str = "crates/oxkeeper-zab/src/leader/requests.rs";
 const IN_FLIGHT: &str = "crates/oxkeeper-replica/src/replica/in_flight.rs";
-const RESUMED: &str = "crates/oxkeeper-replica/src/replica/resumed.rs";
 const MOVES: &str = "crates/oxkeeper-replica/src/replica/moves.rs";
-const CLIENTS: &str = "crates/oxkeeper-replica/src/replica/clients.rs";
-const BACKLOG: &str = "crates/oxkeeper-replica/src/replica/backlog.rs";
-const REPLICA: &str = "crates/oxkeeper-replica/src/replica.rs";
+const CLIENT_REQUESTS: &str = "crates/oxkeeper-replica/src/replica/requests.rs";
+const ROLES: &str = "crates/oxkeeper-replica/src/replica/roles.rs";
+const SEQUENCER: &str = "crates/oxkeeper-replica/src/replica/sequencer.rs";
+const SESSIONS: &str = "crates/oxkeeper-replica/src/replica/sessions.rs";
+const REQUESTS: &str = "crates/oxkeeper-zab/src/leader/requests.rs";
 
 pub const MUTATIONS: &[Mutation] = &[
     Mutation {
@@ -17,9 +16,9 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A leadership transfer keeps the order of syncs and writes.",
         edits: &[edit(
-            PAUSE,
-            "            let here = |request: &InFlight|",
-            "            let mut requests = Vec::from(requests);\n            requests.sort_by_key(|request| matches!(request.kind, InFlightKind::Sync { .. }));\n            let here = |request: &InFlight|",
+            ROLES,
+            "            let is_connected = |request: &InFlight|",
+            "            let mut requests = Vec::from(requests);\n            requests.sort_by_key(|request| matches!(request.kind, InFlightKind::Sync { .. }));\n            let is_connected = |request: &InFlight|",
         )],
         blind: &[],
         test: Test(
@@ -36,7 +35,7 @@ pub const MUTATIONS: &[Mutation] = &[
         edits: &[
             edit(REQUESTS, "|sync| sync.after < zxid", "|sync| sync.after < zxid.min(Zxid::ZERO)"),
             edit(
-                IN_FLIGHT,
+                CLIENT_REQUESTS,
                 "            if reports_moved_session(&payload.txn) {\n",
                 "            if matches!(request.kind, InFlightKind::Sync { .. }) {\n                // The sync is forgotten.\n            } else if reports_moved_session(&payload.txn) {\n",
             ),
@@ -62,8 +61,8 @@ pub const MUTATIONS: &[Mutation] = &[
             // The session's single queue is a second guard, which would hide the first from clients.
             edit(
                 IN_FLIGHT,
-                "queue.pop_front_if(|request| request.is_ready(syncs_done))",
-                "queue.iter().enumerate().position(|(at, request)| request.is_ready(syncs_done) && (at == 0 || matches!(request.kind, InFlightKind::Sync { .. }))).and_then(|at| queue.remove(at))",
+                "queue.pop_front_if(|request| request.is_ready(self.syncs_done))",
+                "queue.iter().enumerate().position(|(at, request)| request.is_ready(self.syncs_done) && (at == 0 || matches!(request.kind, InFlightKind::Sync { .. }))).and_then(|at| queue.remove(at))",
             ),
         ],
         blind: &[],
@@ -79,9 +78,9 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A learner answers no write with the transaction of an earlier connection.",
         edits: &[edit(
-            RESUMED,
-            "let needs_barrier = may_have_writes && self.service == Service::Full;",
-            "let needs_barrier = may_have_writes && self.leading();",
+            MOVES,
+            "let needs_barrier = may_have_writes && self.serving.service() == Service::Full;",
+            "let needs_barrier = may_have_writes && self.is_leader();",
         )],
         blind: &[],
         test: Test(
@@ -95,11 +94,7 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "an-earlier-proposal-answers-a-write",
         bugs: &[],
         rule: "A leader answers no write with a transaction that was proposed before it.",
-        edits: &[edit(
-            IN_FLIGHT,
-            "write.not_before.0 <= header.zxid",
-            "write.not_before.0 != i64::MAX",
-        )],
+        edits: &[edit(IN_FLIGHT, "zxid.0 <= header.zxid", "zxid.0 != i64::MAX")],
         blind: &[],
         test: Test(
             "replica",
@@ -114,8 +109,8 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "A session expiry answers no write, whatever its xid.",
         edits: &[edit(
             IN_FLIGHT,
-            "(closes == write.closes || failed)",
-            "(closes == write.closes || failed || closes)",
+            "(closes == write.request.closes_session() || failed)",
+            "(closes == write.request.closes_session() || failed || closes)",
         )],
         blind: &[],
         test: Test(
@@ -147,7 +142,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A connection that ends during its handshake does not shorten its session.",
         edits: &[edit(
-            CLIENTS,
+            SESSIONS,
             "        if client.session() == session {\n",
             "        if client.session() == session || client.is_closing() {\n",
         )],
@@ -164,9 +159,9 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A leader holds requests back instead of exceeding its queue limit.",
         edits: &[edit(
-            BACKLOG,
-            "                full || limit / 2 < self.lag.bytes()\n",
-            "                (full || limit / 2 < self.lag.bytes()) && limit == 0\n",
+            SEQUENCER,
+            "                full || limit / 2 < lag_bytes\n",
+            "                (full || limit / 2 < lag_bytes) && limit == 0\n",
         )],
         blind: &[],
         test: Test("replica", "order", "congestion::a_burst_waits_for_slow_disks"),
@@ -177,7 +172,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "Read-only mode serves only an exact tree.",
         edits: &[edit(
-            REPLICA,
+            ROLES,
             "self.zab().is_none_or(Zab::has_exact_tree) && self.shared.state.read().is_exact()",
             "self.zab().is_some() || self.shared.state.read().is_exact()",
         )],

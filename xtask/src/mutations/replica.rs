@@ -5,10 +5,11 @@ use super::{Mutation, Test, edit};
 const SESSION: &str = "crates/oxkeeper-replica/src/session.rs";
 const REQUEST: &str = "crates/oxkeeper-replica/src/client/request.rs";
 const REPLIES: &str = "crates/oxkeeper-replica/src/client/replies.rs";
-const IN_FLIGHT: &str = "crates/oxkeeper-replica/src/replica/in_flight.rs";
 const APPLY: &str = "crates/oxkeeper-replica/src/replica/apply.rs";
-const ROLES: &str = "crates/oxkeeper-replica/src/replica/roles.rs";
-const SOLO: &str = "crates/oxkeeper-replica/src/solo.rs";
+const CONNECTIONS: &str = "crates/oxkeeper-replica/src/replica/connections.rs";
+const IN_FLIGHT: &str = "crates/oxkeeper-replica/src/replica/in_flight.rs";
+const SEQUENCER: &str = "crates/oxkeeper-replica/src/replica/sequencer.rs";
+const TOUCHES: &str = "crates/oxkeeper-replica/src/replica/touches.rs";
 
 /// All recorded courses: the one that differs is named in the output.
 const COURSES: Test = Test("replica", "scenarios", "every_scenario_matches_its_recording");
@@ -69,10 +70,9 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A follower reports its clients' signs of life.",
         edits: &[edit(
-            ROLES,
-            "            if self.touched_ms <= client.heard_ms() + 1 {\n                \
-             put_touch(&mut data, *session, client.timeout_ms());\n            }\n",
-            "            let _ = (session, client);\n",
+            TOUCHES,
+            "|client| self.is_active(client)",
+            "|client| self.is_active(client) && false",
         )],
         blind: &[],
         test: COURSES,
@@ -115,9 +115,8 @@ pub const MUTATIONS: &[Mutation] = &[
         edits: &[
             edit(
                 APPLY,
-                "                    client.notify(shared, zxid, kind, path);\n",
-                "                    LATE.with_borrow_mut(|late| {\n                        \
-                 late.push((client.clone(), zxid, kind, path.to_owned()));\n                    });\n",
+                "self.connections.notify(shared, watcher, zxid, kind, path);",
+                "LATE.with_borrow_mut(|late| late.push((watcher, zxid, kind, path.to_owned())));",
             ),
             edit(
                 APPLY,
@@ -125,14 +124,13 @@ pub const MUTATIONS: &[Mutation] = &[
                  if header.kind == OpCode::CloseSession.code() {\n",
                 "            self.answer_in_turn(now, state, header.client_id);\n        }\n        \
                  for (client, zxid, kind, path) in LATE.take() {\n            \
-                 client.notify(&self.shared, zxid, kind, &path);\n            \
-                 Self::queue_wake(&mut self.woken, &client);\n        }\n        \
+                 self.connections.notify(&self.shared, client, zxid, kind, &path);\n        }\n        \
                  if header.kind == OpCode::CloseSession.code() {\n",
             ),
             edit(
                 APPLY,
                 "const SLICE: usize = 64;\n",
-                "const SLICE: usize = 64;\n\ntype Late = (std::sync::Arc<Client>, oxkeeper_proto::Zxid, EventKind, String);\n\
+                "const SLICE: usize = 64;\n\ntype Late = (oxkeeper_state::watch::WatcherId, oxkeeper_proto::Zxid, EventKind, String);\n\
                  thread_local! {\n    static LATE: std::cell::RefCell<Vec<Late>> = const { \
                  std::cell::RefCell::new(Vec::new()) };\n}\n",
             ),
@@ -159,7 +157,7 @@ pub const MUTATIONS: &[Mutation] = &[
         bugs: &[],
         rule: "A standalone server answers a write when it is durable.",
         edits: &[edit(
-            SOLO,
+            SEQUENCER,
             "        let durable = self.pending.partition_point(|proposal| proposal.zxid <= zxid);\n",
             "        let durable = self.pending.partition_point(|proposal| proposal.zxid.0 <= zxid.0 + 1);\n",
         )],
@@ -185,11 +183,7 @@ pub const MUTATIONS: &[Mutation] = &[
         name: "clients-outlive-the-role",
         bugs: &[],
         rule: "The end of a role ends the connections of its clients.",
-        edits: &[edit(
-            ROLES,
-            "        for (_, client) in std::mem::take(&mut self.clients) {\n            client.close();\n",
-            "        for (_, client) in std::mem::take(&mut self.clients) {\n",
-        )],
+        edits: &[edit(CONNECTIONS, "|client| self.close(client)", "|client| self.wake(client)")],
         blind: &[],
         test: COURSES,
         expected: "Liveness, Fifo",

@@ -1,70 +1,43 @@
-//! Application of committed transactions: one writer, in batches, and the replies that follow.
+//! Applies committed transactions in batches, and queues their replies and watch notifications.
 
 use std::sync::atomic::Ordering;
 
 use oxkeeper_proto::client::EventKind;
 use oxkeeper_proto::failover::is_move_record;
-use oxkeeper_proto::txn::{Payload, TxnHeader};
+use oxkeeper_proto::txn::Payload;
 use oxkeeper_proto::{ErrorCode, OpCode, SessionId, Zxid};
 use oxkeeper_state::prepare::keeper_outcome;
 use oxkeeper_state::watch::Notifier;
 use oxkeeper_state::{Outcome, State};
 use oxkeeper_zab::Proposal;
 
-use super::closes::is_step;
-use super::in_flight::{Asked, InFlight, InFlightKind, Write};
-use super::{Mode, Now, Replica};
+use super::in_flight::{InFlight, InFlightKind, Write};
+use super::leading::closes::is_step;
+use super::timing::CommitLatencies;
+use super::work::ClientRequest;
+use super::{Now, Replica};
 use crate::activity::CountWrites;
 use crate::audit::{self, AuditEvent, Deletions};
 use crate::client::Client;
-use crate::metrics::Metrics;
 
-/// Transactions applied before readers get a turn: bounds how long a read can wait.
+/// Maximum number of transactions that are applied under one write lock. It bounds the wait of
+/// reads.
 const SLICE: usize = 64;
 /// A slice also ends once it has this many bytes, because one multi can change thousands of znodes.
 const SLICE_BYTES: usize = 256 << 10;
-/// So many are applied at once: what they need of the tree would hardly be read side by side.
-const FEW: usize = 4;
-
-/// How long transactions took from their proposal to here. Neighbours most often took as long: they are
-/// recorded together.
-struct Latencies<'a> {
-    metrics: &'a Metrics,
-    leading: bool,
-    took_ms: u64,
-    /// So many took as long, and are not recorded yet.
-    times: u64,
-}
-
-impl Latencies<'_> {
-    fn add(&mut self, took_ms: u64) {
-        if took_ms != self.took_ms {
-            self.record();
-            (self.took_ms, self.times) = (took_ms, 0);
-        }
-        self.times += 1;
-    }
-
-    /// Records those that are not yet; to be called at the end.
-    fn record(&self) {
-        self.metrics.propagation_latency.record_many(self.took_ms, self.times);
-        match self.leading {
-            true => self.metrics.proposal_latency.record_many(self.took_ms, self.times),
-            false => self.metrics.commit_propagation_latency.record_many(self.took_ms, self.times),
-        }
-    }
-}
+/// Prefetching into the CPU cache pays off only for slices with more transactions than this.
+const PREFETCH_THRESHOLD: usize = 4;
 
 /// Splits `proposals` into the slices that are each applied under one hold of the state's lock.
 fn slices(mut proposals: &[Proposal]) -> impl Iterator<Item = &[Proposal]> {
     std::iter::from_fn(move || {
         let mut bytes = 0;
-        let has_room = |proposal: &&Proposal| {
+        let fits = |proposal: &&Proposal| {
             let before = bytes;
             bytes += proposal.payload.len();
             before < SLICE_BYTES
         };
-        let len = proposals.iter().take(SLICE).take_while(has_room).count();
+        let len = proposals.iter().take(SLICE).take_while(fits).count();
         proposals.split_off(..len).filter(|slice| !slice.is_empty())
     })
 }
@@ -81,15 +54,15 @@ impl Replica {
         }
         let mut proposals = std::mem::take(&mut self.to_apply);
         let shared = self.shared.clone();
-        let leading = self.is_serving() && self.leading() && matches!(self.mode, Mode::Ensemble(_));
-        if matches!(self.mode, Mode::Ensemble(_)) {
+        let leading = self.is_serving() && self.is_leader() && self.zab().is_some();
+        if self.zab().is_some() {
             let commits = match leading {
                 true => &shared.metrics.commit_count,
                 false => &shared.metrics.learner_commit_received_count,
             };
             commits.fetch_add(proposals.len() as u64, Ordering::Relaxed);
         }
-        let mut latencies = Latencies { metrics: &shared.metrics, leading, took_ms: 0, times: 0 };
+        let mut latencies = CommitLatencies::new(&shared.metrics, leading);
         for slice in slices(&proposals) {
             let payloads = slice.iter().map(|proposal| {
                 Payload::decode(&proposal.payload)
@@ -98,33 +71,42 @@ impl Replica {
             let payloads: Vec<Payload<'_>> = payloads.collect();
             let mut state = shared.state.write();
             if !self.is_serving() {
-                // No quorum vouches for these: a later leader may cut them off the log again. A
-                // periodic snapshot under way is named after an earlier zxid and would keep them.
+                // These proposals may be uncommitted, and a later leader may truncate them. The new
+                // id cancels any snapshot in progress, which must not contain them.
                 shared.next_state_id();
             }
-            if payloads.len() > FEW {
+            if payloads.len() > PREFETCH_THRESHOLD {
                 state.prefetch(payloads.iter());
             }
             for payload in &payloads {
-                let time_ms = self.apply(now, &mut state, payload);
-                // What is older than the role was not waited for.
+                self.apply(now, &mut state, payload);
+                let time_ms = payload.header.time_ms;
+                // Transactions from before this role would distort the latency metrics.
                 if self.is_serving() {
                     latencies.add(now.wall_ms.saturating_sub(time_ms).max(0).unsigned_abs());
                 }
             }
         }
         latencies.record();
-        self.written.flush_writes();
-        if let Some(last) = proposals.last() {
-            self.prepare.applied(last.zxid);
+        self.statistics.written.flush_writes();
+        if let (Some(last), Some(leading)) = (proposals.last(), &mut self.leading) {
+            leading.prepare.applied(last.zxid);
         }
         proposals.clear();
         proposals.shrink_to(super::MAX_IDLE_CAPACITY);
         self.to_apply = proposals;
     }
 
-    /// Returns when the transaction was made, in ms since 1970.
-    fn apply(&mut self, now: Now, state: &mut State, payload: &Payload<'_>) -> i64 {
+    /// Applies all proposals that Zab has released, because a snapshot must contain them. During
+    /// an election they may be uncommitted, so the waiting clients are disconnected first.
+    pub(super) fn apply_before_snapshot(&mut self, now: Now) {
+        if self.holds_clients() && !self.to_apply.is_empty() {
+            self.stop_serving(now);
+        }
+        self.apply_committed(now);
+    }
+
+    fn apply(&mut self, now: Now, state: &mut State, payload: &Payload<'_>) {
         let header = payload.header;
         let (was_ending, is_step) = (state.is_ending(header.client_id), is_step(state, &header));
         let request = if is_step { None } else { self.take_in_flight(now, state, payload) };
@@ -134,17 +116,18 @@ impl Replica {
             self.answer_in_turn(now, state, header.client_id);
         }
         if header.kind == OpCode::CloseSession.code() {
-            self.session_closed(&header);
+            self.on_session_closed(header.client_id);
             if was_ending {
-                self.wake_deferred_clients();
+                self.connections.wake_deferred();
             }
         } else if !was_ending && state.is_ending(header.client_id) {
             self.on_session_ending(header.client_id);
-        } else if is_move_record(payload) {
-            self.on_move_record(header.client_id, Zxid(header.zxid));
+        } else if is_move_record(payload)
+            && self.connections.move_records().apply(header.client_id, Zxid(header.zxid))
+        {
+            self.on_session_left(header.client_id);
         }
-        self.finish_solo_syncs(now, state);
-        header.time_ms
+        self.finish_standalone_syncs(now, state);
     }
 
     /// Answers a request with the outcome of its transaction.
@@ -163,25 +146,23 @@ impl Replica {
                 self.establish(now, &client, header.client_id, timeout_ms);
             }
             // The leader has refused to create the session.
-            InFlightKind::Connect { .. } => self.close_client(&client),
-            InFlightKind::Write(Write { instead, asked, .. }) => {
-                let outcome = match (instead, outcome) {
+            InFlightKind::Connect { .. } => self.connections.close(&client),
+            InFlightKind::Write(Write { error_override, request, awaits: _ }) => {
+                let outcome = match (error_override, outcome) {
                     (Some(code), Outcome::Failed(_)) => Outcome::Failed(code.code()),
-                    (_, outcome) if is_keeper_write(asked.op) => {
-                        // A transaction that does not fit is a late one of an earlier connection.
+                    (_, outcome) if is_keeper_write(request.op) => {
+                        // If it does not match the request, the transaction belongs to an earlier
+                        // connection of the session.
                         let moved = Outcome::Failed(ErrorCode::SessionMoved.code());
-                        keeper_outcome(asked.op, &asked.body, &payload.txn, outcome)
+                        keeper_outcome(request.op, &request.body, &payload.txn, outcome)
                             .unwrap_or(moved)
                     }
                     (_, outcome) => outcome,
                 };
                 client.complete(&self.shared, state, xid, &outcome, now.mono_us);
-                Self::queue_answered(&self.shared, &self.clients, &mut self.woken, &client);
-                if self.notified.len() > super::NOTIFIED_FIRST {
-                    // It may be among them; its reply must not wait for theirs.
-                    self.woken.push(client.clone());
-                }
-                self.audit_write(header.client_id, &client, asked, outcome);
+                self.connections.wake_for_reply(&self.shared, &client);
+                self.connections.wake_before_watchers(&client);
+                self.audit_write(header.client_id, &client, request, outcome);
             }
             InFlightKind::Sync { .. } | InFlightKind::Decided(_) => {
                 unreachable!("no transaction answers a sync or a decided request")
@@ -193,7 +174,7 @@ impl Replica {
         &self,
         session: SessionId,
         client: &Client,
-        Asked { op, body, ids }: Asked,
+        ClientRequest { op, body, ids }: ClientRequest,
         outcome: Outcome,
     ) {
         let Some(audit) = &self.config.audit else { return };
@@ -202,10 +183,10 @@ impl Replica {
         audit::record(&**audit, &self.shared.metrics, event);
     }
 
-    /// The state's part: its watches fire while it is locked, so that nobody sees a change untold.
+    /// Changes the state and fires its watches. The caller holds the write lock, so no client can
+    /// read the change before its notification is queued.
     fn apply_to(&mut self, state: &mut State, payload: &Payload<'_>, answers: bool) -> Outcome {
         let shared = &self.shared;
-        let (clients, notified) = (&self.clients, &mut self.notified);
         let mut fired = [0; 4];
         let mut watches = shared.watches.lock();
         let mut notifier =
@@ -216,14 +197,11 @@ impl Replica {
                     EventKind::NodeDataChanged => fired[2] += 1,
                     EventKind::NodeChildrenChanged => fired[3] += 1,
                 }
-                if let Some(client) = clients.get(&watcher) {
-                    client.notify(shared, zxid, kind, path);
-                    Self::queue_answered(shared, clients, notified, client);
-                }
+                self.connections.notify(shared, watcher, zxid, kind, path);
             });
         let mut notifier = CountWrites {
             activity: &shared.activity,
-            tally: &self.written,
+            tally: &self.statistics.written,
             changes: &mut notifier,
         };
         let outcome = match &self.config.audit {
@@ -252,14 +230,22 @@ impl Replica {
         outcome
     }
 
-    fn session_closed(&mut self, header: &TxnHeader) {
-        let session = header.client_id;
-        self.tracker.remove(session);
-        self.moves.owners.remove(&session);
-        if let Some(client) = self.sessions.remove(&session) {
-            self.close_client(&client);
+    /// Handles the beginning of a close in steps. The client must lose its connection before it
+    /// loses a lock, unless it has asked for the close and waits for the reply.
+    fn on_session_ending(&mut self, session: SessionId) {
+        if !self.in_flight.of(session).any(InFlight::closes_session) {
+            self.disconnect_session(session);
+            self.abandon_in_flight(session);
         }
-        // Later requests cannot succeed, and a leader proposes nothing for those of its own clients.
+    }
+
+    fn on_session_closed(&mut self, session: SessionId) {
+        if let Some(leading) = &mut self.leading {
+            leading.tracker.remove(session);
+        }
+        self.connections.set_owner(session, None);
+        self.connections.close_current(session);
+        // The remaining requests cannot succeed, and may never get a transaction.
         self.abandon_in_flight(session);
     }
 }

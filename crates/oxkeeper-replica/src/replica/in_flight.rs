@@ -8,15 +8,16 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use oxkeeper_proto::client::Id;
-use oxkeeper_proto::txn::{Payload, Txn, TxnHeader};
+use oxkeeper_proto::txn::TxnHeader;
 use oxkeeper_proto::{ErrorCode, OpCode, SessionId, Zxid};
-use oxkeeper_state::State;
 use oxkeeper_state::watch::WatcherId;
 
-use super::{Mode, Now, Output, Replica};
+use super::work::{Action, Answer, ClientRequest, ClientWork};
+use crate::Map;
 use crate::client::Client;
 
+/// The body of a sync request for the path `/`.
+pub(super) const SYNC_ROOT: Bytes = Bytes::from_static(b"\0\0\0\x01/");
 /// Maximum number of empty request queues kept for reuse, to save allocations.
 const MAX_SPARE_QUEUES: usize = 128;
 /// A queue with a larger capacity is freed instead, so that a burst does not pin memory.
@@ -45,32 +46,23 @@ pub(super) enum InFlightKind {
 /// A write that waits for its transaction.
 #[derive(Debug)]
 pub(super) struct Write {
-    /// Whether the request is a closeSession.
-    pub closes: bool,
-    /// Transactions with a lower zxid were proposed before this request and cannot answer it.
-    /// Only a leader knows this zxid; a learner uses zero and relies on [`super::resumed`].
-    pub not_before: Zxid,
+    pub awaits: Awaits,
     /// The error to report in place of any error in the transaction.
-    pub instead: Option<ErrorCode>,
+    pub error_override: Option<ErrorCode>,
     /// The request itself, kept for the audit log or to send it to the next leader.
-    pub asked: Asked,
+    pub request: ClientRequest,
 }
 
-/// A write as the client sent it, with the connection's identities at that time.
-#[derive(Debug)]
-pub(super) struct Asked {
-    pub op: i32,
-    pub body: Bytes,
-    pub ids: Arc<Vec<Id>>,
-}
-
-/// The answer to a write that needs no transaction.
+/// Which transactions with the session and xid of a write can answer it.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Answer {
-    /// A reply without a body, with this code.
-    Code(ErrorCode),
-    /// The reply to the closeSession of a local session. The session ends when it is sent.
-    EndLocalSession,
+pub(super) enum Awaits {
+    /// Any such transaction. A learner does not know the zxid, and relies on the invariant of
+    /// [`super::connections`].
+    Any,
+    /// This zxid or a later one. Earlier transactions were proposed before the write.
+    From(Zxid),
+    /// None, because the write was not proposed. It waits for the next leader or for a disconnect.
+    Nothing,
 }
 
 /// A sync that is not done yet. Syncs of one server complete in the order of their submission.
@@ -78,8 +70,8 @@ pub(super) enum Answer {
 pub(super) struct PendingSync {
     pub session: SessionId,
     /// On a standalone server, the sync is done when this zxid is applied.
-    pub after: Zxid,
-    /// Set if no client sent the sync, and it is the barrier of this resumed connection.
+    pub after: Option<Zxid>,
+    /// The connection whose barrier this sync is. It is `None` for a client's own sync.
     pub barrier_of: Option<WatcherId>,
 }
 
@@ -95,8 +87,13 @@ impl InFlight {
                 let opens = header.kind == OpCode::CreateSession.code();
                 let closes = header.kind == OpCode::CloseSession.code();
                 let failed = header.kind == OpCode::Error.code();
-                let kind_fits = !opens && (closes == write.closes || failed);
-                self.xid == header.cxid && kind_fits && write.not_before.0 <= header.zxid
+                let kind_fits = !opens && (closes == write.request.closes_session() || failed);
+                let zxid_fits = match write.awaits {
+                    Awaits::Any => true,
+                    Awaits::From(zxid) => zxid.0 <= header.zxid,
+                    Awaits::Nothing => false,
+                };
+                self.xid == header.cxid && kind_fits && zxid_fits
             }
             InFlightKind::Sync { .. } | InFlightKind::Decided(_) => false,
         }
@@ -110,147 +107,122 @@ impl InFlight {
             InFlightKind::Decided(_) => true,
         }
     }
-}
 
-impl Replica {
-    /// Appends a request to the queue of its session.
-    pub(super) fn remember(&mut self, session: SessionId, request: InFlight) {
-        let spare = || self.spare_queues.pop().unwrap_or_default();
-        self.in_flight.entry(session).or_insert_with(spare).push_back(request);
+    pub fn closes_session(&self) -> bool {
+        matches!(&self.kind, InFlightKind::Write(write) if write.request.closes_session())
     }
 
-    /// Answers a write without a transaction, after the session's earlier requests.
-    pub(super) fn decide(&mut self, now: Now, client: Arc<Client>, xid: i32, answer: Answer) {
-        let session = client.session();
-        self.remember(session, InFlight { xid, client, kind: InFlightKind::Decided(answer) });
-        let shared = self.shared.clone();
-        self.answer_in_turn(now, &shared.state.read(), session);
+    /// Converts the request back into work, to submit it to the next leader.
+    pub fn into_work(self) -> ClientWork {
+        let InFlight { xid, client, kind } = self;
+        let action = match kind {
+            InFlightKind::Connect { timeout_ms } => Action::CreateSession { timeout_ms },
+            InFlightKind::Write(write) => Action::Write { xid, request: write.request },
+            // The connection has kept the path for the reply, and the leader ignores it.
+            InFlightKind::Sync { .. } => Action::Sync { xid, body: SYNC_ROOT },
+            InFlightKind::Decided(answer) => Action::Decided { xid, answer },
+        };
+        ClientWork { client, action }
+    }
+}
+
+/// All requests in flight.
+#[derive(Debug, Default)]
+pub(super) struct RequestQueues {
+    /// The requests of each session that has any, oldest first.
+    queues: Map<SessionId, VecDeque<InFlight>>,
+    /// Empty queues, kept for reuse.
+    spare_queues: Vec<VecDeque<InFlight>>,
+    /// The syncs and barriers that are not done yet, oldest first.
+    syncs: VecDeque<PendingSync>,
+    /// The number of syncs that are done, which is also the number of the first one in `syncs`.
+    syncs_done: u64,
+}
+
+impl RequestQueues {
+    /// Appends a request to the queue of its session.
+    pub fn push(&mut self, session: SessionId, request: InFlight) {
+        let spare = || self.spare_queues.pop().unwrap_or_default();
+        self.queues.entry(session).or_insert_with(spare).push_back(request);
+    }
+
+    pub fn contains(&self, session: SessionId) -> bool {
+        self.queues.contains_key(&session)
+    }
+
+    /// The requests of a session, oldest first.
+    pub fn of(&self, session: SessionId) -> impl DoubleEndedIterator<Item = &InFlight> {
+        self.queues.get(&session).into_iter().flatten()
     }
 
     /// Whether the last request of this connection closes its local session.
-    pub(super) fn is_ending_local_session(&self, client: &Client) -> bool {
-        let last = self.in_flight.get(&client.session()).and_then(VecDeque::back);
-        last.is_some_and(|last| {
+    pub fn ends_local_session(&self, client: &Client) -> bool {
+        self.of(client.session()).next_back().is_some_and(|last| {
             let ends = matches!(last.kind, InFlightKind::Decided(Answer::EndLocalSession));
             ends && last.client.id == client.id
         })
     }
 
-    /// Removes and returns the request that this transaction answers, if it came in here.
-    ///
-    /// Call it before the transaction is applied to `state`: it first answers the session's earlier
-    /// requests, and the reads after those must not see the transaction.
-    pub(super) fn take_in_flight(
-        &mut self,
-        now: Now,
-        state: &State,
-        payload: &Payload<'_>,
-    ) -> Option<InFlight> {
-        let session = payload.header.client_id;
-        let queue = self.in_flight.get_mut(&session)?;
-        let position = queue.iter().position(|request| request.is_answered_by(&payload.header))?;
-        let earlier: Vec<InFlight> = queue.drain(..position).collect();
-        let found = queue.pop_front();
+    /// If the transaction answers a request, removes the requests before it and that request.
+    pub fn take_answered(&mut self, header: &TxnHeader) -> Option<(Vec<InFlight>, InFlight)> {
+        let queue = self.queues.get_mut(&header.client_id)?;
+        let position = queue.iter().position(|request| request.is_answered_by(header))?;
+        let earlier = queue.drain(..position).collect();
+        let answered = queue.pop_front()?;
+        if queue.is_empty() {
+            self.recycle_queue(header.client_id);
+        }
+        Some((earlier, answered))
+    }
+
+    /// Removes the session's oldest request if it waits for nothing.
+    pub fn pop_ready(&mut self, session: SessionId) -> Option<InFlight> {
+        let queue = self.queues.get_mut(&session)?;
+        let request = queue.pop_front_if(|request| request.is_ready(self.syncs_done))?;
         if queue.is_empty() {
             self.recycle_queue(session);
         }
-        for request in earlier {
-            if reports_moved_session(&payload.txn) {
-                // The transaction may be a late one of another connection, which proves nothing.
-                self.close_client(&request.client);
-            } else {
-                // The leader got the write after any sync before it, so such a sync has seen all
-                // that it must, even if its SYNC packet is still to come.
-                self.answer(now, state, session, request);
-            }
-        }
-        found
-    }
-
-    /// Answers the requests at the front of the session's queue that only wait for their turn.
-    pub(super) fn answer_in_turn(&mut self, now: Now, state: &State, session: SessionId) {
-        let syncs_done = self.syncs_done;
-        while let Some(queue) = self.in_flight.get_mut(&session)
-            && let Some(request) = queue.pop_front_if(|request| request.is_ready(syncs_done))
-        {
-            if queue.is_empty() {
-                self.recycle_queue(session);
-            }
-            self.answer(now, state, session, request);
-        }
-    }
-
-    /// Answers a request that was taken from the front of its queue without a transaction.
-    fn answer(&mut self, now: Now, state: &State, session: SessionId, request: InFlight) {
-        let InFlight { xid, client, kind } = request;
-        match kind {
-            InFlightKind::Sync { .. } => client.complete_sync(&self.shared, state, now.mono_us),
-            InFlightKind::Decided(Answer::Code(code)) => {
-                client.fail(&self.shared, state, xid, code, now.mono_us);
-            }
-            InFlightKind::Decided(Answer::EndLocalSession) => {
-                self.end_local_session(session, &client);
-                client.end(&self.shared, state, xid, now.mono_us);
-            }
-            // The leader has skipped the request, so its result is unknown.
-            InFlightKind::Connect { .. } | InFlightKind::Write(_) => client.close(),
-        }
-        Self::queue_answered(&self.shared, &self.clients, &mut self.woken, &client);
-    }
-
-    /// Forgets the requests of a session that will get no transaction, and closes their connections.
-    pub(super) fn abandon_in_flight(&mut self, session: SessionId) {
-        for request in self.in_flight.remove(&session).into_iter().flatten() {
-            self.close_client(&request.client);
-        }
+        Some(request)
     }
 
     fn recycle_queue(&mut self, session: SessionId) {
-        let queue = self.in_flight.remove(&session);
+        let queue = self.queues.remove(&session);
         let wanted = self.spare_queues.len() < MAX_SPARE_QUEUES;
         let small = |queue: &VecDeque<InFlight>| queue.capacity() <= MAX_SPARE_QUEUE_CAPACITY;
         self.spare_queues.extend(queue.filter(|queue| wanted && small(queue)));
     }
 
-    /// Completes the oldest sync of an ensemble member. Everything committed must be applied.
-    pub(super) fn on_sync_done(&mut self, now: Now, out: &mut Vec<Output>) {
-        let Some(sync) = self.syncs.pop_front() else {
-            tracing::warn!(
-                "Ignoring the leader's answer to a sync that this server did not request"
-            );
-            return;
-        };
-        self.syncs_done += 1;
-        match sync.barrier_of {
-            Some(connection) => self.on_barrier_passed(now, sync.session, connection, out),
-            None => {
-                let shared = self.shared.clone();
-                self.answer_in_turn(now, &shared.state.read(), sync.session);
-            }
-        }
+    pub fn remove(&mut self, session: SessionId) -> VecDeque<InFlight> {
+        self.queues.remove(&session).unwrap_or_default()
     }
 
-    /// Completes the syncs of a standalone server whose earlier writes are applied. Call it before
-    /// any later write is applied.
-    pub(super) fn finish_solo_syncs(&mut self, now: Now, state: &State) {
-        if !matches!(self.mode, Mode::Solo(_)) {
-            return;
-        }
-        while let Some(sync) = self.syncs.pop_front_if(|sync| sync.after <= state.last_zxid()) {
-            self.syncs_done += 1;
-            match sync.barrier_of {
-                Some(connection) => self.release_connection(sync.session, connection),
-                None => self.answer_in_turn(now, state, sync.session),
-            }
-        }
+    /// Removes and returns the requests of all sessions.
+    pub fn take_all(&mut self) -> Map<SessionId, VecDeque<InFlight>> {
+        self.syncs.clear();
+        std::mem::take(&mut self.queues)
     }
-}
 
-/// Whether the request of this transaction came from a server that its session had left.
-fn reports_moved_session(txn: &Txn<'_>) -> bool {
-    match txn {
-        Txn::Error(code) => *code == ErrorCode::SessionMoved.code(),
-        Txn::Multi(parts) => parts.iter().any(reports_moved_session),
-        _ => false,
+    pub fn clear(&mut self) {
+        let RequestQueues { queues, syncs, spare_queues: _, syncs_done: _ } = self;
+        queues.clear();
+        syncs.clear();
+    }
+
+    pub fn pending_syncs(&self) -> usize {
+        self.syncs.len()
+    }
+
+    /// The number that the next [`Self::push_sync`] gives to its sync.
+    pub fn next_sync_number(&self) -> u64 {
+        self.syncs_done + self.syncs.len() as u64
+    }
+
+    pub fn push_sync(&mut self, sync: PendingSync) {
+        self.syncs.push_back(sync);
+    }
+
+    /// Marks the oldest sync as done and returns it, if it satisfies `is_done`.
+    pub fn pop_sync_if(&mut self, is_done: impl Fn(&PendingSync) -> bool) -> Option<PendingSync> {
+        self.syncs.pop_front_if(|sync| is_done(sync)).inspect(|_| self.syncs_done += 1)
     }
 }

@@ -9,122 +9,93 @@
 
 mod messages;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{ServerId, Zxid};
 use oxkeeper_zab::{ElectionRequest, LinkId, UNSOLICITED, Zab};
 
-use super::{Mode, Now, Output, Replica};
+use super::protocol::revalidate_packet;
+use super::{Now, Output, Replica, Sequencer};
 use crate::client::Client;
-use crate::session::{Due, Owner};
 pub(super) use messages::{Grant, PROBE_SESSION};
 use messages::{Probe, probe_reply, quorum_age_of};
 
-/// The replica's part of the lease.
+/// The state that the replica needs to renew its lease and to notice its end.
 #[derive(Debug, Default)]
 pub(super) struct Leases {
     /// Learner: the probes of this role that the leader has not answered, oldest first.
-    probes: VecDeque<Asker>,
+    probes: VecDeque<ProbeSender>,
     /// Learner: when it sent its last probe, in ms.
     probed_ms: u64,
     /// Learner: see [`Probe::leader_ms`].
     leader_ms: u64,
-    /// Leader: when the last probe arrived on each link, in ms. A closed link stays for a while,
-    /// because its learner may not have noticed the close.
-    granted: BTreeMap<LinkId, u64>,
-    /// Leader: the recent periods in which no quorum answered, as their start and end, in ms.
-    quorum_gaps: BTreeMap<u64, u64>,
     /// No connection with a global session has a shorter timeout than this.
     shortest_timeout_ms: Option<i32>,
 }
 
 /// The origin of an unanswered probe.
 #[derive(Debug, PartialEq, Eq)]
-enum Asker {
-    /// This server's own.
+enum ProbeSender {
+    /// This server sent the probe.
     Own { sent_ms: u64 },
-    /// One that this observer master has forwarded.
+    /// This observer master has forwarded the probe of an observer.
     Observer(LinkId),
 }
 
 impl Leases {
     /// Learner: whether one of its own probes is unanswered.
     fn is_lagging(&self) -> bool {
-        self.probes.iter().any(|asker| matches!(asker, Asker::Own { .. }))
+        self.probes.iter().any(|sender| matches!(sender, ProbeSender::Own { .. }))
     }
-
-    /// Leader: the time from which the timeout of a session counts instead of its last heartbeat,
-    /// if a lease may have ended while its client was alive.
-    pub fn timeout_start_ms(&self, due: &Due, tick_ms: u64) -> Option<u64> {
-        // Clients ping after a third of the timeout, and give up a connection after two thirds.
-        let alive_until_ms = due.touched_ms + due.timeout_ms * 2 / 3;
-        // The client of a silent learner needs time to move. Without an owner, any may serve it.
-        let grants = match due.owner {
-            Some(Owner::Local) => None,
-            Some(Owner::Learner(link)) => Some(self.granted.range(link..=link)),
-            None => Some(self.granted.range(..)),
-        };
-        let grants = grants.into_iter().flatten().map(|(_, ms)| *ms);
-        // Without a quorum no member had a lease, so the client had nowhere to go.
-        let gap = self
-            .quorum_gaps
-            .range(..alive_until_ms)
-            .rev()
-            .take_while(|(_, end_ms)| due.touched_ms < **end_ms)
-            .find(|(start_ms, end_ms)| due.timeout_ms / 2 <= *end_ms - *start_ms + tick_ms / 4);
-        grants.filter(|ms| *ms < alive_until_ms).max().max(gap.map(|(_, end_ms)| *end_ms))
-    }
-}
-
-fn revalidate_packet(data: impl Into<Bytes>) -> Packet {
-    Packet::with(PacketKind::Revalidate, Zxid(-1), data)
 }
 
 impl Replica {
     /// Obtains the first lease of a role that has begun to serve.
     pub(super) fn begin_lease(&mut self, now: Now, out: &mut Vec<Output>) {
         self.leases.probes.clear();
-        self.leases.granted.clear();
         self.leases.leader_ms = 0;
         self.shared.lease.limit(now.mono_ms);
-        match self.leading() {
-            true => self.renew_leader_lease(now),
+        match self.is_leader() {
+            true => self.extend_leader_lease(now),
             false => self.send_probe(now, out),
         }
-        self.leases.quorum_gaps.clear();
     }
 
     /// Renews the lease if this server leads an ensemble.
     pub(super) fn renew_leader_lease(&mut self, now: Now) {
-        let Some(zab) = self.zab().filter(|zab| zab.serving() && self.leading()) else { return };
-        let followed_ms = zab.quorum_followed_ms(None).unwrap_or(0);
-        let previous_ms = self.shared.lease.confirmed_ms();
-        if self.shared.settings.tick_ms / 2 <= now.mono_ms.saturating_sub(previous_ms)
-            && self.leases.quorum_gaps.insert(previous_ms, now.mono_ms).is_none()
-        {
-            self.forget_old_contacts(now);
+        if !self.zab().is_some_and(Zab::serving) || !self.is_leader() {
+            return;
         }
+        if let Some(leading) = &mut self.leading {
+            let previous_ms = self.shared.lease.confirmed_ms();
+            leading.contacts.record_gap(previous_ms, now.mono_ms, &self.shared.settings);
+        }
+        self.extend_leader_lease(now);
+    }
+
+    fn extend_leader_lease(&self, now: Now) {
+        let followed_ms = self.zab().and_then(|zab| zab.quorum_followed_ms(None)).unwrap_or(0);
         if followed_ms != u64::MAX {
-            // A single voter has had an unlimited lease until others were added.
+            // The lease was unlimited if this server was the only voter until now.
             self.shared.lease.limit(now.mono_ms);
         }
         self.shared.lease.renew(followed_ms, true);
     }
 
-    /// Drops the grants and gaps that can no longer delay the expiry of any session.
-    fn forget_old_contacts(&mut self, now: Now) {
-        let settings = &self.shared.settings;
-        let keep_ms = u64::from(settings.max_session_timeout_ms.unsigned_abs()) + settings.tick_ms;
-        for contacts in [&mut self.leases.granted, &mut self.leases.quorum_gaps] {
-            contacts.retain(|_, at_ms| now.mono_ms <= *at_ms + keep_ms);
-        }
+    /// Learner: reports the active sessions in a PING with this zxid, and asks for a new lease.
+    pub(super) fn report_sessions(&mut self, now: Now, zxid: Zxid, out: &mut Vec<Output>) {
+        let global =
+            self.connections.sessions().filter(|(id, _)| !self.local_sessions.contains(*id));
+        let max_bytes = self.shared.settings.limits.max_buffer;
+        let touches = self.touches.next_report(global.map(|(_, it)| &**it), max_bytes, now.mono_ms);
+        self.zab_input(now, oxkeeper_zab::Input::PingReply { zxid, touches }, out);
+        self.send_probe(now, out);
     }
 
     /// Learner: asks the leader to confirm that it has received all earlier packets.
-    pub(super) fn send_probe(&mut self, now: Now, out: &mut Vec<Output>) {
+    fn send_probe(&mut self, now: Now, out: &mut Vec<Output>) {
         self.leases.probed_ms = now.mono_ms;
         let probe = Probe {
             server: self.shared.settings.server,
@@ -133,12 +104,17 @@ impl Replica {
             is_direct: !self.is_behind_master(),
             is_lagging: self.leases.is_lagging(),
         };
-        self.forward_probe(now, Asker::Own { sent_ms: now.mono_ms }, probe.to_bytes().into(), out);
+        self.forward_probe(
+            now,
+            ProbeSender::Own { sent_ms: now.mono_ms },
+            probe.to_bytes().into(),
+            out,
+        );
     }
 
-    fn forward_probe(&mut self, now: Now, asker: Asker, data: Bytes, out: &mut Vec<Output>) {
+    fn forward_probe(&mut self, now: Now, sender: ProbeSender, data: Bytes, out: &mut Vec<Output>) {
         if self.zab().is_some_and(Zab::serving) {
-            self.leases.probes.push_back(asker);
+            self.leases.probes.push_back(sender);
             self.zab_input(now, oxkeeper_zab::Input::Forward(revalidate_packet(data)), out);
         }
     }
@@ -154,10 +130,10 @@ impl Replica {
 
     /// Answers a learner's probe, or forwards it if this server is an observer master.
     pub(super) fn on_probe(&mut self, now: Now, link: LinkId, data: &Bytes, out: &mut Vec<Output>) {
-        if !self.leading() {
-            return self.forward_probe(now, Asker::Observer(link), data.clone(), out);
+        if !self.is_leader() {
+            return self.forward_probe(now, ProbeSender::Observer(link), data.clone(), out);
         }
-        let Mode::Ensemble(zab) = &mut self.mode else { return };
+        let Sequencer::Ensemble(zab) = &mut self.sequencer else { return };
         let followed_ms = zab.quorum_followed_ms(Some(link));
         let age_ms = followed_ms.map_or(u64::MAX, |at_ms| now.mono_ms.saturating_sub(at_ms));
         let probe = Probe::of(data);
@@ -174,8 +150,8 @@ impl Replica {
         if let Some(probe) = probe.filter(|probe| probe.is_direct) {
             zab.note_followed(link, probe.leader_ms.min(now.mono_ms));
             self.renew_leader_lease(now);
-            if self.leases.granted.insert(link, now.mono_ms).is_none() {
-                self.forget_old_contacts(now);
+            if let Some(leading) = &mut self.leading {
+                leading.contacts.record_grant(link, now.mono_ms, &self.shared.settings);
             }
         }
         let reply = revalidate_packet(probe_reply(age_ms));
@@ -185,8 +161,10 @@ impl Replica {
     /// Learner: handles the leader's answer to the oldest probe.
     pub(super) fn on_probe_reply(&mut self, now: Now, data: &Bytes, out: &mut Vec<Output>) {
         match self.leases.probes.pop_front() {
-            Some(Asker::Own { sent_ms }) => self.renew_learner_lease(sent_ms, quorum_age_of(data)),
-            Some(Asker::Observer(link)) => {
+            Some(ProbeSender::Own { sent_ms }) => {
+                self.renew_learner_lease(sent_ms, quorum_age_of(data))
+            }
+            Some(ProbeSender::Observer(link)) => {
                 let reply = revalidate_packet(data.clone());
                 self.zab_input(now, oxkeeper_zab::Input::ToLearner(link, reply), out);
             }
@@ -199,7 +177,7 @@ impl Replica {
     pub(super) fn on_grant(&mut self, from: ServerId, grant: Grant) {
         let is_current = |zab: &Zab| zab.leader() == Some(from) && zab.epoch() == grant.epoch;
         if self.zab().is_some_and(is_current)
-            && self.leases.probes.contains(&Asker::Own { sent_ms: grant.probe_ms })
+            && self.leases.probes.contains(&ProbeSender::Own { sent_ms: grant.probe_ms })
         {
             self.leases.leader_ms = grant.leader_ms;
             self.renew_learner_lease(grant.probe_ms, Some(grant.age_ms));
@@ -248,9 +226,9 @@ impl Replica {
             return;
         }
         let (ended, others): (Vec<_>, Vec<_>) = self
-            .sessions
-            .iter()
-            .filter_map(|(session, client)| Some((*session, client.lease_timeout_ms()?)))
+            .connections
+            .sessions()
+            .filter_map(|(session, client)| Some((session, client.lease_timeout_ms()?)))
             .partition(|(_, timeout_ms)| self.lease_has_ended(now, *timeout_ms));
         self.leases.shortest_timeout_ms = others.iter().map(|(_, timeout_ms)| *timeout_ms).min();
         if let Some(longest_ms) = ended.iter().map(|(_, timeout_ms)| *timeout_ms).max() {
@@ -262,6 +240,6 @@ impl Replica {
         }
         let counter = &self.shared.metrics.session_lease_disconnects_total;
         counter.fetch_add(ended.len() as u64, Ordering::Relaxed);
-        ended.into_iter().for_each(|(session, _)| self.let_go(session));
+        ended.into_iter().for_each(|(session, _)| self.disconnect_session(session));
     }
 }

@@ -1,178 +1,335 @@
-//! Tells a learner that a session has moved away from it, and acts on that news.
+//! Moves a session to a new connection, and keeps the invariant of [`super::connections`].
 //!
-//! The connection that a session has left may stay open. A write on it fails, but the learner would
-//! answer it with any transaction of the new connection that has the same xid. So the leader, or
-//! the observer master, sends TURNED to the previous server before any such transaction. The old
-//! connection can still read, and is closed when it writes.
-//! Source: `docs/spec/client-protocol.md` 3.3.
+//! 1. The new server asks the leader with a REVALIDATE packet, unless it is the leader itself.
+//! 2. The leader logs a move record, changes the owner, and sends TURNED to the previous server.
+//!    The old connection can still read there, and is closed when it writes.
+//! 3. The new server answers the handshake, and sends a sync of its own, the *barrier*. All
+//!    requests of the connection wait for it, so they see every write of earlier connections. A
+//!    lock recipe relies on that when it lists the parent after losing the reply to its create.
+//!
+//! Source: `docs/spec/client-protocol.md` 3.3, `docs/spec/failover.md` 4.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use oxkeeper_proto::quorum::{Packet, PacketKind, Request, decode_turned};
-use oxkeeper_proto::{Encode, OpCode, SessionId, Zxid};
+use oxkeeper_proto::failover::{MOVE_CXID, SERVER_CXID, last_move_of, revalidate_reply};
+use oxkeeper_proto::quorum::{
+    Packet, PacketKind, RevalidateReply, RevalidateRequest, decode_turned,
+};
+use oxkeeper_proto::{Decode, Encode, ErrorCode, OpCode, SessionId, Zxid};
 use oxkeeper_state::watch::WatcherId;
-use oxkeeper_zab::LinkId;
+use oxkeeper_zab::Input::{Forward, ToLearner};
+use oxkeeper_zab::{Forwarded, LinkId, Zab};
 
-use super::move_records::MoveRecords;
+use super::connections::Revalidation;
+use super::in_flight::SYNC_ROOT;
+use super::leases::PROBE_SESSION;
+use super::protocol::revalidate_packet;
+use super::work::{Action, ClientWork, Resume};
 use super::{Now, Output, Replica};
-use crate::Map;
+use crate::client::Client;
 use crate::session::Owner;
+use crate::shared::Service;
 
-/// What a server knows about moved sessions during one role.
-#[derive(Debug, Default)]
-pub(super) struct Moves {
-    /// Learner: its open connections whose sessions have moved to another server.
-    pub left: BTreeSet<WatcherId>,
-    /// Observer master: where the sessions are served that were resumed through it. The leader
-    /// cannot tell a master and its observers apart, because they share one link.
-    pub owners: Map<SessionId, Owner>,
-    /// The moves that the leader has logged.
-    pub records: MoveRecords,
-}
-
-impl Moves {
-    /// If an observer's packet is a write of a session that is served elsewhere, returns the
-    /// session and its owner.
-    fn late_write(&self, link: LinkId, packet: &Packet) -> Option<(SessionId, Owner)> {
-        if self.owners.is_empty() || packet.known_kind() != Some(PacketKind::Request) {
-            return None;
+// Step 1: asking the leader.
+impl Replica {
+    pub(super) fn resume_at_leader(
+        &mut self,
+        now: Now,
+        client: Arc<Client>,
+        resume: Resume,
+        out: &mut Vec<Output>,
+    ) {
+        let (session, timeout_ms) = (resume.session, resume.timeout_ms);
+        if !self.touch(session, Some(timeout_ms), now.mono_ms) {
+            self.refuse_once_closed(now, &client, session);
+        } else if self.log_move(now, session, Owner::Local, out) {
+            self.move_session(now, session, Owner::Local, out);
+            let last_move = self.last_move();
+            self.connections.move_records().resumed(session, last_move);
+            self.resume_session(now, &client, session, timeout_ms, out);
+        } else if let Some(waiting) = self.serving.paused_work() {
+            waiting.push(ClientWork { client, action: Action::ResumeSession(resume) });
+        } else {
+            self.connections.close(&client);
         }
-        let Request { session, op, .. } = Request::decode(packet.data.as_deref()?).ok()?;
-        let owner = *self.owners.get(&session)?;
-        // Every sync must be answered, and a leader accepts a closeSession from any server.
-        let exempt = [OpCode::Sync.code(), OpCode::CloseSession.code()].contains(&op);
-        (!exempt && owner != Owner::Learner(link)).then_some((session, owner))
+    }
+
+    pub(super) fn resume_at_learner(
+        &mut self,
+        now: Now,
+        client: Arc<Client>,
+        resume: Resume,
+        out: &mut Vec<Output>,
+    ) {
+        let (session, timeout_ms) = (resume.session, resume.timeout_ms);
+        self.connections.begin_revalidation(session, Revalidation::Client { client, timeout_ms });
+        self.begin_move(now, session, Owner::Local, out);
+        let data = RevalidateRequest { session, timeout_ms }.to_bytes();
+        self.zab_input(now, Forward(revalidate_packet(data)), out);
+    }
+
+    /// Records the move at an observer master before it sends REVALIDATE. After that packet, the
+    /// leader accepts every write of the session from this link. The master must therefore already
+    /// stop the writes of earlier connections, both its own and those of its observers.
+    fn begin_move(&mut self, now: Now, session: SessionId, to: Owner, out: &mut Vec<Output>) {
+        // An attempt to resume a local session of another server fails, and leaves it where it is.
+        if self.shared.state.read().session(session).is_some() {
+            self.disconnect_session(session);
+            self.move_session(now, session, to, out);
+        }
+    }
+
+    /// Answers a learner's REVALIDATE, or forwards it if this server is an observer master.
+    pub(super) fn on_revalidate(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        data: &Bytes,
+        out: &mut Vec<Output>,
+    ) {
+        let Ok(RevalidateRequest { session, timeout_ms }) = RevalidateRequest::from_bytes(data)
+        else {
+            tracing::warn!(link, "Ignoring a truncated REVALIDATE packet from a learner");
+            return;
+        };
+        if session == PROBE_SESSION {
+            return self.on_probe(now, link, data, out);
+        }
+        self.shared.metrics.revalidate_count.fetch_add(1, Ordering::Relaxed);
+        if !self.is_leader() {
+            self.connections.begin_revalidation(session, Revalidation::Observer(link));
+            self.begin_move(now, session, Owner::Learner(link), out);
+            return self.zab_input(now, Forward(revalidate_packet(data.clone())), out);
+        }
+        if self.leading.is_none() {
+            // A restored tree is being saved, and its sessions are not tracked yet. The role ends
+            // next, and the learner then closes the connection.
+            return;
+        }
+        let valid = self.touch(session, Some(timeout_ms), now.mono_ms);
+        if valid {
+            if !self.log_move(now, session, Owner::Learner(link), out) {
+                // The role ends, and the learner asks the next leader or closes the connection.
+                return;
+            }
+            self.move_session(now, session, Owner::Learner(link), out);
+            // The client has left this server, if it was here.
+            self.disconnect_session(session);
+        }
+        let reply = revalidate_reply(RevalidateReply { session, valid }, self.last_move());
+        self.zab_input(now, ToLearner(link, revalidate_packet(reply)), out);
+    }
+
+    /// Learner: passes the leader's reply to a REVALIDATE on to the waiting client or observer.
+    pub(super) fn on_revalidated(&mut self, now: Now, data: &Bytes, out: &mut Vec<Output>) {
+        let Ok(RevalidateReply { session, valid }) = RevalidateReply::from_bytes(data) else {
+            tracing::warn!(
+                "The leader sent a truncated REVALIDATE packet. Clients that are waiting to resume \
+                 their sessions must connect again"
+            );
+            let handshakes = self.connections.take_handshakes();
+            return handshakes.for_each(|work| self.connections.close(&work.client));
+        };
+        if session == PROBE_SESSION {
+            return self.on_probe_reply(now, data, out);
+        }
+        let Some(recipient) = self.connections.end_revalidation(session) else { return };
+        if valid {
+            self.disconnect_session(session);
+        }
+        let is_ending = self.shared.state.read().is_ending(session);
+        match recipient {
+            Revalidation::Gone => {}
+            // Apache ZooKeeper and earlier releases report an ending session as valid.
+            Revalidation::Client { client, .. } if is_ending => self.refuse(&client),
+            Revalidation::Client { client, timeout_ms } if valid => {
+                self.move_session(now, session, Owner::Local, out);
+                self.connections.move_records().resumed(session, last_move_of(data));
+                self.resume_session(now, &client, session, timeout_ms, out);
+            }
+            Revalidation::Client { client, .. } => self.refuse_once_closed(now, &client, session),
+            Revalidation::Observer(link) => {
+                if valid {
+                    self.move_session(now, session, Owner::Learner(link), out);
+                }
+                self.zab_input(now, ToLearner(link, revalidate_packet(data.clone())), out);
+            }
+        }
     }
 }
 
+// Step 2: stopping the writes of the old connection.
 impl Replica {
-    /// Records that a session was resumed at this server or at one of its learners, and tells the
-    /// learner that served it before. If that one is unknown, it notifies all other learners.
-    pub(super) fn move_session(
-        &mut self,
-        now: Now,
-        session: SessionId,
-        to: Owner,
-        out: &mut Vec<Output>,
-    ) {
-        let from = if self.leading() {
-            let from = self.tracker.owner(session);
-            self.tracker.set_owner(session, to);
+    /// Leader: proposes a move record, unless the session's earlier connection is closed anyway.
+    /// Returns false if this leader can propose nothing more. The session must then not be resumed.
+    fn log_move(&mut self, now: Now, session: SessionId, to: Owner, out: &mut Vec<Output>) -> bool {
+        let from = self.tracker().and_then(|tracker| tracker.owner(session));
+        if !self.zab().is_some_and(|zab| zab.leader_capabilities().move_records)
+            || [Some(to), Some(Owner::Local)].contains(&from)
+        {
+            return true;
+        }
+        let (Some(zxid), Some(leading)) = (self.next_zxid(now, out), &mut self.leading) else {
+            return false;
+        };
+        leading.last_move = Some(zxid);
+        self.propose_error(now, session, MOVE_CXID, ErrorCode::SessionMoved, out);
+        self.is_serving()
+    }
+
+    fn last_move(&self) -> Option<Zxid> {
+        self.leading.as_ref()?.last_move
+    }
+
+    /// Records the session's new owner, and sends TURNED to the learner that owned it before. If
+    /// the previous owner is unknown, all other learners get the packet.
+    fn move_session(&mut self, now: Now, session: SessionId, to: Owner, out: &mut Vec<Output>) {
+        let from = if let Some(leading) = &mut self.leading {
+            let from = leading.tracker.owner(session);
+            leading.tracker.set_owner(session, to);
             from
-        } else if self.zab().is_some_and(|zab| zab.learners().next().is_some()) {
-            self.moves.owners.insert(session, to)
         } else {
-            self.moves.owners.remove(&session)
+            let has_observers = self.zab().is_some_and(|zab| zab.learners().next().is_some());
+            self.connections.set_owner(session, has_observers.then_some(to))
         };
         let may_have_it = |link: &LinkId| {
             let learner = Owner::Learner(*link);
             learner != to && from.is_none_or(|from| from == learner)
         };
         for link in self.links_that_track_moves().into_iter().filter(may_have_it) {
-            self.send_turned(now, link, session.to_bytes().into(), out);
-        }
-    }
-
-    /// Records the move at an observer master before it sends REVALIDATE. From that packet on the
-    /// leader accepts every write of the session from this link, so a late write of an earlier
-    /// connection, here or at one of the observers, must not follow it.
-    pub(super) fn begin_move(
-        &mut self,
-        now: Now,
-        session: SessionId,
-        to: Owner,
-        out: &mut Vec<Output>,
-    ) {
-        // An attempt to resume a local session of another server fails, and leaves it where it is.
-        if self.shared.state.read().session(session).is_some() {
-            self.let_go(session);
-            self.move_session(now, session, to, out);
-        }
-    }
-
-    /// Tells a learner of this leader about all sessions that were resumed elsewhere in this role.
-    pub(super) fn send_all_turned(&mut self, now: Now, link: LinkId, out: &mut Vec<Output>) {
-        let sessions: Vec<_> = self.tracker.moved_from(Owner::Learner(link)).collect();
-        let per_packet = self.shared.settings.limits.max_buffer / size_of::<SessionId>();
-        for sessions in sessions.chunks(per_packet.max(1)) {
-            let mut data = Vec::new();
-            sessions.iter().for_each(|session| session.encode(&mut data));
-            self.send_turned(now, link, data.into(), out);
+            self.send_moved(now, link, session.to_bytes().into(), out);
         }
     }
 
     /// The links of the learners that understand TURNED.
     fn links_that_track_moves(&self) -> Vec<LinkId> {
-        let learners = self.zab().into_iter().flat_map(|zab| zab.learners());
+        let learners = self.zab().into_iter().flat_map(Zab::learners);
         learners.filter(|it| it.capabilities.moved_sessions).map(|it| it.link).collect()
     }
 
-    fn send_turned(&mut self, now: Now, link: LinkId, sessions: Bytes, out: &mut Vec<Output>) {
+    /// Leader: sends a learner all sessions that were resumed on other servers in this role.
+    pub(super) fn send_all_moved(&mut self, now: Now, link: LinkId, out: &mut Vec<Output>) {
+        let Some(tracker) = self.tracker() else { return };
+        let sessions: Vec<_> = tracker.moved_from(Owner::Learner(link)).collect();
+        let per_packet = self.shared.settings.limits.max_buffer / size_of::<SessionId>();
+        for sessions in sessions.chunks(per_packet.max(1)) {
+            let mut data = Vec::new();
+            sessions.iter().for_each(|session| session.encode(&mut data));
+            self.send_moved(now, link, data.into(), out);
+        }
+    }
+
+    fn send_moved(&mut self, now: Now, link: LinkId, sessions: Bytes, out: &mut Vec<Output>) {
         let packet = Packet::with(PacketKind::Turned, Zxid::ZERO, sessions);
-        self.zab_input(now, oxkeeper_zab::Input::ToLearner(link, packet), out);
+        self.zab_input(now, ToLearner(link, packet), out);
     }
 
     /// Handles the data of a TURNED packet: these sessions have moved away from this learner.
-    pub(super) fn on_turned(&mut self, now: Now, sessions: &Bytes, out: &mut Vec<Output>) {
+    pub(super) fn on_sessions_moved(&mut self, now: Now, sessions: &Bytes, out: &mut Vec<Output>) {
         decode_turned(sessions).for_each(|session| self.on_session_left(session));
         for link in self.links_that_track_moves() {
-            self.send_turned(now, link, sessions.clone(), out);
+            self.send_moved(now, link, sessions.clone(), out);
         }
     }
 
     /// A session has moved away from this server. Its connection here may only read from now on.
     pub(super) fn on_session_left(&mut self, session: SessionId) {
-        self.moves.left.extend(self.sessions.get(&session).map(|client| client.id));
+        self.connections.mark_stale(session);
         if self.config.audit.is_none() {
             return self.abandon_in_flight(session);
         }
-        // A write that the leader took before the move must still reach the audit log.
-        for request in self.in_flight.get(&session).into_iter().flatten() {
-            request.client.close();
-            Self::queue_wake(&mut self.woken, &request.client);
-        }
+        // The requests stay queued, so that a write that the leader has accepted is still audited.
+        self.in_flight.of(session).for_each(|request| self.connections.close(&request.client));
     }
 
-    /// Closes the connections whose sessions have moved away, and forgets all moves. Call it when a
-    /// role ends and clients stay: the next leader does not know who owns a session.
-    pub(super) fn close_left_connections(&mut self) {
-        let Moves { left, records, .. } = std::mem::take(&mut self.moves);
-        let last_applied = self.shared.state.read().last_zxid();
-        // Without its move record, the session's earlier connection may look like the current one.
-        records.unconfirmed(last_applied).for_each(|session| self.let_go(session));
-        for connection in left {
-            let session = self.clients.get(&connection).map(|client| client.session());
-            let serves = |session: &SessionId| {
-                self.sessions.get(session).is_some_and(|current| current.id == connection)
-            };
-            if let Some(session) = session.filter(serves) {
-                self.let_go(session);
-            }
-        }
-    }
-
-    /// Inspects a learner's packet before the protocol gets it. Returns false if it must be
-    /// dropped, because it is an observer's write for a session that has left that observer.
-    pub(super) fn admits_learner_packet(
+    /// Observer master: returns true if the request must not reach the leader, because it is a
+    /// write of a session that has left the observer that forwards it.
+    pub(super) fn drops_late_write(
         &mut self,
         now: Now,
-        link: LinkId,
-        packet: &Packet,
+        request: &Forwarded,
         out: &mut Vec<Output>,
     ) -> bool {
-        let Some((session, owner)) = self.moves.late_write(link, packet) else { return true };
-        let learner = self.zab().and_then(|zab| zab.learner(link));
-        if learner.is_some_and(|it| it.capabilities.moved_sessions) {
-            self.send_turned(now, link, session.to_bytes().into(), out);
+        let (link, session) = (request.link, request.session);
+        let Some(owner) = self.connections.owner(session) else { return false };
+        // Every sync must be answered, and a leader accepts a closeSession from any server.
+        let exempt = [OpCode::Sync.code(), OpCode::CloseSession.code()].contains(&request.op);
+        if exempt || owner == Owner::Learner(link) {
             return false;
+        }
+        if self.links_that_track_moves().contains(&link) {
+            self.send_moved(now, link, session.to_bytes().into(), out);
+            return true;
         }
         // An Apache ZooKeeper observer stalls unless each of its writes gets a transaction. That
         // transaction must not answer a request of the session's current connection.
         match owner {
-            Owner::Local => self.let_go(session),
-            Owner::Learner(link) => self.send_turned(now, link, session.to_bytes().into(), out),
+            Owner::Local => self.disconnect_session(session),
+            Owner::Learner(link) => self.send_moved(now, link, session.to_bytes().into(), out),
         }
-        true
+        false
+    }
+}
+
+// Step 3: the barrier.
+impl Replica {
+    /// Serves an existing session on a new connection. The handshake is answered at once.
+    pub(super) fn resume_session(
+        &mut self,
+        now: Now,
+        client: &Arc<Client>,
+        session: SessionId,
+        timeout_ms: i32,
+        out: &mut Vec<Output>,
+    ) {
+        // A local session has written only through this server.
+        let may_have_writes =
+            !self.local_sessions.contains(session) || self.in_flight.contains(session);
+        let needs_barrier = may_have_writes && self.serving.service() == Service::Full;
+        client.set_awaits_barrier(needs_barrier);
+        self.establish(now, client, session, timeout_ms);
+        if client.session() != session {
+            return;
+        }
+        // The next leader knows only the timeout with which the session was created.
+        let logged_ms = self.shared.state.read().session(session);
+        if let Some(logged_ms) = logged_ms.filter(|ms| *ms < timeout_ms) {
+            self.require_lease(client, logged_ms);
+        }
+        if needs_barrier {
+            self.send_barrier(now, client, out);
+        }
+    }
+
+    pub(super) fn send_barrier(&mut self, now: Now, client: &Client, out: &mut Vec<Output>) {
+        self.submit_sync(now, client, SERVER_CXID, &SYNC_ROOT, Some(client.id), out);
+    }
+
+    /// Prepares the connections of the previous role for the new leader. Unanswered barriers are
+    /// sent again. On a learner, the other connections need a barrier before their next write or
+    /// sync, because the leader sends TURNED for all missed moves before it answers a barrier.
+    pub(super) fn renew_barriers(&mut self, now: Now, out: &mut Vec<Output>) {
+        let clients: Vec<_> = self.connections.sessions().map(|(_, it)| it.clone()).collect();
+        for client in clients {
+            if client.awaits_barrier() {
+                self.send_barrier(now, &client, out);
+            } else if !self.is_leader() {
+                self.connections.require_barrier(&client);
+            }
+        }
+    }
+
+    /// Lets a connection whose barrier is done go on with its input.
+    pub(super) fn release_connection(&mut self, session: SessionId, connection: WatcherId) {
+        if let Some(client) =
+            self.connections.current(session).filter(|it| it.id == connection).cloned()
+        {
+            client.set_awaits_barrier(false);
+            self.connections.wake(&client);
+            // Requests that are still queued belong to an earlier connection, and were lost.
+            self.abandon_in_flight(session);
+        }
     }
 }

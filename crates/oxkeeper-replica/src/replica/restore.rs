@@ -1,34 +1,33 @@
-//! An operator gives the server another tree, such as that of a backup.
+//! Replaces the whole state: with a leader's snapshot, or with a tree that an operator restores.
 //!
-//! Clients are closed; those whose sessions the tree has may go on with them. The members of the ensemble stay who they
-//! are. Source: `docs/spec/operations.md` 3.5.
+//! A restore closes all connections, and clients can resume the sessions that the restored tree
+//! contains. It does not change the membership. Source: `docs/spec/operations.md` 3.5.
 
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::State;
-use oxkeeper_zab::{DiskRequest, HistoryRelation};
+use oxkeeper_zab::{DiskRequest, HistoryRelation, Zab};
 
-use super::{Mode, Now, Output, Replica};
-use crate::solo::Solo;
+use super::{Now, Output, Replica, Sequencer, Serving, Standalone};
 
-/// How the last restore went.
+/// The progress of the latest restore.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Restored {
-    /// There was none.
+    /// No restore was requested.
     #[default]
     Never,
-    /// The tree is to be taken over.
+    /// The leader is committing its outstanding proposals before it installs the tree.
     Waiting,
-    /// It is in memory; the disk is writing it.
+    /// The tree is installed in memory, and is being written to disk.
     Saving,
-    /// It is the history now.
+    /// The tree is on disk, and has replaced this server's history.
     Done,
-    /// The leader has lost its role before, or is about to: nothing was changed.
+    /// Nothing was changed, usually because this server is not the leader or has lost that role.
     GivenUp,
 }
 
 impl Replica {
-    /// Replaces the tree, if this server is standalone or leads. Every later zxid is in an epoch above
-    /// all zxids of the new tree, because applications use zxids as fencing tokens.
+    /// Replaces the tree, if this server is standalone or leads. Every later zxid is in an epoch
+    /// above all zxids of the new tree, because applications use zxids as fencing tokens.
     ///
     /// While one restore is in progress, another is dropped, and [`Replica::restored`] goes on to
     /// report the first.
@@ -38,58 +37,82 @@ impl Replica {
             return;
         }
         let highest = state.highest_zxid().max(Zxid::ZERO).epoch();
-        if !self.is_serving() || !self.leading() || i32::MAX as u32 - 1 <= highest {
+        if !self.is_serving() || !self.is_leader() || i32::MAX as u32 - 1 <= highest {
             self.restored = Restored::GivenUp;
             return;
         }
         self.restored = Restored::Waiting;
-        let Mode::Solo(solo) = &self.mode else {
+        let Sequencer::Standalone(standalone) = &self.sequencer else {
             self.received = Some(state);
             self.zab_input(now, oxkeeper_zab::Input::Restore { above: highest }, out);
             return self.check_restore();
         };
-        let zxid = solo.next_zxid().max(Zxid::new(highest + 1, 0));
+        let zxid = standalone.next_zxid().max(Zxid::new(highest + 1, 0));
         self.stop_serving(now);
         state.set_last_zxid(zxid);
-        self.replace_state(*state);
-        self.mode = Mode::Solo(Solo::new(zxid));
+        self.replace_state(now, *state);
+        self.sequencer = Sequencer::Standalone(Standalone::new(zxid));
         self.restored = Restored::Saving;
         out.push(Output::Disk(DiskRequest::Replacing(HistoryRelation::Foreign)));
         out.push(Output::Disk(DiskRequest::SaveSnapshot));
     }
 
-    /// A tree is taken over, perhaps for that: then the members stay as they are, whatever it says.
-    pub(super) fn note_adoption(&mut self, now: Now, state: &mut State) {
-        if self.restored != Restored::Waiting {
-            return;
+    /// Replaces the state with the received one, which continues at `zxid`.
+    pub(super) fn install_snapshot(&mut self, now: Now, zxid: Zxid) {
+        self.apply_committed(now);
+        let mut state =
+            self.received.take().expect("a snapshot is received before it is installed");
+        state.set_last_zxid(zxid);
+        if self.restored == Restored::Waiting {
+            self.restored = Restored::Saving;
+            self.write_config_node(now, &mut state);
         }
-        self.restored = Restored::Saving;
-        if let Some(members) = self.zab().map(oxkeeper_zab::Zab::members) {
+        self.replace_state(now, *state);
+    }
+
+    /// Sets `/zookeeper/config` in `state` to the current membership.
+    pub(super) fn write_config_node(&self, now: Now, state: &mut State) {
+        if let Some(members) = self.zab().map(Zab::members) {
             let version = members.committed().version;
             state.set_config_node(members.text(), version, now.wall_ms, &mut ());
         }
     }
 
-    /// The disk has a whole tree.
-    pub(super) fn note_saved(&mut self, now: Now) {
+    pub(super) fn replace_state(&mut self, now: Now, state: State) {
+        // Clients would miss the changes between the two states, and the new one may not be exact.
+        if !matches!(self.serving, Serving::No) {
+            self.stop_serving(now);
+        }
+        let old = {
+            let mut current = self.shared.state.write();
+            self.shared.next_state_id();
+            std::mem::replace(&mut *current, state)
+        };
+        // Freeing a large tree takes a while, so it happens after the lock is released.
+        drop(old);
+        self.to_apply.clear();
+    }
+
+    /// Completes the restore whose tree was being written, if there is one.
+    pub(super) fn on_snapshot_saved(&mut self, now: Now) {
         if self.restored == Restored::Saving {
             self.restored = Restored::Done;
-            if let Mode::Solo(_) = self.mode {
+            if self.zab().is_none() {
                 self.start_serving(now, None, true);
             }
         }
     }
 
-    /// Is the role over that was to take it over?
+    /// Gives up a waiting restore if Zab has refused it or the role has ended.
     pub(super) fn check_restore(&mut self) {
-        let restores = self.zab().is_some_and(oxkeeper_zab::Zab::is_restoring);
+        let restores = self.zab().is_some_and(Zab::is_restoring);
         if self.restored == Restored::Waiting && !restores {
             self.restored = Restored::GivenUp;
             self.received = None;
         }
     }
 
-    /// How the last restore went.
+    /// The progress of the latest restore.
     pub fn restored(&self) -> Restored {
         self.restored
     }

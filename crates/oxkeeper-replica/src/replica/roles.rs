@@ -1,477 +1,336 @@
-//! What the Zab state machine tells the replica: roles begin and end, learners forward requests.
+//! Begins and ends the service for clients when the role changes. Only this file changes the
+//! [`Serving`] state, and creates or drops [`Leading`].
+//!
+//! A leadership transfer and an election keep clients connected in the same way. New requests wait
+//! for the next leader. Unanswered requests are queued again before them, as soon as it is certain
+//! that they were not committed. Only that moment differs:
+//!
+//! - In a transfer it is the end of the old role, because the leader has committed all proposals.
+//! - In an election it is the start of the next role. Until then nothing is applied, so clients
+//!   read only committed data. Applying the new history then answers the writes that survived.
+//!
+//! Source: `docs/spec/quorum-protocol.md` 15.8, `docs/spec/failover.md` 3.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
-use oxkeeper_proto::client::Id;
-use oxkeeper_proto::failover::{last_move_of, revalidate_reply};
-use oxkeeper_proto::quorum::{
-    Packet, PacketKind, Request, RevalidateReply, RevalidateRequest, decode_touches, put_touch,
-};
-use oxkeeper_proto::{Decode, ErrorCode, OpCode, SessionId, Zxid};
-use oxkeeper_state::State;
-use oxkeeper_state::prepare::{Prepare, SessionCheck};
-use oxkeeper_zab::{DiskRequest, Effect, HistoryRelation, LinkId, PortRequest};
+use oxkeeper_proto::keeper::Features;
+use oxkeeper_proto::{ErrorCode, ServerId, Zxid};
+use oxkeeper_zab::Zab;
 
-use super::acks::Timed;
-use super::clients::Requester;
-use super::leases::{Grant, PROBE_SESSION};
-use super::local::UNKNOWN;
-use super::moves::Moves;
-use super::{Mode, Now, Output, Replica, Revalidating};
-use crate::client::Client;
+use super::in_flight::InFlight;
+use super::serving::Hold;
+use super::work::{Action, ClientWork};
+use super::{Leading, Now, Output, Replica, Serving};
 use crate::session::Owner;
 use crate::shared::Service;
 
-/// The size of one entry of a PING reply: a session id and its timeout.
-const TOUCH_BYTES: usize = 12;
+/// Read-only mode begins after this time without a leader, or after one tick if that is longer.
+const READ_ONLY_AFTER_MS: u64 = 2_000;
 
+/// The way in which the next leader is found.
+#[derive(Clone, Copy)]
+pub(super) enum LeaderChange {
+    Transfer,
+    Election { until_ms: u64 },
+}
+
+// Starting and stopping.
 impl Replica {
-    pub(super) fn on_zab(&mut self, now: Now, input: oxkeeper_zab::Input, out: &mut Vec<Output>) {
-        let saved = matches!(input, oxkeeper_zab::Input::SnapshotSaved);
-        if let Mode::Solo(solo) = &mut self.mode {
-            if let oxkeeper_zab::Input::Flushed(zxid) = input {
-                self.to_apply.extend(solo.flushed(zxid));
-            }
-            if saved {
-                self.note_saved(now);
-            }
-            return;
-        }
-        if let oxkeeper_zab::Input::Notified { from, notification } = &input
-            && let Some(grant) = Grant::of(notification)
-        {
-            return self.on_grant(*from, grant);
-        }
-        if let oxkeeper_zab::Input::FromLeader(packet) = &input {
-            let metrics = &self.shared.metrics;
-            if let Some(PacketKind::Proposal | PacketKind::Inform) = packet.known_kind() {
-                Timed::begin(&mut self.timed, packet.zxid, now, std::iter::empty());
-                metrics.learner_proposal_received_count.fetch_add(1, Ordering::Relaxed);
-            }
-        }
-        if let oxkeeper_zab::Input::FromLearner(link, packet) = &input
-            && !self.admits_learner_packet(now, *link, packet, out)
-        {
-            return;
-        }
-        if let (Some(timed), Mode::Ensemble(zab)) = (&mut self.timed, &self.mode) {
-            timed.look(&input, zab, now, &self.shared.metrics);
-        }
-        let answers_ping = matches!(&input, oxkeeper_zab::Input::FromLearner(_, packet)
-            if packet.known_kind() == Some(PacketKind::Ping));
-        self.zab_input(now, input, out);
-        if answers_ping {
-            self.renew_leader_lease(now);
-        }
-        if saved {
-            self.note_saved(now);
-        }
-        self.check_restore();
-    }
-
-    pub(super) fn zab_input(
-        &mut self,
-        now: Now,
-        input: oxkeeper_zab::Input,
-        out: &mut Vec<Output>,
-    ) {
-        let Mode::Ensemble(zab) = &mut self.mode else { return };
-        let mut zab_out = std::mem::take(&mut self.zab_out);
-        zab.handle(now.mono_ms, input, &mut zab_out);
-        self.note_election(now);
-        self.perform(zab_out, now, out);
-    }
-
-    /// Carries out what concerns the tree and the clients; passes the rest on, in order.
-    pub(super) fn perform(
-        &mut self,
-        mut zab_out: Vec<oxkeeper_zab::Output>,
-        now: Now,
-        out: &mut Vec<Output>,
-    ) {
-        use oxkeeper_zab::Output as Z;
-        for output in zab_out.drain(..) {
-            match output {
-                Z::Replica(effect) => self.effect(effect, now, out),
-                Z::Election(request) => out.push(Output::Election(request)),
-                Z::ReadLog(read) => out.push(Output::ReadLog(read)),
-                Z::Members(members) => out.push(Output::Members(members)),
-                Z::Port(request) => {
-                    if let PortRequest::SnapshotToLearner(_) = request {
-                        // It reads the tree: what was committed before must be in it.
-                        self.apply_all(now);
-                        self.stream_state = self.shared.state_id();
-                    }
-                    out.push(Output::Port(request));
-                }
-                Z::Disk(mut request) => {
-                    match &mut request {
-                        // It reads the tree: what was committed before must be in it.
-                        DiskRequest::SaveSnapshot => self.apply_all(now),
-                        // Clients would wait in vain, because the tree is about to be replaced.
-                        DiskRequest::Truncate(_) | DiskRequest::Reload if self.holds_clients() => {
-                            self.stop_serving(now);
-                        }
-                        // Whatever the ids say, this tree holds something that the leader's lacks.
-                        DiskRequest::Replacing(lineage)
-                            if self.shared.state.read().first_digest_mismatch().is_some() =>
-                        {
-                            *lineage = HistoryRelation::Foreign;
-                        }
-                        _ => {}
-                    }
-                    out.push(Output::Disk(request));
-                }
-            }
-        }
-        // Keep the capacity for the next call, unless a nested one has put its own back.
-        if self.zab_out.capacity() < zab_out.capacity() {
-            self.zab_out = zab_out;
-        }
-    }
-
-    fn effect(&mut self, effect: Effect, now: Now, out: &mut Vec<Output>) {
-        match effect {
-            Effect::Apply(proposal) => self.to_apply.push(proposal),
-            Effect::InstallSnapshot(zxid) => {
-                self.apply_committed(now);
-                let mut state =
-                    self.received.take().expect("a snapshot is adopted once it was received");
-                state.set_last_zxid(zxid);
-                self.note_adoption(now, &mut state);
-                self.replace_state(*state);
-            }
-            Effect::StartServing { epoch, leading } => {
-                self.end_hold(now);
-                self.start_serving(now, Some(epoch), leading);
-                self.begin_lease(now, out);
-            }
-            Effect::StopServing => {
-                self.apply_committed(now);
-                self.stop_serving(now);
-            }
-            Effect::Drain => self.pause(now),
-            Effect::SendMovedSessions(link) => self.send_all_turned(now, link, out),
-            Effect::SessionsMoved(sessions) => self.on_turned(now, &sessions, out),
-            Effect::Pause => self.pause_between_roles(now),
-            Effect::Hold { until_ms } => self.begin_hold(now, until_ms),
-            Effect::SyncDone => {
-                self.apply_committed(now);
-                self.on_sync_done(now, out);
-            }
-            Effect::Forwarded { link, data, auth } => {
-                self.on_forwarded(now, link, &data, &auth, out);
-            }
-            Effect::Revalidate { link, data } => self.on_revalidate(now, link, &data, out),
-            Effect::Touched { touches, .. } if self.leading() => {
-                for (session, timeout_ms) in decode_touches(&touches) {
-                    self.tracker.touch(session, Some(timeout_ms), now.mono_ms);
-                }
-            }
-            Effect::Touched { touches, .. } => {
-                let state = self.shared.state.read();
-                let known = |(session, _): &(SessionId, i32)| state.session(*session).is_some();
-                self.touched.extend(decode_touches(&touches).filter(known));
-            }
-            Effect::Pinged(zxid) => self.report_sessions(now, zxid, out),
-            Effect::Revalidated(data) => self.on_revalidated(now, &data, out),
-        }
-    }
-
-    pub(super) fn replace_state(&mut self, state: State) {
-        // Clients would miss what lies between the two states, and the new one may not be exact.
-        // Closing them ends the pause, so new clients must be refused until the next role serves.
-        if self.service == Service::ReadOnly || self.is_paused() {
-            self.service = Service::None;
-            self.shared.set_service(Service::None);
-            self.close_clients();
-        }
-        let old = {
-            let mut current = self.shared.state.write();
-            self.shared.next_state_id();
-            std::mem::replace(&mut *current, state)
-        };
-        // Freeing a large tree takes a while: not under the lock.
-        drop(old);
-        self.to_apply.clear();
-    }
-
-    /// A role is established. A standalone server has no epoch, and leads.
+    /// Begins to serve in an established role. A standalone server has no epoch, and leads.
     pub(super) fn start_serving(&mut self, now: Now, epoch: Option<u32>, leading: bool) {
-        {
-            let mut state = self.shared.state.write();
-            // A role starts to serve only with a complete history.
-            state.mark_exact();
-            // Everything of earlier epochs is here. A client that was at the leader before may have
-            // seen this zxid already.
-            if let Some(epoch) = epoch {
-                let start = Zxid::new(epoch, 0).max(state.last_zxid());
-                state.set_last_zxid(start);
-            }
-            if let Mode::Ensemble(zab) = &self.mode {
-                let members = zab.members();
-                let version = members.committed().version;
-                state.set_config_node(members.text(), version, now.wall_ms, &mut ());
-            }
-            if leading {
-                state.remove_orphan_ephemerals();
-                let expiry_start_ms = self.zab().map_or(0, |zab| zab.expiry_start_ms());
-                self.tracker.reset(state.sessions(), now.mono_ms.max(expiry_start_ms));
-                self.next_reap_ms = now.mono_ms + self.config.reap_interval_ms;
-            } else {
-                self.tracker.reset(std::iter::empty(), now.mono_ms);
-            }
-            self.prepare = Prepare::new(&state, self.config.prepare.clone());
+        self.end_hold(now);
+        let mut state = self.shared.state.write();
+        // A role starts to serve only with a complete history.
+        state.mark_exact();
+        if let Some(epoch) = epoch {
+            // The leader reports the start of the epoch as its zxid. A client that has seen this
+            // zxid must be accepted here too, because no earlier transaction is missing.
+            let start = Zxid::new(epoch, 0).max(state.last_zxid());
+            state.set_last_zxid(start);
         }
-        self.closes = Default::default();
-        self.set_closes_finish(
-            leading || self.zab().is_some_and(|zab| zab.leader_capabilities().ending_sessions),
-        );
-        if leading {
-            self.take_over_closes();
-        }
-        self.update_keeper_offer(leading);
-        // Clients that have waited through a handover were heard meanwhile, and a leader that serves already does
-        // not know of it.
-        self.touched_ms = if self.is_paused() { self.unavailable_since_ms } else { now.mono_ms };
-        self.lag.clear();
-        self.service = Service::Full;
+        self.write_config_node(now, &mut state);
+        self.leading = leading.then(|| {
+            state.remove_orphan_ephemerals();
+            Leading::new(
+                &state,
+                &self.config,
+                self.zab(),
+                self.shared.settings.tick_ms,
+                now.mono_ms,
+            )
+        });
+        drop(state);
+        let leader = self.zab().filter(|_| !leading).map(Zab::leader_capabilities);
+        self.defer_reads_for_closes(leader.is_none_or(|leader| leader.ending_sessions));
+        self.offer_keeper_writes(leader.is_none_or(|leader| leader.keeper_writes));
+        (self.serving, self.touches.since_ms) = match self.serving.take_paused_work() {
+            // The new leader must also learn of the heartbeats that arrived during the pause.
+            Some(work) => (Serving::Resuming(work), self.times.unavailable_since_ms),
+            None => (Serving::Full, now.mono_ms),
+        };
         self.shared.set_serving_since(now.mono_ms);
-        if epoch.is_some() {
-            self.measure_start(now, leading);
+        if let Some(zab) = self.zab() {
+            self.times.record_start(leading, zab.state(), now.mono_ms, &self.shared.metrics);
         }
         let for_peers_only = leading && epoch.is_some() && !self.config.leader_serves;
         if for_peers_only {
-            self.close_clients();
+            self.close_clients(Serving::Full);
         }
-        self.resumes = self.is_paused();
         self.shared.set_service(if for_peers_only { Service::None } else { Service::Full });
     }
 
-    /// No leader for a while: clients that only read get what there is.
-    pub(super) fn serve_readers(&mut self, now: Now) {
-        tracing::warn!(
-            "This server has no quorum. Until it has one, it serves only read-only clients, and \
-             its data may be out of date"
-        );
-        self.offer_keeper_writes(false);
-        self.set_closes_finish(false);
-        self.service = Service::ReadOnly;
-        self.shared.set_serving_since(now.mono_ms);
-        self.shared.set_service(Service::ReadOnly);
-    }
-
-    /// How long clients of this member had to wait for it.
-    fn measure_start(&self, now: Now, leading: bool) {
-        let metrics = &self.shared.metrics;
-        let unavailable_ms = now.mono_ms.saturating_sub(self.unavailable_since_ms);
-        metrics.unavailable_time.record(unavailable_ms);
-        let sync_ms = now.mono_ms.saturating_sub(self.elected_ms);
-        match self.mode_name() {
-            _ if leading => metrics.leader_unavailable_time.record(unavailable_ms),
-            Some("observer") => metrics.observer_sync_time.record(sync_ms),
-            _ => metrics.follower_sync_time.record(sync_ms),
-        }
-    }
-
+    /// Closes all connections, and refuses new ones. Global sessions live on.
     pub(super) fn stop_serving(&mut self, now: Now) {
         if self.is_serving() {
-            self.unavailable_since_ms = now.mono_ms;
+            self.times.unavailable_since_ms = now.mono_ms;
         }
-        self.service = Service::None;
         self.shared.set_service(Service::None);
-        self.close_clients();
-        self.reaping = Default::default();
-        self.closes = Default::default();
-        self.next_reap_ms = u64::MAX;
-        self.tracker.reset(std::iter::empty(), 0);
-    }
-
-    /// Closes all connections, and forgets what they have asked for.
-    pub(super) fn close_clients(&mut self) {
-        self.abandon_hold();
-        self.drop_waiting_work();
-        self.local.reset(std::iter::empty(), 0);
-        for (_, client) in std::mem::take(&mut self.clients) {
-            client.close();
-            Self::queue_wake(&mut self.woken, &client);
+        if let Some(leading) = self.leading.take() {
+            self.drop_work(leading.backlog.into_client_work());
         }
-        self.sessions.clear();
-        self.in_flight.clear();
-        self.syncs.clear();
-        self.resumed.clear();
-        self.moves = Moves::default();
-        self.revalidating.clear();
-        self.touched.clear();
-        self.unreported_touches.clear();
+        self.close_clients(Serving::No);
     }
 
-    /// A learner sent a client's request.
-    fn on_forwarded(
+    /// Closes all connections, forgets their requests, and enters the state `next`.
+    fn close_clients(&mut self, next: Serving) {
+        let sessions = self.connections.sessions().len();
+        if self.holds_clients() && sessions > 0 {
+            tracing::info!(
+                "Disconnecting {sessions} clients that were waiting for the next leader. Either no \
+                 leader was established in time (oxkeeper.electionHoldTime), or this server cannot \
+                 tell which of their writes were committed"
+            );
+            self.count_hold_disconnects(sessions);
+        }
+        let paused = std::mem::replace(&mut self.serving, next).take_paused_work();
+        self.drop_work(paused.unwrap_or_default());
+        self.connections.close_all();
+        self.local_sessions.reset(std::iter::empty(), 0);
+        self.in_flight.clear();
+        self.touches.clear();
+    }
+
+    /// Drops waiting requests. A connection whose handshake was waiting is closed here, because
+    /// [`super::Connections`] does not know it yet.
+    fn drop_work(&mut self, work: impl IntoIterator<Item = ClientWork>) {
+        for ClientWork { client, action } in work {
+            if matches!(action, Action::CreateSession { .. } | Action::ResumeSession(_)) {
+                self.connections.close(&client);
+            }
+        }
+    }
+
+    /// Sets whether reads wait for ending sessions. They may only if the leader finishes the
+    /// closes.
+    fn defer_reads_for_closes(&mut self, defer: bool) {
+        // The lock ensures that no connection is about to defer a read because of the old value.
+        let state = self.shared.state.write();
+        self.shared.closes_finish.store(defer, Ordering::Relaxed);
+        let releases_reads = !defer && state.has_ending_sessions();
+        drop(state);
+        if releases_reads {
+            self.connections.wake_deferred();
+        }
+    }
+
+    /// Sets whether ClickHouse Keeper's writes are offered. A client reads the feature flags once
+    /// per connection, so withdrawing the offer closes the connections that have received it.
+    /// Source: `docs/spec/keeper-extensions.md` 4.
+    fn offer_keeper_writes(&mut self, served: bool) {
+        if !self.shared.set_leader_serves_keeper_writes(served) || served {
+            return;
+        }
+        let clients = self.connections.iter();
+        let promised: Vec<_> =
+            clients.filter(|client| client.keeper_features() == Features::ALL).cloned().collect();
+        if !promised.is_empty() {
+            tracing::warn!(
+                "Closing {} connections that were offered ClickHouse Keeper's write operations, \
+                 because the new leader cannot serve them. It is Apache ZooKeeper or an older \
+                 Oxkeeper, or has oxkeeper.keeperExtensions=false. The clients will reconnect \
+                 without these operations",
+                promised.len()
+            );
+        }
+        for client in promised {
+            if self.connections.is_current(&client) {
+                self.disconnect_session(client.session());
+            }
+            self.connections.close(&client);
+        }
+    }
+}
+
+// Keeping clients connected while the leader changes.
+impl Replica {
+    /// Transfers leadership to another member, if this server is the leader.
+    pub(super) fn transfer_leadership(
         &mut self,
         now: Now,
-        link: LinkId,
-        data: &Bytes,
-        auth: &[Id],
+        to: Option<ServerId>,
         out: &mut Vec<Output>,
     ) {
-        let request = Request::decode(data).expect("the leader passes on only what it can decode");
-        let (session, cxid) = (request.session, request.cxid);
-        if request.op == OpCode::CloseSession.code() && self.adopt_close_request(session, cxid) {
-            return;
+        if self.zab().and_then(Zab::next_zxid).is_some_and(|next| next.counter() == 1) {
+            // A transfer needs a transaction in the current epoch, so propose one without effect.
+            self.propose_error(now, 0, 0, ErrorCode::Unimplemented, out);
         }
-        let owner = Owner::Learner(link);
-        let mut check = SessionCheck::LIVE;
-        if request.op == OpCode::CreateSession.code() {
-            let timeout_ms = i32::from_bytes(request.body).unwrap_or(0);
-            self.tracker.insert(session, timeout_ms, Some(owner), now.mono_ms);
-        } else if self.may_be_local_elsewhere(session) {
-            check = UNKNOWN;
-        } else if let Err(code) = self.tracker.check(session, owner) {
-            check = SessionCheck::failed(code);
-        }
-        if request.op == OpCode::CloseSession.code() {
-            // Also from where the session was before: whoever asks for its end gets it.
-            self.tracker.set_closing(session);
-        } else if check.any == Err(ErrorCode::SessionMoved) {
-            // With any other result, the transaction could answer a write with the same xid on the
-            // session's current connection.
-            return self.propose_error(now, session, cxid, ErrorCode::SessionMoved, out);
-        }
-        let from = Requester { session, cxid, ids: auth, check };
-        if let Err(code) = self.propose(now, from, request.op, request.body, out) {
-            // The learner waits for a transaction with this session and cxid.
-            self.propose_error(now, session, cxid, code, out);
-        }
+        self.zab_input(now, oxkeeper_zab::Input::Handover(to), out);
     }
 
-    /// A learner asks whether a session that turned to it still lives.
-    fn on_revalidate(&mut self, now: Now, link: LinkId, data: &Bytes, out: &mut Vec<Output>) {
-        let Ok(request) = RevalidateRequest::from_bytes(data) else {
-            tracing::warn!(link, "Ignoring a truncated REVALIDATE packet from a learner");
-            return;
-        };
-        if request.session == PROBE_SESSION {
-            return self.on_probe(now, link, data, out);
+    /// Leader: stops proposing, and lets new requests wait.
+    pub(super) fn drain(&mut self, now: Now) {
+        self.serving = Serving::Draining(self.pause(now));
+    }
+
+    /// Stops proposing, and returns all requests that have not been submitted yet.
+    fn pause(&mut self, now: Now) -> Vec<ClientWork> {
+        self.times.unavailable_since_ms = now.mono_ms;
+        let mut work = self.serving.take_paused_work().unwrap_or_default();
+        work.extend(self.leading.iter_mut().flat_map(Leading::stop_proposing));
+        work
+    }
+
+    /// Ends the role, and keeps its clients connected for the next one.
+    pub(super) fn wait_for_leader(&mut self, now: Now, change: LeaderChange) {
+        self.apply_committed(now);
+        if self.serving.service() != Service::Full {
+            return self.stop_serving(now);
         }
-        self.shared.metrics.revalidate_count.fetch_add(1, Ordering::Relaxed);
-        let session = request.session;
-        if !self.leading() {
-            self.revalidating.entry(session).or_default().push(Revalidating::Observer(link));
-            self.begin_move(now, session, Owner::Learner(link), out);
-            let packet = Packet::with(PacketKind::Revalidate, Zxid(-1), data.clone());
-            return self.zab_input(now, oxkeeper_zab::Input::Forward(packet), out);
-        }
-        if self.service == Service::None {
-            // A restored tree is being saved, and its sessions are not tracked yet. The role ends
-            // next, and the learner then closes the connection.
-            return;
-        }
-        let valid = self.tracker.touch(session, Some(request.timeout_ms), now.mono_ms);
-        if valid {
-            if !self.log_move(now, session, Owner::Learner(link), out) {
-                // The role ends, and the learner asks the next leader or closes the connection.
-                return;
+        let work = self.pause(now);
+        self.leading = None;
+        self.disconnect_moved_sessions();
+        let (until_ms, hold) = match change {
+            LeaderChange::Transfer => (now.mono_ms + self.shared.settings.tick_ms, None),
+            LeaderChange::Election { until_ms } => {
+                (until_ms, Some(Hold::new(&self.connections, now.mono_ms, until_ms)))
             }
-            self.move_session(now, session, Owner::Learner(link), out);
-            // The client has left this server, if it was here.
-            self.let_go(session);
+        };
+        self.serving = Serving::Waiting { work, until_ms, hold };
+        if !self.holds_clients() {
+            // This must not wait, or a transaction of the next role could answer these requests.
+            self.requeue_unanswered(now);
         }
-        let reply =
-            revalidate_reply(RevalidateReply { session, valid }, self.moves.records.proposed);
-        let packet = Packet::with(PacketKind::Revalidate, Zxid(-1), reply);
-        self.zab_input(now, oxkeeper_zab::Input::ToLearner(link, packet), out);
     }
 
-    /// The leader's answer for a client that wants to resume its session, here or at an observer.
-    fn on_revalidated(&mut self, now: Now, data: &Bytes, out: &mut Vec<Output>) {
-        let Ok(reply) = RevalidateReply::from_bytes(data) else {
+    /// Applies the history of the role that begins, and ends the hold if there is one.
+    fn end_hold(&mut self, now: Now) {
+        let held = self.holds_clients();
+        if let Serving::Waiting { hold, .. } = &mut self.serving {
+            *hold = None;
+        }
+        self.apply_committed(now);
+        if held {
+            self.disconnect_moved_sessions();
+            self.requeue_unanswered(now);
+            self.shared.metrics.election_holds_total.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    fn disconnect_moved_sessions(&mut self) {
+        let last_applied = self.shared.state.read().last_zxid();
+        for session in self.connections.forget_moves(last_applied) {
+            self.disconnect_session(session);
+        }
+    }
+
+    /// Puts the requests that the last leader has not answered before those that are waiting.
+    fn requeue_unanswered(&mut self, now: Now) {
+        let mut unanswered = Vec::new();
+        for (session, requests) in self.in_flight.take_all() {
+            if let Some(client) = self.connections.current(session)
+                && !self.local_sessions.contains(session)
+                && self.shared.state.read().session(session).is_none()
+            {
+                // The upgrade of this local session was not committed, so it is local again.
+                let timeout_ms = client.timeout_ms();
+                self.local_sessions.insert(session, timeout_ms, Some(Owner::Local), now.mono_ms);
+            }
+            let is_connected = |request: &InFlight| self.connections.contains(&request.client);
+            unanswered.extend(requests.into_iter().filter(is_connected).map(InFlight::into_work));
+        }
+        unanswered.extend(self.connections.take_work_before_barriers());
+        unanswered.extend(self.connections.take_handshakes());
+        let waiting = self.serving.paused_work().expect("requests are requeued only in a pause");
+        waiting.splice(..0, unanswered);
+    }
+
+    /// Submits the waiting requests, if the next role has begun to serve.
+    pub(super) fn resume(&mut self, now: Now, out: &mut Vec<Output>) {
+        if !matches!(self.serving, Serving::Resuming(_)) {
+            return;
+        }
+        if self.is_behind_master() {
+            // An observer master cannot tell which sessions have moved since the last role ended.
+            return self.close_clients(Serving::Full);
+        }
+        let waiting = std::mem::replace(&mut self.serving, Serving::Full).take_paused_work();
+        self.renew_barriers(now, out);
+        for work in waiting.unwrap_or_default() {
+            self.admit_client_work(now, work, out);
+        }
+    }
+
+    /// Disconnects the clients that must not wait for the election any longer.
+    pub(super) fn check_hold(&mut self, now: Now) {
+        while let Serving::Waiting { hold: Some(hold), .. } = &mut self.serving
+            && let Some(session) = hold.pop_overdue(now.mono_ms)
+        {
+            self.count_hold_disconnects(usize::from(self.connections.current(session).is_some()));
+            self.disconnect_session(session);
+        }
+        if let Serving::Waiting { hold: Some(hold), .. } = &mut self.serving
+            && hold.requires_quorum(now.mono_ms)
+            && !self.zab().is_some_and(Zab::may_reach_quorum)
+        {
+            self.stop_serving(now);
+        }
+    }
+
+    fn count_hold_disconnects(&self, connections: usize) {
+        let counter = &self.shared.metrics.election_hold_disconnects_total;
+        counter.fetch_add(connections as u64, Ordering::Relaxed);
+    }
+}
+
+// Serving without a leader.
+impl Replica {
+    /// Disconnects the clients that have waited too long for a leader, and begins read-only mode.
+    pub(super) fn check_time_without_leader(&mut self, now: Now) {
+        if matches!(self.serving, Serving::Waiting { until_ms, .. } if until_ms <= now.mono_ms) {
+            self.stop_serving(now);
+        }
+        if self.read_only_from_ms().is_some_and(|at_ms| at_ms <= now.mono_ms) {
             tracing::warn!(
-                "The leader sent a truncated REVALIDATE packet. Clients that are waiting to resume \
-                 their sessions must connect again"
+                "This server has no quorum. Until it has one, it serves only read-only clients, \
+                 and its data may be out of date"
             );
-            return self.abandon_revalidations();
-        };
-        if reply.session == PROBE_SESSION {
-            return self.on_probe_reply(now, data, out);
-        }
-        let Some(waiting) = self.revalidating.remove(&reply.session) else { return };
-        let mut waiting = waiting.into_iter();
-        let Some(first) = waiting.next() else { return };
-        let rest: Vec<_> = waiting.collect();
-        if !rest.is_empty() {
-            // Each asked; each gets an answer of its own.
-            self.revalidating.insert(reply.session, rest);
-        }
-        if reply.valid {
-            self.let_go(reply.session);
-        }
-        let is_ending = self.shared.state.read().is_ending(reply.session);
-        match first {
-            Revalidating::Gone => {}
-            // Apache ZooKeeper and earlier releases take an ending session for a live one.
-            Revalidating::Client { client, .. } if is_ending => self.refuse(&client),
-            Revalidating::Client { client, timeout_ms } if reply.valid => {
-                self.move_session(now, reply.session, Owner::Local, out);
-                self.moves.records.resumed(reply.session, last_move_of(data));
-                self.resume_session(now, &client, reply.session, timeout_ms, out);
-            }
-            Revalidating::Client { client, .. } => {
-                self.refuse_once_closed(now, &client, reply.session)
-            }
-            Revalidating::Observer(link) => {
-                if reply.valid {
-                    self.move_session(now, reply.session, Owner::Learner(link), out);
-                }
-                let packet = Packet::with(PacketKind::Revalidate, Zxid(-1), data.clone());
-                self.zab_input(now, oxkeeper_zab::Input::ToLearner(link, packet), out);
-            }
+            self.offer_keeper_writes(false);
+            self.defer_reads_for_closes(false);
+            self.serving = Serving::ReadOnly;
+            self.shared.set_serving_since(now.mono_ms);
+            self.shared.set_service(Service::ReadOnly);
         }
     }
 
-    /// Closes the connections that wait for a revalidation, because one answer has been lost.
-    fn abandon_revalidations(&mut self) {
-        for asks in std::mem::take(&mut self.revalidating).into_values().flatten() {
-            if let Revalidating::Client { client, .. } = asks {
-                self.close_client(&client);
-            }
+    /// When read-only mode begins if no leader is found. It requires an exact tree.
+    pub(super) fn read_only_from_ms(&self) -> Option<u64> {
+        let waits = self.config.ensemble.read_only_mode && matches!(self.serving, Serving::No);
+        let since_ms = self.times.looking_since_ms.filter(|_| waits && self.has_exact_tree())?;
+        Some(since_ms + READ_ONLY_AFTER_MS.max(self.shared.settings.tick_ms))
+    }
+
+    /// Times elections, and ends read-only mode when a leader is elected or the tree is not exact.
+    pub(super) fn note_election(&mut self, now: Now) {
+        let Some(state) = self.zab().map(Zab::state) else { return };
+        let is_elected = self.times.update(state, now.mono_ms, &self.shared.metrics);
+        if self.serving.is_read_only() && (is_elected || !self.has_exact_tree()) {
+            self.stop_serving(now);
         }
     }
 
-    /// Learner: reports the active sessions in a PING with this zxid, and asks for a new lease.
-    pub(super) fn report_sessions(&mut self, now: Now, zxid: Zxid, out: &mut Vec<Output>) {
-        let touches = self.next_touches(now);
-        self.zab_input(now, oxkeeper_zab::Input::PingReply { zxid, touches }, out);
-        self.send_probe(now, out);
-    }
-
-    /// Returns the data of the next PING reply. A report that the leader would refuse as too long is
-    /// spread over several replies.
-    fn next_touches(&mut self, now: Now) -> Bytes {
-        if self.unreported_touches.is_empty() {
-            self.unreported_touches = self.touches(now);
-        }
-        let max_touches = (self.shared.settings.limits.max_buffer / TOUCH_BYTES).max(1);
-        let len = self.unreported_touches.len().min(max_touches * TOUCH_BYTES);
-        self.unreported_touches.split_to(len)
-    }
-
-    /// Sessions heard since the last report, as a PING reply carries them.
-    fn touches(&mut self, now: Now) -> Bytes {
-        let mut data = Vec::new();
-        for (session, timeout_ms) in self.touched.drain() {
-            put_touch(&mut data, session, timeout_ms);
-        }
-        let global = |(session, _): &(&SessionId, &Arc<Client>)| !self.local.contains(**session);
-        for (session, client) in self.sessions.iter().filter(global) {
-            // One ms of overlap: a request in the very ms of the last report is not lost.
-            if self.touched_ms <= client.heard_ms() + 1 {
-                put_touch(&mut data, *session, client.timeout_ms());
-            }
-        }
-        self.touched_ms = now.mono_ms;
-        data.into()
+    /// Whether the tree is the state after one zxid, rather than that of a fuzzy snapshot whose
+    /// overlapping transactions are still missing.
+    fn has_exact_tree(&self) -> bool {
+        self.zab().is_none_or(Zab::has_exact_tree) && self.shared.state.read().is_exact()
     }
 }

@@ -1,4 +1,4 @@
-//! Clients that are told more than they read.
+//! Limits the memory of clients that do not read their watch notifications fast enough.
 //!
 //! Back-pressure bounds the replies to reads, but it cannot hold back notifications. One client may
 //! leave a lot of such output unread (`client/output.rs`). A few dozen of them would take all
@@ -14,17 +14,20 @@ use crate::client::Client;
 use crate::client::output::SLOW_READER_BYTES;
 use crate::shared::Shared;
 
-/// Most bytes that all with `SLOW_READER_BYTES` unread may have together when they are counted; they are when so much has come
-/// again.
+/// The limit on the unread output of all slow clients together. It is checked each time that this
+/// many more bytes were queued for them.
 pub const LIMIT: usize = 128 << 20;
 
-/// What counts towards [`LIMIT`], in bytes.
+/// The unread bytes of the slow clients among `clients`, which count towards [`LIMIT`].
 pub fn unread<'a>(clients: impl Iterator<Item = &'a Arc<Client>>) -> usize {
     clients.map(|client| client.unread()).filter(|unread| SLOW_READER_BYTES <= *unread).sum()
 }
 
-/// Counts if it is time to. Returns those that are cut off; they are to be woken.
-pub(super) fn cut_off(shared: &Shared, clients: &Map<WatcherId, Arc<Client>>) -> Vec<Arc<Client>> {
+/// Enforces [`LIMIT`] if a check is due. Returns the closed connections, which must be woken.
+pub(super) fn disconnect_slowest(
+    shared: &Shared,
+    clients: &Map<WatcherId, Arc<Client>>,
+) -> Vec<Arc<Client>> {
     if shared.unread.load(Ordering::Relaxed) < LIMIT {
         return Vec::new();
     }

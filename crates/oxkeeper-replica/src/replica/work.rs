@@ -1,102 +1,127 @@
-//! Decides whether a request runs now or waits, and runs it.
-//!
-//! A request can wait in three places: for the next leader ([`super::pause`]), for the barrier of
-//! a resumed session ([`super::resumed`]), or for a congested leader ([`super::backlog`]). Each of
-//! them keeps all later work of the same connection too, so the order never changes.
+//! The requests that may have to wait before the replica runs them. See [`super::dispatch`].
 
 use std::sync::Arc;
 
-use oxkeeper_proto::quorum::{PacketKind, Request};
-use oxkeeper_proto::{OpCode, SessionId};
-use oxkeeper_zab::LinkId;
+use bytes::Bytes;
+use oxkeeper_proto::client::Id;
+use oxkeeper_proto::quorum::{Packet, PacketKind, RevalidateRequest};
+use oxkeeper_proto::{Decode, ErrorCode, OpCode, SessionId};
+use oxkeeper_zab::{Forwarded, LinkId};
 
-use super::in_flight::Answer;
-use super::{Input, Now, Output, Replica};
 use crate::client::Client;
 
-/// Something that the replica has to do and that may have to wait.
+/// A request from a client, from a learner or from the server itself.
 #[derive(Debug)]
 pub(super) enum Work {
-    /// An input from the driver.
-    Input(Input),
-    /// A write of a local client whose answer is already known.
-    Decided { client: Arc<Client>, xid: i32, answer: Answer },
+    /// A request from a client of this server.
+    Client(ClientWork),
+    /// A write or sync that a learner has forwarded.
+    Forwarded(Forwarded),
+    /// A learner's request to resume a session.
+    Revalidate { link: LinkId, session: SessionId, packet: Packet },
     /// A forwarded write that did not fit into the backlog and fails with `ThrottledOp`.
     Throttled { link: LinkId, session: SessionId, cxid: i32 },
     /// The closeSession of an expired session.
     Expire(SessionId),
 }
 
+/// A request from a client of this server.
+#[derive(Debug)]
+pub(super) struct ClientWork {
+    pub client: Arc<Client>,
+    pub action: Action,
+}
+
+/// The kinds of request that a connection passes to the replica.
+#[derive(Debug)]
+pub(super) enum Action {
+    CreateSession { timeout_ms: i32 },
+    ResumeSession(Resume),
+    Write { xid: i32, request: ClientRequest },
+    Sync { xid: i32, body: Bytes },
+    Decided { xid: i32, answer: Answer },
+    Disconnect,
+}
+
+/// A handshake that asks for an existing session.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Resume {
+    pub session: SessionId,
+    pub timeout_ms: i32,
+    pub has_valid_password: bool,
+}
+
+/// A write as the client sent it, with the connection's identities at that time.
+#[derive(Debug)]
+pub(super) struct ClientRequest {
+    pub op: i32,
+    pub body: Bytes,
+    pub ids: Arc<Vec<Id>>,
+}
+
+impl ClientRequest {
+    pub fn closes_session(&self) -> bool {
+        self.op == OpCode::CloseSession.code()
+    }
+}
+
+/// The answer to a write that is decided without a transaction.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Answer {
+    /// A reply without a body, with this code.
+    Code(ErrorCode),
+    /// The reply to the closeSession of a local session. The session ends when it is sent.
+    EndLocalSession,
+}
+
 impl Work {
-    /// The connection that the work came from, if it came from a client of this server.
-    pub fn client(&self) -> Option<&Arc<Client>> {
-        match self {
-            Work::Input(
-                Input::Connect { client, .. }
-                | Input::Request { client, .. }
-                | Input::Sync { client, .. }
-                | Input::Disconnected(client),
-            )
-            | Work::Decided { client, .. } => Some(client),
-            _ => None,
+    /// Decodes a learner's request. Any other packet, and a malformed one, is returned as the
+    /// error, because it never waits.
+    pub fn from_learner(link: LinkId, packet: Packet) -> Result<Work, Packet> {
+        if packet.known_kind() == Some(PacketKind::Request) {
+            let forwarded = Forwarded::decode(link, packet);
+            return forwarded.map(Work::Forwarded).map_err(|(packet, _)| packet);
         }
+        if packet.known_kind() == Some(PacketKind::Revalidate)
+            && let Some(Ok(request)) = packet.data.as_deref().map(RevalidateRequest::from_bytes)
+        {
+            return Ok(Work::Revalidate { link, session: request.session, packet });
+        }
+        Err(packet)
     }
 
     /// The link that the work came from, if it came from a learner.
     pub fn link(&self) -> Option<LinkId> {
         match self {
-            Work::Input(Input::Zab(oxkeeper_zab::Input::FromLearner(link, _)))
-            | Work::Throttled { link, .. } => Some(*link),
-            _ => None,
+            Work::Forwarded(forwarded) => Some(forwarded.link),
+            Work::Revalidate { link, .. } | Work::Throttled { link, .. } => Some(*link),
+            Work::Client(_) | Work::Expire(_) => None,
         }
     }
 
     /// The session that the work ends, if it is a closeSession or an expiry.
     pub fn closed_session(&self) -> Option<SessionId> {
-        let (op, session) = match self {
-            Work::Expire(session) => return Some(*session),
-            Work::Input(Input::Request { client, op, .. }) => (*op, client.session()),
-            Work::Input(Input::Zab(oxkeeper_zab::Input::FromLearner(_, packet)))
-                if packet.known_kind() == Some(PacketKind::Request) =>
-            {
-                let request = Request::decode(packet.data.as_deref()?).ok()?;
-                (request.op, request.session)
+        match self {
+            Work::Expire(session) => Some(*session),
+            Work::Client(ClientWork { client, action: Action::Write { request, .. } }) => {
+                request.closes_session().then(|| client.session())
             }
-            _ => return None,
-        };
-        (op == OpCode::CloseSession.code()).then_some(session)
-    }
-}
-
-impl Replica {
-    /// Runs the work now, or queues it if it must wait.
-    pub(super) fn admit(&mut self, now: Now, work: Work, out: &mut Vec<Output>) {
-        if let Some(work) = self.wait_if_paused(work)
-            && let Some(work) = self.wait_for_barrier(now, work, out)
-            && let Some(work) = self.wait_if_congested(now, work, out)
-        {
-            self.run(now, work, out);
+            Work::Forwarded(forwarded) => {
+                (forwarded.op == OpCode::CloseSession.code()).then_some(forwarded.session)
+            }
+            Work::Client(_) | Work::Revalidate { .. } | Work::Throttled { .. } => None,
         }
     }
 
-    /// Runs work whose turn has come.
-    pub(super) fn run(&mut self, now: Now, work: Work, out: &mut Vec<Output>) {
-        match work {
-            Work::Input(input) => self.on_input(now, input, out),
-            Work::Decided { client, xid, answer } => {
-                if self.accepts_request(&client) {
-                    self.decide(now, client, xid, answer);
-                }
+    /// The session that the work resumes, if the password is valid. A learner checks the password
+    /// before it sends a REVALIDATE.
+    pub fn resumed_session(&self) -> Option<SessionId> {
+        match self {
+            Work::Client(ClientWork { action: Action::ResumeSession(resume), .. }) => {
+                resume.has_valid_password.then_some(resume.session)
             }
-            Work::Throttled { link, session, cxid } => {
-                self.fail_throttled(now, link, session, cxid, out);
-            }
-            Work::Expire(session) => {
-                // The client's own closeSession may have waited in the backlog before the expiry.
-                if self.tracker.is_expiring(session) {
-                    self.close_session(now, session, out);
-                }
-            }
+            Work::Revalidate { session, .. } => Some(*session),
+            Work::Client(_) | Work::Forwarded(_) | Work::Throttled { .. } | Work::Expire(_) => None,
         }
     }
 }

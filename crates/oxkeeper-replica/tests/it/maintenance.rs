@@ -49,7 +49,7 @@ impl Server {
             audit: None,
         };
         let (appended, shared) = (state.last_zxid(), Arc::new(Shared::new(state, settings, 1)));
-        let replica = Replica::solo(shared, config, Now::from_ms(0, 0), &mut Vec::new());
+        let replica = Replica::standalone(shared, config, Now::from_ms(0, 0), &mut Vec::new());
         Server { replica, appended }
     }
 
@@ -133,7 +133,7 @@ fn many_sessions_expire_in_steps_that_count_their_ephemerals() {
         }
         let mut server = Server::new(state, 1);
         let mut closed = 0;
-        while !server.replica.tracker().is_empty() {
+        while !server.replica.tracker().unwrap().is_empty() {
             let (at_ms, proposals) = server.step(0, true);
             assert!((5000..5010).contains(&at_ms), "a step at {at_ms} ms");
             assert!(proposals <= most_per_step, "{proposals} sessions ended in one step");

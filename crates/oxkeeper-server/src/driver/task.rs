@@ -274,7 +274,7 @@ impl Driver {
         let lightly_loaded = self.node.is_lightly_loaded() && self.ends_by.is_none();
         self.lightly_loaded.store(lightly_loaded, Ordering::Relaxed);
         let in_time = |by: Instant| Instant::now() < by;
-        self.ends_by.is_none_or(|by| in_time(by) && self.node.replica().gives_way())
+        self.ends_by.is_none_or(|by| in_time(by) && self.node.replica().is_transferring())
     }
 
     /// Logs the beginning and the end of read-only mode. Tools wait for "Read-only server

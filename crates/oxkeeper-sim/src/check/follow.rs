@@ -106,7 +106,7 @@ impl World<'_> {
         let Some(process) = &self.servers[server].process else { return Ok(()) };
         let applied = process.shared.state.read().last_zxid();
         let replica = process.replica();
-        let drains = replica.gives_way() || replica.zab().is_some_and(Zab::is_restoring);
+        let drains = replica.is_transferring() || replica.zab().is_some_and(Zab::is_restoring);
         let checks = &mut self.checks.clients;
         checks.stood.insert(server, applied.0);
         if let Some(zab) = replica.zab() {

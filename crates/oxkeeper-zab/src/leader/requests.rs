@@ -10,7 +10,7 @@ use super::{Leader, Sync};
 use crate::core::Core;
 use crate::error::Misbehaved;
 use crate::links::{Link, MAX_SYNCS, SyncFor};
-use crate::{Effect, LinkId, Output};
+use crate::{Effect, Forwarded, LinkId, Output};
 
 /// A resumed session's barrier searches at most this many proposals for that session's writes, and
 /// waits for all older ones. This bounds the work when many sessions resume together.
@@ -20,13 +20,12 @@ impl Leader {
     pub(super) fn on_request(
         &mut self,
         core: &Core,
-        id: LinkId,
-        packet: Packet,
+        request: Forwarded,
         out: &mut Vec<Output>,
     ) -> Result<(), Misbehaved> {
-        let data = packet.data.unwrap_or_default();
-        let request = Request::decode(&data)
-            .map_err(|error| Misbehaved::Malformed { packet: "REQUEST", error })?;
+        if !self.links.accept_request(&request, core.now_ms)? {
+            return Ok(());
+        }
         if self.is_draining() || self.is_retiring() || self.is_restoring() {
             // No write is proposed any more, so a sync would overtake the writes before it. The
             // learner sends both to the next leader, or closes its clients' connections.
@@ -36,10 +35,10 @@ impl Leader {
             if MAX_SYNCS <= self.syncs.len() {
                 return Err(Misbehaved::TooManySyncs(MAX_SYNCS));
             }
-            self.sync(core, SyncFor::Link(id), Some(request), out);
+            let barrier = (request.cxid == SERVER_CXID).then_some(request.session);
+            self.sync(core, SyncFor::Link(request.link), barrier, out);
         } else {
-            let auth = packet.auth.unwrap_or_default();
-            out.push(Output::Replica(Effect::Forwarded { link: id, data, auth }));
+            out.push(Output::Replica(Effect::Forwarded(request)));
         }
         Ok(())
     }
@@ -47,7 +46,8 @@ impl Leader {
     /// Queues the sync of a local client.
     pub fn local_sync(&mut self, core: &Core, packet: &Packet, out: &mut Vec<Output>) {
         let request = packet.data.as_deref().and_then(|data| Request::decode(data).ok());
-        self.sync(core, SyncFor::Local, request, out);
+        let barrier = request.filter(|it| it.cxid == SERVER_CXID).map(|it| it.session);
+        self.sync(core, SyncFor::Local, barrier, out);
     }
 
     /// A zxid after which no outstanding proposal belongs to the session.
@@ -71,13 +71,12 @@ impl Leader {
         &mut self,
         core: &Core,
         who: SyncFor,
-        request: Option<Request<'_>>,
+        barrier: Option<SessionId>,
         out: &mut Vec<Output>,
     ) {
         self.links.syncs += 1;
         let after = self.outstanding.back().map_or(self.committed, |last| last.zxid);
-        let barrier = request.filter(|request| request.cxid == SERVER_CXID);
-        let awaited = barrier.map_or(after, |barrier| self.last_proposal_of(barrier.session));
+        let awaited = barrier.map_or(after, |session| self.last_proposal_of(session));
         self.syncs.push_back(Sync { after, awaited, number: self.links.syncs, who });
         if !self.followed_by_quorum(core, self.links.syncs, who) {
             self.unconfirmed_sync = self.links.syncs;

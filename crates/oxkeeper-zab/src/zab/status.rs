@@ -201,6 +201,11 @@ impl Zab {
         of_role.max(self.core.unflushed.bytes())
     }
 
+    /// `syncLimit` in milliseconds.
+    pub fn sync_limit_ms(&self) -> u64 {
+        self.core.ticks_ms(self.core.config.sync_limit)
+    }
+
     /// The limit on [`Self::queued_bytes`]. Exceeding it ends the role.
     pub fn queue_limit(&self) -> usize {
         self.core.config.limits.queued_bytes

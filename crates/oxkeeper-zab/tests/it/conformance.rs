@@ -130,7 +130,7 @@ impl Server {
             Output::ReadLog(LogRead { link, .. }) => {
                 self.input(Input::LogRead { link, proposals: None })
             }
-            Output::Replica(Effect::Forwarded { .. }) => self.forwarded += 1,
+            Output::Replica(Effect::Forwarded(_)) => self.forwarded += 1,
             Output::Replica(Effect::StartServing { .. }) => self.served = true,
             Output::Replica(Effect::Pinged(zxid)) => {
                 self.input(Input::PingReply { zxid, touches: Bytes::new() })

@@ -34,7 +34,8 @@ impl Probe {
         data
     }
 
-    /// Returns `None` if another kind of server has only passed on a client's request for that id.
+    /// Decodes a probe. Returns `None` for an ordinary REVALIDATE, which Apache ZooKeeper sends if
+    /// a client tries to resume [`PROBE_SESSION`].
     pub fn of(data: &[u8]) -> Option<Probe> {
         let mut reader = Reader::new(data);
         RevalidateRequest::decode(&mut reader).ok()?;
@@ -93,7 +94,7 @@ impl Grant {
         }
     }
 
-    /// Returns `None` for any other notification.
+    /// Decodes a grant. Returns `None` for any other notification.
     pub fn of(notification: &Notification) -> Option<Grant> {
         (notification.state == GRANTING).then_some(Grant {
             epoch: notification.peer_epoch.try_into().ok()?,

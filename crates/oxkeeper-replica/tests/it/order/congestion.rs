@@ -121,7 +121,7 @@ fn a_resume_that_waits_for_held_requests_keeps_its_session_alive() {
 #[test]
 fn a_wrong_password_that_waits_for_held_requests_keeps_no_session_alive() {
     let world = resume_while_congested("B guesses 3 as A");
-    assert_eq!(world.replica(3).tracker().len(), 0);
+    assert_eq!(world.replica(3).tracker().unwrap().len(), 0);
 }
 
 #[test]
@@ -171,7 +171,7 @@ fn a_follower_reports_more_sessions_than_fit_into_one_packet() {
         names.iter().for_each(|name| run(&mut world, &format!("{name}: ping")));
         run(&mut world, "pass 100");
     }
-    assert_eq!(world.replica(3).tracker().len(), names.len());
+    assert_eq!(world.replica(3).tracker().unwrap().len(), names.len());
 }
 
 /// Apache ZooKeeper followers do not limit the bytes that they forward.

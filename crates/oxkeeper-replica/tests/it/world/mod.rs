@@ -223,7 +223,7 @@ impl World {
         let shared = Arc::new(Shared::new(*state, settings, 1));
         let mut out = Vec::new();
         server.replica = Some(if voters == 0 {
-            Replica::solo(shared, config, now, &mut out)
+            Replica::standalone(shared, config, now, &mut out)
         } else {
             let mut members = match reconfig {
                 true => Membership::dynamic(ensemble(voters, observers), None),

@@ -24,7 +24,7 @@ fn client_with_output() -> Arc<Client> {
         audit: None,
     };
     let now = Now::from_ms(0, 0);
-    let mut replica = Replica::solo(shared.clone(), config, now, &mut Vec::new());
+    let mut replica = Replica::standalone(shared.clone(), config, now, &mut Vec::new());
     let peer = SocketAddr::from(([127, 0, 0, 1], 1));
     let client = Arc::new(Client::new(1, peer, 0, Arc::new(Socket::default())));
     let request = ConnectRequest {

@@ -149,7 +149,8 @@ impl View<'_> {
         let Some(Lengths { last, min, max }) = summary.proposal_sizes.filter(|_| serving) else {
             return;
         };
-        let LearnerCounts { learners, followers, observers, strangers } = self.role.learners;
+        let LearnerCounts { learners, followers, observers, non_voting_followers } =
+            self.role.learners;
         push("learners", learners as i64);
         if let Some(members) = self.members() {
             // Each connected learner has a queue, also while it synchronizes.
@@ -158,7 +159,7 @@ impl View<'_> {
         }
         push("synced_followers", followers as i64);
         push("synced_observers", observers as i64);
-        push("synced_non_voting_followers", strangers as i64);
+        push("synced_non_voting_followers", non_voting_followers as i64);
         push("pending_syncs", self.role.pending_syncs as i64);
         push("leader_uptime", self.inspector.uptime_ms(self.port) as i64);
         push("last_proposal_size", last);

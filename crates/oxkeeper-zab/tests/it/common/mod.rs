@@ -601,9 +601,8 @@ impl World {
                 let needed = server.syncs.pop_front().expect("a sync was asked for");
                 assert!(needed <= server.tree.len(), "server {id}: sync done before its data came");
             }
-            Output::Replica(Effect::Forwarded { data, .. }) => {
-                let number = Request::decode(&data).expect("a whole request").cxid;
-                self.propose_value(id, &format!("request {number}"));
+            Output::Replica(Effect::Forwarded(request)) => {
+                self.propose_value(id, &format!("request {}", request.cxid));
             }
             Output::Replica(Effect::Pinged(zxid)) => {
                 self.input(id, Input::PingReply { zxid, touches: Bytes::new() });

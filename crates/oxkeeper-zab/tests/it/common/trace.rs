@@ -117,8 +117,8 @@ impl Trace {
             Output::Replica(Effect::Pause) => "pauses".to_owned(),
             Output::Replica(Effect::Hold { .. }) => "holds its clients".to_owned(),
             Output::Replica(Effect::SyncDone) => "sync done".to_owned(),
-            Output::Replica(Effect::Forwarded { link, .. }) => {
-                format!("gets a request from link {link}")
+            Output::Replica(Effect::Forwarded(request)) => {
+                format!("gets a request from link {}", request.link)
             }
             Output::Replica(Effect::Revalidate { link, .. }) => {
                 format!("revalidates for link {link}")

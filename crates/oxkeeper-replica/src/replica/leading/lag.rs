@@ -10,18 +10,16 @@ use std::collections::VecDeque;
 use oxkeeper_proto::Zxid;
 use oxkeeper_zab::{Proposal, Zab};
 
-/// A proposal is large if this many of its size exceed the queue limit. By default that is 16 KiB.
+/// A proposal is large if it exceeds the queue limit divided by this, which is 16 KiB by default.
 const LARGE_PER_QUEUE: usize = 1 << 15;
 
 /// The large proposals of the current leader that some follower has not acknowledged.
 #[derive(Debug, Default)]
-pub(super) struct FollowerLag {
+pub struct FollowerLag {
     proposals: VecDeque<Large>,
     bytes: usize,
     /// The zxid of the newest proposal of any size.
     proposed: Zxid,
-    /// The leader waits at most this long for a follower to log a proposal: `syncLimit`, in ms.
-    max_wait_ms: u64,
 }
 
 #[derive(Debug)]
@@ -32,24 +30,15 @@ struct Large {
 }
 
 impl FollowerLag {
-    pub fn new(max_wait_ms: u64) -> FollowerLag {
-        FollowerLag { max_wait_ms, ..FollowerLag::default() }
-    }
-
     /// The lag as of the last [`Self::update`], plus what was proposed since.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Forgets the proposals of a role that has ended.
-    pub fn clear(&mut self) {
-        *self = FollowerLag::new(self.max_wait_ms);
-    }
-
     /// Records a new proposal.
     pub fn proposed(&mut self, proposal: &Proposal, queue_limit: usize, now_ms: u64) {
         self.proposed = proposal.zxid;
-        // Counted as the follower's queues count it, so that they have room for the allowed lag.
+        // The follower's queues use the same measure, so the allowed lag always fits into them.
         let bytes = proposal.queued_bytes();
         if queue_limit / LARGE_PER_QUEUE < bytes {
             self.bytes += bytes;
@@ -58,7 +47,8 @@ impl FollowerLag {
         }
     }
 
-    /// Forgets the proposals that every connected voter has logged, and those that are too old.
+    /// Forgets the proposals that every connected voter has logged, or that are older than
+    /// `syncLimit`.
     pub fn update(&mut self, zab: &Zab, now_ms: u64) {
         if self.proposals.is_empty() {
             return;
@@ -71,7 +61,7 @@ impl FollowerLag {
         // The time limit also covers a follower that got a proposal during its synchronization,
         // and so never acknowledges it.
         let done = |large: &mut Large| {
-            u64::from(large.counter) <= logged || large.proposed_ms + self.max_wait_ms <= now_ms
+            u64::from(large.counter) <= logged || large.proposed_ms + zab.sync_limit_ms() <= now_ms
         };
         while let Some(large) = self.proposals.pop_front_if(done) {
             self.bytes -= large.bytes;

@@ -1,0 +1,283 @@
+//! Ends a session with very many ephemerals in steps, so that other clients are served meanwhile.
+//!
+//! The leader logs that the session is ending, deletes its ephemerals in multis, and then closes
+//! it. Each server holds back the reads that would see a remaining ephemeral, and the leader holds
+//! back such writes, so clients still see one atomic change. Source: `docs/spec/large-sessions.md`.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use oxkeeper_proto::failover::SERVER_CXID;
+use oxkeeper_proto::txn::TxnHeader;
+use oxkeeper_proto::{OpCode, SessionId, Zxid};
+use oxkeeper_state::State;
+use oxkeeper_state::prepare::{CloseCursor, Prepare, WriteRequest};
+use oxkeeper_zab::{Proposal, Zab};
+
+use crate::replica::work::{Action, ClientWork, Work};
+use crate::shared::Shared;
+
+/// The delay between marking a session as ending and deleting its first ephemerals. It lets writes
+/// that learners have already forwarded commit first. A pipelined read between two such writes
+/// cannot wait for the close, so it must run before any ephemeral is deleted.
+const START_DELAY_MS: u64 = 10;
+/// Maximum number of delete steps that are proposed and not applied. It bounds how long they can
+/// delay a client's write.
+const MAX_STEPS_IN_FLIGHT: usize = 3;
+/// The steps are this many times larger while writes wait for the close, which then ends sooner.
+const URGENT_FACTOR: usize = 4;
+/// Maximum number of sessions that end in steps at the same time, because each request is checked
+/// against all of them. Further sessions keep all their ephemerals until their turn.
+const MAX_ENDING_SESSIONS: usize = 16;
+/// A closeSession waits while those in flight delete more than `close_at_once / IN_FLIGHT_DIVISOR`
+/// ephemerals in total.
+const IN_FLIGHT_DIVISOR: usize = 8;
+
+/// The sessions that this leader or standalone server is closing in steps.
+#[derive(Debug, Default)]
+pub struct Closes {
+    sessions: BTreeMap<SessionId, Close>,
+    /// The zxids of the proposals of these closes that are not applied yet.
+    in_flight: VecDeque<Zxid>,
+    /// The ordinary closeSession transactions in flight that delete ephemerals: the last zxid, and
+    /// their total number of ephemerals. It is cleared when that zxid is applied.
+    at_once: Option<(Zxid, usize)>,
+    /// When the next step is due. Without a time it waits for a commit.
+    pub next_ms: Option<u64>,
+}
+
+#[derive(Debug)]
+struct Close {
+    /// The xid that the closeSession answers, or 0 if the session has expired. It is `None` after a
+    /// change of leader, until the client's server sends the request again.
+    cxid: Option<i32>,
+    stage: Stage,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Stage {
+    /// The transaction that makes the session ending is proposed. Until it is applied, the tree may
+    /// lack some of the ephemerals, so no write can be checked against them.
+    Beginning,
+    Deleting {
+        cursor: CloseCursor,
+        from_ms: u64,
+    },
+    /// All deletes are proposed, up to this zxid.
+    Deleted(Zxid),
+    /// The closeSession is proposed.
+    Closing,
+}
+
+/// The effect of newly applied transactions on the work that waits for a close.
+pub enum Progress {
+    /// A close in steps has finished.
+    SessionClosed,
+    /// All ordinary closeSession transactions are applied, so further ones may be proposed.
+    LimitsFreed,
+    None,
+}
+
+/// When the next step of a close may be proposed.
+pub enum NextStep {
+    Now(SessionId),
+    At(u64),
+    AfterCommit,
+}
+
+/// The next step of a close.
+pub enum Step {
+    /// Submit this multi, which deletes some ephemerals.
+    Delete(Proposal),
+    /// Wait until the proposed deletes are applied.
+    Wait,
+    /// Propose the closeSession, as the answer to this xid.
+    Close { cxid: i32 },
+}
+
+/// Whether the transaction is one of the steps before the closeSession of an ending session.
+/// It must not be applied to `state` yet.
+pub fn is_step(state: &State, header: &TxnHeader) -> bool {
+    header.cxid == SERVER_CXID
+        && header.kind == OpCode::Multi.code()
+        && state.is_ending(header.client_id)
+}
+
+impl Closes {
+    /// Whether some close is in [`Stage::Beginning`], during which all writes must wait.
+    pub fn is_beginning(&self) -> bool {
+        self.sessions.values().any(|close| matches!(close.stage, Stage::Beginning))
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.sessions.is_empty() && self.at_once.is_none()
+    }
+
+    /// Begins a close in steps if the session is large and all members support it. The caller must
+    /// submit the returned transaction in place of the closeSession `request`. With `None`, the
+    /// closeSession goes ahead, and its ephemerals count towards [`Self::exceeds_limits`].
+    pub fn begin(
+        &mut self,
+        request: &WriteRequest<'_>,
+        prepare: &mut Prepare,
+        shared: &Shared,
+        zab: Option<&Zab>,
+    ) -> Option<Proposal> {
+        let (session, zxid) = (request.session, request.zxid);
+        let state = shared.state.read();
+        let ephemerals = state.ephemerals_count_of(session);
+        if ephemerals <= shared.settings.maintenance.close_at_once
+            || state.session(session).is_none()
+            || state.is_ending(session)
+            || prepare.is_closing(session)
+            || !zab.is_none_or(|zab| all_members_hide_ending_sessions(zab, shared))
+        {
+            if ephemerals > 0 {
+                let earlier = self.at_once.map_or(0, |(_, count)| count);
+                self.at_once = Some((zxid, earlier + ephemerals));
+            }
+            return None;
+        }
+        tracing::info!(
+            session = format_args!("{session:#x}"),
+            ephemerals,
+            "Deleting the ephemeral znodes of a session in steps. Requests that would see them \
+             wait until all are deleted"
+        );
+        self.sessions.insert(session, Close { cxid: Some(request.cxid), stage: Stage::Beginning });
+        Some(Proposal {
+            zxid,
+            payload: prepare.begin_close(&state, session, zxid, request.time_ms),
+        })
+    }
+
+    /// Continues a close that an earlier leader, or this server before a restart, has begun.
+    pub fn take_over(&mut self, session: SessionId) {
+        self.sessions.insert(session, Close { cxid: None, stage: Stage::Beginning });
+    }
+
+    /// Attaches a client's repeated closeSession to a close that this leader has taken over, so
+    /// that the close answers it. Returns false if the session has no such close.
+    pub fn attach_request(&mut self, session: SessionId, cxid: i32) -> bool {
+        let close = self.sessions.get_mut(&session).filter(|close| close.cxid.is_none());
+        close.map(|close| close.cxid = Some(cxid)).is_some()
+    }
+
+    /// Whether the work must not be prepared before a close in steps has finished.
+    pub fn blocks(&self, work: &Work, prepare: &Prepare, shared: &Shared) -> bool {
+        if self.sessions.is_empty() {
+            return false;
+        }
+        let sees = |op, body| prepare.write_sees_ending(&shared.state.read(), op, body);
+        // A transaction of the session itself would overtake its closeSession.
+        let is_ending = |session| self.sessions.contains_key(&session);
+        let lacks_request =
+            |session| self.sessions.get(&session).is_some_and(|close| close.cxid.is_none());
+        match work {
+            Work::Client(ClientWork { action: Action::Write { request, .. }, .. }) => {
+                sees(request.op, &request.body)
+            }
+            Work::Forwarded(forwarded) => {
+                let (session, op) = (forwarded.session, forwarded.op);
+                let attaches = op == OpCode::CloseSession.code() && lacks_request(session);
+                op != OpCode::Sync.code()
+                    && !attaches
+                    && (is_ending(session) || sees(op, forwarded.body()))
+            }
+            Work::Throttled { session, .. } => is_ending(*session),
+            Work::Client(_) | Work::Revalidate { .. } | Work::Expire(_) => false,
+        }
+    }
+
+    /// Whether the work ends a session with ephemerals, and must wait for earlier closes.
+    /// Many sessions that close together would otherwise pause the server like one large session.
+    pub fn exceeds_limits(&self, work: &Work, shared: &Shared) -> bool {
+        let close_at_once = shared.settings.maintenance.close_at_once;
+        let max_ephemerals = match self.at_once {
+            Some((_, in_flight)) if close_at_once / IN_FLIGHT_DIVISOR < in_flight => 0,
+            _ if MAX_ENDING_SESSIONS <= self.sessions.len() => close_at_once,
+            _ => return false,
+        };
+        work.closed_session().is_some_and(|session| {
+            !self.sessions.contains_key(&session)
+                && max_ephemerals < shared.state.read().ephemerals_count_of(session)
+        })
+    }
+
+    /// Advances the closes after transactions were applied to `state`.
+    pub fn update(&mut self, state: &State, now_ms: u64) -> Progress {
+        let applied = state.last_zxid();
+        self.in_flight.retain(|zxid| applied < *zxid);
+        let before = self.sessions.len();
+        self.sessions.retain(|session, close| match close.stage {
+            Stage::Beginning if state.is_ending(*session) => {
+                let from_ms = now_ms + START_DELAY_MS;
+                close.stage = Stage::Deleting { cursor: CloseCursor::default(), from_ms };
+                true
+            }
+            Stage::Beginning => true,
+            Stage::Deleting { .. } | Stage::Deleted(_) | Stage::Closing => {
+                state.is_ending(*session)
+            }
+        });
+        let has_applied_all = self.at_once.take_if(|(zxid, _)| *zxid <= applied).is_some();
+        if self.sessions.len() < before {
+            Progress::SessionClosed
+        } else if has_applied_all {
+            Progress::LimitsFreed
+        } else {
+            Progress::None
+        }
+    }
+
+    /// Selects the session whose close continues next. Sessions are closed one after the other.
+    pub fn next_step(&self, applied: Zxid, now_ms: u64) -> NextStep {
+        let is_full = MAX_STEPS_IN_FLIGHT <= self.in_flight.len();
+        let next = self.sessions.iter().find_map(|(session, close)| match close.stage {
+            Stage::Beginning | Stage::Closing => None,
+            Stage::Deleting { from_ms, .. } if now_ms < from_ms => Some(NextStep::At(from_ms)),
+            Stage::Deleted(last) if applied < last => Some(NextStep::AfterCommit),
+            Stage::Deleting { .. } | Stage::Deleted(_) if is_full => Some(NextStep::AfterCommit),
+            Stage::Deleting { .. } | Stage::Deleted(_) => Some(NextStep::Now(*session)),
+        });
+        next.unwrap_or(NextStep::AfterCommit)
+    }
+}
+
+impl super::Leading {
+    /// Prepares the step that [`Closes::next_step`] has selected, as the transaction `zxid`.
+    pub fn close_step(
+        &mut self,
+        session: SessionId,
+        zxid: Zxid,
+        shared: &Shared,
+        wall_ms: i64,
+    ) -> Step {
+        let close = self.closes.sessions.get_mut(&session).expect("the session was just selected");
+        let Stage::Deleting { cursor, .. } = &mut close.stage else {
+            close.stage = Stage::Closing;
+            return Step::Close { cxid: *close.cxid.get_or_insert(0) };
+        };
+        let factor = if self.backlog.waits_for_close() { URGENT_FACTOR } else { 1 };
+        let max = shared.settings.maintenance.close_deletions.saturating_mul(factor);
+        let state = shared.state.read();
+        let Some(payload) =
+            self.prepare.continue_close(&state, (session, cursor), max, zxid, wall_ms)
+        else {
+            let last = self.closes.in_flight.back().copied().unwrap_or(state.last_zxid());
+            close.stage = Stage::Deleted(last);
+            return Step::Wait;
+        };
+        self.closes.in_flight.push_back(zxid);
+        Step::Delete(Proposal { zxid, payload })
+    }
+}
+
+/// Whether every other member is connected to this leader, and all learners hold back the reads
+/// that would see an ending session. Apache ZooKeeper and earlier releases do not.
+fn all_members_hide_ending_sessions(zab: &Zab, shared: &Shared) -> bool {
+    let is_here =
+        |server| server == shared.settings.server || zab.learners().any(|it| it.server == server);
+    let members = [zab.members().committed(), zab.members().last_seen()];
+    zab.learners().all(|learner| learner.capabilities.ending_sessions)
+        && members.iter().flat_map(|config| config.servers.keys().copied()).all(is_here)
+}

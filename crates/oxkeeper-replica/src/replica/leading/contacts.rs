@@ -1,0 +1,70 @@
+//! Delays the expiry of sessions whose server has lost its [lease](crate::lease).
+//!
+//! Such a server disconnects live clients, and they need time to reach another one.
+//! Source: `docs/spec/failover.md` 5.
+
+use std::collections::BTreeMap;
+
+use oxkeeper_zab::LinkId;
+
+use crate::session::{Due, Owner};
+use crate::shared::ClientPortSettings;
+
+/// The leader's record of when it was in contact with each learner, and with a quorum.
+#[derive(Debug, Default)]
+pub struct Contacts {
+    /// When the last probe arrived on each link, in ms. A closed link stays for a while,
+    /// because its learner may not have noticed the close.
+    granted: BTreeMap<LinkId, u64>,
+    /// The recent periods in which no quorum answered, as their start and end, in ms.
+    quorum_gaps: BTreeMap<u64, u64>,
+}
+
+impl Contacts {
+    /// Records that the lease of the learner on `link` was renewed.
+    pub fn record_grant(&mut self, link: LinkId, now_ms: u64, settings: &ClientPortSettings) {
+        if self.granted.insert(link, now_ms).is_none() {
+            self.forget_old(now_ms, settings);
+        }
+    }
+
+    /// Records that no quorum has answered since `start_ms`, if that is at least half a tick ago.
+    pub fn record_gap(&mut self, start_ms: u64, now_ms: u64, settings: &ClientPortSettings) {
+        if settings.tick_ms / 2 <= now_ms.saturating_sub(start_ms)
+            && self.quorum_gaps.insert(start_ms, now_ms).is_none()
+        {
+            self.forget_old(now_ms, settings);
+        }
+    }
+
+    /// Drops the grants and gaps that can no longer delay the expiry of any session.
+    fn forget_old(&mut self, now_ms: u64, settings: &ClientPortSettings) {
+        let keep_ms = u64::from(settings.max_session_timeout_ms.unsigned_abs()) + settings.tick_ms;
+        for contacts in [&mut self.granted, &mut self.quorum_gaps] {
+            contacts.retain(|_, at_ms| now_ms <= *at_ms + keep_ms);
+        }
+    }
+
+    /// If a lease may have ended while the session's client was alive, returns the later time from
+    /// which the session's timeout counts instead of its last heartbeat.
+    pub fn timeout_start_ms(&self, due: &Due, tick_ms: u64) -> Option<u64> {
+        // Clients ping after a third of the timeout, and give up a connection after two thirds.
+        let alive_until_ms = due.touched_ms + due.timeout_ms * 2 / 3;
+        // The client of a silent learner needs time to move. If the owner is unknown, the client
+        // may be connected to any learner.
+        let grants = match due.owner {
+            Some(Owner::Local) => None,
+            Some(Owner::Learner(link)) => Some(self.granted.range(link..=link)),
+            None => Some(self.granted.range(..)),
+        };
+        let grants = grants.into_iter().flatten().map(|(_, ms)| *ms);
+        // Without a quorum no member had a lease, so the client had nowhere to go.
+        let gap = self
+            .quorum_gaps
+            .range(..alive_until_ms)
+            .rev()
+            .take_while(|(_, end_ms)| due.touched_ms < **end_ms)
+            .find(|(start_ms, end_ms)| due.timeout_ms / 2 <= *end_ms - *start_ms + tick_ms / 4);
+        grants.filter(|ms| *ms < alive_until_ms).max().max(gap.map(|(_, end_ms)| *end_ms))
+    }
+}

@@ -1,0 +1,261 @@
+//! Submits the writes and syncs of this server's clients, and answers them in request order.
+
+use std::sync::Arc;
+
+use oxkeeper_proto::quorum::Request;
+use oxkeeper_proto::txn::{Payload, Txn};
+use oxkeeper_proto::{Decode, ErrorCode, OpCode, SessionId};
+use oxkeeper_state::State;
+use oxkeeper_state::prepare::{makes_ephemeral, may_change_members, parses};
+use oxkeeper_state::watch::WatcherId;
+
+use super::in_flight::{Awaits, InFlight, InFlightKind, PendingSync, Write};
+use super::protocol::request_packet;
+use super::work::{Answer, ClientRequest};
+use super::{Now, Output, Replica, Sequencer, Serving};
+use crate::client::Client;
+
+impl Replica {
+    /// Whether a write or sync of this connection may run. If not, the connection is closed, now or
+    /// with the reply to its closeSession. A connection that is no longer current may have lost
+    /// earlier requests, so its later ones must not take effect.
+    pub(super) fn accepts_request(&mut self, client: &Arc<Client>) -> bool {
+        if !self.connections.is_current(client) {
+            self.connections.close(client);
+            return false;
+        }
+        !(self.makes_local_sessions() && self.in_flight.ends_local_session(client))
+    }
+
+    /// Proposes a client's write, forwards it to the leader, or answers it without a transaction.
+    pub(super) fn on_write(
+        &mut self,
+        now: Now,
+        client: Arc<Client>,
+        xid: i32,
+        request: ClientRequest,
+        out: &mut Vec<Output>,
+    ) {
+        let (session, op) = (client.session(), request.op);
+        let is_local = self.local_sessions.contains(session);
+        if is_local && request.closes_session() {
+            return self.decide(now, client, xid, Answer::EndLocalSession);
+        }
+        if self.serving.is_read_only() {
+            return self.decide(now, client, xid, Answer::Code(ErrorCode::NotReadOnly));
+        }
+        if op == OpCode::Handover.code() {
+            return self.on_transfer_request(now, client, xid, &request, out);
+        }
+        let needs_upgrade = is_local && makes_ephemeral(op, &request.body);
+        let is_refused = needs_upgrade && !self.upgrade_session(now, &client, out);
+        if matches!(self.serving, Serving::No) {
+            // The proposal that makes the session global has ended the role and closed the client.
+            return;
+        }
+        if self.is_leader() {
+            return self.propose_write(now, client, xid, request, out);
+        }
+        if !parses(op, &request.body) {
+            return self.decide(now, client, xid, Answer::Code(ErrorCode::MarshallingError));
+        }
+        // The leader does not know a local session, so it reports `SessionExpired` for an
+        // ephemeral. That error is corrected here, except in the results of a multi.
+        let is_multi = op == OpCode::Multi.code() || op == OpCode::KeeperMulti.code();
+        let error_override =
+            (is_refused && !is_multi).then_some(ErrorCode::EphemeralOnLocalSession);
+        let forwarded = Request { session, cxid: xid, op, body: &request.body };
+        let packet = request_packet(forwarded, Some(request.ids.clone()));
+        if !request.closes_session() && self.connections.is_stale(&client) {
+            self.disconnect_session(session);
+            // The leader would fail the write with `SessionMoved`, which also closes the session's
+            // new connection if that has the same xid in flight. The write is forwarded only with
+            // `electionHoldTime=0`, which promises the same zxids as Apache ZooKeeper.
+            if self.zab().is_some_and(|zab| zab.failover().hold_ms > 0) {
+                return;
+            }
+        } else {
+            let kind = InFlightKind::Write(Write { awaits: Awaits::Any, error_override, request });
+            self.in_flight.push(session, InFlight { xid, client, kind });
+        }
+        self.zab_input(now, oxkeeper_zab::Input::Forward(packet), out);
+    }
+
+    /// Handles a client's request to transfer leadership. The body is the id of the new leader, or
+    /// -1 to let this server choose. A successful reply only means that the transfer is attempted.
+    fn on_transfer_request(
+        &mut self,
+        now: Now,
+        client: Arc<Client>,
+        xid: i32,
+        request: &ClientRequest,
+        out: &mut Vec<Output>,
+    ) {
+        let settings = &self.shared.settings.auth;
+        let allowed = may_change_members(&self.shared.state.read(), settings, &request.ids);
+        let to = i64::from_bytes(&request.body);
+        let code = match self.zab().filter(|zab| zab.serving() && self.is_leader()) {
+            None => ErrorCode::Unimplemented,
+            Some(_) if !allowed => ErrorCode::NoAuth,
+            Some(zab) => match to {
+                Ok(-1) => ErrorCode::Ok,
+                Ok(to) if zab.members().is_voter(to) && zab.follows_now(to) => ErrorCode::Ok,
+                _ => ErrorCode::BadArguments,
+            },
+        };
+        self.decide(now, client, xid, Answer::Code(code));
+        if code == ErrorCode::Ok {
+            self.transfer_leadership(now, to.ok().filter(|to| *to != -1), out);
+        }
+    }
+
+    pub(super) fn on_sync(
+        &mut self,
+        now: Now,
+        client: Arc<Client>,
+        xid: i32,
+        body: &[u8],
+        out: &mut Vec<Output>,
+    ) {
+        if self.serving.is_read_only() {
+            // The connection answers syncs itself in this mode, unless the server is shutting down.
+            return self.connections.close(&client);
+        }
+        let kind = InFlightKind::Sync { number: self.in_flight.next_sync_number() };
+        self.in_flight.push(client.session(), InFlight { xid, client: client.clone(), kind });
+        self.submit_sync(now, &client, xid, body, None, out);
+    }
+
+    /// Starts a sync on behalf of a connection. See [`PendingSync::barrier_of`].
+    pub(super) fn submit_sync(
+        &mut self,
+        now: Now,
+        client: &Client,
+        xid: i32,
+        body: &[u8],
+        barrier_of: Option<WatcherId>,
+        out: &mut Vec<Output>,
+    ) {
+        let session = client.session();
+        match &self.sequencer {
+            Sequencer::Standalone(standalone) => {
+                let after = Some(standalone.proposed());
+                self.in_flight.push_sync(PendingSync { session, after, barrier_of });
+                let shared = self.shared.clone();
+                self.finish_standalone_syncs(now, &shared.state.read());
+            }
+            Sequencer::Ensemble(_) => {
+                self.in_flight.push_sync(PendingSync { session, after: None, barrier_of });
+                let request = Request { session, cxid: xid, op: OpCode::Sync.code(), body };
+                let packet = request_packet(request, Some(client.identities()));
+                self.zab_input(now, oxkeeper_zab::Input::Sync(packet), out);
+            }
+        }
+    }
+
+    /// Completes the oldest sync of an ensemble member. Everything committed must be applied.
+    pub(super) fn on_sync_done(&mut self, now: Now, out: &mut Vec<Output>) {
+        let Some(sync) = self.in_flight.pop_sync_if(|_| true) else {
+            tracing::warn!(
+                "Ignoring the leader's answer to a sync that this server did not request"
+            );
+            return;
+        };
+        if let Some(connection) = sync.barrier_of {
+            self.release_connection(sync.session, connection);
+            for work in self.connections.pass_barrier(connection) {
+                self.admit_client_work(now, work, out);
+            }
+        } else {
+            let shared = self.shared.clone();
+            self.answer_in_turn(now, &shared.state.read(), sync.session);
+        }
+    }
+
+    /// Completes the syncs of a standalone server whose earlier writes are applied. Call it before
+    /// any later write is applied.
+    pub(super) fn finish_standalone_syncs(&mut self, now: Now, state: &State) {
+        let is_done = |sync: &PendingSync| sync.after.is_some_and(|it| it <= state.last_zxid());
+        while let Some(sync) = self.in_flight.pop_sync_if(is_done) {
+            match sync.barrier_of {
+                Some(connection) => self.release_connection(sync.session, connection),
+                None => self.answer_in_turn(now, state, sync.session),
+            }
+        }
+    }
+
+    /// Answers a write without a transaction, after the session's earlier requests.
+    pub(super) fn decide(&mut self, now: Now, client: Arc<Client>, xid: i32, answer: Answer) {
+        let session = client.session();
+        self.in_flight.push(session, InFlight { xid, client, kind: InFlightKind::Decided(answer) });
+        let shared = self.shared.clone();
+        self.answer_in_turn(now, &shared.state.read(), session);
+    }
+
+    /// Removes and returns the request that this transaction answers, if this server submitted it.
+    ///
+    /// Call it before the transaction is applied to `state`: it first answers the session's earlier
+    /// requests, and the reads after those must not see the transaction.
+    pub(super) fn take_in_flight(
+        &mut self,
+        now: Now,
+        state: &State,
+        payload: &Payload<'_>,
+    ) -> Option<InFlight> {
+        let session = payload.header.client_id;
+        let (earlier, answered) = self.in_flight.take_answered(&payload.header)?;
+        for request in earlier {
+            if reports_moved_session(&payload.txn) {
+                // The transaction may belong to an older connection of the session, so it does not
+                // prove that the leader has processed this request.
+                self.connections.close(&request.client);
+            } else {
+                // The leader received an earlier sync before this write. Everything that the sync
+                // waits for is therefore applied, even if its SYNC packet has not arrived.
+                self.answer(now, state, session, request);
+            }
+        }
+        Some(answered)
+    }
+
+    /// Answers the requests at the front of the session's queue that only wait for their turn.
+    pub(super) fn answer_in_turn(&mut self, now: Now, state: &State, session: SessionId) {
+        while let Some(request) = self.in_flight.pop_ready(session) {
+            self.answer(now, state, session, request);
+        }
+    }
+
+    /// Answers a request that was taken from the front of its queue without a transaction.
+    fn answer(&mut self, now: Now, state: &State, session: SessionId, request: InFlight) {
+        let InFlight { xid, client, kind } = request;
+        match kind {
+            InFlightKind::Sync { .. } => client.complete_sync(&self.shared, state, now.mono_us),
+            InFlightKind::Decided(Answer::Code(code)) => {
+                client.fail(&self.shared, state, xid, code, now.mono_us);
+            }
+            InFlightKind::Decided(Answer::EndLocalSession) => {
+                self.end_local_session(session, &client);
+                client.end(&self.shared, state, xid, now.mono_us);
+            }
+            // The leader has skipped the request, so its result is unknown.
+            InFlightKind::Connect { .. } | InFlightKind::Write(_) => client.close(),
+        }
+        self.connections.wake_for_reply(&self.shared, &client);
+    }
+
+    /// Gives up all requests of a session, and closes their connections.
+    pub(super) fn abandon_in_flight(&mut self, session: SessionId) {
+        for request in self.in_flight.remove(session) {
+            self.connections.close(&request.client);
+        }
+    }
+}
+
+/// Whether the request of this transaction came from a server that its session had left.
+fn reports_moved_session(txn: &Txn<'_>) -> bool {
+    match txn {
+        Txn::Error(code) => *code == ErrorCode::SessionMoved.code(),
+        Txn::Multi(parts) => parts.iter().any(reports_moved_session),
+        _ => false,
+    }
+}
