@@ -3,8 +3,8 @@
 import urllib.error
 import urllib.request
 
-import harness
-import rawclient as wire
+from compat.support import harness
+from compat.support import rawclient as wire
 
 PROMETHEUS = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider"
 

@@ -2,12 +2,13 @@
 
 import json
 
-import harness
 import pytest
-import rawclient as wire
 from kazoo.client import KazooClient
 from kazoo.security import make_digest_acl
-from servers import ask, ensemble, open_ports, single
+
+from compat.admin.servers import ask, ensemble, open_ports, single
+from compat.support import harness
+from compat.support import rawclient as wire
 
 SUPER = {"Authorization": f"digest {wire.SUPER_PASSWORD.decode()}"}
 

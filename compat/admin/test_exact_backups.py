@@ -8,10 +8,11 @@ import zlib
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
-import harness
 import pytest
-import rawclient as wire
-from servers import ask, ensemble, open_ports, single
+
+from compat.admin.servers import ask, ensemble, open_ports, single
+from compat.support import harness
+from compat.support import rawclient as wire
 
 SUPER = {"Authorization": f"digest {wire.SUPER_PASSWORD.decode()}"}
 BACKUP_EPOCH = 9

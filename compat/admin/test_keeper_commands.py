@@ -1,8 +1,8 @@
 """The four-letter commands and the metric that monitoring scripts know from ClickHouse Keeper."""
 
-import harness
-import rawclient as wire
-from availability.checks import PATIENT
+from compat.availability.checks import PATIENT
+from compat.support import harness
+from compat.support import rawclient as wire
 
 UNSUPPORTED = "apiv clrs csnp jmdp jmep jmfp jmst lgif lgrq pfev rclc rcvr rqld ydld".split()
 #: Keeper's names of the feature flags, by bit. A hyphen stands for one that Oxkeeper does not implement.

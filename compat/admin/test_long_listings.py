@@ -2,10 +2,11 @@
 
 import json
 
-import harness
 import pytest
-import rawclient as wire
-from servers import ask, single
+
+from compat.admin.servers import ask, single
+from compat.support import harness
+from compat.support import rawclient as wire
 
 ZNODES = 5000
 QUOTAS = 600

@@ -2,8 +2,8 @@
 
 import re
 
-import harness
-import rawclient as wire
+from compat.support import harness
+from compat.support import rawclient as wire
 
 
 def keys_after_using(directory, namespaces):

@@ -3,8 +3,8 @@
 import re
 from pathlib import Path
 
-import rawclient as wire
-from servers import ask, ensemble
+from compat.admin.servers import ask, ensemble
+from compat.support import rawclient as wire
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "metrics.md"
 ROW = re.compile(r"^\| `(\w+)` \| (gauge|counter|summary|histogram) \| [^|]+ \| ([^|]*) \| (.+) \|$", re.M)

@@ -7,11 +7,12 @@ import urllib.parse
 import urllib.request
 from pathlib import Path
 
-import harness
 import pytest
 import yaml
 from kazoo.client import KazooClient
-from servers import open_ports
+
+from compat.admin.servers import open_ports
+from compat.support import harness
 
 FILES = Path(__file__).resolve().parents[2] / "deploy/helm/oxkeeper/files"
 #: What others tell, and what is there only with TLS.

@@ -3,11 +3,12 @@
 import json
 import re
 
-import harness
 import pytest
-import rawclient as wire
 from kazoo.client import KazooClient
-from servers import ask, ensemble, single
+
+from compat.admin.servers import ask, ensemble, single
+from compat.support import harness
+from compat.support import rawclient as wire
 
 APACHE = "apache-3.9.5"
 COMMANDS = """configuration connection_stat_reset connections dirs dump environment get_trace_mask hash is_read_only

@@ -7,8 +7,3 @@
 connections between members, `slow_fsync` delays their disks, and `cpu_limit` throttles them. `short_sessions`
 has clients that count their disconnects.
 """
-
-import sys
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))

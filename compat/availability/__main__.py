@@ -14,9 +14,8 @@ import time
 import traceback
 from pathlib import Path
 
-import harness
-
-from .bench import applications, equal_load, kills, lone_write, silent, stalls, steady
+from compat.availability.bench import applications, equal_load, kills, lone_write, silent, stalls, steady
+from compat.support import harness
 
 BENCHMARKS = {
     "kills": kills,

@@ -4,9 +4,9 @@ import itertools
 import struct
 from collections.abc import Iterable
 
-import rawclient
-from rawclient import ops
-from rawclient.client import request
+from compat.support import rawclient
+from compat.support.rawclient import ops
+from compat.support.rawclient.client import request
 
 Request = tuple[int, bytes]
 #: Operations in one multi. It stays below the default jute.maxbuffer.

@@ -7,11 +7,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from multiprocessing.connection import Connection
 
-import harness
-import rawclient
-from rawclient import ops
-
-from .servers import LIMIT_S, SESSION_TIMEOUT_MS
+from compat.availability.servers import LIMIT_S, SESSION_TIMEOUT_MS
+from compat.support import harness, rawclient
+from compat.support.rawclient import ops
 
 PATH = "/bystander"
 #: The pause between a reply and the next request.

@@ -2,10 +2,9 @@
 
 import time
 
-import harness
-
-from .history import Defects, History
-from .servers import LIMIT_S, epoch, leader_of
+from compat.availability.history import Defects, History
+from compat.availability.servers import LIMIT_S, epoch, leader_of
+from compat.support import harness
 
 HOLD_TIME, LEADER_TIMEOUT = "oxkeeper.electionHoldTime", "oxkeeper.leaderTimeout"
 #: Settings under which a busy machine changes no result. `syncLimit` is longer than any test, a slow election ends

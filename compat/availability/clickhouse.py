@@ -7,9 +7,8 @@ import urllib.request
 from pathlib import Path
 from typing import Self
 
-import harness
-
-from .servers import LIMIT_S
+from compat.availability.servers import LIMIT_S
+from compat.support import harness
 
 UNPACKED = harness.CACHE / "debian-clickhouse"
 CONFIG = """<yandex>

@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
-import harness
+from compat.support import harness
 
 #: The period of Linux's CPU bandwidth control, as Docker and Kubernetes set it.
 PERIOD_S = 0.1

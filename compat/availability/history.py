@@ -13,11 +13,9 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple, Self
 
-import harness
-import rawclient
-from rawclient import ops
-
-from .servers import LIMIT_S, SESSION_TIMEOUT_MS, connect
+from compat.availability.servers import LIMIT_S, SESSION_TIMEOUT_MS, connect
+from compat.support import harness, rawclient
+from compat.support.rawclient import ops
 
 #: How long a writer waits for a reply before it checks whether it should stop.
 POLL_S = 0.1

@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from multiprocessing.connection import Connection
 from typing import Self
 
-import harness
+from compat.support import harness
 
 #: A connection is not read while this many blocks of it wait, so that the sender feels back pressure.
 MAX_QUEUED_BLOCKS = 64

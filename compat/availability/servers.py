@@ -6,10 +6,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-import harness
-import rawclient
-
-from . import slow_fsync
+from compat.availability import slow_fsync
+from compat.support import harness, rawclient
 
 #: The time limit for anything that should happen soon.
 LIMIT_S = 60

@@ -6,11 +6,9 @@ import time
 from collections.abc import Sequence
 from typing import Self
 
-import harness
-import rawclient
-from rawclient import ops
-
-from .servers import LIMIT_S, SHORT_SESSION_S
+from compat.availability.servers import LIMIT_S, SHORT_SESSION_S
+from compat.support import harness, rawclient
+from compat.support.rawclient import ops
 
 PING_INTERVAL_S = SHORT_SESSION_S / 3
 READ_TIMEOUT_S = 2 * SHORT_SESSION_S / 3

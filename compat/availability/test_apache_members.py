@@ -1,10 +1,10 @@
 """An ensemble with an Apache ZooKeeper member keeps Apache ZooKeeper's timing, and its elections lose nothing."""
 
-import harness
 import pytest
 
-from .checks import PATIENT, check_a_killed_leader_loses_nothing, check_a_stopped_leader_stays
-from .servers import APACHE, start_led_by_last
+from compat.availability.checks import PATIENT, check_a_killed_leader_loses_nothing, check_a_stopped_leader_stays
+from compat.availability.servers import APACHE, start_led_by_last
+from compat.support import harness
 
 either_role = pytest.mark.parametrize("apache_leads", [False, True], ids=["apache follows", "apache leads"])
 

@@ -1,13 +1,13 @@
 """A member keeps its clients through an election, and disconnects them if no leader is found."""
 
 import pytest
-from harness import Ensemble, until
-from rawclient import ops
 
-from . import links
-from .checks import HOLD_TIME, PATIENT
-from .history import Defects, History
-from .servers import LIMIT_S, connect, epoch, leader_of
+from compat.availability import links
+from compat.availability.checks import HOLD_TIME, PATIENT
+from compat.availability.history import Defects, History
+from compat.availability.servers import LIMIT_S, connect, epoch, leader_of
+from compat.support.harness import Ensemble, until
+from compat.support.rawclient import ops
 
 
 class Watcher:

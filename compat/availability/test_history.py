@@ -2,7 +2,7 @@
 
 import pytest
 
-from .history import Defects, audit
+from compat.availability.history import Defects, audit
 
 ACKNOWLEDGED = ["8-0000000000", "9-0000000001"]
 

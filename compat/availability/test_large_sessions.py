@@ -1,15 +1,15 @@
 """A session with very many ephemerals ends in steps, and clients still see one atomic change."""
 
 import pytest
-import rawclient
-from disk import CLOSE_SESSION, log_files, log_records
-from harness import Ensemble, standalone, unavailable, until
-from rawclient import ops
-from rawclient.client import connect_request, frame
 
-from .bulk import create_many, name
-from .checks import PATIENT
-from .servers import APACHE, LIMIT_S, connect, leader_of, start_led_by_last
+from compat.availability.bulk import create_many, name
+from compat.availability.checks import PATIENT
+from compat.availability.servers import APACHE, LIMIT_S, connect, leader_of, start_led_by_last
+from compat.support import rawclient
+from compat.support.disk import CLOSE_SESSION, log_files, log_records
+from compat.support.harness import Ensemble, standalone, unavailable, until
+from compat.support.rawclient import ops
+from compat.support.rawclient.client import connect_request, frame
 
 #: Ephemerals below each of the two parents. Together they are more than one transaction deletes.
 COUNT = 8000

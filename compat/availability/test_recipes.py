@@ -1,8 +1,9 @@
 """A short run of the campaign `compat.recipes`, and the rules by which it counts."""
 
 import pytest
-from recipes import campaign, faults, report
-from recipes.events import overlaps, parse
+
+from compat.recipes import campaign, faults, report
+from compat.recipes.events import overlaps, parse
 
 
 def overlaps_in(*lines):

@@ -3,12 +3,12 @@
 import time
 
 import pytest
-from harness import Ensemble, until
-from rawclient import ops
 
-from . import links
-from .checks import PATIENT
-from .servers import LIMIT_S, connect, leader_of, slow_disk
+from compat.availability import links
+from compat.availability.checks import PATIENT
+from compat.availability.servers import LIMIT_S, connect, leader_of, slow_disk
+from compat.support.harness import Ensemble, until
+from compat.support.rawclient import ops
 
 #: Much longer than a failover on a busy machine, and much shorter than `initLimit`.
 FAILOVER_LIMIT_S = 8

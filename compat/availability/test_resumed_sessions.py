@@ -2,13 +2,13 @@
 
 import threading
 
-import harness
 import pytest
-from rawclient import ops
 
-from . import links
-from .checks import PATIENT
-from .servers import APACHE, LIMIT_S, connect, leader_of, production, slow_disk, start_led_by_last
+from compat.availability import links
+from compat.availability.checks import PATIENT
+from compat.availability.servers import APACHE, LIMIT_S, connect, leader_of, production, slow_disk, start_led_by_last
+from compat.support import harness
+from compat.support.rawclient import ops
 
 CREATE = ops.create("/lock/mine", flags=ops.EPHEMERAL)
 STALL_S = 0.7

@@ -3,14 +3,22 @@
 import contextlib
 import time
 
-import harness
 import pytest
-import rawclient
-from rawclient import ops
 
-from . import links
-from .servers import LIMIT_S, PRODUCTION, SHORT_SESSION_S, connect, epoch, leader_of, production, slow_disk
-from .short_sessions import ShortSession
+from compat.availability import links
+from compat.availability.servers import (
+    LIMIT_S,
+    PRODUCTION,
+    SHORT_SESSION_S,
+    connect,
+    epoch,
+    leader_of,
+    production,
+    slow_disk,
+)
+from compat.availability.short_sessions import ShortSession
+from compat.support import harness, rawclient
+from compat.support.rawclient import ops
 
 TICK_S = PRODUCTION["tickTime"] / 1000
 SYNC_LIMIT_S = PRODUCTION["syncLimit"] * TICK_S

@@ -3,13 +3,13 @@
 import time
 
 import pytest
-from harness import Ensemble
-from rawclient import ops
 
-from . import links
-from .checks import LEADER_TIMEOUT, PATIENT, check_a_stopped_leader_stays
-from .history import Defects, History, StaleReadCheck
-from .servers import LIMIT_S, connect, epoch, leader_of
+from compat.availability import links
+from compat.availability.checks import LEADER_TIMEOUT, PATIENT, check_a_stopped_leader_stays
+from compat.availability.history import Defects, History, StaleReadCheck
+from compat.availability.servers import LIMIT_S, connect, epoch, leader_of
+from compat.support.harness import Ensemble
+from compat.support.rawclient import ops
 
 either_fault = pytest.mark.parametrize("fault", ["stopped", "cut off"])
 

@@ -5,8 +5,3 @@
 
 `site` starts servers with backup settings and runs the commands. `s3` provides an S3 server on loopback.
 """
-
-import sys
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))

@@ -14,9 +14,8 @@ import tempfile
 import traceback
 from pathlib import Path
 
-import harness
-
-from .bench import damage, detection, into_memory, lost_disks, outage, overhead, points, size
+from compat.backup.bench import damage, detection, into_memory, lost_disks, outage, overhead, points, size
+from compat.support import harness
 
 BENCHMARKS = {
     "points": points,

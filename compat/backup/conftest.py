@@ -2,21 +2,11 @@
 
 import uuid
 
-import harness
 import pytest
-from blackbox.conftest import (  # noqa: F401  (fixtures and hooks that work here as they do there)
-    _end_servers,
-    _ports_of_the_module,
-    clients,
-    pytest_configure,
-    pytest_generate_tests,
-    pytest_runtest_call,
-    pytest_runtest_makereport,
-)
-from differential.conftest import pytest_addoption  # noqa: F401
 
-from . import s3
-from .site import Backup
+from compat.backup import s3
+from compat.backup.site import Backup
+from compat.support import harness
 
 
 @pytest.fixture

@@ -9,12 +9,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import harness
-
-from . import trees
-from .history import History
-from .load import Load
-from .site import LIMIT_S, Backup
+from compat.backup import trees
+from compat.backup.history import History
+from compat.backup.load import Load
+from compat.backup.site import LIMIT_S, Backup
+from compat.support import harness
 
 OBJECTS = ("log", "log index", "snapshot part", "snapshot index", "manifest", "manifest copy", "old manifest")
 DAMAGES = ("flipped bit", "truncated", "empty", "missing", "sibling", "foreign")

@@ -13,11 +13,11 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-import harness
 from kazoo.client import KazooClient
 
-from .s3 import CREDENTIALS
-from .site import LIMIT_S, Backup, Ensemble, Server, environment, oxkeeper
+from compat.backup.s3 import CREDENTIALS
+from compat.backup.site import LIMIT_S, Backup, Ensemble, Server, environment, oxkeeper
+from compat.support import harness
 
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from itertools import accumulate
 from typing import NamedTuple
 
-from .trees import OPEN_ACL, Acl, Node, Tree
+from compat.backup.trees import OPEN_ACL, Acl, Node, Tree
 
 #: A delete is a multi that also sets the data of a marker znode. The marker's stat gives the zxid and the time of the
 #: delete, even if the reply is lost.

@@ -14,13 +14,11 @@ from collections import deque
 from collections.abc import Iterable
 from typing import Self
 
-import harness
-import rawclient
-from rawclient import ops
-
-from . import trees
-from .history import ACLS, CREATE, DELETE, SET, History, Write, data_of
-from .site import LIMIT_S
+from compat.backup import trees
+from compat.backup.history import ACLS, CREATE, DELETE, SET, History, Write, data_of
+from compat.backup.site import LIMIT_S
+from compat.support import harness, rawclient
+from compat.support.rawclient import ops
 
 #: Requests are sent in batches at this interval, which keeps the client's share of the CPU small.
 _TICK_S = 0.01

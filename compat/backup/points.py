@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from . import trees
-from .history import History
-from .site import Backup
+from compat.backup import trees
+from compat.backup.history import History
+from compat.backup.site import Backup
 
 
 @dataclass(frozen=True, order=True)

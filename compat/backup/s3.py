@@ -20,7 +20,7 @@ from typing import Literal, Self
 from urllib.parse import quote
 from xml.etree import ElementTree
 
-import harness
+from compat.support import harness
 
 PROGRAM = harness.CACHE / "bin/minio"
 ACCESS_KEY = "backup-tests"

@@ -19,9 +19,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Self
 
-import harness
-
-from .s3 import CREDENTIALS, Bucket
+from compat.backup.s3 import CREDENTIALS, Bucket
+from compat.support import harness
 
 #: The time limit for a command, and for anything that a test waits for.
 LIMIT_S = 60

@@ -13,11 +13,11 @@ import subprocess
 import threading
 from types import SimpleNamespace
 
-import harness
 import pytest
 from kazoo.client import KazooClient
 
-from .site import LIMIT_S, Backup, Ensemble, Server, environment, last_zxid, oxkeeper, start_from
+from compat.backup.site import LIMIT_S, Backup, Ensemble, Server, environment, last_zxid, oxkeeper, start_from
+from compat.support import harness
 
 SUPER = "digest:super:secret"
 SUPER_DIGEST = "super:" + base64.b64encode(hashlib.sha1(b"super:secret").digest()).decode()

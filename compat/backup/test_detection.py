@@ -2,11 +2,11 @@
 
 import time
 
-import harness
 import pytest
 
-from .faults import FAULTS, Scene
-from .site import LIMIT_S
+from compat.backup.faults import FAULTS, Scene
+from compat.backup.site import LIMIT_S
+from compat.support import harness
 
 
 @pytest.mark.parametrize("name", FAULTS, ids=lambda name: name.replace(" ", "-"))

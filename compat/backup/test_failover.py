@@ -2,11 +2,10 @@
 
 import random
 
-import harness
-
-from . import points, trees
-from .load import Load
-from .site import ENSEMBLE_INTERVAL, LIMIT_S
+from compat.backup import points, trees
+from compat.backup.load import Load
+from compat.backup.site import ENSEMBLE_INTERVAL, LIMIT_S
+from compat.support import harness
 
 
 def test_the_backup_has_no_gap_and_exact_points_after_the_uploader_and_the_leader_are_killed(s3_backup, tmp_path):

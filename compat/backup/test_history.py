@@ -8,11 +8,10 @@ import re
 import signal
 import subprocess
 
-import harness
 import pytest
-import rawclient
 
-from .site import LIMIT_S, Server, environment, last_zxid, oxkeeper
+from compat.backup.site import LIMIT_S, Server, environment, last_zxid, oxkeeper
+from compat.support import harness, rawclient
 
 HOSTILE = b"\x1b[2J\nforged line\xff" + b"x" * 300
 REAPER = {"znode.container.checkIntervalMs": 100}

@@ -11,12 +11,12 @@ import threading
 import uuid
 from contextlib import contextmanager, suppress
 
-import harness
 import pytest
-from rawclient import ops
 
-from . import trees
-from .site import LIMIT_S, Backup, Ensemble, Server, environment, last_zxid, oxkeeper
+from compat.backup import trees
+from compat.backup.site import LIMIT_S, Backup, Ensemble, Server, environment, last_zxid, oxkeeper
+from compat.support import harness
+from compat.support.rawclient import ops
 
 SUPER = {"DigestAuthenticationProvider.superDigest": ops.SUPER_DIGEST}
 AS_SUPER = ("--auth", "digest:super:test")

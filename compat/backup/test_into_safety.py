@@ -7,14 +7,14 @@ import subprocess
 import threading
 from contextlib import contextmanager
 
-import harness
 import pytest
-from rawclient import ops
 
-from . import test_into
-from .bench import into_memory
-from .site import LIMIT_S, environment
-from .test_into import AS_ANN, READ_ONLY, as_super, contents, is_write, paths, relay, target
+from compat.backup import test_into
+from compat.backup.bench import into_memory
+from compat.backup.site import LIMIT_S, environment
+from compat.backup.test_into import AS_ANN, READ_ONLY, as_super, contents, is_write, paths, relay, target
+from compat.support import harness
+from compat.support.rawclient import ops
 
 source, case = test_into.source, test_into.case
 

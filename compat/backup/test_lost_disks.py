@@ -3,13 +3,13 @@
 import shutil
 import subprocess
 
-import harness
 import pytest
-from lost_disks.runbook import blocks
 
-from . import trees
-from .load import Load
-from .site import ENSEMBLE_INTERVAL, LIMIT_S, Result, environment, last_zxid, start_from
+from compat.backup import trees
+from compat.backup.load import Load
+from compat.backup.site import ENSEMBLE_INTERVAL, LIMIT_S, Result, environment, last_zxid, start_from
+from compat.lost_disks.runbook import blocks
+from compat.support import harness
 
 
 def write(group, root):

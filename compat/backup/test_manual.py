@@ -8,13 +8,13 @@ import subprocess
 import time
 from datetime import UTC, datetime
 
-import harness
 import pytest
-from lost_disks.runbook import blocks, shell
-from lost_disks.site import Site, connect, paths, write
-from rawclient import ops
 
-from .site import LIMIT_S, Backup, environment, last_zxid, start_from
+from compat.backup.site import LIMIT_S, Backup, environment, last_zxid, start_from
+from compat.lost_disks.runbook import blocks, shell
+from compat.lost_disks.site import Site, connect, paths, write
+from compat.support import harness
+from compat.support.rawclient import ops
 
 PAGE = "backup.md"
 

@@ -4,11 +4,11 @@ import random
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-import harness
 import pytest
 
-from . import damage, trees
-from .site import start_from
+from compat.backup import damage, trees
+from compat.backup.site import start_from
+from compat.support import harness
 
 
 @pytest.fixture(scope="module")

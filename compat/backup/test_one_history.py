@@ -8,12 +8,12 @@ import threading
 import time
 from pathlib import Path
 
-import harness
 import pytest
 
-from . import s3, trees
-from .site import ENSEMBLE_INTERVAL, Backup, Ensemble, Server, oxkeeper
-from .test_service import Careless, logged, status, until, write
+from compat.backup import s3, trees
+from compat.backup.site import ENSEMBLE_INTERVAL, Backup, Ensemble, Server, oxkeeper
+from compat.backup.test_service import Careless, logged, status, until, write
+from compat.support import harness
 
 
 def assert_restores(backup, timeline, server, directory):

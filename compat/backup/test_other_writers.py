@@ -3,13 +3,13 @@
 import json
 import subprocess
 
-import harness
 import pytest
-from availability.servers import start_led_by_last
-from lost_disks.site import connect, paths
-from rawclient import ops
 
-from .site import INTERVAL, LIMIT_S, Ensemble, Server, environment, last_zxid, oxkeeper, start_from
+from compat.availability.servers import start_led_by_last
+from compat.backup.site import INTERVAL, LIMIT_S, Ensemble, Server, environment, last_zxid, oxkeeper, start_from
+from compat.lost_disks.site import connect, paths
+from compat.support import harness
+from compat.support.rawclient import ops
 
 OLD_TTL = {"extendedTypesEnabled": "true", "emulate353TTLNodes": "true"}
 HOUR_MS = 3_600_000

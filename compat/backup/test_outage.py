@@ -3,13 +3,13 @@
 import random
 import time
 
-import harness
 import pytest
 
-from . import points, trees
-from .load import Load
-from .s3 import Proxy
-from .site import LIMIT_S, Backup, last_zxid, oxkeeper
+from compat.backup import points, trees
+from compat.backup.load import Load
+from compat.backup.s3 import Proxy
+from compat.backup.site import LIMIT_S, Backup, last_zxid, oxkeeper
+from compat.support import harness
 
 #: Many small logs and snapshots, and frequent purges.
 PURGING = {"snapCount": 50, "preAllocSize": 16, "autopurge.purgeInterval": "200ms", "autopurge.snapRetainCount": 3}

@@ -1,11 +1,10 @@
 """Members that are restored one by one, in their old directories, form one new ensemble."""
 
-import harness
-from lost_disks.runbook import blocks, shell
-from lost_disks.site import Site, connect, report, write
-from rawclient import ops
-
-from .site import ENSEMBLE_INTERVAL, LIMIT_S, Ensemble, last_zxid
+from compat.backup.site import ENSEMBLE_INTERVAL, LIMIT_S, Ensemble, last_zxid
+from compat.lost_disks.runbook import blocks, shell
+from compat.lost_disks.site import Site, connect, report, write
+from compat.support import harness
+from compat.support.rawclient import ops
 
 SEQUENTIAL = 2
 

@@ -4,9 +4,9 @@ import shutil
 
 import pytest
 
-from .site import Backup, oxkeeper
-from .test_commands import DAY_MS, edit_manifest
-from .test_service import logged, until, write
+from compat.backup.site import Backup, oxkeeper
+from compat.backup.test_commands import DAY_MS, edit_manifest
+from compat.backup.test_service import logged, until, write
 
 RECIPIENT = "age12c3gcv06wkq8qpgsd063nz4lessmz6t2emlr6zwnesluqacf235qfthky8"
 

@@ -4,13 +4,13 @@ import dataclasses
 import gzip
 import tarfile
 
-import harness
 import pytest
 
-from . import age, s3, trees
-from .history import data_of
-from .load import Load
-from .site import LIMIT_S, Backup, oxkeeper
+from compat.backup import age, s3, trees
+from compat.backup.history import data_of
+from compat.backup.load import Load
+from compat.backup.site import LIMIT_S, Backup, oxkeeper
+from compat.support import harness
 
 
 def write(server, backup):

@@ -11,7 +11,6 @@ import urllib.request
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 
-import harness
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -19,8 +18,9 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from kazoo.client import KazooClient
 
-from . import s3
-from .site import INTERVAL, LIMIT_S, Backup, Server, environment, last_zxid, oxkeeper
+from compat.backup import s3
+from compat.backup.site import INTERVAL, LIMIT_S, Backup, Server, environment, last_zxid, oxkeeper
+from compat.support import harness
 
 
 def write(server, count=5):

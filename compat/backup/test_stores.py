@@ -10,11 +10,11 @@ import ssl
 import subprocess
 import threading
 
-import harness
 import pytest
 
-from .s3 import CREDENTIALS, Bucket, Proxy
-from .site import LIMIT_S, Backup, environment, oxkeeper
+from compat.backup.s3 import CREDENTIALS, Bucket, Proxy
+from compat.backup.site import LIMIT_S, Backup, environment, oxkeeper
+from compat.support import harness
 
 LOCK = (
     b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"

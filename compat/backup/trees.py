@@ -8,9 +8,8 @@ import zlib
 from pathlib import Path
 from typing import NamedTuple
 
-import harness
-import rawclient
-from rawclient import ops
+from compat.support import harness, rawclient
+from compat.support.rawclient import ops
 
 Acl = tuple[tuple[int, str, str], ...]
 OPEN_ACL: Acl = ((31, "world", "anyone"),)

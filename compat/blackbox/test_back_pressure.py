@@ -7,9 +7,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-import rawclient
-import slow_link
-from harness import Ensemble, free_port, standalone, until
+
+from compat.support import rawclient, slow_link
+from compat.support.harness import Ensemble, free_port, standalone, until
 
 
 @pytest.fixture(autouse=True)

@@ -9,9 +9,10 @@ import subprocess
 import time
 
 import pytest
-import rawclient
-from harness import Ensemble, Server, standalone, until
-from writers import Writers
+
+from compat.support import rawclient
+from compat.support.harness import Ensemble, Server, standalone, until
+from compat.support.writers import Writers
 
 EXIT_LIMIT_S = 25
 GARBAGE = {

@@ -4,9 +4,10 @@ import json
 import os
 import subprocess
 
-import harness
 import pytest
 from kazoo.security import make_acl, make_digest_acl
+
+from compat.support import harness
 
 
 @pytest.fixture

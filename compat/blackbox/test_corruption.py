@@ -11,7 +11,8 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from harness import COMPAT, standalone
+
+from compat.support.harness import COMPAT, standalone
 
 RECORDED = COMPAT.parent / "crates" / "oxkeeper-storage" / "tests" / "vectors" / "storage"
 VECTORS = Path(os.environ.get("VECTORS", RECORDED))

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-import harness
+from compat.support import harness
 
 FLAG = "-Djute.maxbuffer=9999"
 

@@ -8,10 +8,11 @@ import statistics
 import time
 
 import pytest
-from clients import differences, tree_digest, walk
-from disk import digests, last_digest
-from harness import Ensemble, until
-from writers import Writers
+
+from compat.support.clients import differences, tree_digest, walk
+from compat.support.disk import digests, last_digest
+from compat.support.harness import Ensemble, until
+from compat.support.writers import Writers
 
 ROUNDS = int(os.environ.get("ROUNDS", "3"))
 OTHER_ROUNDS = max(1, ROUNDS * 2 // 5)

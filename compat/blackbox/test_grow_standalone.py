@@ -1,11 +1,12 @@
 """A server whose directory has no ensemble id keeps its data when new members join it, in any order of starts."""
 
-import harness
 import pytest
-from harness import until
-from lost_disks.runbook import blocks, shell
-from lost_disks.site import LIMIT_S, Site, connect, has_in_files, paths, report, write
-from rawclient import ops
+
+from compat.lost_disks.runbook import blocks, shell
+from compat.lost_disks.site import LIMIT_S, Site, connect, has_in_files, paths, report, write
+from compat.support import harness
+from compat.support.harness import until
+from compat.support.rawclient import ops
 
 APACHE = "apache-3.9.7"
 

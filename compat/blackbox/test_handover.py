@@ -1,9 +1,10 @@
 """A data directory written by one kind of server is served by another, which shows the same tree."""
 
 import pytest
-from clients import differences
-from harness import Ensemble, standalone, unavailable
-from population import populate, shown
+
+from compat.support.clients import differences
+from compat.support.harness import Ensemble, standalone, unavailable
+from compat.support.population import populate, shown
 
 APACHE = ("apache-3.8.0", "apache-3.9.7")
 # Rolls the log and takes snapshots every 50 to 100 transactions.

@@ -7,10 +7,11 @@ import threading
 import time
 
 import pytest
-from harness import until, zkcli
 from kazoo.client import KazooState
-from kazoo.exceptions import BadVersionError, NoNodeError, NodeExistsError, RolledBackError
+from kazoo.exceptions import BadVersionError, NodeExistsError, NoNodeError, RolledBackError
 from kazoo.recipe.watchers import ChildrenWatch, DataWatch
+
+from compat.support.harness import until, zkcli
 
 EPHEMERAL_OWNER = """
 import sys, time

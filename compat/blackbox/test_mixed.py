@@ -5,12 +5,13 @@ import time
 import warnings
 
 import pytest
-import rawclient
-from clients import differences
-from disk import digests
-from harness import Ensemble, four_letter_word, unavailable, until
-from population import populate, shown
-from writers import Writers
+
+from compat.support import rawclient
+from compat.support.clients import differences
+from compat.support.disk import digests
+from compat.support.harness import Ensemble, four_letter_word, unavailable, until
+from compat.support.population import populate, shown
+from compat.support.writers import Writers
 
 PARTNERS = ("apache-3.9.7", "apache-3.8.0")
 # More than the 500 proposals that a leader keeps in memory.

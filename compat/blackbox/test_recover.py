@@ -8,11 +8,10 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import harness
 import pytest
-from harness import standalone, until
-from lost_disks.campaign import Run
-from lost_disks.site import (
+
+from compat.lost_disks.campaign import Run
+from compat.lost_disks.site import (
     LIMIT_S,
     Site,
     clone,
@@ -23,8 +22,10 @@ from lost_disks.site import (
     report,
     write,
 )
-from rawclient import ops
-from security.certificates import Authority
+from compat.security.certificates import Authority
+from compat.support import harness
+from compat.support.harness import standalone, until
+from compat.support.rawclient import ops
 
 
 @pytest.fixture(autouse=True)

@@ -3,11 +3,12 @@
 import json
 import socket
 
-import harness
 import pytest
-from harness import until
-from lost_disks.runbook import shell
-from lost_disks.site import LIMIT_S, Site, files, report, write
+
+from compat.lost_disks.runbook import shell
+from compat.lost_disks.site import LIMIT_S, Site, files, report, write
+from compat.support import harness
+from compat.support.harness import until
 
 URL = "oxkeeper.backup.url"
 

@@ -7,9 +7,10 @@ import shlex
 import shutil
 import subprocess
 
-import harness
 import pytest
-from disk import log_records
+
+from compat.support import harness
+from compat.support.disk import log_records
 
 REPOSITORY = harness.COMPAT.parent
 VECTORS = REPOSITORY / "crates/oxkeeper-storage/tests/vectors/storage"

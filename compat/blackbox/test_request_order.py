@@ -8,8 +8,9 @@ import time
 from contextlib import contextmanager
 
 import pytest
-import rawclient
-from harness import Ensemble, unavailable
+
+from compat.support import rawclient
+from compat.support.harness import Ensemble, unavailable
 
 PARTNER = "apache-3.9.7"
 TICK_S = 0.5

@@ -12,9 +12,10 @@ import struct
 from dataclasses import dataclass
 
 import pytest
-import rawclient
-from harness import Ensemble, unavailable, until
-from rawclient import ops
+
+from compat.support import rawclient
+from compat.support.harness import Ensemble, unavailable, until
+from compat.support.rawclient import ops
 
 APACHE = ("apache-3.8.0", "apache-3.9.7")
 SETTINGS = {"snapCount": 100000, "preAllocSize": 64}

@@ -8,11 +8,12 @@ import re
 import shlex
 import shutil
 
-import harness
 import pytest
-from harness import until
-from lost_disks.runbook import blocks, kubectl, shell
-from lost_disks.site import LIMIT_S, Site, clone, has_in_files, paths, report, write
+
+from compat.lost_disks.runbook import blocks, kubectl, shell
+from compat.lost_disks.site import LIMIT_S, Site, clone, has_in_files, paths, report, write
+from compat.support import harness
+from compat.support.harness import until
 
 OPERATIONS, KUBERNETES = "operations.md", "kubernetes/production.md"
 APACHE = "apache-3.9.7"

@@ -8,7 +8,7 @@ import subprocess
 
 import pytest
 
-import harness
+from compat.support import harness
 
 
 def run(*words, name=None, **more):

@@ -4,10 +4,11 @@ import struct
 import zlib
 
 import pytest
-from disk import CLOSE_SESSION, log_files, log_records
-from harness import standalone
-from large_session import steps
-from rawclient import Out, ops
+
+from compat.large_session import steps
+from compat.support.disk import CLOSE_SESSION, log_files, log_records
+from compat.support.harness import standalone
+from compat.support.rawclient import Out, ops
 
 PARTNER = "apache-3.9.7"
 #: jute.maxbuffer plus jute.maxbuffer.extrasize, by default.

@@ -4,8 +4,9 @@ import os
 import socket
 import subprocess
 
-import harness
 import pytest
+
+from compat.support import harness
 
 
 @pytest.fixture

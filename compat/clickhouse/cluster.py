@@ -5,11 +5,9 @@ import itertools
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-import harness
-import rawclient
-from availability.servers import PRODUCTION, connect, leader_of
-
-from .server import LIMIT_S, ClickHouse, Rows
+from compat.availability.servers import PRODUCTION, connect, leader_of
+from compat.clickhouse.server import LIMIT_S, ClickHouse, Rows
+from compat.support import harness, rawclient
 
 
 def table_path(table: str) -> str:

@@ -3,8 +3,8 @@
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from .cluster import Cluster, replicated, table_path
-from .server import ClickHouse
+from compat.clickhouse.cluster import Cluster, replicated, table_path
+from compat.clickhouse.server import ClickHouse
 
 Observed = dict[str, object]
 #: The number of blocks that are inserted around a kill. Each has ten rows.

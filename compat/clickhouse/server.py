@@ -14,7 +14,7 @@ from string import Template
 from typing import Any
 from urllib.parse import urlencode
 
-import harness
+from compat.support import harness
 
 HERE = Path(__file__).resolve().parent
 #: The versions of ClickHouse, each with the directory of the chDB release that contains it.

@@ -2,14 +2,14 @@
 
 import itertools
 
-import harness
 import pytest
-from availability.servers import APACHE
-from backup import s3
 
-from . import edges, replication
-from .cluster import Cluster
-from .server import VERSIONS
+from compat.availability.servers import APACHE
+from compat.backup import s3
+from compat.clickhouse import edges, replication
+from compat.clickhouse.cluster import Cluster
+from compat.clickhouse.server import VERSIONS
+from compat.support import harness
 
 pytestmark = pytest.mark.limit(600)
 
@@ -41,6 +41,11 @@ EXPECTED = {
 }
 #: Version 24.8 drops an S3Queue table with one ordinary delete, which fails with NotEmpty on every server.
 BY_VERSION = {("24.8", edges.dropped_s3_queue): {"znodes left": True}}
+
+
+@pytest.fixture(autouse=True)
+def _end_servers():
+    """Replaces the common fixture, because members that a test restarts must outlive it."""
 
 
 @pytest.fixture(scope="module", params=list(itertools.product(VERSIONS, [APACHE, "oxkeeper"])), ids="-on-".join)

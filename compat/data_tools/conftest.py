@@ -1,32 +1,14 @@
-"""Data directories of live servers for the tests of the log and snapshot tools.
+"""Fixtures of this suite."""
 
-    python3 -m pytest compat/data_tools
-
-The tools are ours, by $OXKEEPER_BIN or the release build; they are compared with the reference's Java classes.
-"""
-
-import sys
-from pathlib import Path
 
 import pytest
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
-sys.path.insert(0, str(Path(__file__).resolve().parent))
-
-import harness  # noqa: E402
-import population  # noqa: E402
-
-
-def pytest_addoption(parser):
-    try:
-        parser.addoption("--kinds", default="oxkeeper,apache-3.9.5", help="comma-separated kinds of server to start")
-    except ValueError:
-        pass  # the suite next door, run together with this one, has added it
+from compat.support import harness, population
 
 
 def pytest_generate_tests(metafunc):
     if "data" in metafunc.fixturenames:
-        kinds = metafunc.config.getoption("--kinds").split(",")
+        kinds = (metafunc.config.getoption("--kinds") or "oxkeeper,apache-3.9.5").split(",")
         metafunc.parametrize("data", kinds, scope="session", indirect=True)
 
 

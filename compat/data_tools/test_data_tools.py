@@ -8,9 +8,9 @@ import subprocess
 
 import pytest
 
-import harness
-from disk import log_records
-from tools import by_zxid, ours, oxkeeper, reference, run
+from compat.data_tools.tools import by_zxid, ours, oxkeeper, reference, run
+from compat.support import harness
+from compat.support.disk import log_records
 
 SNAPSHOT_TOOLS = [
     ("zkSnapShotToolkit.sh", lambda path: [path]),

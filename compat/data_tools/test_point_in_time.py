@@ -10,10 +10,10 @@ import time
 from pathlib import Path
 from types import SimpleNamespace
 
-import harness
 import pytest
-import rawclient
-from tools import by_zxid, oxkeeper
+
+from compat.data_tools.tools import by_zxid, oxkeeper
+from compat.support import harness, rawclient
 
 ROUNDS = 6
 

@@ -5,7 +5,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-import harness
+from compat.support import harness
 
 QUIET = harness.COMPAT / "zkcli" / "quiet.xml"
 CLASSES = {

@@ -9,8 +9,3 @@ session ids (normal.py). `run.py` compares two sides and shrinks what differs. I
 (ensemble.py) members change, sessions are local, or readers are served without a quorum
 (generate_members.py).
 """
-
-import sys
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))

@@ -5,7 +5,7 @@ import sys
 import time
 from functools import partial
 
-from . import generate, generate_members, run, scenarios, steps
+from compat.differential import generate, generate_members, run, scenarios, steps
 
 
 def seeds(text):

@@ -6,14 +6,13 @@ word, is the id of a server; strings of a reconfig request name ports as in "{qu
 
 import re
 
-from harness import four_letter_word, until
-from membership.group import CONFIG, Group, member_lines, version_of
-from rawclient import Client, Event, ops
-
-from . import run
-from . import steps as dsl
-from .normal import Normal
-from .side import TIMEOUT_MS, WAIT_S, Side
+from compat.differential import run
+from compat.differential import steps as dsl
+from compat.differential.normal import Normal
+from compat.differential.side import TIMEOUT_MS, WAIT_S, Side
+from compat.membership.group import CONFIG, Group, member_lines, version_of
+from compat.support.harness import four_letter_word, until
+from compat.support.rawclient import Client, Event, ops
 
 #: It leads, for as long as nothing goes wrong.
 LEADER = 3

@@ -2,10 +2,9 @@
 
 import random
 
-from rawclient import ops
-from rawclient.ops import ACL
-
-from .steps import bare, encode
+from compat.differential.steps import bare, encode
+from compat.support.rawclient import ops
+from compat.support.rawclient.ops import ACL
 
 BEN = ops.digest_id(b"ben:passwd")
 NAMES = ["a", "b", "c"]

@@ -5,10 +5,9 @@ Servers 2 and 3 always stay participants, and one at a time of the others change
 
 from collections import namedtuple
 
-from rawclient import ops
-
-from .ensemble import CONFIG, LEADER, EnsemblePair, ReadOnlyPair
-from .generate import Generator
+from compat.differential.ensemble import CONFIG, LEADER, EnsemblePair, ReadOnlyPair
+from compat.differential.generate import Generator
+from compat.support.rawclient import ops
 
 #: Who changes the members; the servers of its connection keep their roles.
 CHANGER = "s"

@@ -8,7 +8,7 @@ leaves unordered is sorted.
 import time
 from itertools import groupby
 
-from rawclient import Event, ops
+from compat.support.rawclient import Event, ops
 
 UNORDERED = {ops.GET_CHILDREN, ops.GET_EPHEMERALS, ops.WHO_AM_I}
 FAR_MS = 120_000

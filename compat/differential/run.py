@@ -5,11 +5,10 @@ import tempfile
 import time
 from pathlib import Path
 
-import harness
-from rawclient import Closed, ops
-
-from . import steps as dsl
-from .side import Side
+from compat.differential import steps as dsl
+from compat.differential.side import Side
+from compat.support import harness
+from compat.support.rawclient import Closed, ops
 
 #: zoo.cfg of both sides. No session may end by itself, and no node may be reaped.
 SETTINGS = {"tickTime": 500, "minSessionTimeout": 15000, "maxSessionTimeout": 40000,

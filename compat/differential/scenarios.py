@@ -2,12 +2,11 @@
 
 from collections import namedtuple
 
-from rawclient import ops
-from rawclient.jute import Out
-from rawclient.client import connect_request, frame, request
-from rawclient.ops import ACL, OPEN_ACL
-
-from .generate import BAD_LISTS, BAD_PATHS, BEN, SCHEME_LISTS, TTLS, UNKNOWN_OPS
+from compat.differential.generate import BAD_LISTS, BAD_PATHS, BEN, SCHEME_LISTS, TTLS, UNKNOWN_OPS
+from compat.support.rawclient import ops
+from compat.support.rawclient.client import connect_request, frame, request
+from compat.support.rawclient.jute import Out
+from compat.support.rawclient.ops import ACL, OPEN_ACL
 
 Scenario = namedtuple("Scenario", "settings steps")
 ALL = {}

@@ -5,13 +5,12 @@ import socket
 import struct
 import time
 
-import rawclient
-from rawclient import Client, Closed, Event, ops
-from rawclient.client import connect_request, frame, read_accepted
-from rawclient.jute import In, Malformed
-
-from . import steps as dsl
-from .normal import Normal
+from compat.differential import steps as dsl
+from compat.differential.normal import Normal
+from compat.support import rawclient
+from compat.support.rawclient import Client, Closed, Event, ops
+from compat.support.rawclient.client import connect_request, frame, read_accepted
+from compat.support.rawclient.jute import In, Malformed
 
 WAIT_S = 5.0
 #: A connection that says nothing for so long after odd bytes is taken to stay open.

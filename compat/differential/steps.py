@@ -22,8 +22,8 @@ the same write.
 
 import ast
 
-from rawclient import ops
-from rawclient.client import frame, request
+from compat.support.rawclient import ops
+from compat.support.rawclient.client import frame, request
 
 #: Requests that must end a batch: the server stops reading after them at a time of its own.
 CLOSING = "closing"

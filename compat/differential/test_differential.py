@@ -4,15 +4,11 @@
 """
 
 import os
-import sys
 import time
-from pathlib import Path
 
 import pytest
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent.parent))
-
-from compat.differential import generate, run, scenarios  # noqa: E402
+from compat.differential import generate, run, scenarios
 
 BOUND_S = 25
 OPS = 150

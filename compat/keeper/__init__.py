@@ -6,8 +6,3 @@
 `wire` has the requests and a connection that decodes their replies. `workload` generates writes together with the
 results that the specification prescribes. `embedded` runs ClickHouse's own client.
 """
-
-import sys
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))

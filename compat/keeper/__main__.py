@@ -13,11 +13,10 @@ import tempfile
 import traceback
 from pathlib import Path
 
-import harness
-from availability.bench.output import table
-from availability.servers import APACHE
-
-from . import apache_follows, workload
+from compat.availability.bench.output import table
+from compat.availability.servers import APACHE
+from compat.keeper import apache_follows, workload
+from compat.support import harness
 
 
 def report(outcome: apache_follows.Outcome) -> None:

@@ -3,18 +3,8 @@
 import itertools
 
 import pytest
-from blackbox.conftest import (  # noqa: F401  (fixtures and hooks that work here as they do there)
-    _end_servers,
-    _ports_of_the_module,
-    pytest_configure,
-    pytest_runtest_call,
-    pytest_runtest_makereport,
-    pytest_terminal_summary,
-    summary,
-)
-from differential.conftest import pytest_addoption  # noqa: F401
 
-from .servers import ROLES, EveryRole, connect
+from compat.keeper.servers import ROLES, EveryRole, connect
 
 _numbers = itertools.count()
 

@@ -3,12 +3,10 @@
 from collections.abc import Mapping
 from pathlib import Path
 
-import harness
-import rawclient
-from availability.checks import PATIENT
-from availability.servers import LIMIT_S, SESSION_TIMEOUT_MS
-
-from . import wire
+from compat.availability.checks import PATIENT
+from compat.availability.servers import LIMIT_S, SESSION_TIMEOUT_MS
+from compat.keeper import wire
+from compat.support import harness, rawclient
 
 EXTENSIONS = "oxkeeper.keeperExtensions"
 ROLES = ("leader", "follower", "observer", "behind-observer-master")

@@ -4,13 +4,12 @@ import contextlib
 from collections.abc import Mapping
 from pathlib import Path
 
-import harness
-from availability.checks import PATIENT
-from availability.servers import LIMIT_S, leader_of, start_led_by_last
-from rawclient import ops
-
-from . import wire
-from .servers import connect, open_socket, wait_for_equal_zxids
+from compat.availability.checks import PATIENT
+from compat.availability.servers import LIMIT_S, leader_of, start_led_by_last
+from compat.keeper import wire
+from compat.keeper.servers import connect, open_socket, wait_for_equal_zxids
+from compat.support import harness
+from compat.support.rawclient import ops
 
 
 def check_the_writes_follow_the_leader(

@@ -1,11 +1,11 @@
 """A short run of `python -m compat.keeper`."""
 
-import harness
 import pytest
-from availability.servers import APACHE
 
-from . import apache_follows
-from .workload import CHANGED, FAILED, UNCHANGED
+from compat.availability.servers import APACHE
+from compat.keeper import apache_follows
+from compat.keeper.workload import CHANGED, FAILED, UNCHANGED
+from compat.support import harness
 
 
 @pytest.mark.limit(280)

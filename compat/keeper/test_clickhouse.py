@@ -2,14 +2,14 @@
 
 import threading
 
-import harness
 import pytest
-from availability.checks import PATIENT
-from availability.servers import APACHE, LIMIT_S, leader_of, start_led_by_last
 
-from . import embedded
-from .embedded import ClickHouse, QueryError
-from .servers import EXTENSIONS, connect, standalone
+from compat.availability.checks import PATIENT
+from compat.availability.servers import APACHE, LIMIT_S, leader_of, start_led_by_last
+from compat.keeper import embedded
+from compat.keeper.embedded import ClickHouse, QueryError
+from compat.keeper.servers import EXTENSIONS, connect, standalone
+from compat.support import harness
 
 pytestmark = pytest.mark.skipif(
     not (embedded.INSTALLED / "installed.txt").exists(),

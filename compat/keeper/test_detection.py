@@ -1,12 +1,12 @@
 """Clients detect the extensions through paths below /keeper, and nothing changes for other clients (section 1)."""
 
 import pytest
-from availability.servers import LIMIT_S
-from harness import Ensemble, four_letter_word, until
-from rawclient import ops
 
-from . import wire
-from .servers import EXTENSIONS, connect, open_socket, standalone
+from compat.availability.servers import LIMIT_S
+from compat.keeper import wire
+from compat.keeper.servers import EXTENSIONS, connect, open_socket, standalone
+from compat.support.harness import Ensemble, four_letter_word, until
+from compat.support.rawclient import ops
 
 PATHS = (wire.FEATURE_FLAGS, wire.API_VERSION, wire.MAX_REQUEST_SIZE, wire.AVAILABILITY_ZONE)
 APACHE_NO_NODE = ops.Result(ops.ERROR, ops.NO_NODE, ops.NO_NODE)

@@ -4,14 +4,14 @@ import struct
 import time
 
 import pytest
-import rawclient
-from availability.servers import LIMIT_S
-from disk import log_files, log_records
-from harness import until
-from rawclient import ops
 
-from . import wire, workload
-from .servers import connect, open_socket
+from compat.availability.servers import LIMIT_S
+from compat.keeper import wire, workload
+from compat.keeper.servers import connect, open_socket
+from compat.support import rawclient
+from compat.support.disk import log_files, log_records
+from compat.support.harness import until
+from compat.support.rawclient import ops
 
 MAX_BUFFER = 0xFFFFF
 #: The xid of ClickHouse's closeSession.

@@ -7,12 +7,12 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-import rawclient
-from availability.servers import LIMIT_S
-from rawclient import ops
 
-from . import wire
-from .servers import connect, standalone
+from compat.availability.servers import LIMIT_S
+from compat.keeper import wire
+from compat.keeper.servers import connect, standalone
+from compat.support import rawclient
+from compat.support.rawclient import ops
 
 VALUE = bytes(range(250)) * 4000
 #: Bytes of the result of a getData of `VALUE`, and of the rest of a multiRead's reply.

@@ -1,14 +1,14 @@
 """The writes are offered only while the leader can serve them, and they survive an election (section 4)."""
 
-import harness
 import pytest
-from availability.checks import PATIENT
-from availability.servers import APACHE, LIMIT_S, leader_of
-from rawclient import ops
 
-from . import wire, workload
-from .servers import EXTENSIONS, ROLES, EveryRole, connect
-from .takeover import check_the_writes_follow_the_leader
+from compat.availability.checks import PATIENT
+from compat.availability.servers import APACHE, LIMIT_S, leader_of
+from compat.keeper import wire, workload
+from compat.keeper.servers import EXTENSIONS, ROLES, EveryRole, connect
+from compat.keeper.takeover import check_the_writes_follow_the_leader
+from compat.support import harness
+from compat.support.rawclient import ops
 
 
 def test_an_apache_leader_takes_the_writes_away(tmp_path):

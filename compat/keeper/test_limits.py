@@ -1,14 +1,14 @@
 """Size limits, quotas and local sessions apply to the extensions as they do to the standard operations."""
 
 import pytest
-import rawclient
-from availability.checks import PATIENT
-from availability.servers import LIMIT_S
-from harness import Ensemble
-from rawclient import ops
 
-from . import wire
-from .servers import connect, standalone
+from compat.availability.checks import PATIENT
+from compat.availability.servers import LIMIT_S
+from compat.keeper import wire
+from compat.keeper.servers import connect, standalone
+from compat.support import rawclient
+from compat.support.harness import Ensemble
+from compat.support.rawclient import ops
 
 
 def create_children(client, parent, count, data=b"", width=8):

@@ -6,12 +6,12 @@ import socket
 import struct
 
 import pytest
-import rawclient
-from availability.servers import LIMIT_S
-from rawclient import ops
 
-from . import wire
-from .servers import connect, open_socket
+from compat.availability.servers import LIMIT_S
+from compat.keeper import wire
+from compat.keeper.servers import connect, open_socket
+from compat.support import rawclient
+from compat.support.rawclient import ops
 
 
 @pytest.fixture(params=["leader", "follower"])

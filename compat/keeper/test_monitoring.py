@@ -2,13 +2,12 @@
 
 import re
 
-from availability.checks import PATIENT
-from availability.servers import LIMIT_S
-from harness import Ensemble, until
-from rawclient import ops
-
-from . import wire
-from .servers import connect, standalone
+from compat.availability.checks import PATIENT
+from compat.availability.servers import LIMIT_S
+from compat.keeper import wire
+from compat.keeper.servers import connect, standalone
+from compat.support.harness import Ensemble, until
+from compat.support.rawclient import ops
 
 
 def audit_records(server):

@@ -1,10 +1,10 @@
 """ClickHouse's child watch fires when a named collection is altered, and nobody else's does (section 2)."""
 
 import pytest
-from rawclient import ops
 
-from . import wire
-from .servers import connect, standalone
+from compat.keeper import wire
+from compat.keeper.servers import connect, standalone
+from compat.support.rawclient import ops
 
 CHILDREN_CHANGED = 4
 

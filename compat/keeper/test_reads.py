@@ -1,10 +1,10 @@
 """The lists and Keeper's form of multiRead, on a server in each role (section 2)."""
 
 import pytest
-from rawclient import ops
 
-from . import wire
-from .servers import connect
+from compat.keeper import wire
+from compat.keeper.servers import connect
+from compat.support.rawclient import ops
 
 UNREADABLE = [ops.ACL(ops.ALL & ~ops.READ, "world", "anyone")]
 

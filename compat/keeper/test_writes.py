@@ -1,10 +1,10 @@
 """The five writes, alone and in a multi, through a server in each role (section 3)."""
 
 import pytest
-from rawclient import ops
 
-from . import wire, workload
-from .servers import connect
+from compat.keeper import wire, workload
+from compat.keeper.servers import connect
+from compat.support.rawclient import ops
 
 
 def without(permission):

@@ -4,9 +4,9 @@ import struct
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-import rawclient
-from rawclient import In, Out, ops
-from rawclient.client import NO_PASSWORD, frame
+from compat.support import rawclient
+from compat.support.rawclient import In, Out, ops
+from compat.support.rawclient.client import NO_PASSWORD, frame
 
 Request = tuple[int, bytes]
 

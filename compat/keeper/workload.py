@@ -5,9 +5,8 @@ from collections import Counter
 from collections.abc import Callable
 from typing import NamedTuple
 
-from rawclient import In, ops
-
-from . import wire
+from compat.keeper import wire
+from compat.support.rawclient import In, ops
 
 NAMES = "abcdef"
 MAX_DEPTH = 5

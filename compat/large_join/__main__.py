@@ -7,9 +7,8 @@ import tempfile
 import time
 from pathlib import Path
 
-import harness
-
-from . import paced
+from compat.large_join import paced
+from compat.support import harness
 
 DEFAULT_LIMITS = {"tickTime": 2000, "initLimit": 10, "syncLimit": 5, "preAllocSize": 65536}
 GIB = 1 << 30

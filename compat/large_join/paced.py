@@ -5,9 +5,9 @@ import selectors
 import struct
 import time
 
-import rawclient
-from rawclient import ops
-from rawclient.client import request
+from compat.support import rawclient
+from compat.support.rawclient import ops
+from compat.support.rawclient.client import request
 
 ROOT = "/paced"
 ZNODES, SIZE = 1000, 100

@@ -5,8 +5,3 @@
 The ensemble has the default limits (tickTime 2000, initLimit 10, syncLimit 5, jute.maxbuffer unset). Oxkeeper leads;
 one follower is Oxkeeper and the other is Apache ZooKeeper. Paths have 100 bytes. The exit status is 1 if a check fails.
 """
-
-import sys
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))

@@ -4,9 +4,8 @@ import argparse
 import tempfile
 from pathlib import Path
 
-import harness
-
-from . import steps
+from compat.large_session import steps
+from compat.support import harness
 
 DEFAULT_LIMITS: dict[str, object] = {
     "tickTime": 2000,

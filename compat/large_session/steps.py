@@ -4,9 +4,9 @@ import time
 from pathlib import Path
 from typing import Any
 
-import rawclient
-from harness import Ensemble, Server, until
-from rawclient import ops
+from compat.support import rawclient
+from compat.support.harness import Ensemble, Server, until
+from compat.support.rawclient import ops
 
 #: Creates per multi. The request stays below the default jute.maxbuffer.
 BATCH = 5000

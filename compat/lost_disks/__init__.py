@@ -7,8 +7,3 @@ Each run draws the survivor, whether it is running, the order of the starts and 
 and whether the empty servers first form an ensemble and take writes. All three members must then serve the survivor's
 writes. `site` has the helpers that the runs share with the black-box tests, and `runbook` runs commands from the docs.
 """
-
-import sys
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))

@@ -10,9 +10,8 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import harness
-
-from .campaign import Run
+from compat.lost_disks.campaign import Run
+from compat.support import harness
 
 
 def play(run: Run) -> bool:

@@ -5,9 +5,8 @@ import time
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from harness import Server, until
-
-from .site import LIMIT_S, Site, has_in_files, report, write
+from compat.lost_disks.site import LIMIT_S, Site, has_in_files, report, write
+from compat.support.harness import Server, until
 
 
 @dataclass

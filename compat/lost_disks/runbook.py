@@ -6,10 +6,9 @@ import subprocess
 import textwrap
 from pathlib import Path
 
-import harness
-from harness import Server
-
-from .site import LIMIT_S, Site
+from compat.lost_disks.site import LIMIT_S, Site
+from compat.support import harness
+from compat.support.harness import Server
 
 DOCS = harness.COMPAT.parent / "docs"
 

@@ -8,10 +8,10 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, Self
 
-import harness
-import rawclient as wire
-from harness import Ensemble, Server, until
-from rawclient import ops
+from compat.support import harness
+from compat.support import rawclient as wire
+from compat.support.harness import Ensemble, Server, until
+from compat.support.rawclient import ops
 
 #: Short ticks make a run quick. The limits are long, so that a busy machine causes no elections.
 SETTINGS = {"tickTime": 100, "initLimit": 100, "syncLimit": 30, "preAllocSize": 64}

@@ -1,6 +1,6 @@
 """How long clients wait while members change, how soon readers are served without a quorum, what a local session costs.
 
-    compat/.cache/venv/bin/python compat/membership/figures.py oxkeeper [name of a figure...]
+    compat/.cache/venv/bin/python -m compat.membership.figures oxkeeper [name of a figure...]
 
 Any kind of server will do. The figures are worth something on a machine that does nothing else.
 """
@@ -14,14 +14,13 @@ import tempfile
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+from kazoo.client import KazooClient
 
-import harness  # noqa: E402
-import rawclient as wire  # noqa: E402
-from group import Group, address_of  # noqa: E402
-from harness import four_letter_word, until  # noqa: E402
-from kazoo.client import KazooClient  # noqa: E402
-from writers import Writers  # noqa: E402
+from compat.membership.group import Group, address_of
+from compat.support import harness
+from compat.support import rawclient as wire
+from compat.support.harness import four_letter_word, until
+from compat.support.writers import Writers
 
 TIMES = 20
 SESSIONS = 100_000

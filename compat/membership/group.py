@@ -4,9 +4,9 @@ import contextlib
 import re
 import time
 
-import rawclient as wire
-from harness import Ensemble, Server, four_letter_word, until
-from writers import Writers
+from compat.support import rawclient as wire
+from compat.support.harness import Ensemble, Server, four_letter_word, until
+from compat.support.writers import Writers
 
 CONFIG = "/zookeeper/config"
 SUPER_USER = f"-Dzookeeper.DigestAuthenticationProvider.superDigest={wire.SUPER_DIGEST}"

@@ -2,10 +2,11 @@
 
 import shutil
 
-import harness
 import pytest
-from group import Group, member_lines
-from harness import until
+
+from compat.membership.group import Group, member_lines
+from compat.support import harness
+from compat.support.harness import until
 
 REFERENCE = "apache-3.9.7"
 

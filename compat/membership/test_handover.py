@@ -11,10 +11,11 @@ import urllib.error
 import urllib.request
 
 import pytest
-import rawclient as wire
-from group import Group, connect
-from harness import free_port, until
-from writers import Writers
+
+from compat.membership.group import Group, connect
+from compat.support import rawclient as wire
+from compat.support.harness import free_port, until
+from compat.support.writers import Writers
 
 ROUNDS = int(os.environ.get("ROUNDS", "2"))
 

@@ -1,10 +1,11 @@
 """Local sessions (client-protocol.md 17.2, quorum-protocol.md 13.5): known only to the server that made them."""
 
 import pytest
-import rawclient as wire
-from disk import log_files, log_records
-from group import Group, address_of, connect, sessions
-from harness import until
+
+from compat.membership.group import Group, address_of, connect, sessions
+from compat.support import rawclient as wire
+from compat.support.disk import log_files, log_records
+from compat.support.harness import until
 
 ROLES = ("follower", "leader", "observer")
 

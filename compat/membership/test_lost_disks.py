@@ -3,10 +3,10 @@
 import time
 
 import pytest
-import rawclient as wire
-from conftest import OURS
-from group import connect
-from harness import Ensemble, until
+
+from compat.membership.group import connect
+from compat.support import rawclient as wire
+from compat.support.harness import Ensemble, until
 
 PROMISED = "/promised"
 
@@ -41,7 +41,7 @@ def robbed(kinds, tmp_path):
 def test_a_lost_disk_does_not_elect_who_lacks_a_write(robbed):
     """Two of three run, and wait for the third: only it has what was promised."""
     group = robbed
-    if group[2].kind != OURS:
+    if group[2].kind != "oxkeeper":
         pytest.skip("Apache's servers take it for a new one")
     group[1].start()
     group[2].start()

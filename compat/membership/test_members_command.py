@@ -5,11 +5,12 @@ import os
 import shutil
 import subprocess
 
-import harness
 import pytest
-import rawclient as wire
-from group import Group, connect
-from harness import until
+
+from compat.membership.group import Group, connect
+from compat.support import harness
+from compat.support import rawclient as wire
+from compat.support.harness import until
 
 
 @pytest.fixture

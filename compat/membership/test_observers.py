@@ -5,10 +5,11 @@ import struct
 import time
 
 import pytest
-import rawclient as wire
-from disk import log_files
-from group import Group, address_of, connect
-from harness import free_port, until
+
+from compat.membership.group import Group, address_of, connect
+from compat.support import rawclient as wire
+from compat.support.disk import log_files
+from compat.support.harness import free_port, until
 
 FOLLOWER_INFO, OBSERVER_INFO = 11, 16
 

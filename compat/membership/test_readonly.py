@@ -4,11 +4,12 @@ import re
 import time
 
 import pytest
-import rawclient as wire
-from group import CONFIG, Group, address_of, connect, sessions
-from harness import four_letter_word, until
 from kazoo.exceptions import NotReadOnlyCallError
 from kazoo.protocol.states import KeeperState
+
+from compat.membership.group import CONFIG, Group, address_of, connect, sessions
+from compat.support import rawclient as wire
+from compat.support.harness import four_letter_word, until
 
 #: What a server waits after it has lost its quorum, if its tickTime is not longer.
 GRACE_S = 2

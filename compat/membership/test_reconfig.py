@@ -4,10 +4,11 @@ import re
 import time
 
 import pytest
-import rawclient as wire
-import shown
-from group import CONFIG, Group, address_of, connect, member_lines, version_of
-from harness import free_port, standalone, until
+
+from compat.membership import shown
+from compat.membership.group import CONFIG, Group, address_of, connect, member_lines, version_of
+from compat.support import rawclient as wire
+from compat.support.harness import free_port, standalone, until
 
 FOLLOWER, LEADER, OBSERVER = "follower", "leader", "observer"
 RECONFIG_IN_PROGRESS, NEW_CONFIG_NO_QUORUM = -14, -13

@@ -1,9 +1,10 @@
 """Groups and weights among servers of both kinds (quorum-protocol.md 3.3)."""
 
 import pytest
-import rawclient as wire
-from group import Group, connect, member_lines
-from harness import unavailable, until
+
+from compat.membership.group import Group, connect, member_lines
+from compat.support import rawclient as wire
+from compat.support.harness import unavailable, until
 
 REFERENCE = "apache-3.9.7"
 #: By id: O is one of ours, A one of the reference. The second leads at first, then the first.

@@ -7,8 +7,3 @@
 Each server is replaced on its own data directory and zoo.cfg. `load` is what clients do meanwhile, `judge` what they
 were promised, `cells` the ensembles, `steps` the replacements, `chaos` the long run.
 """
-
-import sys
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))

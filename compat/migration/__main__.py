@@ -10,12 +10,11 @@ import time
 import traceback
 from functools import partial
 
-import harness
-
-from . import cells, chaos, table
-from .final import OURS
-from .judge import BROKEN_OFF, FINDINGS
-from .steps import Migration
+from compat.migration import cells, chaos, table
+from compat.migration.final import OURS
+from compat.migration.judge import BROKEN_OFF, FINDINGS
+from compat.migration.steps import Migration
+from compat.support import harness
 
 
 def arguments():

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from fnmatch import fnmatch
 from pathlib import Path
 
-from membership.group import Group
-from security.certificates import Authority
-from security.guarded import JAAS
+from compat.membership.group import Group
+from compat.security.certificates import Authority
+from compat.security.guarded import JAAS
 
 RELEASES = ("3.8.0", "3.8.6", "3.9.5", "3.9.7")
 #: Whether the leader is replaced after all others, so that Apache's leads as long as possible, or before them.

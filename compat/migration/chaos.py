@@ -2,9 +2,9 @@
 
 import time
 
-from . import cells
-from .final import OURS
-from .judge import FINDINGS
+from compat.migration import cells
+from compat.migration.final import OURS
+from compat.migration.judge import FINDINGS
 
 KILL_EVERY_S = 20
 #: How long a killed server stays away.

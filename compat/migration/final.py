@@ -1,15 +1,13 @@
 """What is compared between servers: trees, digests, configurations, and what clients were promised."""
 
-from clients import Clients, differences, walk
-from disk import digests
-from harness import until
-from membership.group import connect
-from population import OWNER
-from rawclient import ops
-
+from compat.membership.group import connect
+from compat.migration.judge import EXPIRED, LOST, REFUSED, UNEQUAL
 from compat.storage_faults import tree
-
-from .judge import EXPIRED, LOST, REFUSED, UNEQUAL
+from compat.support.clients import Clients, differences, walk
+from compat.support.disk import digests
+from compat.support.harness import until
+from compat.support.population import OWNER
+from compat.support.rawclient import ops
 
 #: What `populate` has made: nodes of every type, with their ACLs.
 POPULATED = "/round-0"

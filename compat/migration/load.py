@@ -3,12 +3,11 @@
 import bisect
 import time
 
-import rawclient
-from harness import until
-from rawclient import ops
-from writers import Resuming, Writer
-
-from .judge import REFUSED, WATCHES, Lock, Register
+from compat.migration.judge import REFUSED, WATCHES, Lock, Register
+from compat.support import rawclient
+from compat.support.harness import until
+from compat.support.rawclient import ops
+from compat.support.writers import Resuming, Writer
 
 ROOT = "/load"
 LOCKS, KEPT = f"{ROOT}/locks", f"{ROOT}/kept"

@@ -6,12 +6,11 @@ from collections import defaultdict
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from population import populate
-
-from . import cells, final
-from .final import OURS, Mismatches
-from .judge import Judge
-from .load import Load, gap_s
+from compat.migration import cells, final
+from compat.migration.final import Mismatches
+from compat.migration.judge import Judge
+from compat.migration.load import Load, gap_s
+from compat.support.population import populate
 
 # A busy machine needs a minute to start a Java server.
 SERVE_S = 180

@@ -1,8 +1,8 @@
 """What came of a cell, as a line of the table."""
 
-from .final import OURS
-from .judge import FINDINGS
-from .steps import KILLED, REPLACED
+from compat.migration.final import OURS
+from compat.migration.judge import FINDINGS
+from compat.migration.steps import KILLED, REPLACED
 
 HEAD = ["cell", "writes", "follower>", "leader>", "<follower", "<leader", "elections", "joins", *FINDINGS]
 WIDTHS = [29, 7, *[12] * 6, *[8] * len(FINDINGS)]

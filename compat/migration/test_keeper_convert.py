@@ -3,19 +3,14 @@
 import json
 import shutil
 import subprocess
-import sys
-from pathlib import Path
 
 import pytest
 from kazoo.exceptions import NoAuthError
 from kazoo.security import make_digest_acl_credential
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[level]) for level in (1, 2)]
-
-import harness  # noqa: E402
-from clients import Clients, walk  # noqa: E402
-
-from compat.migration.keeper_model import CONTAINER, Tree, changelog, snapshot, zstd_frame  # noqa: E402
+from compat.migration.keeper_model import CONTAINER, Tree, changelog, snapshot, zstd_frame
+from compat.support import harness
+from compat.support.clients import Clients, walk
 
 PING, CLOSE, SET_DATA = 11, -11, 5
 

@@ -2,19 +2,14 @@
 
 import json
 import subprocess
-import sys
-from pathlib import Path
 
 import pytest
 from kazoo.security import OPEN_ACL_UNSAFE, make_acl, make_digest_acl
 
-sys.path[:0] = [str(Path(__file__).resolve().parents[level]) for level in (1, 2)]
-
-import harness  # noqa: E402
-from clients import Clients  # noqa: E402
-
-from compat.migration.keeper_model import CONTAINER  # noqa: E402
-from compat.migration.keeper_server import ADD_WATCH, Keeper  # noqa: E402
+from compat.migration.keeper_model import CONTAINER
+from compat.migration.keeper_server import ADD_WATCH, Keeper
+from compat.support import harness
+from compat.support.clients import Clients
 
 
 @pytest.fixture

@@ -3,23 +3,19 @@
     python3 -m pytest compat/migration
 """
 
-import sys
-from pathlib import Path
 
 import pytest
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent.parent))
-
-from compat.migration import cells, table  # noqa: E402
-from compat.migration.final import OURS  # noqa: E402
-from compat.migration.steps import Migration  # noqa: E402
-import harness  # noqa: E402  (the package above shows where)
+from compat.migration import cells, table
+from compat.migration.final import OURS
+from compat.migration.steps import Migration
+from compat.support import harness  # noqa: E402  (the package above shows where)
 
 SEED, LOAD_S = 1, 0.3
 
 
 @pytest.mark.parametrize(
-    "cell, kinds",
+    "cell, targets",
     [
         (cells.Cell("3.9.7", cells.LEADER_LAST, cells.SMALL, cells.PLAIN), [OURS, "apache-3.9.7"]),
         (cells.Cell("3.9.5", cells.LEADER_LAST, cells.SMALL, cells.SASL), [OURS]),
@@ -27,12 +23,12 @@ SEED, LOAD_S = 1, 0.3
     ],
     ids=["3.9.7, there and back", "3.9.5 with SASL, there", "3.8.6 over TLS, there"],
 )
-def test_an_ensemble_of_apache_is_replaced_and_nothing_is_lost(cell, kinds, tmp_path):
+def test_an_ensemble_of_apache_is_replaced_and_nothing_is_lost(cell, targets, tmp_path):
     if reason := harness.unavailable(cell.kind) or harness.unavailable(OURS):
         pytest.fail(reason)
     run = Migration(cell.group(tmp_path), SEED, LOAD_S, cell.order)
     try:
-        run.run(kinds)
+        run.run(targets)
     finally:
         harness.end_all()
     print("\n".join([table.head(), table.line(str(cell), run), *map(table.step, run.waits)]))

@@ -6,8 +6,3 @@ Three servers under a load of `oxkeeper bench`, on one machine. The observers ar
 read everything, but keep nothing: what is left of two cores belongs to the servers. They turn to the leader, or to
 its followers as observer masters.
 """
-
-import sys
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))

@@ -8,9 +8,8 @@ import tempfile
 import time
 from pathlib import Path
 
-import harness
-
-from .fleet import Fleet
+from compat.observer_cost.fleet import Fleet
+from compat.support import harness
 
 TICKS = os.sysconf("SC_CLK_TCK")
 

@@ -1,34 +1,12 @@
-"""The commands that show and examine ensembles, against live ones of ours and of Apache's.
-
-    compat/.cache/venv/bin/python -m pytest compat/ops --kinds oxkeeper,apache-3.9.7
-"""
+"""Fixtures of this suite."""
 
 import json
 import os
 import subprocess
-import sys
-from pathlib import Path
 
 import pytest
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
-
-import harness  # noqa: E402
-from blackbox.conftest import (  # noqa: E402,F401  (fixtures and hooks that work here as they do there)
-    _end_servers,
-    clients,
-    pytest_configure,
-    pytest_generate_tests,
-    pytest_runtest_call,
-    pytest_runtest_makereport,
-)
-from differential.conftest import pytest_addoption  # noqa: E402,F401
-
-
-@pytest.fixture(autouse=True)
-def _ports():
-    with harness.borrowed_ports():
-        yield
+from compat.support import harness
 
 
 class Result:
@@ -46,7 +24,7 @@ class Result:
 
 
 @pytest.fixture
-def run(_ports):
+def run():
     """Runs `oxkeeper` with these words."""
     # An unused port keeps the commands from looking for an AdminServer at port 8080.
     no_admin = {"OXKEEPER_ADMIN": str(harness.free_port())}

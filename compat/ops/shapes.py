@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
 
-import harness
-import rawclient as wire
+from compat.support import harness
+from compat.support import rawclient as wire
 
 OURS, APACHE = "oxkeeper", "apache-3.9.7"
 

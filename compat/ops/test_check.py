@@ -5,7 +5,8 @@ import socket
 import threading
 
 import pytest
-from harness import free_port, standalone
+
+from compat.support.harness import free_port, standalone
 
 SOUND = "dataDir={dir}/data\nclientPort={port}\nautopurge.purgeInterval=1\ninitLimit=10\nsyncLimit=5\n"
 

@@ -2,9 +2,10 @@
 
 import subprocess
 
-import harness
 import pytest
 from kazoo.security import OPEN_ACL_UNSAFE, make_acl, make_digest_acl
+
+from compat.support import harness
 
 ANN = ["--auth", "digest:ann:secret"]
 PRIVATE = [make_digest_acl("ann", "secret", all=True)]

@@ -2,9 +2,10 @@
 
 import subprocess
 
-import harness
 import pytest
-from ops.shapes import APACHE, OURS, Layout, Shape, Site
+
+from compat.ops.shapes import APACHE, OURS, Layout, Shape, Site
+from compat.support import harness
 
 EXTRA = ("leaderServes=no",)
 WEIGHTS = ("group.1=1:2:3", "weight.1=2", "weight.2=2", "weight.3=1")

@@ -5,9 +5,9 @@ import socket
 import subprocess
 import threading
 
-import harness
 import pytest
-import rawclient
+
+from compat.support import harness, rawclient
 
 
 def connect(server):

@@ -4,11 +4,11 @@ import re
 import shutil
 import threading
 
-import harness
 import pytest
-import rawclient
 from kazoo.client import KazooClient
-from rawclient import ops
+
+from compat.support import harness, rawclient
+from compat.support.rawclient import ops
 
 MEMBERS = """
 server.1=zk1.example.com:2888:3888

@@ -2,9 +2,10 @@
 
 import shlex
 
-import harness
 import pytest
-from ops.shapes import APACHE, OURS, Layout, Shape, Site
+
+from compat.ops.shapes import APACHE, OURS, Layout, Shape, Site
+from compat.support import harness
 
 SHAPES = {
     "standalone": Shape(Layout.STANDALONE),

@@ -3,8 +3,9 @@
 import socket
 import subprocess
 
-import harness
 import pytest
+
+from compat.support import harness
 
 
 def test_the_ports_of_a_leader_move_with_its_name(tmp_path):

@@ -11,7 +11,8 @@ import termios
 import threading
 
 import pytest
-from harness import binary, free_port, standalone, until
+
+from compat.support.harness import binary, free_port, standalone, until
 
 SECRET = "correct-horse-battery"
 

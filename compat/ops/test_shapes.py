@@ -9,11 +9,12 @@ import tarfile
 import threading
 from pathlib import Path
 
-import harness
 import pytest
-import rawclient as wire
-from harness import until
-from ops.shapes import APACHE, OURS, Layout, Shape, Site
+
+from compat.ops.shapes import APACHE, OURS, Layout, Shape, Site
+from compat.support import harness
+from compat.support import rawclient as wire
+from compat.support.harness import until
 
 SHAPES = {
     "standalone": Shape(Layout.STANDALONE),
@@ -229,9 +230,9 @@ def test_a_leader_that_takes_no_clients_is_healthy(run, tmp_path):
     assert not problems and result.json["margin"].startswith("3 of 3"), result
 
 
-@pytest.mark.parametrize("kinds", ["oxkeeper", "apache"])
-def test_adding_a_member_with_reconfig_off_names_the_setting(kinds, run, tmp_path):
-    site = Site(Shape(Layout.PORTS_IN_LINES), KINDS[kinds], tmp_path).start()
+@pytest.mark.parametrize("products", ["oxkeeper", "apache"])
+def test_adding_a_member_with_reconfig_off_names_the_setting(products, run, tmp_path):
+    site = Site(Shape(Layout.PORTS_IN_LINES), KINDS[products], tmp_path).start()
     line = "server.4=127.0.0.1:{}:{};127.0.0.1:{}".format(*(harness.free_port() for _ in range(3)))
     result = run("members", "add", line, *site.flags(), "--timeout", "10m", seconds=30)
     assert result.code == 1 and "reconfigEnabled is false" in result.errors, result

@@ -2,10 +2,11 @@
 
 import shutil
 
-import harness
 import pytest
-from harness import until
-from lost_disks.site import LIMIT_S, Site, clone, report, write
+
+from compat.lost_disks.site import LIMIT_S, Site, clone, report, write
+from compat.support import harness
+from compat.support.harness import until
 
 APACHE = "apache-3.9.7"
 

@@ -10,8 +10,9 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-import harness
 import pytest
+
+from compat.support import harness
 
 EARLIER, LATER = 61001, 61002
 SYSTEM_CALLS = {

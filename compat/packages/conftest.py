@@ -2,17 +2,13 @@
 
 import os
 import signal
-import sys
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
-HERE = Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE), str(HERE.parent / "pod")]
-
-import machines  # noqa: E402
-import pods  # noqa: E402
+from compat.packages import machines
+from compat.pod import pods
 
 
 def pytest_configure(config):
@@ -22,7 +18,7 @@ def pytest_configure(config):
 
 @pytest.fixture(scope="session")
 def release():
-    directory = Path(os.environ.get("OXKEEPER_PACKAGES", HERE.parents[1] / "target/packages")).resolve()
+    directory = Path(os.environ.get("OXKEEPER_PACKAGES", pods.COMPAT.parent / "target/packages")).resolve()
     assert (directory / "SHA256SUMS").exists(), f"{directory} has no release; run `cargo xtask dist`"
     return directory
 

@@ -12,7 +12,7 @@ import subprocess
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-import pods
+from compat.pod import pods
 
 CACHE = (pods.COMPAT / ".cache").resolve() / "roots"
 SUITE = "bookworm"

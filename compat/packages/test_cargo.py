@@ -3,8 +3,8 @@
 import signal
 from pathlib import Path
 
-import pods
-from install_guide import blocks
+from compat.pod import pods
+from compat.pod.install_guide import blocks
 
 ROOT = pods.COMPAT.parent
 LIMIT_S = 3600

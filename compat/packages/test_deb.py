@@ -2,10 +2,10 @@
 
 import re
 
-import install_guide
-import pods
 import pytest
-from install_guide import blocks
+
+from compat.pod import install_guide, pods
+from compat.pod.install_guide import blocks
 
 GET = "oxkeeper shell get /hello"
 

@@ -6,9 +6,10 @@ import shutil
 import subprocess
 import tarfile
 
-import pods
 import pytest
 import yaml
+
+from compat.pod import pods
 
 
 def only(release, pattern):

@@ -1,7 +1,7 @@
 """The tarball and the wheel on a clean machine, by the commands of the manual."""
 
-import install_guide
-from install_guide import blocks
+from compat.pod import install_guide
+from compat.pod.install_guide import blocks
 
 TESTING = "testing-your-application.md"
 FAILURES = """

@@ -1,18 +1,11 @@
-"""Fixtures of the container tests: images, a node to run pods on, a limit for every test."""
+"""Fixtures of the container tests: images, and a node to run pods on."""
 
 import signal
-import sys
-from pathlib import Path
 
 import pytest
 
-HERE = Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE), str(HERE.parent)]
+from compat.pod import pods
 
-import pods  # noqa: E402
-
-DEFAULT_LIMIT_S = 90
-_summaries = []
 _nodes = []
 _reason = pods.impossible()
 
@@ -20,29 +13,12 @@ _reason = pods.impossible()
 def pytest_configure(config):
     # So that fixtures end what they started.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    config.addinivalue_line("markers", "limit(seconds): the test fails when it runs longer (default 90)")
 
 
 def pytest_collection_modifyitems(items):
-    if _reason:
-        for item in items:
+    for item in items:
+        if _reason and item.path.parent.name == "pod":
             item.add_marker(pytest.mark.skip(reason=f"no pods on this machine: {_reason}"))
-
-
-@pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_call(item):
-    """Bounds every test in time, without a plugin."""
-    marker = item.get_closest_marker("limit")
-    seconds = marker.args[0] if marker else DEFAULT_LIMIT_S
-
-    def expired(_number, _frame):
-        raise AssertionError(f"the test was stopped after its limit of {seconds} s")
-
-    previous = signal.signal(signal.SIGALRM, expired)
-    signal.alarm(seconds)
-    yield
-    signal.alarm(0)
-    signal.signal(signal.SIGALRM, previous)
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -61,16 +37,6 @@ def pytest_terminal_summary(terminalreporter):
     if _reason:
         terminalreporter.section("container tests SKIPPED")
         terminalreporter.write_line(f"no pods on this machine: {_reason}")
-    if _summaries:
-        terminalreporter.section("measured")
-        for line in _summaries:
-            terminalreporter.write_line(line)
-
-
-@pytest.fixture(scope="session")
-def summary():
-    """Collects one line of figures for the end of the run."""
-    return _summaries.append
 
 
 @pytest.fixture(scope="session")

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Protocol
 
-import pods
+from compat.pod import pods
 
 DOCS = pods.COMPAT.parent / "docs"
 NAMES = ("zk1", "zk2", "zk3")

@@ -7,8 +7,8 @@ import subprocess
 import pytest
 import yaml
 
-import harness
-import pods
+from compat.pod import pods
+from compat.support import harness
 
 PAGE = (harness.COMPAT.parent / "docs/docker.md").read_text()
 PLAINTEXT, TLS = re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL)

@@ -3,9 +3,10 @@
 import shutil
 import time
 
-import pods
 import pytest
 import trustme
+
+from compat.pod import pods
 
 # This is longer than the time for which empty pods wait for absent ones.
 GRACE_S = 12

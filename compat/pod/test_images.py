@@ -6,8 +6,8 @@ import subprocess
 
 import pytest
 
-import harness
-import pods
+from compat.pod import pods
+from compat.support import harness
 
 NUMBERS = (1, 2, 3)
 

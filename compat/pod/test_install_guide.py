@@ -4,10 +4,10 @@ import os
 import shutil
 from pathlib import Path
 
-import install_guide
-import pods
 import pytest
-import test_migration_guide as migration
+
+from compat.pod import install_guide, pods
+from compat.pod import test_migration_guide as migration
 
 SUDO = """#!/bin/sh
 [ "$1" = -u ] || exec "$@"

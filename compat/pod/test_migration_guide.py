@@ -4,9 +4,10 @@ import re
 import shutil
 from pathlib import Path
 
-import harness
-import pods
 import pytest
+
+from compat.pod import pods
+from compat.support import harness
 
 GUIDE = pods.COMPAT.parent / "docs/migrate.md"
 UNIT = """[Unit]

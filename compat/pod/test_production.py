@@ -10,7 +10,7 @@ import zlib
 
 import pytest
 
-import pods
+from compat.pod import pods
 
 SERVERS = ["start-zookeeper", "--servers=3", "--data_dir=/var/lib/zookeeper/data", "--tick_time=2000"]
 PROBE = """

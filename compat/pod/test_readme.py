@@ -5,13 +5,14 @@ for this suite. The release checklist runs the real `cargo install` and `cargo x
 """
 
 import shutil
+import tomllib
 from pathlib import Path
 
-import harness
-import pods
 import pytest
-import tomllib
-from test_migration_guide import Host, Machine, blocks, do
+
+from compat.pod import pods
+from compat.pod.test_migration_guide import Host, Machine, blocks, do
+from compat.support import harness
 
 ROOT = pods.COMPAT.parent
 CARGO = """#!/bin/sh

@@ -6,8 +6,6 @@ import time
 
 import pytest
 
-import pods
-
 COMMAND = ["start-zookeeper", "--servers=3", "--reconfig=true", "--data_dir=/var/lib/zookeeper/data"]
 
 

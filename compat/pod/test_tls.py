@@ -6,7 +6,7 @@ import sys
 import pytest
 import trustme
 
-import pods
+from compat.pod import pods
 
 COMMAND = [
     "start-zookeeper",

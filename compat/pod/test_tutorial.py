@@ -8,7 +8,7 @@ import re
 
 import pytest
 
-import pods
+from compat.pod import pods
 
 COMMAND = [
     "start-zookeeper",

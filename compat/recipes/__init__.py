@@ -6,8 +6,3 @@
 `kazoo_contenders.py`. `events` finds overlaps in their output, `orphans` inspects their znodes, and `report` prints the
 results. The tests are in `compat/availability/test_recipes.py`.
 """
-
-import sys
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))

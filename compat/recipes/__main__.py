@@ -17,10 +17,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-import harness
-from availability.servers import APACHE, title
-
-from . import campaign, faults, report
+from compat.availability.servers import APACHE, title
+from compat.recipes import campaign, faults, report
+from compat.support import harness
 
 
 def main() -> int:

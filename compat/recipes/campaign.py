@@ -6,13 +6,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-import rawclient
-from availability.servers import LIMIT_S, leader_of
-
-from . import contenders
-from .events import Event, Overlap, overlaps
-from .faults import RECOVERY_S, Fault, FaultyEnsemble
-from .orphans import CONFIRM_S, Orphan, Orphans
+from compat.availability.servers import LIMIT_S, leader_of
+from compat.recipes import contenders
+from compat.recipes.events import Event, Overlap, overlaps
+from compat.recipes.faults import RECOVERY_S, Fault, FaultyEnsemble
+from compat.recipes.orphans import CONFIRM_S, Orphan, Orphans
+from compat.support import rawclient
 
 #: Without faults, each lock must get a new holder in this time. kazoo's Lock can sleep for over a minute in a retry.
 PROGRESS_LIMIT_S = 120

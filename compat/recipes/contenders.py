@@ -12,10 +12,9 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
-from availability import curator
-from availability.servers import SHORT_SESSION_S
-
-from .events import Event, parse
+from compat.availability import curator
+from compat.availability.servers import SHORT_SESSION_S
+from compat.recipes.events import Event, parse
 
 HERE = Path(__file__).resolve().parent
 RECIPES = ("curator-InterProcessMutex", "curator-LeaderLatch", "kazoo-Lock", "kazoo-Election")

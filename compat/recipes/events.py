@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from availability.servers import SHORT_SESSION_S
+from compat.availability.servers import SHORT_SESSION_S
 
 
 class Event(NamedTuple):

@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-import harness
-from availability import links
-from availability.servers import leader_of, production, slow_disk
+from compat.availability import links
+from compat.availability.servers import leader_of, production, slow_disk
+from compat.support import harness
 
 VOTERS = 5
 #: The time between two faults, unless the ensemble needs longer to recover.

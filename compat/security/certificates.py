@@ -5,7 +5,8 @@ import ssl
 
 import trustme
 from cryptography.hazmat.primitives import serialization
-from harness import until
+
+from compat.support.harness import until
 
 
 def listening(port: int) -> int:

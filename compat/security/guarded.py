@@ -1,7 +1,7 @@
 """A server that has a secret wherever it can have one."""
 
-import rawclient as wire
-from harness import Server, free_port
+from compat.support import rawclient as wire
+from compat.support.harness import Server, free_port
 
 KEY_PASSWORD, BOB, SUPER, MEMBER, SUPER_AGAIN = (f"{name}-secret" for name in ("key", "bob", "super", "member", "again"))
 #: None of these may be seen outside of the files they stand in.

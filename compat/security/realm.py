@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from harness import free_port, until
+from compat.support.harness import free_port, until
 
 REALM = "OXKEEPER.TEST"
 MODULE = "com.sun.security.auth.module.Krb5LoginModule"

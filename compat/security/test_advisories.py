@@ -12,10 +12,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-import rawclient as wire
-from harness import free_port, until
-from rawclient import ops
-from security.test_cves import BEN, EVE, connect, of, single
+
+from compat.security.test_cves import BEN, EVE, connect, of, single
+from compat.support import rawclient as wire
+from compat.support.harness import free_port, until
+from compat.support.rawclient import ops
 
 AUTH_PACKAGE = "org.apache.zookeeper.server.auth"
 

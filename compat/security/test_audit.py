@@ -5,10 +5,11 @@ import json
 import socket
 
 import pytest
-import rawclient as wire
-from harness import Ensemble, Server, until
 from kazoo.exceptions import BadVersionError, KazooException, NodeExistsError, NoNodeError
 from kazoo.security import make_acl, make_digest_acl
+
+from compat.support import rawclient as wire
+from compat.support.harness import Ensemble, Server, until
 
 FLAGS = ["-Dzookeeper.audit.enable=true", "-Dzookeeper.extendedTypesEnabled=true"]
 ME = getpass.getuser()

@@ -14,7 +14,8 @@ import sys
 import threading
 
 import pytest
-from harness import binary
+
+from compat.support.harness import binary
 
 #: From a server's port for clients to those for servers.
 QUORUM, ELECTION = 707, 1707

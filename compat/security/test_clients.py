@@ -4,11 +4,12 @@ import socket
 import ssl
 
 import pytest
-import rawclient as wire
-from harness import Server, free_port, until
 from kazoo.client import KazooClient
 from kazoo.exceptions import NoAuthError
 from kazoo.security import ACL, Id, Permissions
+
+from compat.support import rawclient as wire
+from compat.support.harness import Server, free_port, until
 
 SASL = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
 NETTY = "org.apache.zookeeper.server.NettyServerCnxnFactory"

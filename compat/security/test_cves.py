@@ -10,9 +10,10 @@ import urllib.error
 import urllib.request
 
 import pytest
-import rawclient as wire
-from harness import Server, four_letter_word, free_port, until
-from security.guarded import SECRETS, guarded
+
+from compat.security.guarded import SECRETS, guarded
+from compat.support import rawclient as wire
+from compat.support.harness import Server, four_letter_word, free_port, until
 
 NETTY = "-Dzookeeper.serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory"
 BEN, EVE = b"ben:bensecret", b"eve:evesecret"

@@ -1,7 +1,8 @@
 """Servers among themselves over TLS, and with proofs (quorum-protocol.md 16.4, 16.5)."""
 
 import pytest
-from membership.group import Group
+
+from compat.membership.group import Group
 
 JAAS = """
 QuorumServer {

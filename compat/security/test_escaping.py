@@ -8,9 +8,10 @@ import subprocess
 import urllib.request
 
 import pytest
-import rawclient as wire
-from harness import binary, four_letter_word, free_port, until
-from security.test_cves import connect, single
+
+from compat.security.test_cves import connect, single
+from compat.support import rawclient as wire
+from compat.support.harness import binary, four_letter_word, free_port, until
 
 #: Watch paths, user names, ACL ids and data may hold all of this.
 HOSTILE = "x\nFORGED\r\x1b[2J\x9b\x7f\u2028"

@@ -12,15 +12,16 @@ import socket
 import subprocess
 import time
 
-import harness
 import pytest
-import rawclient as wire
-from harness import Server, until
 from kazoo.exceptions import NoAuthError
 from kazoo.security import ACL, Id, Permissions
-from membership.group import Group
-from security.realm import REALM, Realm
-from security.test_ensembles import roll
+
+from compat.membership.group import Group
+from compat.security.realm import REALM, Realm
+from compat.security.test_ensembles import roll
+from compat.support import harness
+from compat.support import rawclient as wire
+from compat.support.harness import Server, until
 
 kerberos = pytest.importorskip("kerberos", reason="`cargo xtask test kerberos` installs it")
 

@@ -5,9 +5,10 @@ import ssl
 import subprocess
 
 import pytest
-from harness import Server, free_port
-from security.certificates import listening
-from security.test_clients import single
+
+from compat.security.certificates import listening
+from compat.security.test_clients import single
+from compat.support.harness import Server, free_port
 
 EC = "ec -pkeyopt ec_paramgen_curve:P-256"
 LEGACY = "-provider legacy -provider default"

@@ -4,11 +4,12 @@ import http.client
 import subprocess
 
 import pytest
-import rawclient as wire
-from harness import Ensemble, binary, free_port, until
-from membership.group import Group
-from security.certificates import Authority, listening
-from security.test_clients import secure, single
+
+from compat.membership.group import Group
+from compat.security.certificates import Authority, listening
+from compat.security.test_clients import secure, single
+from compat.support import rawclient as wire
+from compat.support.harness import Ensemble, binary, free_port, until
 
 #: Apache ZooKeeper compares addresses and looks up names only in its own trust manager.
 NOT_FIPS = {"fips-mode": "false"}

@@ -11,9 +11,10 @@ import threading
 import time
 
 import pytest
-from harness import free_port, until
-from membership.group import Group
-from security.certificates import Authority
+
+from compat.membership.group import Group
+from compat.security.certificates import Authority
+from compat.support.harness import free_port, until
 
 ROUNDS = int(os.environ.get("ROUNDS", 2))
 #: What each server keeps as its files are: its port for clients, its ports for servers, its calls to them.

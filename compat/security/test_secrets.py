@@ -3,11 +3,12 @@
 import signal
 
 import pytest
-import rawclient as wire
-from harness import four_letter_word, until
 from kazoo.client import KazooClient
-from rawclient.client import request
-from security.guarded import BOB, KEY_PASSWORD, SECRETS, guarded
+
+from compat.security.guarded import BOB, KEY_PASSWORD, SECRETS, guarded
+from compat.support import rawclient as wire
+from compat.support.harness import four_letter_word, until
+from compat.support.rawclient.client import request
 
 WORDS = ("conf", "cons", "crst", "dump", "envi", "mntr", "srvr", "stat", "wchs", "wchc", "wchp")
 

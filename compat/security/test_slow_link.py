@@ -1,8 +1,9 @@
 """A slow link over TLS."""
 
 import pytest
-import slow_link
-from security.test_clients import secure
+
+from compat.security.test_clients import secure
+from compat.support import slow_link
 
 
 def test_only_a_client_that_reads_keeps_its_session(kind, tmp_path, authority):

@@ -5,10 +5,11 @@ import socket
 import ssl
 import time
 
-import rawclient as wire
-from harness import until
 from puresasl.client import SASLClient
-from security.test_clients import secure, tls_word, with_logins
+
+from compat.security.test_clients import secure, tls_word, with_logins
+from compat.support import rawclient as wire
+from compat.support.harness import until
 
 AUTH_FAILED = -115
 SILENT = 500

@@ -3,8 +3,8 @@
 import os
 import subprocess
 
-import harness
-from security.test_clients import secure, with_logins
+from compat.security.test_clients import secure, with_logins
+from compat.support import harness
 
 
 def run(*words, **environment):

@@ -1,19 +1,10 @@
-"""A server for the tests of `oxkeeper shell`.
+"""Fixtures of this suite."""
 
-    python3 -m pytest compat/shell
-
-The server is ours, named by $OXKEEPER_BIN or the release build.
-"""
-
-import sys
-from pathlib import Path
 
 import pytest
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
-
-import harness  # noqa: E402
-import shell_runner  # noqa: E402
+from compat.shell import shell_runner
+from compat.support import harness
 
 
 @pytest.fixture(scope="module")

@@ -5,7 +5,7 @@ import subprocess
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-import harness
+from compat.support import harness
 
 
 @dataclass(frozen=True)

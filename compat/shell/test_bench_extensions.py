@@ -3,8 +3,9 @@
 import json
 import subprocess
 
-import harness
 import pytest
+
+from compat.support import harness
 
 
 def bench(shell, workload, *flags):

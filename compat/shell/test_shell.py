@@ -15,8 +15,9 @@ import termios
 import threading
 import time
 
-import harness
 import pytest
+
+from compat.support import harness
 
 
 @pytest.fixture

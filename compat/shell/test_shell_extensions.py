@@ -2,9 +2,10 @@
 
 import json
 
-import harness
 import pytest
-from shell_runner import Shell
+
+from compat.shell.shell_runner import Shell
+from compat.support import harness
 
 OPEN = ["world:anyone:cdrwa"]
 # Small limits, which small trees can exceed.

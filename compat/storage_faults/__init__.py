@@ -8,8 +8,3 @@ A trial takes three directories with a history of several epochs, of which every
 one file of one or two of them; starts the servers in a drawn order; and reads what they serve. `trial` says what the
 outcomes mean. Losing an acknowledged write, or members that differ, is the one that must not be.
 """
-
-import sys
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))

@@ -4,9 +4,8 @@ import argparse
 import random
 import sys
 
-import harness
-
-from . import campaign, history
+from compat.storage_faults import campaign, history
+from compat.support import harness
 
 
 def arguments():

@@ -8,7 +8,7 @@ from concurrent.futures import ProcessPoolExecutor, as_completed
 from dataclasses import asdict
 from pathlib import Path
 
-from . import damage, history, trial, unreadable
+from compat.storage_faults import damage, history, trial, unreadable
 
 #: A trial ends itself long before.
 LONGEST_TRIAL_S = 300

@@ -6,7 +6,7 @@ import struct
 from dataclasses import dataclass
 from pathlib import Path
 
-from . import unreadable
+from compat.storage_faults import unreadable
 
 LOG_HEADER, RECORD_HEADER = 16, 12
 BLOCK, PAGE = 512, 4096

@@ -13,11 +13,10 @@ import time
 from dataclasses import dataclass
 from pathlib import Path
 
-import rawclient
-from harness import Ensemble, end_all, until
-from rawclient import ops
-
-from . import tree
+from compat.storage_faults import tree
+from compat.support import rawclient
+from compat.support.harness import Ensemble, end_all, until
+from compat.support.rawclient import ops
 
 #: Small enough that every epoch leaves several logs and snapshots.
 SETTINGS = {"snapCount": 40, "preAllocSize": 64, "initLimit": 20, "syncLimit": 10}

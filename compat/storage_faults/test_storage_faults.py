@@ -5,14 +5,10 @@
 
 import os
 import random
-import sys
-from pathlib import Path
 
 import pytest
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent.parent))
-
-from compat.storage_faults import campaign  # noqa: E402
+from compat.storage_faults import campaign
 
 FIXED_SEED = 1
 TRIALS, HISTORIES = 10, 2

@@ -2,8 +2,8 @@
 
 import zlib
 
-import rawclient
-from rawclient import ops
+from compat.support import rawclient
+from compat.support.rawclient import ops
 
 WAIT_S = 8
 #: Each server writes this node by itself from its configuration file.

@@ -17,11 +17,10 @@ import time
 from dataclasses import dataclass, field
 from pathlib import Path
 
-import rawclient
-from harness import Ensemble, end_all
-from rawclient import ops
-
-from . import damage, history, tree
+from compat.storage_faults import damage, history, tree
+from compat.support import rawclient
+from compat.support.harness import Ensemble, end_all
+from compat.support.rawclient import ops
 
 RIGHT, REFUSED, WAITING, UNAVAILABLE, UNSAFE = OUTCOMES = ("right", "refused", "waiting", "unavailable", "unsafe")
 ORDERS = [*itertools.permutations(history.SIDS), None]  # None: all at once

@@ -1,23 +1,11 @@
-"""Servers and clients for the trap tests.
-
-    python3 -m pytest compat/traps --kinds apache-3.9.7     proves the tests
-    python3 -m pytest compat/traps --kinds oxkeeper         tests our server
-    python3 -m pytest compat/traps --target 127.0.0.1:2181  tests a running server
-
-A running server must have what VARIANTS["main"] names; tests that need another variant,
-a restart or an ensemble are skipped with `--target`.
-"""
+"""Fixtures of this suite."""
 
 import re
-import sys
-from pathlib import Path
 
 import pytest
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
-
-import harness  # noqa: E402
-import rawclient as wire  # noqa: E402
+from compat.support import harness
+from compat.support import rawclient as wire
 
 PROPERTIES = {
     "zookeeper.DigestAuthenticationProvider.superDigest": wire.SUPER_DIGEST,
@@ -37,16 +25,6 @@ VARIANTS = {
 
 def pytest_addoption(parser):
     parser.addoption("--target", help="host:port[,host:port...] of running servers to test")
-    try:
-        parser.addoption("--kinds", default="oxkeeper", help="comma-separated kinds of server to start")
-    except ValueError:
-        pass  # the suite next door, run together with this one, has added it
-
-
-def pytest_generate_tests(metafunc):
-    if "kind" in metafunc.fixturenames:
-        kinds = metafunc.config.getoption("--kinds", "oxkeeper").split(",")
-        metafunc.parametrize("kind", kinds, scope="session")
 
 
 def configure(server, settings):

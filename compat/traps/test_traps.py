@@ -2,17 +2,31 @@
 
 import hashlib
 import re
-import socket
 import time
 
 import pytest
 
-import harness
-import rawclient as wire
-from rawclient import (ACL, ALL, OPEN_ACL, READ, WRITE, ADMIN, CREATE_PERM, DELETE_PERM,
-                  NODE_CREATED, NODE_DELETED, NODE_DATA_CHANGED, NODE_CHILDREN_CHANGED,
-                  Client, Closed, Event, Out)
-from rawclient.client import NO_PASSWORD, connect_request, frame, read_accepted, request
+from compat.support import harness
+from compat.support import rawclient as wire
+from compat.support.rawclient import (
+    ACL,
+    ADMIN,
+    ALL,
+    CREATE_PERM,
+    DELETE_PERM,
+    NODE_CHILDREN_CHANGED,
+    NODE_CREATED,
+    NODE_DATA_CHANGED,
+    NODE_DELETED,
+    OPEN_ACL,
+    READ,
+    WRITE,
+    Client,
+    Closed,
+    Event,
+    Out,
+)
+from compat.support.rawclient.client import NO_PASSWORD, connect_request, frame, request
 
 BEN = ACL(ALL, "digest", wire.digest_id(b"ben:passwd"))
 

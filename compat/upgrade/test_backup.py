@@ -2,12 +2,13 @@
 
 import subprocess
 
-import harness
 import pytest
-from backup.site import ENSEMBLE_INTERVAL, LIMIT_S, Backup, Ensemble, Server, environment, last_zxid, start_from
-from harness import PREVIOUS
-from lost_disks.site import connect, paths, write
-from rawclient import ops
+
+from compat.backup.site import ENSEMBLE_INTERVAL, LIMIT_S, Backup, Ensemble, Server, environment, last_zxid, start_from
+from compat.lost_disks.site import connect, paths, write
+from compat.support import harness
+from compat.support.harness import PREVIOUS
+from compat.support.rawclient import ops
 
 SEQUENTIAL = 2
 

@@ -1,10 +1,11 @@
 """Data directories that an earlier release has written open whole in this one, and the other way round."""
 
-import harness
 import pytest
-from clients import differences
-from harness import PREVIOUS, Ensemble
-from population import populate, shown
+
+from compat.support import harness
+from compat.support.clients import differences
+from compat.support.harness import PREVIOUS, Ensemble
+from compat.support.population import populate, shown
 
 SETTINGS = {"snapCount": 100}
 

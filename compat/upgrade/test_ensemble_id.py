@@ -1,8 +1,9 @@
 """Data directories of a release without ensemble ids get one, and no operator has to do anything."""
 
 import pytest
-from harness import PREVIOUS, until
-from lost_disks.site import LIMIT_S, Site, report, write
+
+from compat.lost_disks.site import LIMIT_S, Site, report, write
+from compat.support.harness import PREVIOUS, until
 
 
 @pytest.fixture

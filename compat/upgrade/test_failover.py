@@ -1,9 +1,10 @@
 """An ensemble with a member of the previous release keeps that release's timing, and its elections lose nothing."""
 
 import pytest
-from availability.checks import PATIENT, check_a_killed_leader_loses_nothing, check_a_stopped_leader_stays
-from availability.servers import start_led_by_last
-from harness import PREVIOUS, Ensemble
+
+from compat.availability.checks import PATIENT, check_a_killed_leader_loses_nothing, check_a_stopped_leader_stays
+from compat.availability.servers import start_led_by_last
+from compat.support.harness import PREVIOUS, Ensemble
 
 
 @pytest.fixture(params=["previous follows", "previous leads"])

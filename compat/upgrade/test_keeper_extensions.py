@@ -1,11 +1,11 @@
 """The previous release can lead and follow members that serve ClickHouse Keeper's extensions."""
 
-from availability.checks import PATIENT
-from availability.servers import start_led_by_last
-from harness import PREVIOUS, Ensemble
-from keeper import workload
-from keeper.servers import connect
-from keeper.takeover import check_the_writes_follow_the_leader
+from compat.availability.checks import PATIENT
+from compat.availability.servers import start_led_by_last
+from compat.keeper import workload
+from compat.keeper.servers import connect
+from compat.keeper.takeover import check_the_writes_follow_the_leader
+from compat.support.harness import PREVIOUS, Ensemble
 
 
 def test_a_leader_of_the_previous_release_takes_the_writes_away(tmp_path):

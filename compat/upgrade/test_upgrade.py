@@ -2,10 +2,11 @@
 
 import subprocess
 
-import harness
 import pytest
-from harness import PREVIOUS, Ensemble
-from writers import Writers
+
+from compat.support import harness
+from compat.support.harness import PREVIOUS, Ensemble
+from compat.support.writers import Writers
 
 SETTINGS = {"snapCount": 500}
 

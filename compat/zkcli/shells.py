@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-import harness
+from compat.support import harness
 
 HERE = Path(__file__).resolve().parent
 COMMANDS = HERE / "commands.txt"

@@ -9,9 +9,10 @@ import socket
 import threading
 import time
 
-import harness
 import pytest
-import shells
+
+from compat.support import harness
+from compat.zkcli import shells
 
 OLD = {"OXKEEPER_CLI_COMPAT": "3.4"}
 NEW_HEADER = "\nWATCHER::\n\nWatchedEvent state:SyncConnected type:None path:null zxid: -1\n"

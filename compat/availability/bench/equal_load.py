@@ -18,11 +18,10 @@ from collections import defaultdict
 from pathlib import Path
 from typing import NamedTuple
 
-import harness
-
-from ..servers import APACHE, LIMIT_S, bench, production, title
-from .output import progress, table
-from .plot import line_charts
+from compat.availability.bench.output import progress, table
+from compat.availability.bench.plot import line_charts
+from compat.availability.servers import APACHE, LIMIT_S, bench, production, title
+from compat.support import harness
 
 ETCD = "etcd"
 #: The machine counts as idle when its CPUs do nothing for this share of `IDLE_S` seconds.

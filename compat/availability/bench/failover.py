@@ -4,7 +4,7 @@ import statistics
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from ..history import Defects, Writer, longest_gap_s
+from compat.availability.history import Defects, Writer, longest_gap_s
 
 
 @dataclass

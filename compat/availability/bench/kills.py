@@ -12,13 +12,12 @@ from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import harness
-
-from ..history import Defects, History
-from ..servers import LIMIT_S, bench, leader_of, production
-from .failover import Failovers, audit_cells, disconnects
-from .output import progress, table_by_kind
-from .steady import LOAD
+from compat.availability.bench.failover import Failovers, audit_cells, disconnects
+from compat.availability.bench.output import progress, table_by_kind
+from compat.availability.bench.steady import LOAD
+from compat.availability.history import Defects, History
+from compat.availability.servers import LIMIT_S, bench, leader_of, production
+from compat.support import harness
 
 #: The duration of the saturating load around each kill.
 BUSY_S = 1

@@ -11,9 +11,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-from .. import links, slow_fsync
-from ..servers import LIMIT_S, bench, is_apache, leader_of, production, title
-from .output import progress, table
+from compat.availability import links, slow_fsync
+from compat.availability.bench.output import progress, table
+from compat.availability.servers import LIMIT_S, bench, is_apache, leader_of, production, title
 
 #: Prints the shortest duration of a small write and its fdatasync, in seconds.
 FSYNC_PROBE = """

@@ -2,9 +2,8 @@
 
 from collections.abc import Mapping
 
-from backup.bench.measure import progress, table
-
-from ..servers import title
+from compat.availability.servers import title
+from compat.backup.bench.measure import progress, table
 
 __all__ = ["progress", "table", "table_by_kind"]
 

@@ -11,11 +11,11 @@ import time
 from collections import Counter
 from pathlib import Path
 
-from .. import links
-from ..history import Defects, History, StaleReadCheck
-from ..servers import LIMIT_S, leader_of, production
-from .failover import Failovers, audit_cells, disconnects
-from .output import progress, table_by_kind
+from compat.availability import links
+from compat.availability.bench.failover import Failovers, audit_cells, disconnects
+from compat.availability.bench.output import progress, table_by_kind
+from compat.availability.history import Defects, History, StaleReadCheck
+from compat.availability.servers import LIMIT_S, leader_of, production
 
 FAULTS = {"stop": "stopped", "cut": "cut off"}
 #: The time in which a leader that is cut off can give a stale answer before its links are restored.

@@ -9,16 +9,14 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-import harness
-import rawclient
-from admin.servers import ask, open_ports
-from keeper import wire
-from rawclient import ops
-from rawclient.client import connect_request, frame
-
-from ..bulk import BATCH, call_all, count_of, create_many, name, read_reply
-from ..bystanders import Waits, bystanders
-from ..servers import LIMIT_S, SESSION_TIMEOUT_MS, bench, connect, is_apache, production
+from compat.admin.servers import ask, open_ports
+from compat.availability.bulk import BATCH, call_all, count_of, create_many, name, read_reply
+from compat.availability.bystanders import Waits, bystanders
+from compat.availability.servers import LIMIT_S, SESSION_TIMEOUT_MS, bench, connect, is_apache, production
+from compat.keeper import wire
+from compat.support import harness, rawclient
+from compat.support.rawclient import ops
+from compat.support.rawclient.client import connect_request, frame
 
 Rows = Iterator[tuple[str, Waits]]
 #: A snapshot that the preparation had started would disturb the measurement.

@@ -9,11 +9,10 @@ import shutil
 import traceback
 from pathlib import Path
 
-import harness
-
-from ..servers import is_apache, percentile, title
-from .output import progress, table
-from .stall_causes import CAUSES, Setup
+from compat.availability.bench.output import progress, table
+from compat.availability.bench.stall_causes import CAUSES, Setup
+from compat.availability.servers import is_apache, percentile, title
+from compat.support import harness
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -11,14 +11,12 @@ import shutil
 import time
 from pathlib import Path
 
-import harness
-import rawclient
-
-from .. import cpu_limit
-from ..bulk import create_many
-from ..servers import LIMIT_S, bench, connect, epoch, is_apache, leader_of, production, title
-from ..short_sessions import ShortSession
-from .output import progress, table
+from compat.availability import cpu_limit
+from compat.availability.bench.output import progress, table
+from compat.availability.bulk import create_many
+from compat.availability.servers import LIMIT_S, bench, connect, epoch, is_apache, leader_of, production, title
+from compat.availability.short_sessions import ShortSession
+from compat.support import harness, rawclient
 
 #: The load runs in parts of this length, between which the progress is shown.
 PART_S = 30

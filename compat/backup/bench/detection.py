@@ -16,11 +16,10 @@ from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import harness
-
-from ..faults import DIRECT, FAULTS, Scene
-from ..site import LIMIT_S, environment
-from .measure import progress, table
+from compat.backup.bench.measure import progress, table
+from compat.backup.faults import DIRECT, FAULTS, Scene
+from compat.backup.site import LIMIT_S, environment
+from compat.support import harness
 
 RULES = harness.COMPAT.parent / "deploy/helm/oxkeeper/files/rules.yaml"
 PLACES = ("log", "status", "metric", "alert")

@@ -11,12 +11,11 @@ import sys
 import time
 from pathlib import Path
 
-import harness
-from rawclient import ops
-
-from .. import trees
-from ..site import Backup, Server, environment, last_zxid
-from .measure import progress, table, verdict
+from compat.backup import trees
+from compat.backup.bench.measure import progress, table, verdict
+from compat.backup.site import Backup, Server, environment, last_zxid
+from compat.support import harness
+from compat.support.rawclient import ops
 
 _LIMIT_S = 1800
 _TARGET_MIB = 400

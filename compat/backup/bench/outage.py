@@ -8,10 +8,10 @@ import argparse
 import time
 from pathlib import Path
 
-from .. import trees
-from ..s3 import Mode, Proxy, S3Server
-from ..site import Backup, last_zxid
-from .measure import SERVER_SETTINGS, memory_mib, progress, table, write
+from compat.backup import trees
+from compat.backup.bench.measure import SERVER_SETTINGS, memory_mib, progress, table, write
+from compat.backup.s3 import Mode, Proxy, S3Server
+from compat.backup.site import Backup, last_zxid
 
 #: Each half of the outage is measured in this many parts.
 PARTS = 3

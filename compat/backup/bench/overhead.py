@@ -11,11 +11,19 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
-import harness
-
-from ..s3 import Proxy, S3Server
-from ..site import LIMIT_S, Backup, Ensemble, last_zxid
-from .measure import SERVER_SETTINGS, cpu_seconds, memory_mib, progress, spread, table, verdict, write
+from compat.backup.bench.measure import (
+    SERVER_SETTINGS,
+    cpu_seconds,
+    memory_mib,
+    progress,
+    spread,
+    table,
+    verdict,
+    write,
+)
+from compat.backup.s3 import Proxy, S3Server
+from compat.backup.site import LIMIT_S, Backup, Ensemble, last_zxid
+from compat.support import harness
 
 SETUPS = ("off", "on", "on, store unreachable")
 

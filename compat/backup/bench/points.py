@@ -9,13 +9,12 @@ import random
 import time
 from pathlib import Path
 
-import harness
-
-from .. import points, trees
-from ..load import Load
-from ..s3 import S3Server
-from ..site import LIMIT_S, Backup, Ensemble, start_from
-from .measure import SERVER_SETTINGS, progress, table
+from compat.backup import points, trees
+from compat.backup.bench.measure import SERVER_SETTINGS, progress, table
+from compat.backup.load import Load
+from compat.backup.s3 import S3Server
+from compat.backup.site import LIMIT_S, Backup, Ensemble, start_from
+from compat.support import harness
 
 #: This many of the restored directories are also read through a server.
 STARTS = 4

@@ -16,9 +16,9 @@ import zlib
 from collections.abc import Iterator
 from pathlib import Path
 
-from .. import trees
-from ..site import Backup, Server
-from .measure import progress, spread, table, verdict
+from compat.backup import trees
+from compat.backup.bench.measure import progress, spread, table, verdict
+from compat.backup.site import Backup, Server
 
 _LIMIT_S = 900
 _BATCH = 10_000

@@ -1,6 +1,6 @@
 """The tests of go-zookeeper, a client in Go, against servers of any kind.
 
-    compat/.cache/venv/bin/python compat/membership/clients/go_tests.py oxkeeper [arguments of `go test`]
+    compat/.cache/venv/bin/python -m compat.membership.clients.go_tests oxkeeper [arguments of `go test`]
 
 They come with the module. They start servers with `zkServer.sh start-foreground`, which here is the launcher next door.
 They wait for a reply to `srvr` whose date is that of version 3.5, and are told here how it has looked since.
@@ -9,14 +9,15 @@ Without arguments the tests of reconfiguration run; `-run Integration` is all th
 
 import json
 import os
+import shlex
 import shutil
 import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
-import launcher
-from harness import unavailable
+from compat.membership.clients import launcher
+from compat.support.harness import unavailable
 
 MODULE, VERSION = "github.com/go-zookeeper/zk", "v1.0.4"
 TESTS = ["-v", "-run", "Reconfig"]
@@ -44,7 +45,7 @@ def run(kind, *arguments, change=lambda module: None, flags=()):
     with tempfile.TemporaryDirectory() as folder:
         folder = Path(folder)
         script = folder / "zkServer.sh"
-        command = f'"{sys.executable}" "{Path(launcher.__file__).resolve()}"'
+        command = shlex.join(launcher.COMMAND)
         script.write_text(f'#!/bin/sh\nexec {command} $SERVER_JVMFLAGS {" ".join(flags)} "$2"\n')
         script.chmod(0o755)
         environment = {**os.environ, "SERVER_KIND": kind, "ZOOKEEPER_BIN_PATH": str(folder), "ZK_VERSION": "3.9.5"}

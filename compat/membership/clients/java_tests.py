@@ -1,7 +1,7 @@
 """Published tests of Curator and of Apache ZooKeeper, against servers of any kind.
 
-    compat/.cache/venv/bin/python compat/membership/clients/java_tests.py curator oxkeeper
-    compat/.cache/venv/bin/python compat/membership/clients/java_tests.py apache oxkeeper [arguments of the console]
+    compat/.cache/venv/bin/python -m compat.membership.clients.java_tests curator oxkeeper
+    compat/.cache/venv/bin/python -m compat.membership.clients.java_tests apache oxkeeper [arguments of the console]
 
 Both start servers within their JVM, through one class each. A class of the same name, found first, starts processes
 instead (`curator/`, `apache/`), by way of the launcher next door. Without arguments the tests of this folder's matter
@@ -15,8 +15,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-import launcher
-from harness import CACHE, COMPAT, unavailable
+from compat.membership.clients import launcher
+from compat.support.harness import CACHE, COMPAT, unavailable
 
 HERE = Path(__file__).resolve().parent
 FRAMEWORK, QUORUM = "org.apache.curator.framework.imps", "org.apache.zookeeper.server.quorum"
@@ -65,7 +65,7 @@ def run(suite, kind, selections, more_classes=None, folder=None, flags=()):
     """Runs each selection in a JVM of its own, in this folder; returns how many of them had failures."""
     if reason := unavailable(kind) or unavailable("apache-3.9.5"):
         sys.exit(reason)
-    command = f"{sys.executable} {Path(launcher.__file__).resolve()}"
+    command = " ".join(launcher.COMMAND)
     quiet = f"-Dlogback.configurationFile={COMPAT / 'zkcli' / 'quiet.xml'}"
     words = ["-cp", install(suite, more_classes), quiet, f"-Dlauncher={command}", *flags]
     console = ["org.junit.platform.console.ConsoleLauncher", "--disable-banner", "--disable-ansi-colors"]

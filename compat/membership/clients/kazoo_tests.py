@@ -1,6 +1,6 @@
 """kazoo's own tests of reconfiguration and read-only mode, against servers of any kind.
 
-    compat/.cache/venv/bin/python compat/membership/clients/kazoo_tests.py oxkeeper [arguments of pytest]
+    compat/.cache/venv/bin/python -m compat.membership.clients.kazoo_tests oxkeeper [arguments of pytest]
 
 They come with the package. Its harness starts three servers with `java`, which here is the launcher next door.
 Without arguments the tests of this folder's matter run; `--pyargs kazoo.tests.test_client` and the like are others.
@@ -14,8 +14,8 @@ import tempfile
 import venv
 from pathlib import Path
 
-import launcher
-from harness import CACHE, unavailable
+from compat.membership.clients import launcher
+from compat.support.harness import CACHE, unavailable
 
 # The harness makes certificates with a class that later versions of pyopenssl no longer have.
 PACKAGES = ["kazoo==2.11.0", "pytest", "pyjks", "pyopenssl==24.2.1", "pure-sasl"]

@@ -7,13 +7,14 @@ it as it would its own.
 
 import os
 import re
+import shlex
 import sys
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent.parent))
+from compat.support import harness
 
-import harness  # noqa: E402
-
+#: The command that runs this module from any directory.
+COMMAND = ["env", f"PYTHONPATH={harness.COMPAT.parent}", sys.executable, "-m", "compat.membership.clients.launcher"]
 # Meant for the JVM, not for the server.
 NOT_FOR_SERVERS = ("-Dlog4j.", "-Dfile.encoding=", "-Djava.awt.")
 
@@ -22,7 +23,7 @@ def install(folder):
     """Makes a command `java` in this folder, which must come first in the PATH of the suite."""
     java = folder / "java"
     # The real java, which servers of Apache need, is behind ours.
-    java.write_text(f'#!/bin/sh\nPATH="${{PATH#*:}}" exec "{sys.executable}" "{Path(__file__).resolve()}" "$@"\n')
+    java.write_text(f'#!/bin/sh\nPATH="${{PATH#*:}}" exec {shlex.join(COMMAND)} "$@"\n')
     java.chmod(0o755)
 
 

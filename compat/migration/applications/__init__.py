@@ -8,8 +8,3 @@ Each server keeps its data directory, its ports and its zoo.cfg; only the progra
 a reconnect, and nothing else; at the end the trees of all servers are alike. Maven installs the applications; only the
 small programs that use them are kept here.
 """
-
-import sys
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[2]))

@@ -7,13 +7,12 @@ import sys
 import tempfile
 from pathlib import Path
 
-import harness
-
-from .curator import Curator
-from .jvm import install
-from .kafka import Kafka
-from .migration import OURS, PATIENCE_S, stages, unlike
-from .solr import Solr
+from compat.migration.applications.curator import Curator
+from compat.migration.applications.jvm import install
+from compat.migration.applications.kafka import Kafka
+from compat.migration.applications.migration import OURS, PATIENCE_S, stages, unlike
+from compat.migration.applications.solr import Solr
+from compat.support import harness
 
 APPLICATIONS = {"kafka": Kafka, "curator": Curator, "solr": Solr}
 #: As most run them; the harness' own are for short tests.

@@ -2,7 +2,7 @@
 
 import time
 
-from .jvm import Jvm
+from compat.migration.applications.jvm import Jvm
 
 STAGE_S = 5
 #: Figures that must be 0.

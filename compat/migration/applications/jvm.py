@@ -6,9 +6,8 @@ import subprocess
 from collections import Counter
 from pathlib import Path
 
-from harness import CACHE, JVM_FLAGS, until
-
-from .migration import PATIENCE_S
+from compat.migration.applications.migration import PATIENCE_S
+from compat.support.harness import CACHE, JVM_FLAGS, until
 
 HERE = Path(__file__).resolve().parent
 POM = HERE / "pom.xml"

@@ -4,11 +4,11 @@ import json
 import signal
 import time
 
-from harness import free_port, until
 from kazoo.exceptions import NoNodeError
 
-from .jvm import Jvm
-from .migration import PATIENCE_S, viewer
+from compat.migration.applications.jvm import Jvm
+from compat.migration.applications.migration import PATIENCE_S, viewer
+from compat.support.harness import free_port, until
 
 SESSION_TIMEOUT_S = 18
 #: In which stages the controller's broker ends, and how.

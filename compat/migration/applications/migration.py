@@ -2,8 +2,9 @@
 
 import time
 
-from clients import Clients, differences, walk
 from kazoo.retry import KazooRetry
+
+from compat.support.clients import Clients, differences, walk
 
 OURS = "oxkeeper"
 #: How long anything may take that should be done soon: machines may do much beside it.

@@ -2,10 +2,9 @@
 
 import time
 
-from harness import free_port, until
-
-from .jvm import Jvm
-from .migration import PATIENCE_S, viewer
+from compat.migration.applications.jvm import Jvm
+from compat.migration.applications.migration import PATIENCE_S, viewer
+from compat.support.harness import free_port, until
 
 ROOT = "/solr"
 STAGE_S = 5

@@ -1,6 +1,6 @@
 """All tests of go-zookeeper that need servers, over TLS with certificates, against servers of any kind.
 
-    compat/.cache/venv/bin/python compat/security/clients/go_tests.py oxkeeper [arguments of `go test`]
+    compat/.cache/venv/bin/python -m compat.security.clients.go_tests oxkeeper [arguments of `go test`]
 
 The servers take TLS and plain connections at one port, since the tests ask words in the open.
 """
@@ -10,16 +10,10 @@ import sys
 import tempfile
 from pathlib import Path
 
+from compat.membership.clients import go_tests
+from compat.security.certificates import Authority
+
 HERE = Path(__file__).resolve().parent
-COMPAT = HERE.parent.parent
-sys.path[0] = str(COMPAT / "membership" / "clients")
-
-import go_tests  # noqa: E402
-
-sys.path.append(str(COMPAT))
-
-from security.certificates import Authority  # noqa: E402
-
 TESTS = ["-v", "-run", "Integration"]
 DIALER = "dialer:         net.DialTimeout,"
 

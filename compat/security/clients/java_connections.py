@@ -1,6 +1,6 @@
 """The clients in Java over TLS: stores, versions, names of hosts, passwords, Curator. Against servers of any kind.
 
-    compat/.cache/venv/bin/python compat/security/clients/java_connections.py oxkeeper
+    compat/.cache/venv/bin/python -m compat.security.clients.java_connections oxkeeper
 """
 
 import subprocess
@@ -8,17 +8,12 @@ import sys
 import tempfile
 from pathlib import Path
 
+from compat.membership.clients import java_tests
+from compat.security.certificates import Authority
+from compat.security.test_clients import JAAS, SASL, secure
+from compat.support.harness import COMPAT
+
 HERE = Path(__file__).resolve().parent
-COMPAT = HERE.parent.parent
-sys.path[0] = str(COMPAT / "membership" / "clients")
-
-import java_tests  # noqa: E402
-
-sys.path.append(str(COMPAT))
-
-from security.certificates import Authority  # noqa: E402
-from security.test_clients import JAAS, SASL, secure  # noqa: E402
-
 CLIENT_LOGIN = """
 Client {
   org.apache.zookeeper.server.auth.DigestLoginModule required

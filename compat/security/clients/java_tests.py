@@ -1,6 +1,6 @@
 """Apache ZooKeeper's published tests of TLS, SASL and ACLs, against servers of any kind.
 
-    compat/.cache/venv/bin/python compat/security/clients/java_tests.py oxkeeper [arguments of the console]
+    compat/.cache/venv/bin/python -m compat.security.clients.java_tests oxkeeper [arguments of the console]
 
 They run servers within their JVM. Classes of the same names, found first, run processes instead (`apache/`).
 
@@ -14,11 +14,9 @@ import sys
 import tempfile
 from pathlib import Path
 
+from compat.membership.clients import java_tests
+
 HERE = Path(__file__).resolve().parent
-sys.path[0] = str(HERE.parent.parent / "membership" / "clients")
-
-import java_tests  # noqa: E402
-
 #: Each runs in a JVM of its own, since it leaves switches behind.
 CLASSES = [
     "SaslAuthTest",

@@ -1,6 +1,6 @@
 """kazoo's own tests of logins, and all tests of its client over TLS, against servers of any kind.
 
-    compat/.cache/venv/bin/python compat/security/clients/kazoo_tests.py oxkeeper [arguments of pytest]
+    compat/.cache/venv/bin/python -m compat.security.clients.kazoo_tests oxkeeper [arguments of pytest]
 
 With arguments only those tests run, over TLS.
 """
@@ -9,11 +9,9 @@ import os
 import sys
 from pathlib import Path
 
+from compat.membership.clients import kazoo_tests
+
 HERE = Path(__file__).resolve().parent
-sys.path[0] = str(HERE.parent.parent / "membership" / "clients")
-
-import kazoo_tests  # noqa: E402
-
 LOGINS = ["--pyargs", "kazoo.tests.test_sasl", "-k", "Digest"]
 OVER_TLS = ["--pyargs", *(f"kazoo.tests.test_{name}" for name in ("client", "connection", "lock", "watchers"))]
 

@@ -140,7 +140,7 @@ impl Suites<'_> {
     /// Skips the stage `pod` if this machine does not permit containers.
     fn probe_containers(&self) {
         if self.report.may_run(Stage::Pod)
-            && let Ok(probe) = command(install::python(), &["compat/pod/pods.py"]).output()
+            && let Ok(probe) = python(&["compat.pod.pods"]).output()
             && !probe.status.success()
         {
             self.report.skip(Stage::Pod, String::from_utf8_lossy(&probe.stderr).trim());

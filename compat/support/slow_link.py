@@ -4,8 +4,8 @@ import socket
 import ssl
 import time
 
-import rawclient
-from harness import until
+from compat.support import rawclient
+from compat.support.harness import until
 
 #: Settings under which a server grants `TIMEOUT_MS` and expires sessions promptly.
 SETTINGS = {"tickTime": 100}

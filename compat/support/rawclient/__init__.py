@@ -5,8 +5,8 @@ exceptions for error replies. Frames, replies and notifications are kept in the 
 in which they arrived. Section numbers are those of docs/spec/client-protocol.md.
 """
 
-from .client import Client, Closed, Event, Reply, four_letter_word
-from .ops import *  # noqa: F401,F403  (codes, op numbers and request builders)
-from .jute import In, Malformed, Out
+from compat.support.rawclient.client import Client, Closed, Event, Reply, four_letter_word
+from compat.support.rawclient.jute import In, Malformed, Out
+from compat.support.rawclient.ops import *  # noqa: F401,F403  (codes, op numbers and request builders)
 
 __all__ = ["Client", "Closed", "Event", "Reply", "four_letter_word", "In", "Out", "Malformed"]

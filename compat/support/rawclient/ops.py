@@ -4,7 +4,7 @@ import base64
 import hashlib
 from collections import namedtuple
 
-from .jute import In, Out
+from compat.support.rawclient.jute import In, Out
 
 # Operation numbers.
 CREATE, DELETE, EXISTS, GET_DATA, SET_DATA, GET_ACL, SET_ACL, GET_CHILDREN = range(1, 9)

@@ -8,29 +8,23 @@ import os
 import signal
 from collections.abc import Generator
 from pathlib import Path
-from types import FrameType
 
 import pytest
 
-#: Time limit of a test's setup, of the test itself and of its teardown, each. Some suites replace
-#: the limit of the test itself with their own, which the marker `limit` changes.
+#: Time limit of a test's setup, of the test itself and of its teardown, each.
 LIMIT_S = 300
 TOOLS = Path(__file__).resolve().parents[1] / ".cache/bin"
 
 
-def pytest_configure() -> None:
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "limit(seconds): the time limit of the test, without setup and teardown")
     os.environ["PATH"] = f"{TOOLS}{os.pathsep}{os.environ.get('PATH', os.defpath)}"
 
 
-def _expired(_signal: int, _frame: FrameType | None) -> None:
-    pytest.fail(f"the test was stopped after its limit of {LIMIT_S} s")
-
-
-@pytest.hookimpl(wrapper=True, tryfirst=True)
-def _limit() -> Generator[None, object, object]:
-    """Wraps one phase of a test. It is the outermost wrapper, so a suite's own alarm replaces it."""
-    previous = signal.signal(signal.SIGALRM, _expired)
-    signal.alarm(LIMIT_S)
+def _limited(seconds: int) -> Generator[None, object, object]:
+    message = f"the test was stopped after its limit of {seconds} s"
+    previous = signal.signal(signal.SIGALRM, lambda *_: pytest.fail(message))
+    signal.alarm(seconds)
     try:
         return (yield)
     finally:
@@ -38,7 +32,18 @@ def _limit() -> Generator[None, object, object]:
         signal.signal(signal.SIGALRM, previous)
 
 
-pytest_runtest_setup = pytest_runtest_call = pytest_runtest_teardown = _limit
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, object, object]:
+    marker = item.get_closest_marker("limit")
+    return (yield from _limited(marker.args[0] if marker else LIMIT_S))
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_setup() -> Generator[None, object, object]:
+    return (yield from _limited(LIMIT_S))
+
+
+pytest_runtest_teardown = pytest_runtest_setup
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:

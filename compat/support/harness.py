@@ -20,7 +20,7 @@ import tempfile
 import time
 from pathlib import Path
 
-COMPAT = Path(__file__).resolve().parent
+COMPAT = Path(__file__).resolve().parents[1]
 CACHE = COMPAT / ".cache"
 DEBIAN_JARS = CACHE / "zookeeper-3.8.0"
 ZKCLI = DEBIAN_JARS / "bin/zkCli.sh"
@@ -377,9 +377,9 @@ class Ensemble:
             server._reaped(20)
 
 
-def end_all():
+def end_all(except_for=()):
     """Ends every server that is still running, whatever state it is in."""
-    for server in list(RUNNING):
+    for server in [server for server in RUNNING if server not in except_for]:
         if server.process.poll() is None:
             server.signal(signal.SIGCONT)
             server.signal(signal.SIGKILL)

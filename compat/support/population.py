@@ -1,8 +1,8 @@
 """Fills a server with every kind of node, and shows a tree as any server shows it."""
 
-import rawclient
-from clients import walk
-from rawclient import ACL
+from compat.support import rawclient
+from compat.support.clients import walk
+from compat.support.rawclient import ACL
 
 OWNER = ("digest", "alice:secret")
 OWNER_ID = rawclient.digest_id(b"alice:secret")

@@ -5,8 +5,8 @@ import struct
 import time
 from collections import namedtuple
 
-from . import ops
-from .jute import In, Out
+from compat.support.rawclient import ops
+from compat.support.rawclient.jute import In, Out
 
 #: A notification as it arrived: header zxid and err, then the WatcherEvent.
 Event = namedtuple("Event", "type state path zxid err")

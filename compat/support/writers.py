@@ -3,7 +3,7 @@
 import threading
 import time
 
-import rawclient
+from compat.support import rawclient
 
 PERIOD_S = 0.005
 REPLY_LIMIT_S = 1.0

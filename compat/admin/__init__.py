@@ -1,0 +1,4 @@
+"""Servers with an AdminServer.
+
+python -m pytest compat/admin [--kinds oxkeeper,apache-3.9.7]
+"""

@@ -1,0 +1,1 @@
+"""Clients, faults, damaged directories and mixed ensembles."""

@@ -1,0 +1,1 @@
+"""Other projects' tests of reconfiguration and read-only mode."""

@@ -1,0 +1,1 @@
+"""The files of a release, installed on clean machines."""

@@ -1,0 +1,1 @@
+"""The images and the guides, tested in containers."""

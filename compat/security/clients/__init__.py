@@ -1,0 +1,1 @@
+"""Other projects' tests of TLS and SASL."""
