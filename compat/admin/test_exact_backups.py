@@ -7,22 +7,17 @@ import threading
 import zlib
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from functools import partial
 
 import pytest
 
 from compat.admin.servers import ask, ensemble, open_ports, single
-from compat.support import harness
+from compat.support import harness, sessions
 from compat.support import rawclient as wire
 
 SUPER = {"Authorization": f"digest {wire.SUPER_PASSWORD.decode()}"}
 BACKUP_EPOCH = 9
-
-
-def connect(server, superuser=False):
-    client = wire.Client.connect(("127.0.0.1", server.client_port), wait_s=60)
-    if superuser:
-        client.call(*wire.auth("digest", wire.SUPER_PASSWORD)).ok()
-    return client
+connect = partial(sessions.connect, wait_s=60)
 
 
 def only(user):
@@ -144,7 +139,7 @@ def test_a_fuzzy_backup_gives_all_members_the_same_tree_and_opens_no_acl(tmp_pat
             errors = [client.call(*wire.get_data(f"/app/{name}-acl")).err for name in ("opened", "unknown")]
         assert errors == [wire.NO_AUTH] * 2
     assert (answer["orphaned_ephemerals"], answer["lost_acl_paths"]) == (1, ["/app/unknown-acl", "/app/opened-acl"])
-    with connect(servers[0], superuser=True) as client:
+    with connect(servers[0], wire.SUPER_PASSWORD) as client:
         client.call(*wire.set_acl("/app/opened-acl", only("ben"))).ok()
 
 
@@ -161,7 +156,7 @@ def changing(server):
     stop = threading.Event()
 
     def change():
-        with connect(server, superuser=True) as client:
+        with connect(server, wire.SUPER_PASSWORD) as client:
             number = 0
             while not stop.is_set():
                 number += 1

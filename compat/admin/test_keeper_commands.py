@@ -3,6 +3,7 @@
 from compat.availability.checks import PATIENT
 from compat.support import harness
 from compat.support import rawclient as wire
+from compat.support.sessions import connect
 
 UNSUPPORTED = "apiv clrs csnp jmdp jmep jmfp jmst lgif lgrq pfev rclc rcvr rqld ydld".split()
 #: Keeper's names of the feature flags, by bit. A hyphen stands for one that Oxkeeper does not implement.
@@ -26,7 +27,7 @@ def listing(bits):
 
 def test_ftfl_shows_what_clickhouse_would_detect(tmp_path):
     server = start(tmp_path)
-    with wire.Client.connect(("127.0.0.1", server.client_port), read_only=True) as client:
+    with connect(server, read_only=True) as client:
         flags, _ = client.call(*wire.get_data("/keeper/feature_flags")).ok()
         assert "multi_read\t1\n" in ask(server, "ftfl") == listing(int.from_bytes(flags[:2]))
         client.call(*wire.create("/keeper")).ok()

@@ -7,6 +7,7 @@ import pytest
 from compat.admin.servers import ask, single
 from compat.support import harness
 from compat.support import rawclient as wire
+from compat.support.sessions import connect
 
 ZNODES = 5000
 QUOTAS = 600
@@ -34,7 +35,7 @@ def server(tmp_path):
 
 @pytest.fixture
 def client(server):
-    with wire.Client.connect(("127.0.0.1", server.client_port), wait_s=60) as client:
+    with connect(server, wait_s=60) as client:
         client.call(*wire.create("/app")).ok()
         yield client
 

@@ -4,11 +4,12 @@ import re
 
 from compat.support import harness
 from compat.support import rawclient as wire
+from compat.support.sessions import connect
 
 
 def keys_after_using(directory, namespaces):
     server = harness.standalone("oxkeeper", directory).start().wait_serving()
-    with wire.Client.connect(("127.0.0.1", server.client_port)) as client:
+    with connect(server) as client:
         for name in namespaces:
             quota = f"/zookeeper/quota/{name}"
             creates = [

@@ -5,6 +5,7 @@ from pathlib import Path
 
 from compat.admin.servers import ask, ensemble
 from compat.support import rawclient as wire
+from compat.support.sessions import connect
 
 PAGE = Path(__file__).resolve().parents[2] / "docs" / "metrics.md"
 ROW = re.compile(r"^\| `(\w+)` \| (gauge|counter|summary|histogram) \| [^|]+ \| ([^|]*) \| (.+) \|$", re.M)
@@ -32,7 +33,7 @@ def exported(server):
 
 def test_the_reference_has_the_type_labels_and_text_of_every_metric(tmp_path):
     group = ensemble("oxkeeper", tmp_path, prometheus=True)
-    with wire.Client.connect(("127.0.0.1", group.leader().client_port), wait_s=60) as client:
+    with connect(group.leader(), wait_s=60) as client:
         client.call(*wire.create("/app", b"data")).ok()
         client.call(*wire.get_data("/app")).ok()
 

@@ -9,6 +9,7 @@ from kazoo.client import KazooClient
 from compat.admin.servers import ask, ensemble, single
 from compat.support import harness
 from compat.support import rawclient as wire
+from compat.support.sessions import connect
 
 APACHE = "apache-3.9.5"
 COMMANDS = """configuration connection_stat_reset connections dirs dump environment get_trace_mask hash is_read_only
@@ -94,7 +95,7 @@ def test_the_metrics_port_has_all_families_of_the_references(tmp_path):
 
 def test_memory_and_queues_tell_of_a_client_that_does_not_read(tmp_path):
     server = single("oxkeeper", tmp_path)
-    client = wire.Client.connect(("127.0.0.1", server.client_port))
+    client = connect(server)
     client.call(*wire.create("/large", bytes(900_000)))
     read = wire.Out().string("/large").bool(False).bytes()
     client.send_all([(wire.GET_DATA, read)] * 40)

@@ -8,8 +8,9 @@ from dataclasses import dataclass, field
 from multiprocessing.connection import Connection
 
 from compat.availability.servers import LIMIT_S, SESSION_TIMEOUT_MS
-from compat.support import harness, rawclient
+from compat.support import harness
 from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 PATH = "/bystander"
 #: The pause between a reply and the next request.
@@ -27,7 +28,7 @@ class Waits:
 
 def _repeat(port: int, request: tuple[int, bytes], control: Connection) -> None:
     latencies: list[float] = []
-    with rawclient.Client.connect(("127.0.0.1", port), LIMIT_S, timeout_ms=SESSION_TIMEOUT_MS) as client:
+    with connect(port, wait_s=LIMIT_S, timeout_ms=SESSION_TIMEOUT_MS) as client:
         client.call(*ops.create(PATH))
         control.send(None)
         control.recv()

@@ -3,11 +3,12 @@
 import json
 import subprocess
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from compat.availability import slow_fsync
-from compat.support import harness, rawclient
+from compat.support import harness, sessions
 
 #: The time limit for anything that should happen soon.
 LIMIT_S = 60
@@ -19,6 +20,7 @@ APACHE = "apache-3.9.7"
 PRODUCTION = {"tickTime": 2000, "initLimit": 10, "syncLimit": 5, "preAllocSize": 65536}
 #: Undoes the harness's JVM flags, which favour a quick start. The heap is that of `zkServer.sh`.
 PRODUCTION_JVM = ["-Xmx1000m", "-XX:-UseSerialGC", "-XX:+UseG1GC", "-XX:TieredStopAtLevel=4"]
+connect = partial(sessions.connect, wait_s=LIMIT_S, timeout_ms=SESSION_TIMEOUT_MS, retry=True)
 
 
 def production(
@@ -58,18 +60,6 @@ def title(kind: str) -> str:
 
 def is_apache(kind: str) -> bool:
     return kind.startswith("apache")
-
-
-def connect(server: harness.Server, wait_s: float = LIMIT_S) -> rawclient.Client:
-    """Opens a new session. It tries again while the server refuses new clients, as it does during an election."""
-
-    def attempt() -> rawclient.Client | None:
-        try:
-            return rawclient.Client.connect(("127.0.0.1", server.client_port), wait_s, timeout_ms=SESSION_TIMEOUT_MS)
-        except rawclient.Closed:
-            return None
-
-    return harness.until(attempt, LIMIT_S, f"{server} accepts a client")
 
 
 def leader_of(servers: Sequence[harness.Server] | harness.Ensemble) -> harness.Server:

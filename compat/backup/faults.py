@@ -16,8 +16,9 @@ from pathlib import Path
 from kazoo.client import KazooClient
 
 from compat.backup.s3 import CREDENTIALS
-from compat.backup.site import LIMIT_S, Backup, Ensemble, Server, environment, oxkeeper
+from compat.backup.site import LIMIT_S, Backup, Ensemble, Server
 from compat.support import harness
+from compat.support.commands import environment, oxkeeper
 
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 

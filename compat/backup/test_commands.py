@@ -16,8 +16,9 @@ from types import SimpleNamespace
 import pytest
 from kazoo.client import KazooClient
 
-from compat.backup.site import LIMIT_S, Backup, Ensemble, Server, environment, last_zxid, oxkeeper, start_from
+from compat.backup.site import LIMIT_S, Backup, Ensemble, Server, last_zxid, start_from
 from compat.support import harness
+from compat.support.commands import environment, oxkeeper
 
 SUPER = "digest:super:secret"
 SUPER_DIGEST = "super:" + base64.b64encode(hashlib.sha1(b"super:secret").digest()).decode()

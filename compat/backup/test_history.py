@@ -7,18 +7,17 @@ import os
 import re
 import signal
 import subprocess
+from functools import partial
 
 import pytest
 
-from compat.backup.site import LIMIT_S, Server, environment, last_zxid, oxkeeper
-from compat.support import harness, rawclient
+from compat.backup.site import LIMIT_S, Server, last_zxid
+from compat.support import harness, rawclient, sessions
+from compat.support.commands import environment, oxkeeper
 
 HOSTILE = b"\x1b[2J\nforged line\xff" + b"x" * 300
 REAPER = {"znode.container.checkIntervalMs": 100}
-
-
-def connect(server):
-    return rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=60000)
+connect = partial(sessions.connect, timeout_ms=60000)
 
 
 def history(backup, path, *words):

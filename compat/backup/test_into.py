@@ -14,8 +14,9 @@ from contextlib import contextmanager, suppress
 import pytest
 
 from compat.backup import trees
-from compat.backup.site import LIMIT_S, Backup, Ensemble, Server, environment, last_zxid, oxkeeper
+from compat.backup.site import LIMIT_S, Backup, Ensemble, Server, last_zxid
 from compat.support import harness
+from compat.support.commands import environment, oxkeeper
 from compat.support.rawclient import ops
 
 SUPER = {"DigestAuthenticationProvider.superDigest": ops.SUPER_DIGEST}

@@ -11,9 +11,10 @@ import pytest
 
 from compat.backup import test_into
 from compat.backup.bench import into_memory
-from compat.backup.site import LIMIT_S, environment
+from compat.backup.site import LIMIT_S
 from compat.backup.test_into import AS_ANN, READ_ONLY, as_super, contents, is_write, paths, relay, target
 from compat.support import harness
+from compat.support.commands import environment
 from compat.support.rawclient import ops
 
 source, case = test_into.source, test_into.case

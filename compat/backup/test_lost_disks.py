@@ -7,9 +7,10 @@ import pytest
 
 from compat.backup import trees
 from compat.backup.load import Load
-from compat.backup.site import ENSEMBLE_INTERVAL, LIMIT_S, Result, environment, last_zxid, start_from
-from compat.lost_disks.runbook import blocks
+from compat.backup.site import ENSEMBLE_INTERVAL, LIMIT_S, last_zxid, start_from
 from compat.support import harness
+from compat.support.commands import Result, environment
+from compat.support.manual import blocks
 
 
 def write(group, root):

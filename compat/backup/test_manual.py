@@ -10,11 +10,14 @@ from datetime import UTC, datetime
 
 import pytest
 
-from compat.backup.site import LIMIT_S, Backup, environment, last_zxid, start_from
-from compat.lost_disks.runbook import blocks, shell
-from compat.lost_disks.site import Site, connect, paths, write
+from compat.backup.site import LIMIT_S, Backup, last_zxid, start_from
+from compat.lost_disks.runbook import shell
+from compat.lost_disks.site import Site, paths, write
 from compat.support import harness
+from compat.support.commands import environment
+from compat.support.manual import blocks
 from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 PAGE = "backup.md"
 

@@ -11,9 +11,10 @@ from pathlib import Path
 import pytest
 
 from compat.backup import s3, trees
-from compat.backup.site import ENSEMBLE_INTERVAL, Backup, Ensemble, Server, oxkeeper
+from compat.backup.site import ENSEMBLE_INTERVAL, Backup, Ensemble, Server
 from compat.backup.test_service import Careless, logged, status, until, write
 from compat.support import harness
+from compat.support.commands import oxkeeper
 
 
 def assert_restores(backup, timeline, server, directory):

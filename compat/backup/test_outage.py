@@ -8,8 +8,9 @@ import pytest
 from compat.backup import points, trees
 from compat.backup.load import Load
 from compat.backup.s3 import Proxy
-from compat.backup.site import LIMIT_S, Backup, last_zxid, oxkeeper
+from compat.backup.site import LIMIT_S, Backup, last_zxid
 from compat.support import harness
+from compat.support.commands import oxkeeper
 
 #: Many small logs and snapshots, and frequent purges.
 PURGING = {"snapCount": 50, "preAllocSize": 16, "autopurge.purgeInterval": "200ms", "autopurge.snapRetainCount": 3}

@@ -1,10 +1,12 @@
 """Members that are restored one by one, in their old directories, form one new ensemble."""
 
 from compat.backup.site import ENSEMBLE_INTERVAL, LIMIT_S, Ensemble, last_zxid
-from compat.lost_disks.runbook import blocks, shell
-from compat.lost_disks.site import Site, connect, report, write
+from compat.lost_disks.runbook import shell
+from compat.lost_disks.site import Site, report, write
 from compat.support import harness
+from compat.support.manual import blocks
 from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 SEQUENTIAL = 2
 

@@ -4,9 +4,10 @@ import shutil
 
 import pytest
 
-from compat.backup.site import Backup, oxkeeper
+from compat.backup.site import Backup
 from compat.backup.test_commands import DAY_MS, edit_manifest
 from compat.backup.test_service import logged, until, write
+from compat.support.commands import oxkeeper
 
 RECIPIENT = "age12c3gcv06wkq8qpgsd063nz4lessmz6t2emlr6zwnesluqacf235qfthky8"
 

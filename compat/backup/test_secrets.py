@@ -9,8 +9,9 @@ import pytest
 from compat.backup import age, s3, trees
 from compat.backup.history import data_of
 from compat.backup.load import Load
-from compat.backup.site import LIMIT_S, Backup, oxkeeper
+from compat.backup.site import LIMIT_S, Backup
 from compat.support import harness
+from compat.support.commands import oxkeeper
 
 
 def write(server, backup):

@@ -19,8 +19,10 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from kazoo.client import KazooClient
 
 from compat.backup import s3
-from compat.backup.site import INTERVAL, LIMIT_S, Backup, Server, environment, last_zxid, oxkeeper
+from compat.backup.site import INTERVAL, LIMIT_S, Backup, Server, last_zxid
 from compat.support import harness
+from compat.support.commands import environment, oxkeeper
+from compat.support.harness import until
 
 
 def write(server, count=5):
@@ -34,12 +36,8 @@ def write(server, count=5):
     return last_zxid(server)
 
 
-def until(condition, what):
-    return harness.until(condition, LIMIT_S, what)
-
-
 def logged(server, text):
-    until(lambda: text in server.log_text(), lambda: f"{text!r} is logged:\n{server.log_tail()}")
+    until(lambda: text in server.log_text(), LIMIT_S, lambda: f"{text!r} is logged:\n{server.log_tail()}")
 
 
 def snapshots(backup):
@@ -54,14 +52,14 @@ def test_a_server_uploads_verifies_once_and_reports_it(backup, tmp_path):
     server = backup.standalone(tmp_path / "server")
     zxid = write(server)
     backup.wait_for(zxid)
-    until(lambda: server.backup_metric("last_verification_timestamp_seconds"), "the first verification")
+    until(lambda: server.backup_metric("last_verification_timestamp_seconds"), LIMIT_S, "the first verification")
     assert server.backup_metric("uploading") == server.backup_metric("timeline") == 1
     assert server.backup_metric("uploaded_bytes_total") > 0
     assert server.backup_metric("failures_total") == 0
     assert "\nBackup: timeline 1, " in status(server).text
-    until(lambda: status(server, "-o", "json").json["backup"]["zxid"] == hex(zxid), "status shows the last zxid")
+    until(lambda: status(server, "-o", "json").json["backup"]["zxid"] == hex(zxid), LIMIT_S, "status shows the zxid")
     hold = server.data / "version-2/backup-hold"
-    until(lambda: f"from {zxid:x}\n" in hold.read_text(), "the hold advances")
+    until(lambda: f"from {zxid:x}\n" in hold.read_text(), LIMIT_S, "the hold advances")
 
     verified = snapshots(backup)[0]["verified"]
     server.stop()
@@ -86,12 +84,12 @@ def test_a_stop_uploads_the_last_writes(backup, tmp_path):
         # On a busy machine, the upload may take longer than a stop waits for it.
         if not server.alive():
             server.start().wait_serving()
-        until(lambda: server.backup_metric("uploading"), "the server uploads")
+        until(lambda: server.backup_metric("uploading"), LIMIT_S, "the server uploads")
         zxid, timeouts = write(server), server.log_text().count("did not finish")
         assert server.stop() == 143
         return server.log_text().count("did not finish") == timeouts and zxid
 
-    assert until(stops_in_time, "a stop finishes its upload") == backup.end(), server.log_tail()
+    assert until(stops_in_time, LIMIT_S, "a stop finishes its upload") == backup.end(), server.log_tail()
 
 
 def test_check_does_not_touch_the_store(backup, tmp_path):
@@ -105,7 +103,7 @@ def test_old_chains_are_pruned(backup, tmp_path):
     server = backup.standalone(tmp_path / "server", snapshotInterval="300ms", retention="1s", verifyInterval="300ms")
     backup.wait_for(write(server))
     first = backup.folder / "timeline-1" / snapshots(backup)[0]["index"]["name"]
-    until(lambda: write(server) and not first.exists(), "the first snapshot is deleted")
+    until(lambda: write(server) and not first.exists(), LIMIT_S, "the first snapshot is deleted")
     assert server.backup_metric("damaged_chains") == 0
 
 
@@ -116,8 +114,8 @@ def test_damage_is_reported_and_a_new_chain_begins(backup, tmp_path):
     damaged = f"timeline-1/{backup.manifest()['ranges'][0]['logs'][0]['object']['name']}"
     (backup.folder / damaged).write_bytes(b"damaged")
     logged(server, damaged)
-    until(lambda: write(server) and snapshots(backup)[-1]["verified"], "a new chain is verified")
-    until(lambda: server.backup_metric("damaged_chains"), "the metric shows the damage")
+    until(lambda: write(server) and snapshots(backup)[-1]["verified"], LIMIT_S, "a new chain is verified")
+    until(lambda: server.backup_metric("damaged_chains"), LIMIT_S, "the metric shows the damage")
     shown = status(server)
     assert shown.code == 1 and "damaged chain" in shown.text, shown
 
@@ -132,7 +130,7 @@ def test_credentials_may_appear_and_change_after_the_start(s3_backup, tmp_path):
 
     file.write_text(f"AWS_ACCESS_KEY_ID={s3.ACCESS_KEY}\nAWS_SECRET_ACCESS_KEY=the-wrong-key\n")
     failures = server.backup_metric("failures_total")
-    until(lambda: server.backup_metric("failures_total") > failures + 3, "the wrong key is tried")
+    until(lambda: server.backup_metric("failures_total") > failures + 3, LIMIT_S, "the wrong key is tried")
     file.write_text(f"[default]\naws_access_key_id = {s3.ACCESS_KEY}\naws_secret_access_key = {s3.SECRET_KEY}\n")
     s3_backup.wait_for(zxid)
     logged(server, "The backup works again")
@@ -239,7 +237,7 @@ def test_run_backs_up_apache_across_a_restart(apache, backup, tmp_path):
         backup.wait_for(zxid)
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         url = f"http://127.0.0.1:{port}/metrics"
-        until(lambda: b"\nbackup_uploading 1.0\n" in direct.open(url, timeout=LIMIT_S).read(), "the metrics")
+        until(lambda: b"\nbackup_uploading 1.0\n" in direct.open(url, timeout=LIMIT_S).read(), LIMIT_S, "metrics")
         server.kill()
         server.start().wait_serving(LIMIT_S)
         zxid = write(server)
@@ -259,10 +257,10 @@ def test_run_follows_an_ensemble_through_an_election(kind_name, backup, request,
         processes = [stack.enter_context(sidecar(backup, server, "--interval", INTERVAL)) for server in group]
         backup.wait_for(write(group.leader()))
         group.leader().kill()
-        backup.wait_for(write(until(group.leader, "a new leader")))
+        backup.wait_for(write(until(group.leader, LIMIT_S, "a new leader")))
         for process, server in zip(processes, group, strict=True):
             log = server.directory / "run.log"
-            until(lambda log=log: "Backing up" in log.read_text(), "the command has started")
+            until(lambda log=log: "Backing up" in log.read_text(), LIMIT_S, "the command has started")
             process.send_signal(signal.SIGINT)
             assert process.wait(LIMIT_S) == 0
     backup.run("verify", "--all").ok()

@@ -13,8 +13,9 @@ import threading
 import pytest
 
 from compat.backup.s3 import CREDENTIALS, Bucket, Proxy
-from compat.backup.site import LIMIT_S, Backup, environment, oxkeeper
+from compat.backup.site import LIMIT_S, Backup
 from compat.support import harness
+from compat.support.commands import environment, oxkeeper
 
 LOCK = (
     b"<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>"

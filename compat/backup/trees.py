@@ -5,10 +5,11 @@ The file format is in docs/spec/storage-formats.md, section 6.
 
 import struct
 import zlib
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from compat.support import harness, rawclient
+from compat.support import harness, rawclient, sessions
 from compat.support.rawclient import ops
 
 Acl = tuple[tuple[int, str, str], ...]
@@ -16,6 +17,7 @@ OPEN_ACL: Acl = ((31, "world", "anyone"),)
 #: The ACL id and the stat of a znode in a snapshot.
 RECORD = struct.Struct(">qqqqqiiiqq")
 _BATCH = 100
+connect = partial(sessions.connect, wait_s=30, sync=True)
 
 
 class Node(NamedTuple):
@@ -67,13 +69,6 @@ def restored(directory: Path) -> Tree:
     (snapshot,) = directory.glob("version-2/snapshot.*")
     assert not list(directory.glob("version-2/log.*")), f"{directory} has a log, so its snapshot is not the whole tree"
     return parse_snapshot(snapshot.read_bytes())
-
-
-def connect(server: harness.Server) -> rawclient.Client:
-    """A new session that sees everything that was committed before."""
-    client = rawclient.Client.connect(("127.0.0.1", server.client_port), 30)
-    client.call(*ops.sync()).ok()
-    return client
 
 
 def read(client: rawclient.Client, paths: list[str]) -> Tree:

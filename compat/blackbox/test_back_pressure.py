@@ -5,21 +5,20 @@ import resource
 import socket
 import time
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import pytest
 
-from compat.support import rawclient, slow_link
+from compat.support import rawclient, sessions, slow_link
 from compat.support.harness import Ensemble, free_port, standalone, until
+
+connect = partial(sessions.connect, wait_s=60)
 
 
 @pytest.fixture(autouse=True)
 def _only_oxkeeper(kind):
     if kind != "oxkeeper":
         pytest.skip("Apache ZooKeeper has no such limits")
-
-
-def connect(server, **fields):
-    return rawclient.Client.connect(("127.0.0.1", server.client_port), wait_s=60, **fields)
 
 
 def test_a_burst_of_large_writes_waits_and_keeps_its_sessions(kind, tmp_path):

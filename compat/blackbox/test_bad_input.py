@@ -12,6 +12,7 @@ import pytest
 
 from compat.support import rawclient
 from compat.support.harness import Ensemble, Server, standalone, until
+from compat.support.sessions import connect
 from compat.support.writers import Writers
 
 EXIT_LIMIT_S = 25
@@ -40,7 +41,7 @@ def starts_and_ends(server, **popen):
 
 def assert_serves(server):
     """A fresh session can write and read."""
-    with rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=10000) as client:
+    with connect(server, timeout_ms=10000) as client:
         path = client.call(*rawclient.create("/alive-", b"x", flags=rawclient.SEQUENTIAL)).ok()
         client.call(*rawclient.get_data(path)).ok()
         client.close()
@@ -182,7 +183,7 @@ class TestDiskFull:
             assert "No space left" in server.log_text(), server.log_tail()
             subprocess.run(["mount", "-o", "remount,size=64m", server.data], check=True, timeout=10)
             server.start().wait_serving()
-            with rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=10000) as client:
+            with connect(server, timeout_ms=10000) as client:
                 count = len(client.call(*rawclient.get_children("/full")).ok())
                 assert acked <= count <= acked + 1, f"{acked} acknowledged, {count} found"
                 client.close()
@@ -197,7 +198,7 @@ class TestDiskFull:
         """Writes until the server gives up; returns how many writes it acknowledged."""
         acked = 0
         try:
-            with rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=10000) as client:
+            with connect(server, timeout_ms=10000) as client:
                 client.call(*rawclient.create("/full", b"")).ok()
                 for number in range(2000):
                     if client.call(*rawclient.create(f"/full/{number}", bytes(10000))).err != rawclient.OK:
@@ -288,7 +289,7 @@ def test_ten_thousand_connections_that_never_send_a_byte(kind, summary, tmp_path
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     count = min(10000, hard - 1000)
     server = standalone(kind, tmp_path).start().wait_serving()
-    with rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=60000) as good:
+    with connect(server, timeout_ms=60000) as good:
         before_kb = resident_kb(server)
         silent = [silent_connection(server) for _ in range(count)]
         try:
@@ -377,7 +378,7 @@ def test_a_client_that_never_reads_costs_the_others_nothing(kind, summary, tmp_p
 def test_a_session_outlives_a_killed_server(kind, tmp_path):
     """What was acknowledged before kill -9 is there after it, ephemerals of the open session included."""
     server = standalone(kind, tmp_path).start().wait_serving()
-    client = rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=30000)
+    client = connect(server, timeout_ms=30000)
     client.call(*rawclient.create("/kept", b"v", flags=rawclient.EPHEMERAL)).ok()
     server.kill()
     client.drop()

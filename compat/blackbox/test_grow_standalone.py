@@ -2,11 +2,13 @@
 
 import pytest
 
-from compat.lost_disks.runbook import blocks, shell
-from compat.lost_disks.site import LIMIT_S, Site, connect, has_in_files, paths, report, write
+from compat.lost_disks.runbook import shell
+from compat.lost_disks.site import LIMIT_S, Site, has_in_files, paths, report, write
 from compat.support import harness
 from compat.support.harness import until
+from compat.support.manual import blocks
 from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 APACHE = "apache-3.9.7"
 

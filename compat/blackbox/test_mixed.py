@@ -11,6 +11,7 @@ from compat.support.clients import differences
 from compat.support.disk import digests
 from compat.support.harness import Ensemble, four_letter_word, unavailable, until
 from compat.support.population import populate, shown
+from compat.support.sessions import connect
 from compat.support.writers import Writers
 
 PARTNERS = ("apache-3.9.7", "apache-3.8.0")
@@ -87,7 +88,7 @@ def lost_by_partner(server, own, logged):
 
 def write(server, root, count):
     """Pipelines `count` creates below a new root through one server."""
-    with rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=20000) as client:
+    with connect(server, timeout_ms=20000) as client:
         client.call(*rawclient.create(root, b"")).ok()
         for reply in client.call_all([rawclient.create(f"{root}/{n}", b"%d" % n) for n in range(count)]):
             reply.ok()
@@ -115,7 +116,7 @@ def test_reads_and_writes_go_through_both_kinds(kind, partner, ours_leads, clien
     viewer.sync(root)
     assert viewer.exists(f"{root}/moved") is None
     # Sessions time out whichever kind leads.
-    short = rawclient.Client.connect(("127.0.0.1", group.other_than_leader.client_port), timeout_ms=2000)
+    short = connect(group.other_than_leader, timeout_ms=2000)
     short.call(*rawclient.create("/short", b"", flags=rawclient.EPHEMERAL)).ok()
     short.drop()
     until(lambda: viewer.exists("/short") is None, 10, "the ephemeral of a dropped session is gone")
@@ -183,7 +184,7 @@ def test_a_leader_that_logged_what_no_other_did_gives_it_up(kind, partner, ours_
     write(group[0], "/before", 20)
     old_leader = group.leader()
     learners = [server for server in group if server is not old_leader]
-    lonely = rawclient.Client.connect(("127.0.0.1", old_leader.client_port), timeout_ms=20000)
+    lonely = connect(old_leader, timeout_ms=20000)
     for server in learners:
         server.pause()
     requests = [rawclient.create(f"/lonely-{number}", b"") for number in range(10)]

@@ -11,21 +11,12 @@ from pathlib import Path
 import pytest
 
 from compat.lost_disks.campaign import Run
-from compat.lost_disks.site import (
-    LIMIT_S,
-    Site,
-    clone,
-    connect,
-    files,
-    has_in_files,
-    paths,
-    report,
-    write,
-)
+from compat.lost_disks.site import LIMIT_S, Site, clone, files, has_in_files, paths, report, write
 from compat.security.certificates import Authority
 from compat.support import harness
 from compat.support.harness import standalone, until
 from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 
 @pytest.fixture(autouse=True)

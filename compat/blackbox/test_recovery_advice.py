@@ -11,6 +11,7 @@ import pytest
 
 from compat.support import harness
 from compat.support.disk import log_records
+from compat.support.manual import blocks_in
 
 REPOSITORY = harness.COMPAT.parent
 VECTORS = REPOSITORY / "crates/oxkeeper-storage/tests/vectors/storage"
@@ -58,7 +59,7 @@ def commands(text):
 def documented(heading):
     """The lines of each `sh` block in a section of docs/data-tools.md."""
     section = (REPOSITORY / "docs/data-tools.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
-    return [block.splitlines() for block in re.findall(r"```sh\n(.*?)```", section, re.DOTALL)]
+    return [block.splitlines() for block in blocks_in(section)]
 
 
 def refusal(server):

@@ -13,9 +13,9 @@ from dataclasses import dataclass
 
 import pytest
 
-from compat.support import rawclient
 from compat.support.harness import Ensemble, unavailable, until
 from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 APACHE = ("apache-3.8.0", "apache-3.9.7")
 SETTINGS = {"snapCount": 100000, "preAllocSize": 64}
@@ -117,7 +117,7 @@ def past(kind, tmp_path_factory):
 
 
 def write(server, *paths):
-    with rawclient.Client.connect(("127.0.0.1", server.client_port)) as client:
+    with connect(server) as client:
         for path in paths:
             client.call(*ops.create(path, path.encode())).ok()
 
@@ -140,7 +140,7 @@ def first_records(log, count):
 
 def missing(server):
     """Acknowledged writes that this server does not have."""
-    with rawclient.Client.connect(("127.0.0.1", server.client_port)) as client:
+    with connect(server) as client:
         client.call(*ops.sync("/")).ok()
         there = set(client.call(*ops.get_children("/")).ok())
     return {"first", *(f"second-{number}" for number in range(WRITES - 1))} - there

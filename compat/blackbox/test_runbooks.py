@@ -10,10 +10,11 @@ import shutil
 
 import pytest
 
-from compat.lost_disks.runbook import blocks, kubectl, shell
+from compat.lost_disks.runbook import kubectl, shell
 from compat.lost_disks.site import LIMIT_S, Site, clone, has_in_files, paths, report, write
 from compat.support import harness
 from compat.support.harness import until
+from compat.support.manual import blocks
 
 OPERATIONS, KUBERNETES = "operations.md", "kubernetes/production.md"
 APACHE = "apache-3.9.7"

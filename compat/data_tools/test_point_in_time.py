@@ -7,19 +7,17 @@ import re
 import shutil
 import subprocess
 import time
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 
 from compat.data_tools.tools import by_zxid, oxkeeper
-from compat.support import harness, rawclient
+from compat.support import harness, rawclient, sessions
 
 ROUNDS = 6
-
-
-def connect(server):
-    return rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=60000)
+connect = partial(sessions.connect, timeout_ms=60000)
 
 
 def instant():

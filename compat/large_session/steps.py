@@ -1,25 +1,23 @@
 """Steps that the command and `compat/blackbox/test_size_limits.py` share."""
 
 import time
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from compat.support import rawclient
-from compat.support.harness import Ensemble, Server, until
+from compat.support import rawclient, sessions
+from compat.support.harness import Ensemble, until
 from compat.support.rawclient import ops
 
 #: Creates per multi. The request stays below the default jute.maxbuffer.
 BATCH = 5000
 WAIT_S = 120
+connect = partial(sessions.connect, wait_s=WAIT_S, timeout_ms=40000)
 
 
 def call(client: rawclient.Client, request: tuple[int, bytes]) -> Any:
     """Sends a request, and waits for its reply as long as a large close may take."""
     return client.call(request[0], request[1], timeout=WAIT_S)
-
-
-def connect(server: Server, timeout_ms: int = 40000) -> rawclient.Client:
-    return rawclient.Client.connect(("127.0.0.1", server.client_port), WAIT_S, timeout_ms=timeout_ms)
 
 
 def start_mixed(kind: str, partner: str, directory: Path, settings: dict[str, object]) -> Ensemble:
@@ -70,9 +68,9 @@ def close_large_session(group: Ensemble, parent: str, count: int, expire: bool, 
     the close request, or from the loss of the connection, until every server has applied the close.
     """
     # The owner sends no pings while it waits for the reply to its close.
-    owner = connect(group[0], timeout_ms if expire else WAIT_S * 1000)
+    owner = connect(group[0], timeout_ms=timeout_ms if expire else WAIT_S * 1000)
     fill(owner, parent, count)
-    watchers = [connect(server, WAIT_S * 1000) for server in group]
+    watchers = [connect(server, timeout_ms=WAIT_S * 1000) for server in group]
     watched = [ephemeral(parent, number) for number in (0, count // 2, count - 1)]
     for watcher in watchers:
         assert synced_stat(watcher, parent).numChildren == count

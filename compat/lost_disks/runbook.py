@@ -1,24 +1,12 @@
 """Takes the commands of a runbook from the docs, and runs them as they are printed there."""
 
-import re
 import shlex
 import subprocess
-import textwrap
 from pathlib import Path
 
 from compat.lost_disks.site import LIMIT_S, Site
 from compat.support import harness
 from compat.support.harness import Server
-
-DOCS = harness.COMPAT.parent / "docs"
-
-
-def blocks(page: str, heading: str) -> list[str]:
-    """The `sh` blocks between a heading and the next one."""
-    text = (DOCS / page).read_text()
-    section = re.search(rf"^#+ {re.escape(heading)}\n(.*?)(?=^##+ |\Z)", text, re.MULTILINE | re.DOTALL)
-    assert section, f"{page} has no section {heading!r}"
-    return [textwrap.dedent(block) for block in re.findall(r"```sh\n(.*?) *```", section[1], re.DOTALL)]
 
 
 def log_dir(server: Server) -> Path:

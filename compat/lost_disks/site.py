@@ -12,6 +12,7 @@ from compat.support import harness
 from compat.support import rawclient as wire
 from compat.support.harness import Ensemble, Server, until
 from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 #: Short ticks make a run quick. The limits are long, so that a busy machine causes no elections.
 SETTINGS = {"tickTime": 100, "initLimit": 100, "syncLimit": 30, "preAllocSize": 64}
@@ -91,10 +92,6 @@ class Site(Ensemble):
             return "".join(f"\n{server} serves {paths(server)}\n{server.log_tail()}" for server in wrong())
 
         until(lambda: not wrong(), LIMIT_S, describe)
-
-
-def connect(server: Server) -> wire.Client:
-    return wire.Client.connect(("127.0.0.1", server.client_port), timeout_ms=20000)
 
 
 def write(server: Server, *new_paths: str) -> None:

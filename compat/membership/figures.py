@@ -16,10 +16,11 @@ from pathlib import Path
 
 from kazoo.client import KazooClient
 
-from compat.membership.group import Group, address_of
+from compat.membership.group import Group
 from compat.support import harness
 from compat.support import rawclient as wire
 from compat.support.harness import four_letter_word, until
+from compat.support.sessions import address_of
 from compat.support.writers import Writers
 
 TIMES = 20

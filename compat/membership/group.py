@@ -6,19 +6,11 @@ import time
 
 from compat.support import rawclient as wire
 from compat.support.harness import Ensemble, Server, four_letter_word, until
+from compat.support.sessions import connect
 from compat.support.writers import Writers
 
 CONFIG = "/zookeeper/config"
 SUPER_USER = f"-Dzookeeper.DigestAuthenticationProvider.superDigest={wire.SUPER_DIGEST}"
-
-
-def address_of(server):
-    return ("127.0.0.1", server.client_port)
-
-
-def connect(server, **fields):
-    """A raw client of one server."""
-    return wire.Client.connect(address_of(server), **{"timeout_ms": 20000, **fields})
 
 
 def sessions(server):

@@ -12,9 +12,10 @@ import urllib.request
 
 import pytest
 
-from compat.membership.group import Group, connect
+from compat.membership.group import Group
 from compat.support import rawclient as wire
 from compat.support.harness import free_port, until
+from compat.support.sessions import connect
 from compat.support.writers import Writers
 
 ROUNDS = int(os.environ.get("ROUNDS", "2"))

@@ -2,10 +2,11 @@
 
 import pytest
 
-from compat.membership.group import Group, address_of, connect, sessions
+from compat.membership.group import Group, sessions
 from compat.support import rawclient as wire
 from compat.support.disk import log_files, log_records
 from compat.support.harness import until
+from compat.support.sessions import address_of, connect
 
 ROLES = ("follower", "leader", "observer")
 

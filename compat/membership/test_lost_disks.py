@@ -4,9 +4,9 @@ import time
 
 import pytest
 
-from compat.membership.group import connect
 from compat.support import rawclient as wire
 from compat.support.harness import Ensemble, until
+from compat.support.sessions import connect
 
 PROMISED = "/promised"
 

@@ -7,10 +7,11 @@ import subprocess
 
 import pytest
 
-from compat.membership.group import Group, connect
+from compat.membership.group import Group
 from compat.support import harness
 from compat.support import rawclient as wire
 from compat.support.harness import until
+from compat.support.sessions import connect
 
 
 @pytest.fixture

@@ -6,10 +6,11 @@ import time
 
 import pytest
 
-from compat.membership.group import Group, address_of, connect
+from compat.membership.group import Group
 from compat.support import rawclient as wire
 from compat.support.disk import log_files
 from compat.support.harness import free_port, until
+from compat.support.sessions import address_of, connect
 
 FOLLOWER_INFO, OBSERVER_INFO = 11, 16
 

@@ -7,9 +7,10 @@ import pytest
 from kazoo.exceptions import NotReadOnlyCallError
 from kazoo.protocol.states import KeeperState
 
-from compat.membership.group import CONFIG, Group, address_of, connect, sessions
+from compat.membership.group import CONFIG, Group, sessions
 from compat.support import rawclient as wire
 from compat.support.harness import four_letter_word, until
+from compat.support.sessions import address_of, connect
 
 #: What a server waits after it has lost its quorum, if its tickTime is not longer.
 GRACE_S = 2

@@ -6,9 +6,10 @@ import time
 import pytest
 
 from compat.membership import shown
-from compat.membership.group import CONFIG, Group, address_of, connect, member_lines, version_of
+from compat.membership.group import CONFIG, Group, member_lines, version_of
 from compat.support import rawclient as wire
 from compat.support.harness import free_port, standalone, until
+from compat.support.sessions import address_of, connect
 
 FOLLOWER, LEADER, OBSERVER = "follower", "leader", "observer"
 RECONFIG_IN_PROGRESS, NEW_CONFIG_NO_QUORUM = -14, -13

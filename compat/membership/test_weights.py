@@ -2,9 +2,10 @@
 
 import pytest
 
-from compat.membership.group import Group, connect, member_lines
+from compat.membership.group import Group, member_lines
 from compat.support import rawclient as wire
 from compat.support.harness import unavailable, until
+from compat.support.sessions import connect
 
 REFERENCE = "apache-3.9.7"
 #: By id: O is one of ours, A one of the reference. The second leads at first, then the first.

@@ -1,6 +1,5 @@
 """What is compared between servers: trees, digests, configurations, and what clients were promised."""
 
-from compat.membership.group import connect
 from compat.migration.judge import EXPIRED, LOST, REFUSED, UNEQUAL
 from compat.storage_faults import tree
 from compat.support.clients import Clients, differences, walk
@@ -8,6 +7,7 @@ from compat.support.disk import digests
 from compat.support.harness import until
 from compat.support.population import OWNER
 from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 #: What `populate` has made: nodes of every type, with their ACLs.
 POPULATED = "/round-0"

@@ -1,26 +1,12 @@
 """Fixtures of this suite."""
 
-import json
 import os
 import subprocess
 
 import pytest
 
 from compat.support import harness
-
-
-class Result:
-    """What a command said, and its exit code."""
-
-    def __init__(self, done):
-        self.code, self.text, self.errors = done.returncode, done.stdout, done.stderr
-
-    @property
-    def json(self):
-        return json.loads(self.text)
-
-    def __repr__(self):
-        return f"exit code {self.code}\n{self.text}{self.errors}"
+from compat.support.commands import Result
 
 
 @pytest.fixture
@@ -32,7 +18,8 @@ def run():
     def run(*words, seconds=60):
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("OXKEEPER_", "ZOO"))}
         command = [str(harness.binary()), *map(str, words)]
-        return Result(subprocess.run(command, capture_output=True, text=True, timeout=seconds, env=environment | no_admin))
+        done = subprocess.run(command, capture_output=True, text=True, timeout=seconds, env=environment | no_admin)
+        return Result(done.returncode, done.stdout, done.stderr)
 
     return run
 

@@ -8,10 +8,7 @@ import threading
 import pytest
 
 from compat.support import harness, rawclient
-
-
-def connect(server):
-    return rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=20000)
+from compat.support.sessions import connect
 
 
 def data_findings(run, server):

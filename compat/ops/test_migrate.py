@@ -7,8 +7,9 @@ import threading
 import pytest
 from kazoo.client import KazooClient
 
-from compat.support import harness, rawclient
+from compat.support import harness
 from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 MEMBERS = """
 server.1=zk1.example.com:2888:3888
@@ -129,7 +130,7 @@ def test_an_ensemble_is_taken_over_as_the_plan_says(run, tmp_path):
 
 
 def write(server, *pairs):
-    with rawclient.Client.connect(("127.0.0.1", server.client_port)) as client:
+    with connect(server) as client:
         for path, data in pairs:
             client.call(*ops.create(path, data)).ok()
 

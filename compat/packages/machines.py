@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from compat.pod import pods
+from compat.support.harness import until
 
 CACHE = (pods.COMPAT / ".cache").resolve() / "roots"
 SUITE = "bookworm"
@@ -125,7 +126,7 @@ class Machine:
                     return self.run("systemctl is-system-running --wait").stdout.strip() in ("running", "degraded")
             return False
 
-        pods.until(has_booted, 90, console.read_text)
+        until(has_booted, 90, console.read_text)
 
     def _is_systemd(self) -> bool:
         try:

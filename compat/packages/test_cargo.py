@@ -4,7 +4,7 @@ import signal
 from pathlib import Path
 
 from compat.pod import pods
-from compat.pod.install_guide import blocks
+from compat.support.manual import blocks
 
 ROOT = pods.COMPAT.parent
 LIMIT_S = 3600
@@ -36,7 +36,7 @@ def test_cargo_install_works_from_a_git_url_and_from_a_path(boot, tmp_path):
     (machine.root / "root/.cargo/config.toml").write_text(VENDORED)
     # The second installation reuses the dependencies of the first.
     variables = "export PATH=/mnt/rust/bin:$HOME/.cargo/bin:$PATH CARGO_TARGET_DIR=$HOME/target\n"
-    from_path, from_git = blocks("From source")
+    from_path, from_git = blocks("install.md", "From source")
     machine.do(f"{variables}cd /srv/git/oxkeeper\n{from_path}", LIMIT_S)
     machine.do("printf 'dataDir=%s/data\\nclientPort=2181\\n' $HOME >zoo.cfg")
     machine.do("systemd-run --unit=oxkeeper -p Type=notify $HOME/.cargo/bin/oxkeeper server $HOME/zoo.cfg")

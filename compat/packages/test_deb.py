@@ -4,8 +4,9 @@ import re
 
 import pytest
 
-from compat.pod import install_guide, pods
-from compat.pod.install_guide import blocks
+from compat.pod import install_guide
+from compat.support.harness import until
+from compat.support.manual import blocks, blocks_in
 
 GET = "oxkeeper shell get /hello"
 
@@ -16,14 +17,14 @@ def unit(machine, name):
 
 def wait_for_zookeeper(machine):
     srvr = "exec 3<>/dev/tcp/127.0.0.1/2181; echo -n srvr >&3; timeout 5 cat <&3"
-    pods.until(lambda: "Mode: " in machine.run(srvr).stdout, 90, lambda: machine.run("journalctl -u zookeeper").stdout)
+    until(lambda: "Mode: " in machine.run(srvr).stdout, 90, lambda: machine.run("journalctl -u zookeeper").stdout)
 
 
 @pytest.fixture
 def installed(host):
     def installed(name="zk1", packages=()):
         machine = host(name, packages)
-        machine.do(*blocks("Debian package"))
+        machine.do(*blocks("install.md", "Debian package"))
         return machine
 
     return installed
@@ -33,7 +34,7 @@ def test_a_write_survives_a_restart_a_reboot_an_upgrade_and_a_purge(installed):
     machine = installed()
     assert (unit(machine, "ActiveState"), unit(machine, "UnitFileState")) == ("inactive", "disabled")
     assert machine.do("systemd-analyze verify --man=no oxkeeper.service 2>&1") == ""
-    assert machine.do(*blocks("A single server")).endswith("world\n")
+    assert machine.do(*blocks("install.md", "A single server")).endswith("world\n")
     assert machine.run("oxkeeper ready zk1:2181").returncode != 0, "the sample accepts other hosts"
     assert "Mode: standalone" in machine.do("/usr/share/oxkeeper/bin/zkServer.sh status")
 
@@ -50,16 +51,16 @@ def test_a_write_survives_a_restart_a_reboot_an_upgrade_and_a_purge(installed):
     machine.do("apt-get purge -y oxkeeper")
     assert unit(machine, "ActiveState") == "inactive" and not (machine.root / "usr/bin/oxkeeper").exists()
     assert not list((machine.root / "etc").rglob("*oxkeeper*"))
-    machine.do(*blocks("Debian package"))
+    machine.do(*blocks("install.md", "Debian package"))
     assert machine.do(f"systemctl start oxkeeper\n{GET}") == "world\n"
 
 
 def test_the_unit_takes_flags_and_a_log_directory_and_reports_a_failed_start(installed):
     machine = installed()
-    machine.do(*blocks("Changing the unit"))
+    machine.do(*blocks("install.md", "Changing the unit"))
     machine.do("echo 'SERVER_JVMFLAGS=\"-Xmx1g -Dzookeeper.4lw.commands.whitelist=*\"' >>/etc/default/oxkeeper")
     machine.do("sed -i /^4lw/d /etc/oxkeeper/zoo.cfg")
-    machine.do(*blocks("A single server"))
+    machine.do(*blocks("install.md", "A single server"))
     assert list((machine.root / "srv/oxkeeper-log/version-2").glob("log.*"))
     assert machine.do("exec 3<>/dev/tcp/127.0.0.1/2181; echo -n ruok >&3; cat <&3") == "imok"
 
@@ -78,7 +79,7 @@ def test_three_hosts_are_upgraded_and_change_their_members(installed):
     exports = install_guide.start_ensemble(hosts, tls=False)
     digest = hosts[0].do("oxkeeper digest super:secret").strip().split("->")[1]
     settings = f"reconfigEnabled=true\nDigestAuthenticationProvider.superDigest={digest}"
-    install, _, restart = blocks("Rolling upgrade or restart", "upgrading.md")
+    install, _, restart = blocks("upgrading.md", "Rolling upgrade or restart")
     for host in hosts:
         host.do(f"echo '{settings}' >>/etc/oxkeeper/zoo.cfg\n{install}{restart}")
     hosts[0].do(f"{exports}oxkeeper members remove 3 --auth digest:super:secret")
@@ -88,7 +89,7 @@ def test_three_hosts_are_upgraded_and_change_their_members(installed):
         dynamic = re.search(r"dynamicConfigFile=/(.*)", configuration.read_text())
         return (hosts[0].root / dynamic.group(1)).read_text() if dynamic else ""
 
-    pods.until(lambda: "server.2" in members() and "server.3" not in members(), 20, configuration.read_text)
+    until(lambda: "server.2" in members() and "server.3" not in members(), 20, configuration.read_text)
     assert hosts[0].do(exports + GET) == "world\n"
 
 
@@ -103,11 +104,11 @@ def test_it_installs_beside_debians_zookeeper_and_takes_over_its_data(host):
     zkcli = "/usr/share/zookeeper/bin/zkCli.sh -server 127.0.0.1:2181"
     wait_for_zookeeper(machine)
     machine.do(f"{zkcli} create /hello world")
-    machine.do(*blocks("Debian package"))
+    machine.do(*blocks("install.md", "Debian package"))
     assert unit(machine, "ActiveState") == "inactive" and machine.run("command -v zkCli.sh").returncode != 0
     assert machine.do(GET) == "world\n"
 
-    forward, back = blocks("Replacing Debian's ZooKeeper")
+    forward, back = blocks("install.md", "Replacing Debian's ZooKeeper")
     machine.do(forward)
     assert unit(machine, "ActiveState") == "active" and machine.run("systemctl is-active zookeeper").returncode != 0
     assert machine.do(GET) == "world\n"
@@ -119,9 +120,9 @@ def test_it_installs_beside_debians_zookeeper_and_takes_over_its_data(host):
 def test_the_migration_plan_replaces_a_zookeeper_that_an_init_script_starts(host):
     machine = host(packages=("zookeeperd", "default-jre-headless"))
     wait_for_zookeeper(machine)
-    machine.do(*blocks("Debian package"))
+    machine.do(*blocks("install.md", "Debian package"))
     plan = machine.do("oxkeeper shell create /hello world >&2\noxkeeper migrate plan")
-    _, forward, back = re.findall(r"```sh\n(.*?)```", plan, re.DOTALL)
+    _, forward, back = blocks_in(plan)
     assert machine.run(forward.splitlines()[-1]).returncode == 2, "ZooKeeper is still running"
 
     assert machine.do(forward).endswith("all is well\n")

@@ -1,7 +1,7 @@
 """The tarball and the wheel on a clean machine, by the commands of the manual."""
 
 from compat.pod import install_guide
-from compat.pod.install_guide import blocks
+from compat.support.manual import blocks
 
 TESTING = "testing-your-application.md"
 FAILURES = """
@@ -29,10 +29,10 @@ def test_a_server_runs_from_the_unpacked_tarball(host):
 
 def test_the_tarball_runs_as_a_service(host):
     machine = host()
-    machine.do(*blocks("The tarball as a service"))
+    machine.do(*blocks("install.md", "The tarball as a service"))
     assert machine.do("systemd-analyze verify --man=no oxkeeper.service 2>&1") == ""
-    machine.do(*blocks("A single server"))
-    _, install, _ = blocks("Rolling upgrade or restart", "upgrading.md")
+    machine.do(*blocks("install.md", "A single server"))
+    _, install, _ = blocks("upgrading.md", "Rolling upgrade or restart")
     assert machine.do(f"{install}systemctl restart oxkeeper\noxkeeper shell get /hello") == "world\n"
 
 
@@ -41,8 +41,8 @@ def test_the_wheel_gives_tests_a_server_and_runs_one_that_keeps_its_data(host):
     # The machine has no network, so pytest and kazoo are Debian's.
     machine.do("python3 -m venv --system-site-packages venv")
     activate = ". venv/bin/activate\nexport PIP_NO_INDEX=1\n"
-    machine.do(activate + blocks("Python", TESTING)[0])
-    for number, code in enumerate([*blocks("Python", TESTING, "python"), FAILURES]):
+    machine.do(activate + blocks(TESTING, "Python")[0])
+    for number, code in enumerate([*blocks(TESTING, "Python", "python"), FAILURES]):
         (machine.root / f"root/test_{number}.py").write_text(code)
     assert "4 passed" in machine.do(f"{activate}python -m pytest -q test_*.py")
 

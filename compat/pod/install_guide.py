@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Protocol
 
-from compat.pod import pods
+from compat.support.harness import until
+from compat.support.manual import blocks
 
-DOCS = pods.COMPAT.parent / "docs"
 NAMES = ("zk1", "zk2", "zk3")
 
 
@@ -24,23 +24,9 @@ class Host(Protocol):
     def do(self, script: str) -> str: ...
 
 
-def blocks(heading: str, page: str = "install.md", language: str = "sh") -> list[str]:
-    """The code blocks between a heading and the next one."""
-    found: dict[str, list[str]] = {}
-    current: list[str] = []
-    pattern = r"^#+ ([^\n]*)$|^```(\w*)\n(.*?)^```$"
-    for title, kind, code in re.findall(pattern, (DOCS / page).read_text(), re.MULTILINE | re.DOTALL):
-        if title:
-            current = found.setdefault(title, [])
-        elif kind == language:
-            current.append(code)
-    assert found.get(heading), f"{page} has no {language} block under {heading!r}"
-    return found[heading]
-
-
 def try_the_tarball(host: Host) -> None:
     """Starts a server from the unpacked tarball, and checks that a write survives its restart."""
-    (commands,) = blocks("Tarball")
+    (commands,) = blocks("install.md", "Tarball")
     assert "\nworld\n" in host.do(commands)
     again = host.do("cd oxkeeper-*/\nbin/zkServer.sh start\nbin/zkCli.sh get /hello\nbin/zkServer.sh stop")
     assert "\nworld\n" in again, again
@@ -48,10 +34,10 @@ def try_the_tarball(host: Host) -> None:
 
 def start_ensemble(hosts: Sequence[Host], tls: bool) -> str:
     """Configures, starts and uses three hosts that have Oxkeeper installed. Returns the client's `export` lines."""
-    my_id, configuration = blocks("1. Configure each host")
-    (use,) = blocks("4. Use the ensemble")
+    my_id, configuration = blocks("install.md", "1. Configure each host")
+    (use,) = blocks("install.md", "4. Use the ensemble")
     if tls:
-        certificates, configuration, use = blocks("The same ensemble with TLS")
+        certificates, configuration, use = blocks("install.md", "The same ensemble with TLS")
         hosts[0].do(certificates)
         for host in hosts[1:]:
             for file in ("ca.pem", f"{host.name}.pem"):
@@ -59,10 +45,10 @@ def start_ensemble(hosts: Sequence[Host], tls: bool) -> str:
     for number, host in enumerate(hosts, 1):
         host.do(my_id.replace("echo 1", f"echo {number}") + configuration)
         # The page announces warnings, which have the exit code 1.
-        check = host.run(*blocks("2. Check the configuration"))
+        check = host.run(*blocks("install.md", "2. Check the configuration"))
         assert check.returncode in (0, 1) and check.stdout, check
     for host in hosts:
-        host.do(*blocks("3. Start the servers"))
+        host.do(*blocks("install.md", "3. Start the servers"))
     exports = "".join(line for line in use.splitlines(keepends=True) if line.startswith("export "))
     wait_for_ensemble(hosts[0], exports)
     assert hosts[0].do(use).endswith("world\n")
@@ -75,4 +61,4 @@ def wait_for_ensemble(host: Host, exports: str) -> None:
     def status() -> str:
         return host.run(f"{exports}oxkeeper status").stdout
 
-    pods.until(lambda: len(re.findall(r"^\d .* (leader|follower) ", status(), re.MULTILINE)) == 3, 60, status)
+    until(lambda: len(re.findall(r"^\d .* (leader|follower) ", status(), re.MULTILINE)) == 3, 60, status)

@@ -14,9 +14,10 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 from contextlib import contextmanager
 from pathlib import Path
+
+from compat.support.harness import until
 
 COMPAT = Path(__file__).resolve().parent.parent
 DOMAIN = "zk-hs.default.svc.cluster.local"
@@ -57,17 +58,6 @@ def impossible():
         except (OSError, RuntimeError, subprocess.SubprocessError) as error:
             return f"namespaces or mounts are not permitted: {error}"
     return None
-
-
-def until(condition, seconds, what):
-    """Polls until `condition()` is true and returns its value; fails after `seconds`, naming `what()`."""
-    end = time.monotonic() + seconds
-    while True:
-        if value := condition():
-            return value
-        if time.monotonic() > end:
-            raise AssertionError(f"not within {seconds} s: {what()}")
-        time.sleep(0.1)
 
 
 class Image:

@@ -9,10 +9,12 @@ import yaml
 
 from compat.pod import pods
 from compat.support import harness
+from compat.support.harness import until
+from compat.support.manual import blocks_in
 
 PAGE = (harness.COMPAT.parent / "docs/docker.md").read_text()
-PLAINTEXT, TLS = re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL)
-SCRIPTS = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
+PLAINTEXT, TLS = blocks_in(PAGE, language="yaml")
+SCRIPTS = blocks_in(PAGE)
 
 
 @pytest.fixture
@@ -37,7 +39,7 @@ def up(node, images, tmp_path):
         for pod, service in zip(started, services.values(), strict=True):
             form, *check = service["healthcheck"]["test"]
             assert form == "CMD"
-            pods.until(lambda pod=pod, check=check: pod.exec(*check).returncode == 0, 30, pod.said)
+            until(lambda pod=pod, check=check: pod.exec(*check).returncode == 0, 30, pod.said)
         return started
 
     yield start
@@ -66,7 +68,7 @@ def test_three_containers(up):
     assert "leader" in first.says("oxkeeper", "status")
     assert "zk_version" in first.says("oxkeeper", "metrics")
     first.says("zkCli.sh", "create", "/hello", "world")
-    pods.until(lambda: "world" in second.exec("zkCli.sh", "get", "/hello").stdout, 10, second.said)
+    until(lambda: "world" in second.exec("zkCli.sh", "get", "/hello").stdout, 10, second.said)
 
 
 def test_three_containers_with_tls(up, tmp_path):

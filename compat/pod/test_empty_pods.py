@@ -7,6 +7,7 @@ import pytest
 import trustme
 
 from compat.pod import pods
+from compat.support.harness import until
 
 # This is longer than the time for which empty pods wait for absent ones.
 GRACE_S = 12
@@ -138,7 +139,7 @@ def test_a_first_start_forms_with_one_pod_pending_and_only_tls_ports(make):
         issued.cert_chain_pems[0].write_to_path(pod.volume / "tls.crt")
         authority.cert_pem.write_to_path(pod.volume / "ca.crt")
         pod.start()
-    pods.until(lambda: all("The ensemble id is" in pod.log.read_text() for pod in two), 60, lambda: "a quorum")
+    until(lambda: all("The ensemble id is" in pod.log.read_text() for pod in two), 60, lambda: "a quorum")
 
 
 def test_an_unreadable_pod_count_is_reported_and_can_be_overruled(make):

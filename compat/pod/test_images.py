@@ -8,6 +8,7 @@ import pytest
 
 from compat.pod import pods
 from compat.support import harness
+from compat.support.harness import until
 
 NUMBERS = (1, 2, 3)
 
@@ -112,7 +113,7 @@ def test_a_mounted_configuration_wins_over_variables(container, tmp_path):
         config = tmp_path / name
         config.write_text("dataDir=/data\nclientPort=2182\n4lw.commands.whitelist=*\n")
         pod = container(name, {"/data": data, place: config}, env={"ZOO_MY_ID": 1, "ZOO_SERVERS": "server.1=x:1:2;3"})
-        pods.until(lambda pod=pod: pod.exec("oxkeeper", "ready", "2182").returncode == 0, 20, pod.said)
+        until(lambda pod=pod: pod.exec("oxkeeper", "ready", "2182").returncode == 0, 20, pod.said)
         assert pod.terminate() == 143
 
 

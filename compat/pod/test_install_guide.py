@@ -8,6 +8,8 @@ import pytest
 
 from compat.pod import install_guide, pods
 from compat.pod import test_migration_guide as migration
+from compat.support.harness import until
+from compat.support.manual import blocks
 
 SUDO = """#!/bin/sh
 [ "$1" = -u ] || exec "$@"
@@ -42,7 +44,7 @@ def start_host(node):
         host = Host(node, name, migration.Machine(), domain="").place()
         hosts.append(host)
         host.start()
-        pods.until(lambda: host.exec("true").returncode == 0, 10, host.said)
+        until(lambda: host.exec("true").returncode == 0, 10, host.said)
         for tarball in tarballs:
             shutil.copy(tarball, host.root / "root")
         tools = host.root / "usr/local/bin"
@@ -64,5 +66,5 @@ def test_a_server_runs_from_the_unpacked_tarball(start_host):
 def test_three_hosts_form_an_ensemble(start_host):
     hosts = [start_host(name) for name in install_guide.NAMES]
     for host in hosts:
-        host.do(*install_guide.blocks("The tarball as a service"))
+        host.do(*blocks("install.md", "The tarball as a service"))
     install_guide.start_ensemble(hosts, tls=False)

@@ -8,6 +8,8 @@ import pytest
 
 from compat.pod import pods
 from compat.support import harness
+from compat.support.harness import until
+from compat.support.manual import blocks_in
 
 GUIDE = pods.COMPAT.parent / "docs/migrate.md"
 UNIT = """[Unit]
@@ -46,12 +48,8 @@ class Host(pods.Pod):
 
 def commands_of_the_guide():
     section = GUIDE.read_text().split("## Hosts with systemd")[1].split("\n## ")[0]
-    lines = [line for block in blocks(section) for line in block.splitlines()]
+    lines = [line for block in blocks_in(section) for line in block.splitlines()]
     return [line for line in lines if "migrate verify" not in line]
-
-
-def blocks(text):
-    return re.findall(r"```sh\n(.*?)```", text, re.DOTALL)
 
 
 def do(host, script, limit=90):
@@ -72,7 +70,7 @@ def hosts(node):
     config = f"tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir=/var/lib/zookeeper\nclientPort=2181\n{servers}"
     for id, host in enumerate(hosts, 1):
         host.start()
-        pods.until(lambda host=host: host.exec("true").returncode == 0, 10, lambda host=host: f"{host} runs")
+        until(lambda host=host: host.exec("true").returncode == 0, 10, lambda host=host: f"{host} runs")
         shutil.copy(harness.binary(), Path(host.rootfs, "root/oxkeeper"))
         pods.run("cp", "-a", harness.CACHE / "debian-zookeeper", Path(host.rootfs, "root/debian"))
         do(host, INSTALL)
@@ -98,11 +96,11 @@ def test_the_plan_leads_from_apache_to_oxkeeper_and_back(hosts):
     assert not [line for line in commands_of_the_guide() if line not in plan], "the guide says the same"
     before, *steps = re.split(r"^## ", plan, flags=re.MULTILINE)[1:]
     for host in hosts.values():
-        do(host, blocks(before)[0])
+        do(host, blocks_in(before)[0])
     ways_back = []
     for done, step in enumerate(steps, 1):
         host = hosts[re.search(r": (zk-\d)", step).group(1)]
-        forward, back = blocks(step)
+        forward, back = blocks_in(step)
         said = do(host, forward)
         assert said.endswith("all is well\n") and f"{done} of them Oxkeeper" in said, said
         ways_back.append((host, back))

@@ -11,8 +11,10 @@ from pathlib import Path
 import pytest
 
 from compat.pod import pods
-from compat.pod.test_migration_guide import Host, Machine, blocks, do
+from compat.pod.test_migration_guide import Host, Machine, do
 from compat.support import harness
+from compat.support.harness import until
+from compat.support.manual import blocks_in
 
 ROOT = pods.COMPAT.parent
 CARGO = """#!/bin/sh
@@ -25,7 +27,7 @@ esac
 
 
 def readme_blocks():
-    first, tour = blocks((ROOT / "README.md").read_text())
+    first, tour = blocks_in((ROOT / "README.md").read_text())
     return first.splitlines(), tour
 
 
@@ -34,7 +36,7 @@ def host(node):
     host = Host(node, "zk-0", Machine()).place()
     node.pods.append(host)
     host.start()
-    pods.until(lambda: host.exec("true").returncode == 0, 10, lambda: f"{host} runs")
+    until(lambda: host.exec("true").returncode == 0, 10, lambda: f"{host} runs")
     shutil.copy(harness.binary(), Path(host.rootfs, "root/built"))
     cargo = Path(host.rootfs, "usr/local/bin/cargo")
     cargo.write_text(CARGO)
@@ -47,7 +49,7 @@ def test_the_tour_works_after_the_commands_to_run_and_install(host):
     do(host, install)
     do(host, f"{{\n{run}\n}} </dev/null >ensemble.log 2>&1 &")
     for port in (2181, 2182, 2183):
-        pods.until(lambda port=port: host.exec("oxkeeper", "ready", str(port)).returncode == 0, 30, lambda: "serving")
+        until(lambda port=port: host.exec("oxkeeper", "ready", str(port)).returncode == 0, 30, lambda: "serving")
     assert "\nhello\n" in do(host, tour)
 
 

@@ -7,6 +7,7 @@ import pytest
 import trustme
 
 from compat.pod import pods
+from compat.support.harness import until
 
 COMMAND = [
     "start-zookeeper",
@@ -75,7 +76,7 @@ def test_an_ensemble_turns_to_tls_step_by_step_until_no_port_is_open_without(ens
 
     def wait_ready(pod, mode):
         url = f"{'https' if mode == 'only' else 'http'}://127.0.0.1:8080/readyz"
-        pods.until(lambda: "ready: " in inside(pod, GET, url).stdout, 30, lambda: f"{pod} is ready with {mode}")
+        until(lambda: "ready: " in inside(pod, GET, url).stdout, 30, lambda: f"{pod} is ready with {mode}")
 
     for pod in ensemble:
         start(pod, "plain")

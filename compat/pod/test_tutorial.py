@@ -9,6 +9,7 @@ import re
 import pytest
 
 from compat.pod import pods
+from compat.support.harness import until
 
 COMMAND = [
     "start-zookeeper",
@@ -187,7 +188,7 @@ def test_t18_a_probe_leaves_three_lines_in_the_log(three):
         log = first.log.read_text()[before:]
         return [re.findall(f"{stamp}{message}$", log, re.M) for message in messages]
 
-    accepted, processed, closed = pods.until(
+    accepted, processed, closed = until(
         lambda: all(found := ports()) and found, 5, lambda: f"three lines per probe; it says:\n{first.said()}"
     )
     assert accepted == processed == closed and len(accepted) == 1
@@ -283,7 +284,7 @@ def test_every_program_of_the_image_finds_its_libraries(images, node):
         assert target.exists(), f"{path} is a dangling link"
     pod = node.pod("libraries", image, command=["sleep", "60"]).place().start()
     try:
-        pods.until(lambda: pod.exec("true").returncode == 0, 10, lambda: "the container runs")
+        until(lambda: pod.exec("true").returncode == 0, 10, lambda: "the container runs")
         lines = pod.says("bash", "-c", check).splitlines()
         assert sum("libc.so.6 => /" in line for line in lines) > 50
         assert [line for line in lines if "not found" in line] == []

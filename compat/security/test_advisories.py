@@ -4,7 +4,6 @@
 """
 
 import contextlib
-import hashlib
 import re
 import urllib.error
 import urllib.request
@@ -13,10 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from compat.security.test_cves import BEN, EVE, connect, of, single
+from compat.security.test_cves import BEN, EVE, of, single
 from compat.support import rawclient as wire
 from compat.support.harness import free_port, until
 from compat.support.rawclient import ops
+from compat.support.rawclient.sasl import digest_md5_response
+from compat.support.sessions import connect
 
 AUTH_PACKAGE = "org.apache.zookeeper.server.auth"
 
@@ -77,24 +78,6 @@ def test_cve_2026_100235_writes_after_a_revocation_are_refused(kind, tmp_path):
     revoke = wire.set_acl("/a", [wire.ACL(wire.READ, "world", "anyone")])
     replies = client.call_all([revoke, wire.set_data("/a", b"x"), wire.create("/a/b"), wire.set_acl("/a")])
     assert [reply.err for reply in replies] == [wire.OK, *[wire.NO_AUTH] * 3]
-
-
-def digest_md5_response(challenge, user, password, authzid):
-    """The response of RFC 2831 to a challenge of the client port."""
-    fields = dict(re.findall(r'(\w+)="([^"]*)"', challenge.decode()))
-    realm, nonce, cnonce, uri = fields["realm"], fields["nonce"], "0123", "zookeeper/zk-sasl-md5"
-
-    def md5(data):
-        return hashlib.md5(data, usedforsecurity=False)
-
-    secret = md5(f"{user}:{realm}:{password}".encode()).digest() + f":{nonce}:{cnonce}:{authzid}".encode()
-    request = md5(f"AUTHENTICATE:{uri}".encode()).hexdigest()
-    parts = [md5(secret).hexdigest(), nonce, "00000001", cnonce, "auth", request]
-    proof = md5(":".join(parts).encode()).hexdigest()
-    return (
-        f'charset=utf-8,username="{user}",realm="{realm}",nonce="{nonce}",nc=00000001,cnonce="{cnonce}",'
-        f'digest-uri="{uri}",response={proof},qop=auth,authzid="{authzid}"'
-    ).encode()
 
 
 def test_cve_2026_100252_a_sasl_client_does_not_get_the_identity_that_it_asks_for(kind, tmp_path):

@@ -10,6 +10,7 @@ from kazoo.security import make_acl, make_digest_acl
 
 from compat.support import rawclient as wire
 from compat.support.harness import Ensemble, Server, until
+from compat.support.sessions import connect
 
 FLAGS = ["-Dzookeeper.audit.enable=true", "-Dzookeeper.extendedTypesEnabled=true"]
 ME = getpass.getuser()
@@ -103,7 +104,7 @@ def test_every_change_is_told_with_its_result(kind, tmp_path, clients):
 def test_other_kinds_of_nodes_are_told_too(kind, tmp_path):
     server = audited(kind, tmp_path)
     trail = Trail(server)
-    with wire.Client.connect(("127.0.0.1", server.client_port), timeout_ms=10000) as client:
+    with connect(server, timeout_ms=10000) as client:
         client.call(*wire.create_container("/container")).ok()
         client.call(*wire.create_ttl("/ttl", 100_000)).ok()
     made = [fields["znode_type"] for _, fields in trail.next(2)]

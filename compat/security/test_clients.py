@@ -10,6 +10,7 @@ from kazoo.security import ACL, Id, Permissions
 
 from compat.support import rawclient as wire
 from compat.support.harness import Server, free_port, until
+from compat.support.sessions import connect
 
 SASL = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider"
 NETTY = "org.apache.zookeeper.server.NettyServerCnxnFactory"
@@ -162,6 +163,6 @@ def test_clients_log_in_with_a_password(kind, tmp_path, clients):
 
 def test_who_does_not_log_in_is_refused_where_it_is_demanded(kind, tmp_path, clients):
     server = with_logins(kind, tmp_path, sessionRequireClientSASLAuth="true")
-    with wire.Client.connect(("127.0.0.1", server.client_port), timeout_ms=10000) as client:
+    with connect(server, timeout_ms=10000) as client:
         assert client.call(*wire.exists("/")).err == -124
     clients.open(server, **login("bob", "bobsecret")).create("/in", b"")

@@ -14,6 +14,7 @@ import pytest
 from compat.security.guarded import SECRETS, guarded
 from compat.support import rawclient as wire
 from compat.support.harness import Server, four_letter_word, free_port, until
+from compat.support.sessions import connect
 
 NETTY = "-Dzookeeper.serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory"
 BEN, EVE = b"ben:bensecret", b"eve:evesecret"
@@ -26,13 +27,6 @@ def single(kind, directory, flags=(), **settings):
     server.start()
     until(lambda: server.mode() == "standalone", 40, f"{server} serves")
     return server
-
-
-def connect(server, identity=None):
-    client = wire.Client.connect(("127.0.0.1", server.client_port), timeout_ms=20000)
-    if identity:
-        client.call(*wire.auth("digest", identity)).ok()
-    return client
 
 
 def of(identity, perms=wire.ALL):

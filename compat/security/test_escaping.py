@@ -9,9 +9,10 @@ import urllib.request
 
 import pytest
 
-from compat.security.test_cves import connect, single
+from compat.security.test_cves import single
 from compat.support import rawclient as wire
 from compat.support.harness import binary, four_letter_word, free_port, until
+from compat.support.sessions import connect
 
 #: Watch paths, user names, ACL ids and data may hold all of this.
 HOSTILE = "x\nFORGED\r\x1b[2J\x9b\x7f\u2028"

@@ -22,6 +22,7 @@ from compat.security.test_ensembles import roll
 from compat.support import harness
 from compat.support import rawclient as wire
 from compat.support.harness import Server, until
+from compat.support.sessions import connect
 
 kerberos = pytest.importorskip("kerberos", reason="`cargo xtask test kerberos` installs it")
 
@@ -141,7 +142,7 @@ class Ticket:
 
 def refused(server, *tokens, reason):
     """The last of these tokens ends the connection, and the log says why."""
-    with wire.Client.connect(("127.0.0.1", server.client_port), timeout_ms=10000) as client:
+    with connect(server, timeout_ms=10000) as client:
         for token in tokens[:-1]:
             client.call(*wire.sasl(token)).ok()
         before = len(server.log_text())
@@ -165,7 +166,7 @@ def test_what_proves_nothing_is_refused_with_a_reason(kind, tmp_path, realm, cli
     refused(server, ticket, reason="replay")
     refused(server, Ticket(realm, service="zookeeper/elsewhere").step(), reason="elsewhere")
     # One that stops midway costs nobody else anything.
-    with wire.Client.connect(("127.0.0.1", server.client_port), timeout_ms=10000) as silent:
+    with connect(server, timeout_ms=10000) as silent:
         silent.call(*wire.sasl(Ticket(realm).step())).ok()
         assert own_id(log_in(clients, server, realm, "alice"), "/own") == [f"sasl:alice@{REALM}"]
     assert states == []

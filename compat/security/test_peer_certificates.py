@@ -10,6 +10,7 @@ from compat.security.certificates import Authority, listening
 from compat.security.test_clients import secure, single
 from compat.support import rawclient as wire
 from compat.support.harness import Ensemble, binary, free_port, until
+from compat.support.sessions import connect
 
 #: Apache ZooKeeper compares addresses and looks up names only in its own trust manager.
 NOT_FIPS = {"fips-mode": "false"}
@@ -118,5 +119,5 @@ def test_an_x509_auth_packet_succeeds_only_with_a_certificate(kind, tmp_path, au
         client.call(*wire.create("/own", acl=[wire.ACL(wire.ALL, "auth", "")])).ok()
         (entry,), _ = client.call(*wire.get_acl("/own")).ok()
         assert "CN=ann" in entry.id
-    with wire.Client.connect(("127.0.0.1", server.client_port)) as client:
+    with connect(server) as client:
         assert client.call(*wire.auth("x509", b"CN=ann")).err == -115

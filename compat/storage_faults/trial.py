@@ -21,6 +21,7 @@ from compat.storage_faults import damage, history, tree
 from compat.support import rawclient
 from compat.support.harness import Ensemble, end_all
 from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 RIGHT, REFUSED, WAITING, UNAVAILABLE, UNSAFE = OUTCOMES = ("right", "refused", "waiting", "unavailable", "unsafe")
 ORDERS = [*itertools.permutations(history.SIDS), None]  # None: all at once
@@ -242,7 +243,7 @@ class Trial:
         """One more write, which both must have acknowledged."""
         path, data = f"{tree.ROOT}/more", b"more"
         server = self.serving()[0]
-        with rawclient.Client.connect(("127.0.0.1", server.client_port), tree.WAIT_S) as client:
+        with connect(server, wait_s=tree.WAIT_S) as client:
             client.call(*ops.create(path, data)).ok()
             client.close()
         self.acked[path] = (tree.summary(data), 0)

@@ -6,6 +6,7 @@ import time
 
 from compat.support import rawclient
 from compat.support.harness import until
+from compat.support.sessions import connect
 
 #: Settings under which a server grants `TIMEOUT_MS` and expires sessions promptly.
 SETTINGS = {"tickTime": 100}
@@ -28,7 +29,7 @@ def overloaded_client(port: int, name: str, tls: ssl.SSLContext | None) -> rawcl
 
 def check_only_the_reader_survives(plain_port: int, port: int, tls: ssl.SSLContext | None = None) -> None:
     """Of three clients with full sockets, the one that reads and pings keeps its session."""
-    with rawclient.Client.connect(("127.0.0.1", plain_port)) as observer:
+    with connect(plain_port) as observer:
         observer.call(*rawclient.create("/large", bytes(500_000))).ok()
         names = ("/silent", "/only-pings", "/reads")
         silent, only_pings, reads = (overloaded_client(port, name, tls) for name in names)

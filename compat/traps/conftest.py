@@ -6,6 +6,7 @@ import pytest
 
 from compat.support import harness
 from compat.support import rawclient as wire
+from compat.support.sessions import address_of
 
 PROPERTIES = {
     "zookeeper.DigestAuthenticationProvider.superDigest": wire.SUPER_DIGEST,
@@ -41,10 +42,6 @@ def start(kind, directory, name):
         lines = server.config.read_text().splitlines(keepends=True)
         server.config.write_text("".join(x for x in lines if "clientPortAddress" not in x))
     return server.start(write_config=False).wait_serving()
-
-
-def address_of(server):
-    return ("127.0.0.1", server.client_port)
 
 
 @pytest.fixture(autouse=True)

@@ -1,13 +1,12 @@
 """One test for each trap of section 21 of docs/spec/client-protocol.md."""
 
-import hashlib
-import re
 import time
 
 import pytest
 
 from compat.support import harness
 from compat.support import rawclient as wire
+from compat.support.harness import until
 from compat.support.rawclient import (
     ACL,
     ADMIN,
@@ -27,6 +26,7 @@ from compat.support.rawclient import (
     Out,
 )
 from compat.support.rawclient.client import NO_PASSWORD, connect_request, frame, request
+from compat.support.rawclient.sasl import digest_md5_response
 
 BEN = ACL(ALL, "digest", wire.digest_id(b"ben:passwd"))
 
@@ -38,13 +38,6 @@ def world(perms):
 def events(client):
     """(type, path) of the notifications so far."""
     return [(event.type, event.path) for event in client.take_events()]
-
-
-def until(condition, timeout=5.0, pause=0.02):
-    deadline = time.monotonic() + timeout
-    while not condition():
-        assert time.monotonic() < deadline, "did not come true in time"
-        time.sleep(pause)
 
 
 def stat(client, path):
@@ -768,24 +761,6 @@ Server {
 """
 
 
-def digest_md5_response(challenge, user, password, authzid):
-    """What a client answers to a challenge (RFC 2831); Java's say as whom they act, others leave it out."""
-    nonce = re.search(rb'nonce="([^"]*)"', challenge)[1].decode()
-    realm, uri, cnonce = "zk-sasl-md5", "zookeeper/zk-sasl-md5", "b3du"
-
-    def md5(text):
-        return hashlib.md5(text if isinstance(text, bytes) else text.encode())
-
-    a1 = md5(f"{user}:{realm}:{password}").digest() + f":{nonce}:{cnonce}".encode()
-    if authzid:
-        a1 += f":{authzid}".encode()
-    a2 = md5(f"AUTHENTICATE:{uri}").hexdigest()
-    proof = md5(f"{md5(a1).hexdigest()}:{nonce}:00000001:{cnonce}:auth:{a2}").hexdigest()
-    also = f',authzid="{authzid}"' if authzid else ""
-    return (f'charset=utf-8,username="{user}",realm="{realm}",nonce="{nonce}",nc=00000001,cnonce="{cnonce}",'
-            f'digest-uri="{uri}",maxbuf=65536,response={proof},qop=auth{also}').encode()
-
-
 def test_trap_40_digest_md5_of_java_contains_authzid(kind, targets, tmp_path):
     if targets:
         pytest.skip("needs a server with logins")
@@ -856,11 +831,11 @@ def test_trap_43_reaping_of_containers_and_ttl_nodes(client, root):
     client.call(*wire.delete(f"{used}/child")).ok()
     event = client.wait_event()
     assert (event.type, event.path) == (NODE_DELETED, used)
-    until(lambda: client.call(*wire.exists(ttl)).err == wire.NO_NODE)
+    until(lambda: client.call(*wire.exists(ttl)).err == wire.NO_NODE, 5, "the znode is deleted")
     assert time.monotonic() - touched >= 1.0, "the age counts from mtime"
     assert client.call(*wire.exists(unused)).err == 0, "a container that never had a child stays"
     client.call(*wire.delete(f"{root}/parent/child")).ok()
-    until(lambda: client.call(*wire.exists(f"{root}/parent")).err == wire.NO_NODE)
+    until(lambda: client.call(*wire.exists(f"{root}/parent")).err == wire.NO_NODE, 5, "the znode is deleted")
 
 
 def test_trap_44_ping_replies_have_xid_minus_2_and_the_last_zxid(fresh):

@@ -4,11 +4,13 @@ import subprocess
 
 import pytest
 
-from compat.backup.site import ENSEMBLE_INTERVAL, LIMIT_S, Backup, Ensemble, Server, environment, last_zxid, start_from
-from compat.lost_disks.site import connect, paths, write
+from compat.backup.site import ENSEMBLE_INTERVAL, LIMIT_S, Backup, Ensemble, Server, last_zxid, start_from
+from compat.lost_disks.site import paths, write
 from compat.support import harness
+from compat.support.commands import environment
 from compat.support.harness import PREVIOUS
 from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 SEQUENTIAL = 2
 

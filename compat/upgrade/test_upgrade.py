@@ -1,10 +1,9 @@
 """Servers of the release before are replaced one at a time, and come back: nothing is lost, nobody notices."""
 
-import subprocess
 
 import pytest
 
-from compat.support import harness
+from compat.support.commands import oxkeeper
 from compat.support.harness import PREVIOUS, Ensemble
 from compat.support.writers import Writers
 
@@ -13,9 +12,7 @@ SETTINGS = {"snapCount": 500}
 
 def verify(group):
     """All members serve and hold the same."""
-    words = [str(harness.binary()), "migrate", "verify", "--connect", group.hosts, "--walk"]
-    done = subprocess.run(words, capture_output=True, text=True, timeout=90)
-    assert done.returncode == 0, done.stdout + done.stderr
+    oxkeeper("migrate", "verify", "--connect", group.hosts, "--walk", seconds=90).ok()
 
 
 def replace(server, kind, kill):

@@ -53,7 +53,7 @@ class Setup:
 
     def start(self, settings: Mapping[str, object] | None = None) -> tuple[harness.Server, rawclient.Client]:
         server = self.server(settings).start().wait_serving(LIMIT_S)
-        return server, connect(server, STEP_LIMIT_S)
+        return server, connect(server, wait_s=STEP_LIMIT_S)
 
 
 def fill(client: rawclient.Client, count: int, flags: int = ops.PERSISTENT) -> None:
@@ -137,7 +137,7 @@ def log_roll(setup: Setup) -> Rows:
     listed = "".join(seams).encode()
     (files / "seams").write_bytes(listed + b"crc32 %08x\n" % zlib.crc32(listed))
     os.sync()
-    client = connect(server.start().wait_serving(STEP_LIMIT_S), STEP_LIMIT_S)
+    client = connect(server.start().wait_serving(STEP_LIMIT_S), wait_s=STEP_LIMIT_S)
     with bystanders(server) as waits:
         for _ in range(400):
             call_all(client, [ops.set_data("/")])
@@ -161,7 +161,7 @@ def ephemerals(setup: Setup) -> Rows:
 def takeover(setup: Setup) -> Rows:
     server, client = setup.start()
     fill(client, count := setup.scaled(1_000_000), ops.EPHEMERAL)
-    with connect(server, STEP_LIMIT_S) as other, bystanders(server) as waits:
+    with connect(server, wait_s=STEP_LIMIT_S) as other, bystanders(server) as waits:
         client.send_all([ops.close_session()])
         create = ops.create(f"/many/{name(count - 1)}")
         harness.until(lambda: not other.call(*create, timeout=STEP_LIMIT_S).err, STEP_LIMIT_S, "the znode is created")
@@ -170,7 +170,7 @@ def takeover(setup: Setup) -> Rows:
 
 def fleet(setup: Setup) -> Rows:
     server, client = setup.start()
-    owners = [connect(server, STEP_LIMIT_S) for _ in range(setup.connections(500))]
+    owners = [connect(server, wait_s=STEP_LIMIT_S) for _ in range(setup.connections(500))]
     for number, owner in enumerate(owners):
         client.call(*ops.create(f"/{number}")).ok()
         create_many(owner, 1000, ops.create(f"/{number}/########", flags=ops.EPHEMERAL))
@@ -297,7 +297,7 @@ def reconnects(setup: Setup) -> Rows:
 def reaping(setup: Setup) -> Rows:
     server = setup.server()
     server.jvm_flags += ["-Dznode.container.checkIntervalMs=200", "-Dznode.container.maxPerMinute=6000000"]
-    client = connect(server.start().wait_serving(LIMIT_S), STEP_LIMIT_S)
+    client = connect(server.start().wait_serving(LIMIT_S), wait_s=STEP_LIMIT_S)
     client.call(*ops.create("/many")).ok()
     with bystanders(server) as waits:
         create_many(client, count := setup.scaled(30_000), ops.create_ttl("/many/########", 1))

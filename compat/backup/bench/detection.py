@@ -18,8 +18,9 @@ from pathlib import Path
 
 from compat.backup.bench.measure import progress, table
 from compat.backup.faults import DIRECT, FAULTS, Scene
-from compat.backup.site import LIMIT_S, environment
+from compat.backup.site import LIMIT_S
 from compat.support import harness
+from compat.support.commands import environment
 
 RULES = harness.COMPAT.parent / "deploy/helm/oxkeeper/files/rules.yaml"
 PLACES = ("log", "status", "metric", "alert")

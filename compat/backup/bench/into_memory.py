@@ -13,8 +13,9 @@ from pathlib import Path
 
 from compat.backup import trees
 from compat.backup.bench.measure import progress, table, verdict
-from compat.backup.site import Backup, Server, environment, last_zxid
+from compat.backup.site import Backup, Server, last_zxid
 from compat.support import harness
+from compat.support.commands import environment
 from compat.support.rawclient import ops
 
 _LIMIT_S = 1800

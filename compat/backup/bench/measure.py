@@ -7,8 +7,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from compat.backup.site import LIMIT_S, oxkeeper
+from compat.backup.site import LIMIT_S
 from compat.support import harness
+from compat.support.commands import oxkeeper
 
 #: Long limits, so that a saturated machine causes no elections, and purges, which the backup must hold back.
 SERVER_SETTINGS = {"syncLimit": 20, "preAllocSize": 65536, "autopurge.purgeInterval": "1m"}
