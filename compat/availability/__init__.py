@@ -3,7 +3,6 @@
     compat/.cache/venv/bin/python -m pytest compat/availability     the tests
     compat/.cache/venv/bin/python -m compat.availability --help     the benchmarks
 
-`history` has writers whose lost, repeated or reordered writes can be counted exactly. `links` delays or cuts the
-connections between members, `slow_fsync` delays their disks, and `cpu_limit` throttles them. `short_sessions`
-has clients that count their disconnects.
+`links` delays or cuts the connections between members, `slow_fsync` delays their disks, and `cpu_limit` throttles
+them. `short_sessions` has clients that count their disconnects.
 """

@@ -4,10 +4,10 @@ import pytest
 
 from compat.availability import links
 from compat.availability.checks import HOLD_TIME, PATIENT
-from compat.availability.history import Defects, History
 from compat.availability.servers import LIMIT_S, connect, epoch, leader_of
 from compat.support.harness import Ensemble, until
 from compat.support.rawclient import ops
+from compat.support.writers import Writers
 
 
 class Watcher:
@@ -45,22 +45,22 @@ class Watcher:
 def test_clients_of_surviving_members_keep_their_connections_and_watches(tmp_path):
     group = Ensemble(["oxkeeper"] * 4, tmp_path, PATIENT)
     group[3].role = "observer"
-    with History(group.start(LIMIT_S)) as history:
+    with Writers.pinned(group.start(LIMIT_S)) as writers:
         for number in range(3):
             leader = leader_of(group)
-            survivors = history.without(leader)
-            watchers = [Watcher(writer.server, f"/watched-{number}-{writer.server.sid}") for writer in survivors]
+            survivors = writers.without(leader)
+            watchers = [Watcher(writer.home, f"/watched-{number}-{writer.home.sid}") for writer in survivors]
             disconnects = [writer.disconnects for writer in survivors]
             leader.kill()
             successor = leader_of(group)
-            history.wait_for_progress(survivors)
+            writers.wait_for_progress(survivors)
             assert [writer.disconnects for writer in survivors] == disconnects
             for watcher in watchers:
                 watcher.check(successor)
-            history.pause()
+            writers.pause()
             leader.start().wait_serving(LIMIT_S)
-            history.resume()
-    assert history.defects(group) == Defects()
+            writers.resume()
+    writers.assert_sound(group)
 
 
 def test_requests_that_arrive_during_an_election_are_answered_in_order_after_it(tmp_path):
@@ -85,13 +85,13 @@ def test_the_end_of_the_zxid_counter_disconnects_nobody(tmp_path):
     group = Ensemble(["oxkeeper"] * 3, tmp_path, settings).start(LIMIT_S)
     watchers = [Watcher(server, f"/watched-{server.sid}") for server in group]
     first = epoch(group[0])
-    with History(group) as history:
-        until(lambda: history.acknowledged() > 2000, LIMIT_S, "the writes need five epochs")
+    with Writers.pinned(group) as writers:
+        until(lambda: writers.acknowledged() > 2000, LIMIT_S, "the writes need five epochs")
     assert epoch(group[0]) >= first + 3
-    assert [writer.disconnects for writer in history.writers] == [0] * 3
+    assert [writer.disconnects for writer in writers] == [0] * 3
     for watcher in watchers:
         watcher.check(group[0])
-    assert history.defects(group) == Defects()
+    writers.assert_sound(group)
 
 
 @pytest.mark.parametrize("role", ["leader", "follower"])
@@ -121,10 +121,10 @@ def test_no_hold_time_lets_a_member_that_is_cut_off_keep_its_clients_for_long(ro
 
 def test_with_a_hold_time_of_0_an_election_disconnects_all_clients(tmp_path):
     group = Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT | {HOLD_TIME: 0}).start(LIMIT_S)
-    with History(group) as history:
+    with Writers.pinned(group) as writers:
         leader = leader_of(group)
         leader.kill()
         leader_of(group)
-        history.wait_for_progress(history.without(leader))
-    assert all(writer.disconnects and not writer.expired_sessions for writer in history.writers)
-    assert history.defects(group.running()) == Defects()
+        writers.wait_for_progress(writers.without(leader))
+    assert all(writer.disconnects and not writer.expired for writer in writers)
+    writers.assert_sound(group.running())

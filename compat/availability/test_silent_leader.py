@@ -5,11 +5,11 @@ import time
 import pytest
 
 from compat.availability import links
-from compat.availability.checks import LEADER_TIMEOUT, PATIENT, check_a_stopped_leader_stays
-from compat.availability.history import Defects, History, StaleReadCheck
+from compat.availability.checks import LEADER_TIMEOUT, PATIENT, StaleReadCheck, check_a_stopped_leader_stays
 from compat.availability.servers import LIMIT_S, connect, epoch, leader_of
 from compat.support.harness import Ensemble
 from compat.support.rawclient import ops
+from compat.support.writers import Writers
 
 either_fault = pytest.mark.parametrize("fault", ["stopped", "cut off"])
 
@@ -18,37 +18,37 @@ either_fault = pytest.mark.parametrize("fault", ["stopped", "cut off"])
 def test_a_silent_leader_is_replaced_and_gives_no_stale_answer_after_a_sync(fault, tmp_path):
     """ZOOKEEPER-1675"""
     group = Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT)
-    with links.between(group) as proxies, History(group.start(LIMIT_S)) as history:
+    with links.between(group) as proxies, Writers.pinned(group.start(LIMIT_S)) as writers:
         leader = leader_of(group)
-        survivors, check = history.without(leader), StaleReadCheck(leader)
+        survivors, check = writers.without(leader), StaleReadCheck(leader)
         leader.pause() if fault == "stopped" else proxies.cut_off(leader)
-        history.wait_for_progress(survivors)
+        writers.wait_for_progress(survivors)
         assert [writer.disconnects for writer in survivors] == [0, 0]
-        history.pause()
-        check.send(survivors[0].server)
+        writers.pause()
+        check.send(survivors[0].home)
         leader.resume() if fault == "stopped" else proxies.restore()
         assert check.outcome() != "stale"
-        history.resume()
-        assert history.defects(group) == Defects()
+        writers.resume()
+        writers.assert_sound(group)
 
 
 @either_fault
 def test_one_silent_follower_causes_no_election(fault, tmp_path):
     timeout_s = 2
     group = Ensemble(["oxkeeper"] * 3, tmp_path, PATIENT | {LEADER_TIMEOUT: 1000 * timeout_s})
-    with links.between(group) as proxies, History(group.start(LIMIT_S)) as history:
+    with links.between(group) as proxies, Writers.pinned(group.start(LIMIT_S)) as writers:
         leader, follower = leader_of(group), group.followers()[-1]
-        before, others = epoch(leader), history.without(follower)
+        before, others = epoch(leader), writers.without(follower)
         follower.pause() if fault == "stopped" else proxies.cut_off(follower)
-        history.wait_for_progress(others)
+        writers.wait_for_progress(others)
         # An idle ensemble depends on its heartbeats alone.
-        history.pause()
+        writers.pause()
         time.sleep(2 * timeout_s)
         follower.resume() if fault == "stopped" else proxies.restore()
-        history.resume()
+        writers.resume()
         assert [epoch(server) for server in group] == [before] * 3
         assert [writer.disconnects for writer in others] == [0, 0]
-        assert history.defects(group) == Defects()
+        writers.assert_sound(group)
 
 
 def test_with_a_leader_timeout_of_0_a_stopped_leader_stays(tmp_path):

@@ -136,7 +136,7 @@ class TestConfiguration:
         assert code != 0 and str(first.data) in output, f"status {code}:\n{second.log_tail()}"
         assert_serves(first)
 
-    def test_a_second_server_with_the_same_id_harms_nothing(self, kind, clients, tmp_path):
+    def test_a_second_server_with_the_same_id_harms_nothing(self, kind, tmp_path):
         """It finds the ports of that id in use and ends, or stays outside; the others go on."""
         group = Ensemble([kind] * 3, tmp_path).start()
         leader = group.leader()
@@ -144,13 +144,13 @@ class TestConfiguration:
         double.write_config()
         lines = [f"{key}={value}" for key, value in double.settings.items()]
         lines += [f"dataDir={double.data}", *(server.member_line() for server in group)]
-        with Writers(group, clients.open(group), "/double") as writers:
+        with Writers.roaming(group, "/double") as writers:
             double.config.write_text("\n".join(lines) + "\n")
             code, output = starts_and_ends(double)
-            writers.wait_progress(time.monotonic(), 20)
+            writers.wait_for_progress(seconds=20)
         assert code != 0 and "in use" in output, f"status {code}:\n{double.log_tail()}"
         assert group.leader() is leader and len(group.followers()) == 2
-        writers.assert_sound([clients.open(server) for server in group])
+        writers.assert_sound(group)
 
     def test_two_lines_with_the_same_id_are_refused_with_both_places(self, kind, tmp_path):
         """Apache takes the last line, as of every properties file, and says nothing."""
@@ -210,10 +210,10 @@ class TestDiskFull:
 
 
 @pytest.mark.parametrize("port", ["client_port", "quorum_port", "election_port"])
-def test_garbage_on_a_port_is_closed_and_harms_nobody(kind, port, clients, tmp_path):
+def test_garbage_on_a_port_is_closed_and_harms_nobody(kind, port, tmp_path):
     group = Ensemble([kind] * 3, tmp_path).start()
     leader = group.leader()
-    with Writers(group, clients.open(group), "/garbage") as writers:
+    with Writers.roaming(group, "/garbage") as writers:
         for server in group:
             if port == "quorum_port" and server is not leader:
                 continue  # only a leader listens there
@@ -221,12 +221,12 @@ def test_garbage_on_a_port_is_closed_and_harms_nobody(kind, port, clients, tmp_p
                 throw(getattr(server, port), content)
         peers = [fake_peer(leader, port, sid) for sid in (99, 2**62, -7)]
         time.sleep(1)
-        writers.wait_progress(time.monotonic(), 20)
+        writers.wait_for_progress(seconds=20)
         for peer in peers:
             peer.close()
     assert group.leader() is leader and len(group.followers()) == 2, "the garbage caused an election"
     assert writers.longest_gap_s() < 2
-    writers.assert_sound([clients.open(server) for server in group])
+    writers.assert_sound(group)
     for server in group:
         assert_serves(server)
 

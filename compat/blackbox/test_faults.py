@@ -35,14 +35,12 @@ class Campaign:
     def round(self, number, fault):
         """Runs `fault(writers)` under load; afterwards every server serves and has every acknowledged write."""
         root = f"/{self.name}/{number}"
-        client = self.clients.open(self.group)
-        with Writers(self.group, client, root) as writers:
+        with Writers.roaming(self.group, root) as writers:
             fault(writers)
         self.gaps_s.append(writers.longest_gap_s())
         self.acknowledged += writers.acknowledged()
         self.group.wait_serving()
-        self.clients.close()
-        writers.assert_sound([self.clients.open(server) for server in self.group])
+        writers.assert_sound(self.group)
         if number % KEPT:
             self.delete(root)
         self.clients.close()
@@ -92,11 +90,11 @@ def test_killing_the_leader_loses_nothing(group, clients, summary):
         def kill_and_restart_leader(writers):
             leader = group.leader()
             leader.kill()
-            writers.wait_progress(time.monotonic(), 30)
+            writers.wait_for_progress(seconds=30)
             assert group.leader() not in (None, leader)
             leader.start()
             leader.wait_serving()
-            writers.wait_progress(time.monotonic(), 30)
+            writers.wait_for_progress(seconds=30)
 
         campaign.round(number, kill_and_restart_leader)
     campaign.assert_all_alike()
@@ -113,7 +111,7 @@ def test_killing_all_servers_at_once_loses_nothing(group, clients, summary):
             for server in group:
                 server.start()
             group.wait_serving()
-            writers.wait_progress(time.monotonic(), 30)
+            writers.wait_for_progress(seconds=30)
 
         campaign.round(number, kill_and_restart_all)
     campaign.assert_all_alike()
@@ -133,11 +131,11 @@ def test_pausing_a_server_past_the_sync_limit_loses_nothing(group, clients, summ
             server.pause()
             try:
                 time.sleep(pause_s)
-                writers.wait_progress(time.monotonic(), 30)
+                writers.wait_for_progress(seconds=30)
             finally:
                 server.resume()
             group.wait_serving()
-            writers.wait_progress(time.monotonic(), 30)
+            writers.wait_for_progress(seconds=30)
 
         campaign.round(number, pause_and_resume)
     campaign.assert_all_alike()

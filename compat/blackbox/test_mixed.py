@@ -126,15 +126,15 @@ def test_reads_and_writes_go_through_both_kinds(kind, partner, ours_leads, clien
 @either_role
 def test_the_ensemble_survives_the_kill_of_either_kind(kind, partner, ours_leads, clients, summary, tmp_path):
     group = Mixed(kind, partner, tmp_path, ours_leads)
-    with Writers(group, clients.open(group), "/killed") as writers:
+    with Writers.roaming(group, "/killed") as writers:
         for victim in [group.ours, group.partners[0], group.leader(), group.leader()]:
             victim.kill()
-            writers.wait_progress(time.monotonic(), 30)
+            writers.wait_for_progress(seconds=30)
             victim.start()
             group.wait_serving()
-            writers.wait_progress(time.monotonic(), 30)
+            writers.wait_for_progress(seconds=30)
     clients.close()
-    writers.assert_sound([clients.open(server) for server in group])
+    writers.assert_sound(group)
     group.assert_alike(clients)
     led = "led" if ours_leads else "followed"
     gap_ms = writers.longest_gap_s() * 1000

@@ -14,8 +14,6 @@ import tempfile
 import time
 from pathlib import Path
 
-from kazoo.client import KazooClient
-
 from compat.membership.group import Group
 from compat.support import harness
 from compat.support import rawclient as wire
@@ -44,27 +42,17 @@ def ensemble(kind, **settings):
             group.kill_all()
 
 
-@contextlib.contextmanager
-def under_writes(group):
-    client = KazooClient(group.hosts)
-    client.start()
-    with Writers(group, client, "/written") as writers:
-        yield writers
-    client.stop()
-
-
 def gap_ms(writers, since):
     """The longest time since then without an acknowledgement for any writer."""
     time.sleep(max(0, since + AFTER_S - time.monotonic()))
-    times = sorted(at for writer in writers.members for _, at in writer.acked if at > since - 0.1)
-    return 1000 * max(later - earlier for earlier, later in zip(times, times[1:]) if later > since)
+    return 1000 * writers.longest_gap_s(since)
 
 
 def changes(kind):
     """Longest gap in acknowledged writes, in ms, while a follower leaves and joins; its leader stays."""
     with ensemble(kind) as group:
         line = group.start()[0].member_line()
-        with under_writes(group) as writers:
+        with Writers.roaming(group) as writers:
             gaps = []
             for change in [{"leaving": "1"}, {"joining": line}] * (TIMES // 2):
                 since = time.monotonic()
@@ -77,7 +65,7 @@ def removed_leaders(kind):
     """The same while the leader is removed and another takes over."""
     with ensemble(kind) as group:
         group.start()
-        with under_writes(group) as writers:
+        with Writers.roaming(group) as writers:
             gaps = []
             for _ in range(TIMES):
                 leader = group.leader()

@@ -2,7 +2,6 @@
 
 import contextlib
 import re
-import time
 
 from compat.support import rawclient as wire
 from compat.support.harness import Ensemble, Server, four_letter_word, until
@@ -121,9 +120,9 @@ class Group(Ensemble):
         return [server.mode() for server in self]
 
     @contextlib.contextmanager
-    def under_writes(self, clients):
+    def under_writes(self):
         """Four writers go on through what is done inside, and beyond; nothing that they were promised is lost."""
-        with Writers(self, clients.open(self), "/written") as writers:
+        with Writers.roaming(self) as writers:
             yield writers
-            writers.wait_progress(time.monotonic(), 30)
-        writers.assert_sound([clients.open(server) for server in self.running()])
+            writers.wait_for_progress(seconds=30)
+        writers.assert_sound(self.running())

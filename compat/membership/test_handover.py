@@ -40,10 +40,10 @@ def waits(seconds):
 
 
 @pytest.mark.limit(60 + 10 * ROUNDS)
-def test_clients_stay_while_leadership_passes_on(group, clients, summary):
+def test_clients_stay_while_leadership_passes_on(group, summary):
     staying = [connect(server) for server in group]
-    with Writers(group, clients.open(group), "/written") as writers:
-        sessions = [writer.client for writer in writers.members]
+    with Writers.roaming(group) as writers:
+        sessions = [writer.client for writer in writers]
         gaps = []
         for _ in range(ROUNDS):
             leader = group.leader()
@@ -51,10 +51,10 @@ def test_clients_stay_while_leadership_passes_on(group, clients, summary):
             since = time.monotonic()
             assert hand_over(leader, heir.sid) == wire.OK
             until(lambda: group.leader() is heir, 10, f"{heir} leads")
-            writers.wait_progress(time.monotonic(), 10)
+            writers.wait_for_progress(seconds=10)
             gaps.append(writers.longest_gap_s(since))
-        assert [writer.client for writer in writers.members] == sessions, "a writer had to connect again"
-    writers.assert_sound([clients.open(server) for server in group])
+        assert [writer.client for writer in writers] == sessions, "a writer had to connect again"
+    writers.assert_sound(group)
     for client in staying:
         assert client.call(*wire.exists("/written")).ok()
         client.close()
@@ -62,8 +62,8 @@ def test_clients_stay_while_leadership_passes_on(group, clients, summary):
 
 
 @pytest.mark.limit(60 + 20 * ROUNDS)
-def test_a_leader_that_is_to_end_hands_over_first(group, clients, summary):
-    with Writers(group, clients.open(group), "/written") as writers:
+def test_a_leader_that_is_to_end_hands_over_first(group, summary):
+    with Writers.roaming(group) as writers:
         gaps = []
         for _ in range(ROUNDS):
             leader = group.leader()
@@ -71,14 +71,14 @@ def test_a_leader_that_is_to_end_hands_over_first(group, clients, summary):
             staying = [connect(server) for server in followers]
             since = time.monotonic()
             assert leader.stop() == 143
-            writers.wait_progress(time.monotonic(), 10)
+            writers.wait_for_progress(seconds=10)
             gaps.append(writers.longest_gap_s(since))
             for client in staying:
                 client.call(*wire.exists("/written")).ok()
                 client.close()
             leader.start(write_config=False)
             group.wait_serving()
-    writers.assert_sound([clients.open(server) for server in group])
+    writers.assert_sound(group)
     summary(f"{ROUNDS} leaders ended by TERM, {writers.acknowledged()} writes, 0 lost: {waits(gaps)}")
 
 

@@ -137,10 +137,10 @@ def test_an_observer_follows_to_the_next_leader(group):
     observers_go_on(group, group.leader())
 
 
-def test_an_observer_leaves_and_comes_back(group, clients):
+def test_an_observer_leaves_and_comes_back(group):
     """Without a place among the members it follows the leader itself."""
     observer, staying = group.observers[1], group.observers[0]
-    with group.under_writes(clients):
+    with group.under_writes():
         group.change(leaving=str(observer.sid))
         until(lambda: observer.mode() == "follower", 20, "it is no observer any more")
         assert group.master_of(staying)

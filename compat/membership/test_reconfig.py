@@ -31,14 +31,14 @@ def lines_of(*servers):
 
 
 @pytest.mark.parametrize("role", ["participant", "observer"])
-def test_a_server_that_knows_one_member_joins(group, role, clients):
+def test_a_server_that_knows_one_member_joins(group, role):
     """It finds the others, follows without a vote, and gets its role with the change."""
     first = group.config()
     joiner = group.joiner().start().wait_serving()
     assert joiner.mode() == FOLLOWER
     assert group.config(joiner) == first, "it has the configuration of the others, which does not name it"
     joiner.role = role
-    with group.under_writes(clients):
+    with group.under_writes():
         group.change(joining=joiner.member_line())
         group.wait_modes(FOLLOWER, FOLLOWER, LEADER, FOLLOWER if role == "participant" else OBSERVER)
     assert member_lines(group.config()) == lines_of(*group)
@@ -59,9 +59,9 @@ def test_a_new_voter_counts(group, clients):
 
 
 @pytest.mark.parametrize("through", [FOLLOWER, LEADER])
-def test_a_removed_follower_stays_without_a_vote_until_it_is_stopped(group, through, clients):
+def test_a_removed_follower_stays_without_a_vote_until_it_is_stopped(group, through):
     removed = group[0]
-    with group.under_writes(clients):
+    with group.under_writes():
         group.change(through=group.leader() if through == LEADER else removed, leaving="1")
         time.sleep(1)  # time for it to leave, if it wanted to
         assert group.modes() == [FOLLOWER, FOLLOWER, LEADER]
@@ -82,8 +82,8 @@ def test_a_removed_follower_stays_without_a_vote_until_it_is_stopped(group, thro
 
 
 @pytest.mark.parametrize("through", [FOLLOWER, LEADER])
-def test_a_removed_leader_hands_over_and_follows(group, through, clients):
-    with group.under_writes(clients):
+def test_a_removed_leader_hands_over_and_follows(group, through):
+    with group.under_writes():
         group.change(through=group[2] if through == LEADER else group[0], leaving="3")
         until(lambda: sorted(group.modes()) == [FOLLOWER, FOLLOWER, LEADER], 30, group.modes)
         assert group[2].mode() == FOLLOWER
@@ -93,8 +93,8 @@ def test_a_removed_leader_hands_over_and_follows(group, through, clients):
         client.call(*wire.create("/without-it")).ok()
 
 
-def test_a_follower_becomes_an_observer_and_a_participant_again(group, clients):
-    with group.under_writes(clients):
+def test_a_follower_becomes_an_observer_and_a_participant_again(group):
+    with group.under_writes():
         for role, mode in [("observer", OBSERVER), ("participant", FOLLOWER)]:
             group[0].role = role
             group.change(joining=group[0].member_line())
@@ -102,19 +102,19 @@ def test_a_follower_becomes_an_observer_and_a_participant_again(group, clients):
             assert member_lines(group.config()) == lines_of(*group)
 
 
-def test_a_leader_becomes_an_observer(group, clients):
+def test_a_leader_becomes_an_observer(group):
     group[2].role = "observer"
-    with group.under_writes(clients):
+    with group.under_writes():
         group.change(through=group[0], joining=group[2].member_line())
         until(lambda: sorted(group.modes()[:2]) == [FOLLOWER, LEADER] and group[2].mode() == OBSERVER, 30, group.modes)
 
 
-def test_a_whole_new_list_replaces_the_old_one(group, clients):
+def test_a_whole_new_list_replaces_the_old_one(group):
     """One server leaves, one comes, one changes its role; what `joining` and `leaving` say is not looked at."""
     joiner = group.joiner().start().wait_serving()
     group[1].role = "observer"
     members = [group[1], group[2], joiner]
-    with group.under_writes(clients):
+    with group.under_writes():
         group.change(members=",".join(lines_of(*members)), joining="nonsense", leaving="3")
         group.wait_modes(FOLLOWER, OBSERVER, LEADER, FOLLOWER)
     assert member_lines(group.config()) == lines_of(*members)
@@ -132,9 +132,9 @@ def test_a_list_may_bring_groups_and_take_them_away(group):
 # Addresses.
 
 
-def test_a_client_port_moves_and_connected_clients_stay(group, clients):
+def test_a_client_port_moves_and_connected_clients_stay(group):
     server, old = group[0], address_of(group[0])
-    with connect(server) as connected, group.under_writes(clients):
+    with connect(server) as connected, group.under_writes():
         server.client_port = free_port()
         group.change(joining=server.member_line())
         connected.call(*wire.create("/over-the-old-connection")).ok()
@@ -146,9 +146,9 @@ def test_a_client_port_moves_and_connected_clients_stay(group, clients):
 
 
 @pytest.mark.parametrize("port", ["quorum_port", "election_port"])
-def test_ports_between_servers_move(group, port, clients):
+def test_ports_between_servers_move(group, port):
     """Followers keep their leader; a leader whose quorum port moves hands over. Then each must be found there."""
-    with group.under_writes(clients):
+    with group.under_writes():
         for server in group:
             setattr(server, port, free_port())
             group.change(through=group[0], joining=server.member_line())
@@ -390,10 +390,10 @@ def test_a_client_port_of_zoo_cfg_stays_there_until_a_change_names_it(kinds, tmp
     assert shown.files(group[0], known)["zoo.cfg.dynamic.FIRST"] == [MEMBERS[0], *bare[1:]]
 
 
-def test_all_of_them_start_again_with_the_files_they_have_written(group, clients):
+def test_all_of_them_start_again_with_the_files_they_have_written(group):
     joiner = group.joiner().start().wait_serving()
     joiner.role = "observer"
-    with group.under_writes(clients) as writers:
+    with group.under_writes() as writers:
         group.change(joining=joiner.member_line())
         group[0].client_port, group[1].quorum_port = free_port(), free_port()
         group.change(joining=",".join(lines_of(group[0], group[1])))
@@ -402,5 +402,5 @@ def test_all_of_them_start_again_with_the_files_they_have_written(group, clients
         group.restart()
         assert {group.config(server) for server in group} == {before}
         assert joiner.mode() == OBSERVER
-        writers.wait_progress(time.monotonic(), 30)
+        writers.wait_for_progress(seconds=30)
         group.change(leaving=str(joiner.sid))

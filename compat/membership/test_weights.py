@@ -62,7 +62,7 @@ def test_weights_decide_who_leads_and_what_is_a_quorum(weighted, clients):
     weighted.wait_modes("follower", "leader", "follower")
 
     assert weighted.reconfig(joining=lines[0]).err == wire.BAD_ARGUMENTS, "with groups only a whole list will do"
-    with weighted.under_writes(clients):
+    with weighted.under_writes():
         weighted.change(members="\n".join([*lines, *hierarchy(3, 1, 1)]))
         assert member_lines(weighted.config()) == [*lines, *hierarchy(3, 1, 1)]
         weighted.wait_modes("follower", "leader", "follower")

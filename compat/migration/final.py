@@ -55,23 +55,24 @@ def compare(group, load, judge):
         shown = expected if server is first else tree.read(server)
         for path in tree.differing(expected, shown)[:5]:
             judge.find(UNEQUAL, f"{path} of {first} is {expected.get(path)}, of {server} {shown.get(path)}")
-        check_writes(server, shown, load, judge)
+        check_writes(server, load, judge)
         check_ephemerals(server, shown, load, judge)
     for text in load.lost_sessions():
         judge.find(EXPIRED, text)
     for writer in load.writers:
-        for name, error in writer.refused:
-            judge.find(REFUSED, f"{writer.root}/{name}: {error}")
+        for text in writer.ledger.wrong_replies:
+            judge.find(REFUSED, text)
     compare_logs(group, judge)
     compare_configurations(group, judge)
     compare_population(group, judge)
 
 
-def check_writes(server, shown, load, judge):
-    for writer in load.writers:
-        for name, _ in writer.acked:
-            if f"{writer.root}/{name}" not in shown:
-                judge.find(LOST, f"{writer.root}/{name} at {server}")
+def check_writes(server, load, judge):
+    defects = load.writers.defects([server])
+    for _ in range(defects.lost):
+        judge.find(LOST, f"{defects} at {server}")
+    if defects.repeated or defects.reordered or defects.wrong_znodes:
+        judge.find(UNEQUAL, f"{defects} at {server}")
 
 
 def check_ephemerals(server, shown, load, judge):

@@ -1,13 +1,13 @@
 """What clients do while servers are exchanged. Each keeps its session, and goes on with the next server at once."""
 
-import bisect
 import time
 
 from compat.migration.judge import REFUSED, WATCHES, Lock, Register
 from compat.support import rawclient
-from compat.support.harness import until
 from compat.support.rawclient import ops
-from compat.support.writers import Resuming, Writer
+from compat.support.resuming import Resuming, stop_all
+from compat.support.sessions import connect
+from compat.support.writers import Writers
 
 ROOT = "/load"
 LOCKS, KEPT = f"{ROOT}/locks", f"{ROOT}/kept"
@@ -24,13 +24,13 @@ SESSION_MOVED = -118
 class Client(Resuming):
     """A client with a name, and a judge whom it tells what it sees."""
 
-    def __init__(self, name, ports, judge, **options):
-        super().__init__(ports, **{"period_s": PERIOD_S, **options})
+    def __init__(self, name, servers, judge, **options):
+        super().__init__(servers, **{"period_s": PERIOD_S, **options})
         self.name, self.judge = name, judge
 
     def ask(self, request, *expected):
         """The reply; only expected errors come back."""
-        reply = self.call(*request)
+        reply = self.received(self.client.call(*request))
         if reply.err == SESSION_MOVED:
             raise rawclient.Closed("the session is elsewhere")
         if reply.err not in (rawclient.OK, *expected):
@@ -42,8 +42,8 @@ class Client(Resuming):
 class Reader(Client):
     """Reads a register, every other time after a sync. What it has seen it must see again, or something newer."""
 
-    def __init__(self, name, ports, judge, register):
-        super().__init__(name, ports, judge)
+    def __init__(self, name, servers, judge, register):
+        super().__init__(name, servers, judge)
         self.register = register
         self.version = 0
         self.synced = False
@@ -146,8 +146,8 @@ class Locker(Client):
     It holds on while it has no connection: its session lasts, and with it the node.
     """
 
-    def __init__(self, name, ports, judge, lock):
-        super().__init__(name, ports, judge, period_s=HOLD_S)
+    def __init__(self, name, servers, judge, lock):
+        super().__init__(name, servers, judge, period_s=HOLD_S)
         self.lock = lock
         self.holds = False
         self.own = []  # its nodes, until they are gone for sure
@@ -194,27 +194,25 @@ class Keeper(Waiter):
 class Load:
     """One client of each sort at each server; a context manager. Those that keep ephemerals stay until its end."""
 
-    def __init__(self, ports, judge, write_period_s=0.005):
+    def __init__(self, servers, judge, write_period_s=0.005):
         self.judge = judge
         self.lock = Lock(judge)
         self.registers = [Register(f"{ROOT}/register-{number}", judge) for number in range(REGISTERS)]
-        self.writers, self.active, self.watchers, self.keepers = [], [], [], []
-        self.prepare(ports)
-        for at in range(len(ports)):
-            turned = ports[at:] + ports[:at]
+        self.active, self.watchers, self.keepers = [], [], []
+        self.prepare(servers)
+        self.writers = Writers.roaming(servers, ROOT, len(servers), period_s=write_period_s)
+        for at in range(len(servers)):
+            turned = servers[at:] + servers[:at]
             register = self.registers[at % REGISTERS]
-            self.writers.append(Writer(turned, f"{ROOT}/writer-{at}", period_s=write_period_s))
-            self.writers[-1].name = f"writer-{at}"
             self.active.append(Setter(f"setter-{at}", turned, judge, register))
             self.active.append(Reader(f"reader-{at}", turned, judge, register))
             self.active.append(Locker(f"locker-{at}", turned, judge, self.lock))
             self.watchers.append((Watcher, Counter)[at % 2](f"watcher-{at}", turned, judge, register))
             self.keepers.append(Keeper(f"keeper-{at}", turned, judge, timeout_ms=KEPT_TIMEOUT_MS))
 
-    def prepare(self, ports):
+    def prepare(self, servers):
         nodes = [ROOT, LOCKS, KEPT, *(register.path for register in self.registers)]
-        nodes += [f"{ROOT}/writer-{at}" for at in range(len(ports))]
-        with rawclient.Client.connect(("127.0.0.1", ports[0])) as client:
+        with connect(servers[0]) as client:
             for node in nodes:
                 client.call(*ops.create(node)).ok()
             client.close()
@@ -230,32 +228,17 @@ class Load:
         return self
 
     def __exit__(self, *_):
-        self.end(self.all)
-
-    def end(self, clients):
-        for client in clients:
-            client.stopping.set()
-        for client in clients:
-            client.join(20)
-            assert not client.is_alive(), f"{client} hangs"
+        stop_all(self.all)
 
     def wait_progress(self, seconds=40, writes=10):
         """Waits until every writer is acknowledged something again, and no client has ended by itself."""
-        before = [len(writer.acked) for writer in self.writers]
-
-        def goes_on():
-            assert not (dead := [client for client in self.all if not client.is_alive()]), f"ended: {dead}"
-            return all(len(writer.acked) >= count + writes for writer, count in zip(self.writers, before))
-
-        until(goes_on, seconds, "every writer goes on")
+        self.writers.wait_for_progress(seconds=seconds, writes=writes)
+        assert not (dead := [client for client in self.all if not client.is_alive()]), f"ended: {dead}"
 
     def return_home(self):
         """Spreads the clients over the servers as they were at first."""
         for client in self.all:
             client.returning.set()
-
-    def acknowledged(self):
-        return sum(len(writer.acked) for writer in self.writers)
 
     def lost_sessions(self):
         lost = [(client.name, silence) for client in self.all for silence in client.expired]
@@ -263,10 +246,10 @@ class Load:
 
     def finish(self):
         """Ends all but those that keep ephemerals, once every watcher has seen the last change."""
-        self.end([*self.writers, *self.active])
+        stop_all([*self.writers, *self.active])
         for watcher in self.watchers:
             self.finish_watcher(watcher)
-        self.end(self.watchers)
+        stop_all(self.watchers)
         for register in self.registers:
             register.finish()
 
@@ -279,10 +262,3 @@ class Load:
             self.judge.find(WATCHES, f"{watcher.name} has seen version {watcher.version}, not {newest}")
         if isinstance(watcher, Counter) and watcher.events > newest - watcher.first:
             self.judge.find(WATCHES, f"{watcher.name}: {watcher.events} events, versions {watcher.first} to {newest}")
-
-
-def gap_s(writer, since, end):
-    """The longest time between `since` and `end` without an acknowledgement for this writer."""
-    first = bisect.bisect_left(writer.acked, since, key=lambda entry: entry[1])
-    times = [at for _, at in writer.acked[max(0, first - 1) :] if at <= end]
-    return max((later - earlier for earlier, later in zip(times, [*times[1:], end])), default=end - since)

@@ -9,7 +9,8 @@ from dataclasses import dataclass
 from compat.migration import cells, final
 from compat.migration.final import Mismatches
 from compat.migration.judge import Judge
-from compat.migration.load import Load, gap_s
+from compat.migration.load import Load
+from compat.support.oracle import longest_gap_s
 from compat.support.population import populate
 
 # A busy machine needs a minute to start a Java server.
@@ -49,14 +50,14 @@ class Migration:
         """Starts the servers and their clients; at the end all that was promised is checked."""
         self.group.start(SERVE_S)
         populate(self.group[0], writes=30).close()
-        with Load([server.client_port for server in self.group], self.judge, **options) as self.load:
+        with Load(self.group.servers, self.judge, **options) as self.load:
             yield
             self.load.finish()
             self.mismatches.check()
             final.compare(self.group, self.load, self.judge)
 
     def acknowledged(self):
-        return self.load.acknowledged() if self.load else 0
+        return self.load.writers.acknowledged() if self.load else 0
 
     def run(self, kinds):
         """Turns all servers to each of these kinds in turn."""
@@ -100,7 +101,7 @@ class Migration:
         """Ends a server and starts one of this kind on its files; notes how long writers waited."""
         self.mismatches.check()
         led = server is self.group.leader()
-        moved = [writer for writer in self.load.writers if writer.ports[0] == server.client_port]
+        moved = [writer for writer in self.load.writers if writer.servers[0] is server]
         since = time.monotonic()
         end()
         time.sleep(away_s)
@@ -116,7 +117,7 @@ class Migration:
         waits = defaultdict(float)
         for writer in self.load.writers:
             whose = MOVED if writer in moved else STAYED
-            waits[whose] = max(waits[whose], gap_s(writer, since, until))
+            waits[whose] = max(waits[whose], longest_gap_s([writer.ledger], since, until))
         pure = len({server.kind for server in self.group}) == 1
         leads = self.group.leader().kind
         self.waits.append(Wait(what, kind, led, leads, pure, waits[STAYED], waits[MOVED], joined_s))

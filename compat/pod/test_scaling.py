@@ -1,10 +1,12 @@
 """A set of pods that grows and shrinks while it serves: docs/kubernetes/production.md, "More or fewer members"."""
 
+import re
 import secrets
 import threading
-import time
 
 import pytest
+
+from compat.support.oracle import Defects, Ledger, audit, longest_gap_s
 
 COMMAND = ["start-zookeeper", "--servers=3", "--reconfig=true", "--data_dir=/var/lib/zookeeper/data"]
 
@@ -26,22 +28,14 @@ def stateful_set(node, images):
         each.delete()
 
 
-class Writer(threading.Thread):
-    """Creates znodes one after the other through the shell of one pod, and remembers when each was acknowledged."""
-
-    def __init__(self, pod):
-        super().__init__(daemon=True)
-        self.pod, self.acknowledged, self.refused, self.stopping = pod, [], [], threading.Event()
-
-    def run(self):
-        while not self.stopping.is_set():
-            name = f"/written-{len(self.acknowledged) + len(self.refused)}"
-            done = self.pod.exec("oxkeeper", "shell", "create", name, "x").returncode == 0
-            (self.acknowledged if done else self.refused).append((name, time.monotonic()))
-
-    def gap_s(self):
-        times = [at for _, at in self.acknowledged]
-        return max(later - earlier for earlier, later in zip(times, times[1:]))
+def write(pod, ledger, stopping):
+    """Writes through the shell of a pod, with a new session each time."""
+    while not stopping.is_set():
+        done = pod.exec("oxkeeper", "shell", "create", "-p", "-s", *ledger.next_write())
+        if done.returncode == 0:
+            ledger.acknowledge((done.stdout + done.stderr).strip())
+        else:
+            ledger.wrong_replies.append(done.stderr)
 
 
 @pytest.mark.limit(180)
@@ -49,7 +43,8 @@ def test_three_pods_become_five_and_three_again_under_load(stateful_set, summary
     three = [stateful_set(ordinal).start() for ordinal in range(3)]
     for pod in three:
         pod.wait_serves()
-    writer = Writer(three[0])
+    ledger, stopping = Ledger("/written"), threading.Event()
+    writer = threading.Thread(target=write, args=(three[0], ledger, stopping), daemon=True)
     writer.start()
     # kubectl scale sts zk --replicas=5, and one command more.
     joiners = [stateful_set(ordinal).start() for ordinal in (3, 4)]
@@ -62,11 +57,11 @@ def test_three_pods_become_five_and_three_again_under_load(stateful_set, summary
     assert "3 of 3 participants serve" in three[0].says("oxkeeper", "members", "scale", "3")
     for pod in joiners:
         assert pod.terminate() == 143
-    writer.stopping.set()
+    stopping.set()
     writer.join(20)
-    there = three[1].says("oxkeeper", "shell", "ls", "/")
-    assert not writer.refused and all(name[1:] in there for name, _ in writer.acknowledged)
-    summary(f"3 -> 5 -> 3 pods: {len(writer.acknowledged)} writes, 0 lost, longest gap {1000 * writer.gap_s():.0f} ms")
+    there = re.findall(r"\d+-\d+", three[1].says("oxkeeper", "shell", "ls", ledger.parent))
+    assert not ledger.wrong_replies and audit(ledger.acknowledged, there) == Defects()
+    summary(f"3 -> 5 -> 3 pods: {len(ledger.times)} writes, 0 lost, longest gap {1000 * longest_gap_s([ledger]):.0f} ms")
     # A claim that was kept is that of a joiner again.
     joiners[0].start()
     assert "4 of 4 participants serve" in three[0].says("oxkeeper", "members", "scale", "4")

@@ -29,11 +29,11 @@ def roll(group, settings, flags=()):
 
 
 @pytest.mark.limit(300)
-def test_an_ensemble_turns_to_tls_while_clients_write(kinds, tmp_path, authority, clients):
+def test_an_ensemble_turns_to_tls_while_clients_write(kinds, tmp_path, authority):
     group = Group(kinds, tmp_path / "group").start()
     try:
         keys = authority.settings("ssl.quorum", authority.issue("member"))
-        with group.under_writes(clients):
+        with group.under_writes():
             roll(group, {**keys, "portUnification": "true"})
             roll(group, {"sslQuorum": "true"})
             roll(group, {"portUnification": "false"})
@@ -43,13 +43,13 @@ def test_an_ensemble_turns_to_tls_while_clients_write(kinds, tmp_path, authority
 
 
 @pytest.mark.limit(300)
-def test_an_ensemble_demands_proofs_after_a_while(kinds, tmp_path, clients):
+def test_an_ensemble_demands_proofs_after_a_while(kinds, tmp_path):
     jaas = tmp_path / "jaas.conf"
     jaas.write_text(JAAS)
     flags = [f"-Djava.security.auth.login.config={jaas}", "-Dzookeeper.fips-mode=false"]
     group = Group(kinds, tmp_path / "group").start()
     try:
-        with group.under_writes(clients):
+        with group.under_writes():
             roll(group, {"quorum.auth.enableSasl": "true"}, flags)
             roll(group, {"quorum.auth.learnerRequireSasl": "true"})
             roll(group, {"quorum.auth.serverRequireSasl": "true"})

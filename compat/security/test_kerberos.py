@@ -231,9 +231,9 @@ REFUSALS = ("rejected this server", "Authentication failed against server", "clo
 
 
 @pytest.mark.limit(300)
-def test_an_ensemble_turns_to_tickets_and_keeps_strangers_out(kinds, tmp_path, realm, clients, summary):
+def test_an_ensemble_turns_to_tickets_and_keeps_strangers_out(kinds, tmp_path, realm, summary):
     group = members(kinds, tmp_path, realm)
-    with running(group), group.under_writes(clients) as writers:
+    with running(group), group.under_writes() as writers:
         for settings in STEPS:
             roll(group, settings)
         stranger = next(server for server in group if server.mode() == "follower")
@@ -299,11 +299,11 @@ def test_a_server_with_a_ticket_joins_as_an_observer_first(tmp_path, realm):
 
 
 @pytest.mark.limit(120)
-def test_tickets_are_renewed_and_a_kdc_that_is_gone_holds_up_nobody(tmp_path, clients, summary):
+def test_tickets_are_renewed_and_a_kdc_that_is_gone_holds_up_nobody(tmp_path, summary):
     realm = Realm(tmp_path / "realm", lifetime="6s").start()
     group = proving(members(["oxkeeper"] * 3, tmp_path, realm))
     try:
-        with running(group), group.under_writes(clients) as writers:
+        with running(group), group.under_writes() as writers:
             first = next(server for server in group if server.mode() == "follower")
             time.sleep(7)
             first.stop()

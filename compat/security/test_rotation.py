@@ -7,7 +7,6 @@ import contextlib
 import os
 import socket
 import ssl
-import threading
 import time
 
 import pytest
@@ -15,43 +14,12 @@ import pytest
 from compat.membership.group import Group
 from compat.security.certificates import Authority
 from compat.support.harness import free_port, until
+from compat.support.sessions import connect
+from compat.support.writers import Writers
 
 ROUNDS = int(os.environ.get("ROUNDS", 2))
 #: What each server keeps as its files are: its port for clients, its ports for servers, its calls to them.
 FOLLOWERS = 3
-
-
-class Writer(threading.Thread):
-    """Creates one znode after the other over one connection, which is to last."""
-
-    def __init__(self, client, root):
-        super().__init__(daemon=True)
-        self.client, self.root = client, root
-        self.acked, self.failures, self.states = [], [], []
-        self.stopping = threading.Event()
-        client.create(root, b"")
-        client.add_listener(self.states.append)
-
-    def run(self):
-        number = 0
-        while not self.stopping.is_set():
-            try:
-                self.acked.append(self.client.create(f"{self.root}/{number}", b"x").rpartition("/")[2])
-            except Exception as error:  # noqa: BLE001
-                self.failures.append(repr(error))
-            number += 1
-            time.sleep(0.002)
-
-
-@contextlib.contextmanager
-def writing(clients):
-    writers = [Writer(client, f"/writer-{number}") for number, client in enumerate(clients)]
-    for writer in writers:
-        writer.start()
-    yield writers
-    for writer in writers:
-        writer.stopping.set()
-        writer.join(20)
 
 
 def number(server, name):
@@ -102,10 +70,17 @@ def test_certificates_and_their_authority_are_replaced_under_load(kinds, tmp_pat
         server.settings = {**server.settings, "secureClientPort": port}
     group.start()
     leader = group.leader()
-    connect = [clients.open(f"localhost:{port}", **authority.of_kazoo(identity)) for port in ports.values()]
+    readers = [clients.open(f"localhost:{port}", **authority.of_kazoo(identity)) for port in ports.values()]
+    states, tls = [], authority.context(identity)
+    for reader in readers:
+        reader.add_listener(states.append)
+
+    def over_tls(server, **options):
+        return connect(ports[server], tls=tls, **options)
+
     all_ports = [*ports.values(), *(server.election_port for server in group), leader.quorum_port]
     before, began, now = syncs(group), time.monotonic(), authority
-    with writing(connect) as writers:
+    with Writers.pinned(group, depth=1, period_s=0.002, connect=over_tls) as writers:
         for turn in range(ROUNDS):
             new = Authority(tmp_path / f"authority-{turn}")
             with taken_over(group, "both authorities are trusted"):
@@ -123,14 +98,12 @@ def test_certificates_and_their_authority_are_replaced_under_load(kinds, tmp_pat
             now = new
         took = time.monotonic() - began
         broken(group, identity)
-    assert [writer.states for writer in writers] == [[]] * 3, "no client lost its connection"
-    assert [writer.failures for writer in writers] == [[]] * 3
+        writers.wait_for_progress()
+    assert not states and not any(writer.disconnects for writer in writers), "no client lost its connection"
     assert (syncs(group), group.leader()) == (before, leader), "no server lost its connection"
-    for reader in connect:
-        for writer in writers:
-            reader.sync(writer.root)
-            assert not set(writer.acked) - set(reader.get_children(writer.root))
-    written = sum(len(writer.acked) for writer in writers)
+    writers.assert_sound(group)
+    assert all(reader.exists("/writer-0") for reader in readers)
+    written = writers.acknowledged()
     summary(f"{ROUNDS} new authorities in {took:.0f} s, {written} writes acknowledged, none lost, no connection closed")
 
 

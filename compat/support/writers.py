@@ -1,174 +1,139 @@
-"""Steady writers that record what was acknowledged and when."""
+"""A write load that runs through faults, and whose lost, repeated and reordered writes can be counted exactly."""
 
 import threading
-import time
+from collections import deque
+from collections.abc import Iterable, Sequence
+from typing import Any, Self
 
-from compat.support import rawclient
+from compat.support import harness, oracle
+from compat.support.oracle import LIMIT_S, Defects, Ledger
+from compat.support.rawclient import ops
+from compat.support.resuming import Resuming, stop_all
+from compat.support.sessions import connect
 
-PERIOD_S = 0.005
-REPLY_LIMIT_S = 1.0
-SESSION_TIMEOUT_MS = 10000
-
-
-class Resuming(threading.Thread):
-    """A client that keeps its session: it resumes it on the next server at once when it loses the one it had.
-
-    It does one `turn` after another, on the first of `ports` that answers, which is its home.
-    """
-
-    def __init__(self, ports, timeout_ms=SESSION_TIMEOUT_MS, period_s=PERIOD_S):
-        super().__init__(daemon=True)
-        self.ports = list(ports)
-        self.home = self.ports[0]
-        self.timeout_ms = timeout_ms
-        self.period_s = period_s
-        self.client = None
-        self.session = {}  # what a connect request needs to resume
-        self.heard = time.monotonic()
-        self.expired = []  # for each session that was lost: how long it had got no reply, in s
-        self.returning = threading.Event()
-        self.stopping = threading.Event()
-
-    def run(self):
-        while not self.stopping.is_set():
-            try:
-                self.return_home()
-                self.connect()
-                self.turn()
-            except (OSError, rawclient.Closed):
-                self.drop()
-            time.sleep(self.period_s)
-        self.ending()
-        if self.client is not None:
-            self.client.wait_s = 5
-            try:
-                self.client.close()
-            except (OSError, rawclient.Closed):
-                self.client.drop()
-
-    def turn(self):
-        raise NotImplementedError
-
-    def connect(self):
-        if self.client is not None:
-            return
-        address = ("127.0.0.1", self.ports[0])
-        client = rawclient.Client.connect(address, REPLY_LIMIT_S, timeout_ms=self.timeout_ms, **self.session)
-        if client.accepted.timeout <= 0:  # expired: the next attempt makes a new session
-            self.expired.append(time.monotonic() - self.heard)
-            self.session = {}
-            client.drop()
-            raise rawclient.Closed("session expired")
-        self.heard = time.monotonic()
-        self.session |= {"session": client.session, "passwd": client.passwd}
-        self.client = client
-        self.connected()
-
-    def connected(self):
-        """Called on each new connection, before the next turn."""
-
-    def ending(self):
-        """Called before the session is closed."""
-
-    def call(self, op, body=b""):
-        reply = self.client.call(op, body)
-        self.heard = time.monotonic()
-        if reply.zxid > 0:
-            self.session["last_zxid"] = reply.zxid
-        return reply
-
-    def drop(self):
-        """Leaves this server for the next one, keeping the session."""
-        if self.client is not None:
-            self.client.drop()
-            self.client = None
-        self.ports.append(self.ports.pop(0))
-
-    def return_home(self):
-        """Goes back to the first server, if asked to by `returning`."""
-        if self.returning.is_set():
-            self.returning.clear()
-            while self.ports[0] != self.home:
-                self.drop()
+#: How long a pinned writer waits for a reply before it checks whether it should stop.
+POLL_S = 0.1
+#: A paused writer pings at this interval to keep its session.
+PING_S = 2
 
 
 class Writer(Resuming):
-    """Creates root/0, root/1, ... one at a time, on any server that answers. Never repeats a number.
+    """Keeps up to `depth` writes in flight, and records the replies in `ledger`.
 
-    A create whose reply did not arrive is neither acknowledged nor retried: it may exist or not. So gaps between
-    acknowledgements are the servers' and not the client's.
+    A writer with several servers leaves one that is silent. One with a single server is pinned, and waits for it.
     """
 
-    def __init__(self, ports, root, **options):
-        super().__init__(ports, **options)
-        self.root = root
-        self.number = 0
-        self.acked = []  # (name, monotonic time of the reply)
-        self.refused = []  # (name, error code): never expected
+    def __init__(self, servers: Sequence[harness.Server], parent: str, depth: int = 1, **options: Any) -> None:
+        super().__init__(servers, **options)
+        self.name, self.ledger, self.depth = parent, Ledger(parent), depth
+        self.writing = threading.Event()
+        self.writing.set()
+        self._in_flight: deque[tuple[int, str]] = deque()
 
-    def turn(self):
-        name, self.number = str(self.number), self.number + 1
-        reply = self.call(*rawclient.create(f"{self.root}/{name}", name.encode()))
-        if reply.err == rawclient.OK:
-            self.acked.append((name, time.monotonic()))
+    def connected(self) -> None:
+        self._in_flight.clear()
+
+    def turn(self) -> None:
+        """Fills the pipeline when half of it is answered, and reads one reply."""
+        if self.writing.is_set() and len(self._in_flight) <= self.depth // 2:
+            writes = dict(self.ledger.next_write() for _ in range(self.depth - len(self._in_flight)))
+            creates = [ops.create(path, data.encode(), flags=ops.SEQUENTIAL) for path, data in writes.items()]
+            self._in_flight += zip(self.client.send_all(creates), writes, strict=True)
+        if self._in_flight:
+            self._read_reply()
+        elif not self.writing.wait(PING_S):
+            self.client.call(*ops.ping(), timeout=LIMIT_S)
+
+    def _read_reply(self) -> None:
+        xid, path = self._in_flight[0]
+        if len(self.servers) > 1:
+            reply = self.client.reply(xid)
         else:
-            self.refused.append((name, reply.err))
+            try:
+                reply = self.client.recv(POLL_S)
+            except TimeoutError:
+                return
+        self.received(reply)
+        self._in_flight.popleft()
+        self.client.log.clear()
+        self.client.replies.clear()
+        if reply.xid == xid and reply.err == ops.OK and reply.value.startswith(path):
+            self.ledger.acknowledge(reply.value, reply.zxid)
+        else:
+            self.ledger.wrong_replies.append(f"{path}: {reply}")
 
 
-class Writers:
-    """Four writers, spread over the servers; a context manager."""
+class Writers(list[Writer]):
+    """Writers that work inside a `with` block. The constructor creates their parent znodes."""
 
-    def __init__(self, ensemble, client, root, count=4):
-        ports = [server.client_port for server in ensemble]
-        self.members = []
-        client.ensure_path(root)
-        for index in range(count):
-            path = f"{root}/writer-{index}"
-            client.create(path, b"")
-            first = index % len(ports)
-            self.members.append(Writer(ports[first:] + ports[:first], path))
+    def __init__(self, writers: Iterable[Writer]) -> None:
+        super().__init__(writers)
+        self.ledgers = [writer.ledger for writer in self]
+        serving = harness.until(lambda: [it.home for it in self if it.home.serving()], LIMIT_S, "a server serves")
+        with connect(serving[0], wait_s=LIMIT_S, retry=True) as client:
+            for ledger in self.ledgers:
+                names = ledger.parent.split("/")
+                client.call_all([ops.create("/".join(names[: end + 1])) for end in range(1, len(names))])[-1].ok()
+            client.close()
 
-    def __enter__(self):
-        for writer in self.members:
+    @classmethod
+    def roaming(cls, servers: Iterable[harness.Server], root: str = "/written", count: int = 4, **options: Any) -> Self:
+        """Writers that start on different servers, send one write at a time, and use any server that answers."""
+        ring = list(servers)
+        orders = [ring[first:] + ring[:first] for first in range(len(ring))]
+        return cls(Writer(orders[index % len(ring)], f"{root}/writer-{index}", **options) for index in range(count))
+
+    @classmethod
+    def pinned(cls, servers: Iterable[harness.Server], depth: int = 8, **options: Any) -> Self:
+        """One writer for each of `servers`, which pipelines its writes without pauses and has a long session."""
+        options = {"period_s": 0, "wait_s": 5, "timeout_ms": 60_000} | options
+        return cls(Writer([server], f"/writer-{index}", depth, **options) for index, server in enumerate(servers))
+
+    def __enter__(self) -> Self:
+        for writer in self:
             writer.start()
-        self.wait_progress(time.monotonic(), 20)
+        self.wait_for_progress()
         return self
 
-    def __exit__(self, *_):
-        for writer in self.members:
-            writer.stopping.set()
-        for writer in self.members:
-            writer.join(20)
-            assert not writer.is_alive(), f"the writer of {writer.root} hangs"
+    def __exit__(self, *_: object) -> None:
+        stop_all(self)
 
-    def wait_progress(self, since, seconds, writes=20):
-        """Waits until each writer has had `writes` acknowledgements after `since`."""
-        end = time.monotonic() + seconds
-        for writer in self.members:
-            while len(writer.acked) < writes or writer.acked[-writes][1] < since:
-                assert time.monotonic() < end, f"no progress of the writer of {writer.root} within {seconds} s"
-                time.sleep(0.01)
+    def pause(self) -> None:
+        """Stops sending writes. The connections stay open."""
+        for writer in self:
+            writer.writing.clear()
 
-    def acknowledged(self):
-        return sum(len(writer.acked) for writer in self.members)
+    def resume(self) -> None:
+        """Returns when every writer has new acknowledgements."""
+        for writer in self:
+            writer.writing.set()
+        self.wait_for_progress()
 
-    def longest_gap_s(self, since=0):
-        """The longest time in which no writer got an acknowledgement."""
-        times = sorted(at for writer in self.members for _, at in writer.acked if since <= at)
-        times = [since, *times] if since else times
-        return max(later - earlier for earlier, later in zip(times, times[1:]))
+    def without(self, server: harness.Server) -> list[Writer]:
+        return [writer for writer in self if writer.home is not server]
 
-    def lost(self, client):
-        """Acknowledged writes that the client's server does not have, after a sync."""
-        missing = []
-        for writer in self.members:
-            client.sync(writer.root)
-            present = set(client.get_children(writer.root))
-            missing += [f"{writer.root}/{name}" for name, _ in writer.acked if name not in present]
-        return missing
+    def wait_for_progress(self, only: list[Writer] | None = None, seconds: float = LIMIT_S, writes: int = 20) -> None:
+        """Waits until each writer has `writes` more acknowledgements, including some of writes sent after this call."""
+        goals = {it: len(it.ledger.times) + max(writes, 4 * it.depth) for it in (self if only is None else only)}
 
-    def assert_sound(self, clients):
-        refused = [entry for writer in self.members for entry in writer.refused]
-        assert not refused, f"creates of fresh names were refused: {refused[:5]}"
-        for client in clients:
-            assert not (missing := self.lost(client)), f"{client.hosts} lost {len(missing)} writes: {missing[:5]}"
+        def stuck() -> list[harness.Server]:
+            return [writer.servers[0] for writer, goal in goals.items() if len(writer.ledger.times) < goal]
+
+        harness.until(lambda: not stuck(), seconds, lambda: f"writes are acknowledged by {stuck()}")
+
+    def acknowledged(self) -> int:
+        return sum(len(ledger.times) for ledger in self.ledgers)
+
+    def longest_gap_s(self, since: float = 0) -> float:
+        return oracle.longest_gap_s(self.ledgers, since)
+
+    def defects(self, servers: Iterable[harness.Server]) -> Defects:
+        """Stops the writers, checks their writes on each of `servers`, and returns the highest counts."""
+        stop_all(self)
+        found = [oracle.check(self.ledgers, server) for server in servers]
+        assert found, "there is no server to check"
+        return Defects(*map(max, zip(*found, strict=True)))
+
+    def assert_sound(self, servers: Iterable[harness.Server]) -> None:
+        defects = self.defects(servers)
+        assert defects == Defects(), f"{defects}, wrong replies: {[it.wrong_replies[:5] for it in self.ledgers]}"

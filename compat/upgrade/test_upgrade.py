@@ -22,30 +22,29 @@ def replace(server, kind, kill):
 
 
 @pytest.mark.parametrize("kill", [False, True], ids=["stopped", "killed"])
-def test_an_ensemble_is_updated_and_taken_back_under_load(kill, clients, tmp_path, summary):
+def test_an_ensemble_is_updated_and_taken_back_under_load(kill, tmp_path, summary):
     group = Ensemble([PREVIOUS] * 3, tmp_path, SETTINGS).start()
-    with Writers(group, clients.open(group), "/written") as writers:
+    with Writers.roaming(group) as writers:
         for kind in ("oxkeeper", PREVIOUS):
             leader = group.leader()
             for server in sorted(group, key=lambda server: server is leader):
                 replace(server, kind, kill)
             group.wait_serving()
-    assert not writers.lost(clients.open(group))
-    writers.assert_sound([])
+    writers.assert_sound(group)
     verify(group)
     summary(f"{writers.acknowledged()} writes, 0 lost, longest gap {1000 * writers.longest_gap_s():.0f} ms")
 
 
 @pytest.mark.parametrize("feeds", [PREVIOUS, "oxkeeper"])
-def test_a_member_without_data_is_fed_by_either(feeds, clients, tmp_path):
+def test_a_member_without_data_is_fed_by_either(feeds, tmp_path):
     """The two that have data are of one release, and the one that has lost it of the other."""
     learns = "oxkeeper" if feeds == PREVIOUS else PREVIOUS
     group = Ensemble([feeds] * 3, tmp_path, SETTINGS).start()
-    with Writers(group, clients.open(group), "/written") as writers:
+    with Writers.roaming(group) as writers:
         empty = group.followers()[0]
         empty.stop()
         empty.wipe()
         empty.kind = learns
         empty.start().wait_serving()
-    assert not writers.lost(clients.open(empty))
+    writers.assert_sound(group)
     verify(group)

@@ -4,7 +4,8 @@ import statistics
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from compat.availability.history import Defects, Writer, longest_gap_s
+from compat.support.oracle import Defects, longest_gap_s
+from compat.support.writers import Writer
 
 
 @dataclass
@@ -21,8 +22,8 @@ class Failovers:
     def add(self, survivors: Sequence[Writer], since: float, earlier_disconnects: int) -> None:
         self.clients += len(survivors)
         self.disconnects += disconnects(survivors) - earlier_disconnects
-        self.gaps_ms.append(1000 * longest_gap_s(survivors, since))
-        self.client_gaps_ms.append(1000 * max(longest_gap_s([writer], since) for writer in survivors))
+        self.gaps_ms.append(1000 * longest_gap_s([writer.ledger for writer in survivors], since))
+        self.client_gaps_ms.append(1000 * max(longest_gap_s([writer.ledger], since) for writer in survivors))
 
     def cells(self) -> dict[str, object]:
         return {
@@ -40,10 +41,11 @@ def disconnects(writers: Sequence[Writer]) -> int:
 
 def audit_cells(writers: Sequence[Writer], defects: Defects) -> dict[str, object]:
     return {
-        "acknowledged writes": f"{sum(len(writer.names) for writer in writers):,}",
+        "acknowledged writes": f"{sum(len(writer.ledger.times) for writer in writers):,}",
         "lost writes": defects.lost,
         "repeated writes": defects.repeated,
         "reordered writes": defects.reordered,
         "wrong replies": defects.wrong_replies,
-        "expired sessions": sum(writer.expired_sessions for writer in writers),
+        "wrong znodes": defects.wrong_znodes,
+        "expired sessions": sum(len(writer.expired) for writer in writers),
     }

@@ -15,9 +15,10 @@ from pathlib import Path
 from compat.availability.bench.failover import Failovers, audit_cells, disconnects
 from compat.availability.bench.output import progress, table_by_kind
 from compat.availability.bench.steady import LOAD
-from compat.availability.history import Defects, History
 from compat.availability.servers import LIMIT_S, bench, leader_of, production
 from compat.support import harness
+from compat.support.oracle import Defects
+from compat.support.writers import Writers
 
 #: The duration of the saturating load around each kill.
 BUSY_S = 1
@@ -48,23 +49,23 @@ def measure(args: argparse.Namespace, kind: str, directory: Path) -> tuple[dict[
         server.role = "observer"
     group.start(LIMIT_S)
     failovers = Failovers()
-    with History(group.servers * args.writers, args.depth) as history:
+    with Writers.pinned(group.servers * args.writers, args.depth) as writers:
         for number in range(1, args.rounds + 1):
             leader = leader_of(group)
-            survivors = history.without(leader)
+            survivors = writers.without(leader)
             with saturated(group.followers()) if args.busy else contextlib.nullcontext():
                 time.sleep(random.uniform(0.02, 0.1))
                 earlier, since = disconnects(survivors), time.monotonic()
                 leader.kill()
-                history.wait_for_progress(survivors)
+                writers.wait_for_progress(survivors)
                 failovers.add(survivors, since, earlier)
             progress(f"{kind}, kill {number}: {failovers.gaps_ms[-1]:.0f} ms, {failovers.disconnects} disconnects")
-            history.pause()
+            writers.pause()
             leader.start().wait_serving(LIMIT_S)
-            history.resume()
-    defects = history.defects(group)
+            writers.resume()
+    defects = writers.defects(group)
     group.kill_all()
-    return failovers.cells() | audit_cells(history.writers, defects), defects
+    return failovers.cells() | audit_cells(writers, defects), defects
 
 
 def run(args: argparse.Namespace, directory: Path) -> None:

@@ -14,8 +14,10 @@ from pathlib import Path
 from compat.availability import links
 from compat.availability.bench.failover import Failovers, audit_cells, disconnects
 from compat.availability.bench.output import progress, table_by_kind
-from compat.availability.history import Defects, History, StaleReadCheck
+from compat.availability.checks import StaleReadCheck
 from compat.availability.servers import LIMIT_S, leader_of, production
+from compat.support.oracle import Defects
+from compat.support.writers import Writers
 
 FAULTS = {"stop": "stopped", "cut": "cut off"}
 #: The time in which a leader that is cut off can give a stale answer before its links are restored.
@@ -33,31 +35,31 @@ def measure(args: argparse.Namespace, kind: str, directory: Path) -> tuple[dict[
     group = production(kind, directory)
     failovers: dict[str, Failovers] = {}
     reads: Counter[str] = Counter()
-    with links.between(group) as proxies, History(group.start(LIMIT_S), args.depth) as history:
+    with links.between(group) as proxies, Writers.pinned(group.start(LIMIT_S), args.depth) as writers:
         for number in range(args.rounds):
             fault = args.faults[number % len(args.faults)]
             leader = leader_of(group)
-            survivors, check = history.without(leader), StaleReadCheck(leader)
+            survivors, check = writers.without(leader), StaleReadCheck(leader)
             # The fault must fall at any point between two heartbeats.
             time.sleep(random.uniform(0.05, 0.3))
             earlier, since = disconnects(survivors), time.monotonic()
             leader.pause() if fault == "stop" else proxies.cut_off(leader)
-            history.wait_for_progress(survivors)
+            writers.wait_for_progress(survivors)
             found = failovers.setdefault(fault, Failovers())
             found.add(survivors, since, earlier)
-            history.pause()
-            check.send(survivors[0].server)
+            writers.pause()
+            check.send(survivors[0].home)
             time.sleep(STALE_ANSWER_S)
             leader.resume() if fault == "stop" else proxies.restore()
             outcome = check.outcome()
             reads[outcome] += 1
             progress(f"{kind}, round {number + 1}, {FAULTS[fault]}: {found.gaps_ms[-1]:.0f} ms, read {outcome}")
-            history.resume()
-        defects = history.defects(group)
+            writers.resume()
+        defects = writers.defects(group)
         group.kill_all()
     cells = {f"{FAULTS[fault]}: {name}": cell for fault, it in failovers.items() for name, cell in it.cells().items()}
     cells |= {f"sync and read at the old leader: {name}": reads[name] for name in ("stale", "current", "refused")}
-    return cells | audit_cells(history.writers, defects), defects == Defects() and not reads["stale"]
+    return cells | audit_cells(writers, defects), defects == Defects() and not reads["stale"]
 
 
 def run(args: argparse.Namespace, directory: Path) -> None:
