@@ -1,11 +1,8 @@
 """Servers with the settings of a production system, and the clients and loads that go with them."""
 
-import json
-import subprocess
 from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from compat.availability import slow_fsync
 from compat.support import harness, sessions
@@ -52,12 +49,6 @@ def start_led_by_last(group: harness.Ensemble) -> harness.Ensemble:
     return group
 
 
-def title(kind: str) -> str:
-    """The name of a kind of server in a table."""
-    names = {"oxkeeper": "Oxkeeper", harness.PREVIOUS: "Oxkeeper, previous"}
-    return names.get(kind, kind.replace("apache-", "Apache "))
-
-
 def is_apache(kind: str) -> bool:
     return kind.startswith("apache")
 
@@ -72,16 +63,3 @@ def leader_of(servers: Sequence[harness.Server] | harness.Ensemble) -> harness.S
 def epoch(server: harness.Server) -> int:
     """The epoch of the server's last transaction. It waits until the server serves."""
     return int(harness.until(server.srvr, LIMIT_S, f"{server} serves")["Zxid"], 16) >> 32
-
-
-def bench(hosts: str, seconds: float, *words: object, warmup_s: float = 0) -> Any:
-    """Runs `oxkeeper bench` and returns its report."""
-    times = ["--duration", f"{round(seconds * 1000)}ms", "--warmup", f"{round(warmup_s * 1000)}ms"]
-    command = [str(harness.binary()), "bench", "--connect", hosts, "-o", "json", *times, *map(str, words)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=seconds + 10 * LIMIT_S, check=False)
-    assert done.returncode == 0, f"`{' '.join(command)}` has failed: {done.stderr}"
-    return json.loads(done.stdout)
-
-
-def percentile(values: Sequence[float], fraction: float) -> float:
-    return sorted(values)[int(len(values) * fraction)]

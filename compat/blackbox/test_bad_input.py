@@ -12,6 +12,7 @@ import pytest
 
 from compat.support import rawclient
 from compat.support.harness import Ensemble, Server, standalone, until
+from compat.support.measure import memory_mib
 from compat.support.sessions import connect
 from compat.support.writers import Writers
 
@@ -290,7 +291,7 @@ def test_ten_thousand_connections_that_never_send_a_byte(kind, summary, tmp_path
     count = min(10000, hard - 1000)
     server = standalone(kind, tmp_path).start().wait_serving()
     with connect(server, timeout_ms=60000) as good:
-        before_kb = resident_kb(server)
+        before_kb = 1024 * memory_mib(server, "VmRSS")
         silent = [silent_connection(server) for _ in range(count)]
         try:
             start = time.monotonic()
@@ -299,7 +300,7 @@ def test_ten_thousand_connections_that_never_send_a_byte(kind, summary, tmp_path
             took_s = time.monotonic() - start
             assert took_s < 5, f"50 writes beside them took {took_s:.1f} s"
             assert_serves(server)
-            grown_kb = resident_kb(server) - before_kb
+            grown_kb = 1024 * memory_mib(server, "VmRSS") - before_kb
             # The reference closes a connection without a session after 10 to 20 s.
             closed = wait_closed(silent, 40)
             assert closed == count, f"only {closed} of {count} were closed"
@@ -333,11 +334,6 @@ def wait_closed(connections, seconds):
     return len(connections) - len(waiting)
 
 
-def resident_kb(server):
-    with open(f"/proc/{server.process.pid}/status") as status:
-        return next(int(line.split()[1]) for line in status if line.startswith("VmRSS:"))
-
-
 @pytest.mark.limit(150)
 def test_a_client_that_never_reads_costs_the_others_nothing(kind, summary, tmp_path):
     """It asks for far more than it takes; the server must not keep all of it in memory."""
@@ -347,7 +343,7 @@ def test_a_client_that_never_reads_costs_the_others_nothing(kind, summary, tmp_p
     address = ("127.0.0.1", server.client_port)
     with rawclient.Client.connect(address, timeout_ms=20000) as good:
         good.call(*rawclient.create("/big", bytes(100_000))).ok()
-        before_kb = resident_kb(server)
+        before_kb = 1024 * memory_mib(server, "VmRSS")
         greedy = rawclient.Client.connect(address, timeout_ms=20000)
         greedy.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         greedy.sock.setblocking(False)
@@ -364,7 +360,7 @@ def test_a_client_that_never_reads_costs_the_others_nothing(kind, summary, tmp_p
             good.call(*rawclient.set_data("/big", bytes(100_000))).ok()
             slowest_s = max(slowest_s, time.monotonic() - start)
             time.sleep(0.01)
-        grown_mb = (resident_kb(server) - before_kb) / 1024
+        grown_mb = (1024 * memory_mib(server, "VmRSS") - before_kb) / 1024
         assert slowest_s < 2, f"a write beside it took {slowest_s:.1f} s"
         if kind == "oxkeeper":
             assert grown_mb < 256, f"the server grew by {grown_mb:.0f} MiB"

@@ -5,18 +5,11 @@ $OXKEEPER_BIN, or else target/release/oxkeeper, and needs `cargo xtask install`.
 and the files of that run are kept.
 """
 
-import argparse
-import shutil
-import signal
-import sys
-import tempfile
-import traceback
-from pathlib import Path
 
-from compat.availability.bench.output import table
 from compat.availability.servers import APACHE
 from compat.keeper import apache_follows, workload
-from compat.support import harness
+from compat.support import runner
+from compat.support.report import table
 
 
 def report(outcome: apache_follows.Outcome) -> None:
@@ -31,31 +24,16 @@ def report(outcome: apache_follows.Outcome) -> None:
     print(f"It started from both Oxkeeper directories with the same {len(outcome.model.tree):,} znodes.")
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m compat.keeper", description=__doc__)
+def main() -> None:
+    parser = runner.new_parser("keeper", __doc__)
     parser.add_argument("--writes", type=int, default=100_000, help="number of extension writes, at least 1000")
     parser.add_argument("--seed", type=int, default=1, help="seed of the random writes")
-    parser.add_argument("--tmp", type=Path, default=tempfile.gettempdir(), help="folder for all files")
     args = parser.parse_args()
     if args.writes < 1000:
         parser.error("--writes must be at least 1000, because digests are sampled at every 128th transaction")
-    for kind in ("oxkeeper", APACHE):
-        if reason := harness.unavailable(kind):
-            sys.exit(reason)
-    # The servers have process groups of their own, so they must be ended here.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    directory = Path(tempfile.mkdtemp(prefix="keeper-writes-", dir=args.tmp)).resolve()
-    try:
+    with runner.workspace("keeper-writes", args.tmp, ["oxkeeper", APACHE]) as directory:
         report(apache_follows.run(directory, args.writes, args.seed))
-    except Exception:
-        traceback.print_exc()
-        print(f"The run has failed. Its files are in {directory}.", file=sys.stderr)
-        return 1
-    finally:
-        harness.end_all()
-    shutil.rmtree(directory)
-    return 0
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

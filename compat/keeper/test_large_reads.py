@@ -1,10 +1,8 @@
 """A multiRead may have 128 MiB and its reply 1 GiB, and the server's memory stays bounded (section 2)."""
 
-import re
 import struct
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
 
@@ -12,6 +10,7 @@ from compat.availability.servers import LIMIT_S
 from compat.keeper import wire
 from compat.keeper.servers import connect, standalone
 from compat.support import rawclient
+from compat.support.measure import memory_mib
 from compat.support.rawclient import ops
 
 VALUE = bytes(range(250)) * 4000
@@ -25,10 +24,6 @@ def server(tmp_path):
     with connect(started) as client:
         client.create("/big", data=VALUE)
     return started
-
-
-def peak_mib(server):
-    return int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{server.process.pid}/status").read_text())[1]) >> 10
 
 
 def big_reads(count):
@@ -57,7 +52,7 @@ def test_a_reply_of_a_gigabyte_takes_little_memory_and_shows_the_tree_before_lat
             other.create("/big", data=b"new")
             assert all(stream.read(RESULT)[13:-68] == VALUE for _ in range(1073))
             assert stream.read(9) == struct.pack(">i?i", -1, True, -1)
-    assert peak_mib(server) < 128
+    assert memory_mib(server, "VmHWM") < 128
 
 
 @pytest.mark.parametrize("xid_64", [False, True], ids=["xid-32", "xid-64"])
@@ -85,7 +80,7 @@ def test_cve_2026_100302_clients_that_never_read_a_gigabyte_do_not_stop_others(s
         for _ in range(50):
             stack.enter_context(connect(server)).send(*big_reads(1000))
         assert wire.errors(client.ok(big_reads(10))) == [ops.OK] * 10
-    assert peak_mib(server) < 380
+    assert memory_mib(server, "VmHWM") < 380
 
 
 def test_long_requests_of_many_clients_take_turns(server):
@@ -101,7 +96,7 @@ def test_long_requests_of_many_clients_take_turns(server):
 
     with ThreadPoolExecutor(8) as pool:
         assert list(pool.map(read, range(8))) == [[ops.NO_NODE] * 600] * 8
-    assert peak_mib(server) < 300, "all requests together have 480 MB"
+    assert memory_mib(server, "VmHWM") < 300, "all requests together have 480 MB"
 
 
 @pytest.mark.parametrize("stops", ["sending", "reading"])

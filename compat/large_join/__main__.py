@@ -1,23 +1,20 @@
 """python3 -m compat.large_join: see the package."""
 
-import argparse
-import subprocess
 import sys
-import tempfile
 import time
-from pathlib import Path
 
+from compat.availability.servers import PRODUCTION
 from compat.large_join import paced
-from compat.support import harness
+from compat.support import harness, runner
+from compat.support.measure import bench, memory_mib, percentile
 
-DEFAULT_LIMITS = {"tickTime": 2000, "initLimit": 10, "syncLimit": 5, "preAllocSize": 65536}
 GIB = 1 << 30
 MAKING_CONNECTIONS = 8
 SHARES = {"p50": 0.5, "p99": 0.99, "p99.9": 0.999}
 
 
 def arguments():
-    parser = argparse.ArgumentParser(prog="compat.large_join", description=__doc__)
+    parser = runner.new_parser("large_join", __doc__)
     parser.add_argument("--kind", default="oxkeeper", choices=harness.KINDS)
     parser.add_argument("--gib", type=float, default=3, help="size of the tree")
     parser.add_argument("--value-size", type=int, default=100_000, help="bytes of data of a znode of it")
@@ -31,19 +28,10 @@ def arguments():
 def make_tree(group, args):
     """The tree, by `oxkeeper bench`, which leaves it there."""
     count = max(1, round(args.gib * GIB / args.value_size))
-    words = ["--workload", "read", "--duration", "0s", "--keep", "--root", "/big", "--connections", MAKING_CONNECTIONS]
+    words = ["--workload", "read", "--keep", "--root", "/big", "--connections", MAKING_CONNECTIONS]
     sizes = ["--size", args.value_size, "--znodes", count, "--timeout", "60s"]
-    command = [harness.binary(), "bench", "--connect", group.leader().address, *words, *sizes]
-    subprocess.run([str(word) for word in command], check=True, stdout=subprocess.DEVNULL)
+    bench(group.leader().address, 0, *words, *sizes, setup_s=3600)
     return count
-
-
-def peak_mib(server):
-    """The most memory that the process ever had."""
-    for line in Path(f"/proc/{server.process.pid}/status").read_text().splitlines():
-        if line.startswith("VmHWM:"):
-            return int(line.split()[1]) >> 10
-    return 0
 
 
 def join(server, limit_s):
@@ -63,14 +51,14 @@ def figures(answers, first, last):
     late = sorted(late for _, late in within)
     times = [first, *sorted(at for at, _ in within), last]
     gap = max(after - before for before, after in zip(times, times[1:]))
-    at = {name: late[min(len(late) - 1, int(len(late) * share))] for name, share in SHARES.items()}
+    at = {name: percentile(late, share) for name, share in SHARES.items()}
     at |= {"longest": late[-1], "longest gap": gap}
     shown = ", ".join(f"{name} {value * 1000:.1f} ms" for name, value in at.items())
     return f"{len(within) / (last - first):.0f} /s, {shown}"
 
 
 def run(args, directory):
-    group = harness.Ensemble([args.kind] * 3, directory, DEFAULT_LIMITS).start()
+    group = harness.Ensemble([args.kind] * 3, directory, PRODUCTION).start()
     began = time.monotonic()
     count = make_tree(group, args)
     print(f"tree: {count} znodes of {args.value_size} bytes, made in {time.monotonic() - began:.1f} s", flush=True)
@@ -93,20 +81,16 @@ def run(args, directory):
         print(f"writes {name}: {figures(answers, first, last)}")
     print(f"writes without an answer: {lost}")
     for server in group:
-        shown = server.srvr()
-        print(f"server {server.sid}: {shown['Mode']}, {shown['Node count']} znodes, at most {peak_mib(server)} MiB")
+        shown, peak = server.srvr(), memory_mib(server, "VmHWM")
+        print(f"server {server.sid}: {shown['Mode']}, {shown['Node count']} znodes, at most {peak:.0f} MiB")
     return 0 if len({server.srvr().get("Node count") for server in group}) == 1 else 1
 
 
 def main():
     args = arguments()
-    if reason := harness.unavailable(args.kind) or harness.unavailable("oxkeeper"):
-        sys.exit(reason)
-    with tempfile.TemporaryDirectory(prefix="large-join-", dir=args.data_root) as directory:
-        try:
-            return run(args, directory)
-        finally:
-            harness.end_all()
+    # The files are large, and may be in memory.
+    with runner.workspace("large-join", args.data_root or args.tmp, [args.kind, "oxkeeper"], keep="never") as directory:
+        return run(args, directory)
 
 
 if __name__ == "__main__":

@@ -2,22 +2,22 @@
 
     compat/.cache/venv/bin/python -m compat.membership.figures oxkeeper [name of a figure...]
 
+Times are given as the median and the range.
 Any kind of server will do. The figures are worth something on a machine that does nothing else.
 """
 
 import contextlib
-import logging
 import socket
-import statistics
-import sys
 import tempfile
 import time
 from pathlib import Path
 
+from compat.availability.servers import PRODUCTION
 from compat.membership.group import Group
-from compat.support import harness
+from compat.support import harness, runner
 from compat.support import rawclient as wire
 from compat.support.harness import four_letter_word, until
+from compat.support.report import spread
 from compat.support.sessions import address_of
 from compat.support.writers import Writers
 
@@ -27,19 +27,11 @@ SESSIONS = 100_000
 AFTER_S = 0.7
 
 
-def spread(values):
-    values = sorted(values)
-    return f"median {statistics.median(values):.0f}, {values[0]:.0f} to {values[-1]:.0f} ({len(values)} times)"
-
-
 @contextlib.contextmanager
-def ensemble(kind, **settings):
-    with tempfile.TemporaryDirectory(prefix="figures-") as folder:
-        group = Group([kind] * 3, folder, **settings)
-        try:
-            yield group
-        finally:
-            group.kill_all()
+def ensemble(kind, directory, **settings):
+    group = Group([kind] * 3, tempfile.mkdtemp(dir=directory), **settings)
+    yield group
+    group.kill_all()
 
 
 def gap_ms(writers, since):
@@ -48,9 +40,9 @@ def gap_ms(writers, since):
     return 1000 * writers.longest_gap_s(since)
 
 
-def changes(kind):
+def changes(kind, directory):
     """Longest gap in acknowledged writes, in ms, while a follower leaves and joins; its leader stays."""
-    with ensemble(kind) as group:
+    with ensemble(kind, directory) as group:
         line = group.start()[0].member_line()
         with Writers.roaming(group) as writers:
             gaps = []
@@ -58,12 +50,12 @@ def changes(kind):
                 since = time.monotonic()
                 group.reconfig(**change).ok()
                 gaps.append(gap_ms(writers, since))
-    return spread(gaps)
+    return spread(gaps, ".0f")
 
 
-def removed_leaders(kind):
+def removed_leaders(kind, directory):
     """The same while the leader is removed and another takes over."""
-    with ensemble(kind) as group:
+    with ensemble(kind, directory) as group:
         group.start()
         with Writers.roaming(group) as writers:
             gaps = []
@@ -76,17 +68,17 @@ def removed_leaders(kind):
                 until(lambda: sorted(group.modes()) == ["follower", "follower", "leader"], 30, group.modes)
                 assert group.leader() is not leader, f"{leader} leads on"
                 group.change(joining=leader.member_line())
-    return spread(gaps)
+    return spread(gaps, ".0f")
 
 
-def read_only(kind):
+def read_only(kind, directory):
     """From the loss of the quorum to the first `ro`, in ms, with a tickTime of 2000: for a follower, then a leader."""
     flags = ["-Dreadonlymode.enabled=true"]
     found = []
     for survivor in (0, 2):
         waits = []
         for _ in range(5):
-            with ensemble(kind, tickTime=2000, initLimit=10, syncLimit=5, localSessionsEnabled="true") as group:
+            with ensemble(kind, directory, **PRODUCTION, localSessionsEnabled="true") as group:
                 for server in group:
                     server.jvm_flags += flags
                 left = group.start()[survivor]
@@ -96,7 +88,7 @@ def read_only(kind):
                         server.kill()
                 until(lambda: four_letter_word(left.client_port, "isro") == "ro", 40, f"{left} is read-only")
                 waits.append(1000 * (time.monotonic() - since))
-        found.append(spread(waits))
+        found.append(spread(waits, ".0f"))
     return "; ".join(found)
 
 
@@ -104,11 +96,11 @@ def resident(server):
     return int((Path(f"/proc/{server.process.pid}/smaps_rollup").read_text().split("Rss:")[1]).split()[0]) * 1024
 
 
-def local_sessions(kind):
+def local_sessions(kind, directory):
     """Bytes of an observer for each local session whose client has gone, and how many there were."""
     settings = {"localSessionsEnabled": "true", "maxSessionTimeout": 3_600_000}
     hello = wire.client.frame(wire.client.connect_request(timeout_ms=3_600_000))
-    with ensemble(kind, **settings) as group:
+    with ensemble(kind, directory, **settings) as group:
         group[0].role = "observer"
         group.joiner()
         for server in group:
@@ -132,13 +124,15 @@ def local_sessions(kind):
 FIGURES = {function.__name__: function for function in (changes, removed_leaders, read_only, local_sessions)}
 
 
-def main(kind, *names):
-    if reason := harness.unavailable(kind):
-        sys.exit(reason)
-    logging.getLogger("kazoo").setLevel(logging.CRITICAL)
-    for name in names or FIGURES:
-        print(f"{kind} {name}: {FIGURES[name](kind)}", flush=True)
+def main():
+    parser = runner.new_parser("membership.figures", __doc__)
+    parser.add_argument("kind", choices=harness.KINDS)
+    parser.add_argument("names", nargs="*", default=FIGURES, help=f"some of {', '.join(FIGURES)}")
+    args = parser.parse_args()
+    with runner.workspace("figures", args.tmp, [args.kind]) as directory:
+        for name in args.names:
+            print(f"{args.kind} {name}: {FIGURES[name](args.kind, directory)}", flush=True)
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    main()

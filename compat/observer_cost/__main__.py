@@ -1,21 +1,14 @@
 """python3 -m compat.observer_cost: see the package."""
 
-import argparse
-import json
-import os
-import subprocess
-import tempfile
 import time
-from pathlib import Path
 
 from compat.observer_cost.fleet import Fleet
-from compat.support import harness
-
-TICKS = os.sysconf("SC_CLK_TCK")
+from compat.support import harness, runner
+from compat.support.measure import bench, cpu_seconds
 
 
 def arguments():
-    parser = argparse.ArgumentParser(prog="compat.observer_cost", description=__doc__)
+    parser = runner.new_parser("observer_cost", __doc__)
     parser.add_argument("--kind", default="oxkeeper", choices=harness.KINDS)
     parser.add_argument("--observers", default="0,10,50", help="how many, one run each")
     parser.add_argument("--seconds", type=int, default=8, help="length of a run")
@@ -25,18 +18,9 @@ def arguments():
     return parser.parse_args()
 
 
-def cpu_s(server):
-    """User and system time of the process so far."""
-    fields = Path(f"/proc/{server.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / TICKS
-
-
 def load(group, args):
-    words = ["--workload", "write", "--duration", f"{args.seconds}s", "--warmup", "1s", "--json"]
     sizes = ["--connections", args.connections, "--outstanding", args.outstanding, "--size", args.size]
-    command = [harness.binary(), "bench", "--connect", group.hosts, *words, *sizes]
-    done = subprocess.run([str(word) for word in command], check=True, capture_output=True, text=True)
-    return json.loads(done.stdout)
+    return bench(group.hosts, args.seconds, "--workload", "write", *sizes, warmup_s=1)
 
 
 def run(group, args, place, count):
@@ -49,11 +33,11 @@ def run(group, args, place, count):
     with Fleet(count, addresses) as fleet:
         time.sleep(0.5)
         own = time.process_time()
-        zxid, before = int(leader.srvr()["Zxid"], 16), [cpu_s(server) for server in servers]
+        zxid, before = int(leader.srvr()["Zxid"], 16), [cpu_seconds(server.process.pid) for server in servers]
         result = load(group, args)
         own = time.process_time() - own
         writes = int(leader.srvr()["Zxid"], 16) - zxid
-        costs = [1e6 * (cpu_s(server) - start) / writes for server, start in zip(servers, before)]
+        costs = [1e6 * (cpu_seconds(server.process.pid) - start) / writes for server, start in zip(servers, before)]
     followers_cost = sum(costs[1:]) / len(costs[1:])
     received = fleet.received / writes / count if count else 0
     print(
@@ -66,17 +50,15 @@ def run(group, args, place, count):
 
 def main():
     args = arguments()
-    with tempfile.TemporaryDirectory() as directory:
+    with runner.workspace("observer-cost", args.tmp, [args.kind, "oxkeeper"]) as directory:
         group = harness.Ensemble([args.kind] * 3, directory, {"observerMasterPort": harness.free_port()})
         for server in group:
             server.host = f"127.0.0.{server.sid}"
-        try:
-            group.start()
-            for count in [int(count) for count in args.observers.split(",")]:
-                for place in ("leader", "masters") if count else ("leader",):
-                    run(group, args, place, count)
-        finally:
-            harness.end_all()
+        group.start()
+        for count in [int(count) for count in args.observers.split(",")]:
+            for place in ("leader", "masters") if count else ("leader",):
+                run(group, args, place, count)
 
 
-main()
+if __name__ == "__main__":
+    main()

@@ -7,7 +7,6 @@ import re
 import socket
 import tarfile
 import threading
-from pathlib import Path
 
 import pytest
 
@@ -15,6 +14,7 @@ from compat.ops.shapes import APACHE, OURS, Layout, Shape, Site
 from compat.support import harness
 from compat.support import rawclient as wire
 from compat.support.harness import until
+from compat.support.measure import memory_mib
 
 SHAPES = {
     "standalone": Shape(Layout.STANDALONE),
@@ -77,10 +77,6 @@ def bundle(run, site, member, name):
         return {entry.name.partition("/")[2]: archive.extractfile(entry).read().decode() for entry in archive}
 
 
-def resident_bytes(member):
-    return 1024 * int(re.search(r"VmRSS:\s*(\d+)", Path(f"/proc/{member.process.pid}/status").read_text())[1])
-
-
 def assert_healthy(run, site):
     shape, last = site.shape, site.members[-1]
     modes = [member.mode() for member in site.members]
@@ -88,7 +84,7 @@ def assert_healthy(run, site):
     assert no_alarm(result).json["availability"] == "serving" and not problems, result
     assert [server["role"] for server in result.json["servers"]] == modes, result
     for member, server in zip(site.members, result.json["servers"], strict=True):
-        assert 0.5 < server["memory_bytes"] / resident_bytes(member) < 2, result
+        assert 0.5 < server["memory_bytes"] / 2**20 / memory_mib(member, "VmRSS") < 2, result
 
     members = no_alarm(run("members", *site.flags(), "-o", "json"))
     if shape.layout is Layout.STANDALONE:

@@ -11,39 +11,27 @@ forgets with a NullPointerException. On a busy machine, use `nice -n -10`.
 The logs and `timeline.txt` are kept.
 """
 
-import argparse
-import signal
 import sys
-import tempfile
-from pathlib import Path
 
-from compat.availability.servers import APACHE, title
+from compat.availability.servers import APACHE
 from compat.recipes import campaign, faults, report
-from compat.support import harness
+from compat.support import runner
+from compat.support.report import title
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m compat.recipes", description=__doc__)
+    parser = runner.new_parser("recipes", __doc__)
     parser.add_argument("--minutes", type=float, default=30, help="duration of the schedule (default: 30)")
     parser.add_argument("--server", choices=["oxkeeper", "apache"], default="oxkeeper", help="kind of all members")
     parser.add_argument("--seed", type=int, default=1, help="seed of the schedule (default: 1)")
     parser.add_argument(
         "--faults", nargs="+", choices=faults.KINDS, default=faults.KINDS, metavar="KIND", help="some of %(choices)s"
     )
-    parser.add_argument("--tmp", type=Path, default=tempfile.gettempdir(), help="folder for all files")
     args = parser.parse_args()
     kind = APACHE if args.server == "apache" else args.server
-    if reason := harness.unavailable(kind):
-        sys.exit(reason)
-    # The servers have process groups of their own, so they must be ended here.
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    directory = Path(tempfile.mkdtemp(prefix=f"recipes-{args.server}-", dir=args.tmp)).resolve()
-    print(f"The logs are in {directory}.", file=sys.stderr)
     schedule = faults.schedule(args.seed, 60 * args.minutes, args.faults)
-    try:
+    with runner.workspace(f"recipes-{args.server}", args.tmp, [kind], keep="always") as directory:
         outcome = campaign.run(kind, directory, schedule, args.seed)
-    finally:
-        harness.end_all()
     (directory / "timeline.txt").write_text(report.timeline(outcome, outcome.events))
     report.print_violations(outcome)
     minutes = (outcome.events[-1].time - outcome.events[0].time) / 60

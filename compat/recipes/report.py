@@ -5,10 +5,10 @@ import time
 from collections.abc import Iterable
 from datetime import datetime
 
-from compat.availability.bench.output import table
 from compat.recipes.campaign import PROGRESS_LIMIT_S, Outcome
 from compat.recipes.contenders import RECIPES
 from compat.recipes.events import Event
+from compat.support.report import table
 
 #: Events are shown for this long before and after a violation.
 CONTEXT_S = 8

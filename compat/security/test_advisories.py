@@ -8,13 +8,13 @@ import re
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
 
 from compat.security.test_cves import BEN, EVE, of, single
 from compat.support import rawclient as wire
 from compat.support.harness import free_port, until
+from compat.support.measure import memory_mib
 from compat.support.rawclient import ops
 from compat.support.rawclient.sasl import digest_md5_response
 from compat.support.sessions import connect
@@ -145,9 +145,7 @@ def test_cve_2026_100302_clients_that_do_not_read_hold_little_memory_and_others_
 
     with ThreadPoolExecutor() as pool:
         assert min(pool.map(reply_length, [connect(server) for _ in range(2)])) > 40_000_000
-    status = Path(f"/proc/{server.process.pid}/status").read_text()
-    peak_mib = int(re.search(r"VmHWM:\s*(\d+)", status)[1]) >> 10
-    assert peak_mib < 380, "all replies together have 480 MB"
+    assert memory_mib(server, "VmHWM") < 380, "all replies together have 480 MB"
 
 
 def test_cve_2026_115448_a_deep_tree_survives_a_snapshot_and_a_restart(kind, tmp_path):

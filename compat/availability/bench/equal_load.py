@@ -18,10 +18,11 @@ from collections import defaultdict
 from pathlib import Path
 from typing import NamedTuple
 
-from compat.availability.bench.output import progress, table
 from compat.availability.bench.plot import line_charts
-from compat.availability.servers import APACHE, LIMIT_S, bench, production, title
+from compat.availability.servers import APACHE, LIMIT_S, production
 from compat.support import harness
+from compat.support.measure import bench
+from compat.support.report import progress, table, title
 
 ETCD = "etcd"
 #: The machine counts as idle when its CPUs do nothing for this share of `IDLE_S` seconds.

@@ -13,11 +13,12 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from compat.availability.bench.failover import Failovers, audit_cells, disconnects
-from compat.availability.bench.output import progress, table_by_kind
 from compat.availability.bench.steady import LOAD
-from compat.availability.servers import LIMIT_S, bench, leader_of, production
+from compat.availability.servers import LIMIT_S, leader_of, production
 from compat.support import harness
+from compat.support.measure import bench
 from compat.support.oracle import Defects
+from compat.support.report import progress, table_by_kind
 from compat.support.writers import Writers
 
 #: The duration of the saturating load around each kill.

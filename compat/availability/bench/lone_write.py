@@ -12,8 +12,9 @@ import tempfile
 from pathlib import Path
 
 from compat.availability import links, slow_fsync
-from compat.availability.bench.output import progress, table
-from compat.availability.servers import LIMIT_S, bench, is_apache, leader_of, production, title
+from compat.availability.servers import LIMIT_S, is_apache, leader_of, production
+from compat.support.measure import bench
+from compat.support.report import progress, table, title
 
 #: Prints the shortest duration of a small write and its fdatasync, in seconds.
 FSYNC_PROBE = """

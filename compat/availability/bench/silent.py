@@ -13,10 +13,10 @@ from pathlib import Path
 
 from compat.availability import links
 from compat.availability.bench.failover import Failovers, audit_cells, disconnects
-from compat.availability.bench.output import progress, table_by_kind
 from compat.availability.checks import StaleReadCheck
 from compat.availability.servers import LIMIT_S, leader_of, production
 from compat.support.oracle import Defects
+from compat.support.report import progress, table_by_kind
 from compat.support.writers import Writers
 
 FAULTS = {"stop": "stopped", "cut": "cut off"}

@@ -9,10 +9,11 @@ import shutil
 import traceback
 from pathlib import Path
 
-from compat.availability.bench.output import progress, table
 from compat.availability.bench.stall_causes import CAUSES, Setup
-from compat.availability.servers import is_apache, percentile, title
+from compat.availability.servers import is_apache
 from compat.support import harness
+from compat.support.measure import percentile
+from compat.support.report import progress, table, title
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -11,8 +11,8 @@ import random
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from compat.backup.bench.measure import progress, table
 from compat.backup.damage import DAMAGES, OBJECTS, Outcome, build_sample, trial
+from compat.support.report import progress, table
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

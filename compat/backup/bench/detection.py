@@ -16,11 +16,11 @@ from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from compat.backup.bench.measure import progress, table
 from compat.backup.faults import DIRECT, FAULTS, Scene
 from compat.backup.site import LIMIT_S
 from compat.support import harness
 from compat.support.commands import environment
+from compat.support.report import progress, table
 
 RULES = harness.COMPAT.parent / "deploy/helm/oxkeeper/files/rules.yaml"
 PLACES = ("log", "status", "metric", "alert")

@@ -12,11 +12,11 @@ import time
 from pathlib import Path
 
 from compat.backup import trees
-from compat.backup.bench.measure import progress, table, verdict
 from compat.backup.site import Backup, Server, last_zxid
 from compat.support import harness
 from compat.support.commands import environment
 from compat.support.rawclient import ops
+from compat.support.report import progress, table, verdict
 
 _LIMIT_S = 1800
 _TARGET_MIB = 400

@@ -14,10 +14,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from compat.backup import trees
-from compat.backup.bench.measure import SERVER_SETTINGS, progress, table, verdict
+from compat.backup.bench.measure import SERVER_SETTINGS
 from compat.backup.load import Load
 from compat.backup.s3 import S3Server
 from compat.backup.site import Backup, last_zxid, start_from
+from compat.support.report import progress, table, verdict
 
 #: The default upload interval, in seconds. Another member takes over 1.4 intervals after the last upload.
 INTERVAL_S = 5

@@ -9,9 +9,11 @@ import time
 from pathlib import Path
 
 from compat.backup import trees
-from compat.backup.bench.measure import SERVER_SETTINGS, memory_mib, progress, table, write
+from compat.backup.bench.measure import SERVER_SETTINGS, write
 from compat.backup.s3 import Mode, Proxy, S3Server
 from compat.backup.site import Backup, last_zxid
+from compat.support.measure import memory_mib
+from compat.support.report import progress, table
 
 #: Each half of the outage is measured in this many parts.
 PARTS = 3
@@ -33,7 +35,7 @@ def run(args: argparse.Namespace, directory: Path) -> None:
         progress(", ".join(rows[-1]))
 
     def measure(store: str, seconds: float) -> None:
-        writes = write(group, seconds, args.rate, warmup="0s")
+        writes = write(group, seconds, args.rate, warmup_s=0)
         add_row(store, f"{writes.per_second:,.0f}", f"{writes.p50_ms:.2f}", f"{writes.p99_ms:.2f}")
 
     with S3Server(directory / "s3") as s3, Proxy(s3.bucket.port) as proxy:

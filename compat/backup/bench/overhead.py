@@ -11,19 +11,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NamedTuple
 
-from compat.backup.bench.measure import (
-    SERVER_SETTINGS,
-    cpu_seconds,
-    memory_mib,
-    progress,
-    spread,
-    table,
-    verdict,
-    write,
-)
+from compat.backup.bench.measure import SERVER_SETTINGS, write
 from compat.backup.s3 import Proxy, S3Server
 from compat.backup.site import LIMIT_S, Backup, Ensemble, last_zxid
 from compat.support import harness
+from compat.support.measure import cpu_seconds, memory_mib
+from compat.support.report import progress, spread, table, verdict
 
 SETUPS = ("off", "on", "on, store unreachable")
 

@@ -10,11 +10,12 @@ import time
 from pathlib import Path
 
 from compat.backup import points, trees
-from compat.backup.bench.measure import SERVER_SETTINGS, progress, table
+from compat.backup.bench.measure import SERVER_SETTINGS
 from compat.backup.load import Load
 from compat.backup.s3 import S3Server
 from compat.backup.site import LIMIT_S, Backup, Ensemble, start_from
 from compat.support import harness
+from compat.support.report import progress, table
 
 #: This many of the restored directories are also read through a server.
 STARTS = 4

@@ -17,8 +17,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from compat.backup import trees
-from compat.backup.bench.measure import progress, spread, table, verdict
 from compat.backup.site import Backup, Server
+from compat.support.report import progress, spread, table, verdict
 
 _LIMIT_S = 900
 _BATCH = 10_000
