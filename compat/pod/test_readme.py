@@ -4,7 +4,10 @@ A stand-in for `cargo` uses the server that is under test, because a release bui
 for this suite. The release checklist runs the real `cargo install` and `cargo xtask dist`.
 """
 
+import os
+import re
 import shutil
+import subprocess
 import tomllib
 from pathlib import Path
 
@@ -57,8 +60,11 @@ def test_cargo_knows_the_package_and_the_tasks():
     (_, _, *tasks), _ = readme_blocks()
     workspace = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]
     assert workspace["default-members"] == ["crates/oxkeeper"]
-    main = (ROOT / "xtask/src/main.rs").read_text()
+    # `cargo xtask test` names its own executable, because cargo would wait for the builds that run beside this test.
+    program = [os.environ["OXKEEPER_XTASK"]] if "OXKEEPER_XTASK" in os.environ else ["cargo", "xtask"]
     assert len(tasks) == 2
     for task in tasks:
         cargo, xtask, name = task.split("#")[0].split()
-        assert (cargo, xtask) == ("cargo", "xtask") and f"Chore::{name.title()}(" in main
+        assert (cargo, xtask) == ("cargo", "xtask")
+        shown = subprocess.check_output([*program, name, "--help"], cwd=ROOT, text=True)
+        assert re.search(rf"^Usage: .* {name}\b", shown, re.MULTILINE), shown
