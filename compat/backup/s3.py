@@ -106,7 +106,8 @@ class S3Server:
             "MINIO_BROWSER": "off",  # The console would listen on all interfaces.
             "MINIO_SCANNER_SPEED": "slowest",
         }
-        command = [PROGRAM, "server", "--quiet", "--address", f"127.0.0.1:{self.bucket.port}", self.directory / "data"]
+        address = f"127.0.0.1:{self.bucket.port}"
+        command = [str(PROGRAM), "server", "--quiet", "--address", address, str(self.directory / "data")]
         with (self.directory / "s3.log").open("wb") as log:
             self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=variables)
         try:
