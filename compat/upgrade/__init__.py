@@ -1,4 +1,4 @@
 """This release beside the one before it.
 
-    cargo xtask test upgrade      builds the release that `previous` names and runs this
+    cargo xtask test upgrade      builds each release that `previous` names, and runs this suite with it
 """

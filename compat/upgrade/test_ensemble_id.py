@@ -4,6 +4,7 @@ import pytest
 
 from compat.lost_disks.site import LIMIT_S, Site, report, write
 from compat.support.harness import PREVIOUS, until
+from compat.upgrade.releases import is_before_ensemble_ids
 
 
 @pytest.fixture
@@ -61,13 +62,16 @@ def test_a_survivor_without_an_id_is_recovered_over_an_empty_pair(site):
         server.kind = "oxkeeper"
     site.form(pair)
     write(pair[0], "/stray")
-    assert "has no ensemble id" in site.recover(survivor)["warnings"][1]
+    warnings = site.recover(survivor)["warnings"]
+    assert ("has no ensemble id" in "".join(warnings[1:2])) == is_before_ensemble_ids(), warnings
     survivor.start()
     site.wait_for_data(["/precious"], absent=["/stray"])
     shared_id(site)
 
 
 def test_an_empty_pair_without_ids_is_emptied_as_recover_advises(site):
+    if not is_before_ensemble_ids():
+        pytest.skip("the earlier release has ensemble ids")
     survivor = site[0]
     survivor.stop()
     survivor.kind = "oxkeeper"

@@ -5,6 +5,8 @@ import pytest
 from compat.availability.checks import PATIENT, check_a_killed_leader_loses_nothing, check_a_stopped_leader_stays
 from compat.availability.servers import start_led_by_last
 from compat.support.harness import PREVIOUS, Ensemble
+from compat.support.writers import Writers
+from compat.upgrade.releases import is_before_ensemble_ids
 
 
 @pytest.fixture(params=["previous follows", "previous leads"])
@@ -15,7 +17,21 @@ def group(request, tmp_path):
 
 
 def test_a_leader_that_is_stopped_for_less_than_the_sync_limit_stays(group):
+    if group[2].kind == PREVIOUS and not is_before_ensemble_ids():
+        pytest.skip("the earlier release announces a leader timeout")
     check_a_stopped_leader_stays(group)
+
+
+@pytest.mark.parametrize("group", ["previous leads"], indirect=True)
+def test_a_stopped_leader_that_has_announced_a_timeout_is_replaced(group):
+    if is_before_ensemble_ids():
+        pytest.skip("the earlier release has no leader timeout")
+    with Writers.pinned(group) as writers:
+        group[2].pause()
+        writers.wait_for_progress(writers.without(group[2]))
+        group[2].resume()
+        writers.wait_for_progress()
+    writers.assert_sound(group)
 
 
 def test_no_write_is_lost_or_repeated_when_the_leader_is_killed(group):

@@ -3,13 +3,14 @@
 from compat.availability.checks import PATIENT
 from compat.availability.servers import start_led_by_last
 from compat.keeper import workload
-from compat.keeper.servers import connect
+from compat.keeper.servers import EXTENSIONS, connect
 from compat.keeper.takeover import check_the_writes_follow_the_leader
 from compat.support.harness import PREVIOUS, Ensemble
+from compat.upgrade.releases import is_before_ensemble_ids
 
 
 def test_a_leader_of_the_previous_release_takes_the_writes_away(tmp_path):
-    check_the_writes_follow_the_leader(tmp_path, PREVIOUS)
+    check_the_writes_follow_the_leader(tmp_path, PREVIOUS, {} if is_before_ensemble_ids() else {EXTENSIONS: "false"})
 
 
 def test_the_previous_release_follows_extension_writes(tmp_path):

@@ -187,18 +187,11 @@ impl Suites<'_> {
     }
 
     /// Builds the earlier releases from this repository's history. The jobs open the data of every
-    /// one of them, form ensembles with `previous`, and share a backup with `with-backup`.
+    /// one of them, and run the whole suite with each one in `previous`.
     pub fn upgrade(&self) -> Outcome<Vec<Job>> {
         let mut jobs = Vec::new();
         let older = vec!["compat/upgrade/test_directories.py".to_owned()];
-        // The release in `previous` has no backups.
-        let (mut with_backup, previous): (Vec<_>, Vec<_>) = test_files("compat/upgrade")?
-            .into_iter()
-            .partition(|it| it.ends_with("/test_backup.py"));
-        with_backup.extend(older.clone());
-        for (list, files) in
-            [("older", older), ("previous", previous), ("with-backup", with_backup)]
-        {
+        for (list, files) in [("older", older), ("previous", test_files("compat/upgrade")?)] {
             let releases = fs::read_to_string(root().join("compat/upgrade").join(list))?;
             for commit in releases.lines().filter_map(|line| line.split_whitespace().next()) {
                 let server = earlier::build(commit, EARLIER_PROFILE)?;
