@@ -16,7 +16,7 @@ from compat.support import rawclient as wire
 from compat.support.harness import free_port, until
 from compat.support.measure import memory_mib
 from compat.support.rawclient import ops
-from compat.support.rawclient.sasl import digest_md5_response
+from compat.support.rawclient.digest_md5 import digest_md5_response
 from compat.support.sessions import connect
 
 AUTH_PACKAGE = "org.apache.zookeeper.server.auth"

@@ -1,6 +1,5 @@
 """Fixtures of this suite."""
 
-
 import pytest
 
 from compat.shell import shell_runner

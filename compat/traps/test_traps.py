@@ -26,7 +26,7 @@ from compat.support.rawclient import (
     Out,
 )
 from compat.support.rawclient.client import NO_PASSWORD, connect_request, frame, request
-from compat.support.rawclient.sasl import digest_md5_response
+from compat.support.rawclient.digest_md5 import digest_md5_response
 
 BEN = ACL(ALL, "digest", wire.digest_id(b"ben:passwd"))
 

@@ -1,6 +1,5 @@
 """Fixtures of this suite."""
 
-
 import pytest
 
 from compat.support import harness
