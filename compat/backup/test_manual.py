@@ -8,13 +8,16 @@ import subprocess
 import time
 from datetime import UTC, datetime
 
-import harness
 import pytest
-from lost_disks.runbook import blocks, shell
-from lost_disks.site import Site, connect, paths, write
-from rawclient import ops
 
-from .site import LIMIT_S, Backup, environment, last_zxid, start_from
+from compat.backup.site import LIMIT_S, Backup, last_zxid, start_from
+from compat.lost_disks.runbook import shell
+from compat.lost_disks.site import Site, paths, write
+from compat.support import harness
+from compat.support.commands import environment
+from compat.support.manual import blocks
+from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 PAGE = "backup.md"
 

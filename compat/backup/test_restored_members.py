@@ -1,11 +1,12 @@
 """Members that are restored one by one, in their old directories, form one new ensemble."""
 
-import harness
-from lost_disks.runbook import blocks, shell
-from lost_disks.site import Site, connect, report, write
-from rawclient import ops
-
-from .site import ENSEMBLE_INTERVAL, LIMIT_S, Ensemble, last_zxid
+from compat.backup.site import ENSEMBLE_INTERVAL, LIMIT_S, Ensemble, last_zxid
+from compat.lost_disks.runbook import shell
+from compat.lost_disks.site import Site, report, write
+from compat.support import harness
+from compat.support.manual import blocks
+from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 SEQUENTIAL = 2
 

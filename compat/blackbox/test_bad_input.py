@@ -9,9 +9,12 @@ import subprocess
 import time
 
 import pytest
-import rawclient
-from harness import Ensemble, Server, standalone, until
-from writers import Writers
+
+from compat.support import rawclient
+from compat.support.harness import Ensemble, Server, standalone, until
+from compat.support.measure import memory_mib
+from compat.support.sessions import connect
+from compat.support.writers import Writers
 
 EXIT_LIMIT_S = 25
 GARBAGE = {
@@ -39,7 +42,7 @@ def starts_and_ends(server, **popen):
 
 def assert_serves(server):
     """A fresh session can write and read."""
-    with rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=10000) as client:
+    with connect(server, timeout_ms=10000) as client:
         path = client.call(*rawclient.create("/alive-", b"x", flags=rawclient.SEQUENTIAL)).ok()
         client.call(*rawclient.get_data(path)).ok()
         client.close()
@@ -134,7 +137,7 @@ class TestConfiguration:
         assert code != 0 and str(first.data) in output, f"status {code}:\n{second.log_tail()}"
         assert_serves(first)
 
-    def test_a_second_server_with_the_same_id_harms_nothing(self, kind, clients, tmp_path):
+    def test_a_second_server_with_the_same_id_harms_nothing(self, kind, tmp_path):
         """It finds the ports of that id in use and ends, or stays outside; the others go on."""
         group = Ensemble([kind] * 3, tmp_path).start()
         leader = group.leader()
@@ -142,13 +145,13 @@ class TestConfiguration:
         double.write_config()
         lines = [f"{key}={value}" for key, value in double.settings.items()]
         lines += [f"dataDir={double.data}", *(server.member_line() for server in group)]
-        with Writers(group, clients.open(group), "/double") as writers:
+        with Writers.roaming(group, "/double") as writers:
             double.config.write_text("\n".join(lines) + "\n")
             code, output = starts_and_ends(double)
-            writers.wait_progress(time.monotonic(), 20)
+            writers.wait_for_progress(seconds=20)
         assert code != 0 and "in use" in output, f"status {code}:\n{double.log_tail()}"
         assert group.leader() is leader and len(group.followers()) == 2
-        writers.assert_sound([clients.open(server) for server in group])
+        writers.assert_sound(group)
 
     def test_two_lines_with_the_same_id_are_refused_with_both_places(self, kind, tmp_path):
         """Apache takes the last line, as of every properties file, and says nothing."""
@@ -181,7 +184,7 @@ class TestDiskFull:
             assert "No space left" in server.log_text(), server.log_tail()
             subprocess.run(["mount", "-o", "remount,size=64m", server.data], check=True, timeout=10)
             server.start().wait_serving()
-            with rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=10000) as client:
+            with connect(server, timeout_ms=10000) as client:
                 count = len(client.call(*rawclient.get_children("/full")).ok())
                 assert acked <= count <= acked + 1, f"{acked} acknowledged, {count} found"
                 client.close()
@@ -196,7 +199,7 @@ class TestDiskFull:
         """Writes until the server gives up; returns how many writes it acknowledged."""
         acked = 0
         try:
-            with rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=10000) as client:
+            with connect(server, timeout_ms=10000) as client:
                 client.call(*rawclient.create("/full", b"")).ok()
                 for number in range(2000):
                     if client.call(*rawclient.create(f"/full/{number}", bytes(10000))).err != rawclient.OK:
@@ -208,10 +211,10 @@ class TestDiskFull:
 
 
 @pytest.mark.parametrize("port", ["client_port", "quorum_port", "election_port"])
-def test_garbage_on_a_port_is_closed_and_harms_nobody(kind, port, clients, tmp_path):
+def test_garbage_on_a_port_is_closed_and_harms_nobody(kind, port, tmp_path):
     group = Ensemble([kind] * 3, tmp_path).start()
     leader = group.leader()
-    with Writers(group, clients.open(group), "/garbage") as writers:
+    with Writers.roaming(group, "/garbage") as writers:
         for server in group:
             if port == "quorum_port" and server is not leader:
                 continue  # only a leader listens there
@@ -219,12 +222,12 @@ def test_garbage_on_a_port_is_closed_and_harms_nobody(kind, port, clients, tmp_p
                 throw(getattr(server, port), content)
         peers = [fake_peer(leader, port, sid) for sid in (99, 2**62, -7)]
         time.sleep(1)
-        writers.wait_progress(time.monotonic(), 20)
+        writers.wait_for_progress(seconds=20)
         for peer in peers:
             peer.close()
     assert group.leader() is leader and len(group.followers()) == 2, "the garbage caused an election"
     assert writers.longest_gap_s() < 2
-    writers.assert_sound([clients.open(server) for server in group])
+    writers.assert_sound(group)
     for server in group:
         assert_serves(server)
 
@@ -287,8 +290,8 @@ def test_ten_thousand_connections_that_never_send_a_byte(kind, summary, tmp_path
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     count = min(10000, hard - 1000)
     server = standalone(kind, tmp_path).start().wait_serving()
-    with rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=60000) as good:
-        before_kb = resident_kb(server)
+    with connect(server, timeout_ms=60000) as good:
+        before_kb = 1024 * memory_mib(server, "VmRSS")
         silent = [silent_connection(server) for _ in range(count)]
         try:
             start = time.monotonic()
@@ -297,7 +300,7 @@ def test_ten_thousand_connections_that_never_send_a_byte(kind, summary, tmp_path
             took_s = time.monotonic() - start
             assert took_s < 5, f"50 writes beside them took {took_s:.1f} s"
             assert_serves(server)
-            grown_kb = resident_kb(server) - before_kb
+            grown_kb = 1024 * memory_mib(server, "VmRSS") - before_kb
             # The reference closes a connection without a session after 10 to 20 s.
             closed = wait_closed(silent, 40)
             assert closed == count, f"only {closed} of {count} were closed"
@@ -331,11 +334,6 @@ def wait_closed(connections, seconds):
     return len(connections) - len(waiting)
 
 
-def resident_kb(server):
-    with open(f"/proc/{server.process.pid}/status") as status:
-        return next(int(line.split()[1]) for line in status if line.startswith("VmRSS:"))
-
-
 @pytest.mark.limit(150)
 def test_a_client_that_never_reads_costs_the_others_nothing(kind, summary, tmp_path):
     """It asks for far more than it takes; the server must not keep all of it in memory."""
@@ -345,7 +343,7 @@ def test_a_client_that_never_reads_costs_the_others_nothing(kind, summary, tmp_p
     address = ("127.0.0.1", server.client_port)
     with rawclient.Client.connect(address, timeout_ms=20000) as good:
         good.call(*rawclient.create("/big", bytes(100_000))).ok()
-        before_kb = resident_kb(server)
+        before_kb = 1024 * memory_mib(server, "VmRSS")
         greedy = rawclient.Client.connect(address, timeout_ms=20000)
         greedy.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         greedy.sock.setblocking(False)
@@ -362,7 +360,7 @@ def test_a_client_that_never_reads_costs_the_others_nothing(kind, summary, tmp_p
             good.call(*rawclient.set_data("/big", bytes(100_000))).ok()
             slowest_s = max(slowest_s, time.monotonic() - start)
             time.sleep(0.01)
-        grown_mb = (resident_kb(server) - before_kb) / 1024
+        grown_mb = (1024 * memory_mib(server, "VmRSS") - before_kb) / 1024
         assert slowest_s < 2, f"a write beside it took {slowest_s:.1f} s"
         if kind == "oxkeeper":
             assert grown_mb < 256, f"the server grew by {grown_mb:.0f} MiB"
@@ -376,7 +374,7 @@ def test_a_client_that_never_reads_costs_the_others_nothing(kind, summary, tmp_p
 def test_a_session_outlives_a_killed_server(kind, tmp_path):
     """What was acknowledged before kill -9 is there after it, ephemerals of the open session included."""
     server = standalone(kind, tmp_path).start().wait_serving()
-    client = rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=30000)
+    client = connect(server, timeout_ms=30000)
     client.call(*rawclient.create("/kept", b"v", flags=rawclient.EPHEMERAL)).ok()
     server.kill()
     client.drop()

@@ -8,10 +8,11 @@ import statistics
 import time
 
 import pytest
-from clients import differences, tree_digest, walk
-from disk import digests, last_digest
-from harness import Ensemble, until
-from writers import Writers
+
+from compat.support.clients import differences, tree_digest, walk
+from compat.support.disk import digests, last_digest
+from compat.support.harness import Ensemble, until
+from compat.support.writers import Writers
 
 ROUNDS = int(os.environ.get("ROUNDS", "3"))
 OTHER_ROUNDS = max(1, ROUNDS * 2 // 5)
@@ -34,14 +35,12 @@ class Campaign:
     def round(self, number, fault):
         """Runs `fault(writers)` under load; afterwards every server serves and has every acknowledged write."""
         root = f"/{self.name}/{number}"
-        client = self.clients.open(self.group)
-        with Writers(self.group, client, root) as writers:
+        with Writers.roaming(self.group, root) as writers:
             fault(writers)
         self.gaps_s.append(writers.longest_gap_s())
         self.acknowledged += writers.acknowledged()
         self.group.wait_serving()
-        self.clients.close()
-        writers.assert_sound([self.clients.open(server) for server in self.group])
+        writers.assert_sound(self.group)
         if number % KEPT:
             self.delete(root)
         self.clients.close()
@@ -91,11 +90,11 @@ def test_killing_the_leader_loses_nothing(group, clients, summary):
         def kill_and_restart_leader(writers):
             leader = group.leader()
             leader.kill()
-            writers.wait_progress(time.monotonic(), 30)
+            writers.wait_for_progress(seconds=30)
             assert group.leader() not in (None, leader)
             leader.start()
             leader.wait_serving()
-            writers.wait_progress(time.monotonic(), 30)
+            writers.wait_for_progress(seconds=30)
 
         campaign.round(number, kill_and_restart_leader)
     campaign.assert_all_alike()
@@ -112,7 +111,7 @@ def test_killing_all_servers_at_once_loses_nothing(group, clients, summary):
             for server in group:
                 server.start()
             group.wait_serving()
-            writers.wait_progress(time.monotonic(), 30)
+            writers.wait_for_progress(seconds=30)
 
         campaign.round(number, kill_and_restart_all)
     campaign.assert_all_alike()
@@ -132,11 +131,11 @@ def test_pausing_a_server_past_the_sync_limit_loses_nothing(group, clients, summ
             server.pause()
             try:
                 time.sleep(pause_s)
-                writers.wait_progress(time.monotonic(), 30)
+                writers.wait_for_progress(seconds=30)
             finally:
                 server.resume()
             group.wait_serving()
-            writers.wait_progress(time.monotonic(), 30)
+            writers.wait_for_progress(seconds=30)
 
         campaign.round(number, pause_and_resume)
     campaign.assert_all_alike()

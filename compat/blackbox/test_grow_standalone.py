@@ -1,11 +1,14 @@
 """A server whose directory has no ensemble id keeps its data when new members join it, in any order of starts."""
 
-import harness
 import pytest
-from harness import until
-from lost_disks.runbook import blocks, shell
-from lost_disks.site import LIMIT_S, Site, connect, has_in_files, paths, report, write
-from rawclient import ops
+
+from compat.lost_disks.runbook import shell
+from compat.lost_disks.site import LIMIT_S, Site, has_in_files, paths, report, write
+from compat.support import harness
+from compat.support.harness import until
+from compat.support.manual import blocks
+from compat.support.rawclient import ops
+from compat.support.sessions import connect
 
 APACHE = "apache-3.9.7"
 

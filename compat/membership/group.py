@@ -2,23 +2,14 @@
 
 import contextlib
 import re
-import time
 
-import rawclient as wire
-from harness import Ensemble, Server, four_letter_word, until
-from writers import Writers
+from compat.support import rawclient as wire
+from compat.support.harness import Ensemble, Server, four_letter_word, until
+from compat.support.sessions import connect
+from compat.support.writers import Writers
 
 CONFIG = "/zookeeper/config"
 SUPER_USER = f"-Dzookeeper.DigestAuthenticationProvider.superDigest={wire.SUPER_DIGEST}"
-
-
-def address_of(server):
-    return ("127.0.0.1", server.client_port)
-
-
-def connect(server, **fields):
-    """A raw client of one server."""
-    return wire.Client.connect(address_of(server), **{"timeout_ms": 20000, **fields})
 
 
 def sessions(server):
@@ -129,9 +120,9 @@ class Group(Ensemble):
         return [server.mode() for server in self]
 
     @contextlib.contextmanager
-    def under_writes(self, clients):
+    def under_writes(self):
         """Four writers go on through what is done inside, and beyond; nothing that they were promised is lost."""
-        with Writers(self, clients.open(self), "/written") as writers:
+        with Writers.roaming(self) as writers:
             yield writers
-            writers.wait_progress(time.monotonic(), 30)
-        writers.assert_sound([clients.open(server) for server in self.running()])
+            writers.wait_for_progress(seconds=30)
+        writers.assert_sound(self.running())

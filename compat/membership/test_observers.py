@@ -5,10 +5,12 @@ import struct
 import time
 
 import pytest
-import rawclient as wire
-from disk import log_files
-from group import Group, address_of, connect
-from harness import free_port, until
+
+from compat.membership.group import Group
+from compat.support import rawclient as wire
+from compat.support.disk import log_files
+from compat.support.harness import free_port, until
+from compat.support.sessions import address_of, connect
 
 FOLLOWER_INFO, OBSERVER_INFO = 11, 16
 
@@ -135,10 +137,10 @@ def test_an_observer_follows_to_the_next_leader(group):
     observers_go_on(group, group.leader())
 
 
-def test_an_observer_leaves_and_comes_back(group, clients):
+def test_an_observer_leaves_and_comes_back(group):
     """Without a place among the members it follows the leader itself."""
     observer, staying = group.observers[1], group.observers[0]
-    with group.under_writes(clients):
+    with group.under_writes():
         group.change(leaving=str(observer.sid))
         until(lambda: observer.mode() == "follower", 20, "it is no observer any more")
         assert group.master_of(staying)

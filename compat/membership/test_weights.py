@@ -1,9 +1,11 @@
 """Groups and weights among servers of both kinds (quorum-protocol.md 3.3)."""
 
 import pytest
-import rawclient as wire
-from group import Group, connect, member_lines
-from harness import unavailable, until
+
+from compat.membership.group import Group, member_lines
+from compat.support import rawclient as wire
+from compat.support.harness import unavailable, until
+from compat.support.sessions import connect
 
 REFERENCE = "apache-3.9.7"
 #: By id: O is one of ours, A one of the reference. The second leads at first, then the first.
@@ -60,7 +62,7 @@ def test_weights_decide_who_leads_and_what_is_a_quorum(weighted, clients):
     weighted.wait_modes("follower", "leader", "follower")
 
     assert weighted.reconfig(joining=lines[0]).err == wire.BAD_ARGUMENTS, "with groups only a whole list will do"
-    with weighted.under_writes(clients):
+    with weighted.under_writes():
         weighted.change(members="\n".join([*lines, *hierarchy(3, 1, 1)]))
         assert member_lines(weighted.config()) == [*lines, *hierarchy(3, 1, 1)]
         weighted.wait_modes("follower", "leader", "follower")

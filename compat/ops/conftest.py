@@ -1,52 +1,16 @@
-"""The commands that show and examine ensembles, against live ones of ours and of Apache's.
+"""Fixtures of this suite."""
 
-    compat/.cache/venv/bin/python -m pytest compat/ops --kinds oxkeeper,apache-3.9.7
-"""
-
-import json
 import os
 import subprocess
-import sys
-from pathlib import Path
 
 import pytest
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
-
-import harness  # noqa: E402
-from blackbox.conftest import (  # noqa: E402,F401  (fixtures and hooks that work here as they do there)
-    _end_servers,
-    clients,
-    pytest_configure,
-    pytest_generate_tests,
-    pytest_runtest_call,
-    pytest_runtest_makereport,
-)
-from differential.conftest import pytest_addoption  # noqa: E402,F401
-
-
-@pytest.fixture(autouse=True)
-def _ports():
-    with harness.borrowed_ports():
-        yield
-
-
-class Result:
-    """What a command said, and its exit code."""
-
-    def __init__(self, done):
-        self.code, self.text, self.errors = done.returncode, done.stdout, done.stderr
-
-    @property
-    def json(self):
-        return json.loads(self.text)
-
-    def __repr__(self):
-        return f"exit code {self.code}\n{self.text}{self.errors}"
+from compat.support import harness
+from compat.support.commands import Result
 
 
 @pytest.fixture
-def run(_ports):
+def run():
     """Runs `oxkeeper` with these words."""
     # An unused port keeps the commands from looking for an AdminServer at port 8080.
     no_admin = {"OXKEEPER_ADMIN": str(harness.free_port())}
@@ -54,7 +18,8 @@ def run(_ports):
     def run(*words, seconds=60):
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("OXKEEPER_", "ZOO"))}
         command = [str(harness.binary()), *map(str, words)]
-        return Result(subprocess.run(command, capture_output=True, text=True, timeout=seconds, env=environment | no_admin))
+        done = subprocess.run(command, capture_output=True, text=True, timeout=seconds, env=environment | no_admin)
+        return Result(done.returncode, done.stdout, done.stderr)
 
     return run
 

@@ -5,13 +5,10 @@ import socket
 import subprocess
 import threading
 
-import harness
 import pytest
-import rawclient
 
-
-def connect(server):
-    return rawclient.Client.connect(("127.0.0.1", server.client_port), timeout_ms=20000)
+from compat.support import harness, rawclient
+from compat.support.sessions import connect
 
 
 def data_findings(run, server):

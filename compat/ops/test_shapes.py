@@ -7,13 +7,14 @@ import re
 import socket
 import tarfile
 import threading
-from pathlib import Path
 
-import harness
 import pytest
-import rawclient as wire
-from harness import until
-from ops.shapes import APACHE, OURS, Layout, Shape, Site
+
+from compat.ops.shapes import APACHE, OURS, Layout, Shape, Site
+from compat.support import harness
+from compat.support import rawclient as wire
+from compat.support.harness import until
+from compat.support.measure import memory_mib
 
 SHAPES = {
     "standalone": Shape(Layout.STANDALONE),
@@ -76,10 +77,6 @@ def bundle(run, site, member, name):
         return {entry.name.partition("/")[2]: archive.extractfile(entry).read().decode() for entry in archive}
 
 
-def resident_bytes(member):
-    return 1024 * int(re.search(r"VmRSS:\s*(\d+)", Path(f"/proc/{member.process.pid}/status").read_text())[1])
-
-
 def assert_healthy(run, site):
     shape, last = site.shape, site.members[-1]
     modes = [member.mode() for member in site.members]
@@ -87,7 +84,7 @@ def assert_healthy(run, site):
     assert no_alarm(result).json["availability"] == "serving" and not problems, result
     assert [server["role"] for server in result.json["servers"]] == modes, result
     for member, server in zip(site.members, result.json["servers"], strict=True):
-        assert 0.5 < server["memory_bytes"] / resident_bytes(member) < 2, result
+        assert 0.5 < server["memory_bytes"] / 2**20 / memory_mib(member, "VmRSS") < 2, result
 
     members = no_alarm(run("members", *site.flags(), "-o", "json"))
     if shape.layout is Layout.STANDALONE:
@@ -229,9 +226,9 @@ def test_a_leader_that_takes_no_clients_is_healthy(run, tmp_path):
     assert not problems and result.json["margin"].startswith("3 of 3"), result
 
 
-@pytest.mark.parametrize("kinds", ["oxkeeper", "apache"])
-def test_adding_a_member_with_reconfig_off_names_the_setting(kinds, run, tmp_path):
-    site = Site(Shape(Layout.PORTS_IN_LINES), KINDS[kinds], tmp_path).start()
+@pytest.mark.parametrize("products", ["oxkeeper", "apache"])
+def test_adding_a_member_with_reconfig_off_names_the_setting(products, run, tmp_path):
+    site = Site(Shape(Layout.PORTS_IN_LINES), KINDS[products], tmp_path).start()
     line = "server.4=127.0.0.1:{}:{};127.0.0.1:{}".format(*(harness.free_port() for _ in range(3)))
     result = run("members", "add", line, *site.flags(), "--timeout", "10m", seconds=30)
     assert result.code == 1 and "reconfigEnabled is false" in result.errors, result

@@ -12,15 +12,17 @@ import socket
 import subprocess
 import time
 
-import harness
 import pytest
-import rawclient as wire
-from harness import Server, until
 from kazoo.exceptions import NoAuthError
 from kazoo.security import ACL, Id, Permissions
-from membership.group import Group
-from security.realm import REALM, Realm
-from security.test_ensembles import roll
+
+from compat.membership.group import Group
+from compat.security.realm import REALM, Realm
+from compat.security.test_ensembles import roll
+from compat.support import harness
+from compat.support import rawclient as wire
+from compat.support.harness import Server, until
+from compat.support.sessions import connect
 
 kerberos = pytest.importorskip("kerberos", reason="`cargo xtask test kerberos` installs it")
 
@@ -140,7 +142,7 @@ class Ticket:
 
 def refused(server, *tokens, reason):
     """The last of these tokens ends the connection, and the log says why."""
-    with wire.Client.connect(("127.0.0.1", server.client_port), timeout_ms=10000) as client:
+    with connect(server, timeout_ms=10000) as client:
         for token in tokens[:-1]:
             client.call(*wire.sasl(token)).ok()
         before = len(server.log_text())
@@ -164,7 +166,7 @@ def test_what_proves_nothing_is_refused_with_a_reason(kind, tmp_path, realm, cli
     refused(server, ticket, reason="replay")
     refused(server, Ticket(realm, service="zookeeper/elsewhere").step(), reason="elsewhere")
     # One that stops midway costs nobody else anything.
-    with wire.Client.connect(("127.0.0.1", server.client_port), timeout_ms=10000) as silent:
+    with connect(server, timeout_ms=10000) as silent:
         silent.call(*wire.sasl(Ticket(realm).step())).ok()
         assert own_id(log_in(clients, server, realm, "alice"), "/own") == [f"sasl:alice@{REALM}"]
     assert states == []
@@ -229,9 +231,9 @@ REFUSALS = ("rejected this server", "Authentication failed against server", "clo
 
 
 @pytest.mark.limit(300)
-def test_an_ensemble_turns_to_tickets_and_keeps_strangers_out(kinds, tmp_path, realm, clients, summary):
+def test_an_ensemble_turns_to_tickets_and_keeps_strangers_out(kinds, tmp_path, realm, summary):
     group = members(kinds, tmp_path, realm)
-    with running(group), group.under_writes(clients) as writers:
+    with running(group), group.under_writes() as writers:
         for settings in STEPS:
             roll(group, settings)
         stranger = next(server for server in group if server.mode() == "follower")
@@ -297,11 +299,11 @@ def test_a_server_with_a_ticket_joins_as_an_observer_first(tmp_path, realm):
 
 
 @pytest.mark.limit(120)
-def test_tickets_are_renewed_and_a_kdc_that_is_gone_holds_up_nobody(tmp_path, clients, summary):
+def test_tickets_are_renewed_and_a_kdc_that_is_gone_holds_up_nobody(tmp_path, summary):
     realm = Realm(tmp_path / "realm", lifetime="6s").start()
     group = proving(members(["oxkeeper"] * 3, tmp_path, realm))
     try:
-        with running(group), group.under_writes(clients) as writers:
+        with running(group), group.under_writes() as writers:
             first = next(server for server in group if server.mode() == "follower")
             time.sleep(7)
             first.stop()

@@ -2,14 +2,24 @@
 
 import subprocess
 
-import harness
 import pytest
-from backup.site import ENSEMBLE_INTERVAL, LIMIT_S, Backup, Ensemble, Server, environment, last_zxid, start_from
-from harness import PREVIOUS
-from lost_disks.site import connect, paths, write
-from rawclient import ops
+
+from compat.backup.site import ENSEMBLE_INTERVAL, LIMIT_S, Backup, Ensemble, Server, last_zxid, start_from
+from compat.lost_disks.site import paths, write
+from compat.support import harness
+from compat.support.commands import environment
+from compat.support.harness import PREVIOUS
+from compat.support.rawclient import ops
+from compat.support.sessions import connect
+from compat.upgrade.releases import is_before_ensemble_ids
 
 SEQUENTIAL = 2
+
+
+@pytest.fixture(autouse=True)
+def _needs_backups():
+    if is_before_ensemble_ids():
+        pytest.skip("the earlier release has no backups")
 
 
 def run(kind, backup, *words):

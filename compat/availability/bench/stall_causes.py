@@ -9,16 +9,15 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-import harness
-import rawclient
-from admin.servers import ask, open_ports
-from keeper import wire
-from rawclient import ops
-from rawclient.client import connect_request, frame
-
-from ..bulk import BATCH, call_all, count_of, create_many, name, read_reply
-from ..bystanders import Waits, bystanders
-from ..servers import LIMIT_S, SESSION_TIMEOUT_MS, bench, connect, is_apache, production
+from compat.admin.servers import ask, open_ports
+from compat.availability.bulk import BATCH, call_all, count_of, create_many, name, read_reply
+from compat.availability.bystanders import Waits, bystanders
+from compat.availability.servers import LIMIT_S, SESSION_TIMEOUT_MS, connect, is_apache, production
+from compat.keeper import wire
+from compat.support import harness, rawclient
+from compat.support.measure import bench
+from compat.support.rawclient import ops
+from compat.support.rawclient.client import connect_request, frame
 
 Rows = Iterator[tuple[str, Waits]]
 #: A snapshot that the preparation had started would disturb the measurement.
@@ -55,7 +54,7 @@ class Setup:
 
     def start(self, settings: Mapping[str, object] | None = None) -> tuple[harness.Server, rawclient.Client]:
         server = self.server(settings).start().wait_serving(LIMIT_S)
-        return server, connect(server, STEP_LIMIT_S)
+        return server, connect(server, wait_s=STEP_LIMIT_S)
 
 
 def fill(client: rawclient.Client, count: int, flags: int = ops.PERSISTENT) -> None:
@@ -139,7 +138,7 @@ def log_roll(setup: Setup) -> Rows:
     listed = "".join(seams).encode()
     (files / "seams").write_bytes(listed + b"crc32 %08x\n" % zlib.crc32(listed))
     os.sync()
-    client = connect(server.start().wait_serving(STEP_LIMIT_S), STEP_LIMIT_S)
+    client = connect(server.start().wait_serving(STEP_LIMIT_S), wait_s=STEP_LIMIT_S)
     with bystanders(server) as waits:
         for _ in range(400):
             call_all(client, [ops.set_data("/")])
@@ -163,7 +162,7 @@ def ephemerals(setup: Setup) -> Rows:
 def takeover(setup: Setup) -> Rows:
     server, client = setup.start()
     fill(client, count := setup.scaled(1_000_000), ops.EPHEMERAL)
-    with connect(server, STEP_LIMIT_S) as other, bystanders(server) as waits:
+    with connect(server, wait_s=STEP_LIMIT_S) as other, bystanders(server) as waits:
         client.send_all([ops.close_session()])
         create = ops.create(f"/many/{name(count - 1)}")
         harness.until(lambda: not other.call(*create, timeout=STEP_LIMIT_S).err, STEP_LIMIT_S, "the znode is created")
@@ -172,7 +171,7 @@ def takeover(setup: Setup) -> Rows:
 
 def fleet(setup: Setup) -> Rows:
     server, client = setup.start()
-    owners = [connect(server, STEP_LIMIT_S) for _ in range(setup.connections(500))]
+    owners = [connect(server, wait_s=STEP_LIMIT_S) for _ in range(setup.connections(500))]
     for number, owner in enumerate(owners):
         client.call(*ops.create(f"/{number}")).ok()
         create_many(owner, 1000, ops.create(f"/{number}/########", flags=ops.EPHEMERAL))
@@ -299,7 +298,7 @@ def reconnects(setup: Setup) -> Rows:
 def reaping(setup: Setup) -> Rows:
     server = setup.server()
     server.jvm_flags += ["-Dznode.container.checkIntervalMs=200", "-Dznode.container.maxPerMinute=6000000"]
-    client = connect(server.start().wait_serving(LIMIT_S), STEP_LIMIT_S)
+    client = connect(server.start().wait_serving(LIMIT_S), wait_s=STEP_LIMIT_S)
     client.call(*ops.create("/many")).ok()
     with bystanders(server) as waits:
         create_many(client, count := setup.scaled(30_000), ops.create_ttl("/many/########", 1))

@@ -134,13 +134,15 @@ impl Suites<'_> {
             pytest.env("ROUNDS", self.args.rounds.unwrap_or(default).to_string());
         }
         pytest.env("OXKEEPER_IMAGES", image::images());
+        // Unlike `current_exe`, this path stays valid when a build replaces the file.
+        pytest.env("OXKEEPER_XTASK", format!("/proc/{}/exe", std::process::id()));
         pytest
     }
 
     /// Skips the stage `pod` if this machine does not permit containers.
     fn probe_containers(&self) {
         if self.report.may_run(Stage::Pod)
-            && let Ok(probe) = command(install::python(), &["compat/pod/pods.py"]).output()
+            && let Ok(probe) = python(&["compat.pod.pods"]).output()
             && !probe.status.success()
         {
             self.report.skip(Stage::Pod, String::from_utf8_lossy(&probe.stderr).trim());
@@ -185,18 +187,11 @@ impl Suites<'_> {
     }
 
     /// Builds the earlier releases from this repository's history. The jobs open the data of every
-    /// one of them, form ensembles with `previous`, and share a backup with `with-backup`.
+    /// one of them, and run the whole suite with each one in `previous`.
     pub fn upgrade(&self) -> Outcome<Vec<Job>> {
         let mut jobs = Vec::new();
         let older = vec!["compat/upgrade/test_directories.py".to_owned()];
-        // The release in `previous` has no backups.
-        let (mut with_backup, previous): (Vec<_>, Vec<_>) = test_files("compat/upgrade")?
-            .into_iter()
-            .partition(|it| it.ends_with("/test_backup.py"));
-        with_backup.extend(older.clone());
-        for (list, files) in
-            [("older", older), ("previous", previous), ("with-backup", with_backup)]
-        {
+        for (list, files) in [("older", older), ("previous", test_files("compat/upgrade")?)] {
             let releases = fs::read_to_string(root().join("compat/upgrade").join(list))?;
             for commit in releases.lines().filter_map(|line| line.split_whitespace().next()) {
                 let server = earlier::build(commit, EARLIER_PROFILE)?;
