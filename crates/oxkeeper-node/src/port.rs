@@ -80,7 +80,7 @@ impl PortEvent {
     }
 }
 
-/// Maximum capacity that is reserved in advance in a learner's buffer.
+/// Maximum capacity that is reserved in advance in a learner's buffer. The leader's gets 1/16.
 const MAX_RESERVED_BYTES: usize = 1 << 20;
 
 /// Buffered INFORM packets. All observers share one buffer, because there may be many of them.

@@ -106,7 +106,7 @@ pub struct Store<D: Disk> {
     snapshot_wanted: bool,
     history: HistoryId,
     /// How the history that replaces this one is related to it, as the protocol said last.
-    /// It outlives a reload, because a snapshot follows each truncation of the same history.
+    /// It outlives a reload: the snapshot after a truncation replaces the rest of the same history.
     lineage: HistoryRelation,
     /// The tree in memory may belong to another history than the files do.
     replacing: bool,

@@ -17,7 +17,8 @@ pub enum StreamStep {
     End,
     /// The state was replaced, or has applied uncommitted proposals. The stream must not be
     /// completed, or the learner would treat transactions as committed that a later leader may
-    /// truncate. A stream also ends this way if its pre-images exceed their memory limit.
+    /// truncate. A stream also ends this way if it is so slow that the old znode versions that it
+    /// keeps exceed their memory limit.
     Outdated,
 }
 

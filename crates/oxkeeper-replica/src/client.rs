@@ -499,7 +499,8 @@ impl Client {
 
     // ---- Called by the replica
 
-    /// Returns true once per batch. The caller must then call [`Self::wake`] or [`Self::write`].
+    /// Returns true unless a wake-up is already pending. After true, the caller must call
+    /// [`Self::wake`] or [`Self::write`] at the end of its batch.
     pub(crate) fn needs_wake(&self) -> bool {
         self.inner.lock().wake.claim()
     }
@@ -531,7 +532,7 @@ impl Client {
         shared.stats.sent.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Closes the connection when the lease for `timeout_ms` ends. Global sessions need this.
+    /// Makes the connection close when the lease for `timeout_ms` ends. Global sessions need this.
     pub(crate) fn require_lease(&self, timeout_ms: i32) {
         self.inner.lock().lease_timeout_ms = Some(timeout_ms);
     }

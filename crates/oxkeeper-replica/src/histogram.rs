@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The number of buckets for each power of two.
 const SUB_BUCKETS: usize = 4;
-/// The number of powers of two that the buckets cover. Longer durations go into the last bucket.
+/// The buckets cover durations up to 2^26 µs (67 s). Longer durations go into the last bucket.
 const OCTAVES: usize = 25;
 const BUCKETS: usize = SUB_BUCKETS * OCTAVES;
 

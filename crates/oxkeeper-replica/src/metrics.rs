@@ -116,13 +116,13 @@ metrics! {
         request_throttle_wait_count,
         /// Bytes of replies, without length prefixes.
         response_bytes,
-        /// REVALIDATE requests of learners that this leader has answered.
+        /// REVALIDATE requests that learners have sent to this server, except lease probes.
         revalidate_count,
         /// Connections closed because no session was made in time.
         sessionless_connections_expired,
         /// Sessions that this server expired.
         stale_sessions_expired,
-        /// Requests that failed with `ThrottledOp`.
+        /// Requests that failed because they waited longer than `throttled_op_wait_time`.
         throttled_ops,
         /// TLS handshakes of clients that failed.
         unsuccessful_handshake,
@@ -156,7 +156,7 @@ metrics! {
         updatelatency,
         /// The time from making or receiving a proposal to our own ACK, sampled one at a time.
         proposal_ack_creation_latency,
-        /// The time from a proposal to its commit, on a learner.
+        /// The time from a proposal to its commit, on a learner or a standalone server.
         commit_propagation_latency,
     }
     histograms {

@@ -295,7 +295,7 @@ impl Replica {
         self.sequencer.outstanding()
     }
 
-    /// The number of syncs of this server's clients that are not done yet.
+    /// The number of syncs and barriers of this server's clients that are not done yet.
     pub fn pending_syncs(&self) -> usize {
         self.in_flight.pending_syncs()
     }

@@ -52,7 +52,7 @@ struct Session {
     closed_by_client: bool,
 }
 
-/// All sessions of the ensemble, as the leader sees them.
+/// The ensemble's global sessions as the leader sees them, or one server's local sessions.
 #[derive(Debug)]
 pub struct SessionTracker {
     tick_ms: u64,

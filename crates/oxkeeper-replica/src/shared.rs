@@ -37,7 +37,7 @@ pub struct ClientPortSettings {
     pub activity: bool,
     /// Limits of the back-pressure. Tests lower them, to reach them with small requests.
     pub flow: FlowLimits,
-    /// Bounds on one step of reaping and of session expiry. Tests lower them too.
+    /// Bounds on one step of reaping, expiry or closing a large session. Tests lower them.
     pub maintenance: MaintenanceLimits,
     /// Settings of ClickHouse Keeper's extensions.
     pub keeper: KeeperSettings,
@@ -284,7 +284,8 @@ impl Shared {
         }
     }
 
-    /// Returns the previous value. The write lock waits for connections that are advertising it.
+    /// Sets the flag and returns its previous value. Taking the state's write lock ensures that no
+    /// connection is still about to advertise the previous value.
     pub(crate) fn set_leader_serves_keeper_writes(&self, serves: bool) -> bool {
         let _state = self.state.write();
         self.leader_serves_keeper_writes.swap(serves, Ordering::Relaxed)

@@ -5,7 +5,7 @@
 //!
 //! | read | takes effect | held notifications are sent |
 //! |---|---|---|
-//! | a [`LongRead`] or a [`Stream`] | in its first step | after its reply, which shows the state before them |
+//! | [`LongRead`], [`Stream`] | in its first step | after its reply, which shows the older state |
 //! | setWatches | path by path | after all missed events, which are older, and before its reply |
 
 use std::sync::atomic::Ordering;

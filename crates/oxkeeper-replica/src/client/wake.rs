@@ -1,7 +1,7 @@
 //! Decides when a connection's task must be woken.
 //!
-//! The task sleeps until input arrives or it is woken. Only the replica's thread changes a
-//! connection from outside, by adding output and completing requests. It then does one of these:
+//! The task sleeps until input arrives or it is woken. Only the replica's thread adds output and
+//! completes requests from outside the task. It then does one of these:
 //!
 //! - It wakes the task ([`Wake::woken`]), which writes the output and continues with its input.
 //! - It writes the output itself ([`Wake::written`]), which saves a task switch. The task must

@@ -2,10 +2,15 @@
 //!
 //! # Invariant
 //!
-//! **A session writes through one connection at a time.** Once a request of a newer connection has
-//! been answered, on any server, no write of an older connection takes effect. A transaction
-//! answers only the connection that sent its request. The exception to both is a closeSession,
-//! which the leader accepts from any server.
+//! **A session writes through one connection at a time.** Once a read, write or sync of a newer
+//! connection has completed, on any server, no write of an older connection takes effect. A
+//! transaction answers only the connection that sent its request. There are three exceptions:
+//!
+//! - The leader accepts a closeSession from any server.
+//! - An Apache ZooKeeper server neither sends nor understands TURNED (see below). If it is the
+//!   leader or the old server, a new transaction can answer a write of the old connection.
+//! - An observer master forwards the late writes of an Apache ZooKeeper observer, which would
+//!   otherwise stall. Such a write can take effect, so the newer connection is given up.
 //!
 //! Within one server, only the session's *current* connection may submit requests. Across servers,
 //! the leader fails a write with `SessionMoved` unless it comes from the session's owner. That is
@@ -13,11 +18,12 @@
 //! clients may restart their xids on each connection. Five mechanisms close the remaining gaps:
 //!
 //! - A write of the old connection may still be in flight, so the new connection first waits for a
-//!   sync, the *barrier*.
+//!   sync, the *barrier*. The handshake, pings and authentication do not wait.
 //! - The old server could match a new transaction to an old request, so the leader first sends it a
 //!   TURNED packet, which says that the session has moved.
 //! - TURNED can be lost together with the leader, so the leader also logs a
-//!   [move record](move_records).
+//!   [move record](move_records). With `electionHoldTime=0` it logs none, because an election then
+//!   closes all connections.
 //! - The leader sees an observer master and its observers as one owner, so the master tracks the
 //!   real owners and drops late writes.
 //! - The reply to a REVALIDATE can outlive its connection, so [`Revalidation::Gone`] consumes it.
@@ -49,7 +55,7 @@ const MAX_NOTIFIED_FIRST: usize = 32;
 
 #[derive(Debug, Default)]
 pub(super) struct Connections {
-    /// The connections that have a session or wait for one.
+    /// The connections whose handshake has begun to run. A queued handshake is not listed yet.
     open: Map<WatcherId, Arc<Client>>,
     /// The current connection of each session that this server serves.
     current: Map<SessionId, Arc<Client>>,

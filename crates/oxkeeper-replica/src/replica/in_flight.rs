@@ -57,7 +57,7 @@ pub(super) struct Write {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Awaits {
     /// Any such transaction. A learner does not know the zxid, and relies on the invariant of
-    /// [`super::connections`].
+    /// [`super::connections`]. A leader uses it for a closeSession that joins a close in steps.
     Any,
     /// This zxid or a later one. Earlier transactions were proposed before the write.
     From(Zxid),

@@ -3,8 +3,8 @@
 //! 1. The new server asks the leader with a REVALIDATE packet, unless it is the leader itself.
 //! 2. The leader logs a move record, changes the owner, and sends TURNED to the previous server.
 //!    The old connection can still read there, and is closed when it writes.
-//! 3. The new server answers the handshake, and sends a sync of its own, the *barrier*. All
-//!    requests of the connection wait for it, so they see every write of earlier connections. A
+//! 3. The new server answers the handshake, and sends a sync of its own, the *barrier*. The
+//!    connection's reads and writes wait for it, so they see every write of earlier connections. A
 //!    lock recipe relies on that when it lists the parent after losing the reply to its create.
 //!
 //! Source: `docs/spec/client-protocol.md` 3.3, `docs/spec/failover.md` 4.
@@ -162,7 +162,8 @@ impl Replica {
 
 // Step 2: stopping the writes of the old connection.
 impl Replica {
-    /// Leader: proposes a move record, unless the session's earlier connection is closed anyway.
+    /// Leader: proposes a move record, if they are enabled. None is needed if the session keeps its
+    /// owner or leaves the leader, because that server closes the earlier connection itself.
     /// Returns false if this leader can propose nothing more. The session must then not be resumed.
     fn log_move(&mut self, now: Now, session: SessionId, to: Owner, out: &mut Vec<Output>) -> bool {
         let from = self.tracker().and_then(|tracker| tracker.owner(session));

@@ -120,8 +120,8 @@ impl Replica {
         }
     }
 
-    /// Sets whether reads wait for ending sessions. They may only if the leader finishes the
-    /// closes.
+    /// Sets whether reads wait for ending sessions. Under a leader that does not finish their
+    /// closes, or without a leader, such reads would wait forever.
     fn defer_reads_for_closes(&mut self, defer: bool) {
         // The lock ensures that no connection is about to defer a read because of the old value.
         let state = self.shared.state.write();
@@ -207,7 +207,7 @@ impl Replica {
         };
         self.serving = Serving::Waiting { work, until_ms, hold };
         if !self.holds_clients() {
-            // This must not wait, or a transaction of the next role could answer these requests.
+            // Requeue now, or a transaction of the next role could answer these requests.
             self.requeue_unanswered(now);
         }
     }

@@ -11,7 +11,7 @@ use super::MAX_IDLE_CAPACITY;
 /// small enough for a slow disk to write it well within `syncLimit`.
 const MAX_PROPOSED_BYTES: usize = 32 << 20;
 
-/// The only difference between a standalone server and an ensemble member.
+/// Commits proposals, either on a standalone server or through Zab in an ensemble.
 #[derive(Debug)]
 pub(super) enum Sequencer {
     /// A proposal is committed once it is on this server's disk.

@@ -5,6 +5,7 @@
 //!                       \___________________^
 //! ```
 //!
+//! `Resuming` can also go straight to `Draining` or `Waiting`, if the new role ends at once.
 //! Every state can fall back to `No`, which closes all connections. [`super::roles`] makes the
 //! transitions. Source: `docs/spec/quorum-protocol.md` 15.8, `docs/spec/failover.md` 3.
 
@@ -30,7 +31,7 @@ pub(super) enum Serving {
     No,
     /// There has been no leader for a while, and only read-only clients are served.
     ReadOnly,
-    /// All requests are served.
+    /// All requests are served. A leader with `leaderServes=no` serves only those of its learners.
     Full,
     /// This leader commits its last proposals before a leadership transfer or a restore.
     Draining(Vec<ClientWork>),

@@ -15,7 +15,7 @@ use crate::client::output::SLOW_READER_BYTES;
 use crate::shared::Shared;
 
 /// The limit on the unread output of all slow clients together. It is checked each time that this
-/// many more bytes were queued for them.
+/// many more bytes were queued for them. Twice `jute.maxbuffer` is allowed if that is more.
 pub const LIMIT: usize = 128 << 20;
 
 /// The unread bytes of the slow clients among `clients`, which count towards [`LIMIT`].

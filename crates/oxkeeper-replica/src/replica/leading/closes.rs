@@ -95,7 +95,7 @@ pub enum Step {
 }
 
 /// Whether the transaction is one of the steps before the closeSession of an ending session.
-/// It must not be applied to `state` yet.
+/// Call it before the transaction is applied to `state`.
 pub fn is_step(state: &State, header: &TxnHeader) -> bool {
     header.cxid == SERVER_CXID
         && header.kind == OpCode::Multi.code()

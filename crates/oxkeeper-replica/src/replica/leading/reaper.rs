@@ -24,7 +24,7 @@ const MAX_CATCH_UP_NS: u64 = 10 * NS_PER_MS;
 /// writes therefore never queue behind more of them, however slow the disks are.
 const MAX_STEPS_IN_FLIGHT: usize = 4;
 
-/// The progress of the current pass. The default value never runs.
+/// The progress of the current pass. In the default value, no pass is scheduled.
 #[derive(Debug, Default)]
 pub struct Reaper {
     /// When the next step is due.
