@@ -100,7 +100,6 @@ impl<D: Disk> SnapshotJob<D> {
     /// Makes the snapshot fuzzy, for tests; see [`Walk::imitate_fuzzy`]. Call it before the first
     /// step.
     #[cfg(feature = "test-support")]
-    #[cfg(feature = "test-support")]
     pub fn imitate_fuzzy(&mut self) {
         self.fuzzy = true;
     }

@@ -107,7 +107,7 @@ pub struct Store<D: Disk> {
     history: HistoryId,
     /// How the history that replaces this one is related to it, as the protocol said last.
     /// It outlives a reload: the snapshot after a truncation replaces the rest of the same history.
-    lineage: HistoryRelation,
+    relation: HistoryRelation,
     /// The tree in memory may belong to another history than the files do.
     replacing: bool,
     /// Randomizes the snapshot thresholds, so that members do not all take a snapshot at once.
@@ -154,7 +154,7 @@ impl<D: Disk> Store<D> {
             snapshot_running: false,
             snapshot_wanted: false,
             history: HistoryId::default(),
-            lineage: HistoryRelation::Unknown,
+            relation: HistoryRelation::Unknown,
             replacing: false,
             random,
         })
@@ -171,7 +171,7 @@ impl<D: Disk> Store<D> {
     }
 
     /// Returns a handle that fsyncs the durable watermark outside the queue. Use it once a second.
-    pub fn mark_sync(&self) -> Result<WatermarkSync<D>, StorageError> {
+    pub fn watermark_sync(&self) -> Result<WatermarkSync<D>, StorageError> {
         WatermarkSync::open(&self.disk)
     }
 
@@ -293,7 +293,7 @@ impl<D: Disk> Store<D> {
                 answer(Z::CurrentEpochSaved(epoch));
             }
             DiskRequest::SaveSnapshot => self.save_snapshot(done)?,
-            DiskRequest::Truncate(zxid) => match self.log.truncate(zxid, self.lineage) {
+            DiskRequest::Truncate(zxid) => match self.log.truncate(zxid, self.relation) {
                 Ok(_) => self.reload(done)?,
                 Err(error @ StorageError::CannotTruncate { .. }) => {
                     tracing::warn!("{error}. Asking the leader for a snapshot instead");
@@ -306,8 +306,8 @@ impl<D: Disk> Store<D> {
                 identity::save(&self.disk, &identity)?;
                 answer(Z::IdentitySaved);
             }
-            DiskRequest::Replacing(lineage) => {
-                self.lineage = lineage;
+            DiskRequest::Replacing(relation) => {
+                self.relation = relation;
                 self.replacing = true;
             }
             DiskRequest::EndRecovery => identity::remove_request(&self.disk)?,
@@ -328,8 +328,8 @@ impl<D: Disk> Store<D> {
             panic!("nobody replaces the state while the role waits for its snapshot");
         };
         let (zxid, replaced) = (complete.zxid(), self.log.appended());
-        let name = self.log.install_snapshot(*complete, self.lineage)?;
-        if replaced != zxid || self.lineage != HistoryRelation::Same {
+        let name = self.log.install_snapshot(*complete, self.relation)?;
+        if replaced != zxid || self.relation != HistoryRelation::Same {
             self.old_proposals.prove_from(zxid);
         }
         published(zxid, name, done);

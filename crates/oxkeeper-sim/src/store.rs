@@ -59,7 +59,7 @@ pub struct Queue {
 impl Queue {
     /// Nothing to do.
     pub fn new(store: Store<FuseDisk>) -> Result<Queue, StorageError> {
-        let mark = store.mark_sync()?;
+        let mark = store.watermark_sync()?;
         Ok(Queue {
             epochs: EpochPreparer::new(store.disk()),
             store,

@@ -12,7 +12,6 @@ mod reaper;
 use std::sync::atomic::Ordering;
 
 use oxkeeper_proto::{ErrorCode, OpCode, SessionId, Zxid};
-use oxkeeper_state::State;
 use oxkeeper_state::prepare::{Members, Prepare, Prepared, SessionCheck, WriteRequest};
 use oxkeeper_zab::{Proposal, Zab};
 
@@ -43,16 +42,11 @@ pub(super) struct Leading {
 }
 
 impl Leading {
-    /// Takes over the sessions in `state`, each with a full timeout, and the closes that an earlier
+    /// Takes over all global sessions, each with a full timeout, and the closes that an earlier
     /// leader has begun.
-    pub fn new(
-        state: &State,
-        config: &ReplicaConfig,
-        zab: Option<&Zab>,
-        tick_ms: u64,
-        now_ms: u64,
-    ) -> Leading {
-        let mut tracker = SessionTracker::new(tick_ms);
+    pub fn new(shared: &Shared, config: &ReplicaConfig, zab: Option<&Zab>, now_ms: u64) -> Leading {
+        let state = shared.state.read();
+        let mut tracker = SessionTracker::new(shared.settings.tick_ms);
         tracker.reset(state.sessions(), now_ms.max(zab.map_or(0, Zab::expiry_start_ms)));
         let mut closes = Closes::default();
         for session in state.ending_sessions() {
@@ -60,7 +54,7 @@ impl Leading {
             closes.take_over(session);
         }
         Leading {
-            prepare: Prepare::new(state, config.prepare.clone()),
+            prepare: Prepare::new(&state, config.prepare.clone()),
             tracker,
             contacts: Contacts::default(),
             lag: FollowerLag::default(),

@@ -49,17 +49,12 @@ impl Replica {
             state.set_last_zxid(start);
         }
         self.write_config_node(now, &mut state);
-        self.leading = leading.then(|| {
+        if leading {
             state.remove_orphan_ephemerals();
-            Leading::new(
-                &state,
-                &self.config,
-                self.zab(),
-                self.shared.settings.tick_ms,
-                now.mono_ms,
-            )
-        });
+        }
         drop(state);
+        self.leading =
+            leading.then(|| Leading::new(&self.shared, &self.config, self.zab(), now.mono_ms));
         let leader = self.zab().filter(|_| !leading).map(Zab::leader_capabilities);
         self.defer_reads_for_closes(leader.is_none_or(|leader| leader.ending_sessions));
         self.offer_keeper_writes(leader.is_none_or(|leader| leader.keeper_writes));

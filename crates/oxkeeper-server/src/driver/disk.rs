@@ -250,7 +250,7 @@ impl Drop for DiskThread {
 
 /// Once a second, syncs the log's durable watermark and prepares the files of the next epoch.
 fn sync_mark(store: &Store<RealDisk>, lifecycle: &Arc<Lifecycle>) -> std::io::Result<()> {
-    let mark = match store.mark_sync() {
+    let mark = match store.watermark_sync() {
         Ok(mark) => mark,
         Err(error) => {
             lifecycle.fail(error);

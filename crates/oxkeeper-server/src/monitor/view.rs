@@ -558,7 +558,8 @@ impl ServerView for View<'_> {
             buckets.into_iter().map(bucket).collect()
         };
         let makes_local = new_sessions(&self.inspector.config) != NewSessions::Global;
-        let local = makes_local.then(|| expiring(self.expiry_buckets(Replica::local_sessions)));
+        let local =
+            makes_local.then(|| expiring(self.expiry_buckets(|it| Some(it.local_sessions()))));
         let sessions = match self.mode() {
             Mode::Leader | Mode::Standalone => {
                 Sessions::Expiring(expiring(self.expiry_buckets(Replica::tracker)))

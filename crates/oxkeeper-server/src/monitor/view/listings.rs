@@ -89,12 +89,15 @@ impl View<'_> {
     /// Returns the sessions of the tracker that `select` picks, by monotonic expiry time in ms.
     pub(super) fn expiry_buckets(
         &self,
-        select: fn(&Replica) -> &SessionTracker,
+        select: fn(&Replica) -> Option<&SessionTracker>,
     ) -> Vec<(u64, Vec<SessionId>)> {
         let mut listed = 0;
         let mut entries = collect(|from| {
             let look = move |replica: &Replica, _: &IoHandles| {
-                let tracker = select(replica);
+                // The role may have ended since the previous page.
+                let Some(tracker) = select(replica) else {
+                    return Some(Page { items: Vec::new(), next: None });
+                };
                 // With a very short tick, sessions could move ahead as fast as they are listed.
                 let makes_progress = listed <= MAX_VISITS * tracker.len().max(PAGE);
                 makes_progress.then(|| expiry_page(tracker, from))
