@@ -1,9 +1,9 @@
 //! The protocol extensions that a peer supports, and how it announces them.
 //!
-//! Apache ZooKeeper supports none of them, and earlier releases of Oxkeeper support some. Each
+//! Apache ZooKeeper announces none of them, and earlier releases of Oxkeeper announce some. Each
 //! announcement uses a field or a packet type that the other servers ignore. Announce a new
 //! capability by another marker in the `auth` field of UPTODATE or of its ACK. The data of those
-//! packets cannot change, because earlier releases compare it.
+//! packets must not change, because earlier releases compare it.
 //! Source: `docs/spec/quorum-protocol.md` 11.4, `docs/spec/failover.md`.
 
 use bytes::Bytes;
@@ -38,7 +38,7 @@ pub struct LearnerCapabilities {
     pub ending_sessions: bool,
     /// The learner answers heartbeats.
     pub heartbeats: bool,
-    /// The learner knows the lease and the expiry delay, which make a quick failover safe.
+    /// The learner implements the session lease and the expiry delay, which a quick failover needs.
     pub protects_sessions: bool,
     /// The learner follows the server that a HANDOVER names. Unknown until a transfer begins.
     pub handover: bool,
@@ -84,7 +84,8 @@ pub struct LeaderCapabilities {
     pub unsolicited_reports: bool,
     /// The leader serves ClickHouse Keeper's writes.
     pub keeper_writes: bool,
-    /// The leader closes ending sessions. Other leaders mistake them for live ones.
+    /// The leader closes ending sessions. Apache ZooKeeper and earlier releases mistake them for
+    /// live ones.
     pub ending_sessions: bool,
     /// The leader logs a move record when a session changes its server.
     pub move_records: bool,

@@ -6,8 +6,10 @@ use oxkeeper_proto::Epoch;
 
 use crate::{Effect, Output};
 
-/// The state of this server's clients. Each change is sent to the replica as an [`Effect`]. The
-/// replica may also disconnect waiting clients by itself, when they have waited too long.
+/// The state of this server's clients. Each change is sent to the replica as an [`Effect`].
+///
+/// Two disconnections are not recorded here: the replica drops clients that have waited too long,
+/// and a restore sends [`Effect::StopServing`] before the leader's role ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Clients {
     Disconnected,
@@ -23,8 +25,9 @@ pub enum Clients {
 impl Clients {
     /// Begins to serve `epoch`. Disconnects held clients first, unless it is safe to keep them.
     pub fn serve(&mut self, epoch: Epoch, leading: bool, logs_moves: bool, out: &mut Vec<Output>) {
-        // In the same epoch, writes of the old link may still be committed. A leader in between, or
-        // one without move records, may have given the sessions to other servers unnoticed.
+        // Held clients stay only if `epoch` directly follows theirs. In the same epoch, writes from
+        // the old link may still be committed. The leader of a skipped epoch, or one without move
+        // records, may have moved their sessions to other servers unnoticed.
         if matches!(*self, Clients::Held { epoch: held } if held + 1 != epoch || !logs_moves) {
             self.disconnect(out);
         }

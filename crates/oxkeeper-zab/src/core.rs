@@ -96,7 +96,7 @@ pub struct Core {
     disk_pending: u32,
 }
 
-/// Leaves out settings, statistics and times, which do not distinguish the explorer's states.
+/// For `oxkeeper-explore`. Leaves out settings, statistics, the clock and the expiry delay.
 impl Hash for Core {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Core {
@@ -272,7 +272,8 @@ impl Core {
 
     // ---- members
 
-    /// Call it before logging a proposal. After a reconfig, the new members must form a quorum too.
+    /// If `proposal` is a reconfig, requires a quorum of its members too from now on. Call it
+    /// before logging any proposal.
     pub fn propose_members(&mut self, proposal: &Proposal, out: &mut Vec<Output>) {
         if self.members.is_dynamic()
             && let Some(config) = proposal.members()
@@ -307,8 +308,8 @@ impl Core {
         if !before.same_members(members) {
             self.changed = Some(MembersChanged { before, leader });
         }
-        // A quorum of the new voters is synchronized, so record them. A server with data of its own
-        // may know them only from a vote, and records them when it is synchronized.
+        // A quorum of the new voters is synchronized, so record that they may have voted. A server
+        // with data of its own may know them only from a vote, and waits until it is synchronized.
         if !self.has_data_of_its_own() {
             self.members.serve();
         }
@@ -465,7 +466,8 @@ impl Core {
         }
     }
 
-    /// Sends a disk request, and counts it as pending until [`Self::on_disk`] gets its answer.
+    /// Sends a disk request, and counts it as pending until [`Self::on_disk`] gets its answer. Do
+    /// not use it for appends or for requests without an answer: the disk would never be idle.
     pub fn disk(&mut self, request: DiskRequest, out: &mut Vec<Output>) {
         self.disk_pending += 1;
         match request {

@@ -51,10 +51,12 @@ impl Vote {
         self.peer_epoch == 0 && self.zxid <= Zxid::ZERO
     }
 
-    /// Whether this candidate is better: the newer history wins, then the higher id. A candidate of
-    /// weight 0 never wins. A weight in the proposed configuration suffices, because only this
-    /// candidate may have logged that reconfig. Among equal histories a committed weight ranks
-    /// higher, because members that do not know the reconfig support no other candidate.
+    /// Whether this candidate is better: the newer history wins, then the higher id.
+    ///
+    /// A candidate needs a weight above 0 to win. A weight in the proposed configuration suffices,
+    /// because the candidate may be the only server that has logged that reconfig. Among equal
+    /// histories, a weight in the active configuration counts before the id, because members that
+    /// do not know the reconfig support no other candidate.
     fn beats(&self, other: &Vote, members: &Membership) -> bool {
         self.has_weight(members).1 && self.outranks(other, members)
     }
@@ -347,9 +349,11 @@ impl Election {
             self.askers.insert(from);
         }
         if !members.is_voter(from) {
-            // Non-voters learn the leader from this answer. Two cases would loop for ever, and get
-            // none: Apache ZooKeeper's observers answer LOOKING votes of their own round, and after
-            // a reconfig two servers that have a leader may both regard the other as a non-voter.
+            // Non-voters learn the leader from this answer. To avoid endless exchanges:
+            // - Only LOOKING senders get one. After a reconfig, two servers that have a leader may
+            //   each regard the other as a non-voter.
+            // - Without a leader to confirm, this server answers only older rounds, because Apache
+            //   ZooKeeper's observers answer LOOKING votes.
             let knows = state != ServerState::Looking && !self.abstains;
             let ends =
                 sender == Some(ServerState::Looking) && (knows || n.election_epoch < self.clock);
@@ -446,8 +450,8 @@ impl Election {
         }
     }
 
-    /// Advances to the sender's round, because it ignores earlier ones. The sender is a voter only
-    /// through a reconfig that it does not know yet.
+    /// Advances to the sender's round, because the sender ignores votes of earlier rounds. It is
+    /// used for a sender that is a voter only through a reconfig that it does not know yet.
     fn join_round(&mut self, at: At<'_>, n: &Notification, out: &mut Vec<Output>) {
         let looks = n.state == ServerState::Looking as i32;
         if looks && self.clock < n.election_epoch && n.election_epoch <= MAX_ROUND {
@@ -487,7 +491,7 @@ impl Election {
         } else if wins(&self.proposal) {
             self.vote_for(at, vote, out);
         } else if self.proposal.beats(&vote, members) && self.broadcast_at_ms + QUIET_MS <= now_ms {
-            // The sender missed the last broadcast, and each of its votes postpones the next one.
+            // The sender missed the last broadcast, and its votes keep postponing the next.
             self.send(members, from, ServerState::Looking, self.proposal, out);
         }
         self.received.insert(from, Entry { vote, state: ServerState::Looking });

@@ -114,9 +114,9 @@ const FIRST_WAIT_MS: u64 = 1_000;
 impl Leader {
     /// Starts to lead: opens the quorum port and reports its own epoch.
     ///
-    /// The wait for a quorum is short at first: the votes may have changed, and this server's
-    /// followers would then be missing from the real leader's quorum. For slow networks, the wait
-    /// doubles with each of the consecutive `failures`, up to `initLimit`.
+    /// The wait for a quorum is short at first, because the voters may have elected another leader
+    /// since, which needs the followers that wait here. For slow networks, the wait doubles with
+    /// each of the consecutive `failures`, up to `initLimit`.
     pub fn new(core: &mut Core, failures: u64, out: &mut Vec<Output>) -> Leader {
         out.push(Output::Port(PortRequest::Listen));
         let first_ms = core.ticks_ms(2).max(FIRST_WAIT_MS) << failures.min(10);
@@ -200,8 +200,8 @@ impl Leader {
 
     /// Handles all deadlines that have passed.
     pub fn on_timeout(&mut self, core: &mut Core, out: &mut Vec<Output>) -> Result<(), Lost> {
-        // Step down if the disk hangs. The followers commit without it, and the next leader would
-        // have to resend all of that. This server cannot be elected again until its disk responds.
+        // Step down if the disk hangs. The followers keep committing, and the next leader would
+        // have to resend all that this log lacks. This server votes only after its disk responds.
         core.check_disk_time()?;
         self.check_restore_deadline(core)?;
         if !self.serving() && self.wait_deadline_ms(core) <= core.now_ms {

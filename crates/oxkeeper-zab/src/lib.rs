@@ -9,9 +9,9 @@
 //! only after [`Input::AcceptedEpochSaved`].
 //!
 //! **Duties of the driver.** Perform outputs in the order given. Carry out all [`DiskRequest`]s in
-//! one queue, and answer each with the input that its documentation names. Packets to one link keep
-//! their order, and follow a snapshot stream requested before them. Inputs of one link keep their
-//! order. A link that was closed by an output delivers nothing more.
+//! order, in one queue, and answer each with the input that its documentation names, if any.
+//! Packets to one link keep their order, and follow a snapshot stream requested before them. Inputs
+//! of one link keep their order. A link that was closed by an output delivers nothing more.
 //!
 //! Source: `docs/spec/quorum-protocol.md`.
 
@@ -123,7 +123,8 @@ pub struct History {
     /// zxid of the last logged transaction, all of which are applied to the tree; -1 if the
     /// database is empty and not trusted.
     pub last_zxid: Zxid,
-    /// The newest logged proposals up to `last_zxid`, ascending. Zab keeps `commit_log_count`.
+    /// The newest logged proposals up to `last_zxid`, ascending. Zab caches at most
+    /// [`Config::commit_log_count`] of them.
     pub recent: Vec<Proposal>,
     /// The last zxid that this server has acknowledged, if its log has lost that transaction.
     ///
@@ -234,8 +235,9 @@ pub enum Input {
     /// Leader only: transfers leadership to the given member, or to the best one. [`Effect::Drain`]
     /// follows, unless no member can take over or nothing has been proposed in this epoch.
     Handover(Option<ServerId>),
-    /// Leader only: replaces the ensemble's tree by the one that the driver holds ready.
-    /// [`Effect::InstallSnapshot`] follows, unless the role ends first or a transfer has begun.
+    /// Leader only: replaces the ensemble's tree by the one that the driver holds ready. It is
+    /// ignored during a transfer, if [`Zab::next_zxid`] is `None`, or if `above` is too high.
+    /// Otherwise [`Effect::InstallSnapshot`] follows, unless the role ends first.
     Restore {
         /// The highest epoch of any zxid in the tree. The ensemble continues in a higher one.
         above: Epoch,

@@ -203,7 +203,8 @@ impl Links {
     }
 
     /// Sends DIFF, TRUNC or SNAP with the applied history, but not NEWLEADER. Returns false if the
-    /// log on disk must be read first. The caller then calls again with the result in `logged`.
+    /// link is closed, or after requesting a read of the log on disk. When that read is done, call
+    /// it again with the result in `logged`.
     pub fn send_history(
         &mut self,
         core: &Core,

@@ -186,8 +186,9 @@ pub enum Effect {
     /// The role has ended: close all client connections and drop their requests. Sessions survive.
     /// `Apply` may follow for logged proposals, which the next leader commits or discards.
     StopServing,
-    /// A transfer or restore begins: stop proposing. Drop forwarded requests, which the learners
-    /// keep. Local requests wait for [`Effect::StartServing`] or [`Effect::StopServing`].
+    /// A transfer or restore begins: stop proposing. Drop forwarded requests; after a transfer, the
+    /// learners send them again. Local requests wait for the next [`Effect::StartServing`] or
+    /// [`Effect::StopServing`].
     Drain,
     /// Send this learner TURNED for all sessions that have moved to other servers. Its clients may
     /// stay connected through a transfer, so it needs them before HANDOVER and after it has joined.

@@ -58,8 +58,8 @@ pub struct Zab {
     idle_since_ms: u64,
 }
 
-/// The explorer merges states with equal hashes, so this covers the fields that decide behavior. It
-/// leaves out statistics, backoff, and the state that the next election resets.
+/// `oxkeeper-explore` merges states with equal hashes, so this covers the fields that decide
+/// behavior. It leaves out statistics, backoff, and the state that the next election resets.
 impl Hash for Zab {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         let Zab {
@@ -254,7 +254,8 @@ impl Zab {
                 }
             }
 
-            // The input was meant for a role that has ended. An effect has told the replica so.
+            // The input is for a role that has ended or does not serve. The replica learns of a
+            // role's end from `StopServing`, `Pause` or `Hold`.
             (
                 Input::LeaderConnected
                 | Input::LeaderClosed
@@ -321,8 +322,8 @@ impl Zab {
     }
 
     /// Updates the vote after an input, and ends backoff and recovery once this server serves.
-    /// After synchronization the vote names the new epoch, so that all members answer joiners
-    /// alike.
+    /// After synchronization the vote names the new epoch, so that a joining server gets the same
+    /// answer from all members.
     fn note_serving(&mut self, out: &mut Vec<Output>) {
         self.election.set_abstains(self.abstains());
         // A learner that waits for a commit before it serves must confirm its leader already,

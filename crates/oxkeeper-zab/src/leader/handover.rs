@@ -32,7 +32,9 @@ pub(super) enum Handover {
 }
 
 impl Leader {
-    /// Begins a transfer to `wanted`, or with `None` to the follower that has logged the most.
+    /// Begins a transfer to `wanted`, or with `None` to the follower that has logged the most. If
+    /// `wanted` cannot take over, the transfer is cancelled, unless draining has begun: then
+    /// another member becomes the leader.
     pub fn hand_over(&mut self, core: &Core, wanted: Option<ServerId>, out: &mut Vec<Output>) {
         let leads_already = wanted == Some(core.config.me);
         let busy = self.is_retiring() || self.handover.is_some() || self.is_restoring();
@@ -108,7 +110,8 @@ impl Leader {
 
     /// Checks that another member can take over. The error gives the reason for the log.
     fn check_successor(&self, core: &Core, wanted: Option<ServerId>) -> Result<(), String> {
-        // Some learners may report the epoch's start as their zxid, and refuse a leader with less.
+        // Before the epoch's first proposal, some learners report the epoch's start as their last
+        // zxid. They would refuse a transferee whose last zxid is lower.
         if self.proposed.epoch() != self.epoch {
             return Err("it has not proposed a transaction in this epoch yet".to_owned());
         }

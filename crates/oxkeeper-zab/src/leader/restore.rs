@@ -19,9 +19,8 @@ use crate::identity::HistoryRelation;
 use crate::links::{MAX_EPOCH, Stage, SyncFor};
 use crate::{DiskRequest, Effect, Output};
 
-/// The disk may take this many times initLimit to write the tree. That is generous, because a
-/// restore that runs out of time is dropped, but a disk that hangs must not keep the ensemble from
-/// serving.
+/// The disk may take this many times `initLimit` to write the tree. The limit is high because a
+/// late restore is dropped. It exists so that a hanging disk cannot stop the ensemble for ever.
 const SAVING_INIT_LIMITS: u64 = 5;
 
 /// The stages of a restore, each with its deadline.

@@ -60,7 +60,8 @@ impl Learner {
             // The epoch was accepted before, so this ACKEPOCH must not count for the quorum.
             self.ack_epoch(core, epoch, None, out)?;
         } else {
-            // A quorum must hold all acknowledged proposals, so a lost tail must not count for it.
+            // The quorum of ACKEPOCH must hold all acknowledged proposals. A server with a lost
+            // tail therefore sends no currentEpoch, so that its ACKEPOCH does not count.
             let current = core.lost_tail.is_none().then_some(core.claimed_history().0);
             self.step = Step::SavingAccepted { epoch, current };
             core.disk(DiskRequest::SaveAcceptedEpoch(epoch), out);

@@ -83,8 +83,8 @@ impl Learner {
         Ok(())
     }
 
-    /// Decodes a proposal, checks that it continues the history, and records it if it is a
-    /// reconfig.
+    /// Decodes a proposal and checks that it continues the history. If it is a reconfig, a quorum
+    /// of its members is required too from now on.
     pub(super) fn proposal(
         &mut self,
         core: &mut Core,

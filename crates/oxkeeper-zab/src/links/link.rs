@@ -107,7 +107,8 @@ struct Streamed {
 /// learners send, arrive before the ACK of UPTODATE.
 #[derive(Clone, Debug, Default, Hash)]
 struct Proof {
-    /// The last sync after which the learner still followed. `None` until the ACK of UPTODATE.
+    /// The number of the newest sync after whose arrival the learner is known to have followed.
+    /// `None` until the ACK of UPTODATE.
     sync: Option<u64>,
     /// The number of syncs before UPTODATE was sent.
     syncs_before_up_to_date: u64,
@@ -190,6 +191,7 @@ pub struct Link {
     pub deferred_commits: DeferredCommits,
     /// The last proposal sent on this link.
     sent: Zxid,
+    /// Since when the next ACK is awaited. Each ACK restarts it, or clears it if it covers `sent`.
     unacked_since_ms: Option<u64>,
 }
 
@@ -215,7 +217,8 @@ impl Link {
         })
     }
 
-    /// Records the capabilities that an ACK announces.
+    /// Records the capabilities that an ACK announces. When the learner first announces
+    /// `moved_sessions`, asks the replica to send it the sessions that have moved.
     pub fn read_capabilities(&mut self, id: LinkId, ack: &Packet, out: &mut Vec<Output>) {
         let before = self.capabilities;
         self.capabilities.read_ack(ack);
@@ -312,8 +315,8 @@ impl Link {
         matches!(self.stage, Stage::NewLeaderSent | Stage::Acknowledged | Stage::UpToDate)
     }
 
-    /// Whether the learner counts for the leader's quorum. Progress of a snapshot does not extend
-    /// that, because a socket that accepts data does not prove that the learner is running.
+    /// Whether the learner counts for the leader's quorum. During a SNAP it counts only while its
+    /// own packets are recent, because a socket that accepts data does not prove that it runs.
     pub fn alive(&self, now_ms: u64) -> bool {
         self.forwards() && (self.streamed.is_none() || now_ms < self.silent_ms())
     }

@@ -153,6 +153,7 @@ impl Zab {
     }
 
     /// Until when the clients of a role that ends for this reason may stay connected, if at all.
+    /// The caller must check that the role was serving them.
     pub(super) fn hold_until_ms(&self, lost: &Lost) -> Option<u64> {
         let core = &self.core;
         let limit_ms = match (&self.role, lost) {

@@ -1,5 +1,4 @@
-//! Ensemble ids in elections, and the recovery of an ensemble that has lost a majority of its
-//! disks.
+//! Ensemble ids in elections, and the recovery after the loss of a majority of the disks.
 //!
 //! Source: `docs/spec/quorum-protocol.md` 4.3, 4.4.
 

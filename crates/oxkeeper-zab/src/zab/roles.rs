@@ -222,7 +222,7 @@ impl Zab {
             // The tree has changes that were never saved, so return to the history on disk.
             self.core.disk(DiskRequest::Reload, out);
         } else if self.is_recovering() && self.core.accepted < self.core.identities.used_epoch {
-            // As acceptedEpoch, it also raises the epoch if another survivor leads the recovery.
+            // Accept the backup's epoch, so that any survivor that leads chooses a higher one.
             self.core.disk(DiskRequest::SaveAcceptedEpoch(self.core.identities.used_epoch), out);
         } else if self.election_at_ms <= self.core.now_ms {
             let leads = |vote: &Vote| vote.leader == self.core.config.me;

@@ -116,7 +116,7 @@ impl Zab {
         matches!(&self.role, Role::Leading(leader) if leader.is_restoring())
     }
 
-    /// Whether this leader has named its successor, and will propose nothing more.
+    /// Whether this leader has given up leadership, and will propose nothing more.
     pub fn is_retiring(&self) -> bool {
         matches!(&self.role, Role::Leading(leader) if leader.is_retiring())
     }

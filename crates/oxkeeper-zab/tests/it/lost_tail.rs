@@ -252,7 +252,8 @@ fn in_the_same_epoch_it_waits_for_its_log_too() {
     assert_eq!(server.zab.lost_tail(), None);
 }
 
-/// After a restart, storage would report no lost tail. The member must also vote without one.
+/// Once the log is complete again, the member must vote without needing a restart, after which
+/// storage would report no lost tail either.
 #[test]
 fn once_its_log_is_back_it_votes_even_if_the_leader_dies_before_the_end_of_the_synchronization() {
     let mut server = Alone::lost(1, 3);

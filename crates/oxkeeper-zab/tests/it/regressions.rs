@@ -597,8 +597,8 @@ fn a_learner_with_the_leaders_own_id_is_refused() {
     assert!(closes(&leader.info(1, 3, 1), 1));
 }
 
-/// A sync's answer must follow the commits that it has to see (`docs/spec/quorum-protocol.md`
-/// 13.2).
+/// A sync's answer must follow the commits that it has to see.
+/// Source: `docs/spec/quorum-protocol.md` 13.2.
 #[test]
 fn a_sync_is_answered_after_the_commit_of_what_was_outstanding() {
     let mut server = Alone::serving();

@@ -148,7 +148,8 @@ fn a_server_without_weight_supports_an_equal_one_that_may_lead() {
     assert_eq!(whom_server_3_supports(Membership::fixed(weighted("0"))), Some(2));
 }
 
-/// Members that do not know the reconfig would never vote for a server that it gives a weight.
+/// A reconfig gives the server a weight, but members that lack the reconfig would never vote for
+/// that server.
 #[test]
 fn a_server_that_is_to_have_a_weight_supports_an_equal_one_that_has_one() {
     let proposed = EnsembleConfig { version: 0x1_0000_0001, ..weighted("1") };
