@@ -180,4 +180,17 @@ pub const MUTATIONS: &[Mutation] = &[
         test: Test("replica", "order", "read_only::a_server_without_a_leader_serves_no_fuzzy_tree"),
         expected: "ExactTree",
     },
+    Mutation {
+        name: "closed-link-disconnects-session",
+        bugs: &[],
+        rule: "A late write on a closed link leaves the session's current connection open.",
+        edits: &[edit(MOVES, "if learner.is_none_or(", "if learner.is_some_and(")],
+        blind: &[],
+        test: Test(
+            "replica",
+            "order",
+            "reconnects::a_late_write_on_a_closed_link_does_not_disconnect_the_session_at_an_observer_master",
+        ),
+        expected: "",
+    },
 ];

@@ -260,7 +260,9 @@ impl Replica {
         if exempt || owner == Owner::Learner(link) {
             return false;
         }
-        if self.links_that_track_moves().contains(&link) {
+        // If the link is closed, its observer no longer waits for a transaction.
+        let learner = self.zab().and_then(|zab| zab.learner(link));
+        if learner.is_none_or(|it| it.capabilities.moved_sessions) {
             self.send_moved(now, link, session.to_bytes().into(), out);
             return true;
         }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use oxkeeper_proto::quorum::{Packet, PacketKind};
 use oxkeeper_proto::{OpCode, Zxid};
-use oxkeeper_zab::{Effect, Input, Output};
+use oxkeeper_zab::{Effect, Forwarded, Input, Output};
 
 use crate::common::alone::{Alone, config, to_learner};
 use crate::common::{proposal, request};
@@ -143,4 +143,18 @@ fn a_single_voter_needs_nobody() {
     assert!(server.zab.serving());
     server.now += 100 * TICK_MS;
     assert_eq!(done(&server.input(Input::Sync(sync()))), 1);
+}
+
+/// Link 1 is serving or still synchronizing, and link 9 does not exist.
+#[test]
+fn a_decoded_request_has_the_same_effect_as_its_packet() {
+    for (server, link) in [(serving as fn() -> Alone, 1), (serving, 9), (Alone::new_leader_sent, 1)]
+    {
+        for packet in [sync(), request(OpCode::Create.code(), 7)] {
+            let expected = server().learner_says(link, packet.clone());
+            let out = server().input(Input::Request(Forwarded::decode(link, packet).unwrap()));
+            assert_eq!(format!("{out:?}"), format!("{expected:?}"));
+            assert_eq!(out.is_empty(), link == 9);
+        }
+    }
 }

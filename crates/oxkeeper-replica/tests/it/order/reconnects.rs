@@ -39,6 +39,16 @@ fn a_late_write_of_an_earlier_connection_answers_nothing_at_a_follower() {
     assert_eq!(heard(&mut world, "A"), [RESUMED, "sync -> ok", "is closed"]);
 }
 
+#[test]
+fn a_late_write_on_a_closed_link_does_not_disconnect_the_session_at_an_observer_master() {
+    let mut world = with_client("ensemble 3 observers 1 masters", 4);
+    let master = world.replica(4).zab().and_then(|zab| zab.observer_master()).expect("a master");
+    run(&mut world, &format!("mute 4 | A: set /a late | B resumes {master} as A"));
+    world.close_link_of(4);
+    run(&mut world, "unmute 4 | B: get /a");
+    assert_eq!(heard(&mut world, "B"), [RESUMED, "get /a -> \"old\""]);
+}
+
 /// The leader sees an observer and its master as one server.
 #[test]
 fn an_observer_master_drops_a_late_write_of_a_session_that_has_left_the_observer() {

@@ -336,6 +336,12 @@ impl World {
         self.zab(self.links[&link].leader, Z::FromLearner(link, packet));
     }
 
+    /// Tells only the learner's leader that their link is closed. Packets in flight still arrive.
+    pub fn close_link_of(&mut self, learner: ServerId) {
+        let link = self.server(learner).my_link.expect("the learner is connected");
+        self.zab(self.links[&link].leader, Z::LearnerClosed(link));
+    }
+
     /// Gives a learner a packet, as if its leader had sent it.
     pub fn leader_sends(&mut self, learner: ServerId, packet: Packet) {
         self.zab(learner, Z::FromLeader(packet));
