@@ -69,7 +69,7 @@ fn a_member_that_is_not_there_gets_nothing() {
 #[test]
 fn members_without_handover_support_hold_an_election() {
     let mut world = World::new(&Settings::default());
-    world.deaf = [1, 2].into();
+    world.without_handover = [1, 2].into();
     world.ids().into_iter().for_each(|id| world.start(id));
     assert!(world.settle(10_000, World::all_serve));
     let leader = world.leader().unwrap();
@@ -87,7 +87,7 @@ fn members_without_handover_support_hold_an_election() {
 #[test]
 fn no_transferee_is_named_whose_quorum_lacks_handover_support() {
     let mut world = World::new(&Settings::default());
-    world.deaf = [2].into();
+    world.without_handover = [2].into();
     world.ids().into_iter().for_each(|id| world.start(id));
     assert!(world.settle(10_000, World::all_serve));
     world.propose(3);
@@ -101,7 +101,7 @@ fn no_transferee_is_named_whose_quorum_lacks_handover_support() {
 #[test]
 fn a_leader_stays_if_the_others_have_no_quorum_without_it() {
     let (mut world, leader) = serving(&Settings { voters: 2, observers: 1, ..Settings::default() });
-    world.deaf = world.ids().into_iter().collect();
+    world.without_handover = world.ids().into_iter().collect();
     world.hand_over(leader, None);
     world.pass(TICK_MS);
     assert!(leads(&world, leader));
@@ -113,15 +113,15 @@ fn a_leader_stays_if_the_others_have_no_quorum_without_it() {
 #[test]
 fn a_lost_transferee_costs_an_election_and_nothing_else() {
     let (mut world, leader) = serving(&Settings::default());
-    let heir = world.ids().into_iter().find(|id| *id != leader).unwrap();
+    let transferee = world.ids().into_iter().find(|id| *id != leader).unwrap();
     world.propose(leader);
     world.settle(1_000, World::all_equal);
-    world.hand_over(leader, Some(heir));
-    world.crash(heir);
+    world.hand_over(leader, Some(transferee));
+    world.crash(transferee);
     assert!(world.settle(20_000, World::all_serve));
-    world.start(heir);
+    world.start(transferee);
     assert!(world.settle(20_000, |world| world.all_serve() && world.all_equal()));
-    assert_eq!(world.server(heir).tree.len(), 2);
+    assert_eq!(world.server(transferee).tree.len(), 2);
 }
 
 #[test]

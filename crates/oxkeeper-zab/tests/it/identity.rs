@@ -193,7 +193,7 @@ fn a_survivor_refuses_a_foreign_leader_that_it_was_told_to_elect() {
     world.crash(2);
     world.pass(2_000);
     world.start(1);
-    world.acclaim(3, 1_000);
+    world.forge_votes(3, 1_000);
     world.pass(10_000);
     assert!(world.zab(1).elections() > 0);
     assert_eq!((world.leader(), &world.server(1).tree), (None, &history));
@@ -292,7 +292,7 @@ fn a_leader_that_hears_of_the_recovery_after_choosing_its_epoch_skips_epochs_too
     [1, 3, 4].into_iter().for_each(|id| world.start(id));
     // A vote for server 1 does not show that the voter has lost its data.
     world.slots.clear();
-    world.acclaim(1, 1);
+    world.forge_votes(1, 1);
     assert!(world.settle(LONG_MS, |world| accepted < world.server(1).disk.accepted));
     world.start(2);
     let notification = world.slots.remove(&(2, 1)).expect("server 2 has sent its vote");

@@ -18,7 +18,7 @@ use crate::common::{Server, Settings, World, ensemble};
 const STEPS: u32 = 400;
 
 /// The rates of the faults in this run, per 1000 steps.
-struct Weather {
+struct FaultRates {
     crash: u64,
     restart: u64,
     part: u64,
@@ -26,7 +26,7 @@ struct Weather {
     hasty: u64,
     propose: u64,
     /// Forged elections of an arbitrary server, in 1000 steps.
-    lies: u64,
+    forged_elections: u64,
     /// Crashes after which an acknowledged end of the log is gone, in 1000 crashes.
     lose: u64,
     /// Changes of the members, in 1000 steps.
@@ -37,16 +37,16 @@ struct Weather {
     restore: u64,
 }
 
-fn weather(random: &mut Random) -> Weather {
+fn rates(random: &mut Random) -> FaultRates {
     let rough = random.below(4) as u64;
-    Weather {
+    FaultRates {
         crash: [0, 4, 10, 25][rough as usize],
         restart: 60,
         part: [0, 4, 10, 15][rough as usize],
         heal: 40,
         hasty: 10 + 10 * random.below(4) as u64,
         propose: 150,
-        lies: [0, 0, 8, 20][random.below(4)],
+        forged_elections: [0, 0, 8, 20][random.below(4)],
         lose: [0, 0, 300, 800][random.below(4)],
         members: 0,
         handover: 5,
@@ -55,10 +55,10 @@ fn weather(random: &mut Random) -> Weather {
 }
 
 fn run(world: &mut World, random: &mut Random, dynamic: bool) {
-    let mut weather = weather(random);
+    let mut rates = rates(random);
     if dynamic {
         // A reconfig may leave only two voters, which cannot also tolerate a lost tail.
-        (weather.members, weather.lose, weather.lies) = (20, 0, 0);
+        (rates.members, rates.lose, rates.forged_elections) = (20, 0, 0);
     }
     let ids = world.ids();
     ids.iter().for_each(|&id| world.start(id));
@@ -67,44 +67,44 @@ fn run(world: &mut World, random: &mut Random, dynamic: bool) {
         world.settle(30_000, World::all_serve);
     }
     for _ in 0..STEPS {
-        step(world, random, &weather, &ids);
+        step(world, random, &rates, &ids);
     }
     recover(world, &ids);
 }
 
-fn step(world: &mut World, random: &mut Random, weather: &Weather, ids: &[ServerId]) {
+fn step(world: &mut World, random: &mut Random, rates: &FaultRates, ids: &[ServerId]) {
     let id = ids[random.below(ids.len())];
     let other = ids[random.below(ids.len())];
-    if random.chance(weather.crash) {
-        crash(world, random, weather, id);
-    } else if random.chance(weather.restart) && !world.is_up(id) {
+    if random.chance(rates.crash) {
+        crash(world, random, rates, id);
+    } else if random.chance(rates.restart) && !world.is_up(id) {
         world.start(id);
-    } else if random.chance(weather.part) && id != other {
+    } else if random.chance(rates.part) && id != other {
         if random.chance(300) {
             world.isolate(id);
         } else {
             world.partition(id, other);
         }
-    } else if random.chance(weather.heal) && !world.cut.is_empty() {
+    } else if random.chance(rates.heal) && !world.cut.is_empty() {
         world.heal();
-    } else if random.chance(weather.lies) {
+    } else if random.chance(rates.forged_elections) {
         let round = 100 + world.proposed as i64 + world.now as i64;
-        world.acclaim(id, round);
-    } else if random.chance(weather.members) {
+        world.forge_votes(id, round);
+    } else if random.chance(rates.members) {
         let config = members(random, ids);
         if let Some(leader) = world.leader() {
             world.change_members(leader, &config);
         }
-    } else if random.chance(weather.handover) {
+    } else if random.chance(rates.handover) {
         let wanted = random.chance(500).then_some(other);
         if let Some(leader) = world.leader() {
             world.hand_over(leader, wanted);
         }
-    } else if random.chance(weather.restore) {
+    } else if random.chance(rates.restore) {
         if let Some(leader) = world.leader() {
             world.restore(leader, 0);
         }
-    } else if random.chance(weather.propose) {
+    } else if random.chance(rates.propose) {
         match random.below(4) {
             0 => world.forward(id),
             1 => world.sync(id),
@@ -121,7 +121,7 @@ fn step(world: &mut World, random: &mut Random, weather: &Weather, ids: &[Server
         world.flush_group = [1, 2, usize::MAX][random.below(3)];
         let events = world.events();
         match random.pick(&events) {
-            Some(event) if !random.chance(weather.hasty) => world.run(event),
+            Some(event) if !random.chance(rates.hasty) => world.run(event),
             _ => {
                 let soonest = world.next_deadline().unwrap_or(world.now);
                 world.now = if random.chance(300) {
@@ -152,7 +152,7 @@ fn members(random: &mut Random, ids: &[ServerId]) -> EnsembleConfig {
 }
 
 /// Crashes a server. Only a minority at a time may lose acknowledged data, or writes would be lost.
-fn crash(world: &mut World, random: &mut Random, weather: &Weather, id: ServerId) {
+fn crash(world: &mut World, random: &mut Random, rates: &FaultRates, id: ServerId) {
     let abstains =
         |server: &Server| server.zab.as_ref().is_some_and(|zab| zab.lost_tail().is_some());
     // A server that was never synchronized counts like one that has lost its disk.
@@ -165,7 +165,7 @@ fn crash(world: &mut World, random: &mut Random, weather: &Weather, id: ServerId
     let back = 1 + random.below(4);
     let kept = log.len().checked_sub(back + 1).map(|last| log[last].zxid);
     match kept {
-        Some(keep) if whole && random.chance(weather.lose) => world.lose_tail(id, keep),
+        Some(keep) if whole && random.chance(rates.lose) => world.lose_tail(id, keep),
         _ => world.crash(id),
     }
 }
@@ -182,7 +182,7 @@ fn recover(world: &mut World, ids: &[ServerId]) {
     ids.iter().for_each(|&id| world.start(id));
     let start = world.now;
     if !world.settle(200_000, World::all_serve) {
-        world.tell_servers();
+        world.trace_servers();
         panic!("no leader for all, {} ms", world.now - start);
     }
     let leader = world.leader().expect("someone leads");

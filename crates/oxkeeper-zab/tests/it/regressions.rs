@@ -637,7 +637,7 @@ fn what_came_in_a_synchronization_is_passed_on_to_others() {
     // Server 1 is elected, although 4 has the higher id.
     let all_look = |world: &World| [1, 3, 4].iter().all(|id| world.zab(*id).leader().is_none());
     assert!(world.settle(2_000, all_look));
-    world.acclaim(1, 1_000);
+    world.forge_votes(1, 1_000);
     assert!(world.settle(10_000, World::all_serve));
     assert_eq!(world.leader(), Some(1));
     world.start(2);

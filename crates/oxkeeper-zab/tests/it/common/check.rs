@@ -14,7 +14,7 @@ pub struct Checker {
     /// All proposals that were ever committed, in order.
     pub committed: Vec<Proposal>,
     /// Observers that keep nothing on their disks.
-    forgetful: BTreeSet<ServerId>,
+    in_memory: BTreeSet<ServerId>,
     /// The leader that served each epoch.
     pub leaders: BTreeMap<Epoch, ServerId>,
     /// The last epoch announced to each learner.
@@ -101,12 +101,12 @@ impl Checker {
     fn sent_to_leader(&mut self, id: ServerId, packet: &Packet, server: &Server) {
         let disk = &server.disk;
         match packet.known_kind() {
-            Some(PacketKind::FollowerInfo) => drop(self.forgetful.remove(&id)),
+            Some(PacketKind::FollowerInfo) => drop(self.in_memory.remove(&id)),
             Some(PacketKind::ObserverInfo) if server.config.observers.in_memory => {
-                self.forgetful.insert(id);
+                self.in_memory.insert(id);
             }
             // The ACK of an in-memory observer counts for no quorum.
-            Some(PacketKind::Ack) if self.forgetful.contains(&id) => {}
+            Some(PacketKind::Ack) if self.in_memory.contains(&id) => {}
             Some(PacketKind::AckEpoch) => {
                 let announced = self.announced.get(&id).copied().unwrap_or_default();
                 assert!(announced <= disk.accepted, "server {id}: ACKEPOCH before acceptedEpoch");

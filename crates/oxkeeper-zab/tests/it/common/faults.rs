@@ -85,7 +85,7 @@ impl World {
 
     /// Forges votes from all servers for `leader`, whatever its history. The protocol's safety must
     /// not depend on the election.
-    pub fn acclaim(&mut self, leader: ServerId, round: i64) {
+    pub fn forge_votes(&mut self, leader: ServerId, round: i64) {
         self.trace.note(format!("all are told to elect {leader}"));
         for from in self.ids() {
             for to in self.ids() {

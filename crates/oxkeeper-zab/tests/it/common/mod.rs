@@ -110,7 +110,7 @@ pub struct Server {
     /// The numbers of the unanswered forwarded requests. They are kept if clients stay connected.
     pub waiting: VecDeque<i32>,
     /// Whether this leader is draining, and must propose nothing.
-    pub giving: bool,
+    pub draining: bool,
 }
 
 /// Something that can happen next.
@@ -147,7 +147,7 @@ pub struct World {
     /// Appends that one flush covers at most.
     pub flush_group: usize,
     /// Servers that ignore HANDOVER, as Apache ZooKeeper does.
-    pub deaf: BTreeSet<ServerId>,
+    pub without_handover: BTreeSet<ServerId>,
     /// Servers that exchange ensemble ids from their next start on. The others ignore them.
     pub with_ids: BTreeSet<ServerId>,
     /// Whether servers are not notified when election connections open or close.
@@ -238,7 +238,7 @@ impl World {
             asked: 1_000_000,
             no_log_reads: false,
             flush_group: usize::MAX,
-            deaf: BTreeSet::new(),
+            without_handover: BTreeSet::new(),
             with_ids: BTreeSet::new(),
             mute_links: false,
             starts: 0,
@@ -482,8 +482,8 @@ impl World {
                 }
             }
             Output::Port(PortRequest::ToLeader(packet))
-                if self.deaf.contains(&id) && packet.known_kind() == Some(PacketKind::Handover) => {
-            }
+                if self.without_handover.contains(&id)
+                    && packet.known_kind() == Some(PacketKind::Handover) => {}
             Output::Port(PortRequest::ToLeader(packet)) => {
                 if let Some(link) = server.my_link.and_then(|link| self.links.get_mut(&link)) {
                     push(&mut link.to_leader, Message::Packet(packet));
@@ -578,12 +578,12 @@ impl World {
             Output::Replica(Effect::StartServing { leading, .. }) => {
                 server.serving = true;
                 server.leading = leading;
-                server.giving = false;
+                server.draining = false;
                 for number in std::mem::take(&mut server.waiting) {
                     self.forward_again(id, number);
                 }
             }
-            Output::Replica(Effect::Drain) => server.giving = true,
+            Output::Replica(Effect::Drain) => server.draining = true,
             Output::Replica(Effect::Hold { .. }) => unreachable!("no server here holds clients"),
             Output::Replica(Effect::Pause) => {
                 server.serving = false;
@@ -593,7 +593,7 @@ impl World {
             Output::Replica(Effect::StopServing) => {
                 server.serving = false;
                 server.leading = false;
-                server.giving = false;
+                server.draining = false;
                 server.syncs.clear();
                 server.waiting.clear();
             }
@@ -636,7 +636,7 @@ impl World {
     }
 
     fn propose_value(&mut self, id: ServerId, value: &str) {
-        let Server { zab: Some(zab), giving: false, .. } = &self.servers[&id] else { return };
+        let Server { zab: Some(zab), draining: false, .. } = &self.servers[&id] else { return };
         let Some(zxid) = zab.next_zxid() else { return };
         let payload = payload(zxid, value);
         self.input(id, Input::Propose(Proposal { zxid, payload }));
@@ -658,7 +658,9 @@ impl World {
     /// Proposes a reconfig. Like the replica, it refuses one while another is pending or too few of
     /// the new voters follow, and then returns false.
     pub fn change_members(&mut self, id: ServerId, config: &EnsembleConfig) -> bool {
-        let Server { zab: Some(zab), giving: false, .. } = &self.servers[&id] else { return false };
+        let Server { zab: Some(zab), draining: false, .. } = &self.servers[&id] else {
+            return false;
+        };
         let Some(zxid) = zab.next_zxid() else { return false };
         if zab.members().proposed().is_some() || !config.is_quorum(|id| zab.follows_now(id)) {
             return false;
@@ -748,7 +750,7 @@ impl World {
     }
 
     /// Writes the state of each server into the trace.
-    pub fn tell_servers(&mut self) {
+    pub fn trace_servers(&mut self) {
         for server in self.servers.values() {
             let Some(zab) = &server.zab else { continue };
             let members = zab.members();
@@ -821,7 +823,7 @@ impl Server {
             reads: VecDeque::new(),
             syncs: VecDeque::new(),
             waiting: VecDeque::new(),
-            giving: false,
+            draining: false,
         }
     }
 
@@ -835,6 +837,6 @@ impl Server {
         self.reads.clear();
         self.syncs.clear();
         self.waiting.clear();
-        self.giving = false;
+        self.draining = false;
     }
 }
