@@ -62,3 +62,9 @@ fn a_backup_stays_restorable_through_clones_and_faults_of_its_store() {
         assert!(all.events.contains_key(event), "no run had the event: {event}");
     }
 }
+
+#[test]
+fn a_backup_may_be_unrestorable_while_its_large_first_snapshot_is_uploaded() {
+    let run = run_seed(547, &Wishes::default(), false).map_err(|it| it.violation).unwrap();
+    assert!(run.events.contains_key("further backup timeline"));
+}

@@ -16,7 +16,7 @@ mod times;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use oxkeeper_backup::{Error, Manifest};
+use oxkeeper_backup::{Error, Manifest, catalog};
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::State;
 
@@ -55,6 +55,8 @@ struct Timeline {
 pub(crate) struct Observations {
     /// When the operator last called a chain damaged.
     pub damage_recorded_at: u64,
+    /// When a part of a snapshot last reached a timeline that had no restorable point.
+    first_snapshot_part_at: u64,
     /// The timelines by their ids.
     timelines: BTreeMap<String, Timeline>,
     /// The zxid up to which a timeline is known to hold the history of a side.
@@ -92,6 +94,17 @@ impl Observations {
         self.deleted.append(&mut self.swept);
         self.deleted_at = now;
         self.true_claims.clear();
+    }
+
+    /// Notes that the part `name` of a snapshot has reached the store.
+    fn snapshot_part_stored(&mut self, now: u64, name: &str) {
+        let is_first = self.timelines.values().any(|Timeline { manifest, .. }| {
+            name.starts_with(&format!("{}/", catalog::folder(manifest.timeline)))
+                && manifest.restorable().next().is_none()
+        });
+        if is_first {
+            self.first_snapshot_part_at = now;
+        }
     }
 
     /// Whether `error` is about an object that was deleted from outside, or that has expired.

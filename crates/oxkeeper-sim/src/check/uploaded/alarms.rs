@@ -119,7 +119,12 @@ impl World<'_> {
             Problem::ClockJump => self.has_wrong_clock(uploads),
             _ if TRANSIENT.contains(&problem) => {
                 let store_at = uploads.troubled_at.max(uploads.seen.damage_recorded_at);
-                let cause_at = store_at.max(hindered_at).max(self.faults.disturbed);
+                let mut cause_at = store_at.max(hindered_at).max(self.faults.disturbed);
+                if problem == Problem::NotRestorable {
+                    // A large first snapshot takes many intervals, even on a healthy store.
+                    // `unfinished_backup` catches an upload that never ends.
+                    cause_at = cause_at.max(uploads.seen.first_snapshot_part_at);
+                }
                 self.now < cause_at + CLEARED_WITHIN_INTERVALS * uploads.interval_us()
                     || uploads.limits.latency_us > 0
                     || uploads.clone.is_some()

@@ -56,6 +56,10 @@ impl World<'_> {
                 uploads.seen.swept.extend(names.iter().cloned());
                 return self.check_deletion(uploads, names);
             }
+            Change::Put(name, _) if name.contains(".part") => {
+                uploads.seen.snapshot_part_stored(self.now, name);
+                return Ok(());
+            }
             _ => return Ok(()),
         };
         let manifest = Manifest::decode(name, &uploads.objects.objects.borrow()[name])
