@@ -100,7 +100,13 @@ impl World<'_> {
         // A leader gives its disk five times initLimit to write a restored tree.
         let restore_us = if restores { 5 * INIT_LIMIT * self.plan.tick_ms * 1000 } else { 0 };
         let bound_us = BOUND * self.plan.time_scale;
-        if has_work && !go_on && self.now < self.plan.faults_end + restore_us + bound_us {
+        // If every quorum needs the server on the narrow line, that server must get the tree first.
+        let needed = self.faults.last_narrow.filter(|(narrow, _)| {
+            self.others_suffice(hung) && !self.has_quorum_without(&[hung, *narrow])
+        });
+        let transfer_us = needed.map_or(0, |(_, us)| us);
+        let deadline = self.plan.faults_end + restore_us + transfer_us + bound_us;
+        if has_work && !go_on && self.now < deadline {
             self.plan.give_up = self.plan.give_up.max(self.now + bound_us);
             // Between two leaders, perhaps.
             self.after(200_000, Event::LastHang);

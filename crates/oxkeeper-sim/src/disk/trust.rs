@@ -77,9 +77,14 @@ const PATIENCE: u32 = 4;
 impl World<'_> {
     /// Is there a quorum of unharmed servers without this one?
     pub fn others_suffice(&self, server: usize) -> bool {
+        self.has_quorum_without(&[server])
+    }
+
+    /// Whether the unharmed servers other than `absent` form a quorum.
+    pub fn has_quorum_without(&self, absent: &[usize]) -> bool {
         self.can_agree(|id| {
             let at = (id - 1) as usize;
-            at != server && self.servers[at].trust.harm.is_none() && !self.is_blank(at)
+            !absent.contains(&at) && self.servers[at].trust.harm.is_none() && !self.is_blank(at)
         })
     }
 

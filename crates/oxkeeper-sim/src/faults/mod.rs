@@ -89,6 +89,8 @@ pub struct FaultState {
     pub served: Vec<u64>,
     /// The server whose disk goes on to hang when all other faults are over.
     pub last_hang: Option<usize>,
+    /// The server whose line stays narrow after the faults, and the µs that the tree takes on it.
+    pub last_narrow: Option<(usize, u64)>,
 }
 
 /// Who leads, with a quorum behind it.

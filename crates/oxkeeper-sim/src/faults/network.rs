@@ -268,6 +268,7 @@ impl World<'_> {
         for from in (0..self.servers.len()).filter(|from| *from != server) {
             self.net.lines.set_rate(from, server, rate);
         }
+        self.faults.last_narrow = Some((server, tree * 1_000_000 / rate));
         self.plan.give_up += 4 * times * limit_us + 20 * limit_us;
         self.crash(server, Death::Stop);
     }
