@@ -4,7 +4,7 @@
 //! two writers can replace a given generation. A copy of the newest one makes the loss of either
 //! object visible and harmless. Source: `docs/spec/backup-format.md` 4.
 
-use crate::store::ManifestLock;
+use crate::store::{ManifestLock, Pending};
 use crate::{Error, Manifest, Store, StoreError};
 
 /// Old generations are deleted together, once in this many generations.
@@ -81,7 +81,11 @@ pub(crate) async fn numbers(store: &dyn Store) -> Result<Vec<u32>, Error> {
 }
 
 /// Lists the generations from `lowest` on, in ascending order.
-async fn generations(store: &dyn Store, timeline: u32, lowest: u64) -> Result<Vec<u64>, Error> {
+pub(crate) async fn generations(
+    store: &dyn Store,
+    timeline: u32,
+    lowest: u64,
+) -> Result<Vec<u64>, Error> {
     let after = format!("{:012}.json", lowest.saturating_sub(1));
     let names = store.list_after(&format!("{}/manifests", folder(timeline)), &after).await?;
     let number = |name: &String| {
@@ -249,7 +253,7 @@ async fn commit_locked(
     }
     let copy = store.put(&copy_name(timeline), bytes).await.err();
     let delete = match generation.is_multiple_of(DELETE_PERIOD) {
-        true => delete_generations(store, manifest, listed).await.err(),
+        true => delete_generations(store, timeline, outdated(listed, generation)).await.err(),
         false => None,
     };
     Ok(Refusals { copy, delete })
@@ -261,16 +265,16 @@ pub(crate) async fn delete_old_generations(
     manifest: &Manifest,
 ) -> Result<(), Error> {
     let all = generations(store, manifest.timeline, 0).await?;
-    Ok(delete_generations(store, manifest, all).await?)
+    Ok(delete_generations(store, manifest.timeline, outdated(all, manifest.generation)).await?)
 }
 
-async fn delete_generations(
-    store: &dyn Store,
-    newest: &Manifest,
-    listed: Vec<u64>,
-) -> Result<(), StoreError> {
-    let old = listed.into_iter().filter(|old| old + KEPT_GENERATIONS <= newest.generation);
-    store.delete(old.map(|old| generation_name(newest.timeline, old)).collect()).await
+fn outdated(listed: Vec<u64>, newest: u64) -> Vec<u64> {
+    listed.into_iter().filter(|old| old + KEPT_GENERATIONS <= newest).collect()
+}
+
+/// Deletes the manifests of the generations `old`.
+pub(crate) fn delete_generations(store: &dyn Store, timeline: u32, old: Vec<u64>) -> Pending<()> {
+    store.delete(old.into_iter().map(|old| generation_name(timeline, old)).collect())
 }
 
 /// Reads the newest manifest of a timeline that must exist.

@@ -5,12 +5,12 @@
 //! the next prune what belongs to the timeline.
 
 use super::{Window, plan, sweep};
-use crate::catalog::{self, folder};
 use crate::object::Object;
 use crate::read::children;
-use crate::{Error, Manifest, Store};
+use crate::{Error, Manifest, Store, catalog};
 
-/// The number of generations of the manifest that stay, for readers that have just listed them.
+/// The number of manifests that stay for readers. An ordinary prune keeps more, so it leaves some
+/// space to free here.
 const KEPT_GENERATIONS: usize = 2;
 
 /// A kind of object that can be deleted before the manifest is changed.
@@ -47,17 +47,11 @@ impl Obsolete {
 
 async fn garbage(store: &dyn Store, manifest: &Manifest) -> Result<usize, Error> {
     let deleted = sweep(store, manifest).await?;
-    let folder = format!("{}/manifests", folder(manifest.timeline));
-    let mut names = store.list(&folder).await?.objects;
-    names.retain(|name| {
-        let generation = name.strip_suffix(".json").and_then(|it| it.parse::<u64>().ok());
-        generation.is_some_and(|it| it <= manifest.generation)
-    });
-    names.sort_unstable();
-    names.truncate(names.len().saturating_sub(KEPT_GENERATIONS));
-    let names = names.iter().map(|name| format!("{folder}/{name}"));
+    let mut old = catalog::generations(store, manifest.timeline, 0).await?;
+    old.retain(|generation| *generation <= manifest.generation);
+    old.truncate(old.len().saturating_sub(KEPT_GENERATIONS));
     // Recent manifests may be locked in a store whose older objects can be deleted.
-    if let Err(error) = store.delete(names.collect()).await {
+    if let Err(error) = catalog::delete_generations(store, manifest.timeline, old).await {
         tracing::debug!("Cannot delete old manifests: {error}");
     }
     Ok(deleted)

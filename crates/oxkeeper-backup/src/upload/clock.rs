@@ -7,12 +7,13 @@
 
 use oxkeeper_proto::txn::TxnHeader;
 use oxkeeper_proto::{Decode, Zxid};
-use oxkeeper_storage::log_file::{HEADER, RECORD_OVERHEAD};
+use oxkeeper_storage::log_file::HEADER;
 
 use crate::Manifest;
 use crate::age::Ages;
 use crate::jumps::{Jump, Late, LeaderClock, TOLERANCE_MS, Unsteady, is_clearly_before};
 use crate::manifest::Range;
+use crate::read::split_record;
 
 /// The longest time that a transaction is taken to need from the leader to this member, in ms.
 const MAX_LAG_MS: i64 = 30_000;
@@ -133,7 +134,7 @@ impl ClockWatch {
     }
 
     /// Takes the log file that is about to be added to the last range of `manifest`.
-    pub fn append(&mut self, manifest: &mut Manifest, log: &[u8]) {
+    pub fn append(&mut self, manifest: &Manifest, log: &[u8]) {
         let Some(range) = manifest.ranges.last() else { return };
         let mut previous = range.end.last;
         self.has_read_log = true;
@@ -144,18 +145,14 @@ impl ClockWatch {
             leader.complete_ms = Some(self.step_ms);
         }
         let mut rest = log.strip_prefix(&HEADER).unwrap_or_default();
-        // A record begins with a checksum of eight bytes and the length of its payload.
-        while let Some(([_, _, _, _, _, _, _, _, length @ ..], payload)) =
-            rest.split_first_chunk::<12>()
+        while let Some((payload, later)) = split_record(rest)
             && let Ok(header) = TxnHeader::from_bytes(payload)
         {
             let time_ms = limited(header.time_ms);
             if self.appended.last().is_none_or(|(_, last_ms)| *last_ms != time_ms) {
                 self.appended.push((previous, time_ms));
             }
-            previous = Zxid(header.zxid);
-            let length = u32::from_be_bytes(*length) as usize + RECORD_OVERHEAD;
-            rest = rest.get(length..).unwrap_or_default();
+            (previous, rest) = (Zxid(header.zxid), later);
         }
     }
 
@@ -198,7 +195,7 @@ impl ClockWatch {
     }
 
     /// Ends a step of the uploader, and describes a clock jump that needs attention.
-    pub fn problem(&mut self, _manifest: &Manifest, mono_ms: u64, wall_ms: i64) -> Option<String> {
+    pub fn problem(&mut self, mono_ms: u64, wall_ms: i64) -> Option<String> {
         let now = self.read(mono_ms, wall_ms);
         (self.step_ms, self.has_read_log) = (now.mono_ms, false);
         let is_reported = |(at_ms, by_ms): &(i64, i64)| {

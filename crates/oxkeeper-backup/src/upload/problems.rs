@@ -83,7 +83,7 @@ impl Uploader {
         let is_intact = own.is_some_and(|own| own.audits.has_result) && damage.is_none();
         self.status.describe(own.map(|own| &own.manifest), is_intact);
         let wall_ms = source.wall_ms();
-        let clock = own.and_then(|own| self.clock.problem(&own.manifest, now_ms, wall_ms));
+        let clock = own.and_then(|_| self.clock.problem(now_ms, wall_ms));
         self.health.lost.take_if(|(id, since_ms)| {
             *since_ms + EVENT_REPORTED_MS <= now_ms || own.is_some_and(|own| own.manifest.id == *id)
         });
