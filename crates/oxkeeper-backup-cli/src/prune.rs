@@ -130,7 +130,7 @@ pub fn run(args: &PruneArgs) -> Outcome {
         retention::plan(manifest, &window)
     } else {
         let _activity = Activity::start(format!("Pruning timeline {}", manifest.timeline));
-        let pruned = retention::prune_to(&*backup.store, manifest.timeline, &window);
+        let pruned = retention::prune(&*backup.store, manifest.timeline, &window);
         pollster::block_on(pruned).map_err(|error| backup.failure(error))?
     };
     let report = Report {

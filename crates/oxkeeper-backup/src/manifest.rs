@@ -227,7 +227,7 @@ impl Range {
     }
 
     /// The last zxid of the chain that begins with snapshot number `snapshot`.
-    pub fn chain_end(&self, snapshot: usize) -> Zxid {
+    pub(crate) fn chain_end(&self, snapshot: usize) -> Zxid {
         let next = self.snapshots.get(snapshot + 1);
         let end = next.map_or(self.end.through, |next| next.exact_from);
         end.max(self.snapshots[snapshot].exact_from).min(self.end.through)

@@ -60,7 +60,7 @@ impl<'a> Reader<'a> {
     }
 
     /// As [`Self::snapshot`], but a large snapshot is decoded and passed on by other threads.
-    pub fn load_snapshot(
+    pub(crate) fn load_snapshot(
         &self,
         snapshot: &Snapshot,
         sink: &mut (impl SnapshotSink + Send),

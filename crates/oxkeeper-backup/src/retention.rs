@@ -145,18 +145,13 @@ fn verified_part(range: &Range, snapshot: &Snapshot) -> Range {
     }
 }
 
-/// Calls [`prune_to`] with [`Window::by_wall_clock`].
-pub async fn prune(store: &dyn Store, timeline: u32, keep_from_ms: i64) -> Result<Pruned, Error> {
-    prune_to(store, timeline, &Window::by_wall_clock(keep_from_ms)).await
-}
-
 /// Carries out the [`plan`] for a timeline, and deletes the objects that no manifest can name again.
 ///
 /// # Errors
 ///
 /// If the store refuses every write, the manifest still names the expired chains, although their
 /// data is deleted. The next successful prune removes them.
-pub async fn prune_to(store: &dyn Store, timeline: u32, window: &Window) -> Result<Pruned, Error> {
+pub async fn prune(store: &dyn Store, timeline: u32, window: &Window) -> Result<Pruned, Error> {
     let (mut snapshots, mut bytes, mut objects) = (0, 0, 0);
     let mut change = |manifest: &mut Manifest| {
         let pruned = plan(manifest, window);

@@ -209,7 +209,7 @@ impl Maintenance<'_> {
         if is_due && (duty == Duty::Blocked || self.is_active()) {
             // If the deletion fails, the manifest no longer shows that there is work left.
             self.next_sweep = Instant::now();
-            let pruned = block_on(retention::prune_to(store, manifest.timeline, &window))?;
+            let pruned = block_on(retention::prune(store, manifest.timeline, &window))?;
             self.next_sweep = Instant::now() + SWEEP_INTERVAL;
             if pruned.objects > 0 {
                 tracing::info!(

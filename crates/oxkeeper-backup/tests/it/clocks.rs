@@ -149,7 +149,7 @@ impl Run {
         let mut ages = Ages::default();
         ages.observe(&manifest(&self.store, 1), 0);
         let window = ages.window(retention_ms, 0, self.machine.wall_ms());
-        block_on(retention::prune_to(&self.store, 1, &window)).unwrap().snapshots
+        block_on(retention::prune(&self.store, 1, &window)).unwrap().snapshots
     }
 }
 

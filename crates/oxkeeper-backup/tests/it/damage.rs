@@ -1,9 +1,10 @@
 //! No damaged object gives a wrong tree, and each one is named.
 
 use oxkeeper_backup::read::Reader;
+use oxkeeper_backup::retention::{self, Window};
 use oxkeeper_backup::store::MemoryStore;
 use oxkeeper_backup::verify::{Method, chains};
-use oxkeeper_backup::{Catalog, Error, Until, retention};
+use oxkeeper_backup::{Catalog, Error, Until};
 use pollster::block_on;
 
 use crate::member::*;
@@ -12,7 +13,7 @@ fn backup(ensemble: u64) -> (MemoryStore, Member) {
     let (store, mut member) = (MemoryStore::default(), Member::new(ensemble, ensemble));
     member.work(&store, 26, 2);
     // This deletes the objects that no manifest names.
-    block_on(retention::prune(&store, 1, 0)).unwrap();
+    block_on(retention::prune(&store, 1, &Window::by_wall_clock(0))).unwrap();
     (store, member)
 }
 

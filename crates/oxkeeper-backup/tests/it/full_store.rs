@@ -2,9 +2,10 @@
 
 use std::future::ready;
 
+use oxkeeper_backup::retention::{self, Window};
 use oxkeeper_backup::store::{Listing, MemoryStore, Pending};
 use oxkeeper_backup::upload::Source;
-use oxkeeper_backup::{Store, StoreError, Until, retention};
+use oxkeeper_backup::{Store, StoreError, Until};
 use oxkeeper_proto::Zxid;
 use pollster::block_on;
 
@@ -54,11 +55,14 @@ fn a_full_store_is_pruned_and_keeps_the_window() {
         let keep_from_ms = member.server.wall_ms() - 20_000;
         let kept = Zxid(member.server.last().0 - 19);
         let full = Quota(&store, data_objects(&store).saturating_sub(excess));
-        assert_eq!(block_on(retention::prune(&full, 1, keep_from_ms)).is_ok(), succeeds);
+        assert_eq!(
+            block_on(retention::prune(&full, 1, &Window::by_wall_clock(keep_from_ms))).is_ok(),
+            succeeds
+        );
         member.work(&store, 5, 1);
         assert_restores_all(&store, &member.server, kept);
         if !succeeds {
-            block_on(retention::prune(&store, 1, keep_from_ms)).unwrap();
+            block_on(retention::prune(&store, 1, &Window::by_wall_clock(keep_from_ms))).unwrap();
         }
         let first = manifest(&store, 1).ranges[0].first().exact_from;
         assert!(first.counter() > 30);

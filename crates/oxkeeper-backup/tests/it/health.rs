@@ -4,8 +4,9 @@ use std::cell::{Cell, RefCell};
 use std::future::ready;
 
 use oxkeeper_backup::health::Problem;
+use oxkeeper_backup::retention::{self, Window};
 use oxkeeper_backup::store::{Listing, ManifestLock, MemoryStore, Pending};
-use oxkeeper_backup::{Store, StoreError, Until, retention};
+use oxkeeper_backup::{Store, StoreError, Until};
 use pollster::block_on;
 
 use crate::member::*;
@@ -240,7 +241,9 @@ fn a_manifest_that_arrives_late_does_not_undo_a_prune() {
     let late = Late { store: store.clone(), times_out: true.into(), ..Late::default() };
     member.work(&late, 1, 1);
     late.times_out.set(false);
-    assert!(block_on(retention::prune(&late, 1, i64::MAX)).unwrap().objects > 0);
+    assert!(
+        block_on(retention::prune(&late, 1, &Window::by_wall_clock(i64::MAX))).unwrap().objects > 0
+    );
     store.objects.borrow_mut().extend([late.in_flight.take().unwrap()]);
     assert_eq!(tree(&store, Until::End).unwrap().state.digest(), member.server.state.digest());
 }

@@ -1,10 +1,11 @@
 //! Pruning keeps the window, the newest chain and the last verified one.
 
 use oxkeeper_backup::read::Reader;
+use oxkeeper_backup::retention::{self, Window};
 use oxkeeper_backup::store::MemoryStore;
 use oxkeeper_backup::upload::Source;
 use oxkeeper_backup::verify::{Method, chains};
-use oxkeeper_backup::{Catalog, Until, retention};
+use oxkeeper_backup::{Catalog, Until};
 use oxkeeper_proto::Zxid;
 use pollster::block_on;
 
@@ -18,7 +19,7 @@ fn every_time_in_the_window_stays_restorable_and_the_store_stops_growing() {
         member.work(&store, 27, 1);
         let keep_from_ms = member.server.wall_ms() - 25_000;
         let digest = tree(&store, Until::Time(keep_from_ms)).unwrap().state.digest();
-        block_on(retention::prune(&store, 1, keep_from_ms)).unwrap();
+        block_on(retention::prune(&store, 1, &Window::by_wall_clock(keep_from_ms))).unwrap();
         assert_eq!(tree(&store, Until::Time(keep_from_ms)).unwrap().state.digest(), digest);
         counts.push(store.objects.borrow().keys().filter(|name| name.contains("/log.")).count());
     }
@@ -36,7 +37,8 @@ fn the_last_verified_chain_and_the_newest_one_are_never_pruned() {
     block_on(chain.record(&store, 1, (Method::Restore, START_MS), None)).unwrap();
     member.work(&store, 90, 1);
     for _ in 0..2 {
-        let pruned = block_on(retention::prune(&store, 1, i64::MAX)).unwrap();
+        let pruned =
+            block_on(retention::prune(&store, 1, &Window::by_wall_clock(i64::MAX))).unwrap();
         assert_eq!(pruned.manifest.snapshots().count(), 2);
         let state = tree(&store, Until::Zxid(chain.end)).unwrap().state;
         assert_eq!(state.digest(), member.server.digests[&chain.end]);

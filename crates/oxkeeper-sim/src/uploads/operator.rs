@@ -29,7 +29,7 @@ impl World<'_> {
         }
         Box::pin(async move {
             // The store may fail, and the next prune makes up for it.
-            let _ = retention::prune_to(&store, timeline, &window).await;
+            let _ = retention::prune(&store, timeline, &window).await;
         })
     }
 
