@@ -13,14 +13,9 @@ const CONFIDENCE: f64 = 0.93;
 
 /// Prints, for each load, this build's throughput and processor time over those of the earlier one.
 pub fn run(pairs: usize, seconds: u64) -> Outcome {
-    let started = |kind| -> Outcome<Ensemble> {
-        let mut ensemble = Ensemble::new(kind, 3)?;
-        ensemble.start()?;
-        Ok(ensemble)
-    };
     // One after the other: each takes ports that are free.
-    let before = started(Kind::Earlier)?;
-    let now = started(Kind::Oxkeeper)?;
+    let before = Ensemble::new(Kind::Earlier, 3)?.start()?;
+    let now = Ensemble::new(Kind::Oxkeeper, 3)?.start()?;
     let duration = format!("{seconds}s");
     println!(
         "\nnow / before, median of {pairs} pairs of {duration} (and where it lies most probably)\n"

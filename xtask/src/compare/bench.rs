@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::Deserialize;
 
-use crate::tools::{Failure, Outcome, oxkeeper, shown};
+use crate::tools::{Failure, Outcome, output, oxkeeper, shown};
 
 /// What a run reports; the other fields are not used here.
 #[derive(Debug, Deserialize)]
@@ -72,12 +72,9 @@ impl Bench {
     }
 
     fn of(workload: &str) -> Bench {
-        let words = ["bench", "--json"];
-        let mut bench = Bench { words: words.map(str::to_owned).to_vec(), warmup_s: 0 };
         let (option, name) =
             workload.strip_prefix("mix ").map_or(("--workload", workload), |mix| ("--mix", mix));
-        bench.words.extend([option.to_owned(), name.to_owned()]);
-        bench
+        Bench { words: ["bench", "--json", option, name].map(str::to_owned).into(), warmup_s: 0 }
     }
 
     /// Adds an option with its value.
@@ -100,10 +97,15 @@ impl Bench {
         Bench { warmup_s, ..self }
     }
 
-    /// Starts it in the background.
-    pub fn spawn(&self) -> Outcome<Running> {
+    fn command(&self) -> Command {
         let mut command = Command::new(oxkeeper());
         command.args(&self.words).args(["--warmup", &format!("{}s", self.warmup_s)]);
+        command
+    }
+
+    /// Starts it in the background.
+    pub fn spawn(&self) -> Outcome<Running> {
+        let mut command = self.command();
         command.stdin(Stdio::null()).stdout(Stdio::piped());
         let shown = shown(&command);
         let child = command.spawn().map_err(|error| format!("cannot run `{shown}`: {error}"))?;
@@ -112,14 +114,7 @@ impl Bench {
 
     /// Runs one that only makes its znodes, and removes them unless they are to be kept.
     pub fn without_load(self) -> Outcome {
-        let bench = self.with("--duration", "0s");
-        let mut running = bench.spawn()?;
-        let status = running.child.wait()?;
-        if status.success() {
-            Ok(())
-        } else {
-            Err(Failure(format!("`{}`: {status}", running.shown)))
-        }
+        output(&mut self.with("--duration", "0s").command()).map(drop)
     }
 
     /// Runs it, and reads a gauge meanwhile. Returns the readings of the measured time, each behind its time in seconds.

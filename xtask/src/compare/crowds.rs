@@ -24,8 +24,7 @@ fn started(kind: Kind, servers: usize) -> Outcome<Ensemble> {
         // Apache's is 50 otherwise, and most of a crowd waits for seconds until it knocks again.
         server.set("clientPortListenBacklog", "16384");
     }
-    ensemble.start()?;
-    Ok(ensemble)
+    ensemble.start()
 }
 
 fn crowd(bench: Bench, count: usize) -> Bench {

@@ -29,9 +29,7 @@ pub fn run(effort: &Effort, write: bool) -> Outcome {
     let kinds = [Kind::Apache, Kind::Oxkeeper];
     let mut ensembles = Vec::new();
     for kind in kinds {
-        let mut ensemble = Ensemble::new(kind, 3)?;
-        ensemble.start()?;
-        ensembles.push((kind, ensemble));
+        ensembles.push((kind, Ensemble::new(kind, 3)?.start()?));
     }
     let mut points = Points::new();
     for (index, (workload, words)) in WORKLOADS.into_iter().enumerate() {

@@ -31,12 +31,9 @@ pub fn measure(row: Row, effort: &Effort, samples: &mut Samples) -> Outcome {
         let mut command = Command::new(&program);
         command.args(["--mix", load.mix()]).arg("--connections").arg(load.connections.to_string());
         command.arg("--duration").arg(format!("{}s", effort.seconds));
-        let output = command.output()?;
-        let text = String::from_utf8_lossy(&output.stdout);
-        let report: Report = serde_json::from_str(text.trim()).map_err(|error| {
-            let told = String::from_utf8_lossy(&output.stderr);
-            Failure(format!("`{}`: {error}: {text}{told}", shown(&command)))
-        })?;
+        let text = tools::output(&mut command)?;
+        let report: Report = serde_json::from_str(&text)
+            .map_err(|error| Failure(format!("`{}`: {error}: {text}", shown(&command))))?;
         load.enter(
             Kind::Etcd,
             (report.throughput, report.p999_ms * 1000.0, Some(report.cpu_us)),

@@ -220,9 +220,8 @@ pub fn table(samples: &Samples, kinds: &[Kind]) -> String {
 /// The ensembles of those kinds that have one, all at the same time: so their runs can follow each other within seconds.
 fn started(kinds: &[Kind], servers: usize, effort: &Effort) -> Outcome<Vec<(Kind, Ensemble)>> {
     let start = |kind: &Kind| {
-        let mut ensemble = Ensemble::new(*kind, servers)?.over_tls(effort.certificates.as_ref())?;
-        ensemble.start()?;
-        Ok((*kind, ensemble))
+        let ensemble = Ensemble::new(*kind, servers)?.over_tls(effort.certificates.as_ref())?;
+        Ok((*kind, ensemble.start()?))
     };
     kinds.iter().filter(|kind| kind.has_servers()).map(start).collect()
 }

@@ -17,8 +17,7 @@ const COLD_START_LIMIT: Duration = Duration::from_secs(60);
 
 /// Kills the leader -9 under a steady load; the gap is the load's longest time without an acknowledged write.
 pub fn failover(kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
-    let mut ensemble = Ensemble::new(kind, 3)?;
-    ensemble.start()?;
+    let mut ensemble = Ensemble::new(kind, 3)?.start()?;
     let steady = Bench::new(&ensemble.connect(), "write").with("--connections", 16);
     load::warm(&steady, kind, effort)?;
     for _ in 0..effort.kills {

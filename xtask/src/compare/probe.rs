@@ -1,6 +1,9 @@
-//! The smallest client: does a server serve, does it acknowledge a write, has it taken a snapshot?
+//! Asks a server for its mode, a write or a snapshot.
+//!
+//! The requests are encoded here, so that xtask builds without the product's crates. Calling the
+//! `oxkeeper` binary instead would add the start of a process to the measured times.
 
-use std::io::{Read, Write};
+use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 
@@ -12,10 +15,7 @@ pub const SNAPSHOT_LIMIT: Duration = Duration::from_mins(20);
 
 /// The `Mode:` that a server's `srvr` shows, if it serves.
 pub fn mode(port: u16) -> Option<String> {
-    let mut stream = connect(port)?;
-    stream.write_all(b"srvr").ok()?;
-    let mut reply = String::new();
-    stream.read_to_string(&mut reply).ok()?;
+    let reply = ask(port, "srvr", REPLY_LIMIT).ok()?;
     reply.lines().find_map(|line| line.strip_prefix("Mode: ")).map(str::to_owned)
 }
 
@@ -23,10 +23,8 @@ pub fn mode(port: u16) -> Option<String> {
 pub fn first_write(ports: &[u16], limit: Duration) -> Outcome<Instant> {
     let start = Instant::now();
     while start.elapsed() < limit {
-        for port in ports {
-            if write_once(*port).is_some() {
-                return Ok(Instant::now());
-            }
+        if ports.iter().any(|port| write_once(*port).is_some()) {
+            return Ok(Instant::now());
         }
         std::thread::sleep(Duration::from_millis(1));
     }
@@ -35,29 +33,31 @@ pub fn first_write(ports: &[u16], limit: Duration) -> Outcome<Instant> {
 
 /// Asks an AdminServer for a snapshot, and waits until it is complete.
 pub fn snapshot(port: u16) -> Outcome {
-    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
-    stream.set_read_timeout(Some(SNAPSHOT_LIMIT))?;
-    stream.write_all(
-        b"GET /commands/snapshot?streaming=false HTTP/1.0\r\nAuthorization: ip\r\n\r\n",
-    )?;
-    let mut reply = String::new();
-    stream.read_to_string(&mut reply)?;
+    let request = "GET /commands/snapshot?streaming=false HTTP/1.0\r\nAuthorization: ip\r\n\r\n";
+    let reply = ask(port, request, SNAPSHOT_LIMIT)?;
     match reply.split(' ').nth(1) {
         Some("200") => Ok(()),
         _ => Err(Failure(format!("no snapshot was taken: {reply}"))),
     }
 }
 
-fn connect(port: u16) -> Option<TcpStream> {
-    let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok()?;
-    stream.set_read_timeout(Some(REPLY_LIMIT)).ok()?;
-    stream.set_nodelay(true).ok()?;
-    Some(stream)
+fn connect(port: u16, timeout: Duration) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+    stream.set_read_timeout(Some(timeout))?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+/// Sends `request`, and reads the reply until the server closes the connection.
+fn ask(port: u16, request: &str, timeout: Duration) -> io::Result<String> {
+    let mut stream = connect(port, timeout)?;
+    stream.write_all(request.as_bytes())?;
+    io::read_to_string(stream)
 }
 
 /// Opens a session and creates `/first-<sequence>`; `None` if anything is refused or late.
 fn write_once(port: u16) -> Option<()> {
-    let mut stream = connect(port)?;
+    let mut stream = connect(port, REPLY_LIMIT).ok()?;
     // ConnectRequest: version, last zxid, timeout in ms, session, password, read-only.
     let mut request = Vec::new();
     request.extend(0_i32.to_be_bytes());

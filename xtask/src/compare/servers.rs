@@ -295,12 +295,11 @@ impl Ensemble {
         }
     }
 
-    /// Starts all and waits until all serve.
-    pub fn start(&mut self) -> Outcome {
-        for server in &mut self.servers {
-            server.start()?;
-        }
-        self.wait_serving()
+    /// Starts all servers, and returns the ensemble when they all serve.
+    pub fn start(mut self) -> Outcome<Ensemble> {
+        self.servers.iter_mut().try_for_each(Server::start)?;
+        self.wait_serving()?;
+        Ok(self)
     }
 
     /// Waits until all serve.

@@ -20,10 +20,10 @@ const FLAT: Goal = Goal::AtMost(1.3, 1.2);
 pub fn measure(kind: Kind, tree: Tree, effort: &Effort, samples: &mut Samples) -> Outcome {
     let mut full = tree.servers(kind, 1, Form::Snapshot)?;
     let admin_port = full.servers[0].with_admin_server()?;
-    let on_full = warmed(&mut full, kind, effort)?;
+    let (full, on_full) = warmed(full, kind, effort)?;
     let mut empty = Ensemble::named("empty", kind, 1)?;
     empty.servers[0].heap_mib = full.servers[0].heap_mib;
-    let on_empty = warmed(&mut empty, kind, effort)?;
+    let (_empty, on_empty) = warmed(empty, kind, effort)?;
     let p999_ms = |report: Report| report.latency().map(|latency| latency.p999_us / 1000.0);
     let run = |bench: &Bench| {
         p999_ms(bench.clone().with("--duration", effort.duration()).after(1).run()?)
@@ -52,13 +52,13 @@ pub fn measure(kind: Kind, tree: Tree, effort: &Effort, samples: &mut Samples) -
     Ok(())
 }
 
-/// Starts a server that takes no snapshot by itself; returns the load that it is ready for.
-fn warmed(alone: &mut Ensemble, kind: Kind, effort: &Effort) -> Outcome<Bench> {
+/// Starts a server that takes no snapshot by itself, and warms it with the returned load.
+fn warmed(mut alone: Ensemble, kind: Kind, effort: &Effort) -> Outcome<(Ensemble, Bench)> {
     alone.servers[0].set("snapCount", "2000000000");
     alone.servers[0].set("snapSizeLimitInKb", "-1");
-    alone.start()?;
+    let alone = alone.start()?;
     let bench = Bench::new(&alone.connect(), "write").with("--root", "/written").flag("--keep");
     let bench = bench.with("--znodes", 1000).with("--connections", 64).with("--timeout", "60s");
     warm(&bench, kind, effort)?;
-    Ok(bench)
+    Ok((alone, bench))
 }

@@ -145,9 +145,9 @@ fn restart(kind: Kind, tree: Tree, form: Form, goals: [Goal; 2], samples: &mut S
         samples.add(kind, time, start.elapsed().as_secs_f64());
         return Ok(());
     }
-    let mut ensemble = tree.servers(kind, 1, form)?;
+    let ensemble = tree.servers(kind, 1, form)?;
     let start = Instant::now();
-    ensemble.start()?;
+    let ensemble = ensemble.start()?;
     samples.add(kind, time, start.elapsed().as_secs_f64());
     let memory = Measure::new(format!("Resident memory with {tree}, from {from}"), "MiB", goals[1]);
     samples.add(kind, memory, ensemble.servers[0].resident_mib()?);
@@ -200,7 +200,7 @@ impl Join {
         // As whoever has a large tree must: its transfer may take longer than the usual 20 s.
         ensemble.servers.iter_mut().for_each(|server| server.set("initLimit", "150"));
         let mut late = ensemble.servers.remove(2);
-        ensemble.start()?;
+        let ensemble = ensemble.start()?;
         let bench = Bench::new(&ensemble.connect(), "write")
             .with("--connections", 64)
             .with("--outstanding", 8);
@@ -232,7 +232,7 @@ impl Join {
 pub fn children(kind: Kind, effort: &Effort, samples: &mut Samples) -> Outcome {
     let mut ensemble = Ensemble::new(kind, 1)?;
     ensemble.servers[0].heap_mib = 2000;
-    ensemble.start()?;
+    let ensemble = ensemble.start()?;
     let server = &ensemble.servers[0];
     let list = |count: u64| {
         Bench::new(&server.address(), "list")
