@@ -1,7 +1,7 @@
 """What is published for Kubernetes holds together: names, selectors, ports, flags, pod security, rules, renderings.
 
     python -m pytest deploy/tests                    `kubectl` and `helm` on PATH, or named by $HELM
-    python -m pytest deploy/tests --update           writes the renderings anew
+    python -m pytest deploy/tests --update           regenerates the renderings and prometheusrule.yaml
     python -m pytest deploy/tests --server-dry-run   lets the API server that KUBECONFIG names judge every set as well
 
 Source: docs/spec/kubernetes.md 1, 2, 6, 7, 8, 10, 11, docs/spec/operations.md 4.
@@ -9,13 +9,13 @@ Source: docs/spec/kubernetes.md 1, 2, 6, 7, 8, 10, 11, docs/spec/operations.md 4
 
 import functools
 import http.server
-import itertools
 import json
 import os
 import pathlib
 import re
 import shutil
 import subprocess
+import textwrap
 import threading
 
 import pytest
@@ -29,6 +29,18 @@ METRICS = re.search(
 TUTORIAL = ROOT / "deploy/kubernetes/tutorial/zookeeper.yaml"
 PRODUCTION = ROOT / "deploy/kubernetes/production"
 CHART = ROOT / "deploy/helm/oxkeeper"
+RULES = (CHART / "files/rules.yaml").read_text()
+RULES_HEADER = """\
+# Do not edit: `python -m pytest deploy/tests --update` generates this file from deploy/helm/oxkeeper/files/rules.yaml,
+# because kustomize cannot put a plain rule file into an object.
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: zk
+  labels:
+    app: zk
+spec:
+"""
 SNAPSHOTS = pathlib.Path(__file__).parent / "snapshots"
 HELM = os.environ.get("HELM") or shutil.which("helm")
 KUBECTL = shutil.which("kubectl")
@@ -272,9 +284,18 @@ def test_production_starts_in_parallel_and_is_ready_with_a_quorum_only(name):
     assert budget["spec"]["unhealthyPodEvictionPolicy"] == "IfHealthyBudget"
 
 
-def rules(text):
-    spec = yaml.safe_load(text)
-    return spec["spec"] if "spec" in spec else spec
+def alerts():
+    return [rule for group in yaml.safe_load(RULES)["groups"] for rule in group["rules"]]
+
+
+def assert_is_current(file, expected, request):
+    """Compares a generated file with the text that it should have. With --update, writes it first."""
+    if request.config.getoption("--update"):
+        file.write_text(expected)
+    # Helm 4 puts blank lines between documents where Helm 3 does not.
+    assert list(filter(None, file.read_text().splitlines())) == list(filter(None, expected.splitlines())), (
+        "after a wanted change: python -m pytest deploy/tests --update"
+    )
 
 
 def names_in(expression):
@@ -302,18 +323,20 @@ def known(metric):
     return metric.startswith(tuple(families)) or any(re.search(rf"`{one}`", METRICS) for one in (metric, base))
 
 
-def test_alerts_are_the_same_everywhere_and_name_metrics_that_exist():
-    component = rules((PRODUCTION / "overlays/monitoring/prometheusrule.yaml").read_text())
-    assert component == rules((CHART / "files/rules.yaml").read_text())
-    for rule in itertools.chain.from_iterable(group["rules"] for group in component["groups"]):
+def test_the_alerts_of_the_component_are_generated_from_the_chart(request):
+    file = PRODUCTION / "overlays/monitoring/prometheusrule.yaml"
+    assert_is_current(file, RULES_HEADER + textwrap.indent(RULES, "  "), request)
+
+
+def test_alerts_name_metrics_that_exist():
+    for rule in alerts():
         found = names_in(rule["expr"])
         assert found and all(known(one) for one in found), (rule["alert"], found)
 
 
 def test_every_alert_has_its_place_in_the_runbook():
     runbook = (ROOT / "docs/operations.md").read_text()
-    alerts = [rule for group in rules((CHART / "files/rules.yaml").read_text())["groups"] for rule in group["rules"]]
-    for alert in alerts:
+    for alert in alerts():
         heading = alert["annotations"]["runbook"].removeprefix("docs/operations.md, ").strip('"')
         assert f"\n### {heading}" in runbook, alert["alert"]
 
@@ -346,15 +369,13 @@ def test_the_chart_is_linted_clean(values):
 
 @pytest.mark.parametrize("values", VALUES)
 def test_the_rendering_is_the_one_on_record(values, request):
-    snapshot = SNAPSHOTS / f"{values}.yaml"
     found = rendered(values)
-    if request.config.getoption("--update"):
-        snapshot.parent.mkdir(exist_ok=True)
-        snapshot.write_text(found)
-    # Helm 4 puts blank lines between documents where Helm 3 does not.
-    assert list(filter(None, snapshot.read_text().splitlines())) == list(filter(None, found.splitlines())), (
-        "after a wanted change: python -m pytest deploy/tests --update"
-    )
+    # A group of alerts is recorded in one line if it is that of rules.yaml, with the name of the release.
+    name = pod(f"helm:{values}")[0]["metadata"]["name"]
+    rules = RULES.replace('job="zk"', f'job="{name}"').replace("-zk-", f"-{name}-")
+    for group in re.finditer(r"^(- name: .*)\n( .*\n)*", rules, re.M):
+        found = found.replace(textwrap.indent(group[0], "  "), f"  {group[1]}  # as in files/rules.yaml\n")
+    assert_is_current(SNAPSHOTS / f"{values}.yaml", found, request)
 
 
 @pytest.mark.parametrize(

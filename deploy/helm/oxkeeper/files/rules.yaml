@@ -1,4 +1,4 @@
-# The alerts of deploy/kubernetes/production/overlays/monitoring; a test keeps both the same.
+# Prometheus alerting rules for Oxkeeper. docs/metrics.md describes the metrics, and docs/operations.md has the runbooks.
 groups:
 - name: zookeeper-ensemble
   rules:

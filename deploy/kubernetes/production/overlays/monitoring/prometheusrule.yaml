@@ -1,4 +1,5 @@
-# Names: docs/spec/operations.md 4.4; what is worth an alert: there 4.5, and docs/spec/kubernetes.md 11. Times are in ms.
+# Do not edit: `python -m pytest deploy/tests --update` generates this file from deploy/helm/oxkeeper/files/rules.yaml,
+# because kustomize cannot put a plain rule file into an object.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -6,6 +7,7 @@ metadata:
   labels:
     app: zk
 spec:
+  # Prometheus alerting rules for Oxkeeper. docs/metrics.md describes the metrics, and docs/operations.md has the runbooks.
   groups:
   - name: zookeeper-ensemble
     rules:
