@@ -136,14 +136,6 @@ impl World<'_> {
         let offset = INCARNATION_MS * self.servers[server].incarnation;
         self.servers[server].clock.when_mono(mono_ms.saturating_sub(offset) * 1000)
     }
-
-    /// How much time has passed for `server` between two true times, in ms of its own clock. A timeout of T
-    /// ms that this server measures may end it once this is T, however much true time that is: a checker
-    /// of sessions compares with this, and must not forget that an older leader had another clock.
-    pub fn passed_for(&self, server: usize, from_us: u64, to_us: u64) -> u64 {
-        let clock = &self.servers[server].clock;
-        (clock.mono_us(to_us) - clock.mono_us(from_us)) / 1000
-    }
 }
 
 #[cfg(test)]

@@ -188,8 +188,6 @@ fn at(versions: &[Version], zxid: i64) -> Option<&Node> {
 #[derive(Debug)]
 pub struct Model {
     nodes: BTreeMap<Rc<str>, Vec<Version>>,
-    /// Nodes there are now.
-    live: usize,
     /// Paths put since the last [`Model::keep`], in order.
     journal: Vec<Rc<str>>,
     /// Sessions by id.
@@ -215,7 +213,6 @@ impl Default for Model {
     fn default() -> Model {
         let mut model = Model {
             nodes: BTreeMap::new(),
-            live: 0,
             journal: Vec::new(),
             sessions: BTreeMap::new(),
         };
@@ -241,17 +238,6 @@ impl Model {
     /// The node as it was after `zxid`.
     pub fn at(&self, path: &str, zxid: i64) -> Option<&Node> {
         at(self.nodes.get(path)?, zxid)
-    }
-
-    /// Zxids in `from..=to` at which the node changed.
-    pub fn changes_of(&self, path: &str, from: i64, to: i64) -> impl Iterator<Item = i64> {
-        let versions = self.nodes.get(path).map(Vec::as_slice).unwrap_or_default();
-        versions.iter().map(|version| version.zxid).filter(move |zxid| (from..=to).contains(zxid))
-    }
-
-    /// How many nodes there are.
-    pub fn live(&self) -> usize {
-        self.live
     }
 
     /// All nodes there are now.
@@ -289,8 +275,6 @@ impl Model {
     }
 
     pub(super) fn put(&mut self, zxid: i64, path: &str, node: Option<Node>) {
-        let was = self.get(path).is_some();
-        self.live = self.live + usize::from(node.is_some()) - usize::from(was);
         let key = match self.nodes.get_key_value(path) {
             Some((key, _)) => key.clone(),
             None => Rc::from(path),
@@ -307,11 +291,9 @@ impl Model {
     /// Takes back what was put since the last [`Model::keep`].
     pub fn take_back(&mut self) {
         while let Some(path) = self.journal.pop() {
-            let was = self.get(&path).is_some();
             if let Some(versions) = self.nodes.get_mut(&path) {
                 versions.pop();
             }
-            self.live = self.live + usize::from(self.get(&path).is_some()) - usize::from(was);
         }
     }
 
@@ -447,6 +429,6 @@ mod tests {
         model.delete(2, "/a", &mut Vec::new());
         model.take_back();
         assert_eq!(model.get("/a"), Some(&node(1)));
-        assert_eq!(model.live(), 4);
+        assert_eq!(model.all().count(), 4);
     }
 }

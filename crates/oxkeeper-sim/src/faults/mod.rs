@@ -12,7 +12,7 @@ pub use clock::ClockFault;
 pub use disk::{Ailment, DiskFault};
 pub use network::NetworkFault;
 pub use process::ProcessFault;
-pub use recipes::{HolderFault, RecipeFault};
+pub use recipes::RecipeFault;
 
 use std::collections::BTreeSet;
 
