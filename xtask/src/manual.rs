@@ -13,8 +13,16 @@ use crate::tools::{self, Outcome, command, output, root, target_dir};
 const INDEX: &str = "docs/README.md";
 /// Git pathspecs of the files that pages may link to. Markdown files become pages only if the index
 /// lists them. Those among the sources of a crate are templates.
-const SOURCES: [&str; 7] =
-    ["*.md", "docs", "deploy", "packaging", "LICENSE", "NOTICE", ":!crates/*/src/*"];
+const SOURCES: [&str; 8] = [
+    "*.md",
+    "docs",
+    "deploy",
+    "packaging",
+    "LICENSE",
+    "NOTICE",
+    "crates/*/src/*.rs",
+    ":!crates/*/src/*.md",
+];
 
 /// Builds the site in `target/manual/site`.
 pub fn run() -> Outcome {

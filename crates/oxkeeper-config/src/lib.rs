@@ -13,14 +13,7 @@
 //! | [`report`] | defines the answer to `oxst`, which the server writes and the tools read |
 //! | [`voters`] | reads the file that lists the servers that have had a vote |
 //!
-//! # Adding a setting
-//!
-//! 1. Add a row to one of [`catalog::SECTIONS`]. The default, the warnings about misspelled keys,
-//!    `oxkeeper config` and `docs/settings.md` all come from that row.
-//! 2. Add a field to the struct of its topic, such as [`StorageConfig`], and read the setting in
-//!    the same file. A limit that the replica enforces is a field of
-//!    [`oxkeeper_replica::limits::LimitSettings`] instead, which also holds its default.
-//! 3. Use the field. Tests fail if a setting reaches no field, or if the server never reads it.
+//! `docs/internals/recipes.md` lists the steps for a new setting.
 //!
 //! Source: `docs/spec/operations.md` 1, `docs/spec/quorum-protocol.md` 3.4.
 

@@ -1,7 +1,6 @@
 //! Defines metrics, and formats them for `mntr`, the AdminServer's `monitor` and Prometheus.
 //!
-//! To add a metric, gather it in `view/metrics.rs`, describe it in `help.rs`, and regenerate
-//! `docs/metrics.md` as the failing test says.
+//! `docs/internals/recipes.md` lists the steps for a new metric.
 //!
 //! Source: `docs/spec/operations.md` 4.
 
