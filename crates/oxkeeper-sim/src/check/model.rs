@@ -211,11 +211,8 @@ pub fn open_acl() -> Rc<[Acl]> {
 impl Default for Model {
     /// A fresh tree: the built-in nodes.
     fn default() -> Model {
-        let mut model = Model {
-            nodes: BTreeMap::new(),
-            journal: Vec::new(),
-            sessions: BTreeMap::new(),
-        };
+        let mut model =
+            Model { nodes: BTreeMap::new(), journal: Vec::new(), sessions: BTreeMap::new() };
         let built_in = |children: &[&str]| Node {
             children: children.len() as i32,
             names: children.iter().fold(0, |sum, name| name_hash(name).wrapping_add(sum)),
