@@ -162,7 +162,11 @@ pub const MUTATIONS: &[Mutation] = &[
             "        let durable = self.pending.partition_point(|proposal| proposal.zxid.0 <= zxid.0 + 1);\n",
         )],
         blind: &[],
-        test: Test("replica", "lib", "solo::tests::nothing_is_released_before_it_is_durable"),
+        test: Test(
+            "replica",
+            "lib",
+            "replica::sequencer::tests::nothing_is_released_before_it_is_durable",
+        ),
         // The simulator runs ensembles.
         expected: "",
     },

@@ -17,14 +17,14 @@ fn number<T: std::str::FromStr>(word: &str) -> T {
     word.parse().ok().expect("a number")
 }
 
-/// Parses the first line of a script: `solo`, or `ensemble n [leader-does-not-serve] [snapshots]
+/// Parses the first line of a script: `standalone`, or `ensemble n [leader-does-not-serve] [snapshots]
 /// [local-sessions] [observers n] [masters] [queue-limit bytes] [max-buffer bytes] [read-only]
 /// [reconfig] [failover [except id]] [last-counter n] [close-at-once n]`.
 pub fn rules(line: &str) -> Rules {
     let words: Vec<&str> = line.split(' ').collect();
     let after = |word| words.iter().position(|it| *it == word).map(|at| words[at + 1]);
     Rules {
-        voters: if words[0] == "solo" { 0 } else { number(words[1]) },
+        voters: if words[0] == "standalone" { 0 } else { number(words[1]) },
         leader_serves: !words.contains(&"leader-does-not-serve"),
         snapshots: words.contains(&"snapshots"),
         local_sessions: words.contains(&"local-sessions"),

@@ -126,7 +126,7 @@ fn a_wrong_password_that_waits_for_held_requests_keeps_no_session_alive() {
 
 #[test]
 fn a_standalone_server_holds_requests_back_while_its_disk_is_behind() {
-    let mut world = with_client("solo", 1);
+    let mut world = with_client("standalone", 1);
     let names: Vec<_> = (0..60).map(|number| format!("C{number}")).collect();
     names.iter().for_each(|name| run(&mut world, &format!("{name} connects 1")));
     run(&mut world, "hold");

@@ -7,7 +7,7 @@ use crate::world::World;
 const THREE: &str = "ensemble 3 failover close-at-once 0";
 const NOTHING: [&str; 0] = [];
 /// Client A is at a standalone server, at the leader, and at a follower.
-const SETUPS: [(&str, i64); 3] = [("solo close-at-once 0", 1), (THREE, 3), (THREE, 1)];
+const SETUPS: [(&str, i64); 3] = [("standalone close-at-once 0", 1), (THREE, 3), (THREE, 1)];
 
 /// Returns a world in which A waits to create `/e`, an ephemeral of an ending session. B and C are
 /// at the same server. The deletes begin only when time passes.
@@ -101,7 +101,7 @@ fn other_sessions_go_on_after_the_leader_is_lost() {
 
 #[test]
 fn a_session_does_not_expire_while_it_waits_for_a_close() {
-    let mut world = with_waiting_write("solo close-at-once 0", 1);
+    let mut world = with_waiting_write("standalone close-at-once 0", 1);
     run(&mut world, "D connects 1 400 | hold 1 | D: set / d | D vanishes");
     run(&mut world, "D resumes 1 400 | pass 2000 | release 1 | pass 50");
     assert_eq!(heard(&mut world, "D").last().unwrap(), "the same session, timeout 400 ms");
@@ -134,7 +134,7 @@ fn closes_with_many_ephemerals_in_total_are_proposed_in_turns() {
 
 #[test]
 fn very_many_large_sessions_do_not_block_an_unrelated_parent() {
-    let mut world = with_client("solo close-at-once 0", 1);
+    let mut world = with_client("standalone close-at-once 0", 1);
     let owners = owners(&mut world, 1, 70);
     owners.iter().for_each(|name| run(&mut world, &format!("{name}: close")));
     run(&mut world, "A: create /a/b x | A: ls /a");

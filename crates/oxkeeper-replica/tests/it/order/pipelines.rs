@@ -63,7 +63,7 @@ fn a_follower_keeps_the_order_if_its_leader_answers_a_sync_early() {
 
 #[test]
 fn a_refusal_answers_its_own_request_even_if_xids_repeat() {
-    for (rules, server) in [("solo", 1), ("ensemble 3", 1), ("ensemble 3", 3)] {
+    for (rules, server) in [("standalone", 1), ("ensemble 3", 1), ("ensemble 3", 3)] {
         let mut world = with_client(rules, server);
         run(&mut world, "hold | A counts from 7 | A: set /a new | A counts from 7 | A: malformed");
         run(&mut world, "A: sync; get /a | release");

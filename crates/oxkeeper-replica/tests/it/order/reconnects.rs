@@ -11,7 +11,9 @@ const RESUMED: &str = "the same session, timeout 30000 ms";
 fn a_write_never_gets_the_result_of_an_earlier_connection() {
     let ensemble = "ensemble 3 observers 1";
     let moves = (1..=4).flat_map(|from| (1..=4).map(move |to| (ensemble, from, to)));
-    for (rules, from, to) in moves.chain([("solo", 1, 1), ("ensemble 3 local-sessions", 1, 1)]) {
+    for (rules, from, to) in
+        moves.chain([("standalone", 1, 1), ("ensemble 3 local-sessions", 1, 1)])
+    {
         let mut world = with_client(rules, from);
         run(&mut world, "hold | A counts from 1 | A: set /a new | A vanishes");
         run(&mut world, &format!("A resumes {to} | A counts from 1 | A: set /none x; get /a"));
@@ -192,7 +194,7 @@ fn a_resumed_session_reads_its_unanswered_write_on_every_member() {
         .into_iter()
         .flat_map(|rules| (1..=4).flat_map(move |from| (1..=4).map(move |to| (rules, from, to))));
     let local = "ensemble 3 local-sessions";
-    for (rules, from, to) in moves.chain([("solo", 1, 1), (local, 1, 1), (local, 3, 3)]) {
+    for (rules, from, to) in moves.chain([("standalone", 1, 1), (local, 1, 1), (local, 3, 3)]) {
         let mut world = with_client(rules, from);
         run(&mut world, &format!("hold | A: set /a new | A vanishes | A resumes {to}"));
         run(&mut world, "A: ping; get /a");
