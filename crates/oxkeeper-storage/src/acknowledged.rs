@@ -30,7 +30,7 @@ const LEN: usize = 2 * SLOT;
 /// One record of the file `acknowledged`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Watermark {
-    /// Increases with each write, which shows the newer of the two records.
+    /// Increases with each write, so the record with the higher number is the newer one.
     sequence: u64,
     /// Everything up to here was durable and may have been acknowledged.
     pub zxid: Zxid,

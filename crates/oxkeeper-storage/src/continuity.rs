@@ -34,7 +34,8 @@ pub enum Continuity {
     /// The record begins an epoch, and nothing shows how the previous epoch ended. The caller must
     /// find other evidence, such as a digest.
     Unproven,
-    /// Transactions are missing. Holds one that is known to have preceded the record, if any.
+    /// Transactions are missing, or the record continues another history. Holds a zxid that is
+    /// known to have preceded the record, if there is one.
     Gap(Option<Zxid>),
 }
 
@@ -67,7 +68,7 @@ impl PreviousZxids {
         })
     }
 
-    /// Whether this server has written the log that begins with `first`.
+    /// Whether the log that begins with `first` is listed, which proves that Oxkeeper wrote it.
     pub fn has_file(&self, first: Zxid) -> bool {
         self.0.contains_key(&first)
     }
@@ -132,7 +133,8 @@ impl PreviousZxids {
         let Some(before_file) = self.0.get(&record.file_zxid) else { return Continuity::Unproven };
         let expected = record.previous_in_file.unwrap_or(*before_file);
         if expected == previous || (previous.counter() == 0 && expected < previous) {
-            // Counter 0 names the snapshot of a leader that had proposed nothing yet.
+            // A zxid with counter 0 is no transaction, so it need not equal `expected`. It names
+            // the snapshot of a leader that had proposed nothing yet.
             Continuity::Proven
         } else if expected.epoch() == record.zxid.epoch() {
             // The log began after a snapshot with counter 0, whose last transaction is unknown.

@@ -59,7 +59,8 @@ pub trait DiskFile: Send {
     /// Makes the bytes and the length durable (fdatasync). Returns how long that took.
     fn sync(&self) -> Result<Duration, DiskError>;
     /// Writes `bytes` at `offset`, bypassing the page cache if the file supports it. They still
-    /// need [`DiskFile::sync`]. Up to 4 KiB after them may be zeroed, which can extend the file.
+    /// need [`DiskFile::sync`]. Up to 4 KiB after them may be zeroed, so no data may follow, and
+    /// the file may grow by that much.
     fn write_direct(&self, bytes: &[u8], offset: u64) -> Result<(), DiskError> {
         self.write_at(bytes, offset)
     }

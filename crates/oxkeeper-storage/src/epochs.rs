@@ -93,7 +93,8 @@ impl<D: Disk> EpochFiles<D> {
     /// Saves currentEpoch. A learner does so once its history is durable and before it acknowledges
     /// NEWLEADER, and a leader once a quorum has sent ACKEPOCH.
     ///
-    /// It first syncs `log` and resets the watermark, so that nothing later counts as acknowledged.
+    /// It first syncs `log` and resets the watermark, so that no transaction beyond the end of
+    /// `log` counts as acknowledged.
     pub fn save_current(&self, epoch: Epoch, log: &mut TxnLog<D>) -> Result<(), StorageError> {
         log.enter_epoch(epoch)?;
         self.write(epoch)
@@ -143,8 +144,8 @@ impl<D: Disk> EpochFiles<D> {
         match self.read(CURRENT_TMP) {
             Err(error @ StorageError::Disk(_)) => Err(error),
             // Use the history's epoch, not the announced one: a history that ends before the
-            // announced epoch must not win an election against one that reaches it. Records are
-            // logged in order, so the history is complete up to its own last epoch.
+            // announced epoch must not win an election against one that reaches it. This is safe,
+            // because a log that has the first record of an epoch also has all earlier ones.
             //
             // currentEpoch 0 stays, because it tells peers that no leader has synced this server.
             Ok(Some(epoch)) if last.epoch() <= epoch && current == 0 => Ok(0),

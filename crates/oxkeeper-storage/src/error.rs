@@ -153,7 +153,7 @@ pub enum SnapshotProblem {
     /// The state refused the snapshot after all of it was read.
     #[error("{0}")]
     State(String),
-    /// The state refused a node.
+    /// The state refused a znode.
     #[error("a znode is invalid: {0}")]
     Node(String),
     /// The compressed stream is damaged.

@@ -7,8 +7,9 @@
 //! ```
 //!
 //! The marker file `adopting` is durable before the snapshot gets its final name, and is removed
-//! last. If startup finds it, it finishes removing the old files. If another program has used the
-//! directory since, it removes only the marker. Source: `docs/spec/storage-formats.md` 10.6.
+//! last. A startup that finds the marker finishes removing the old files. It removes only the
+//! marker if the snapshot is missing or damaged, or if another program has used the directory
+//! since. Source: `docs/spec/storage-formats.md` 10.6.
 
 use std::collections::BTreeSet;
 
@@ -122,8 +123,9 @@ pub(crate) fn remove_marker<D: Disk>(disk: &D) -> Result<(), DiskError> {
     disk.sync_dir(Dir::Snapshots)
 }
 
-/// Lists all snapshots and logs except `kept`, in a safe order for removal. Newer snapshots go
-/// first, and then logs from newest to oldest, so a reader that ignores the marker sees no gap.
+/// Lists all snapshots and logs except `kept`, in a safe order for removal: newer snapshots, logs
+/// from newest to oldest, and older snapshots. Apache ZooKeeper ignores the marker, so it must find
+/// `kept` as the newest snapshot before any log is removed, and no gap in the log after it.
 fn obsolete_files<D: Disk>(disk: &D, kept: &str, zxid: Zxid) -> Result<Vec<String>, StorageError> {
     let mut snapshots = snapshot_files(disk)?;
     snapshots.retain(|(_, name)| name != kept);

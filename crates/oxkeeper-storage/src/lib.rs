@@ -11,7 +11,7 @@
 //! | [`log_writer`], [`roll`] | appending, syncing, rolling | 2, 5 |
 //! | [`log_file`], [`log_reader`], `log_batch` | reading logs | 4 |
 //! | [`truncation`] | TRUNC | 5.3 |
-//! | `adoption` | a leader's snapshot replaces the history | 10.6 |
+//! | `installation` | a leader's snapshot replaces the history | 10.6 |
 //! | [`set_aside`] | keeping the history that a TRUNC or SNAP replaces | 10.9 |
 //! | [`identity`] | the ensemble that the directory belongs to | 10.10 |
 //! | [`acknowledged`], [`continuity`] | detecting missing transactions | 10.4, 10.5 |

@@ -78,7 +78,7 @@ impl Default for LoadOptions {
 pub struct Loaded<T> {
     /// The database, with the snapshot and the log applied.
     pub database: T,
-    /// The snapshot that was loaded, or `None` if the directory has none.
+    /// The snapshot that was loaded, or `None` if the directory has no complete one.
     pub snapshot: Option<SnapshotInfo>,
     /// The last zxid of the history, or -1 for an empty server that must not vote until synced.
     pub last_zxid: Zxid,
@@ -137,8 +137,12 @@ pub fn load<D: Disk, T: Database>(
     })
 }
 
-/// Loads the file `snapshot` into `database`, and replays the log up to `until` with the same
-/// checks as [`load`]. The log must lead past the `skipped` snapshots, which are newest first.
+/// Loads the file `snapshot` into `database`, and replays the log up to `until`, or slightly beyond
+/// (see [`Until::overshot`]). `skipped` names the newer snapshots that are not used, newest first.
+///
+/// Gaps are detected as in [`load`], and the log must lead past the skipped snapshots. A lost tail
+/// is an error regardless of [`LoadOptions::on_lost_tail`], unless the replay stops at a record
+/// after the bound. An interrupted snapshot installation is ignored.
 pub fn load_until(
     disk: &ReadOnlyDisk,
     options: &LoadOptions,
@@ -237,7 +241,7 @@ fn remove_temporary<D: Disk>(disk: &D) -> Result<(), StorageError> {
     for dir in [Dir::Snapshots, Dir::Logs] {
         for name in disk.list(dir)? {
             if name.starts_with(names::TEMPORARY) {
-                // In a running server, the thread that wrote it has renamed or removed it.
+                // In a running server, the file's writer may have renamed or removed it by now.
                 ignore_missing(disk.remove(dir, &name))?;
             }
         }
@@ -286,7 +290,8 @@ impl<T: Database> Base<T> {
         Ok((replay, end))
     }
 
-    /// Checks that the replay has reached every skipped snapshot without a possible gap.
+    /// Fails if the log ends, or may have a gap, before the newest skipped snapshot. Otherwise it
+    /// returns `replayed`.
     fn check_skipped(
         &self,
         replay: &Replay<'_>,

@@ -79,7 +79,7 @@ pub enum Step<'a> {
     End(EndOfLog),
 }
 
-/// A record whose checksum and end byte have not been checked.
+/// A record whose payload lies within the file. Its checksum and end byte may be wrong.
 #[derive(Debug, PartialEq, Eq)]
 pub struct RecordAsIs<'a> {
     /// The record's offset in the file.
@@ -185,8 +185,8 @@ impl<F: DiskFile> LogFile<F> {
         &self.buf[start..start + len]
     }
 
-    /// Returns the next record regardless of its length, checksum and end byte, or `None` at the
-    /// end. It is meant for tools that inspect damaged logs.
+    /// Returns the next record even if its checksum or end byte is wrong, or `None` at the end. An
+    /// intact record may also exceed the length limit. Meant for tools that inspect damaged logs.
     pub fn step_as_is(&mut self) -> Result<Option<RecordAsIs<'_>>, StorageError> {
         let mut found = self.find_payload();
         if let Err(StorageError::Log { problem: LogProblem::TooLong { len, .. }, .. }) = found {

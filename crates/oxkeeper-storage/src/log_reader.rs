@@ -38,7 +38,7 @@ pub struct LogRecord<'a> {
     pub payload: &'a [u8],
     /// The zxid in the name of the file.
     pub file_zxid: Zxid,
-    /// The zxid of the preceding record in the same file, even if the reader skipped it.
+    /// The highest zxid among the earlier records read from this file, even if not returned.
     pub previous_in_file: Option<Zxid>,
     /// Name of the file read before this one, and where its records ended.
     pub previous_file: Option<&'a (String, u64)>,
@@ -210,8 +210,9 @@ impl<D: Disk> LogReader<D> {
 /// Rewrites and syncs the last batch of the newest log, whose records end at `end`. With
 /// `truncate`, it also removes the bytes after `end`, which would stop a later reader.
 ///
-/// The previous process may not have synced that batch, or a failed sync may have left it only in
-/// the page cache. It must be durable before the server votes or leads with it.
+/// The previous process may not have synced that batch. After a failed sync, it may be only in the
+/// page cache, and a new sync alone would not write it. It must be durable before the server votes
+/// or leads with it.
 pub(crate) fn sync_tail<D: Disk>(
     disk: &D,
     name: &str,

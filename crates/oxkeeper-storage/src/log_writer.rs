@@ -3,8 +3,9 @@
 //! `append` only buffers. A proposal is durable once `sync` has returned its zxid or a later one. A
 //! process never appends to an existing file: its first record creates `log.<zxid>`.
 //!
-//! A new file gets its header under a temporary name, and is renamed for its first record. A crash
-//! therefore leaves no empty log, and no partial header, which would stop Apache ZooKeeper.
+//! A new file gets its header and first zeros under a temporary name, and is renamed when its first
+//! record is written. A crash therefore leaves neither an empty log nor a partial header, on which
+//! Apache ZooKeeper cannot start.
 //!
 //! Space is preallocated by writing zeros, so that a sync needs no journal commit of the file
 //! system. The steps are small, so no append waits for the 64 MiB that Apache ZooKeeper reserves at
@@ -188,7 +189,7 @@ impl<D: Disk> TxnLog<D> {
     }
 
     /// Writes and syncs the queued records, with one write per 4 MiB, and then raises the
-    /// [watermark](crate::acknowledged).
+    /// [watermark](crate::acknowledged). With `forceSync=no`, it only writes them.
     ///
     /// After a failure, every later call returns the same error.
     pub fn sync(&mut self) -> Result<Synced, StorageError> {
@@ -216,7 +217,7 @@ impl<D: Disk> TxnLog<D> {
         if let Some(Open { file, .. }) = self.file.take()
             && !self.options.force_sync
         {
-            // A power loss may cost the end of the history, but must not leave a gap between files.
+            // Even with `forceSync=no`, a power loss must not leave a gap before a later file.
             file.sync().map_err(|error| self.poison(error.into()))?;
         }
         Ok(synced)

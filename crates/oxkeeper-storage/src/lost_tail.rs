@@ -91,7 +91,7 @@ impl<D: Disk> EndOfHistory<'_, D> {
 
     /// Returns the last zxid that is known to have been written, if the history ends before it.
     fn lost_to(&self, stranded: Option<&StrandedRecords>) -> Option<Zxid> {
-        // An untrusted empty database has zxid -1, but a watermark of 0 does not mean a loss.
+        // An empty server may have zxid -1, which must not make a watermark of 0 look like a loss.
         let last = self.last.max(Zxid::ZERO);
         let acknowledged =
             self.watermark.map(|watermark| watermark.zxid).filter(|zxid| last < *zxid);
@@ -101,7 +101,8 @@ impl<D: Disk> EndOfHistory<'_, D> {
     }
 
     /// Whether `stranded` can be the rest of an unacknowledged batch that a power loss tore. That
-    /// requires a valid watermark, and records that end within the length of one batch.
+    /// requires a valid watermark, and records that end within the length of one batch. The caller
+    /// must check that the watermark is not above the last readable transaction.
     fn is_torn(&self, stranded: &StrandedRecords) -> bool {
         let batch = (BATCH_LIMIT + self.options.record_limit + RECORD_OVERHEAD) as u64;
         let end = self.reader.newest_end().map_or(0, |(_, end)| *end);

@@ -114,7 +114,7 @@ impl MemDisk {
         if powered { Ok(()) } else { Err(no_power(op, self.path(dir, name))) }
     }
 
-    /// Links the file `name` as `to`, and unlinks `from`, in one atomic change.
+    /// Removes the name `from` of the file `name` and adds the name `to`, in one atomic change.
     fn relink(
         &self,
         op: &'static str,

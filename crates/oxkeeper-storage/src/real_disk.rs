@@ -232,7 +232,7 @@ fn create_durably(directory: &Path) -> Result<(), StorageError> {
     volume::sync_parent(parent).map_err(failed)
 }
 
-/// Files above this many bytes are freed in the background, because that would delay writes.
+/// Files above this many bytes are freed in the background, so that writes do not wait for it.
 const LARGE: u64 = 16 << 20;
 
 fn is_large(file: &fs::File) -> bool {

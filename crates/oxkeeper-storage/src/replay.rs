@@ -1,8 +1,8 @@
 //! Applies the log on top of a snapshot, and checks it for missing transactions.
 //!
-//! Where the [continuity rule](crate::continuity) cannot decide a change of epoch, the digest that
-//! the leader put into the record may. Without either proof, the record is accepted as in Apache
-//! ZooKeeper, and the change of epoch is remembered as unproven.
+//! If the [continuity rule](crate::continuity) leaves a change of epoch unproven, the replay checks
+//! the digest that the leader put into the record. If that decides nothing either, the record is
+//! accepted as in Apache ZooKeeper, and the change of epoch is remembered as unproven.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
@@ -22,7 +22,7 @@ use crate::tail;
 
 /// Number of transactions whose znodes the database may prefetch together.
 const PREFETCH_COUNT: usize = 64;
-/// The number of transactions after a change of epoch in which a bounded replay looks for a digest.
+/// Maximum number of transactions that are applied after the bound; see [`Until::overshot`].
 const PROOF_TRANSACTIONS: u8 = 2;
 
 /// The bound of [`load_until`](crate::load::load_until), and what the replay found beyond it.
@@ -34,7 +34,8 @@ pub struct Until {
     /// The first transaction after the bound.
     pub next: Option<TxnHeader>,
     /// The number of transactions after the bound that were applied. If the bound lies between two
-    /// epochs, only digests of the new one can show that the end of the old one is not missing.
+    /// epochs, the replay enters the new one, whose digests can reveal a missing end of the old
+    /// one. The database is then past the bound, and the caller must load it again.
     pub overshot: u8,
 }
 
@@ -84,7 +85,8 @@ pub(crate) struct Replay<'a> {
     pub unproven: Option<Unproven>,
     /// Whether the last digest that could be compared was equal. An empty tree counts as equal.
     digests_agree: bool,
-    /// The error to return if the next digest differs. It is set if an epoch begins without one.
+    /// The error to return if the next digest differs. It is set at an unproven change of epoch
+    /// whose first record has no digest to compare.
     suspected_hole: Option<StorageError>,
     /// The most recent batches. Their first `recent_skipped` records precede a possible gap.
     recent: VecDeque<Batch>,
@@ -208,15 +210,15 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Looks for other evidence after `record` has begun an epoch without proven continuity.
-    /// Returns whether its digest proves continuity, and fails if there is evidence of a gap.
+    /// Examines an unproven change of epoch, after its first `record` has been applied. Returns
+    /// whether the record's digest proves continuity, and fails if there is evidence of a gap.
     fn prove_epoch_change<D: Disk>(
         &mut self,
         disk: &D,
         record: &LogRecord<'_>,
         digest: DigestCheck,
     ) -> Result<bool, StorageError> {
-        // Digests do not cover sessions, so they cannot stand in for a skipped snapshot.
+        // Digests do not cover sessions, so an equal one is no proof across a skipped snapshot.
         if digest == DigestCheck::Equal && !self.had_snapshot_before(record.zxid) {
             return Ok(true);
         }

@@ -244,7 +244,8 @@ fn log_new<D: Disk>(disk: &D, entry: &Entry) {
 /// Removes the entries beyond the limits. Routine entries and those that need attention are
 /// counted apart, so the former never push out the latter.
 fn prune<D: Disk>(disk: &D, entries: &[Entry]) -> Result<(), StorageError> {
-    // Always keep the first history that a leader without an id replaced, as it may be unrelated.
+    // The first history that was replaced without ensemble ids to compare is never pruned as
+    // routine, because nothing proves that the new history contains it.
     let first_unknown = entries.iter().find(|entry| entry.relation == HistoryRelation::Unknown);
     let is_routine = |entry: &&Entry| !entry.needs_attention() && Some(*entry) != first_unknown;
     for (cause, kept) in [(Cause::Trunc, MAX_ROUTINE_TRUNCS), (Cause::Snap, MAX_ROUTINE_SNAPS)] {

@@ -169,7 +169,8 @@ impl Fingerprint {
     }
 }
 
-/// A durable snapshot that still has its temporary name. Dropping it removes the file.
+/// A durable snapshot under a temporary name, which startup never loads. Dropping it removes the
+/// file.
 pub struct CompleteSnapshot<D: Disk>(SnapshotWriter<D>);
 
 impl<D: Disk> std::fmt::Debug for CompleteSnapshot<D> {
@@ -179,8 +180,8 @@ impl<D: Disk> std::fmt::Debug for CompleteSnapshot<D> {
 }
 
 impl<D: Disk> CompleteSnapshot<D> {
-    /// Gives the snapshot its final name and returns it. All its transactions must be logged by
-    /// now.
+    /// Gives the snapshot its final name, and returns that name. Every transaction that it may
+    /// contain, even one after its zxid, must be in the log by now.
     pub fn publish(mut self) -> Result<String, StorageError> {
         self.0.publish().map_err(StorageError::SnapshotWrite)
     }

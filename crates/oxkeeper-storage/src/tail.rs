@@ -13,7 +13,8 @@ use crate::names::{self, TEMPORARY};
 
 /// Bytes of a transaction's header.
 const TXN_HEADER: usize = 32;
-/// Maximum number of leading zero bytes in a record, whose 8-byte checksum field is not zero.
+/// Maximum number of leading zero bytes in a record: the upper half of its 8-byte checksum field,
+/// and three bytes of the Adler-32 in the lower half.
 const ZEROS: usize = 7;
 /// The search gives up after checksumming this many bytes of false candidates. Only data that was
 /// crafted to look like records comes near the limit.
@@ -36,8 +37,8 @@ pub struct StrandedRecords {
     pub end: u64,
 }
 
-/// Searches a log from the offset `end` for intact records with zxids above `last`. It makes one
-/// pass, and skips zeros quickly.
+/// Searches a log for intact records with zxids above `last`, starting at `end`, where its records
+/// appear to end. `limit` is the maximum payload length. It makes one pass and skips zeros quickly.
 pub fn find_stranded<F: DiskFile>(
     file: F,
     end: u64,

@@ -156,7 +156,7 @@ fn is_log_or_snapshot(name: &str) -> bool {
 
 impl MemDisk {
     /// Simulates a power loss. `choose(n)` must return a number below `n`, and decides which
-    /// unsynced changes survive. Open files become unusable, and pending faults are cleared.
+    /// unsynced changes survive. Open files become unusable, and one-time faults are cleared.
     pub fn crash(&mut self, mut choose: impl FnMut(u64) -> u64) {
         let mut inner = self.lock();
         inner.incarnation += 1;
@@ -236,9 +236,9 @@ impl MemDisk {
         }
     }
 
-    /// Shifts the `nth` next write of a log or snapshot, including temporary ones, by `sectors`. It
-    /// lands in the same file if `file` is 0, and otherwise in another log or snapshot. The
-    /// intended range stays unchanged, and no file grows.
+    /// Shifts the `nth` next write of a log or snapshot, including temporary ones, by `sectors` of
+    /// 512 bytes. It lands in the same file if `file` is 0, and otherwise in another log or
+    /// snapshot. Nothing is written at the intended offset, and no file grows.
     pub fn misdirect_write(&self, nth: u64, sectors: i64, file: usize) {
         self.lock().faults.misdirection = Some(Misdirection { nth, sectors, file });
     }

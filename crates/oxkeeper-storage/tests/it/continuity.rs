@@ -307,8 +307,7 @@ fn a_new_log_costs_one_write_of_its_previous_zxid_and_one_directory_sync() {
     log.append(Zxid(1), &payload(Zxid(1), 60, 9)).unwrap();
     log.sync().unwrap();
     let after = disk.counters();
-    // `seams`, the record and the watermark are written. The first two and the directory are
-    // synced.
+    // Writes: `seams`, the record, the watermark. Syncs: `seams`, the directory, the record.
     assert_eq!((after.writes - before.writes, after.syncs - before.syncs), (3, 3));
 }
 

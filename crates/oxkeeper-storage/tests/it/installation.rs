@@ -145,8 +145,8 @@ fn a_digest_proves_that_the_log_leads_past_a_bad_snapshot_of_another_epoch() {
 
 #[test]
 fn a_digest_proves_no_epoch_change_across_a_damaged_snapshot() {
-    // A closeSession changes no digest. The log may lack one that the snapshot had, or have one
-    // that a new leader discarded.
+    // A closeSession may leave the digest unchanged. The log may lack one that the snapshot had, or
+    // have one that a new leader discarded.
     let (disk, state) = (MemDisk::new("server"), &mut State::with_options(1, Options::default()));
     let options = oxkeeper_storage::LoadOptions { trust_empty: true, ..Default::default() };
     put_log(&disk, z(1, 1), &[digested(state, z(1, 1), "/a")]);
