@@ -4,6 +4,7 @@
 //! rename or removal needs [`Disk::sync_dir`].
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -142,41 +143,40 @@ pub(crate) fn copy_file<D: Disk>(
     to: &str,
 ) -> Result<(), DiskError> {
     let source = disk.open(dir, from)?;
-    copy_bytes(&source, &disk.create(dir, to)?, source.len()?)
+    copy_bytes(&source, &disk.create(dir, to)?, 0..source.len()?)
 }
 
-/// Copies the first `len` bytes of `source` into the empty file `target`, and syncs `target`.
+/// Copies the bytes `range` of `source` into the empty file `target`, and syncs `target`.
 pub(crate) fn copy_bytes(
     source: &impl DiskFile,
     target: &impl DiskFile,
-    len: u64,
+    range: Range<u64>,
 ) -> Result<(), DiskError> {
     const CHUNK: u64 = 1 << 20;
-    let mut buffer = vec![0; len.min(CHUNK) as usize];
-    for offset in (0..len).step_by(CHUNK as usize) {
-        let chunk = &mut buffer[..(len - offset).min(CHUNK) as usize];
+    let mut buffer = vec![0; (range.end - range.start).min(CHUNK) as usize];
+    for offset in range.clone().step_by(CHUNK as usize) {
+        let chunk = &mut buffer[..(range.end - offset).min(CHUNK) as usize];
         if source.read_at(chunk, offset)? < chunk.len() {
             return Err(DiskError::new("read", source.path(), io::ErrorKind::UnexpectedEof.into()));
         }
-        target.write_at(chunk, offset)?;
+        target.write_at(chunk, offset - range.start)?;
     }
     target.sync().map(drop)
 }
 
-/// Replaces a small file durably. It is synced under a temporary name and then renamed, so a crash
-/// leaves either the old or the new contents.
-pub fn write_atomically<D: Disk>(
+/// Replaces a small file by syncing it as `temporary` and renaming it. Until the next
+/// [`Disk::sync_dir`], a crash leaves either the old or the new contents.
+pub(crate) fn replace_file<D: Disk>(
     disk: &D,
     dir: Dir,
+    temporary: &str,
     name: &str,
     bytes: &[u8],
 ) -> Result<(), DiskError> {
-    let temporary = format!("{name}.tmp");
-    let file = disk.create(dir, &temporary)?;
+    let file = disk.create(dir, temporary)?;
     file.write_at(bytes, 0)?;
     file.sync()?;
-    disk.rename(dir, &temporary, name)?;
-    disk.sync_dir(dir)
+    disk.rename(dir, temporary, name)
 }
 
 /// Reads the first `limit` bytes of a file, or all of a shorter one.

@@ -6,7 +6,7 @@ use oxkeeper_proto::{Epoch, Epochs, Zxid};
 
 pub use self::prepared::EpochPreparer;
 use crate::acknowledged;
-use crate::disk::{Dir, Disk, DiskFile, ignore_missing, read_small, write_atomically};
+use crate::disk::{Dir, Disk, ignore_missing, read_small, replace_file};
 use crate::error::{EpochProblem, StorageError};
 use crate::log_writer::TxnLog;
 
@@ -84,10 +84,10 @@ impl<D: Disk> EpochFiles<D> {
     /// Saves acceptedEpoch. A learner does so before it sends ACKEPOCH, and a leader once a quorum
     /// has reported its epochs.
     pub fn save_accepted(&self, epoch: Epoch) -> Result<(), StorageError> {
-        if prepared::install(&self.disk, ACCEPTED, epoch)? {
-            return Ok(self.disk.sync_dir(Dir::Snapshots)?);
+        if !prepared::install(&self.disk, ACCEPTED, epoch)? {
+            replace_file(&self.disk, Dir::Snapshots, "acceptedEpoch.tmp", ACCEPTED, &text(epoch))?;
         }
-        Ok(write_atomically(&self.disk, Dir::Snapshots, ACCEPTED, &text(epoch))?)
+        Ok(self.disk.sync_dir(Dir::Snapshots)?)
     }
 
     /// Saves currentEpoch. A learner does so once its history is durable and before it acknowledges
@@ -109,10 +109,7 @@ impl<D: Disk> EpochFiles<D> {
 
     fn write(&self, epoch: Epoch) -> Result<(), StorageError> {
         if !prepared::install(&self.disk, CURRENT, epoch)? {
-            let file = self.disk.create(Dir::Snapshots, CURRENT_NEW)?;
-            file.write_at(&text(epoch), 0)?;
-            file.sync()?;
-            self.disk.rename(Dir::Snapshots, CURRENT_NEW, CURRENT)?;
+            replace_file(&self.disk, Dir::Snapshots, CURRENT_NEW, CURRENT, &text(epoch))?;
         }
         self.disk.sync_dir(Dir::Snapshots)?;
         // The announced epoch is no longer needed.
@@ -123,7 +120,9 @@ impl<D: Disk> EpochFiles<D> {
     /// crash before [`Self::save_current`], that file lets [`Self::load`] accept them.
     pub fn announce_current(&self, epoch: Epoch) -> Result<(), StorageError> {
         // An earlier announcement may still be needed, until this one is complete.
-        Ok(write_atomically(&self.disk, Dir::Snapshots, CURRENT_TMP, &text(epoch))?)
+        let temporary = format!("{CURRENT_TMP}.tmp");
+        replace_file(&self.disk, Dir::Snapshots, &temporary, CURRENT_TMP, &text(epoch))?;
+        Ok(self.disk.sync_dir(Dir::Snapshots)?)
     }
 
     /// Announces `epoch` before a snapshot of that epoch is published, unless currentEpoch or an

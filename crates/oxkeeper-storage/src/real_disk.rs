@@ -152,7 +152,7 @@ impl RealDisk {
         }
         // Some file systems have no modes.
         let _ = copy.file.set_permissions(Permissions::from_mode(mode));
-        copy_bytes(&original, &copy, found.len())
+        copy_bytes(&original, &copy, 0..found.len())
             .and_then(|()| self.rename(dir, &temporary, name))
             .inspect_err(|_| drop(self.remove(dir, &temporary)))?;
         self.sync_dir(dir)?;

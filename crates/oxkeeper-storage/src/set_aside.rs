@@ -114,7 +114,7 @@ pub fn extract<D: Disk, T: Disk>(disk: &D, number: u64, target: &T) -> Result<()
         let dir = dir_of(&name);
         let source = disk.open(dir, &name_of(number, &name))?;
         let temporary = format!("{TEMPORARY}{name}");
-        copy_bytes(&source, &target.create(dir, &temporary)?, source.len()?)?;
+        copy_bytes(&source, &target.create(dir, &temporary)?, 0..source.len()?)?;
         target.rename(dir, &temporary, &name)?;
     }
     Ok(sync_both(target)?)

@@ -6,7 +6,7 @@
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::payload_zxid;
 
-use crate::disk::{Dir, Disk, DiskError, DiskFile};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, copy_bytes};
 use crate::error::StorageError;
 use crate::log_file::{LogFile, RECORD_END, RECORD_HEAD, RECORD_OVERHEAD, be_u32, be_u64};
 use crate::names::{self, TEMPORARY};
@@ -21,7 +21,7 @@ const ZEROS: usize = 7;
 const CHECKSUM_BUDGET: usize = 256 << 20;
 /// A candidate that is more epochs than this ahead of the last record is not believed.
 const NEAR_EPOCHS: u32 = 1 << 16;
-/// Size of one read or write, in bytes.
+/// Size of one read, in bytes.
 const CHUNK: usize = 1 << 20;
 
 /// Intact records that follow a damaged part of a log.
@@ -173,17 +173,7 @@ pub fn save_damaged<D: Disk>(
     let Some(end) = last_byte(&log, offset)? else { return Ok(None) };
     let aside = names::damaged(name, offset);
     let temporary = format!("{TEMPORARY}{aside}");
-    let copy = disk.create(Dir::Logs, &temporary)?;
-    let mut at = offset;
-    let mut chunk = vec![0; CHUNK];
-    while at < end {
-        let wanted = (end - at).min(CHUNK as u64) as usize;
-        let read = log.read_at(&mut chunk[..wanted], at)?;
-        assert!(read > 0, "a log shrank while its end was copied");
-        copy.write_at(&chunk[..read], at - offset)?;
-        at += read as u64;
-    }
-    copy.sync()?;
+    copy_bytes(&log, &disk.create(Dir::Logs, &temporary)?, offset..end)?;
     disk.rename(Dir::Logs, &temporary, &aside)?;
     disk.sync_dir(Dir::Logs)?;
     Ok(Some(aside))

@@ -1,6 +1,6 @@
 //! The format of Oxkeeper's small text files: a title, some lines, and a checksum line.
 
-use crate::disk::{Dir, Disk, DiskError, DiskFile, read_small};
+use crate::disk::{Dir, Disk, DiskError, DiskFile, read_small, replace_file};
 use crate::names::TEMPORARY;
 
 /// A file above this many bytes counts as damaged. A typical line has about 30.
@@ -34,11 +34,7 @@ pub fn write<D: Disk>(
     }
     let crc = crc32fast::hash(text.as_bytes());
     text.push_str(&format!("{CHECKSUM}{crc:08x}\n"));
-    let temporary = format!("{TEMPORARY}{name}");
-    let file = disk.create(dir, &temporary)?;
-    file.write_at(text.as_bytes(), 0)?;
-    file.sync()?;
-    disk.rename(dir, &temporary, name)
+    replace_file(disk, dir, &format!("{TEMPORARY}{name}"), name, text.as_bytes())
 }
 
 /// Reads the file. An I/O error is returned as an error, not as [`Content::Damaged`].

@@ -116,7 +116,7 @@ fn truncate_file<D: Disk>(
     if set_aside::shares_log(disk, name)? && last_byte(&file, end)?.is_some() {
         // A set-aside entry keeps the whole file, and the history goes on with a shorter copy.
         let temporary = format!("{TEMPORARY}{name}");
-        copy_bytes(&file, &disk.create(Dir::Logs, &temporary)?, end)?;
+        copy_bytes(&file, &disk.create(Dir::Logs, &temporary)?, 0..end)?;
         disk.rename(Dir::Logs, &temporary, name)?;
         disk.sync_dir(Dir::Logs)?;
         return Ok(last);

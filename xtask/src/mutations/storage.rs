@@ -125,9 +125,9 @@ pub const MUTATIONS: &[Mutation] = &[
         rule: "After any crash acceptedEpoch is what was saved last, and never behind currentEpoch.",
         edits: &[edit(
             EPOCHS,
-            "        Ok(write_atomically(&self.disk, Dir::Snapshots, ACCEPTED, &text(epoch))?)\n",
+            "replace_file(&self.disk, Dir::Snapshots, \"acceptedEpoch.tmp\", ACCEPTED, &text(epoch))?;",
             "        let file = self.disk.create(Dir::Snapshots, ACCEPTED)?;\n        \
-             Ok(file.write_at(&text(epoch), 0)?)\n",
+             return Ok(crate::DiskFile::write_at(&file, &text(epoch), 0)?);\n",
         )],
         blind: &[],
         test: Test("storage", "crash", "a_saved_epoch_survives_and_never_mixes"),

@@ -8,7 +8,9 @@ use oxkeeper_storage::{
     Dir, Disk, DiskFile, EpochFiles, LoadOptions, MemDisk, StorageError, TxnLog, purge, read_range,
 };
 
-use crate::common::{Rng, append, digested, load_state, load_with, open_log, payload, put_log, z};
+use crate::common::{
+    Rng, append, digested, initialized_disk, load_state, load_with, open_log, payload, put_log, z,
+};
 use crate::common::{put_snapshot, snapshot, z};
 
 fn records(zxids: impl IntoIterator<Item = Zxid>) -> Vec<Vec<u8>> {
@@ -32,8 +34,7 @@ fn hole(disk: &MemDisk) -> (Zxid, Zxid, Option<Zxid>) {
 #[test]
 fn the_log_from_before_a_snap_is_not_joined_to_the_log_after_it() {
     for same_file in [false, true] {
-        let disk = MemDisk::new("server");
-        put_snapshot(&disk, Zxid::ZERO);
+        let disk = initialized_disk();
         put_snapshot(&disk, z(2, 9));
         let (before, after) = ((1..=5).map(|n| z(1, n)), (1..=4).map(|n| z(3, n)));
         if same_file {
@@ -57,8 +58,7 @@ fn the_log_from_before_a_snap_is_not_joined_to_the_log_after_it() {
 
 #[test]
 fn recent_proposals_begin_after_the_last_unproven_epoch_change() {
-    let disk = MemDisk::new("server");
-    put_snapshot(&disk, Zxid::ZERO);
+    let disk = initialized_disk();
     for epoch in 1..=3 {
         put_log(&disk, z(epoch, 1), &records((1..=3).map(|n| z(epoch, n))));
     }
@@ -70,8 +70,7 @@ fn recent_proposals_begin_after_the_last_unproven_epoch_change() {
 
 /// Logs three epochs with Oxkeeper's writer. The second begins in the middle of a file.
 fn ours() -> MemDisk {
-    let disk = MemDisk::new("server");
-    put_snapshot(&disk, Zxid::ZERO);
+    let disk = initialized_disk();
     append(&disk, Zxid::ZERO, [z(1, 1), z(1, 2), z(2, 1), z(2, 2)]);
     append(&disk, z(2, 2), [z(3, 1), z(3, 2)]);
     disk
@@ -102,8 +101,7 @@ fn a_log_of_our_own_is_proven_across_epochs() {
 
 #[test]
 fn a_log_that_vanishes_under_a_running_server_leaves_a_hole_though_a_start_had_proven_all() {
-    let disk = MemDisk::new("server");
-    put_snapshot(&disk, Zxid::ZERO);
+    let disk = initialized_disk();
     append(&disk, Zxid::ZERO, [z(1, 1), z(1, 2)]);
     append(&disk, z(1, 2), [z(1, 3), z(1, 4)]);
     append(&disk, z(1, 4), [z(2, 1)]);
@@ -118,8 +116,7 @@ fn a_log_that_vanishes_under_a_running_server_leaves_a_hole_though_a_start_had_p
 #[test]
 fn a_log_that_begins_later_than_its_name_says_has_lost_what_was_there() {
     for noted in [true, false] {
-        let disk = MemDisk::new("server");
-        put_snapshot(&disk, Zxid::ZERO);
+        let disk = initialized_disk();
         append(&disk, Zxid::ZERO, [z(1, 1), z(1, 2)]);
         append(&disk, z(1, 2), [z(1, 3), z(1, 4)]);
         append(&disk, z(1, 4), [z(2, 1), z(2, 2)]);
@@ -138,8 +135,7 @@ fn a_log_that_begins_later_than_its_name_says_has_lost_what_was_there() {
 #[test]
 fn what_was_purged_since_the_proof_is_not_bridged() {
     for noted in [true, false] {
-        let disk = MemDisk::new("server");
-        put_snapshot(&disk, Zxid::ZERO);
+        let disk = initialized_disk();
         let mut last = append(&disk, Zxid::ZERO, (1..=3).map(|n| z(1, n)));
         last = append(&disk, last, (4..=6).map(|n| z(1, n)));
         append(&disk, last, (1..=3).map(|n| z(3, n)));
@@ -204,8 +200,7 @@ fn a_shortened_or_missing_older_log_is_noticed_across_epochs() {
 
 #[test]
 fn records_after_a_hole_of_an_older_log_are_noticed_without_notes() {
-    let disk = MemDisk::new("server");
-    put_snapshot(&disk, Zxid::ZERO);
+    let disk = initialized_disk();
     put_log(&disk, z(1, 1), &records((1..=9).map(|n| z(1, n))));
     put_log(&disk, z(2, 1), &records([z(2, 1)]));
     load_state(&disk).unwrap();
@@ -326,8 +321,7 @@ fn enter(
 fn the_previous_zxids_are_correct_after_any_crash() {
     for seed in 0..400 {
         let mut rng = Rng(seed);
-        let mut disk = MemDisk::new("server");
-        put_snapshot(&disk, Zxid::ZERO);
+        let mut disk = initialized_disk();
         let (mut last, mut history) = (Zxid::ZERO, vec![Zxid::ZERO]);
         let mut epoch = 0;
         for _ in 0..6 {

@@ -13,7 +13,8 @@ use oxkeeper_storage::{
 use serde_json::Value;
 
 use crate::common::{
-    disk_of, from_hex, json, load_state, load_with, payload, put_log, put_snapshot, vectors,
+    Rng, disk_of, from_hex, initialized_disk, json, load_state, load_with, payload, put_log,
+    vectors,
 };
 
 fn damaged(case: &Value) -> MemDisk {
@@ -136,11 +137,8 @@ fn a_lone_check_is_refused_and_can_be_skipped() {
 #[test]
 fn random_damage_never_panics() {
     let base = vectors().join("standalone-3.9.5-restarted-rolled/data");
-    let mut seed = 0x9e37_79b9_7f4a_7c15_u64;
-    let mut random = |n: u64| {
-        seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (seed >> 33) % n
-    };
+    let mut rng = Rng(0x9e37_79b9_7f4a_7c15);
+    let mut random = |n| rng.below(n);
     for _ in 0..300 {
         let disk = disk_of(&base);
         let names = disk.list(Dir::Logs).unwrap();
@@ -167,16 +165,14 @@ fn what_is_only_too_long_names_the_limit_that_would_do() {
         }
         assert!(!text.contains("move") && !text.contains("delete"), "{text}");
     };
-    let disk = MemDisk::new("server");
-    put_snapshot(&disk, Zxid::ZERO);
+    let disk = initialized_disk();
     let long = vec![payload(Zxid(1), 60, 9), payload(Zxid(2), 3_000_001, 9)];
     put_log(&disk, Zxid(1), &long);
     check(&refusal(&disk), &["log.1, byte 89", "3000001 bytes", "4096", "jute.maxbuffer=1500001"]);
     assert_eq!(load_with(&disk, &options(3_000_002)).unwrap().1.last_zxid, Zxid(2));
 
     for compression in [Compression::None, Compression::Gzip, Compression::Snappy] {
-        let disk = MemDisk::new("server");
-        put_snapshot(&disk, Zxid::ZERO);
+        let disk = initialized_disk();
         let mut body = Vec::new();
         put_tables(&mut body, [].into_iter(), [].into_iter());
         for path in ["", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"] {
@@ -195,8 +191,7 @@ fn what_is_only_too_long_names_the_limit_that_would_do() {
 
 #[test]
 fn a_length_that_is_garbage_is_damage() {
-    let disk = MemDisk::new("server");
-    put_snapshot(&disk, Zxid::ZERO);
+    let disk = initialized_disk();
     put_log(&disk, Zxid(1), &[payload(Zxid(1), 60, 9), payload(Zxid(2), 60, 9)]);
     disk.flip(Dir::Logs, "log.1", 16 + 73 + 9, 0x40);
     let error = load_state(&disk).err().unwrap();

@@ -5,7 +5,7 @@ use oxkeeper_storage::HistoryRelation::Unknown;
 use oxkeeper_storage::{Dir, Disk, EpochFiles, LogOptions, MemDisk, TxnLog, names};
 use proptest::prelude::*;
 
-use crate::common::{Rng, load_state, open_log, payload, put_snapshot};
+use crate::common::{Rng, initialized_disk, load_state, open_log, payload, put_snapshot};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -54,8 +54,7 @@ struct Server {
 
 impl Server {
     fn new(preallocate_kib: i64) -> Self {
-        let disk = MemDisk::new("server");
-        put_snapshot(&disk, Zxid::ZERO);
+        let disk = initialized_disk();
         let options = LogOptions { preallocate_kib, ..LogOptions::default() };
         let log = TxnLog::open(disk.clone(), options.clone(), Zxid::ZERO).unwrap();
         Server { disk, options, log, history: Vec::new(), synced: 0, dead: false }
@@ -149,8 +148,7 @@ proptest! {
         target in 2..40_i64,
     ) {
         let mut rng = Rng(seed);
-        let mut disk = MemDisk::new("server");
-        put_snapshot(&disk, Zxid::ZERO);
+        let mut disk = initialized_disk();
         let mut log = TxnLog::open(disk.clone(), LogOptions::default(), Zxid::ZERO).unwrap();
         for zxid in (1..=count).map(Zxid) {
             log.append(zxid, &payload(zxid, 100, 1)).unwrap();
@@ -185,8 +183,7 @@ proptest! {
     #[test]
     fn a_snapshot_is_there_whole_or_not_at_all(seed in any::<u64>(), fault in 1..6_u64) {
         let mut rng = Rng(seed);
-        let mut disk = MemDisk::new("server");
-        put_snapshot(&disk, Zxid::ZERO);
+        let mut disk = initialized_disk();
         disk.fail_sync(fault);
         let done = std::panic::catch_unwind(|| put_snapshot(&disk, Zxid(9))).is_ok();
         disk.crash(|n| rng.below(n));
@@ -265,8 +262,7 @@ fn what_a_start_has_read_is_still_there_after_a_loss_of_power() {
     for fault in 1..20 {
         for seed in 0..50 {
             let mut rng = Rng(seed);
-            let mut disk = MemDisk::new("server");
-            put_snapshot(&disk, Zxid::ZERO);
+            let mut disk = initialized_disk();
             load_both(&disk);
             let files = EpochFiles::new(disk.clone());
             let mut log = open_log(&disk, Zxid::ZERO);

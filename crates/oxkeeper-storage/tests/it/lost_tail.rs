@@ -10,7 +10,7 @@ use oxkeeper_storage::{
 };
 
 use crate::common::{
-    Rng, append, data_files, load_state, load_with, open_log, payload, put_log, z,
+    Rng, append, data_files, initialized_disk, load_state, load_with, open_log, payload, put_log, z,
 };
 use crate::common::{put_snapshot, snapshot, try_snapshot, z};
 
@@ -213,8 +213,7 @@ fn a_removed_snapshot_is_made_up_for_by_the_log_or_noticed() {
 
 #[test]
 fn a_directory_of_apache_has_no_watermark_and_no_error() {
-    let disk = MemDisk::new("server");
-    put_snapshot(&disk, Zxid::ZERO);
+    let disk = initialized_disk();
     let records: Vec<Vec<u8>> = (1..=9).map(|n| payload(Zxid(n), 60, 9)).collect();
     put_log(&disk, Zxid(1), &records);
     let (_, loaded) = load_state(&disk).unwrap();
@@ -263,8 +262,7 @@ fn a_damaged_watermark_is_a_warning() {
 fn the_watermark_is_exact_after_a_kill_and_not_below_its_last_sync_after_a_loss_of_power() {
     for seed in 0..60 {
         let mut rng = Rng(seed);
-        let mut disk = MemDisk::new("server");
-        put_snapshot(&disk, Zxid::ZERO);
+        let mut disk = initialized_disk();
         let mut log = open_log(&disk, Zxid::ZERO);
         let watermark = WatermarkSync::open(&disk).unwrap();
         assert!(watermark.sync().unwrap() && !watermark.clone().sync().unwrap());
@@ -305,8 +303,7 @@ fn the_watermark_is_exact_after_a_kill_and_not_below_its_last_sync_after_a_loss_
 fn without_force_sync_a_loss_of_power_is_no_loss_of_what_was_acknowledged() {
     for seed in 0..100 {
         let mut rng = Rng(seed);
-        let mut disk = MemDisk::new("server");
-        put_snapshot(&disk, Zxid::ZERO);
+        let mut disk = initialized_disk();
         let options = LogOptions { force_sync: false, ..LogOptions::default() };
         let files = EpochFiles::new(disk.clone());
         let mut log = TxnLog::open(disk.clone(), options, Zxid::ZERO).unwrap();
@@ -423,8 +420,7 @@ fn a_crash_anywhere_in_setting_a_damaged_end_aside_loses_nothing() {
 fn no_plain_crash_looks_like_a_loss() {
     for seed in 0..600 {
         let mut rng = Rng(seed);
-        let mut disk = MemDisk::new("server");
-        put_snapshot(&disk, Zxid::ZERO);
+        let mut disk = initialized_disk();
         disk.put(Dir::Snapshots, "acceptedEpoch", b"1000");
         let (mut last, mut acknowledged) = (Zxid::ZERO, Zxid::ZERO);
         for incarnation in 0..5 {
@@ -525,8 +521,7 @@ impl Incarnation {
 
 /// Three logs, three epochs, two snapshots, all of it acknowledged up to 3.40.
 fn three_logs() -> MemDisk {
-    let disk = MemDisk::new("server");
-    put_snapshot(&disk, Zxid::ZERO);
+    let disk = initialized_disk();
     disk.put(Dir::Snapshots, "acceptedEpoch", b"3");
     disk.put(Dir::Snapshots, "currentEpoch", b"3");
     append(&disk, Zxid::ZERO, (1..=40).map(|n| z(1, n)).chain((1..=10).map(|n| z(2, n))));

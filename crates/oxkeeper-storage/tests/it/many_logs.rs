@@ -9,7 +9,8 @@ use oxkeeper_storage::continuity::PreviousZxids;
 use oxkeeper_storage::{Dir, Disk, DiskError, LogOptions, MemDisk, TxnLog, names, purge};
 
 use crate::common::{
-    Rng, data_files, load_state, open_log, payload, put_log, put_snapshot, snapshot,
+    Rng, data_files, initialized_disk, load_state, open_log, payload, put_log, put_snapshot,
+    snapshot,
 };
 
 /// A disk that counts the names that are listed or looked up.
@@ -56,8 +57,7 @@ impl Disk for Counting {
 
 /// `count` logs of one record each, all of them in `seams`, and a snapshot before the first.
 fn logs(count: i64) -> MemDisk {
-    let disk = MemDisk::new("server");
-    put_snapshot(&disk, Zxid::ZERO);
+    let disk = initialized_disk();
     let mut previous_zxids = "oxkeeper seams 1\n".to_owned();
     for zxid in 1..=count {
         put_log(&disk, Zxid(zxid), &[payload(Zxid(zxid), 60, 9)]);

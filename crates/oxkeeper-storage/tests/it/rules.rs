@@ -10,15 +10,15 @@ use oxkeeper_storage::{
 };
 
 use crate::common::{
-    disk_of, load_state, load_with, open_log, payload, put_log, put_snapshot, snapshot, vectors,
+    disk_of, initialized_disk, load_state, load_with, open_log, payload, put_log, put_snapshot,
+    snapshot, vectors,
 };
 
 const LIMIT: usize = DEFAULT_RECORD_LIMIT;
 
 /// A disk with snapshot.0 and the records 1 ..= `count`, a new file after each of `rolls`.
 fn history(count: i64, rolls: &[i64]) -> MemDisk {
-    let disk = MemDisk::new("server");
-    put_snapshot(&disk, Zxid::ZERO);
+    let disk = initialized_disk();
     append(&disk, Zxid::ZERO, count, rolls);
     disk
 }
@@ -207,8 +207,7 @@ fn zookeeper_3642_a_hole_anywhere_in_what_is_replayed_is_fatal() {
 /// time that it loses its leader while it synchronizes.
 #[test]
 fn transactions_that_apache_has_logged_again_count_once() {
-    let disk = MemDisk::new("server");
-    put_snapshot(&disk, Zxid::ZERO);
+    let disk = initialized_disk();
     let payloads = |zxids: &[i64]| -> Vec<_> {
         zxids.iter().map(|zxid| payload(Zxid(*zxid), 60, 9)).collect()
     };

@@ -95,6 +95,13 @@ pub fn payload(zxid: Zxid, len: usize, fill: u8) -> Vec<u8> {
     bytes
 }
 
+/// Returns a disk with the `snapshot.0` of a new server.
+pub fn initialized_disk() -> MemDisk {
+    let disk = MemDisk::new("server");
+    put_snapshot(&disk, Zxid::ZERO);
+    disk
+}
+
 /// Publishes a snapshot that has only the built-in znodes.
 pub fn put_snapshot(disk: &MemDisk, zxid: Zxid) {
     snapshot(disk, zxid).publish().unwrap();
