@@ -9,9 +9,9 @@ use oxkeeper_storage::{
 };
 
 use crate::common::{
-    Rng, append, digested, initialized_disk, load_state, load_with, open_log, payload, put_log, z,
+    Rng, append, digested, initialized_disk, load_state, load_with, open_log, payload, put_log,
+    put_snapshot, snapshot, z,
 };
-use crate::common::{put_snapshot, snapshot, z};
 
 fn records(zxids: impl IntoIterator<Item = Zxid>) -> Vec<Vec<u8>> {
     zxids.into_iter().map(|zxid| payload(zxid, 60, 9)).collect()

@@ -10,9 +10,9 @@ use oxkeeper_storage::{
 };
 
 use crate::common::{
-    Rng, append, data_files, initialized_disk, load_state, load_with, open_log, payload, put_log, z,
+    Rng, append, data_files, initialized_disk, load_state, load_with, open_log, payload, put_log,
+    put_snapshot, snapshot, try_snapshot, z,
 };
-use crate::common::{put_snapshot, snapshot, try_snapshot, z};
 
 /// Bytes of a header, and of a record as [`append`] writes them.
 const HEADER: usize = 16;
