@@ -143,7 +143,7 @@ def test_the_dockerfile_would_lay_out_the_same_files(name, images, tmp_path):
 
 
 def test_the_image_is_small(image, summary):
-    """The executable may be an unoptimized one here. `cargo xtask dist` limits the size of the released one."""
+    """The executable does not count, because it may be an unoptimized one here."""
     files = [path for path in image.root.rglob("*") if path.is_file() and not path.is_symlink()]
     executable = max(files, key=lambda path: path.stat().st_size)
     assert executable.name == "oxkeeper"

@@ -99,28 +99,13 @@ pub fn build(kind: Kind, target: Target, profile: &str) -> Outcome<PathBuf> {
         .arg(&directory)
         .env_remove("RUSTFLAGS")
         .env("CARGO_ENCODED_RUSTFLAGS", flags.join(UNIT));
-    // The AVX-512 code of the TLS library has 0.7 MB, and AVX2 is fast enough for this traffic.
-    cargo.env("AWS_LC_SYS_CFLAGS", "-DMY_ASSEMBLER_IS_TOO_OLD_FOR_512AVX");
     if target != Target::host()? {
         let variable = format!("CARGO_TARGET_{}_LINKER", triple.to_uppercase().replace('-', "_"));
         cargo.env(variable, target.tool("gcc"));
     }
     if kind == Kind::Static {
-        if profile == "dist" {
-            cargo.args(["--config", "profile.dist.package.oxkeeper.opt-level='z'"]);
-        }
-        // `cargo rustc` passes these flags to the last crate only.
+        // `cargo rustc` passes this flag to the last crate only.
         cargo.args(["--", "-Ctarget-feature=+crt-static"]);
-        if profile == "dist" {
-            // The commands are optimized for size above, and the whole program for speed here. This
-            // keeps the executable below its size limit, and takes several minutes.
-            cargo.args(["-Copt-level=2", "-Clto=fat", "-Ccodegen-units=1"]);
-        }
-        if target == Target::Amd64 {
-            // Rust links this target with LLD, which can merge identical functions. Packed
-            // relocations need glibc 2.36. Both make the executable smaller.
-            cargo.arg("-Clink-arg=-Wl,-O2,--icf=all,-z,pack-relative-relocs");
-        }
     }
     tools::run(&mut cargo)?;
 

@@ -4,9 +4,6 @@
 //! |---|---|---|
 //! | [`load`] | `oxkeeper bench` | What are the throughput and the latency under this workload? |
 //! | [`journal`] | `oxkeeper journal` | Is every acknowledged write still there after a failure? |
-//!
-//! Release builds optimize this crate fully, because a slow generator would distort what it
-//! measures.
 
 // `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]

@@ -23,9 +23,6 @@
 //! | [`progress`] | lets the caller follow how much of a file has been read |
 //! | [`java`] | reproduces the orders and names in the output of Apache ZooKeeper's tools |
 //! | [`text`] | formats sizes, counts, times and ACLs for reports |
-//!
-//! Loops over all records of a file belong here, because release builds optimize this crate fully
-//! and the crates of the command line less.
 
 // `println!` and its relatives panic on a closed pipe.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]

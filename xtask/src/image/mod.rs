@@ -63,7 +63,7 @@ pub fn run(args: &ImageArgs) -> Outcome {
 pub fn build_for_tests(server: &Path) -> Outcome {
     let target = Target::host()?;
     binary::check(server, Kind::Static, target)?;
-    // The symbols of unoptimized code alone would push the image over the size that is tested.
+    // Unoptimized code has many symbols, and the tests would copy them into every container.
     let inputs = Inputs::new(server, Kind::Static, target, "--strip-all")?;
     inputs.write(Image::Production, &images(), false)?;
     inputs.write(Image::Tutorial, &images(), false)?;
