@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::copy::{Copy, Edited};
 use super::{Edit, Test};
-use crate::tools::{Failure, Outcome, cargo, target_dir};
+use crate::tools::{Failure, Outcome, cargo, output, target_dir};
 
 /// The copy and what is built from it.
 pub struct Workshop {
@@ -16,8 +16,8 @@ pub struct Workshop {
     _lock: std::fs::File,
 }
 
-/// Why there is no program to run.
-pub struct DoesNotBuild;
+/// The path of an executable, unless its build has failed.
+pub type Built = Outcome<PathBuf>;
 
 /// How a program ended.
 pub enum Ended {
@@ -40,20 +40,16 @@ impl Workshop {
         Ok(Workshop { copy, target: place.join("target"), _lock: lock })
     }
 
-    /// Whether the workspace has an explorer.
-    pub fn has_explorer(&self) -> bool {
-        self.copy.path().join("crates/oxkeeper-explore").is_dir()
-    }
-
     /// Breaks a rule until what is returned is dropped.
     pub fn edit(&self, edits: &[&[Edit]]) -> Outcome<Edited<'_>> {
         self.copy.edit(edits)
     }
 
-    /// The executable of a test target.
-    pub fn test(&self, test: &Test) -> Result<PathBuf, DoesNotBuild> {
+    /// The executable that contains a test. It is not optimized, because the build after each
+    /// edit takes much longer than the one test.
+    pub fn test(&self, test: &Test) -> Built {
         let package = format!("oxkeeper-{}", test.0);
-        let mut words = vec!["test", "--no-run", "-p", &package];
+        let mut words = vec!["test", "--no-run", "--profile", "dev", "-p", &package];
         if test.is_unit_test() {
             words.push("--lib");
         } else {
@@ -63,27 +59,32 @@ impl Workshop {
     }
 
     /// The executable of a program that has its crate's name.
-    pub fn program(&self, name: &str) -> Result<PathBuf, DoesNotBuild> {
-        self.build(&["build", "-p", name, "--bin", name])
+    pub fn program(&self, name: &str) -> Built {
+        self.build(&["build", "--profile", "quick", "-p", name, "--bin", name])
     }
 
-    /// Runs cargo in the copy; the executable that it names last.
-    fn build(&self, words: &[&str]) -> Result<PathBuf, DoesNotBuild> {
+    /// Runs Cargo in the copy, and returns the last executable. Errors go to the terminal.
+    fn build(&self, words: &[&str]) -> Built {
         let mut command = cargo(words);
         command
-            .args(["--profile", "quick", "--quiet", "--message-format", "json"])
+            .args(["--quiet", "--message-format", "json-render-diagnostics"])
             .current_dir(self.copy.path())
             .env("CARGO_TARGET_DIR", &self.target)
             .env("CARGO_INCREMENTAL", "1")
-            .stderr(Stdio::null());
-        let output = command.output().map_err(|_| DoesNotBuild)?;
-        let text = String::from_utf8_lossy(&output.stdout);
+            .env("CARGO_PROFILE_DEV_DEBUG", "0")
+            // Most edits leave unused code, and its warnings would hide the errors.
+            .env("RUSTFLAGS", "--cap-lints=allow")
+            // With the features of the whole workspace, all packages share one build of each
+            // dependency. The option is unstable, and the last variable allows it.
+            .arg("-Zfeature-unification")
+            .env("CARGO_RESOLVER_FEATURE_UNIFICATION", "workspace")
+            .env("RUSTC_BOOTSTRAP", "1");
+        let text = output(&mut command)?;
         let executable = |line: &str| {
             let message: serde_json::Value = serde_json::from_str(line).ok()?;
             message["executable"].as_str().map(PathBuf::from)
         };
-        let found = text.lines().filter_map(executable).next_back();
-        found.filter(|_| output.status.success()).ok_or(DoesNotBuild)
+        text.lines().filter_map(executable).next_back().ok_or("Cargo built no executable".into())
     }
 
     /// Runs a program that starts no others; what it printed, and how it ended.

@@ -1,11 +1,10 @@
 //! The named test, the simulator and the explorer, and what their output says.
 
 use std::fmt;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use super::Test;
-use super::build::{DoesNotBuild, Ended, Workshop};
+use super::build::{Built, Ended, Workshop};
 
 /// How far programs go.
 pub struct Limits {
@@ -66,10 +65,10 @@ impl fmt::Display for Cell {
     }
 }
 
-/// Runs the named test.
-pub fn named_test(workshop: &Workshop, limits: &Limits, test: &Test) -> Cell {
+/// Runs the named test, which is in `program`.
+pub fn named_test(workshop: &Workshop, limits: &Limits, program: &Built, test: &Test) -> Cell {
     let words = ["--exact".to_owned(), test.full_name()];
-    run(workshop, workshop.test(test), &words, limits, |text, code| {
+    run(workshop, program, &words, limits, |text, code| {
         if !text.contains("running 1 test\n") {
             return Cell::Unusable(format!("no test {} in {} {}", test.2, test.0, test.1));
         }
@@ -88,7 +87,7 @@ pub fn simulator(workshop: &Workshop, limits: &Limits) -> Cell {
         "--jobs".to_owned(),
         limits.jobs.to_string(),
     ];
-    let program = workshop.program("oxkeeper-sim");
+    let program = &workshop.program("oxkeeper-sim");
     run(workshop, program, &words, limits, |text, code| match code {
         Some(0) => Cell::NotFound(format!("{} seeds", limits.seeds)),
         _ => {
@@ -105,7 +104,7 @@ pub fn explorer(workshop: &Workshop, limits: &Limits, scope: Option<&str>) -> Ce
     if let Some(scope) = scope {
         words.extend(["--scope", scope].map(str::to_owned));
     }
-    let program = workshop.program("oxkeeper-explore");
+    let program = &workshop.program("oxkeeper-explore");
     run(workshop, program, &words, limits, |text, code| {
         let states = number_behind(text, "states ").map(|states| format!("{states} states"));
         match code {
@@ -118,13 +117,13 @@ pub fn explorer(workshop: &Workshop, limits: &Limits, scope: Option<&str>) -> Ce
 /// A run that does not end in time has found nothing; nor has one that takes its arguments amiss.
 fn run(
     workshop: &Workshop,
-    program: Result<PathBuf, DoesNotBuild>,
+    program: &Built,
     words: &[String],
     limits: &Limits,
     judge: impl Fn(&str, Option<i32>) -> Cell,
 ) -> Cell {
     let Ok(program) = program else { return Cell::Unusable("does not build".to_owned()) };
-    match workshop.run(&program, words, limits.time) {
+    match workshop.run(program, words, limits.time) {
         Err(error) => Cell::Unusable(error.to_string()),
         Ok((_, Ended::TimedOut)) => Cell::NotFound(format!("within {} s", limits.time.as_secs())),
         Ok((text, Ended::With(Some(2)))) => {
@@ -138,14 +137,7 @@ fn run(
 fn broken(text: &str) -> String {
     let line = text.lines().rev().find_map(|line| line.strip_prefix("broken: "));
     let rule = line.and_then(|line| line.split(':').next());
-    rule.or_else(|| unnamed(text)).unwrap_or("no rule named").trim().to_owned()
-}
-
-/// From a simulator that names no rules: the first words of `seed N (..): what`.
-fn unnamed(text: &str) -> Option<&str> {
-    let line = text.lines().rev().find(|line| line.starts_with("seed "))?;
-    let (_, what) = line.split_once("): ")?;
-    Some(what.get(..what.floor_char_boundary(60)).unwrap_or(what))
+    rule.unwrap_or("no rule named").trim().to_owned()
 }
 
 /// The number behind the last line that begins with `word`.
@@ -170,9 +162,7 @@ mod tests {
     fn output_of_the_simulator_is_read_with_and_without_a_rule() {
         let text = "seed 3 (3 servers)\nbroken: Agreement: 1 and 2 differ\n12 seeds\n";
         assert_eq!((broken(text), number_behind(text, "seed ")), ("Agreement".to_owned(), Some(3)));
-        let text = "seed 41 (5 servers): server 2 applied 0x5 twice\nreplay: x\n";
-        assert_eq!(broken(text), "server 2 applied 0x5 twice");
-        assert_eq!(number_behind(text, "seed "), Some(41));
+        assert_eq!(broken("thread panicked\n"), "no rule named");
     }
 
     #[test]

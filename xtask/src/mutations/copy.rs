@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::Edit;
-use crate::tools::{Failure, Outcome, command, output, root};
+use crate::tools::{Failure, Outcome, command, files_below, output, root};
 
 /// Files of the workspace as the working tree has them, ignored ones left out, under `target/mutations`.
 pub struct Copy {
@@ -24,7 +24,7 @@ impl Copy {
             let Ok(bytes) = fs::read(root().join(name)) else { continue };
             write_if_other(&tree.join(name), &bytes)?;
         }
-        for name in files_below(&tree, &tree)? {
+        for name in files_below(&tree)? {
             if !wanted.contains(name.as_str()) || !root().join(&name).exists() {
                 fs::remove_file(tree.join(&name))?;
             }
@@ -84,18 +84,4 @@ fn write_if_other(path: &Path, bytes: &[u8]) -> Outcome {
         fs::create_dir_all(directory)?;
     }
     Ok(fs::write(path, bytes)?)
-}
-
-/// Paths of all files below `directory`, seen from `tree`.
-fn files_below(tree: &Path, directory: &Path) -> Outcome<Vec<String>> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            found.extend(files_below(tree, &entry.path())?);
-        } else if let Ok(name) = entry.path().strip_prefix(tree) {
-            found.push(name.to_string_lossy().into_owned());
-        }
-    }
-    Ok(found)
 }

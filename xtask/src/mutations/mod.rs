@@ -30,6 +30,8 @@ mod storage;
 mod timelines;
 mod zab;
 
+use std::collections::BTreeSet;
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -93,6 +95,11 @@ impl Test {
         self.1 == "lib"
     }
 
+    /// Identifies the executable that contains this test.
+    fn binary(&self) -> (&'static str, bool) {
+        (self.0, self.is_unit_test())
+    }
+
     /// The name by which the test binary knows this test.
     fn full_name(&self) -> String {
         if self.is_unit_test() { self.2.to_owned() } else { format!("{}::{}", self.1, self.2) }
@@ -141,6 +148,9 @@ pub struct MutationsArgs {
     /// Only these
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
+    /// Only this many, spread evenly over the tables
+    #[arg(long, value_name = "COUNT", conflicts_with = "only")]
+    sample: Option<NonZeroUsize>,
     /// Threads of the simulator and of the explorer
     #[arg(long, default_value_t = 2)]
     jobs: usize,
@@ -169,11 +179,13 @@ pub struct MutationsArgs {
 
 /// The chore.
 pub fn run(args: &MutationsArgs) -> Outcome {
-    let chosen = choose(&args.only)?;
+    let mut chosen = args.sample.map_or_else(|| choose(&args.only), |count| Ok(sample(count)))?;
     if args.list {
         report::list(&chosen);
         return Ok(());
     }
+    // Each build also undoes the previous edit, which costs least if both are in the same file.
+    chosen.sort_by_key(|mutation| (mutation.test.binary(), mutation.edits[0].file));
     let workshop = Workshop::open()?;
     let trials = Trials {
         limits: Limits {
@@ -182,7 +194,6 @@ pub fn run(args: &MutationsArgs) -> Outcome {
             explorer: args.explorer.split_whitespace().map(str::to_owned).collect(),
             time: Duration::from_secs(args.limit_s),
         },
-        explorer: workshop.has_explorer(),
         args,
         workshop,
     };
@@ -201,30 +212,38 @@ fn choose(only: &[String]) -> Outcome<Vec<&'static Mutation>> {
     Ok(all().filter(|m| only.is_empty() || only.iter().any(|name| name == m.name)).collect())
 }
 
+fn sample(count: NonZeroUsize) -> Vec<&'static Mutation> {
+    let rows: Vec<_> = all().collect();
+    let count = count.get().min(rows.len());
+    (0..count).map(|index| rows[index * rows.len() / count]).collect()
+}
+
 struct Trials<'a> {
     args: &'a MutationsArgs,
     limits: Limits,
     workshop: Workshop,
-    explorer: bool,
 }
 
 impl Trials<'_> {
     fn wants(&self, column: Column) -> bool {
-        self.args.columns.contains(&column) && (column != Column::Explore || self.explorer)
+        self.args.columns.contains(&column)
     }
 
-    /// Who complains anyway notices nothing.
+    /// Checks that everything passes without a mutation. Otherwise a failure would prove nothing.
     fn pass_unbroken(&self, chosen: &[&Mutation]) -> Outcome {
-        let _whole = self.workshop.edit(&[])?;
         let mut complaints = Vec::new();
         let mut expect_nothing = |who: &str, cell: Cell| {
             if !matches!(cell, Cell::NotFound(_)) {
                 complaints.push(format!("{who}: {cell}"));
             }
         };
-        for mutation in chosen.iter().filter(|_| self.wants(Column::Test)) {
-            let cell = checkers::named_test(&self.workshop, &self.limits, &mutation.test);
-            expect_nothing(mutation.test.2, cell);
+        let by_binary = chosen.chunk_by(|one, next| one.test.binary() == next.test.binary());
+        for rows in by_binary.filter(|_| self.wants(Column::Test)) {
+            let (program, mut seen) = (self.workshop.test(&rows[0].test), BTreeSet::new());
+            for row in rows.iter().filter(|row| seen.insert(row.test.full_name())) {
+                let cell = checkers::named_test(&self.workshop, &self.limits, &program, &row.test);
+                expect_nothing(row.test.2, cell);
+            }
         }
         if self.wants(Column::Sim) {
             expect_nothing("the simulator", checkers::simulator(&self.workshop, &self.limits));
@@ -244,7 +263,9 @@ impl Trials<'_> {
         {
             let _edited = self.workshop.edit(&[mutation.edits])?;
             if self.wants(Column::Test) {
-                row.test = checkers::named_test(&self.workshop, &self.limits, &mutation.test);
+                let program = self.workshop.test(&mutation.test);
+                row.test =
+                    checkers::named_test(&self.workshop, &self.limits, &program, &mutation.test);
             }
             if self.wants(Column::Sim) {
                 row.sim = checkers::simulator(&self.workshop, &self.limits);
