@@ -34,21 +34,30 @@ pub fn build(commit: &str, profile: &str) -> Outcome<PathBuf> {
     let commit =
         output(&mut command("git", &["rev-parse", "--verify", &format!("{commit}^{{commit}}")]))?;
     let commit = commit.trim();
-    let folder = target_dir().join("previous").join(commit);
-    let server = folder.join(format!("oxkeeper-{profile}"));
+    let server = folder(commit).join(format!("oxkeeper-{profile}"));
     if server.exists() {
         return Ok(server);
     }
+    let folder = unpack(commit)?;
+    let target = target_dir().join("previous/target");
+    let mut build = cargo(&["build", "-q", "--profile", profile, "-p", "oxkeeper"]);
+    run(build.current_dir(&folder).env("CARGO_TARGET_DIR", &target))?;
+    fs::rename(target.join(profile).join("oxkeeper"), &server)?;
+    Ok(server)
+}
+
+/// Unpacks the sources of a commit, and returns their directory.
+pub fn unpack(commit: &str) -> Outcome<PathBuf> {
+    let folder = folder(commit);
     fs::create_dir_all(&folder)?;
     let archive = folder.join("source.tar").display().to_string();
     run(&mut command("git", &["archive", "--output", &archive, commit]))?;
     // All commits share a target directory, for their dependencies. With the commit's own time on
     // the files, cargo would take the build of another commit for up to date.
     run(command("tar", &["xmf", &archive]).current_dir(&folder))?;
-    let target = target_dir().join("previous/target");
-    let mut build = cargo(&["build", "-q", "--profile", profile, "-p", "oxkeeper"]);
-    run(build.current_dir(&folder).env("CARGO_TARGET_DIR", &target))?;
-    let built = target.join(if profile == "dev" { "debug" } else { profile }).join("oxkeeper");
-    fs::rename(built, &server)?;
-    Ok(server)
+    Ok(folder)
+}
+
+fn folder(commit: &str) -> PathBuf {
+    target_dir().join("previous").join(commit)
 }

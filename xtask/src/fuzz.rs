@@ -1,22 +1,28 @@
-//! `cargo xtask fuzz`: every target of `fuzz/` for a while, as many at once as there are cores. The
+//! `cargo xtask fuzz`: runs each target of `fuzz/` for a while, one for each core at a time. The
 //! first inputs come from the recorded bytes (`fuzz/seeds.py`).
 
-use std::collections::VecDeque;
 use std::fs::{self, File};
-use std::path::{Path, PathBuf};
-use std::process::Child;
+use std::path::Path;
+use std::process::Command;
+use std::sync::mpsc;
 use std::thread;
-use std::time::{Duration, Instant};
 
 use clap::Args;
 
-use crate::tools::{self, Failure, Outcome, cargo, command, on_path, output, root, target_dir};
+use crate::install;
+use crate::tools::{self, Failure, Outcome, command, output, root, target_dir};
+
+/// The time for each target with `--short`.
+const SHORT_SECONDS: u64 = 5;
 
 #[derive(Args)]
 pub struct FuzzArgs {
     /// Minutes per target
     #[arg(long, default_value_t = 10)]
     minutes: u64,
+    /// Run each target for five seconds, unoptimized and without a sanitizer, on stable Rust
+    #[arg(long, conflicts_with = "minutes")]
+    short: bool,
     /// Targets; all if none is named
     targets: Vec<String>,
     /// Targets that run at once [default: one per core]
@@ -24,32 +30,41 @@ pub struct FuzzArgs {
     jobs: Option<usize>,
 }
 
-/// A target that is being fuzzed.
-struct Running {
-    name: String,
-    log: PathBuf,
-    child: Child,
-    started: Instant,
-}
-
-/// The chore.
+/// Builds and runs the targets, and fails if one of them crashes.
 pub fn run(args: &FuzzArgs) -> Outcome {
-    if !on_path("cargo-fuzz") {
-        tools::run(&mut cargo(&["install", "cargo-fuzz", "--locked"]))?;
-    }
-    let all = output(&mut fuzz(&["list"]))?;
-    let targets: Vec<String> = match args.targets.as_slice() {
-        [] => all.lines().map(str::to_owned).collect(),
-        named => named.to_vec(),
+    let program = install::cargo_fuzz()?;
+    let cargo_fuzz = |subcommand: &str, target: &str| {
+        let mut fuzz = command(&program, &[subcommand, target]);
+        if args.short {
+            fuzz.args(["--dev", "--sanitizer=none"]).env("CARGO_PROFILE_DEV_DEBUG", "0");
+        } else {
+            fuzz.env_remove("CARGO").env("RUSTUP_TOOLCHAIN", "nightly");
+        }
+        fuzz
     };
+    let mut targets = args.targets.clone();
+    if targets.is_empty() {
+        targets.extend(output(&mut command(&program, &["list"]))?.lines().map(String::from));
+    }
     tools::run(command("python3", &["seeds.py"]).current_dir(root().join("fuzz")))?;
+    targets.iter().try_for_each(|target| tools::run(&mut cargo_fuzz("build", target)))?;
+
     let logs = target_dir().join("fuzz-logs");
     fs::create_dir_all(&logs)?;
-    for target in &targets {
-        tools::run(&mut fuzz(&["build", target]))?;
-    }
+    let seconds = if args.short { SHORT_SECONDS } else { args.minutes * 60 };
+    println!("Each target runs for {seconds} s. The logs are in {}.", logs.display());
     let cores = thread::available_parallelism().map_or(1, usize::from);
-    let failed = run_all(targets, args.minutes * 60, args.jobs.unwrap_or(cores), &logs)?;
+    let (failures, failed) = mpsc::channel();
+    tools::in_parallel(targets, args.jobs.unwrap_or(cores), |target| {
+        match fuzz(cargo_fuzz("run", &target), seconds, &logs.join(format!("{target}.log"))) {
+            Ok(summary) => println!("{target}: no crash: {summary}"),
+            Err(failure) => {
+                println!("{target}: CRASHED\n{failure}");
+                _ = failures.send(target);
+            }
+        }
+    });
+    let failed: Vec<String> = failed.try_iter().collect();
     if failed.is_empty() {
         println!("no crash in any target");
         return Ok(());
@@ -57,66 +72,15 @@ pub fn run(args: &FuzzArgs) -> Outcome {
     Err(Failure(format!("crashes in: {}", failed.join(", "))))
 }
 
-/// Keeps `jobs` targets running until all had their time; returns those that failed.
-fn run_all(targets: Vec<String>, seconds: u64, jobs: usize, logs: &Path) -> Outcome<Vec<String>> {
-    let mut waiting = VecDeque::from(targets);
-    let mut running: Vec<Running> = Vec::new();
-    let mut failed = Vec::new();
-    while !waiting.is_empty() || !running.is_empty() {
-        while running.len() < jobs.max(1) {
-            let Some(name) = waiting.pop_front() else { break };
-            running.push(start(name, seconds, logs)?);
-        }
-        let mut still = Vec::new();
-        for mut one in running {
-            match one.child.try_wait()? {
-                None => still.push(one),
-                Some(status) => {
-                    report(&one, status.success());
-                    if !status.success() {
-                        failed.push(one.name);
-                    }
-                }
-            }
-        }
-        running = still;
-        thread::sleep(Duration::from_millis(200));
+/// Runs one target. Returns libFuzzer's line with the number of runs, or else the end of the log.
+fn fuzz(mut run: Command, seconds: u64, log: &Path) -> Outcome<String> {
+    run.args(["--", &format!("-max_total_time={seconds}"), "-timeout=10", "-rss_limit_mb=2048"]);
+    let file = File::create(log)?;
+    let status = run.stdout(file.try_clone()?).stderr(file).status()?;
+    let text = tools::read_text(log)?;
+    let lines: Vec<&str> = text.lines().collect();
+    match lines.iter().rfind(|line| line.starts_with("Done ")) {
+        Some(summary) if status.success() => Ok(summary.to_string()),
+        _ => Err(Failure(lines[lines.len().saturating_sub(30)..].join("\n"))),
     }
-    Ok(failed)
-}
-
-fn start(name: String, seconds: u64, logs: &Path) -> Outcome<Running> {
-    let log = logs.join(format!("{name}.log"));
-    let limit = format!("-max_total_time={seconds}");
-    let mut command = fuzz(&["run", &name, "--", &limit, "-timeout=10", "-rss_limit_mb=2048"]);
-    command.stdout(File::create(&log)?).stderr(File::options().append(true).open(&log)?);
-    println!("{name}: {seconds} s, log in {}", log.display());
-    Ok(Running { child: command.spawn()?, name, log, started: Instant::now() })
-}
-
-/// One line: how long, how many runs, and if it crashed the end of the log.
-fn report(one: &Running, passed: bool) {
-    let text = String::from_utf8_lossy(&fs::read(&one.log).unwrap_or_default()).into_owned();
-    let runs = text
-        .lines()
-        .rev()
-        .find(|line| line.starts_with("Done ") || line.starts_with('#'))
-        .unwrap_or("");
-    let word = if passed { "no crash" } else { "CRASHED" };
-    println!("{}: {word} in {:.0} s: {runs}", one.name, one.started.elapsed().as_secs_f64());
-    if !passed {
-        let lines: Vec<&str> = text.lines().collect();
-        println!("{}", lines[lines.len().saturating_sub(30)..].join("\n"));
-    }
-}
-
-/// `cargo fuzz` on the nightly toolchain. Rustup's cargo is asked for it by name, so our own must not be in the way.
-fn fuzz(args: &[&str]) -> std::process::Command {
-    let mut command = command("rustup", &["run", "nightly", "cargo", "fuzz"]);
-    command
-        .args(args)
-        .current_dir(root().join("fuzz"))
-        .env_remove("CARGO")
-        .env_remove("RUSTUP_TOOLCHAIN");
-    command
 }

@@ -1,10 +1,10 @@
 //! Chores of the workspace: `cargo xtask test` is what CI runs, the others are its parts and the measurements.
 
+mod api;
 mod binary;
 mod compare;
 mod dist;
 mod earlier;
-mod explore;
 mod fuzz;
 mod image;
 mod install;
@@ -12,14 +12,13 @@ mod loc;
 mod manual;
 mod mutations;
 mod notices;
-mod sim;
 mod test;
 mod tools;
 mod tree;
 
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{Args, Parser, Subcommand};
 
 use crate::tools::Outcome;
 
@@ -35,13 +34,13 @@ struct Cli {
 enum Chore {
     /// Install the tools and run the first tier of tests, as CI does; `--all` runs every test
     Test(test::TestArgs),
-    /// Only install what the black-box tests and `compare` need
+    /// Only install what the black-box tests, `compare` and `api` need
     Install,
     /// Simulate whole ensembles from seeds: `cargo xtask sim --seeds 0..1000 --servers 5`
-    Sim(sim::SimArgs),
+    Sim(Forwarded),
     /// Try every short run of three servers: `cargo xtask explore --short`
-    Explore(explore::ExploreArgs),
-    /// Run every fuzz target for a while; needs a nightly toolchain
+    Explore(Forwarded),
+    /// Run every fuzz target for a while; needs a nightly toolchain, except with `--short`
     Fuzz(fuzz::FuzzArgs),
     /// Measure Apache ZooKeeper 3.9.7 and Oxkeeper side by side and write docs/performance.md
     Compare(compare::CompareArgs),
@@ -55,14 +54,31 @@ enum Chore {
     Loc,
     /// Build the manual as a site with search, and check all links
     Manual,
+    /// Check that the offered Rust API is compatible with that of the last release
+    Api,
+}
+
+#[derive(Args)]
+struct Forwarded {
+    /// Arguments of the program; `-- --help` lists them
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    args: Vec<String>,
+}
+
+impl Forwarded {
+    /// Runs the release build of a package's program with these arguments.
+    fn run(&self, package: &str) -> Outcome {
+        let run = ["run", "--quiet", "--release", "-p", package, "--bin", package, "--"];
+        tools::run(tools::cargo(&run).args(&self.args))
+    }
 }
 
 fn main() -> ExitCode {
     let outcome = match Cli::parse().chore {
         Chore::Test(args) => test::run(&args),
-        Chore::Install => install::run(),
-        Chore::Sim(args) => sim::run(&args),
-        Chore::Explore(args) => explore::run(&args),
+        Chore::Install => install::run().and_then(|()| install::cargo_semver_checks().map(drop)),
+        Chore::Sim(args) => args.run("oxkeeper-sim"),
+        Chore::Explore(args) => args.run("oxkeeper-explore"),
         Chore::Fuzz(args) => fuzz::run(&args),
         Chore::Compare(args) => compare::run(&args),
         Chore::Mutations(args) => mutations::run(&args),
@@ -70,11 +86,8 @@ fn main() -> ExitCode {
         Chore::Dist(args) => dist::run(&args),
         Chore::Loc => loc::run(),
         Chore::Manual => manual::run(),
+        Chore::Api => api::run(),
     };
-    report(outcome)
-}
-
-fn report(outcome: Outcome) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -5,6 +5,8 @@ use std::fmt;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::Mutex;
+use std::thread;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -166,4 +168,15 @@ fn cannot_run(command: &Command, error: &std::io::Error) -> Failure {
 pub fn on_path(program: &str) -> bool {
     let paths = env::var_os("PATH").unwrap_or_default();
     env::split_paths(&paths).any(|directory| directory.join(program).is_file())
+}
+
+/// Calls `work` for the items in their order, on `workers` threads.
+pub fn in_parallel<T: Send>(items: Vec<T>, workers: usize, work: impl Fn(T) + Sync) {
+    let queue = Mutex::new(items.into_iter());
+    let next = || queue.lock().ok()?.next();
+    thread::scope(|scope| {
+        for _ in 0..workers.max(1) {
+            scope.spawn(|| std::iter::from_fn(next).for_each(&work));
+        }
+    });
 }

@@ -9,6 +9,7 @@
 //! | PyPI | chDB, for the stage `clickhouse` only | `chdb`, `chdb-<version>` |
 //! | Maven Central | Apache ZooKeeper 3.9.7, 3.9.5 and 3.8.6 | `zookeeper-<version>` |
 //! | conda-forge | cargo-deny, Helm, kubectl, MinIO, mdBook, lychee | `<package>-<version>`, `bin` |
+//! | crates.io | cargo-semver-checks and cargo-fuzz, for the second tier | `<package>-<version>` |
 //!
 //! Only compilers, libraries and command-line tools are installed system-wide. No service is.
 
@@ -21,7 +22,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs, thread};
 
 pub use self::debian::{as_root, kerberos};
-pub use self::prebuilt::{cargo_deny, lychee, mdbook};
+pub use self::prebuilt::{cargo_deny, cargo_fuzz, cargo_semver_checks, lychee, mdbook};
 use crate::tools::{self, Failure, Outcome, command, compat_cache, root};
 
 /// The versions of Apache ZooKeeper that come from Maven Central. The first is the reference of the

@@ -7,6 +7,9 @@ use crate::tools::{self, Outcome, cargo, command, compat_cache, on_path};
 
 /// The version is fixed, so that the findings do not change by themselves.
 const CARGO_DENY: &str = "0.19.0";
+/// This version must read the JSON that the pinned toolchain's rustdoc writes.
+const CARGO_SEMVER_CHECKS: &str = "0.51.0";
+const CARGO_FUZZ: &str = "0.13.2";
 const MDBOOK: &str = "0.5.2";
 const LYCHEE: &str = "0.23.0";
 /// The version of Helm that is installed if none is on the path. It renders the snapshots.
@@ -21,6 +24,16 @@ pub fn cargo_deny() -> Outcome<PathBuf> {
     rust_program("cargo-deny", CARGO_DENY)
 }
 
+/// Compiles cargo-semver-checks and returns its path.
+pub fn cargo_semver_checks() -> Outcome<PathBuf> {
+    from_source("cargo-semver-checks", CARGO_SEMVER_CHECKS)
+}
+
+/// Compiles cargo-fuzz and returns its path.
+pub fn cargo_fuzz() -> Outcome<PathBuf> {
+    from_source("cargo-fuzz", CARGO_FUZZ)
+}
+
 /// Installs mdBook and returns its path.
 pub fn mdbook() -> Outcome<PathBuf> {
     rust_program("mdbook", MDBOOK)
@@ -33,14 +46,22 @@ pub fn lychee() -> Outcome<PathBuf> {
 
 /// Installs a program that has the same name in conda-forge and on crates.io.
 fn rust_program(name: &str, version: &str) -> Outcome<PathBuf> {
+    from_conda(name, name, version);
+    from_source(name, version)
+}
+
+/// Compiles a program from crates.io unless the cache has it, and returns its path.
+fn from_source(name: &str, version: &str) -> Outcome<PathBuf> {
     let prefix = compat_cache().join(format!("{name}-{version}"));
-    if !from_conda(name, name, version) {
+    let program = prefix.join("bin").join(name);
+    if !program.exists() {
         // These programs finish in seconds even without optimization.
         let mut install = cargo(&["install", name, "--quiet", "--locked", "--debug", "--version"]);
         install.args([version, "--root"]).arg(&prefix).env("CARGO_PROFILE_DEV_DEBUG", "0");
-        tools::run(&mut install)?;
+        // Some manifests optimize their dependencies even in a debug build.
+        tools::run(install.args(["--config", r#"profile.dev.package."*".opt-level=0"#]))?;
     }
-    Ok(prefix.join("bin").join(name))
+    Ok(program)
 }
 
 /// Installs kubectl and Helm. If one cannot be installed, its tests report that they are skipped.

@@ -4,14 +4,13 @@ use std::fs::{self, File};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
-use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use super::report::{Record, Report, Skip};
 use super::stages::Stage;
 use crate::install;
-use crate::tools::{Failure, Outcome, command, shown};
+use crate::tools::{Failure, Outcome, command, in_parallel, shown};
 
 /// Time limit of a job that sets no other. It only ends a job that hangs.
 const DEFAULT_LIMIT: Duration = Duration::from_secs(30 * 60);
@@ -122,17 +121,7 @@ impl Job {
 
 /// Runs the jobs in their order, `workers` of them at a time.
 pub fn run_all(jobs: Vec<Job>, workers: usize, report: &Report) {
-    let queue = Mutex::new(jobs.into_iter());
-    let next = || queue.lock().ok()?.next();
-    thread::scope(|scope| {
-        for _ in 0..workers.max(1) {
-            scope.spawn(|| {
-                while let Some(job) = next() {
-                    job.run(report);
-                }
-            });
-        }
-    });
+    in_parallel(jobs, workers, |job| _ = job.run(report));
 }
 
 /// Finds the skipped tests in the output of a job.

@@ -69,6 +69,7 @@ pub fn run(args: &TestArgs) -> Outcome {
     let binaries = install_and_build(&report);
     run_tests(&binaries, &suites, workers)?;
     run_second_tier(&suites, workers);
+    job::run_all(separate_builds().into(), 1, &report);
     let packages = report.step(Stage::Packages, "cargo xtask dist", || suites.packages());
     job::run_all(packages.unwrap_or_default(), 1, &report);
     compare_with_last_release(&report);
@@ -130,6 +131,16 @@ fn run_second_tier(suites: &Suites<'_>, workers: usize) {
         let jobs = report.step(Stage::Upgrade, "build earlier releases", || suites.upgrade());
         job::run_all(jobs.unwrap_or_default(), workers, report);
     });
+}
+
+/// The stages that make builds of their own. They would slow down the tests that measure time.
+fn separate_builds() -> [Job; 3] {
+    let mutations = cargo(&["xtask", "mutations", "--columns", "test", "--sample", "20"]);
+    [
+        Job::new(Stage::Api, "cargo-semver-checks", cargo(&["xtask", "api"])),
+        Job::new(Stage::Fuzzing, "short run", cargo(&["xtask", "fuzz", "--short"])),
+        Job::new(Stage::Mutations, "sample", mutations),
+    ]
 }
 
 /// Prints how speed has changed since the last tag. It runs last, because it needs an idle

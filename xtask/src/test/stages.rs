@@ -2,7 +2,7 @@
 
 use clap::ValueEnum;
 
-/// One line of the summary. A stage consists of one or more jobs.
+/// One line of the summary. A stage consists of one or more jobs. The second tier comes last.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Stage {
     /// Download the tools that the tests need
@@ -73,6 +73,12 @@ pub enum Stage {
     Upgrade,
     /// Long runs of the storage-fault, lost-disk, backup, failover and Keeper campaigns (second tier)
     Campaigns,
+    /// Compare the offered Rust API with that of the last release (second tier)
+    Api,
+    /// Run every fuzz target for a few seconds (second tier)
+    Fuzzing,
+    /// Check that the named tests notice a sample of the mutations (second tier)
+    Mutations,
     /// Build the release, and install it on clean machines with systemd (second tier)
     Packages,
     /// Benchmark against the last tagged release; reported, not judged (second tier)
@@ -86,19 +92,19 @@ impl Stage {
     }
 
     fn is_second_tier(self) -> bool {
-        use Stage::*;
-        matches!(self, Kerberos | Clickhouse | Upgrade | Campaigns | Packages | Pairs)
+        Stage::Kerberos <= self
     }
 
     /// Whether this stage cannot run without the stage `other`.
     pub fn needs(self, other: Stage) -> bool {
         use Stage::*;
         match other {
-            Install => !matches!(
-                self,
-                Install | Fmt | Deny | Manual | Fuzz | Build | Sim | Explore | Pairs
-            ),
-            Build => Build < self && !matches!(self, Deploy | Kerberos | Packages | Pairs),
+            // These install and build for themselves.
+            _ if matches!(self, Api | Fuzzing | Mutations | Pairs) => false,
+            Install => {
+                !matches!(self, Install | Fmt | Deny | Manual | Fuzz | Build | Sim | Explore)
+            }
+            Build => Build < self && !matches!(self, Deploy | Kerberos | Packages),
             Image => self == Pod,
             _ => false,
         }
