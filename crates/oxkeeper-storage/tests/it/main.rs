@@ -18,5 +18,4 @@ mod purge;
 mod rules;
 mod seams;
 mod set_aside;
-mod speed;
 mod tools;
