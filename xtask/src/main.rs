@@ -1,6 +1,5 @@
 //! Chores of the workspace: `cargo xtask test` is what CI runs, the others are its parts and the measurements.
 
-mod api;
 mod binary;
 mod compare;
 mod dist;
@@ -34,7 +33,7 @@ struct Cli {
 enum Chore {
     /// Install the tools and run the first tier of tests, as CI does; `--all` runs every test
     Test(test::TestArgs),
-    /// Only install what the black-box tests, `compare` and `api` need
+    /// Only install what the black-box tests, `compare` and the API check need
     Install,
     /// Simulate whole ensembles from seeds: `cargo xtask sim --seeds 0..1000 --servers 5`
     Sim(Forwarded),
@@ -54,8 +53,6 @@ enum Chore {
     Loc,
     /// Build the manual as a site with search, and check all links
     Manual,
-    /// Check that the offered Rust API is compatible with that of the last release
-    Api,
 }
 
 #[derive(Args)]
@@ -86,7 +83,6 @@ fn main() -> ExitCode {
         Chore::Dist(args) => dist::run(&args),
         Chore::Loc => loc::run(),
         Chore::Manual => manual::run(),
-        Chore::Api => api::run(),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -8,6 +8,7 @@
 //!    simulator and the explorer run in parallel with them, at a low priority.
 //! 3. The stages of the second tier.
 
+mod api;
 mod checks;
 mod job;
 mod lists;
@@ -69,7 +70,7 @@ pub fn run(args: &TestArgs) -> Outcome {
     let binaries = install_and_build(&report);
     run_tests(&binaries, &suites, workers)?;
     run_second_tier(&suites, workers);
-    job::run_all(separate_builds().into(), 1, &report);
+    run_heavy_stages(&report, cores);
     let packages = report.step(Stage::Packages, "cargo xtask dist", || suites.packages());
     job::run_all(packages.unwrap_or_default(), 1, &report);
     compare_with_last_release(&report);
@@ -133,14 +134,13 @@ fn run_second_tier(suites: &Suites<'_>, workers: usize) {
     });
 }
 
-/// The stages that make builds of their own. They would slow down the tests that measure time.
-fn separate_builds() -> [Job; 3] {
+/// Runs the stages that keep all cores busy. They would disturb the campaigns, which measure time.
+fn run_heavy_stages(report: &Report, cores: usize) {
+    let api = report.step(Stage::Api, "describe both versions", api::jobs);
+    job::run_all(api.unwrap_or_default(), cores, report);
+    Job::new(Stage::Fuzzing, "short run", cargo(&["xtask", "fuzz", "--short"])).run(report);
     let mutations = cargo(&["xtask", "mutations", "--columns", "test", "--sample", "20"]);
-    [
-        Job::new(Stage::Api, "cargo-semver-checks", cargo(&["xtask", "api"])),
-        Job::new(Stage::Fuzzing, "short run", cargo(&["xtask", "fuzz", "--short"])),
-        Job::new(Stage::Mutations, "sample", mutations),
-    ]
+    Job::new(Stage::Mutations, "sample", mutations).run(report);
 }
 
 /// Prints how speed has changed since the last tag. It runs last, because it needs an idle

@@ -100,11 +100,11 @@ impl Stage {
         use Stage::*;
         match other {
             // These install and build for themselves.
-            _ if matches!(self, Api | Fuzzing | Mutations | Pairs) => false,
+            _ if matches!(self, Fuzzing | Mutations | Pairs) => false,
             Install => {
                 !matches!(self, Install | Fmt | Deny | Manual | Fuzz | Build | Sim | Explore)
             }
-            Build => Build < self && !matches!(self, Deploy | Kerberos | Packages),
+            Build => Build < self && !matches!(self, Deploy | Kerberos | Api | Packages),
             Image => self == Pod,
             _ => false,
         }

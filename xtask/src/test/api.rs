@@ -1,0 +1,62 @@
+//! Compares the offered Rust API with that of the last release.
+//!
+//! cargo-semver-checks looks at one crate at a time. The types that the API takes from other
+//! crates are checked by the saved programs in `crates/oxkeeper-testkit/examples/api_0_2`.
+
+use std::fs;
+use std::path::Path;
+
+use super::job::Job;
+use super::rust;
+use super::stages::Stage;
+use crate::tools::{self, Outcome, command, root, target_dir};
+use crate::{earlier, install};
+
+/// The commit of the last release.
+const RELEASE: &str = "12afd5d92fac33a294aceb0f7ab1ef9e64b56b2d";
+/// The offered crates, and the two that the root of `oxkeeper-server` re-exports.
+const CRATES: [&str; 9] =
+    ["proto", "files", "names", "client", "security", "testkit", "server", "config", "host"];
+/// The flags with which cargo-semver-checks itself calls rustdoc.
+const RUSTDOC_FLAGS: &str = "-Zunstable-options --output-format=json --document-private-items \
+                             --document-hidden-items --cap-lints=allow";
+
+/// One job for each crate, which fails on a change that would need a new major version.
+pub fn jobs() -> Outcome<Vec<Job>> {
+    let checker = install::cargo_semver_checks()?;
+    let directory = target_dir().join("api");
+    let (released, current) = (directory.join(RELEASE), directory.join("current"));
+    if !CRATES.iter().all(|name| released.join(file(name)).exists()) {
+        describe(&earlier::unpack(RELEASE)?, &released)?;
+    }
+    describe(&root(), &current)?;
+    let job = |name| {
+        let mut check = command(&checker, &["semver-checks", "--release-type", "minor"]);
+        check.arg("--baseline-rustdoc").arg(released.join(file(name)));
+        check.arg("--current-rustdoc").arg(current.join(file(name)));
+        Job::new(Stage::Api, format!("oxkeeper-{name}"), check)
+    };
+    Ok(CRATES.map(job).into())
+}
+
+/// Writes the JSON descriptions of a workspace's crates into `out`. It reuses the dependencies of
+/// the stage `doc`, whereas cargo-semver-checks would build them again for each crate.
+fn describe(workspace: &Path, out: &Path) -> Outcome {
+    let mut doc = rust::cargo("doc", &["--no-deps", "--all-features", "--target-dir"]);
+    doc.arg(root().join(target_dir())).current_dir(workspace);
+    doc.env("RUSTDOC", root().join("xtask/rustdoc-json")).env("RUSTDOCFLAGS", RUSTDOC_FLAGS);
+    if workspace != root() {
+        // A wrapper, even one that does nothing, makes Cargo keep these crates apart from ours.
+        doc.env("RUSTC_WORKSPACE_WRAPPER", "env");
+    }
+    tools::run(doc.env("API_CRATES", CRATES.join(" ")))?;
+    fs::create_dir_all(out)?;
+    for file in CRATES.map(file) {
+        fs::rename(target_dir().join("doc").join(&file), out.join(&file))?;
+    }
+    Ok(())
+}
+
+fn file(name: &str) -> String {
+    format!("oxkeeper_{name}.json")
+}
