@@ -49,6 +49,7 @@ fn filled(size: usize) -> State {
 
 fn snapshot(state: &State) -> Vec<u8> {
     let (mut walk, mut body) = (Walk::begin(state), Vec::new());
+    walk.put_tables(&mut body);
     while !walk.step(state, 1000, usize::MAX, &mut body) {}
     body
 }
