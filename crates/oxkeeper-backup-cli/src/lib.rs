@@ -16,6 +16,8 @@
 //! | `scratch` | temporary directories that a signal removes too |
 //! | `signals` | catches the signals after which a command cleans up |
 //! | `common` | times, the default timeline, and the layout of reports |
+//!
+//! This crate is internal to Oxkeeper, and its API may change in any release.
 
 // `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]

@@ -16,6 +16,8 @@
 //! | `encryption` | encrypts and decrypts objects with age |
 //! | `service` | runs the uploader, pruning and verification as a [`Service`] |
 //! | `site` | tells a data directory from its copy, and a mounted folder from its mount point |
+//!
+//! This crate is internal to Oxkeeper, and its API may change in any release.
 
 mod bucket;
 mod cloud;

@@ -30,6 +30,8 @@
 //! | [`restore`] | turns that tree into a data directory |
 //! | [`verify`] | checks chains, and records the result |
 //! | [`retention`] | removes what the retention window no longer needs |
+//!
+//! This crate is internal. Only the types that the API of `oxkeeper-server` names are stable.
 
 pub mod abridge;
 pub mod age;

@@ -4,6 +4,8 @@
 //! |---|---|---|
 //! | [`load`] | `oxkeeper bench` | What are the throughput and the latency under this workload? |
 //! | [`journal`] | `oxkeeper journal` | Is every acknowledged write still there after a failure? |
+//!
+//! This crate is internal to Oxkeeper, and its API may change in any release.
 
 // `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]

@@ -23,6 +23,8 @@
 //! 3. Use the field. Tests fail if a setting reaches no field, or if the server never reads it.
 //!
 //! Source: `docs/spec/operations.md` 1, `docs/spec/quorum-protocol.md` 3.4.
+//!
+//! This crate is internal, but `oxkeeper-server` re-exports all of it, so its API must not break.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -23,6 +23,8 @@
 //! | [`progress`] | lets the caller follow how much of a file has been read |
 //! | [`java`] | reproduces the orders and names in the output of Apache ZooKeeper's tools |
 //! | [`text`] | formats sizes, counts, times and ACLs for reports |
+//!
+//! This crate is internal to Oxkeeper, and its API may change in any release.
 
 // `println!` and its relatives panic on a closed pipe.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]

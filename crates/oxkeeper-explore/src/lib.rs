@@ -8,6 +8,8 @@
 //!
 //! Not in it: observers, sessions, pings, syncs, periodic snapshots, disks that lose what was durable.
 //! `oxkeeper-sim` has these, in long runs from seeds.
+//!
+//! This crate is internal to Oxkeeper, and its API may change in any release.
 #![allow(clippy::expect_used, reason = "a model that cannot be built is a bug of this crate")]
 
 pub mod disk;

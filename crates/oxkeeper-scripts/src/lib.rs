@@ -24,6 +24,8 @@
 //! through [`environment`], [`launch`] and [`migration`].
 //!
 //! Source: `docs/spec/kubernetes.md` 3 and 4, `docs/spec/operations.md` 6.
+//!
+//! This crate is internal to Oxkeeper, and its API may change in any release.
 
 // `println!` and its relatives panic on a closed pipe.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]

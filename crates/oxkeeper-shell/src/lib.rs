@@ -8,6 +8,8 @@
 //! - [`zkcli`] prints the same bytes as Apache ZooKeeper's `zkCli.sh`, for scripts that parse them.
 //!
 //! `docs/spec/operations.md` 5 specifies `zkCli.sh`, and `compat/zkcli` has its recorded output.
+//!
+//! This crate is internal to Oxkeeper, and its API may change in any release.
 
 // `println!` and its relatives panic on a closed pipe.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]

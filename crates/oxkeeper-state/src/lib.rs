@@ -23,6 +23,8 @@
 //! | [`quota`] | usage and limits |
 //! | [`page`] | long listings, in bounded steps |
 //! | [`path`] | which paths are legal |
+//!
+//! This crate is internal. Only the types that the API of `oxkeeper-server` names are stable.
 
 pub mod acl;
 pub mod acl_table;

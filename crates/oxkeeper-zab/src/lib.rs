@@ -17,6 +17,8 @@
 //! that was closed by an output delivers nothing more.
 //!
 //! Source: `docs/spec/quorum-protocol.md`.
+//!
+//! This crate is internal. Only the types that the API of `oxkeeper-server` names are stable.
 
 mod core;
 mod election;

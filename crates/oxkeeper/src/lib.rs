@@ -14,6 +14,8 @@
 //! | `oxkeeper-scripts` | `start`, `control`, `ready`, and the names of Apache ZooKeeper's scripts |
 //!
 //! The last three bring their own flags. `oxkeeper-cli` has the flags and the output that all share.
+//!
+//! This library is internal to the program, and its API may change in any release.
 
 // `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
