@@ -16,6 +16,8 @@
 //! `docs/internals/recipes.md` lists the steps for a new setting.
 //!
 //! Source: `docs/spec/operations.md` 1, `docs/spec/quorum-protocol.md` 3.4.
+//!
+//! This crate is internal, but `oxkeeper-server` re-exports all of it, so its API must not break.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -24,8 +24,7 @@
 //! | [`java`] | reproduces the orders and names in the output of Apache ZooKeeper's tools |
 //! | [`text`] | formats sizes, counts, times and ACLs for reports |
 //!
-//! Loops over all records of a file belong here, because release builds optimize this crate fully
-//! and the crates of the command line less.
+//! This crate is internal to Oxkeeper, and its API may change in any release.
 
 // `println!` and its relatives panic on a closed pipe.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]

@@ -171,7 +171,7 @@ impl<D: Disk> Clone for WatermarkSync<D> {
 
 impl<D: Disk> std::fmt::Debug for WatermarkSync<D> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("MarkSync").finish_non_exhaustive()
+        f.debug_struct("WatermarkSync").finish_non_exhaustive()
     }
 }
 

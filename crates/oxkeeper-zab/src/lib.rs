@@ -14,6 +14,8 @@
 //! of one link keep their order. A link that was closed by an output delivers nothing more.
 //!
 //! Source: `docs/spec/quorum-protocol.md`.
+//!
+//! This crate is internal. Only the types that the API of `oxkeeper-server` names are stable.
 
 mod capabilities;
 mod clients;

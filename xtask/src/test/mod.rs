@@ -8,6 +8,7 @@
 //!    simulator and the explorer run in parallel with them, at a low priority.
 //! 3. The stages of the second tier.
 
+mod api;
 mod checks;
 mod job;
 mod lists;
@@ -69,6 +70,7 @@ pub fn run(args: &TestArgs) -> Outcome {
     let binaries = install_and_build(&report);
     run_tests(&binaries, &suites, workers)?;
     run_second_tier(&suites, workers);
+    run_heavy_stages(&report, cores);
     let packages = report.step(Stage::Packages, "cargo xtask dist", || suites.packages());
     job::run_all(packages.unwrap_or_default(), 1, &report);
     compare_with_last_release(&report);
@@ -130,6 +132,15 @@ fn run_second_tier(suites: &Suites<'_>, workers: usize) {
         let jobs = report.step(Stage::Upgrade, "build earlier releases", || suites.upgrade());
         job::run_all(jobs.unwrap_or_default(), workers, report);
     });
+}
+
+/// Runs the stages that keep all cores busy. They would disturb the campaigns, which measure time.
+fn run_heavy_stages(report: &Report, cores: usize) {
+    let api = report.step(Stage::Api, "describe both versions", api::jobs);
+    job::run_all(api.unwrap_or_default(), cores, report);
+    Job::new(Stage::Fuzzing, "short run", cargo(&["xtask", "fuzz", "--short"])).run(report);
+    let mutations = cargo(&["xtask", "mutations", "--columns", "test", "--sample", "20"]);
+    Job::new(Stage::Mutations, "sample", mutations).run(report);
 }
 
 /// Prints how speed has changed since the last tag. It runs last, because it needs an idle

@@ -18,5 +18,4 @@ mod prepared_epochs;
 mod purge;
 mod rules;
 mod set_aside;
-mod speed;
 mod tools;
