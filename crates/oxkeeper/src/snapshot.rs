@@ -234,7 +234,7 @@ fn export(args: &ExportArgs) -> Result<Verdict, Failure> {
     let (input, mut out) = (opened.input(), Out::new());
     let damage = match args.ncdu {
         true => snapshot::export_ncdu(&input, &ProgressBar, &mut |text| out.text(text))?,
-        false => snapshot::export_input(&input, &ProgressBar, &mut |line| out.json_text(line))?,
+        false => snapshot::export(&input, &ProgressBar, &mut |line| out.json_text(line))?,
     };
     out.flush();
     opened.check_path(&input, damage.as_ref())?;

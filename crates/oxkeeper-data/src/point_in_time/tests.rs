@@ -11,7 +11,7 @@ use oxkeeper_storage::{Compression, RealDisk, Sections, SnapshotDigest, Snapshot
 use tempfile::TempDir;
 
 use super::*;
-use crate::snapshot::{Input, export_input};
+use crate::snapshot::{self, Input};
 
 /// The time of the first transaction. It is before any file was written.
 const START_MS: i64 = 1_000_000;
@@ -29,7 +29,7 @@ struct Site {
 fn export(state: &State) -> Vec<String> {
     let mut lines = Vec::new();
     let mut push = |line: &str| lines.push(line.to_owned());
-    export_input(&Input::tree(state, ""), &NoProgress, &mut push).unwrap();
+    snapshot::export(&Input::tree(state, ""), &NoProgress, &mut push).unwrap();
     lines
 }
 

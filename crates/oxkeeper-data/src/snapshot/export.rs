@@ -1,8 +1,10 @@
 //! Exports the znodes of a snapshot as JSON lines.
+//!
+//! Every line is a znode, which programs such as `jq` rely on. The version of the format and the end
+//! marker are therefore additional keys of the first and the last znode.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
-use std::path::Path;
 
 use base64::Engine;
 use base64::display::Base64Display;
@@ -17,24 +19,27 @@ use crate::Error;
 use crate::progress::Progress;
 use crate::text::acls;
 
-/// Passes one JSON object for each znode to `line`, parents first, without a line end.
-pub fn export(
-    path: &Path,
-    progress: &dyn Progress,
-    line: &mut dyn FnMut(&str),
-) -> Result<Option<Damage>, Error> {
-    export_input(&Input::file(path), progress, line)
-}
+/// The version of the format that [`export`] writes. Adding a key does not change it.
+pub const EXPORT_VERSION: u32 = 1;
 
-/// Like [`export`], for any input.
-pub fn export_input(
+/// Passes one JSON object for each znode to `line`, parents first, without a line end. The export of
+/// a damaged input gets no end marker.
+pub fn export(
     input: &Input<'_>,
     progress: &dyn Progress,
     line: &mut dyn FnMut(&str),
 ) -> Result<Option<Damage>, Error> {
     let acls = HashMap::from([(OPEN_ACL_ID, acls(&Acl::open_unsafe()))]);
     let owners = OwnerReader::default();
-    Ok(input.read(progress, &mut Export { top: input.top(), line, acls, owners })?.err())
+    let mut export = Export { top: input.top(), line, acls, owners, last: None };
+    let read = input.read(progress, &mut export);
+    if let Some(mut last) = export.last {
+        if matches!(read, Ok(Ok(_))) {
+            last.insert_str(last.len() - 1, r#","end":true"#);
+        }
+        (export.line)(&last);
+    }
+    Ok(read?.err())
 }
 
 struct Export<'a> {
@@ -42,6 +47,8 @@ struct Export<'a> {
     line: &'a mut dyn FnMut(&str),
     acls: HashMap<i64, Vec<String>>,
     owners: OwnerReader,
+    /// The latest line. It is held back, because it gets the end marker if no other follows.
+    last: Option<String>,
 }
 
 /// One line of an [`export`]: a znode as the snapshot stores it. `oxkeeper shell import` reads it.
@@ -74,6 +81,12 @@ pub struct ExportedZnode<'a> {
     /// True on the first line of an export of a subtree other than `/`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub subtree: bool,
+    /// [`EXPORT_VERSION`] on the first line. An export without it has no end marker either.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub format_version: Option<u32>,
+    /// The end marker: true on the last line of a complete export.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub end: bool,
 }
 
 /// How long a znode lives.
@@ -142,8 +155,12 @@ impl SnapshotSink for Export<'_> {
             cversion: stat.cversion,
             aversion: stat.aversion,
             subtree: !self.top.is_empty() && node.path == self.top,
+            format_version: self.last.is_none().then_some(EXPORT_VERSION),
+            end: false,
         });
-        (self.line)(&line.expect("a line consists of text and numbers"));
+        if let Some(previous) = self.last.replace(line.expect("a line has only text and numbers")) {
+            (self.line)(&previous);
+        }
         Ok(())
     }
 }

@@ -24,7 +24,7 @@ use oxkeeper_storage::{Compression, SnapshotInfo, StorageError};
 
 pub use self::big::{Entry, Usage, Weight, usage, usage_of};
 pub use self::compare::{Compared, Difference, compare, compare_inputs};
-pub use self::export::{ExportedZnode, ZnodeKind, export, export_input};
+pub use self::export::{EXPORT_VERSION, ExportedZnode, ZnodeKind, export};
 pub use self::input::Input;
 pub use self::ncdu::{export_ncdu, ncdu};
 pub use self::summary::{Summary, summarize, summarize_input};

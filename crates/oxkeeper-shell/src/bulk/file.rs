@@ -14,8 +14,8 @@
 //! without the end marker is incomplete and is refused.
 //!
 //! [`read`] also accepts the lines of `oxkeeper snapshot export` ([`ExportedZnode`]), whose paths are
-//! absolute. They are the subtree `/`, unless `--path` has marked the first znode as the top. That
-//! format has no last line of its own.
+//! absolute. They are the subtree `/`, unless `--path` has marked the first znode as the top. If
+//! the first znode has a `format_version`, the end marker of that format is required too.
 
 use std::borrow::Cow;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -26,11 +26,12 @@ use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use oxkeeper_client::{Acl, CreateMode};
-use oxkeeper_data::snapshot::{ExportedZnode, ZnodeKind};
+use oxkeeper_data::snapshot::{EXPORT_VERSION, ExportedZnode, ZnodeKind};
 use oxkeeper_files::text;
 use oxkeeper_proto::jute::{put_bool, put_buffer, put_long, put_string, put_vec};
 use oxkeeper_proto::{DecodeError, Reader};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::format::{acl_entry, parse_acl_entry};
 use crate::path::is_system;
@@ -223,6 +224,13 @@ const CUT: &str = "the file has no end marker, so it was truncated or its export
                    interrupted. Export it again";
 const FOREIGN: &str = "the file was not written by `export`";
 
+fn unknown_version(version: impl std::fmt::Display) -> String {
+    format!(
+        "the file has format version {version}, which this release cannot read. Use the release \
+         that exported it"
+    )
+}
+
 fn read_lines(mut source: impl Read) -> Result<Contents, String> {
     let mut bytes = Vec::new();
     source.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
@@ -230,18 +238,20 @@ fn read_lines(mut source: impl Read) -> Result<Contents, String> {
     let lines = bytes.split(|byte| *byte == b'\n').zip(1..);
     let mut lines = lines.filter(|(line, _)| !line.trim_ascii().is_empty());
     let (line, at) = lines.next().ok_or_else(|| format!("{FOREIGN}: it is empty"))?;
-    if serde_json::from_slice::<ExportedZnode<'_>>(line).is_ok() {
+    // A newer version of `snapshot export` may have changed all other keys.
+    let first: Value = serde_json::from_slice(line).unwrap_or_default();
+    if let Some(version) = first.get("format_version").filter(|it| **it != EXPORT_VERSION) {
+        return Err(unknown_version(version));
+    }
+    let is_cut_znode = |error: serde_json::Error| error.is_eof() && line.starts_with(b"{\"path\"");
+    if serde_json::from_slice::<ExportedZnode<'_>>(line).err().is_none_or(is_cut_znode) {
         return read_snapshot_export(std::iter::once((line, at)).chain(lines));
     }
     let begin: Begin = serde_json::from_slice(line).map_err(|_| {
         format!(r#"{FOREIGN}: line {at} is not of the form {{"subtree":"/path","version":1}}"#)
     })?;
     if begin.version != VERSION {
-        return Err(format!(
-            "the file has format version {}, which this release cannot read. Use the release that \
-             exported it",
-            begin.version
-        ));
+        return Err(unknown_version(begin.version));
     }
     let mut znodes = Vec::new();
     while let Some((line, at)) = lines.next() {
@@ -268,10 +278,16 @@ fn read_snapshot_export<'a>(
     lines: impl Iterator<Item = (&'a [u8], usize)>,
 ) -> Result<Contents, String> {
     let mut contents = Contents { subtree: "/".to_owned(), znodes: Vec::new(), ephemerals: 0 };
+    let mut lacks_end = false;
     for (number, (line, at)) in lines.enumerate() {
         let wrong = |what: String| format!("line {at}: {what}");
-        let znode: ExportedZnode<'_> =
-            serde_json::from_slice(line).map_err(|error| wrong(error.to_string()))?;
+        let znode: ExportedZnode<'_> = serde_json::from_slice(line).map_err(|error| {
+            wrong(if error.is_eof() { CUT.to_owned() } else { error.to_string() })
+        })?;
+        if lacks_end && znode.format_version.is_some() {
+            return Err(wrong(CUT.to_owned()));
+        }
+        lacks_end = (lacks_end || znode.format_version.is_some()) && !znode.end;
         if !znode.path.starts_with('/') {
             return Err(wrong("the path does not begin with /".to_owned()));
         }
@@ -301,6 +317,12 @@ fn read_snapshot_export<'a>(
             container: znode.kind == ZnodeKind::Container,
             ttl: znode.ttl_ms.unwrap_or(0),
         });
+    }
+    if lacks_end {
+        return Err(format!(
+            "{CUT}. To import a part of an export on purpose, remove the key format_version from \
+             its first line"
+        ));
     }
     Ok(contents)
 }
