@@ -12,6 +12,7 @@ use oxkeeper_storage::{LogReader, StorageError};
 use super::disk::Selection;
 use crate::files::{Kind, directory_of, in_directory};
 use crate::progress::{NoProgress, Progress, TrackedFile};
+use crate::snapshot::{Input, summarize};
 use crate::{Error, MAX_RECORD_BYTES};
 
 /// The snapshots and logs of one history, as they were when they were listed.
@@ -81,7 +82,7 @@ impl Files {
 
     /// Reads the newest snapshot, and returns whether it is damaged.
     pub fn is_newest_snapshot_damaged(&self) -> bool {
-        let summary = crate::snapshot::summarize(self.newest_snapshot(), &NoProgress);
+        let summary = summarize(&Input::file(self.newest_snapshot()), &NoProgress);
         summary.is_ok_and(|(_, damage)| damage.is_some())
     }
 
