@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::admin_server::Answer;
 use crate::answers::{Connection, Metrics, SessionId, session_id};
 use crate::ensemble::{CONNECTIONS, Inspector, METRICS, Server};
-use crate::tasks::join_all;
+use crate::join_all;
 
 /// Request counts or rates. A field is `None` if the server does not count it separately.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]

@@ -24,9 +24,9 @@ pub(crate) use self::discovery::configured_addresses;
 use crate::admin_server::{Admin, AdminAddress, AdminError, Answer, DEFAULT_PORT};
 use crate::answers::{self, Connection, Dump, Metrics, SessionId, Summary};
 use crate::four_letter::{self, Refusal};
+use crate::join_all;
 use crate::local_process;
 use crate::report::{self, Details, Report};
-use crate::tasks::join_all;
 use crate::text::server_list;
 
 /// The timeout for an AdminServer at the default port, which the user has not named.

@@ -19,7 +19,7 @@
 //! | [`activity`] | measures request rates by operation, path and client |
 //! | [`membership`] | adds and removes members, and transfers leadership |
 //! | [`check`] | examines a configuration and the machine that it is for |
-//! | [`migrate`] | plans and verifies a migration from Apache ZooKeeper, or copies a tree |
+//! | [`migrate`] | plans and verifies a migration from Apache ZooKeeper |
 //! | [`recover`] | continues from one member after a majority has lost its data |
 //! | [`local_process`] | finds the process behind an address of this machine |
 //! | [`text`] | formats numbers and lists in messages |
@@ -44,10 +44,9 @@ pub mod migrate;
 pub mod recover;
 pub mod situation;
 pub mod status;
-mod tasks;
 pub mod text;
 
 pub use error::{Error, ErrorKind};
 pub use finding::{Finding, Level};
 pub use oxkeeper_config::report;
-pub use tasks::join_all;
+pub use oxkeeper_trees::tasks::join_all;

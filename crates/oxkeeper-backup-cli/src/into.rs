@@ -1,65 +1,49 @@
 //! `backup restore --into`: puts a subtree of the backup back into a running ensemble.
 //!
 //! It uses only the client protocol, so it works with Apache ZooKeeper too.
-//!
-//! | module | job |
-//! |---|---|
-//! | `source`, `live` | read the subtree from the backup and from the servers |
-//! | `saved`, `paths`, `value` | keep the subtree of the backup in memory, without most of its data |
-//! | `spool` | keeps the data that will be written in a temporary file |
-//! | `diff` | decides what happens to each znode |
-//! | `rights`, `plan` | find out what the servers allow, and order the writes accordingly |
-//! | `apply`, `send`, `session` | send the writes, and continue after a lost connection |
-//! | `recheck` | finds concurrent changes, and checks the result |
-//! | `temporary`, `interrupt` | mark temporary ACL entries, and delay signals until they are gone |
-//! | `dialog`, `report`, `list`, `text`, `problem` | describe all this to the user |
+//! [`oxkeeper_trees::restore`] compares and writes. Here, `source` reads the backup, `interrupt`
+//! catches signals, and the other modules talk to the user.
 
-mod apply;
 mod args;
 mod dialog;
-mod diff;
 mod interrupt;
 mod list;
-mod live;
-mod paths;
-mod plan;
-mod problem;
-mod recheck;
 mod report;
-mod rights;
-mod saved;
-mod send;
 #[cfg(test)]
 mod server_tests;
-mod session;
 mod source;
-mod spool;
-mod temporary;
-#[cfg(test)]
-mod tests;
 mod text;
-mod value;
+#[cfg(test)]
+mod text_tests;
 
 use std::io::{self, IsTerminal};
+use std::sync::Arc;
+use std::time::Duration;
 
+use oxkeeper_admin::ensemble::{Inspector, Server};
+use oxkeeper_admin::join_all;
 use oxkeeper_backup::restore::restored_later;
 use oxkeeper_backup::{Catalog, Point};
 use oxkeeper_cli::backup::Backup;
-use oxkeeper_cli::{Activity, Failure, Format, block_on};
-use oxkeeper_client::{Access, Error, perms};
+use oxkeeper_cli::{Activity, Failure, Format, block_on, errln, output};
+use oxkeeper_client::{Access, ConnectString, Error, perms};
 use oxkeeper_proto::Zxid;
+use oxkeeper_trees::acl::of_anyone;
+use oxkeeper_trees::restore::Event;
+use oxkeeper_trees::restore::apply::{Interrupt, Job};
+use oxkeeper_trees::restore::diff::{self, Action, Diff, Options, Reason};
+use oxkeeper_trees::restore::live::{self, LiveTree};
+use oxkeeper_trees::restore::saved::Subtree;
+use oxkeeper_trees::restore::session::Session;
+use oxkeeper_trees::restore::spool::{self, Spool};
 
-use self::apply::Job;
 pub use self::args::IntoArgs;
 use self::dialog::Dialog;
-use self::diff::{Action, Diff, Options, Reason};
-use self::interrupt::Interrupt;
-use self::live::LiveTree;
 use self::report::{Report, Status};
-use self::saved::Subtree;
-use self::session::Session;
 use self::source::Source;
-use self::spool::Spool;
+
+/// How long a server may take to report its ensemble id.
+const REPORT_LIMIT: Duration = Duration::from_secs(2);
 
 /// Shows how the servers differ from the backup at `point`, and restores the subtree.
 ///
@@ -82,7 +66,7 @@ pub fn run(
         memory_bytes: source::MEMORY_BYTES,
         directories: spool::directories(),
     };
-    Restore { args, source, format, catch_signals: &Interrupt::on_signals }.run()
+    Restore { args, source, format, catch_signals: &interrupt::on_signals }.run()
 }
 
 /// One run of the command.
@@ -117,7 +101,7 @@ impl Restore<'_> {
             let activity = Activity::start(format!("Connecting to {}", report.servers));
             let opened = Session::open(&connect, &access, password.as_deref()).await;
             let mut session = opened.map_err(|error| unusable(&report, &error))?;
-            let ids = session::ensemble_ids(&connect, &access).await;
+            let ids = ensemble_ids(&connect, &access).await;
             let other = ids.iter().find(|id| Some(*id) != report.backup_ensemble_id.as_ref());
             report.live_ensemble_id = other.or(ids.first()).cloned();
             let saved = (&subtree, snapshot);
@@ -136,9 +120,10 @@ impl Restore<'_> {
         report: Report<'_>,
         activity: Activity,
     ) -> Result<(), Failure> {
-        let reading = (&activity, "Reading");
-        let live = session.retry(async |client| live::read(client, subtree, reading).await).await;
-        let live = live.map_err(|error| unusable(&report, &error))?;
+        let notify = |event| show(&activity, event);
+        let live =
+            session.retry(async |client| live::read(client, subtree, "Reading", &notify).await);
+        let live = live.await.map_err(|error| unusable(&report, &error))?;
         // An ensemble that was restored from this backup continues its history under a new id.
         let mut successors = self.source.restored.iter().filter_map(|it| it.ensemble.as_ref());
         let is_successor = successors.any(|it| Some(&it.id) == report.live_ensemble_id.as_ref());
@@ -162,8 +147,12 @@ impl Restore<'_> {
             }
         }
         let has_credentials = access.is_tls() || access.has_login() || !access.auths().is_empty();
-        let job = Job { shown: &diff, spool, has_credentials };
-        dialog.conclude(job.apply(session, fresh_plan, (self.catch_signals)()).await)
+        let activity = Activity::start(format!("Restoring {}", subtree.path(subtree.top)));
+        let notify = &|event| show(&activity, event);
+        let job = Job { shown: &diff, spool, has_credentials, notify };
+        let applied = job.apply(session, fresh_plan, (self.catch_signals)()).await;
+        drop(activity);
+        dialog.conclude(applied)
     }
 
     fn compare<'a>(&self, subtree: &'a Subtree, live: LiveTree, has_other_id: bool) -> Diff<'a> {
@@ -189,15 +178,43 @@ impl Restore<'_> {
     }
 }
 
-/// Returns the password of [`temporary::OWN_USER`], if the restore has no `--auth` and may need an
+fn show(activity: &Activity, event: Event) {
+    match event {
+        Event::Status(work) => activity.set_message(work),
+        Event::Estimate(work, ms) => {
+            activity.set_message(format!("{work}, {} left", output::time(ms)))
+        }
+        Event::Warning(warning) => errln!("warning: {warning}"),
+        Event::Completing => errln!(
+            "Removing the temporary ACL entries, after creating the children that need them. \
+             Press Ctrl-C again to stop at once and leave the entries."
+        ),
+    }
+}
+
+/// Returns the ensemble ids that the servers report. Standalone servers and Apache ZooKeeper have
+/// none.
+async fn ensemble_ids(connect: &ConnectString, access: &Access) -> Vec<String> {
+    let inspector = Arc::new(Inspector {
+        connect: connect.clone(),
+        access: access.clone(),
+        admins: Vec::new(),
+        limit: REPORT_LIMIT,
+    });
+    let asked = connect.servers.iter().map(|address| {
+        inspector.clone().introduce(Server { address: Some(address.clone()), ..Server::default() })
+    });
+    join_all(asked).await.into_iter().filter_map(|server| server.report?.ensemble_id).collect()
+}
+
+/// Returns the password of the restore's own user, if the restore has no `--auth` and may need an
 /// identity for temporary ACL entries.
 ///
 /// It is derived from the backup rather than random, so that a second run can remove the entries of
 /// an interrupted one.
 fn own_password(access: &Access, point: Point<'_>, subtree: &Subtree) -> Option<String> {
     const NEEDED: i32 = perms::ALL & !perms::ADMIN;
-    let is_restricted =
-        subtree.saved.iter().any(|it| rights::of_anyone(&it.acl) & NEEDED != NEEDED);
+    let is_restricted = subtree.saved.iter().any(|it| of_anyone(&it.acl) & NEEDED != NEEDED);
     let top = &subtree.saved[subtree.top];
     (is_restricted && access.auths().is_empty())
         .then(|| format!("{}-{:x}-{}", point.manifest.id, top.czxid, top.ctime))

@@ -1,6 +1,7 @@
 //! What a command has found or done, before anybody puts it into words.
 
-use oxkeeper_client::{Acl, Error, Event, Id, Stat, WatchKind};
+use oxkeeper_client::{Acl, Event, Id, Stat, WatchKind};
+use oxkeeper_trees::bulk::Subtree;
 use serde_json::Value;
 
 use crate::command::Parsed;
@@ -55,46 +56,6 @@ pub enum Answer<'a> {
     Row(Value, String),
     /// A table that only the plain shell has, for programs and for people.
     Table { names: &'static [&'static str], rows: Vec<Vec<Value>> },
-}
-
-/// A subtree by its paths: the children of each, sorted, or why they are not known.
-#[derive(Debug)]
-pub struct Subtree {
-    /// The uppermost path.
-    pub top: String,
-    /// Those that went away meanwhile are not there.
-    pub children: std::collections::HashMap<String, Result<Vec<String>, Error>>,
-}
-
-impl Subtree {
-    /// Every path, parents first, in the order of a table of contents.
-    pub fn paths(&self) -> Vec<String> {
-        let mut paths = Vec::with_capacity(self.children.len());
-        let mut stack = vec![self.top.clone()];
-        while let Some(path) = stack.pop() {
-            let below = self.below(&path);
-            paths.push(path);
-            stack.extend(below.into_iter().rev());
-        }
-        paths
-    }
-
-    /// Paths of the children that are known.
-    pub fn below(&self, path: &str) -> Vec<String> {
-        let names = self.children.get(path).and_then(|names| names.as_ref().ok());
-        let paths = names.into_iter().flatten().map(|name| crate::format::join(path, name));
-        paths.filter(|path| self.children.contains_key(path)).collect()
-    }
-
-    /// Whose children are not known, with the reasons.
-    pub fn refused(&self) -> Vec<(String, Error)> {
-        let reason = |(path, names): (&String, &Result<_, Error>)| {
-            names.as_ref().err().map(|error| (path.clone(), error.clone()))
-        };
-        let mut refused: Vec<_> = self.children.iter().filter_map(reason).collect();
-        refused.sort_unstable_by(|a, b| a.0.cmp(&b.0));
-        refused
-    }
 }
 
 /// Puts answers into words. Results go to stdout, all else to stderr.

@@ -5,7 +5,6 @@ pub mod export;
 mod file;
 pub mod import;
 pub mod look;
-mod prefetch;
 pub mod watch;
 
 use std::cell::Cell;

@@ -3,7 +3,9 @@
 //! One table and one parser serve both shells. Options may stand anywhere and be written together; `--` ends them.
 //! Source: `docs/spec/operations.md` 5.4, and the recorded lines of `compat/zkcli`.
 
-use crate::{Dialect, path};
+use oxkeeper_trees::path;
+
+use crate::Dialect;
 
 /// An option of a command.
 #[derive(Debug, PartialEq, Eq)]

@@ -2,6 +2,7 @@
 //! (`docs/spec/operations.md` 5.5).
 
 use oxkeeper_client::{Error, ErrorCode};
+use oxkeeper_trees::bulk::Failed;
 
 use crate::command::{Misuse, Spec};
 
@@ -51,6 +52,12 @@ impl From<&str> for Fail {
     }
 }
 
+impl From<Failed> for Fail {
+    fn from((path, error): Failed) -> Fail {
+        Fail::Refused(error, path)
+    }
+}
+
 impl Fail {
     /// Creates a failure with a hint on what to do.
     pub fn advice(what: impl Into<String>, hint: impl Into<String>) -> Fail {
@@ -66,11 +73,6 @@ impl Fail {
     pub fn is(&self, code: ErrorCode) -> bool {
         matches!(self, Fail::Refused(Error::Refused(refused), _) if *refused == code)
     }
-}
-
-/// Was nothing heard? Then nobody knows whether a request was carried out.
-pub fn is_lost(error: &Error) -> bool {
-    matches!(error, Error::ConnectionLoss(_) | Error::Timeout)
 }
 
 /// Unless it is this answer of a server, which then is `None`.

@@ -146,19 +146,6 @@ pub fn data_value(data: Option<&[u8]>) -> (&'static str, Value) {
     }
 }
 
-/// The path of a child.
-pub fn join(parent: &str, child: &str) -> String {
-    if parent == "/" { format!("/{child}") } else { format!("{parent}/{child}") }
-}
-
-/// The path of the parent; of the root, the root.
-pub fn parent(path: &str) -> &str {
-    match path.rsplit_once('/') {
-        None | Some(("", _)) => "/",
-        Some((parent, _)) => parent,
-    }
-}
-
 /// Checks that `path` is a valid absolute path.
 pub fn check_path(path: &str) -> Done {
     validate(path).map_err(|reason| Fail::BadPath { path: path.to_owned(), reason })
@@ -272,10 +259,5 @@ numChildren = 0
         check("/a/../b", "Invalid path string \"/a/../b\" caused by relative paths not allowed @4");
         assert_eq!(validate("/"), Ok(()));
         assert_eq!(validate("/a/b.c/..d"), Ok(()));
-    }
-
-    #[test]
-    fn the_parent_of_a_path_is_above_it() {
-        assert_eq!([parent("/a/b"), parent("/a"), parent("/")], ["/a", "/", "/"]);
     }
 }

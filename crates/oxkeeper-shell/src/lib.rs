@@ -19,7 +19,6 @@ mod confirm;
 mod fail;
 mod format;
 mod line;
-mod path;
 mod run;
 mod session;
 mod shell;

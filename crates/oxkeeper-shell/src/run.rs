@@ -3,7 +3,6 @@
 mod quota;
 mod reconfig;
 mod subtree;
-mod walk;
 
 use std::borrow::Cow;
 use std::io::Read;
@@ -16,14 +15,15 @@ use oxkeeper_client::{
     ANY_VERSION, Acl, Client, CreateMode, Error, ErrorCode, Reply, Stat, WatchKind,
 };
 use oxkeeper_proto::ensemble::EnsembleConfig;
+use oxkeeper_trees::path::{join, parent};
+use oxkeeper_trees::request::is_lost;
 
 pub use self::quota::Track;
-pub use self::walk::Sizes;
 use crate::Dialect;
 use crate::answer::{Answer, Presenter};
 use crate::command::{Misuse, Parsed};
-use crate::fail::{Done, Fail, is_lost, unless};
-use crate::format::{check_path, join, parent, parse_acl};
+use crate::fail::{Done, Fail, unless};
+use crate::format::{check_path, parse_acl};
 
 const CONFIG: &str = "/zookeeper/config";
 /// Longest data that is read from a file, so that an endless input ends with an error.
@@ -158,7 +158,7 @@ impl Run<'_> {
         let path = self.p.path();
         if self.p.has("R") {
             check_path(path)?;
-            let tree = self.subtree(path, self.p.has("w"), usize::MAX).await?;
+            let tree = self.bulk().list(path, self.p.has("w"), usize::MAX).await?;
             self.show(Answer::Subtree(&tree))?;
             return self.unless_refused(tree.refused());
         }

@@ -5,15 +5,15 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use oxkeeper_client::{Client, ErrorCode};
+use oxkeeper_trees::path::{self, parent};
 use serde_json::json;
 
 use crate::answer::{Answer, Presenter};
 use crate::command::{self, Misuse, Parsed};
 use crate::fail::{Done, Fail};
-use crate::format::parent;
 use crate::run::Run;
 use crate::session::Session;
-use crate::{Dialect, Settings, bulk, confirm, line, path};
+use crate::{Dialect, Settings, bulk, confirm, line};
 
 /// Lines that `history` shows.
 const HISTORY: usize = 11;

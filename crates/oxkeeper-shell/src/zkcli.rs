@@ -9,10 +9,11 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use oxkeeper_client::{Client, ErrorCode, Event, Stat, State, WatchKind};
 use oxkeeper_files::escape;
+use oxkeeper_trees::bulk::Subtree;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 
-use crate::answer::{Answer, Presenter, Subtree};
+use crate::answer::{Answer, Presenter};
 use crate::command::{self, Misuse, Parsed, Spec};
 use crate::fail::{Done, Fail, message};
 use crate::shell::Shell;

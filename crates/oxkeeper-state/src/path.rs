@@ -50,6 +50,17 @@ pub fn is_protected(path: &str) -> bool {
     PROTECTED.contains(&path)
 }
 
+/// Whether `path` is `top` or lies below it. Both `/` and the empty path name the root.
+pub fn contains(top: &str, path: &str) -> bool {
+    let rest = path.strip_prefix(top.trim_end_matches('/'));
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Whether `path` is `/zookeeper` or lies below it, where the servers keep their own znodes.
+pub fn is_system(path: &str) -> bool {
+    contains("/zookeeper", path)
+}
+
 /// What stands before the last slash, and behind it. Names are short: the searches of `str` take longer to begin.
 #[inline]
 pub(crate) fn cut_last(path: &str) -> Option<(&str, &str)> {

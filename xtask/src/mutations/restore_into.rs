@@ -2,9 +2,9 @@
 
 use super::{Mutation, Test, edit};
 
-const APPLY: &str = "crates/oxkeeper-backup-cli/src/into/apply.rs";
-const DIFF: &str = "crates/oxkeeper-backup-cli/src/into/diff.rs";
-const SPOOL: &str = "crates/oxkeeper-backup-cli/src/into/spool.rs";
+const APPLY: &str = "crates/oxkeeper-trees/src/restore/apply.rs";
+const DIFF: &str = "crates/oxkeeper-trees/src/restore/diff.rs";
+const SPOOL: &str = "crates/oxkeeper-trees/src/restore/spool.rs";
 
 pub const MUTATIONS: &[Mutation] = &[
     Mutation {

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use crate::admin_server::Admin;
 use crate::four_letter::{self, Refusal};
-use crate::tasks::join_all;
+use crate::join_all;
 use crate::{Finding, local_process};
 
 /// Seconds that clocks may differ. The header `Date` has no fractions.

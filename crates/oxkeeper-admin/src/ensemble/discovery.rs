@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{Ensemble, Inspector, Server};
-use crate::tasks::join_all;
+use crate::join_all;
 use crate::{answers, four_letter};
 
 /// A member's client address, as far as the configuration shows it.

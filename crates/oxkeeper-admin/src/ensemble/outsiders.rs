@@ -9,8 +9,8 @@ use std::time::Duration;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 
 use super::{Ensemble, Inspector, Server};
+use crate::join_all;
 use crate::situation::{Kind, Situation, refuses_leader};
-use crate::tasks::join_all;
 
 /// The time that an election gets to finish between two looks.
 const SETTLE_TIME: Duration = Duration::from_millis(300);

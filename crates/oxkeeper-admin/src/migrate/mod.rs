@@ -7,20 +7,17 @@
 //! | [`systemd`] | the drop-in file that makes an existing unit run Oxkeeper |
 //! | [`verify`] | checks after each step that all members serve the same data |
 //! | [`expectation`] | checks that a step has started the server that it should |
-//! | [`trees`] | compares trees that may be changing |
-//! | [`import`] | copies and follows the tree of servers that Oxkeeper cannot join |
+//! | [`survey`] | finds what the copy of a live tree will cost, and what it cannot keep |
 //! | [`memory`] | the memory that the conversion of a Keeper snapshot may use |
 //!
-//! Only [`import`] writes znodes, and only at its target.
+//! Nothing here writes znodes. [`oxkeeper_trees`] compares and copies trees.
 
 pub mod expectation;
-pub mod import;
-mod keeper;
 pub mod memory;
 pub mod plan;
 pub mod readiness;
 pub mod steps;
+pub mod survey;
 pub mod systemd;
-pub mod trees;
 pub mod verify;
 mod versions;

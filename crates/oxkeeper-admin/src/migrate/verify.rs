@@ -9,15 +9,15 @@ use std::time::{Duration, Instant};
 
 use oxkeeper_client::{Client, ConnectString, Settings};
 use oxkeeper_proto::Zxid;
+use oxkeeper_trees::compare::{self, Compared, Depth, Printer, Side};
 use serde::{Deserialize, Serialize};
 
 use super::readiness::{unknown_members, unread_membership, why_none_serves};
-use super::trees::{self, Compared, Depth, Printer, Side};
 use crate::answers::SessionId;
 use crate::diagnosis::describe;
 use crate::diagnosis::{diagnose, lag};
 use crate::ensemble::{DIGESTS, DUMP, Ensemble, Inspector, Server, Unreachable};
-use crate::tasks::join_all;
+use crate::join_all;
 use crate::{Error, Finding, text};
 
 /// Options of [`verify`].
@@ -194,7 +194,7 @@ async fn walk(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Finding {
     let compared = match &clients {
         Ok(clients) => {
             let sides: Vec<_> = clients.iter().cloned().map(Side::Live).collect();
-            trees::compare(&sides, &Printer::new(Depth::Exact)).await
+            compare::compare(&sides, &Printer::new(Depth::Exact)).await
         }
         Err(error) => Err(error.clone()),
     };

@@ -15,8 +15,8 @@ use tokio::time::sleep;
 use super::Outcome;
 use crate::Error;
 use crate::ensemble::{Inspector, Server, Unreachable};
+use crate::join_all;
 use crate::report::Report;
-use crate::tasks::join_all;
 
 /// The pause between two rounds of questions while the command waits.
 const POLL: Duration = Duration::from_millis(200);

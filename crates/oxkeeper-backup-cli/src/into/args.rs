@@ -5,7 +5,6 @@ use std::fmt;
 use std::path::PathBuf;
 
 use clap::Args;
-use oxkeeper_admin::migrate::trees::is_system;
 use oxkeeper_cli::context::{self, Context};
 use oxkeeper_cli::{AccessArgs, Failure, servers};
 use oxkeeper_client::{Access, ConnectString};
@@ -98,7 +97,7 @@ impl IntoArgs {
             return Err(Failure::usage(format!("'{invalid}' is not a valid znode path"))
                 .hint("Give --path an absolute path such as /prod, or / for the whole tree."));
         }
-        if is_system(&full) {
+        if path::is_system(&full) {
             return Err(Failure::usage("/zookeeper belongs to the servers and cannot be restored")
                 .hint("Set quotas again with `oxkeeper shell setquota`."));
         }

@@ -6,12 +6,12 @@ use std::io::{self, BufRead, IsTerminal, Read, Write};
 use oxkeeper_cli::{Failure, Format, output};
 use oxkeeper_data::text::count;
 use oxkeeper_files::escape::field;
+use oxkeeper_trees::restore::apply::Applied;
+use oxkeeper_trees::restore::diff::Diff;
+use oxkeeper_trees::restore::plan::Plan;
+use oxkeeper_trees::restore::problem::Problem;
 use signal_hook::low_level::signal_name;
 
-use super::apply::Applied;
-use super::diff::Diff;
-use super::plan::Plan;
-use super::problem::Problem;
 use super::report::{Report, Status};
 use super::{IntoArgs, list, text};
 

@@ -5,14 +5,14 @@ use oxkeeper_client::Acl;
 use oxkeeper_data::text;
 use oxkeeper_files::escape::field;
 use oxkeeper_state::{OwnerKind, acl};
+use oxkeeper_trees::restore::diff::{Action, Diff, Reason};
+use oxkeeper_trees::restore::plan::{MAX_BATCH_BYTES, Plan, counter_step_bytes};
+use oxkeeper_trees::restore::problem::Problem;
+use oxkeeper_trees::restore::saved::Subtree;
+use oxkeeper_trees::restore::value::{MAX_SHOWN_BYTES, Value};
 use serde::Serialize;
 
-use super::diff::{Action, Diff, Reason};
 use super::list::List;
-use super::plan::{MAX_BATCH_BYTES, Plan, counter_step_bytes};
-use super::problem::Problem;
-use super::saved::Subtree;
-use super::value::{MAX_SHOWN_BYTES, Value};
 
 /// The rate that the estimate for raising counters assumes, in sequence numbers per second. It is
 /// about that of Apache ZooKeeper on a busy machine, so that the estimate is rarely too low.

@@ -11,16 +11,17 @@ use oxkeeper_client::{ANY_VERSION, Acl, Client, CreateMode, Operation, Settings,
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::OwnerKind;
 use oxkeeper_testkit::TestServer;
+use oxkeeper_trees::restore::apply::Interrupt;
+use oxkeeper_trees::restore::temporary;
 use pollster::FutureExt;
 use signal_hook::consts::SIGTERM;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
-use super::interrupt::Interrupt;
 use super::report::Report;
 use super::source::Source;
-use super::{IntoArgs, Restore, temporary};
+use super::{IntoArgs, Restore};
 
 /// The digest of `super:test`.
 const SUPER_DIGEST: &str = "super:D/InIHSb7yEEbrWz8b9l71RjZJU=";

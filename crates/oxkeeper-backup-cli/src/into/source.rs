@@ -17,11 +17,12 @@ use oxkeeper_data::text::size;
 use oxkeeper_files::escape::field;
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::{NodeId, OwnerKind, Tree};
+use oxkeeper_trees::path::contains;
+use oxkeeper_trees::restore::saved::Subtree;
+use oxkeeper_trees::restore::spool::Spool;
+use oxkeeper_trees::restore::value::summarize;
 
 use super::report::Report;
-use super::saved::Subtree;
-use super::spool::Spool;
-use super::value::summarize;
 
 /// Maximum number of bytes of long data that each pass keeps in memory.
 pub const MEMORY_BYTES: usize = 8 << 20;
@@ -142,12 +143,6 @@ impl Source<'_> {
         let counter = progress::counter(&activity, Path::new(what), self.point.stored_bytes());
         (activity, counter)
     }
-}
-
-/// Whether `path` is `top` or lies below it. Snapshots name the root by the empty path.
-fn contains(top: &str, path: &str) -> bool {
-    let rest = path.strip_prefix(top.trim_end_matches('/'));
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// Finds the top of the subtree in the backup.

@@ -2,8 +2,8 @@
 
 use oxkeeper_data::text::{count, grouped, size};
 use oxkeeper_files::escape::field;
+use oxkeeper_trees::restore::diff::Reason;
 
-use super::diff::Reason;
 use super::list::List;
 use super::report::{COUNTER_RATE, Changed, Counter, Created, Data, Kinds, Left, Report};
 

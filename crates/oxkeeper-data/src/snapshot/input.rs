@@ -8,6 +8,7 @@ use std::path::Path;
 use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
 use oxkeeper_proto::{Acl, Zxid};
 use oxkeeper_state::State;
+use oxkeeper_state::path::contains;
 
 use super::{Damage, read};
 use crate::Error;
@@ -156,8 +157,7 @@ impl<S: SnapshotSink> SnapshotSink for Filter<'_, S> {
         if node.path == self.input.top {
             self.input.has_top.set(true);
         }
-        let is_below = |rest: &str| rest.is_empty() || rest.starts_with('/');
-        match self.top.is_empty() || node.path.strip_prefix(self.top).is_some_and(is_below) {
+        match self.top.is_empty() || contains(self.top, &node.path) {
             true => self.sink.node(node),
             false => Ok(()),
         }

@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use oxkeeper_client::{Acl, Client, Error};
 use oxkeeper_data::compare::{Fingerprinter, differences};
+use oxkeeper_trees::acl::sorted;
+use oxkeeper_trees::bulk::known;
+use oxkeeper_trees::path::{chroot, graft, strip};
 use serde_json::{Value, json};
 
-use super::look::known;
 use super::short;
 use crate::Settings;
 use crate::fail::{Done, Fail};
 use crate::format::{acl_entry, data_value};
-use crate::path::{chroot, graft, strip};
 use crate::run::Run;
 use crate::session::{client_settings, connected};
 
@@ -98,21 +99,20 @@ async fn read(
         let acl = with_acl.then(|| run.client.get_acl(path));
         async move {
             let (data, _) = data.await?;
-            let mut acl = match acl {
-                Some(acl) => acl.await?.0,
+            let acl = match acl {
+                Some(acl) => sorted(acl.await?.0),
                 None => Vec::new(),
             };
-            acl.sort_unstable();
             Ok(Content { data, acl })
         }
     };
-    let take = |path: String, answer| {
+    let take = |path: String, answer| -> Done {
         if let Some(content) = known(&path, answer, &mut unknown)? {
             found.insert(strip(top, &path).to_owned(), content);
         }
         Ok(())
     };
-    run.each(Some("Reading"), paths, ask, take).await?;
+    run.bulk().each(Some("Reading"), paths, ask, take).await?;
     refused.extend(unknown);
     Ok(found)
 }

@@ -6,10 +6,13 @@ use std::path::Path;
 use oxkeeper_cli::output::counted;
 use oxkeeper_client::{Acl, Stat};
 use oxkeeper_files::{Access, Output};
+use oxkeeper_trees::acl::{hides_digest, or_open};
+use oxkeeper_trees::bulk::import::Znode;
+use oxkeeper_trees::bulk::{Prefetch, known};
+use oxkeeper_trees::keeper::is_ephemeral;
+use oxkeeper_trees::path::contains;
 
-use super::file::{Writer, Znode};
-use super::look::known;
-use super::prefetch::Prefetch;
+use super::file::Writer;
 use super::{Tally, note_ephemerals};
 use crate::fail::{Done, Fail};
 use crate::run::Run;
@@ -58,19 +61,19 @@ pub async fn run(run: &Run<'_>) -> Done {
         tally.step();
         let Some((data, stat, acl)) = known(&path, answer, &mut refused)? else { return Ok(()) };
         // ClickHouse Keeper has znodes of its own, an owner for containers, and an empty open ACL.
-        if stat.czxid == 0 && (path == "/keeper" || path.starts_with("/keeper/")) {
+        if stat.czxid == 0 && contains("/keeper", &path) {
             return Ok(());
         }
-        let acl = if acl.is_empty() { Acl::open_unsafe() } else { acl };
-        if !matches!(stat.ephemeral_owner, 0 | i64::MIN) {
+        let acl = or_open(acl);
+        if is_ephemeral(&stat) {
             ephemerals += 1;
             return Ok(());
         }
-        hidden += usize::from(acl.iter().any(is_hidden));
+        hidden += usize::from(acl.iter().any(hides_digest));
         let path = path[top.trim_end_matches('/').len()..].to_owned();
         writer.add(Znode { path, data, acl, container: false, ttl: 0 }).map_err(failed)
     };
-    run.each(verb, paths, ask, take).await?;
+    run.bulk().each(verb, paths, ask, take).await?;
     drop(tally);
     let count = writer.end().map_err(failed)?;
     target.map_or(Ok(()), Output::commit).map_err(failed)?;
@@ -87,9 +90,4 @@ pub async fn run(run: &Run<'_>) -> Done {
         ));
     }
     run.unless_refused(refused)
-}
-
-/// Servers show the digest of a password only to who may change the ACL.
-fn is_hidden(entry: &Acl) -> bool {
-    entry.id.scheme == "digest" && entry.id.id.ends_with(":x")
 }

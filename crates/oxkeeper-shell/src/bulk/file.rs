@@ -25,16 +25,17 @@ use base64::prelude::BASE64_STANDARD;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use oxkeeper_client::{Acl, CreateMode};
+use oxkeeper_client::Acl;
 use oxkeeper_data::snapshot::{EXPORT_VERSION, ExportedZnode, ZnodeKind};
 use oxkeeper_files::text;
 use oxkeeper_proto::jute::{put_bool, put_buffer, put_long, put_string, put_vec};
 use oxkeeper_proto::{DecodeError, Reader};
+use oxkeeper_trees::bulk::import::Znode;
+use oxkeeper_trees::path::is_system;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::format::{acl_entry, parse_acl_entry};
-use crate::path::is_system;
 
 const VERSION: u32 = 1;
 const MAGIC: &[u8; 8] = b"OXKTREE1";
@@ -42,32 +43,6 @@ const MAGIC: &[u8; 8] = b"OXKTREE1";
 const GZIP: &[u8; 2] = &[0x1f, 0x8b];
 /// Longest record that is read: the client's longest frame, and some more for the path and ACL.
 const MAX_RECORD: usize = 260 << 20;
-
-/// A znode as it is kept in a file.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Znode {
-    /// Below the subtree; of its top, empty.
-    pub path: String,
-    /// None is not the same as empty.
-    pub data: Option<Vec<u8>>,
-    /// Who may do what.
-    pub acl: Vec<Acl>,
-    /// Does it go with its last child?
-    pub container: bool,
-    /// Does it go when it was without children and change for so many ms? 0: no.
-    pub ttl: i64,
-}
-
-impl Znode {
-    /// How it is made.
-    pub fn mode(&self) -> CreateMode {
-        match (self.container, self.ttl) {
-            (true, _) => CreateMode::Container,
-            (false, 0) => CreateMode::Persistent,
-            (false, ttl) => CreateMode::Ttl(ttl),
-        }
-    }
-}
 
 #[derive(Serialize, Deserialize)]
 struct Begin {

@@ -7,14 +7,15 @@ use std::fs::File;
 use std::io;
 
 use oxkeeper_cli::output::counted;
-use oxkeeper_client::{ANY_VERSION, Acl, Error, ErrorCode};
+use oxkeeper_client::{Error, ErrorCode};
+use oxkeeper_trees::bulk::import::{Placed, Znode, compare, create, overwrite};
+use oxkeeper_trees::path::{graft, without_trailing_slash};
 use serde_json::json;
 
-use super::file::{Contents, Znode, read};
+use super::file::{Contents, read};
 use super::{Tally, note_ephemerals};
-use crate::fail::{Done, Fail, is_lost};
+use crate::fail::{Done, Fail};
 use crate::format::check_path;
-use crate::path::{graft, without_trailing_slash};
 use crate::run::Run;
 
 /// What the user can do after an import has stopped early.
@@ -26,17 +27,6 @@ enum Meeting {
     Fail,
     Skip,
     Overwrite,
-}
-
-/// A znode and its path on the servers.
-type Placed = (String, Znode);
-
-/// What the servers have of a file.
-#[derive(Default)]
-struct Found {
-    missing: Vec<Placed>,
-    same: usize,
-    other: Vec<Placed>,
 }
 
 /// Creates the znodes of a file.
@@ -76,7 +66,8 @@ pub async fn run(run: &Run<'_>) -> Done {
             "Import it below another path, or pass -x skip to leave those znodes out.",
         ));
     }
-    let found = look(run, placed, top == "/" || target == "/").await?;
+    let bulk = run.bulk();
+    let found = compare(&bulk, placed, top == "/" || target == "/").await?;
     if meeting == Meeting::Fail && !found.other.is_empty() {
         let other = found.other.into_iter();
         let other = other.map(|(path, _)| (path, Error::Refused(ErrorCode::NodeExists)));
@@ -91,11 +82,13 @@ pub async fn run(run: &Run<'_>) -> Done {
         run.make_parents(first).await?;
     }
     let (all, others) = (found.missing.len(), found.other.len());
-    let mut failed = create(run, found.missing).await?;
+    let tally = Tally::new(run.show.as_ref(), all, RESUME);
+    let mut failed = create(&bulk, found.missing, || tally.step()).await?;
     let created = all - failed.len();
     let (mut overwritten, mut skipped) = (0, others + reserved.len());
     if meeting == Meeting::Overwrite {
-        let refused = overwrite(run, found.other).await?;
+        let tally = Tally::new(run.show.as_ref(), others, RESUME);
+        let refused = overwrite(&bulk, found.other, || tally.step()).await?;
         (overwritten, skipped) = (others - refused.len(), 0);
         failed.extend(refused);
     }
@@ -134,89 +127,4 @@ fn place(target: &str, znode: Znode) -> Result<Placed, Fail> {
     }
     let path = graft(target, &znode.path);
     Ok((path, znode))
-}
-
-/// Compares the znodes on the servers with those of the file. `has_root` says that the subtree
-/// comes from `/` or goes to `/`.
-async fn look(run: &Run<'_>, placed: Vec<Placed>, has_root: bool) -> Result<Found, Fail> {
-    let mut found = Found::default();
-    let ask = |(path, _): &Placed| {
-        let (data, acl) = (run.client.get_data(path, false), run.client.get_acl(path));
-        async move { Ok((data.await?.0, acl.await?.0)) }
-    };
-    let take = |(path, znode): Placed, answer: Result<(_, Vec<Acl>), _>| {
-        match answer {
-            Ok((data, acl)) if is_same(&znode, &data, &acl, has_root) => found.same += 1,
-            Err(Error::Refused(ErrorCode::NoNode)) => found.missing.push((path, znode)),
-            Err(error) if is_lost(&error) => return Err(Fail::Refused(error, path)),
-            // One that cannot be read is not known to be the same.
-            _ => found.other.push((path, znode)),
-        }
-        Ok(())
-    };
-    run.each(Some("Checking"), placed, ask, take).await?;
-    Ok(found)
-}
-
-fn is_same(znode: &Znode, data: &Option<Vec<u8>>, acl: &[Acl], has_root: bool) -> bool {
-    let sorted = |acl: &[Acl]| {
-        let mut acl = acl.to_vec();
-        acl.sort_unstable();
-        acl
-    };
-    // The root has empty data, and a znode that was created without data has null. Nobody chose
-    // that difference, so it is no conflict between the root and the top of a subtree.
-    let is_blank = |data: &Option<Vec<u8>>| data.as_ref().is_none_or(Vec::is_empty);
-    let is_top = matches!(znode.path.as_str(), "" | "/");
-    let both_blank = has_root && is_top && is_blank(data) && is_blank(&znode.data);
-    (*data == znode.data || both_blank) && sorted(acl) == sorted(&znode.acl)
-}
-
-/// Creates what is missing, parents first; gives those that could not be made.
-async fn create(run: &Run<'_>, missing: Vec<Placed>) -> Result<Vec<(String, Error)>, Fail> {
-    let tally = Tally::new(run.show.as_ref(), missing.len(), RESUME);
-    let (mut failed, mut met) = (Vec::new(), Vec::new());
-    let ask = |(path, znode): &Placed| {
-        run.client.create(path, znode.data.as_deref(), &znode.acl, znode.mode())
-    };
-    let take = |(path, znode): Placed, answer| {
-        tally.step();
-        match answer {
-            Ok(_) => {}
-            // By somebody else, or by us, if the answer was lost with a connection.
-            Err(Error::Refused(ErrorCode::NodeExists)) => met.push((path, znode)),
-            Err(error) if is_lost(&error) => return Err(Fail::Refused(error, path)),
-            Err(error) => failed.push((path, error)),
-        }
-        Ok(())
-    };
-    run.each(Some("Creating"), missing, ask, take).await?;
-    let others = look(run, met, false).await?.other.into_iter();
-    failed.extend(others.map(|(path, _)| (path, Error::Refused(ErrorCode::NodeExists))));
-    Ok(failed)
-}
-
-/// Replaces data and ACLs; gives those that refuse. Whether a znode is a container cannot be changed.
-async fn overwrite(run: &Run<'_>, others: Vec<Placed>) -> Result<Vec<(String, Error)>, Fail> {
-    let tally = Tally::new(run.show.as_ref(), others.len(), RESUME);
-    let mut failed = Vec::new();
-    let ask = |(path, znode): &Placed| {
-        let data = run.client.set_data(path, znode.data.as_deref(), ANY_VERSION);
-        let acl = run.client.set_acl(path, &znode.acl, ANY_VERSION);
-        async move {
-            data.await?;
-            acl.await
-        }
-    };
-    let take = |(path, _): Placed, answer| {
-        tally.step();
-        match answer {
-            Ok(_) => {}
-            Err(error) if is_lost(&error) => return Err(Fail::Refused(error, path)),
-            Err(error) => failed.push((path, error)),
-        }
-        Ok(())
-    };
-    run.each(Some("Overwriting"), others, ask, take).await?;
-    Ok(failed)
 }

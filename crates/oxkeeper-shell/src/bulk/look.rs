@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use oxkeeper_client::{Error, ErrorCode, Stat};
+use oxkeeper_client::Stat;
+use oxkeeper_trees::bulk::known;
+use oxkeeper_trees::path::{join, strip};
 use serde_json::json;
 
 use crate::answer::Answer;
-use crate::fail::{Done, Fail, is_lost};
-use crate::format::{check_path, join};
-use crate::path::strip;
+use crate::fail::{Done, Fail};
+use crate::format::check_path;
 use crate::run::Run;
 
 fn levels(run: &Run<'_>) -> Result<Option<usize>, Fail> {
@@ -26,7 +27,7 @@ fn levels(run: &Run<'_>) -> Result<Option<usize>, Fail> {
 pub async fn tree(run: &Run<'_>) -> Done {
     let top = run.p.path();
     check_path(top)?;
-    let tree = run.subtree(top, false, levels(run)?.unwrap_or(usize::MAX)).await?;
+    let tree = run.bulk().list(top, false, levels(run)?.unwrap_or(usize::MAX)).await?;
     run.show.end_progress();
     // Path, what stands before its name, and what before those of its children.
     let mut stack = vec![(top.to_owned(), String::new(), String::new())];
@@ -65,25 +66,8 @@ pub async fn find(run: &Run<'_>) -> Done {
         let is_meant = has_text && (!is_ephemeral || stat.ephemeral_owner != 0);
         if is_meant { row(&path) } else { Ok(()) }
     };
-    run.each(Some("Searching"), paths, ask, take).await?;
+    run.bulk().each(Some("Searching"), paths, ask, take).await?;
     run.unless_refused(refused)
-}
-
-/// What an answer holds, if the znode is still there and can be read; else it is noted.
-pub fn known<T>(
-    path: &str,
-    answer: Result<T, Error>,
-    refused: &mut Vec<(String, Error)>,
-) -> Result<Option<T>, Fail> {
-    match answer {
-        Ok(found) => Ok(Some(found)),
-        Err(Error::Refused(ErrorCode::NoNode)) => Ok(None),
-        Err(error) if is_lost(&error) => Err(Fail::Refused(error, path.to_owned())),
-        Err(error) => {
-            refused.push((path.to_owned(), error));
-            Ok(None)
-        }
-    }
 }
 
 fn contains(data: &[u8], text: &[u8]) -> bool {
@@ -133,13 +117,13 @@ pub async fn du(run: &Run<'_>) -> Done {
         }
     }
     let ask = |path: &String| run.client.exists(path, false);
-    let take = |path: String, answer: Result<Option<Stat>, _>| {
+    let take = |path: String, answer: Result<Option<Stat>, _>| -> Done {
         if let Some(Some(stat)) = known(&path, answer, &mut refused)? {
             add(&path, stat.data_length.unsigned_abs());
         }
         Ok(())
     };
-    run.each(Some("Measuring"), unmeasured, ask, take).await?;
+    run.bulk().each(Some("Measuring"), unmeasured, ask, take).await?;
     let mut sums: Vec<_> = sums.into_iter().collect();
     sums.sort_by_key(|(_, (_, bytes))| std::cmp::Reverse(*bytes));
     let row = |(path, (znodes, bytes))| vec![json!(znodes), json!(bytes), json!(path)];

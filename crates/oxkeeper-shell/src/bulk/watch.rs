@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use oxkeeper_client::{Error, ErrorCode, Event, EventKind, Stat, State};
+use oxkeeper_trees::bulk::known;
 use serde_json::json;
 
-use super::look::known;
 use super::short;
 use crate::fail::{Done, Fail, unless};
 use crate::format::{verb, verb_text};
@@ -143,12 +143,12 @@ async fn look(run: &Run<'_>, top: &str) -> Result<Seen, Fail> {
     };
     let mut seen = Seen::new();
     let ask = |path: &String| run.client.get_data(path, false);
-    let take = |path: String, answer: Result<(Option<Vec<u8>>, Stat), _>| {
+    let take = |path: String, answer: Result<(Option<Vec<u8>>, Stat), _>| -> Done {
         if let Some((data, _)) = known(&path, answer, &mut Vec::new())? {
             seen.insert(path, short(data.as_deref()));
         }
         Ok(())
     };
-    run.each(Some("Reading"), paths, ask, take).await?;
+    run.bulk().each(Some("Reading"), paths, ask, take).await?;
     Ok(seen)
 }

@@ -3,10 +3,10 @@
 use oxkeeper_cli::Failure;
 use oxkeeper_client::{Error, ErrorCode};
 use oxkeeper_files::escape;
+use oxkeeper_trees::path::parent;
 
 use crate::command::{self, Misuse, Spec};
 use crate::fail::Fail;
-use crate::format;
 
 /// The number of failed paths that a message lists. It only counts the others.
 const LISTED_PATHS: usize = 10;
@@ -22,7 +22,7 @@ pub fn explain(fail: &Fail) -> Failure {
         Fail::Misuse(spec, misuse) => misused(spec, misuse),
         Fail::Refused(error, path) => refused(error, path),
         Fail::NoParent(path) => {
-            let parent = format::parent(path);
+            let parent = parent(path);
             Failure::new(format!("{path} cannot be created: {parent} does not exist"))
                 .hint("Use `create -p` to create missing parents.")
         }

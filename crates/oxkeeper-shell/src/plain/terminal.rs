@@ -11,6 +11,7 @@ use std::time::Duration;
 use nu_ansi_term::{Color, Style};
 use oxkeeper_client::{Client, ConnectString, State};
 use oxkeeper_files::escape;
+use oxkeeper_trees::path;
 use reedline::{
     ColumnarMenu, Completer, CompletionResult, Emacs, ExternalPrinter, FileBackedHistory,
     Highlighter, History, HistoryItem, KeyCode, KeyModifiers, MenuBuilder, Prompt, PromptEditMode,
@@ -20,7 +21,7 @@ use reedline::{
 use tokio::runtime::Handle;
 
 use super::present::is_coloured;
-use crate::{Dialect, Settings, command, format, line, path};
+use crate::{Dialect, Settings, command, line};
 
 /// Lines that the history keeps.
 const HISTORY: usize = 1000;
@@ -302,7 +303,7 @@ impl ShellCompleter {
         let Some(client) = position.client else { return Vec::new() };
         let (typed, begin) = word.split_at(word.rfind('/').map_or(0, |at| at + 1));
         let parent = match typed.starts_with('/') {
-            true => format::parent(word).to_owned(),
+            true => path::parent(word).to_owned(),
             false => path::resolve(&position.directory, &format!("./{typed}")),
         };
         let list = async { client.get_children(&parent, false).within(LIMIT).await };

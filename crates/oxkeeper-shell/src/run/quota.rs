@@ -1,12 +1,13 @@
 //! Quotas: limits and usage as the server stores them below `/zookeeper/quota`.
 
 use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, ErrorCode};
+use oxkeeper_trees::path::{join, parent};
 
 use super::Run;
 use crate::Dialect;
 use crate::answer::Answer;
 use crate::fail::{Done, Fail, unless};
-use crate::format::{check_path, join, parent};
+use crate::format::check_path;
 
 const QUOTA: &str = "/zookeeper/quota";
 

@@ -5,12 +5,12 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Args;
-use oxkeeper_admin::migrate::trees::{self, Compared, Depth, Difference, Printer, Side};
 use oxkeeper_cli::output::{self, counted};
 use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, block_on, errln, outln};
 use oxkeeper_client::{Client, Settings};
 use oxkeeper_data::directory;
 use oxkeeper_data::files::{self, Kind};
+use oxkeeper_trees::compare::{self, Compared, Depth, Difference, Printer, Side};
 use serde_json::json;
 
 const AFTER_HELP: &str = "\
@@ -52,7 +52,7 @@ pub fn run(args: &CompareArgs) -> Result<ExitCode, Failure> {
     let compared = block_on(async {
         let (a, b) = (open(&args.a, &args.servers).await?, open(&args.b, &args.servers).await?);
         let _activity = Activity::start("Comparing the znodes");
-        let compared = trees::compare(&[a.clone(), b.clone()], &Printer::new(depth)).await;
+        let compared = compare::compare(&[a.clone(), b.clone()], &Printer::new(depth)).await;
         close(a).await;
         close(b).await;
         compared.map_err(|error| {

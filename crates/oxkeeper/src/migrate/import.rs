@@ -4,10 +4,12 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use oxkeeper_admin::migrate::import::{self, Options, Outcome, Progress, Survey};
+use oxkeeper_admin::migrate::survey::Survey;
 use oxkeeper_cli::output::{self, counted};
 use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, block_on, errln, outln, time};
-use oxkeeper_client::{Acl, Client, Error};
+use oxkeeper_client::{Client, Error};
+use oxkeeper_trees::acl::{granted_to, or_open};
+use oxkeeper_trees::mirror::{self, Options, Outcome, Progress};
 use serde_json::json;
 
 use super::compare::connect;
@@ -103,11 +105,10 @@ async fn import(args: &ImportArgs, source: &Client, target: &Client) -> Result<E
     }
     let survey = survey(args, source, target).await?;
     let max_version = args.max_version.unwrap_or(i32::MAX);
-    let options = Options { quiet: args.quiet, watch_each: args.watch_each };
+    let options = Options { quiet: args.quiet, watch_each: args.watch_each, max_version };
     let mut activity = Some(Activity::start("Copying znodes"));
     let mut progress = |progress| show_progress(progress, &mut activity, args.quiet);
-    let outcome =
-        import::import_versions_up_to(max_version, source, target, options, &mut progress).await;
+    let outcome = mirror::import(source, target, options, &mut progress).await;
     drop(activity);
     let outcome = outcome.map_err(|error: Error| {
         Failure::new(format!("the import was interrupted, and the copy is incomplete: {error}"))
@@ -128,14 +129,8 @@ async fn widens_root(source: &Client, target: &Client) -> bool {
     else {
         return false;
     };
-    // An empty ACL allows everything.
-    let [wanted, present] =
-        [wanted, present].map(|acl| if acl.is_empty() { Acl::open_unsafe() } else { acl });
-    wanted.iter().any(|entry| {
-        let applies = |other: &&Acl| other.id == entry.id || other.id.scheme == "world";
-        let granted = present.iter().filter(applies).fold(0, |all, other| all | other.perms);
-        entry.perms & !granted != 0
-    })
+    let present = or_open(present);
+    or_open(wanted).iter().any(|entry| entry.perms & !granted_to(&present, &entry.id) != 0)
 }
 
 /// Says what the import will not keep, and fails if it must not start.

@@ -9,6 +9,7 @@ use oxkeeper_client::{ErrorCode, perms};
 pub struct Problem {
     /// The index of the znode.
     pub at: usize,
+    /// The reason why it is not restored.
     pub cause: Cause,
 }
 
@@ -30,7 +31,7 @@ pub enum Cause {
 }
 
 impl Problem {
-    pub fn new(at: usize, cause: Cause) -> Problem {
+    pub(super) fn new(at: usize, cause: Cause) -> Problem {
         Problem { at, cause }
     }
 }

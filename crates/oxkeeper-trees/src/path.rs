@@ -1,11 +1,18 @@
 //! Path arithmetic: moving a subtree to another root, chroots, and relative paths.
 
-/// The znode below which the servers keep their quotas and their configuration.
-const SYSTEM: &str = "/zookeeper";
+pub use oxkeeper_state::path::{contains, is_system};
 
-/// Returns whether `path`, as the servers know it, is `/zookeeper` or lies below it.
-pub fn is_system(path: &str) -> bool {
-    path.strip_prefix(SYSTEM).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+/// The path of a child.
+pub fn join(parent: &str, child: &str) -> String {
+    if parent == "/" { format!("/{child}") } else { format!("{parent}/{child}") }
+}
+
+/// The path of the parent; of the root, the root.
+pub fn parent(path: &str) -> &str {
+    match path.rsplit_once('/') {
+        None | Some(("", _)) => "/",
+        Some((parent, _)) => parent,
+    }
 }
 
 /// Returns the chroot of a connect string, or an empty string if it has none.
@@ -91,6 +98,7 @@ mod tests {
                 assert_eq!(graft(to, strip(from, child)), moved);
             }
         }
+        assert_eq!([parent("/a/b"), parent("/a"), parent("/")], ["/a", "/", "/"]);
         assert_eq!(graft("/copy/", ""), "/copy");
     }
 }

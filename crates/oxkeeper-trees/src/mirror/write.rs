@@ -1,14 +1,15 @@
 //! The writes of an import. No request sets a version or a sequence counter, so both are raised by
 //! repeating a write, many times in one multi.
 
-use oxkeeper_client::{
-    ANY_VERSION, Acl, CreateMode, Error, ErrorCode, Operation, Outcome, Reply, Stat,
-};
+use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, Error, ErrorCode, Operation};
 use oxkeeper_proto::client::perms;
 
 use super::grant::is_temporary;
-use super::{Content, Copy, WINDOW, is_lost, parent_of};
-use crate::migrate::trees::{is_system, next_sequence};
+use super::{Copy, WINDOW};
+use crate::bulk::Bulk;
+use crate::counter::{increment, next_sequence};
+use crate::path::{is_system, join, parent};
+use crate::request::{Content, is_disconnected, sent};
 
 /// The name of a znode that is created and deleted to raise the sequence counter of its parent.
 const COUNTER: &str = "oxkeeper-import-counter";
@@ -18,13 +19,6 @@ const MAX_REPETITIONS: usize = 250;
 const MAX_MULTI_BYTES: usize = 256 << 10;
 /// Maximum number of repeated operations that are sent before their replies are awaited.
 const MAX_REPEATED_IN_FLIGHT: usize = 8000;
-
-/// A write whose reply has not been awaited yet.
-pub(super) enum Sent {
-    Create(Reply<String>),
-    Set(Reply<Stat>),
-    Multi(Reply<Vec<Outcome>>),
-}
 
 impl Copy<'_> {
     /// Sends the writes that turn the target's znode `here` into the source's znode `there`.
@@ -36,10 +30,10 @@ impl Copy<'_> {
     ) -> Result<(), Error> {
         let data = there.data.as_deref();
         let (version, needs_data) =
-            here.map_or((0, false), |it| (it.version, it.data != there.data));
+            here.map_or((0, false), |it| (it.stat.version, it.data != there.data));
         let mut data_writes = i64::from(needs_data);
-        if (0..=self.max_version).contains(&there.version) {
-            let missing = i64::from(there.version) - i64::from(version);
+        if (0..=self.max_version).contains(&there.stat.version) {
+            let missing = i64::from(there.stat.version) - i64::from(version);
             // A version cannot be lowered, so the znode is created again. The root cannot be.
             if (missing < data_writes || version < 0) && path != "/" {
                 return self.recreate(path).await;
@@ -69,18 +63,17 @@ impl Copy<'_> {
             }
         } else if here.is_none() {
             let created = self.target.create(&path, data, &there.acl, CreateMode::Persistent);
-            self.sent.push((path.clone(), Sent::Create(created)));
+            self.sent.push((path.clone(), sent(created)));
         }
         if data_writes > 0 {
             // Only the last write needs the data.
             let empty = Operation::SetData { path: &path, data: None, version: ANY_VERSION };
             self.repeat(&path, &[empty], path.len(), data_writes as usize - 1).await?;
-            self.sent
-                .push((path.clone(), Sent::Set(self.target.set_data(&path, data, ANY_VERSION))));
+            self.sent.push((path.clone(), sent(self.target.set_data(&path, data, ANY_VERSION))));
         }
         if needs_acl {
             let set = self.target.set_acl(&path, &there.acl, ANY_VERSION);
-            self.sent.push((path, Sent::Set(set)));
+            self.sent.push((path, sent(set)));
         }
         Ok(())
     }
@@ -110,7 +103,7 @@ impl Copy<'_> {
             times -= repetitions;
             let all = operations.iter().copied().cycle().take(repetitions * operations.len());
             let all: Vec<_> = all.collect();
-            self.sent.push((path.to_owned(), Sent::Multi(self.target.multi(&all))));
+            self.sent.push((path.to_owned(), sent(self.target.multi(&all))));
             self.repeated_in_flight += all.len();
             if MAX_REPEATED_IN_FLIGHT <= self.repeated_in_flight {
                 self.await_writes().await?;
@@ -122,13 +115,8 @@ impl Copy<'_> {
     /// Waits for the replies to all writes, and notes the znodes that have failed.
     pub(super) async fn await_writes(&mut self) -> Result<(), Error> {
         self.repeated_in_flight = 0;
-        for (path, sent) in std::mem::take(&mut self.sent) {
-            let done = match sent {
-                Sent::Create(reply) => reply.await.map(drop),
-                Sent::Set(reply) => reply.await.map(drop),
-                Sent::Multi(reply) => reply.await.map(drop),
-            };
-            done.or_else(|error| self.note_failure(path, error))?;
+        for (path, reply) in std::mem::take(&mut self.sent) {
+            reply.await.or_else(|error| self.note_failure(path, error))?;
         }
         Ok(())
     }
@@ -136,14 +124,14 @@ impl Copy<'_> {
     /// Notes that a write for the znode `path` has failed. A lost connection is returned as an error.
     fn note_failure(&mut self, path: String, error: Error) -> Result<(), Error> {
         match error {
-            error if is_lost(&error) => return Err(error),
+            error if is_disconnected(&error) => return Err(error),
             // The znode or its parent came or went meanwhile, so both are read again.
             Error::Refused(ErrorCode::NoNode | ErrorCode::NodeExists)
             | Error::Multi { code: ErrorCode::NoNode, .. }
                 if !self.is_at_or_below_refused(&path) =>
             {
-                if parent_of(&path) != "/" {
-                    self.changed.insert(parent_of(&path).to_owned());
+                if parent(&path) != "/" {
+                    self.changed.insert(parent(&path).to_owned());
                 }
                 self.changed.insert(path);
             }
@@ -160,21 +148,15 @@ impl Copy<'_> {
 
     /// Deletes a znode of the target and all below it.
     pub(super) async fn remove(&mut self, top: &str) -> Result<(), Error> {
-        let (mut todo, mut paths) = (vec![top.to_owned()], Vec::new());
-        while let Some(path) = todo.pop() {
-            if let Ok(names) = self.target.get_children(&path, false).await {
-                todo.extend(names.iter().map(|name| format!("{path}/{name}")));
+        let target = Bulk::new(self.target);
+        // A znode that cannot be listed may be a leaf. If it is not, its delete reports the error.
+        let listed = target.list(top, false, usize::MAX).await;
+        let paths = listed.map_or_else(|_| vec![top.to_owned()], |tree| tree.paths());
+        for (path, error) in target.delete(paths).await.map_err(|(_, error)| error)? {
+            if is_disconnected(&error) {
+                return Err(error);
             }
-            paths.push(path);
-        }
-        let replies: Vec<_> =
-            paths.iter().rev().map(|path| self.target.delete(path, ANY_VERSION)).collect();
-        for (path, reply) in paths.iter().rev().zip(replies) {
-            match reply.await {
-                Ok(()) | Err(Error::Refused(ErrorCode::NoNode)) => {}
-                Err(error) if is_lost(&error) => return Err(error),
-                Err(error) => drop(self.refused.insert(path.clone(), error)),
-            }
+            self.refused.insert(path, error);
         }
         Ok(())
     }
@@ -183,21 +165,17 @@ impl Copy<'_> {
     pub(super) async fn raise_counters(&mut self) -> Result<(), Error> {
         let parents: Vec<_> =
             self.parents.iter().filter(|path| !is_system(path)).cloned().collect();
-        let acl = Acl::open_unsafe();
+        let (source, target, acl) = (self.source, self.target, Acl::open_unsafe());
+        let ask = |path| (path, source.exists(path, false), target.exists(path, false));
+        // Reads and writes alternate in chunks, because a read waits for the writes before it.
         for some in parents.chunks(WINDOW) {
-            let ask =
-                |path| (path, self.source.exists(path, false), self.target.exists(path, false));
-            let asked: Vec<_> = some.iter().map(String::as_str).map(ask).collect();
-            for (parent, there, here) in asked {
+            for (parent, there, here) in Vec::from_iter(some.iter().map(String::as_str).map(ask)) {
                 let (Some(there), Some(here)) = (there.await?, here.await?) else { continue };
                 let missing =
                     self.quirks.next_sequence(&there).saturating_sub(next_sequence(&here));
-                let path = &format!("{}/{COUNTER}", parent.trim_end_matches('/'));
-                let pair = [
-                    Operation::Create { path, data: None, acl: &acl, mode: CreateMode::Persistent },
-                    Operation::Delete { path, version: ANY_VERSION },
-                ];
-                self.repeat(parent, &pair, path.len(), missing as usize).await?;
+                let child = join(parent, COUNTER);
+                self.repeat(parent, &increment(&child, &acl), child.len(), missing as usize)
+                    .await?;
             }
             self.await_writes().await?;
         }

@@ -28,14 +28,16 @@ struct Row {
     hash: u32,
 }
 
-impl Paths {
+impl Default for Paths {
     /// A set that holds only the root.
-    pub fn new() -> Paths {
+    fn default() -> Paths {
         let rows = vec![Row { name_end: 0, parent: 0, hash: 0 }];
         Paths { names: String::new(), rows, index: HashTable::new(), hasher: RandomState::new() }
     }
+}
 
-    pub fn len(&self) -> usize {
+impl Paths {
+    pub(super) fn len(&self) -> usize {
         self.rows.len()
     }
 
@@ -58,7 +60,7 @@ impl Paths {
         names.try_fold(ROOT, |parent, name| self.child(self.hash(parent, name), parent, name))
     }
 
-    pub fn parent(&self, at: usize) -> Option<usize> {
+    pub(super) fn parent(&self, at: usize) -> Option<usize> {
         (at != ROOT).then(|| self.rows[at].parent as usize)
     }
 
@@ -67,7 +69,7 @@ impl Paths {
         &self.names[self.rows[at.saturating_sub(1)].name_end..self.rows[at].name_end]
     }
 
-    pub fn path(&self, at: usize) -> String {
+    pub(super) fn path(&self, at: usize) -> String {
         if at == ROOT {
             return "/".to_owned();
         }
@@ -98,9 +100,4 @@ impl Paths {
 /// Repeats a hash, because the table uses both the lowest and the highest of 64 bits.
 fn widen(hash: u32) -> u64 {
     (u64::from(hash) << 32) | u64::from(hash)
-}
-
-/// The path of the child `name` of `parent`.
-pub fn child_path(parent: &str, name: &str) -> String {
-    [parent.trim_end_matches('/'), "/", name].concat()
 }

@@ -7,7 +7,7 @@ use oxkeeper_client::perms;
 
 use super::diff::{Action, Diff};
 use super::problem::{Cause, Problem};
-use super::rights::of_anyone;
+use crate::acl::of_anyone;
 
 /// Removes from `now` the writes that `shown` does not have. Returns the znodes that `shown` writes
 /// and that another client has changed since.

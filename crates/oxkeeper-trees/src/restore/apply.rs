@@ -3,29 +3,48 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use oxkeeper_cli::{Activity, errln};
 use oxkeeper_client::Error;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::diff::Diff;
-use super::interrupt::Interrupt;
 use super::plan::{MAX_BATCH_BYTES, Plan};
 use super::problem::{Cause, Problem};
 use super::send::{self, Sender};
-use super::session::{MAX_ATTEMPTS, Session, is_transient};
+use super::session::{MAX_ATTEMPTS, Session};
 use super::spool::Spool;
-use super::{live, recheck, rights};
+use super::{Event, live, recheck, rights};
+use crate::request::may_retry;
 
 /// How long an interrupted restore may go on to complete the znodes that will lock it out. This
 /// leaves time for the cleanup within the 30 seconds that Kubernetes grants after SIGTERM.
 const COMPLETION_LIMIT: Duration = Duration::from_secs(15);
 
+/// The number of the signal that has asked the restore to stop, once there is one.
+pub struct Interrupt(pub watch::Receiver<Option<i32>>);
+
+impl Interrupt {
+    /// Runs `work` until a signal arrives. The error is the number of that signal.
+    async fn unless<T>(&mut self, work: impl Future<Output = T>) -> Result<T, i32> {
+        let signal = async { *self.0.wait_for(Option::is_some).await.ok()? };
+        tokio::select! {
+            biased;
+            Some(signal) = signal => Err(signal),
+            result = work => Ok(result),
+        }
+    }
+}
+
 /// A restore that the user has confirmed.
 pub struct Job<'a> {
+    /// The difference that the user has confirmed.
     pub shown: &'a Diff<'a>,
+    /// The data to write. None of it may be missing.
     pub spool: Spool,
     /// Whether the user has given credentials of any kind.
     pub has_credentials: bool,
+    /// Receives the progress and the warnings.
+    pub notify: &'a dyn Fn(Event),
 }
 
 /// How a restore has ended.
@@ -37,6 +56,7 @@ pub struct Applied {
     pub is_complete: bool,
     /// Whether the multis had to be made smaller than planned.
     pub was_split: bool,
+    /// The znodes that have stopped the restore, or that differ after it.
     pub problems: Vec<Problem>,
     /// The error with which the servers have stopped answering.
     pub error: Option<Error>,
@@ -48,15 +68,10 @@ pub struct Applied {
 
 impl<'a> Job<'a> {
     /// Reads the servers and compares them with the backup. `verb` begins the progress message.
-    async fn compare(
-        &self,
-        session: &mut Session,
-        activity: &Activity,
-        verb: &str,
-    ) -> Result<Diff<'a>, Error> {
+    async fn compare(&self, session: &mut Session, verb: &str) -> Result<Diff<'a>, Error> {
         let subtree = self.shown.subtree;
         let live =
-            session.retry(async |client| live::read(client, subtree, (activity, verb)).await);
+            session.retry(async |client| live::read(client, subtree, verb, self.notify).await);
         Ok(Diff::new(subtree, live.await?, self.shown.options))
     }
 
@@ -77,10 +92,9 @@ impl<'a> Job<'a> {
         mut interrupt: Interrupt,
     ) -> Applied {
         let (shown, subtree) = (self.shown, self.shown.subtree);
-        let activity = Activity::start(format!("Restoring {}", subtree.path(subtree.top)));
         let mut applied = Applied::default();
         let mut granted = shown.znodes().filter(|at| shown.has_temporary_entry(*at)).collect();
-        let writing = self.write(session, plan, &mut granted, &mut applied, &activity);
+        let writing = self.write(session, plan, &mut granted, &mut applied);
         match interrupt.unless(writing).await {
             Ok(Ok(problems)) => {
                 (applied.is_complete, applied.problems) = (problems.is_empty(), problems)
@@ -89,19 +103,17 @@ impl<'a> Job<'a> {
             Err(signal) => applied.signal = Some(signal),
         }
         if applied.signal.is_some() && !granted.is_empty() {
-            errln!(
-                "Removing the temporary ACL entries, after creating the children that need them. \
-                 Press Ctrl-C again to stop at once and leave the entries."
-            );
-            let completing = self.write(session, None, &mut granted, &mut applied, &activity);
+            (self.notify)(Event::Completing);
+            let completing = self.write(session, None, &mut granted, &mut applied);
             let completed = timeout(COMPLETION_LIMIT, completing).await;
             if !matches!(completed, Ok(Ok(problems)) if problems.is_empty()) {
-                errln!("warning: a second run may need the credentials of the super user.");
+                let warning = "a second run may need the credentials of the super user.";
+                (self.notify)(Event::Warning(warning.to_owned()));
             }
         }
         let granted = Vec::from_iter(granted);
         if !granted.is_empty() {
-            activity.set_message("Removing the temporary ACL entries");
+            (self.notify)(Event::Status("Removing the temporary ACL entries".to_owned()));
             let revoke =
                 session.retry(async |client| send::revoke(client, subtree, &granted).await);
             match revoke.await {
@@ -114,7 +126,7 @@ impl<'a> Job<'a> {
             }
         }
         if applied.is_complete && applied.problems.is_empty() {
-            match interrupt.unless(self.compare(session, &activity, "Reading back")).await {
+            match interrupt.unless(self.compare(session, "Reading back")).await {
                 Ok(Ok(now)) => {
                     (applied.problems, applied.unconfirmed) = recheck::confirm(&now, shown)
                 }
@@ -135,7 +147,6 @@ impl<'a> Job<'a> {
         mut first_plan: Option<Plan>,
         granted: &mut BTreeSet<usize>,
         applied: &mut Applied,
-        activity: &Activity,
     ) -> Result<Vec<Problem>, Error> {
         let (mut max_bytes, mut failures) = (MAX_BATCH_BYTES, 0);
         loop {
@@ -143,7 +154,7 @@ impl<'a> Job<'a> {
             let (diff, plan) = match first_plan.take() {
                 Some(plan) => (self.shown, plan),
                 None => {
-                    now = self.compare(session, activity, "Checking").await?;
+                    now = self.compare(session, "Checking").await?;
                     let changed = recheck::restrict(&mut now, self.shown, applied.has_written);
                     if !changed.is_empty() {
                         return Ok(changed);
@@ -166,7 +177,7 @@ impl<'a> Job<'a> {
                 spool: &self.spool,
                 has_credentials: self.has_credentials,
                 max_bytes,
-                activity,
+                notify: self.notify,
                 applied: 0,
             };
             let had_written = std::mem::replace(&mut applied.has_written, true);
@@ -175,7 +186,7 @@ impl<'a> Job<'a> {
             applied.was_split |= max_bytes < MAX_BATCH_BYTES && sender.applied > 1;
             failures = if sender.applied > 0 { 1 } else { failures + 1 };
             match result {
-                Err(error) if is_transient(&error) && failures < MAX_ATTEMPTS => {
+                Err(error) if may_retry(&error) && failures < MAX_ATTEMPTS => {
                     // A server closes the connection at a request above its `jute.maxbuffer`.
                     let next = match failures {
                         1 => "Reconnecting to continue.",
@@ -185,7 +196,8 @@ impl<'a> Job<'a> {
                              servers have a low jute.maxbuffer."
                         }
                     };
-                    errln!("warning: the restore was interrupted ({error}). {next}");
+                    let warning = format!("the restore was interrupted ({error}). {next}");
+                    (self.notify)(Event::Warning(warning));
                     session.reconnect().await?;
                 }
                 result => return result,

@@ -12,10 +12,12 @@ use oxkeeper_client::{
 use oxkeeper_state::OwnerKind;
 
 use super::diff::{Action, Diff};
-use super::paths::child_path;
 use super::plan::{Rights, needed_permissions};
 use super::saved::CLOSED_ACL;
-use super::session::is_transient;
+use crate::acl::of_anyone;
+use crate::path::join;
+use crate::pipeline::pipelined;
+use crate::request::refusal;
 
 /// The name of the znodes in multis that are never applied.
 const PROBE: &str = "oxkeeper-restore-permission-check";
@@ -23,12 +25,6 @@ const PROBE: &str = "oxkeeper-restore-permission-check";
 const ABORT: Operation<'static> = Operation::Check { path: PROBE, version: ANY_VERSION };
 /// Maximum number of probes whose replies are pending.
 const WINDOW: usize = 256;
-
-/// The permissions that `acl` gives to every client.
-pub fn of_anyone(acl: &[Acl]) -> i32 {
-    let open = acl.iter().filter(|entry| entry.id.scheme == "world" && entry.id.id == "anyone");
-    open.fold(0, |bits, entry| bits | entry.perms)
-}
 
 /// Asks the servers for the rights that `diff` depends on.
 pub async fn probe(client: &Client, diff: &Diff<'_>) -> Result<Rights, Error> {
@@ -82,7 +78,7 @@ async fn probe_live(
     let groups = group(open, |at| diff.content(at).map(|content| &content.acl.entries));
     let ask = |at: usize| {
         let path = diff.path(at);
-        let child = child_path(&path, PROBE);
+        let child = join(&path, PROBE);
         let version = wrong_version(diff.content(at).map_or(0, |content| content.version));
         let operation = match bit {
             perms::WRITE => Operation::SetData { path: &path, data: None, version },
@@ -142,8 +138,8 @@ async fn probe_saved(
     };
     // Without such a parent, only the permissions of `world:anyone` are certain.
     let Some(parent) = (0..needed.len()).find(can_create) else { return Ok(()) };
-    let znode = child_path(&diff.path(parent), PROBE);
-    let child = child_path(&znode, "child");
+    let znode = join(&diff.path(parent), PROBE);
+    let child = join(&znode, "child");
     let is_open = |at: &usize| {
         let entry = &entries[*at];
         matches!(entry.action, Action::Create | Action::Change { acl: true, .. })
@@ -196,27 +192,9 @@ async fn for_each_group<T>(
     ask: impl Fn(usize) -> Reply<T>,
     mut take: impl FnMut(usize, Option<(usize, ErrorCode)>),
 ) -> Result<(), Error> {
-    for some in groups.chunks(WINDOW) {
-        let replies: Vec<_> = some.iter().map(|group| ask(group[0])).collect();
-        for (group, reply) in some.iter().zip(replies) {
-            let refusal = refusal(reply.await)?;
-            group.iter().for_each(|at| take(*at, refusal));
-        }
+    for (group, reply) in pipelined(WINDOW, groups.iter().map(|group| (group, ask(group[0])))) {
+        let refusal = refusal(reply.await)?;
+        group.iter().for_each(|at| take(*at, refusal));
     }
     Ok(())
-}
-
-/// Returns the index and the code of the operation that the servers have refused, if any.
-///
-/// # Errors
-///
-/// Passes on the errors that are no answer to the request, such as a lost connection.
-pub fn refusal<T>(answer: Result<T, Error>) -> Result<Option<(usize, ErrorCode)>, Error> {
-    match answer {
-        Ok(_) => Ok(None),
-        Err(error) if is_transient(&error) => Err(error),
-        Err(Error::Multi { at, code }) => Ok(Some((at, code))),
-        Err(Error::Refused(code)) => Ok(Some((0, code))),
-        Err(error) => Err(error),
-    }
 }

@@ -12,10 +12,9 @@ use super::live::{Live, LiveTree};
 use super::paths::{Paths, ROOT};
 use super::plan::{MAX_BATCH_BYTES, Plan, Rights, Step};
 use super::problem::{Cause, Problem};
-use super::report::Report;
 use super::saved::{Saved, Subtree};
 use super::value::Value;
-use super::{recheck, temporary, text};
+use super::{recheck, temporary};
 
 const DATA: Action = Action::Change { data: true, acl: false };
 const DELETE_EXTRA: Options = Options {
@@ -49,7 +48,7 @@ fn backup(paths: &[&str]) -> Subtree {
         next_sequence: 0,
     };
     let saved = vec![saved; paths.len() + 1];
-    let subtree = Subtree { paths: RefCell::new(Paths::new()), saved, top: 1, zxid: 1 };
+    let subtree = Subtree { paths: RefCell::new(Paths::default()), saved, top: 1, zxid: 1 };
     paths.iter().for_each(|path| _ = index(&subtree, path));
     subtree
 }
@@ -170,20 +169,6 @@ fn an_existing_ancestor_is_raised_only_for_a_sequential_child() {
 }
 
 #[test]
-fn a_huge_counter_is_announced_with_its_cost() {
-    let mut saved = backup(&["/p"]);
-    saved.saved[1].next_sequence = 2_000_000_000;
-    let diff = diff_of(&saved, live(&[]), Options::default());
-    let mut report = Report::default();
-    report.describe(&diff, &Plan::new(&diff, &all_rights(&diff)));
-    let warning = text::counter_warning(&report).unwrap();
-    for part in ["2,000,000,000", " hours", " GB", "--skip-counters"] {
-        assert!(warning.contains(part), "{warning}");
-    }
-    assert!(!report.atomic);
-}
-
-#[test]
 fn batches_are_bounded_and_lose_nothing() {
     let data = vec![0; 3000];
     let mut saved = backup(&["/p", "/p/a", "/p/big", "/p/c"]);
@@ -293,17 +278,4 @@ fn the_final_check_accepts_only_the_removal_of_empty_containers() {
     let diff = diff_of(&saved, live(&["/p"]), Options::default());
     let differs = |path| Problem::new(index(&saved, path), Cause::Differs);
     assert_eq!(recheck::confirm(&diff, &diff), (vec![differs("/p/full"), differs("/p/full/a")], 0));
-}
-
-#[test]
-fn names_stay_text_and_long_lists_are_cut() {
-    let names: Vec<_> = (0..30).map(|number| format!("/p/\u{202e}\n{number}")).collect();
-    let paths: Vec<_> = ["/p"].into_iter().chain(names.iter().map(String::as_str)).collect();
-    let saved = backup(&paths);
-    let diff = diff_of(&saved, live(&["/p"]), Options::default());
-    let mut report = Report::default();
-    report.describe(&diff, &Plan::new(&diff, &all_rights(&diff)));
-    let text = text::difference(&report);
-    assert_eq!(text.matches("  + /p/\\u{202e}\\n").count(), 20, "{text}");
-    assert!(text.contains("and 10 more") && report.create.len() == 30, "{text}");
 }

@@ -2,19 +2,23 @@
 
 use std::collections::BTreeSet;
 
-use oxkeeper_admin::migrate::import::hides_digest;
 use oxkeeper_client::Acl;
 use oxkeeper_state::{OwnerKind, acl};
 
 use super::live::{Content, Live, LiveTree};
 use super::saved::{Saved, Subtree};
+use crate::acl::hides_digest;
 
 /// The flags and facts that affect the difference.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
+    /// Deletes the znodes that the backup lacks.
     pub delete_extra: bool,
+    /// Raises no sequence counter.
     pub skip_counters: bool,
+    /// Also changes znodes that have a live ephemeral below them.
     pub change_ephemeral_parents: bool,
+    /// Also changes znodes that are [`Reason::Recreated`].
     pub overwrite_recreated: bool,
     /// Whether the servers do not continue the history of the backup. See [`is_other_history`].
     pub is_other_history: bool,
@@ -25,11 +29,16 @@ pub struct Options {
 pub enum Action {
     /// The znode is as in the backup, or it is an existing ancestor of the subtree.
     Nothing,
+    /// The znode is missing on the servers.
     Create,
+    /// The znode is overwritten.
     Change {
+        /// Whether its data differs.
         data: bool,
+        /// Whether its ACL differs.
         acl: bool,
     },
+    /// The znode exists only on the servers, and is deleted.
     Delete,
     /// The znode exists only on the servers, and stays.
     Keep(Reason),
@@ -65,6 +74,7 @@ pub enum Reason {
 /// The decision about one path.
 #[derive(Clone, Copy, Debug)]
 pub struct Entry {
+    /// The write, or the reason why there is none.
     pub action: Action,
     /// Whether the live ACL may differ in password hashes that the servers hide.
     pub has_hidden_acl: bool,
@@ -79,12 +89,15 @@ pub struct Entry {
 /// The backup compared with the servers.
 #[derive(Debug)]
 pub struct Diff<'a> {
+    /// The znodes of the backup.
     pub subtree: &'a Subtree,
+    /// The znodes on the servers.
     pub live: LiveTree,
     /// One entry for each of [`Subtree::paths`], so all differences of a restore use the same indices.
     pub entries: Vec<Entry>,
     /// The znodes that only the servers have, sorted by path.
     extra: Vec<u32>,
+    /// The options with which the actions were chosen.
     pub options: Options,
 }
 
@@ -131,14 +144,16 @@ impl<'a> Diff<'a> {
         (self.saved(at).is_some() || self.live.get(at).is_some()).then(|| self.entries[at].action)
     }
 
+    /// The absolute path of a znode.
     pub fn path(&self, at: usize) -> String {
         self.subtree.path(at)
     }
 
-    pub fn parent(&self, at: usize) -> Option<usize> {
+    pub(super) fn parent(&self, at: usize) -> Option<usize> {
         self.subtree.paths.borrow().parent(at)
     }
 
+    /// The znode of the backup, if there is one.
     pub fn saved(&self, at: usize) -> Option<&'a Saved> {
         self.subtree.saved.get(at)
     }

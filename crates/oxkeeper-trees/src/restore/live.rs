@@ -1,30 +1,27 @@
 //! Reads the subtree and its ancestors from the running servers.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::rc::Rc;
 
-use oxkeeper_admin::migrate::trees::next_sequence;
-use oxkeeper_cli::Activity;
 use oxkeeper_client::{Acl, Client, Error, ErrorCode, Reply, Stat};
 use oxkeeper_data::text::count;
 use oxkeeper_proto::client::ReadRequest;
 use oxkeeper_proto::{OpCode, Reader};
 
 use super::paths::ROOT;
-use super::saved::{Subtree, is_system};
-use super::temporary;
+use super::saved::Subtree;
 use super::value::MAX_SHOWN_BYTES;
+use super::{Event, temporary};
+use crate::counter::next_sequence;
+use crate::path::{is_system, join};
+use crate::pipeline::{Visit, Walk};
 
 /// Maximum number of znodes that are being read at the same time.
 const WINDOW: usize = 512;
-/// No further data is requested while the pending replies are expected to have this many bytes.
-const WINDOW_BYTES: usize = 8 << 20;
-/// The estimated bytes of one name in a list of children.
-const NAME_BYTES: usize = 64;
 
 /// A znode on the servers.
 #[derive(Clone, Debug)]
-pub enum Live {
+pub(super) enum Live {
     Readable(Content),
     /// The znode exists, but its ACL does not let this session read it or list its children.
     Unreadable,
@@ -33,12 +30,15 @@ pub enum Live {
 /// The facts that are kept about a live znode. Its data is compared at once and dropped.
 #[derive(Clone, Debug)]
 pub struct Content {
+    /// The ACL that the servers show to this session.
     pub acl: Rc<LiveAcl>,
-    pub czxid: i64,
+    pub(super) czxid: i64,
+    /// The version of the data.
     pub version: i32,
-    pub aversion: i32,
+    pub(super) aversion: i32,
+    /// The number that the next sequential child gets.
     pub next_sequence: u32,
-    pub is_ephemeral: bool,
+    pub(super) is_ephemeral: bool,
     /// Whether the transaction that has created the backup's znode has also created this one.
     pub is_saved_znode: bool,
     /// Whether the data is that of the backup.
@@ -52,6 +52,7 @@ pub struct Content {
 /// An ACL on the servers, which all znodes that have it share.
 #[derive(Debug)]
 pub struct LiveAcl {
+    /// All entries, including temporary ones.
     pub entries: Rc<[Acl]>,
     /// The other entries, if some are temporary entries of a restore.
     pub without_temporary: Option<Vec<Acl>>,
@@ -68,7 +69,7 @@ pub struct LiveTree {
 }
 
 impl LiveTree {
-    pub fn get(&self, at: usize) -> Option<&Live> {
+    pub(super) fn get(&self, at: usize) -> Option<&Live> {
         self.znodes.get(at)?.as_ref()
     }
 
@@ -84,7 +85,7 @@ impl LiveTree {
         (length, kept.map(|length| &self.short_data[start as usize..][..length]))
     }
 
-    pub fn insert(&mut self, at: usize, live: Live) {
+    pub(super) fn insert(&mut self, at: usize, live: Live) {
         if self.znodes.len() <= at {
             self.znodes.resize(at + 1, None);
         }
@@ -140,53 +141,49 @@ pub type Head = (Vec<Acl>, Stat);
 struct Body {
     at: usize,
     head: Head,
-    expected_bytes: usize,
     data: Reply<(Option<Vec<u8>>, Stat)>,
     /// The encoded names. As separate strings, they would take several times the memory.
     children: Option<Reply<Vec<u8>>>,
 }
 
 /// Reads the top of `subtree`, its ancestors and its descendants after a sync, and compares their
-/// data with the backup's. `/zookeeper` is left out.
+/// data with the backup's. `/zookeeper` is left out. `verb` begins the status messages.
 pub async fn read(
     client: &Client,
     subtree: &Subtree,
-    (activity, verb): (&Activity, &str),
+    verb: &str,
+    notify: &dyn Fn(Event),
 ) -> Result<LiveTree, Error> {
     let top = subtree.path(subtree.top);
-    activity.set_message(format!("{verb} {top}"));
+    notify(Event::Status(format!("{verb} {top}")));
     client.sync("/").await?;
     let mut found = LiveTree::default();
     found.znodes.reserve_exact(subtree.paths.borrow().len());
-    let mut todo: Vec<u32> = (0..=subtree.top as u32).collect();
-    let (mut heads, mut bodies) = (VecDeque::new(), VecDeque::<Body>::new());
-    let (mut pending_bytes, mut znodes) = (0, 0_u64);
-    loop {
-        // Refilling in bursts lets the client send many requests with one system call.
-        if heads.len() + bodies.len() <= WINDOW / 2 {
-            for at in todo.drain(todo.len().saturating_sub(WINDOW / 2)..) {
-                let path = subtree.path(at as usize);
-                heads.push_back((at as usize, client.get_acl(&path), path));
+    let (mut walk, mut znodes) = (Walk::new(WINDOW, (0..=subtree.top as u32).collect()), 0_u64);
+    let ask = |at: &u32| {
+        let path = subtree.path(*at as usize);
+        (client.get_acl(&path), path)
+    };
+    while let Some(visit) = walk.next(ask) {
+        let (at, result) = match visit {
+            Visit::First(at, (head, path)) => {
+                let at = at as usize;
+                let result = head.await.map(|head| {
+                    let names = if at < subtree.top { 0 } else { head.1.num_children };
+                    let (data, bytes) = (client.get_data(&path, false), head.1.data_length);
+                    let list = ReadRequest { path: path.into(), watch: false };
+                    let children = (names > 0).then(|| client.request(OpCode::GetChildren, &list));
+                    walk.follow_up(Body { at, head, data, children }, bytes, names);
+                });
+                (at, result)
             }
-        }
-        let (at, result) = if pending_bytes < WINDOW_BYTES
-            && let Some((at, head, path)) = heads.pop_front()
-        {
-            let result = head.await.map(|head| {
-                let body = Body::request(client, subtree, at, &path, head);
-                pending_bytes += body.expected_bytes;
-                bodies.push_back(body);
-            });
-            (at, result)
-        } else if let Some(body) = bodies.pop_front() {
-            pending_bytes -= body.expected_bytes;
-            znodes += 1;
-            if znodes.is_multiple_of(1000) {
-                activity.set_message(format!("{verb} {top}: {}", count(znodes, "znode")));
+            Visit::FollowUp(body) => {
+                znodes += 1;
+                if znodes.is_multiple_of(1000) {
+                    notify(Event::Status(format!("{verb} {top}: {}", count(znodes, "znode"))));
+                }
+                (body.at, body.receive(subtree, &mut found, &mut walk.todo).await)
             }
-            (body.at, body.receive(subtree, &mut found, &mut todo).await)
-        } else {
-            return Ok(found);
         };
         match result {
             Ok(()) | Err(Error::Refused(ErrorCode::NoNode)) => {}
@@ -194,21 +191,10 @@ pub async fn read(
             Err(error) => return Err(error),
         }
     }
+    Ok(found)
 }
 
 impl Body {
-    fn request(client: &Client, subtree: &Subtree, at: usize, path: &str, head: Head) -> Body {
-        let names = if at < subtree.top { 0 } else { head.1.num_children.max(0) as usize };
-        let listing = ReadRequest { path: path.into(), watch: false };
-        Body {
-            at,
-            expected_bytes: head.1.data_length.max(0) as usize + names * NAME_BYTES,
-            head,
-            data: client.get_data(path, false),
-            children: (names > 0).then(|| client.request(OpCode::GetChildren, &listing)),
-        }
-    }
-
     /// Adds the znode to `found`, and its children to `todo`.
     async fn receive(
         self,
@@ -222,7 +208,7 @@ impl Body {
             let mut names = Reader::new(&children);
             for _ in 0..names.count(4)?.unwrap_or(0) {
                 let name = names.string()?;
-                if !is_system(self.at, &name) {
+                if self.at != ROOT || !is_system(&join("/", &name)) {
                     todo.push(subtree.paths.borrow_mut().add(self.at, &name) as u32);
                 }
             }

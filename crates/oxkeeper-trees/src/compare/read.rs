@@ -1,11 +1,12 @@
 //! Reads the prints of one side, with many requests in flight.
 
-use std::collections::VecDeque;
-
-use oxkeeper_client::{Client, Error, ErrorCode, Reply};
+use oxkeeper_client::{Client, Error};
 use oxkeeper_state::{State, Tree};
 
-use super::{Asked, Print, Printer, Prints, Side, WINDOW};
+use super::{Print, Printer, Prints, Side, WINDOW};
+use crate::keeper::unless_refused;
+use crate::path::join;
+use crate::pipeline::{Visit, Walk, pipelined};
 
 impl Side {
     pub(super) async fn read(&self, printer: &Printer) -> Result<Prints, Error> {
@@ -30,37 +31,21 @@ impl Side {
         };
         client.sync("/").await?;
         let mut prints = Vec::with_capacity(paths.len());
-        for some in paths.chunks(WINDOW) {
-            // All are sent before the first is waited for.
-            let asked: Vec<_> = some.iter().map(|path| printer.ask(client, path)).collect();
-            for (path, asked) in some.iter().zip(asked) {
-                let found = printer.take(client, path, asked).await?;
-                prints.push(found.map(|(print, _)| print));
-            }
+        let requests = (0..paths.len()).map(|at| (at, printer.ask(client, &paths[at])));
+        for (at, asked) in pipelined(WINDOW, requests) {
+            prints.push(printer.take(client, &paths[at], asked).await?.map(|(print, _)| print));
         }
         Ok(prints)
     }
 }
 
-enum Pending {
-    Znode(String, Asked),
-    Children(String, Reply<Vec<String>>),
-}
-
 async fn read_live(client: &Client, printer: &Printer) -> Result<Prints, Error> {
     client.sync("/").await?;
     let mut prints = Prints::new();
-    let (mut todo, mut pending) = (vec!["/".to_owned()], VecDeque::new());
-    loop {
-        while pending.len() < WINDOW
-            && let Some(path) = todo.pop()
-        {
-            let asked = printer.ask(client, &path);
-            pending.push_back(Pending::Znode(path, asked));
-        }
-        match pending.pop_front() {
-            None => return Ok(prints),
-            Some(Pending::Znode(path, asked)) => {
+    let mut walk = Walk::new(WINDOW, vec!["/".to_owned()]);
+    while let Some(visit) = walk.next(|path| printer.ask(client, path)) {
+        match visit {
+            Visit::First(path, asked) => {
                 let Some((print, children)) = printer.take(client, &path, asked).await? else {
                     continue;
                 };
@@ -68,30 +53,24 @@ async fn read_live(client: &Client, printer: &Printer) -> Result<Prints, Error> 
                     prints.push((path.as_str().into(), print));
                 }
                 if children > 0 {
-                    let names = client.get_children(&path, false);
-                    pending.push_back(Pending::Children(path, names));
+                    walk.follow_up((client.get_children(&path, false), path), 0, children);
                 }
             }
-            Some(Pending::Children(path, names)) => {
-                let names = match names.await {
-                    // Nothing below it can be compared.
-                    Err(Error::Refused(ErrorCode::NoNode | ErrorCode::NoAuth)) => continue,
-                    names => names?,
-                };
-                let above = path.trim_end_matches('/');
-                todo.extend(names.iter().map(|name| format!("{above}/{name}")));
+            Visit::FollowUp((names, path)) => {
+                let names = unless_refused(names.await)?.unwrap_or_default();
+                walk.todo.extend(names.iter().map(|name| join(&path, name)));
             }
         }
     }
+    Ok(prints)
 }
 
 fn read_still(state: &State, printer: &Printer) -> Prints {
     let mut prints = Prints::with_capacity(state.tree.len());
     let mut todo = vec![(Tree::ROOT, "/".to_owned())];
     while let Some((node, path)) = todo.pop() {
-        let above = path.trim_end_matches('/');
         let children = state.tree.children(node);
-        todo.extend(children.map(|(child, name)| (child, format!("{above}/{name}"))));
+        todo.extend(children.map(|(child, name)| (child, join(&path, name))));
         if printer.wants(&path)
             && let Some(print) = printer.still(state, &path, node)
         {

@@ -35,13 +35,15 @@ pub struct Rights {
     pub saved: Vec<i32>,
     /// Whether the servers reject the backup's ACL.
     pub invalid_acl: Vec<bool>,
+    /// Whether the servers can create containers.
     pub containers: bool,
+    /// Whether the servers can create znodes with a TTL.
     pub ttls: bool,
 }
 
 /// A write of the second phase, with the index of its entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
+pub(super) enum Step {
     Create(usize),
     SetData(usize),
     Delete(usize),
@@ -54,7 +56,7 @@ pub enum Step {
 pub struct Plan {
     /// The entries whose ACL is set in the first phase.
     pub set_acls: Vec<usize>,
-    pub steps: Vec<Step>,
+    pub(super) steps: Vec<Step>,
     /// For each entry, whether it gets a temporary ACL entry.
     pub temporary: Vec<bool>,
     /// The entries that become persistent znodes, because the servers do not support their kind.
@@ -173,7 +175,11 @@ impl Plan {
     }
 
     /// Splits the steps into multis of at most `max_bytes`. A larger step is a batch by itself.
-    pub fn batches(&self, diff: &Diff<'_>, max_bytes: usize) -> impl Iterator<Item = Vec<Step>> {
+    pub(super) fn batches(
+        &self,
+        diff: &Diff<'_>,
+        max_bytes: usize,
+    ) -> impl Iterator<Item = Vec<Step>> {
         let mut steps = self.steps.iter().copied();
         let mut next = steps.next();
         std::iter::from_fn(move || {

@@ -17,11 +17,15 @@ type Hash = [u8; 16];
 /// The data of a znode, or enough to recognize it.
 #[derive(Clone, Debug)]
 pub enum Value {
+    /// No data, which differs from empty data.
     Null,
+    /// Data that is kept in memory.
     Whole(Box<[u8]>),
     /// To write this data, the restore reads it from the backup again.
     Hashed {
+        /// The number of bytes.
         length: u32,
+        /// The hash by which the data is recognized.
         hash: Hash,
     },
 }

@@ -7,8 +7,8 @@ use std::collections::HashMap;
 use oxkeeper_client::keeper::ListOptions;
 use oxkeeper_client::{Client, Error, Stat};
 
-use crate::format::{join, parent};
-use crate::run::Sizes;
+use super::Sizes;
+use crate::path::{join, parent};
 
 /// Maximum size of one list, in bytes. The children stay in memory until they are exported.
 const MAX_LIST_BYTES: u64 = 8 << 20;

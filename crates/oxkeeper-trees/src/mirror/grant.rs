@@ -8,6 +8,7 @@ use oxkeeper_client::{ANY_VERSION, Acl, CreateMode, Error, ErrorCode};
 use oxkeeper_proto::client::perms;
 
 use super::{Content, Copy};
+use crate::acl::granted_to;
 
 /// The start of the digest identity that an import without credentials gives itself.
 const OWN_USER: &str = "oxkeeper-import:";
@@ -30,8 +31,7 @@ impl Copy<'_> {
         let mut acl = source.acl.clone();
         if let Some(here) = here {
             acl.retain_mut(|entry| {
-                let applies = |old: &&Acl| old.id == entry.id || old.id.scheme == "world";
-                entry.perms &= here.acl.iter().filter(applies).fold(0, |all, old| all | old.perms);
+                entry.perms &= granted_to(&here.acl, &entry.id);
                 entry.perms != 0
             });
         }

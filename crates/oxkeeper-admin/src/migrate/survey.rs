@@ -4,9 +4,8 @@ use std::collections::HashMap;
 
 use oxkeeper_client::{Client, Error};
 use oxkeeper_data::text::{count, grouped};
-
-use crate::migrate::keeper::Quirks;
-use crate::migrate::trees::{self, Depth, Printer, Side};
+use oxkeeper_trees::compare::{self, Depth, Printer, Side};
+use oxkeeper_trees::keeper::Quirks;
 
 /// Maximum number of writes that only raise versions, unless the user chooses the versions to keep.
 /// Each takes its path and about 20 bytes in the target's log.
@@ -59,7 +58,7 @@ impl Survey {
         max_version: Option<i32>,
     ) -> Result<Survey, Error> {
         let sides = [Side::Live(source.clone()), Side::Live(target.clone())];
-        let trees = trees::counters(&sides, &Printer::new(Depth::Copied)).await?;
+        let trees = compare::counters(&sides, &Printer::new(Depth::Copied)).await?;
         let present: HashMap<_, _> = trees[1].iter().map(|(path, found)| (path, *found)).collect();
         let mut survey = Survey {
             source: Quirks::of_server(source).await?,

@@ -1,30 +1,27 @@
 //! The session of a restore, which outlasts lost connections.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use oxkeeper_admin::ensemble::{Inspector, Server};
-use oxkeeper_admin::join_all;
 use oxkeeper_client::{Access, Client, ConnectString, Error, ErrorCode, Settings};
 use tokio::time::timeout;
 
 use super::temporary::OWN_USER;
+use crate::request::may_retry;
 
 /// How long the restore waits for a server after it has lost its connection.
 const RECONNECT_LIMIT: Duration = Duration::from_secs(60);
 /// How often in a row a lost connection may interrupt the same work.
 pub const MAX_ATTEMPTS: u32 = 6;
-/// How long a server may take to report its ensemble id.
-const REPORT_LIMIT: Duration = Duration::from_secs(2);
 
 /// A client without a chroot, and the settings for replacing it.
 pub struct Session {
+    /// The current client. It is replaced when its session has expired.
     pub client: Client,
     settings: Settings,
 }
 
 impl Session {
-    /// Connects. With `own_password`, the session also logs in as [`OWN_USER`] if the servers
+    /// Connects. With `own_password`, the session also logs in as `OWN_USER` if the servers
     /// accept that.
     pub async fn open(
         connect: &ConnectString,
@@ -77,37 +74,10 @@ impl Session {
     ) -> Result<T, Error> {
         for _ in 1..MAX_ATTEMPTS {
             match work(&self.client).await {
-                Err(error) if is_transient(&error) => self.reconnect().await?,
+                Err(error) if may_retry(&error) => self.reconnect().await?,
                 result => return result,
             }
         }
         work(&self.client).await
     }
-}
-
-/// Whether the same request may succeed later, possibly on another connection.
-pub fn is_transient(error: &Error) -> bool {
-    match error {
-        Error::ConnectionLoss(_) | Error::Timeout => true,
-        Error::Refused(code) | Error::Multi { code, .. } => matches!(
-            code,
-            ErrorCode::SessionExpired | ErrorCode::SessionMoved | ErrorCode::ThrottledOp
-        ),
-        _ => false,
-    }
-}
-
-/// Returns the ensemble ids that the servers report. Standalone servers and Apache ZooKeeper have
-/// none.
-pub async fn ensemble_ids(connect: &ConnectString, access: &Access) -> Vec<String> {
-    let inspector = Arc::new(Inspector {
-        connect: connect.clone(),
-        access: access.clone(),
-        admins: Vec::new(),
-        limit: REPORT_LIMIT,
-    });
-    let asked = connect.servers.iter().map(|address| {
-        inspector.clone().introduce(Server { address: Some(address.clone()), ..Server::default() })
-    });
-    join_all(asked).await.into_iter().filter_map(|server| server.report?.ensemble_id).collect()
 }

@@ -15,7 +15,9 @@ use oxkeeper_data::compare::{Fingerprint, Fingerprinter, Part, differences, is_q
 use oxkeeper_proto::Encode;
 use oxkeeper_state::{NodeId, State};
 
-use super::keeper::{Quirks, is_ephemeral, normal_acl};
+use crate::acl::normalized;
+use crate::keeper::{Quirks, is_ephemeral};
+use crate::path::is_system;
 use crate::tasks::join_all;
 
 /// Requests on their way at once, to each server.
@@ -55,7 +57,7 @@ struct Print {
 
 /// The numbers of a znode that an import raises by repeated writes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Counters {
+pub struct Counters {
     /// The version of its data.
     pub version: i32,
     /// The number that its next sequential child gets.
@@ -75,12 +77,6 @@ impl Print {
             .differing_parts(other.fingerprint)
             .all(|part| part == Part::Stat && is_allowed)
     }
-}
-
-/// The number that the next sequential child of a znode gets: how many children it has ever had.
-pub fn next_sequence(stat: &Stat) -> u32 {
-    // Each create and each delete raises the cversion that clients see, which may have wrapped.
-    stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2
 }
 
 /// Znodes by path.
@@ -128,11 +124,6 @@ pub struct Compared {
     pub hidden: usize,
 }
 
-/// Whether `path` is `/zookeeper` or lies below it, where the servers keep their own znodes.
-pub fn is_system(path: &str) -> bool {
-    path.strip_prefix("/zookeeper").is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-}
-
 /// Compares trees with the first one.
 pub async fn compare(sides: &[Side], printer: &Printer) -> Result<Compared, Error> {
     let sides = &with_printers(sides, printer).await?;
@@ -166,7 +157,7 @@ pub async fn compare(sides: &[Side], printer: &Printer) -> Result<Compared, Erro
 }
 
 /// Reads the versions and sequence counters of each side. `printer` must have [`Depth::Copied`].
-pub(super) async fn counters(
+pub async fn counters(
     sides: &[Side],
     printer: &Printer,
 ) -> Result<Vec<Vec<(Box<str>, Counters)>>, Error> {
@@ -329,7 +320,7 @@ impl Printer {
             Some(acl) => match acl.await {
                 Err(Error::Refused(ErrorCode::NoNode)) => return Ok(None),
                 Err(Error::Refused(ErrorCode::NoAuth)) => Vec::new(),
-                acl => normal_acl(acl?.0),
+                acl => normalized(acl?.0),
             },
             None => Vec::new(),
         };
@@ -353,7 +344,7 @@ impl Printer {
     fn still(&self, state: &State, path: &str, node: NodeId) -> Option<Print> {
         let stat = state.tree.stat(node);
         let acl = state.acls.get(state.tree.acl(node)).filter(|_| self.wants_acl());
-        let acl = acl.map(|acl| normal_acl(acl.to_vec())).unwrap_or_default();
+        let acl = acl.map(|acl| normalized(acl.to_vec())).unwrap_or_default();
         let is_wanted = self.wants_it(&stat) && !self.quirks.skips(path);
         is_wanted.then(|| self.print(path, Some(state.tree.data(node)), &stat, &acl))
     }

@@ -12,6 +12,8 @@ use oxkeeper_state::{NodeId, OwnerKind, State};
 use super::paths::{Paths, ROOT};
 use super::temporary;
 use super::value::Value;
+use crate::acl::or_open;
+use crate::path::{is_system, join};
 
 /// Replaces an ACL that the backup lacks. Only the super user can access such a znode.
 pub static CLOSED_ACL: LazyLock<[Acl; 1]> = LazyLock::new(|| [Acl::new(0, "world", "anyone")]);
@@ -19,12 +21,17 @@ pub static CLOSED_ACL: LazyLock<[Acl; 1]> = LazyLock::new(|| [Acl::new(0, "world
 /// A znode of the backup.
 #[derive(Clone, Debug)]
 pub struct Saved {
+    /// The data, or its hash.
     pub data: Value,
+    /// The ACL to restore, without temporary entries.
     pub acl: Rc<Vec<Acl>>,
+    /// Whether the znode is persistent, ephemeral, a container, or has a TTL.
     pub kind: OwnerKind,
+    /// The zxid of its creation.
     pub czxid: i64,
+    /// The time of its creation, in ms since 1970.
     pub ctime: i64,
-    pub aversion: i32,
+    pub(super) aversion: i32,
     /// The lowest sequence number that the backup does not show as issued.
     pub next_sequence: u32,
 }
@@ -48,7 +55,7 @@ impl Subtree {
     pub fn collect(state: &State, top: NodeId) -> Subtree {
         let tree = &state.tree;
         let mut line: Vec<_> = std::iter::successors(Some(top), |it| tree.parent(*it)).collect();
-        let (mut paths, mut acls) = (Paths::new(), HashMap::new());
+        let (mut paths, mut acls) = (Paths::default(), HashMap::new());
         let mut saved = Vec::with_capacity(line.len() + tree.descendants_count(top) as usize);
         let top = line.len() - 1;
         let mut todo = Vec::from_iter(line.pop().map(|root| (root, ROOT as u32)));
@@ -73,13 +80,15 @@ impl Subtree {
                 continue;
             }
             let first = todo.len();
-            let children = tree.children(node).filter(|(_, name)| !is_system(at, name));
+            let children =
+                tree.children(node).filter(|(_, name)| at != ROOT || !is_system(&join("/", name)));
             todo.extend(children.map(|(child, _)| (child, at as u32)));
             todo[first..].sort_unstable_by(|one, other| tree.name(other.0).cmp(tree.name(one.0)));
         }
         Subtree { paths: RefCell::new(paths), saved, top, zxid: state.last_zxid().0 }
     }
 
+    /// The absolute path of a znode.
     pub fn path(&self, at: usize) -> String {
         self.paths.borrow().path(at)
     }
@@ -92,18 +101,11 @@ impl Subtree {
     }
 }
 
-/// Whether the child `name` of `parent` is `/zookeeper`.
-pub fn is_system(parent: usize, name: &str) -> bool {
-    parent == ROOT && name == "zookeeper"
-}
-
 /// The ACL that a znode gets if the backup has `stored` for it.
 fn restorable(stored: Option<&[Acl]>) -> Vec<Acl> {
     match stored {
         None => CLOSED_ACL.to_vec(),
-        // An empty ACL allows everything, but no server accepts it from a client.
-        Some([]) => Acl::open_unsafe(),
         // The point may lie within an earlier restore, or after one that was killed.
-        Some(acl) => temporary::removed_from(acl).unwrap_or_else(|| acl.to_vec()),
+        Some(acl) => temporary::removed_from(acl).unwrap_or_else(|| or_open(acl.to_vec())),
     }
 }

@@ -1,29 +1,25 @@
 //! Sends the writes of a plan.
 
 use std::collections::VecDeque;
-use std::pin::Pin;
 use std::time::Instant;
 
-use oxkeeper_cli::{Activity, output};
-use oxkeeper_client::{ANY_VERSION, Acl, Client, CreateMode, Error, ErrorCode, Operation};
+use oxkeeper_client::{Acl, Client, Error, ErrorCode, Operation};
 use oxkeeper_data::text::grouped;
 
 use super::diff::Diff;
-use super::paths::child_path;
 use super::plan::{COUNTER_CHILD, Plan, Step};
 use super::problem::{Cause, Problem};
-use super::rights::refusal;
 use super::saved::{CLOSED_ACL, Subtree};
 use super::spool::Spool;
-use super::temporary;
+use super::{Event, temporary};
+use crate::counter::increment;
+use crate::path::join;
+use crate::request::{Sent, refusal, sent};
 
 /// Maximum number of multis whose replies are pending. Other clients' writes queue behind them.
 const MULTI_WINDOW: usize = 4;
 /// Maximum number of ACL requests whose replies are pending.
 const ACL_WINDOW: usize = 256;
-
-/// The index and the code of the operation that has failed a request, if one has.
-type Answer = Pin<Box<dyn Future<Output = Result<Option<(usize, ErrorCode)>, Error>>>>;
 
 /// One attempt to carry out the first two phases of a plan.
 pub struct Sender<'a> {
@@ -34,7 +30,7 @@ pub struct Sender<'a> {
     /// Whether the session has an identity besides [`temporary::OWN_USER`].
     pub has_credentials: bool,
     pub max_bytes: usize,
-    pub activity: &'a Activity,
+    pub notify: &'a dyn Fn(Event),
     /// The number of requests that the servers have applied.
     pub applied: usize,
 }
@@ -48,7 +44,7 @@ impl Sender<'_> {
     }
 
     async fn set_acls(&mut self) -> Result<Vec<Problem>, Error> {
-        self.activity.set_message("Restoring ACLs");
+        (self.notify)(Event::Status("Restoring ACLs".to_owned()));
         let mut problems = Vec::new();
         for some in self.plan.set_acls.chunks(ACL_WINDOW) {
             let ask = |at: &usize| {
@@ -88,10 +84,10 @@ impl Sender<'_> {
             let Some((answer, batch)) = pending.pop_front() else {
                 return Ok(problem.into_iter().collect());
             };
-            match answer.await? {
+            match refusal(answer.await)? {
                 None => {
                     self.applied += 1;
-                    self.activity.set_message(progress.advance(&batch));
+                    (self.notify)(progress.advance(&batch));
                 }
                 // Later failures usually follow from the first one.
                 Some((failed, code)) => {
@@ -101,7 +97,7 @@ impl Sender<'_> {
         }
     }
 
-    fn ask(&self, batch: &[Step]) -> Result<Answer, Problem> {
+    fn ask(&self, batch: &[Step]) -> Result<Sent, Problem> {
         let diff = self.diff;
         let version = |at| diff.content(at).expect("the znode was read").version;
         let data = |at| {
@@ -116,7 +112,7 @@ impl Sender<'_> {
                 Step::Create(at) => (path, data(at)?, self.temporary_acl(at)),
                 Step::SetData(at) => (path, data(at)?, None),
                 Step::Delete(_) => (path, None, None),
-                Step::Raise(..) => (child_path(&path, COUNTER_CHILD), None, None),
+                Step::Raise(..) => (join(&path, COUNTER_CHILD), None, None),
             });
         }
         let mut operations = Vec::with_capacity(batch.len());
@@ -135,11 +131,7 @@ impl Sender<'_> {
                     operations.push(Operation::Delete { path, version: version(at) });
                 }
                 Step::Raise(_, times) => {
-                    let (acl, mode) = (&CLOSED_ACL[..], CreateMode::Persistent);
-                    let pair = [
-                        Operation::Create { path, data: None, acl, mode },
-                        Operation::Delete { path, version: ANY_VERSION },
-                    ];
+                    let pair = increment(path, &*CLOSED_ACL);
                     (0..times).for_each(|_| operations.extend_from_slice(&pair));
                 }
             }
@@ -147,12 +139,12 @@ impl Sender<'_> {
         // Data near `jute.maxbuffer` fits into a plain request, but not into a multi.
         Ok(match operations[..] {
             [Operation::Create { path, data, acl, mode }] => {
-                answer(self.client.create(path, data, acl, mode))
+                sent(self.client.create(path, data, acl, mode))
             }
             [Operation::SetData { path, data, version }] => {
-                answer(self.client.set_data(path, data, version))
+                sent(self.client.set_data(path, data, version))
             }
-            _ => answer(self.client.multi(&operations)),
+            _ => sent(self.client.multi(&operations)),
         })
     }
 
@@ -160,10 +152,6 @@ impl Sender<'_> {
         let added = || temporary::added_to(self.diff.saved_acl(at), self.has_credentials);
         self.plan.temporary[at].then(added)
     }
-}
-
-fn answer<T>(reply: impl Future<Output = Result<T, Error>> + 'static) -> Answer {
-    Box::pin(async move { refusal(reply.await) })
 }
 
 /// Returns the entry that the operation with index `operation` of a batch is about.
@@ -196,17 +184,17 @@ impl Progress {
     }
 
     /// Counts `batch` as applied, and returns the message to show.
-    fn advance(&mut self, batch: &[Step]) -> String {
+    fn advance(&mut self, batch: &[Step]) -> Event {
         let [znodes, numbers] = Progress::sum(batch);
         self.done = [self.done[0] + znodes, self.done[1] + numbers];
         let of = |at: usize| format!("{} of {}", grouped(self.done[at]), grouped(self.total[at]));
         if self.done[1] == 0 {
             self.counting_since = Instant::now();
-            return format!("Restoring znodes: {}", of(0));
+            return Event::Status(format!("Restoring znodes: {}", of(0)));
         }
         let share_left = (self.total[1] - self.done[1]) as f64 / self.done[1] as f64;
         let left_ms = self.counting_since.elapsed().as_millis() as f64 * share_left;
-        format!("Raising sequence counters: {}, {} left", of(1), output::time(left_ms as i64))
+        Event::Estimate(format!("Raising sequence counters: {}", of(1)), left_ms as i64)
     }
 }
 

@@ -2,16 +2,15 @@
 //!
 //! Source: `docs/spec/keeper-snapshot.md` 5.
 
-use std::collections::BTreeSet;
-
-use oxkeeper_client::{Acl, Client, Error, ErrorCode, OpCode, Stat};
+use oxkeeper_client::{Client, Error, ErrorCode, OpCode, Stat};
 use oxkeeper_proto::client::ReadRequest;
 use oxkeeper_proto::keeper::{API_VERSION, FEATURE_FLAGS, ROOT};
 use oxkeeper_proto::{Decode, Reader};
 use oxkeeper_state::State;
 use oxkeeper_state::owner::CONTAINER_OWNER;
 
-use super::trees::next_sequence;
+use crate::counter::next_sequence;
+use crate::path::contains;
 
 /// The children of `/keeper` that make ClickHouse send Keeper's own operations.
 const PROMISES: [&str; 2] = ["feature_flags", "api_version"];
@@ -83,8 +82,7 @@ impl Quirks {
 
     /// Whether `path` is in one of the skipped subtrees.
     pub fn skips(&self, path: &str) -> bool {
-        let mut rests = self.skipped.iter().filter_map(|top| path.strip_prefix(top));
-        rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
+        self.skipped.iter().any(|top| contains(top, path))
     }
 
     /// The number that the next sequential child of a znode gets. For a Keeper it is an upper
@@ -106,22 +104,13 @@ pub fn is_ephemeral(stat: &Stat) -> bool {
     !matches!(stat.ephemeral_owner, 0 | CONTAINER_OWNER)
 }
 
-/// An ACL as ZooKeeper stores it. Keeper shows the open ACL as an empty list, and keeps duplicates.
-pub fn normal_acl(mut acl: Vec<Acl>) -> Vec<Acl> {
-    if acl.len() > 1 {
-        let mut seen = BTreeSet::new();
-        acl.retain(|entry| seen.insert(entry.clone()));
-    }
-    if acl.is_empty() { Acl::open_unsafe() } else { acl }
-}
-
 async fn stat_above_chroot(client: &Client, path: &str) -> Result<Option<Stat>, Error> {
     let reply = client.request(OpCode::Exists, &ReadRequest { path: path.into(), watch: false });
     Ok(unless_refused(reply.await)?.and_then(|body| Stat::decode(&mut Reader::new(&body)).ok()))
 }
 
 /// Returns `None` if the znode is absent or may not be read.
-fn unless_refused<T>(answer: Result<T, Error>) -> Result<Option<T>, Error> {
+pub(crate) fn unless_refused<T>(answer: Result<T, Error>) -> Result<Option<T>, Error> {
     match answer {
         Err(Error::Refused(ErrorCode::NoNode | ErrorCode::NoAuth)) => Ok(None),
         answer => answer.map(Some),

@@ -6,19 +6,19 @@
 //! do not matter.
 
 mod grant;
-mod survey;
 mod write;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use oxkeeper_client::{Acl, Client, Error, ErrorCode, Event, EventKind, Stat, State};
+use oxkeeper_client::{Acl, Client, Error, ErrorCode, Event, EventKind, State};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-pub use self::survey::Survey;
-use self::write::Sent;
-use super::keeper::{Quirks, is_ephemeral, normal_acl};
-use super::trees::{self, Depth, Printer, Side, is_system};
+use crate::acl::{hides_digest, normalized};
+use crate::compare::{Depth, Printer, Side, compare};
+use crate::keeper::{Quirks, is_ephemeral};
+use crate::path::{is_system, join, parent};
+use crate::request::{self, Content, Sent, is_disconnected};
 
 /// Requests on their way at once.
 const WINDOW: usize = 1024;
@@ -34,6 +34,8 @@ pub struct Options {
     pub quiet: Duration,
     /// Watches each znode even if the source has recursive watches.
     pub watch_each: bool,
+    /// A higher version is neither kept nor compared. Keeping version N takes N writes.
+    pub max_version: i32,
 }
 
 /// The state of a running [`import`].
@@ -69,8 +71,6 @@ pub enum Outcome {
 
 /// Makes the tree of `target` equal to that of `source`. Znodes that only `target` has are deleted.
 ///
-/// It keeps all versions, however many writes that takes. Take a [`Survey`] first.
-///
 /// # Errors
 ///
 /// Fails if a connection or session is lost. Another call continues the copy.
@@ -80,22 +80,7 @@ pub async fn import(
     options: Options,
     progress: &mut impl FnMut(Progress),
 ) -> Result<Outcome, Error> {
-    import_versions_up_to(i32::MAX, source, target, options, progress).await
-}
-
-/// Like [`import`], but a version above `max_version` is neither kept nor compared.
-///
-/// # Errors
-///
-/// Fails if a connection or session is lost. Another call continues the copy.
-pub async fn import_versions_up_to(
-    max_version: i32,
-    source: &Client,
-    target: &Client,
-    options: Options,
-    progress: &mut impl FnMut(Progress),
-) -> Result<Outcome, Error> {
-    let mut copy = Copy::begin(source, target, options.watch_each, max_version).await?;
+    let mut copy = Copy::begin(source, target, options).await?;
     let (mut differing, mut repeats) = (Vec::new(), 0);
     loop {
         copy.follow(options.quiet, progress).await?;
@@ -104,8 +89,8 @@ pub async fn import_versions_up_to(
         copy.changed.insert("/".to_owned());
         copy.carry().await?;
         let sides = [Side::Live(source.clone()), Side::Live(target.clone())];
-        let printer = Printer::new(Depth::Copied).with_max_version(max_version);
-        let compared = trees::compare(&sides, &printer).await?;
+        let printer = Printer::new(Depth::Copied).with_max_version(options.max_version);
+        let compared = compare(&sides, &printer).await?;
         if !copy.refused.is_empty() {
             return Ok(Outcome::Refused(copy.refused));
         }
@@ -125,13 +110,6 @@ pub async fn import_versions_up_to(
         copy.change(paths);
         copy.change(compared.busy);
     }
-}
-
-/// A znode as it is copied.
-struct Content {
-    data: Option<Vec<u8>>,
-    version: i32,
-    acl: Vec<Acl>,
 }
 
 struct Copy<'a> {
@@ -167,19 +145,18 @@ impl<'a> Copy<'a> {
     async fn begin(
         source: &'a Client,
         target: &'a Client,
-        watches_each: bool,
-        max_version: i32,
+        options: Options,
     ) -> Result<Copy<'a>, Error> {
         let events = source.events();
         let quirks = Quirks::of_server(source).await?;
         let target_quirks = Quirks::of_server(target).await?.of_stored_znodes();
         // An older Keeper ends the session at a recursive watch. A newer one may report the path of
         // the watch in place of the changed znode.
-        let watches_each = watches_each
+        let watches_each = options.watch_each
             || quirks.is_keeper
             || match source.add_watch("/", true).await {
                 Ok(()) => false,
-                Err(error) if is_lost(&error) => return Err(error),
+                Err(error) if is_disconnected(&error) => return Err(error),
                 Err(_) => true,
             };
         let listed = BTreeMap::from([("/".to_owned(), true)]);
@@ -188,7 +165,7 @@ impl<'a> Copy<'a> {
             target,
             quirks,
             target_quirks,
-            max_version,
+            max_version: options.max_version,
             events,
             watches_each,
             changed: BTreeSet::new(),
@@ -266,7 +243,7 @@ impl<'a> Copy<'a> {
                     self.parents.insert(path.clone());
                     self.listed.entry(path).or_default();
                 } else {
-                    self.parents.insert(parent_of(&path).to_owned());
+                    self.parents.insert(parent(&path).to_owned());
                     self.changed.insert(path);
                 }
             }
@@ -299,15 +276,14 @@ impl<'a> Copy<'a> {
             };
             let (there, here) = match (names(there.await), names(here.await)) {
                 (Ok(there), Ok(here)) => (there, here),
-                (Err(error), _) | (_, Err(error)) if is_lost(&error) => return Err(error),
+                (Err(error), _) | (_, Err(error)) if is_disconnected(&error) => return Err(error),
                 (Err(error), _) | (_, Err(error)) => {
                     self.refused.insert(path, error);
                     continue;
                 }
             };
-            let above = path.trim_end_matches('/').to_owned();
             for name in there.union(&here) {
-                let child = format!("{above}/{name}");
+                let child = join(&path, name);
                 let is_there = there.contains(name) && !self.quirks.skips(&child);
                 let is_here = here.contains(name);
                 let is_own = is_system(&child) || self.target_quirks.skips(&child);
@@ -329,26 +305,25 @@ impl<'a> Copy<'a> {
         while asked.len() < WINDOW
             && let Some(path) = self.changed.pop_first()
         {
-            let ask =
-                |client: &Client, watch| (client.get_data(&path, watch), client.get_acl(&path));
-            let (there, here) = (ask(self.source, self.watches_each), ask(self.target, false));
+            let there = request::read(self.source, &path, self.watches_each);
+            let here = request::read(self.target, &path, false);
             asked.push((path, there, here));
         }
         for (path, there, here) in asked {
-            let there = content(there.0.await, there.1.await, hides_digest);
+            let there = content(there.await, hides_digest);
             // An entry that an interrupted import has left is about to be removed.
             let is_hidden = |entry: &Acl| hides_digest(entry) && !grant::is_temporary(entry);
             let there = if self.quirks.skips(&path) { Ok(None) } else { there };
-            match (there, content(here.0.await, here.1.await, is_hidden)) {
-                (Ok(Some((there, stat))), Ok(here)) => {
-                    if self.quirks.next_sequence(&stat) > 0 {
+            match (there, content(here.await, is_hidden)) {
+                (Ok(Some(there)), Ok(here)) => {
+                    if self.quirks.next_sequence(&there.stat) > 0 {
                         self.parents.insert(path.clone());
                     }
-                    self.write(path, &there, here.as_ref().map(|(here, _)| here)).await?;
+                    self.write(path, &there, here.as_ref()).await?;
                 }
                 (Ok(None), Ok(Some(_))) => self.remove(&path).await?,
                 (Ok(None), Ok(None)) => {}
-                (Err(error), _) | (_, Err(error)) if is_lost(&error) => return Err(error),
+                (Err(error), _) | (_, Err(error)) if is_disconnected(&error) => return Err(error),
                 (Err(error), _) | (_, Err(error)) => drop(self.refused.insert(path, error)),
             }
         }
@@ -356,43 +331,16 @@ impl<'a> Copy<'a> {
     }
 }
 
-/// What was read of a znode; none: there is nothing to copy.
+/// Interprets the read of a znode. Returns `None` if there is nothing to copy.
 fn content(
-    data: Result<(Option<Vec<u8>>, Stat), Error>,
-    acl: Result<(Vec<Acl>, Stat), Error>,
+    read: Result<Content, Error>,
     is_hidden: fn(&Acl) -> bool,
-) -> Result<Option<(Content, Stat)>, Error> {
-    let gone = Error::Refused(ErrorCode::NoNode);
-    match (data, acl) {
-        (Err(error), _) | (_, Err(error)) if error == gone => Ok(None),
-        (Err(error), _) | (_, Err(error)) => Err(error),
-        (Ok((_, stat)), Ok(_)) if is_ephemeral(&stat) => Ok(None),
+) -> Result<Option<Content>, Error> {
+    match read {
+        Err(Error::Refused(ErrorCode::NoNode)) => Ok(None),
+        Ok(znode) if is_ephemeral(&znode.stat) => Ok(None),
         // A copy of such an ACL would look equal and lock its users out.
-        (_, Ok((acl, _))) if acl.iter().any(is_hidden) => Err(Error::Refused(ErrorCode::NoAuth)),
-        (Ok((data, stat)), Ok((acl, _))) => {
-            Ok(Some((Content { data, version: stat.version, acl: normal_acl(acl) }, stat)))
-        }
+        Ok(znode) if znode.acl.iter().any(is_hidden) => Err(Error::Refused(ErrorCode::NoAuth)),
+        read => read.map(|znode| Some(Content { acl: normalized(znode.acl), ..znode })),
     }
-}
-
-/// Whether a server has hidden the password hash of this entry, as it does from every client that
-/// may not change the ACL.
-pub fn hides_digest(entry: &Acl) -> bool {
-    entry.id.scheme == "digest" && entry.id.id.ends_with(":x")
-}
-
-/// The path of a znode's parent; the root is its own.
-fn parent_of(path: &str) -> &str {
-    path.rsplit_once('/')
-        .map(|(parent, _)| parent)
-        .filter(|parent| !parent.is_empty())
-        .unwrap_or("/")
-}
-
-/// Has the connection or the session ended?
-fn is_lost(error: &Error) -> bool {
-    matches!(
-        error,
-        Error::ConnectionLoss(_) | Error::AuthFailed(_) | Error::Refused(ErrorCode::SessionExpired)
-    )
 }

@@ -1,0 +1,43 @@
+//! Interprets the ACLs that servers show to a client.
+
+use std::collections::BTreeSet;
+
+use oxkeeper_client::{Acl, Id};
+
+/// Whether a server has hidden the password hash of this entry, as it does from every client that
+/// may not change the ACL.
+pub fn hides_digest(entry: &Acl) -> bool {
+    entry.id.scheme == "digest" && entry.id.id.ends_with(":x")
+}
+
+/// Replaces an empty ACL, which allows everything but which no server accepts, by the open one.
+pub fn or_open(acl: Vec<Acl>) -> Vec<Acl> {
+    if acl.is_empty() { Acl::open_unsafe() } else { acl }
+}
+
+/// An ACL as ZooKeeper stores it. Keeper shows the open ACL as an empty list, and keeps duplicates.
+pub fn normalized(mut acl: Vec<Acl>) -> Vec<Acl> {
+    if acl.len() > 1 {
+        let mut seen = BTreeSet::new();
+        acl.retain(|entry| seen.insert(entry.clone()));
+    }
+    or_open(acl)
+}
+
+/// Sorts the entries for a comparison, since their order has no meaning.
+pub fn sorted(mut acl: Vec<Acl>) -> Vec<Acl> {
+    acl.sort_unstable();
+    acl
+}
+
+/// The permissions that `acl` gives to every client.
+pub fn of_anyone(acl: &[Acl]) -> i32 {
+    let open = acl.iter().filter(|entry| entry.id.scheme == "world" && entry.id.id == "anyone");
+    open.fold(0, |bits, entry| bits | entry.perms)
+}
+
+/// The permissions that `acl` gives to `id`, including those of every client.
+pub fn granted_to(acl: &[Acl], id: &Id) -> i32 {
+    let applying = acl.iter().filter(|entry| entry.id == *id || entry.id.scheme == "world");
+    applying.fold(0, |bits, entry| bits | entry.perms)
+}
