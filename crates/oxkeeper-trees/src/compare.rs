@@ -1,0 +1,384 @@
+//! Compares trees that are read from running servers or from data directories, with
+//! [`oxkeeper_data::compare`].
+//!
+//! Servers are read at different moments, so a znode that clients are writing seems to differ. Each
+//! such znode is read again after a `sync`, until it is equal or has stopped changing.
+
+mod read;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use oxkeeper_client::{Acl, Client, Error, ErrorCode, Reply, Stat};
+use oxkeeper_data::compare::{Fingerprint, Fingerprinter, Part, differences, is_quota_usage};
+use oxkeeper_proto::Encode;
+use oxkeeper_state::{NodeId, State};
+
+use crate::acl::normalized;
+use crate::keeper::{Quirks, is_ephemeral};
+use crate::path::is_system;
+use crate::tasks::join_all;
+
+/// Requests on their way at once, to each server.
+const WINDOW: usize = 1024;
+/// What seems to differ is read again so often, and after such a pause.
+const LOOKS: usize = 15;
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// What is compared of a znode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Depth {
+    /// Data, ACL, and whether it is ephemeral: two ensembles can be equal in that.
+    Content,
+    /// The same without ephemeral znodes, and without the servers' own below `/zookeeper`: what can be copied.
+    /// In addition, the versions must be equal except for the root's, and no side's next sequence
+    /// number may be below that of the first.
+    Copied,
+    /// Data, versions, zxids, times and owners: servers of one ensemble have them in common. Of the ACL only its version,
+    /// which saves a request.
+    Exact,
+}
+
+/// A znode in a few bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Print {
+    /// Of all that is compared.
+    fingerprint: Fingerprint,
+    /// The last changes of its data and of its children.
+    moved: (i64, i64),
+    /// Its data may not be read.
+    hidden: bool,
+    /// Both are 0 unless the depth is [`Depth::Copied`].
+    counters: Counters,
+    /// Whether a copy may have any version.
+    any_version: bool,
+}
+
+/// The numbers of a znode that an import raises by repeated writes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counters {
+    /// The version of its data.
+    pub version: i32,
+    /// The number that its next sequential child gets.
+    pub next_sequence: u32,
+}
+
+impl Print {
+    /// Whether `other` agrees with this znode of the first side.
+    fn is_matched_by(&self, other: &Print) -> bool {
+        // Of a copy's stat, only the counters are compared, and some differences are allowed.
+        let (first, copy) = (self.counters, other.counters);
+        let is_allowed = first != copy
+            && first.next_sequence <= copy.next_sequence
+            && (self.any_version || first.version == copy.version)
+            && self.hidden == other.hidden;
+        self.fingerprint
+            .differing_parts(other.fingerprint)
+            .all(|part| part == Part::Stat && is_allowed)
+    }
+}
+
+/// Znodes by path.
+type Prints = Vec<(Box<str>, Print)>;
+
+/// A tree that can be read.
+#[derive(Clone)]
+pub enum Side {
+    /// Of the server that this session is with.
+    Live(Client),
+    /// Of a data directory.
+    Still(Arc<State>),
+}
+
+/// Makes prints, which can be compared with all others that it makes.
+#[derive(Clone)]
+pub struct Printer {
+    fingerprinter: Fingerprinter,
+    depth: Depth,
+    /// With [`Depth::Copied`], a higher version is not compared.
+    max_version: i32,
+    /// The quirks of the side that is read.
+    quirks: Quirks,
+}
+
+/// A znode that differs.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Difference {
+    /// Its path.
+    pub path: String,
+    /// On which sides it is there.
+    pub there: Vec<bool>,
+}
+
+/// What a comparison has found.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Compared {
+    /// Znodes of the first side.
+    pub znodes: usize,
+    /// By path.
+    pub differences: Vec<Difference>,
+    /// Znodes that change faster than they can be read on all sides.
+    pub busy: Vec<String>,
+    /// Znodes whose data may not be read: only that they are there was compared.
+    pub hidden: usize,
+}
+
+/// Compares trees with the first one.
+pub async fn compare(sides: &[Side], printer: &Printer) -> Result<Compared, Error> {
+    let sides = &with_printers(sides, printer).await?;
+    let trees = read_all(sides).await?;
+    let (znodes, hidden) =
+        (trees[0].len(), trees[0].iter().filter(|(_, print)| print.hidden).count());
+    let mut open: Vec<Open> = unequal(&trees).into_iter().map(Open::new).collect();
+    drop(trees);
+    for _ in 0..LOOKS {
+        // What still moves was read at different times; what stays as it is differs.
+        if open.iter().all(|open| open.stays) {
+            break;
+        }
+        tokio::time::sleep(PAUSE).await;
+        let paths = open.iter().map(|open| open.path.clone()).collect();
+        let rows = look_at(sides, paths).await?;
+        open = open.into_iter().zip(rows).filter_map(|(open, row)| open.seen(row)).collect();
+    }
+    open.sort_by(|one, other| one.path.cmp(&other.path));
+    let (stay, busy): (Vec<_>, Vec<_>) = open.into_iter().partition(|open| open.stays);
+    let difference = |open: Open| Difference {
+        there: open.row.iter().map(Option::is_some).collect(),
+        path: open.path,
+    };
+    Ok(Compared {
+        znodes,
+        differences: stay.into_iter().map(difference).collect(),
+        busy: busy.into_iter().map(|open| open.path).collect(),
+        hidden,
+    })
+}
+
+/// Reads the versions and sequence counters of each side. `printer` must have [`Depth::Copied`].
+pub async fn counters(
+    sides: &[Side],
+    printer: &Printer,
+) -> Result<Vec<Vec<(Box<str>, Counters)>>, Error> {
+    let trees = read_all(&with_printers(sides, printer).await?).await?;
+    let counters = |tree: Prints| tree.into_iter().map(|(path, it)| (path, it.counters)).collect();
+    Ok(trees.into_iter().map(counters).collect())
+}
+
+/// Gives each side a printer that knows its quirks.
+async fn with_printers(sides: &[Side], printer: &Printer) -> Result<Vec<(Side, Printer)>, Error> {
+    let mut all = Vec::new();
+    for side in sides {
+        let quirks = match side {
+            Side::Live(client) => Quirks::of_server(client).await?,
+            Side::Still(state) => Quirks::of_state(state),
+        };
+        let is_copy = printer.depth == Depth::Copied && !all.is_empty();
+        let counts_all = is_copy || printer.depth == Depth::Exact;
+        let quirks = if counts_all { quirks.of_stored_znodes() } else { quirks };
+        all.push((side.clone(), Printer { quirks, ..printer.clone() }));
+    }
+    // Keeper lacks ZooKeeper's own znodes, just as ZooKeeper lacks Keeper's.
+    if all.iter().any(|(_, printer)| printer.quirks.has_built_in) {
+        all.iter_mut().for_each(|(_, printer)| printer.quirks.skipped.push("/zookeeper"));
+    }
+    Ok(all)
+}
+
+async fn read_all(sides: &[(Side, Printer)]) -> Result<Vec<Prints>, Error> {
+    let read = |(side, printer): (Side, Printer)| async move { side.read(&printer).await };
+    join_all(sides.iter().cloned().map(read)).await.into_iter().collect()
+}
+
+/// A znode that seemed to differ.
+struct Open {
+    path: String,
+    /// As it was seen last.
+    row: Row,
+    /// It was seen so twice.
+    stays: bool,
+}
+
+impl Open {
+    fn new(path: String) -> Open {
+        Open { path, row: Row::new(), stays: false }
+    }
+
+    /// None: it is equal now.
+    fn seen(self, row: Row) -> Option<Open> {
+        let is_equal = row.iter().all(|other| match (&row[0], other) {
+            (Some(first), Some(other)) => first.is_matched_by(other),
+            (first, other) => first.is_none() && other.is_none(),
+        });
+        let stays = row == self.row;
+        (!is_equal).then_some(Open { path: self.path, row, stays })
+    }
+}
+
+/// One znode on all sides.
+type Row = Vec<Option<Print>>;
+
+/// Returns the paths at which any tree has another fingerprint than the first.
+fn unequal(trees: &[Prints]) -> Vec<String> {
+    fn fingerprints(tree: &Prints) -> Vec<(&str, Fingerprint)> {
+        tree.iter().map(|(path, print)| (&**path, print.fingerprint)).collect()
+    }
+    let Some((first, others)) = trees.split_first() else { return Vec::new() };
+    let first = fingerprints(first);
+    let found = others.iter().flat_map(|other| differences(&first, &fingerprints(other)));
+    let paths: BTreeSet<_> = found.map(|(path, _)| path).collect();
+    paths.into_iter().map(str::to_owned).collect()
+}
+
+/// Reads some znodes on all sides.
+async fn look_at(sides: &[(Side, Printer)], paths: Vec<String>) -> Result<Vec<Row>, Error> {
+    let paths: Arc<[String]> = paths.into();
+    let look = |(side, printer): &(Side, Printer)| {
+        let (side, printer, paths) = (side.clone(), printer.clone(), paths.clone());
+        async move { side.look(&printer, &paths).await }
+    };
+    let columns =
+        join_all(sides.iter().map(look)).await.into_iter().collect::<Result<Vec<_>, _>>()?;
+    let row = |at: usize| columns.iter().map(|column| column[at]).collect();
+    Ok((0..paths.len()).map(row).collect())
+}
+
+/// A znode that was asked for.
+struct Asked {
+    data: Reply<(Option<Vec<u8>>, Stat)>,
+    acl: Option<Reply<(Vec<Acl>, Stat)>>,
+}
+
+impl Printer {
+    /// Returns a printer with a random hash key.
+    pub fn new(depth: Depth) -> Printer {
+        let (fingerprinter, quirks) = (Fingerprinter::default(), Quirks::default());
+        Printer { fingerprinter, depth, max_version: i32::MAX, quirks }
+    }
+
+    /// Returns a printer that does not compare a version above `max_version`.
+    pub(super) fn with_max_version(self, max_version: i32) -> Printer {
+        Printer { max_version, ..self }
+    }
+
+    /// `data` is `None` if it may not be read.
+    fn print(&self, path: &str, data: Option<Option<&[u8]>>, stat: &Stat, acl: &[Acl]) -> Print {
+        let counters = match self.depth {
+            Depth::Copied => {
+                Counters { version: stat.version, next_sequence: self.quirks.next_sequence(stat) }
+            }
+            _ => Counters::default(),
+        };
+        // The root of a copy cannot be created again, so its version cannot be lowered.
+        let any_version = path == "/" || !(0..=self.max_version).contains(&stat.version);
+        let mut stat_part = match self.depth {
+            Depth::Exact => stat.to_bytes(),
+            // Session ids have no meaning in another ensemble.
+            Depth::Content => vec![u8::from(is_ephemeral(stat))],
+            Depth::Copied => {
+                [counters.version.to_be_bytes(), counters.next_sequence.to_be_bytes()].concat()
+            }
+        };
+        let hidden = data.is_none();
+        stat_part.push(u8::from(hidden));
+        let acl = self.fingerprinter.acl(acl);
+        let fingerprint = self.fingerprinter.znode(data.flatten(), acl, &stat_part);
+        Print { fingerprint, moved: (stat.mzxid, stat.pzxid), hidden, counters, any_version }
+    }
+
+    fn wants_acl(&self) -> bool {
+        self.depth != Depth::Exact
+    }
+
+    /// Each server has the time of the configuration's znode and what quotas count for itself.
+    fn wants(&self, path: &str) -> bool {
+        let is_own = is_quota_usage(path) || path == "/zookeeper/config";
+        !is_own && (self.depth != Depth::Copied || !is_system(path))
+    }
+
+    fn wants_it(&self, stat: &Stat) -> bool {
+        self.depth != Depth::Copied || !is_ephemeral(stat)
+    }
+
+    fn ask(&self, client: &Client, path: &str) -> Asked {
+        let acl = self.wants_acl().then(|| client.get_acl(path));
+        Asked { data: client.get_data(path, false), acl }
+    }
+
+    /// The znode and how many children it has; none if it is not there.
+    async fn take(
+        &self,
+        client: &Client,
+        path: &str,
+        asked: Asked,
+    ) -> Result<Option<(Print, i32)>, Error> {
+        if self.quirks.skips(path) {
+            return Ok(None);
+        }
+        let acl = match asked.acl {
+            Some(acl) => match acl.await {
+                Err(Error::Refused(ErrorCode::NoNode)) => return Ok(None),
+                Err(Error::Refused(ErrorCode::NoAuth)) => Vec::new(),
+                acl => normalized(acl?.0),
+            },
+            None => Vec::new(),
+        };
+        let (data, stat) = match asked.data.await {
+            Ok((data, stat)) => (Some(data), stat),
+            Err(Error::Refused(ErrorCode::NoNode)) => return Ok(None),
+            // That it is there everybody may know.
+            Err(Error::Refused(ErrorCode::NoAuth)) => match client.exists(path, false).await? {
+                Some(stat) => (None, stat),
+                None => return Ok(None),
+            },
+            Err(error) => return Err(error),
+        };
+        if !self.wants_it(&stat) {
+            return Ok(None);
+        }
+        let data = data.as_ref().map(Option::as_deref);
+        Ok(Some((self.print(path, data, &stat, &acl), stat.num_children)))
+    }
+
+    fn still(&self, state: &State, path: &str, node: NodeId) -> Option<Print> {
+        let stat = state.tree.stat(node);
+        let acl = state.acls.get(state.tree.acl(node)).filter(|_| self.wants_acl());
+        let acl = acl.map(|acl| normalized(acl.to_vec())).unwrap_or_default();
+        let is_wanted = self.wants_it(&stat) && !self.quirks.skips(path);
+        is_wanted.then(|| self.print(path, Some(state.tree.data(node)), &stat, &acl))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_differs_if_its_next_sequence_number_is_lower() {
+        let printer = Printer::new(Depth::Copied);
+        let tree = |cversion| {
+            let print =
+                printer.print("/queue", Some(None), &Stat { cversion, ..Stat::default() }, &[]);
+            Prints::from([("/queue".into(), print)])
+        };
+        for (copy, differs) in [(6, true), (206, false), (300, false)] {
+            let trees = [tree(206), tree(copy)];
+            assert_eq!(unequal(&trees).len(), usize::from(copy != 206));
+            let row = trees.iter().map(|tree| Some(tree[0].1)).collect();
+            assert_eq!(Open::new("/queue".to_owned()).seen(row).is_some(), differs);
+        }
+    }
+
+    #[test]
+    fn a_copy_differs_if_a_version_that_is_kept_is_another() {
+        let printer = Printer::new(Depth::Copied).with_max_version(100);
+        let print = |path, version, cversion| {
+            printer.print(path, Some(None), &Stat { version, cversion, ..Stat::default() }, &[])
+        };
+        let matches =
+            |path, first, copy| print(path, first, 0).is_matched_by(&print(path, copy, 8));
+        assert!(matches("/a", 3, 3) && matches("/a", 101, 0) && matches("/", 0, 1));
+        assert!(!matches("/a", 3, 0) && !matches("/a", 3, 4) && !matches("/a", 100, 0));
+    }
+}

@@ -1,0 +1,221 @@
+//! Reads the subtree and its ancestors from the running servers.
+
+use std::collections::HashMap;
+use std::rc::Rc;
+
+use oxkeeper_client::{Acl, Client, Error, ErrorCode, Reply, Stat};
+use oxkeeper_data::text::count;
+use oxkeeper_proto::client::ReadRequest;
+use oxkeeper_proto::{OpCode, Reader};
+
+use super::paths::ROOT;
+use super::saved::Subtree;
+use super::value::MAX_SHOWN_BYTES;
+use super::{Event, temporary};
+use crate::counter::next_sequence;
+use crate::path::{is_system, join};
+use crate::pipeline::{Visit, Walk};
+
+/// Maximum number of znodes that are being read at the same time.
+const WINDOW: usize = 512;
+
+/// A znode on the servers.
+#[derive(Clone, Debug)]
+pub(super) enum Live {
+    Readable(Content),
+    /// The znode exists, but its ACL does not let this session read it or list its children.
+    Unreadable,
+}
+
+/// The facts that are kept about a live znode. Its data is compared at once and dropped.
+#[derive(Clone, Debug)]
+pub struct Content {
+    /// The ACL that the servers show to this session.
+    pub acl: Rc<LiveAcl>,
+    pub(super) czxid: i64,
+    /// The version of the data.
+    pub version: i32,
+    pub(super) aversion: i32,
+    /// The number that the next sequential child gets.
+    pub next_sequence: u32,
+    pub(super) is_ephemeral: bool,
+    /// Whether the transaction that has created the backup's znode has also created this one.
+    pub is_saved_znode: bool,
+    /// Whether the data is that of the backup.
+    pub has_saved_data: bool,
+    /// The length of the data, or -1 for null.
+    data_length: i32,
+    /// The position of the data in [`LiveTree::short_data`], or `u32::MAX` if it is not there.
+    data_start: u32,
+}
+
+/// An ACL on the servers, which all znodes that have it share.
+#[derive(Debug)]
+pub struct LiveAcl {
+    /// All entries, including temporary ones.
+    pub entries: Rc<[Acl]>,
+    /// The other entries, if some are temporary entries of a restore.
+    pub without_temporary: Option<Vec<Acl>>,
+}
+
+/// The live znodes.
+#[derive(Clone, Debug, Default)]
+pub struct LiveTree {
+    /// The znodes by their index in [`Subtree::paths`]. The list ends after the last one.
+    znodes: Vec<Option<Live>>,
+    /// The data that differs from the backup's and is short enough to be shown.
+    short_data: Vec<u8>,
+    acls: HashMap<Rc<[Acl]>, Rc<LiveAcl>>,
+}
+
+impl LiveTree {
+    pub(super) fn get(&self, at: usize) -> Option<&Live> {
+        self.znodes.get(at)?.as_ref()
+    }
+
+    /// The live znode, if it exists and can be read.
+    pub fn content(&self, at: usize) -> Option<&Content> {
+        if let Some(Live::Readable(content)) = self.get(at) { Some(content) } else { None }
+    }
+
+    /// The length of a znode's data unless it is null, and the data if it is short and differs.
+    pub fn data(&self, content: &Content) -> (Option<usize>, Option<&[u8]>) {
+        let (length, start) = (usize::try_from(content.data_length).ok(), content.data_start);
+        let kept = length.filter(|_| start != u32::MAX);
+        (length, kept.map(|length| &self.short_data[start as usize..][..length]))
+    }
+
+    pub(super) fn insert(&mut self, at: usize, live: Live) {
+        if self.znodes.len() <= at {
+            self.znodes.resize(at + 1, None);
+        }
+        self.znodes[at] = Some(live);
+    }
+
+    /// Compares a readable znode with the backup, and adds it.
+    pub fn add(&mut self, subtree: &Subtree, at: usize, data: Option<&[u8]>, head: &Head) {
+        let (saved, (acl, stat)) = (subtree.saved.get(at), head);
+        let has_saved_data = saved.is_some_and(|saved| match data {
+            // No client has chosen between null and empty data for the root.
+            None | Some([]) if at == ROOT => saved.data.length().unwrap_or(0) == 0,
+            _ => saved.data.matches(data),
+        });
+        let mut data_start = u32::MAX;
+        if let Some(short) = data.filter(|data| data.len() <= MAX_SHOWN_BYTES)
+            && saved.is_some()
+            && !has_saved_data
+        {
+            data_start = self.short_data.len().try_into().unwrap_or(u32::MAX);
+            self.short_data.extend_from_slice(short);
+        }
+        let content = Content {
+            acl: self.share(acl),
+            czxid: stat.czxid,
+            version: stat.version,
+            aversion: stat.aversion,
+            next_sequence: next_sequence(stat),
+            is_ephemeral: stat.ephemeral_owner != 0,
+            is_saved_znode: saved
+                .is_some_and(|it| (it.czxid, it.ctime) == (stat.czxid, stat.ctime)),
+            has_saved_data,
+            data_length: data.map_or(-1, |data| data.len() as i32),
+            data_start,
+        };
+        self.insert(at, Live::Readable(content));
+    }
+
+    fn share(&mut self, acl: &[Acl]) -> Rc<LiveAcl> {
+        self.acls.get(acl).cloned().unwrap_or_else(|| {
+            let without_temporary = temporary::removed_from(acl);
+            let shared = Rc::new(LiveAcl { entries: acl.into(), without_temporary });
+            self.acls.insert(Rc::clone(&shared.entries), Rc::clone(&shared));
+            shared
+        })
+    }
+}
+
+/// The reply to getACL. It is requested first, because its stat gives the size of the other replies.
+pub type Head = (Vec<Acl>, Stat);
+
+/// The pending requests for the data and the children of a znode.
+struct Body {
+    at: usize,
+    head: Head,
+    data: Reply<(Option<Vec<u8>>, Stat)>,
+    /// The encoded names. As separate strings, they would take several times the memory.
+    children: Option<Reply<Vec<u8>>>,
+}
+
+/// Reads the top of `subtree`, its ancestors and its descendants after a sync, and compares their
+/// data with the backup's. `/zookeeper` is left out. `verb` begins the status messages.
+pub async fn read(
+    client: &Client,
+    subtree: &Subtree,
+    verb: &str,
+    notify: &dyn Fn(Event),
+) -> Result<LiveTree, Error> {
+    let top = subtree.path(subtree.top);
+    notify(Event::Status(format!("{verb} {top}")));
+    client.sync("/").await?;
+    let mut found = LiveTree::default();
+    found.znodes.reserve_exact(subtree.paths.borrow().len());
+    let (mut walk, mut znodes) = (Walk::new(WINDOW, (0..=subtree.top as u32).collect()), 0_u64);
+    let ask = |at: &u32| {
+        let path = subtree.path(*at as usize);
+        (client.get_acl(&path), path)
+    };
+    while let Some(visit) = walk.next(ask) {
+        let (at, result) = match visit {
+            Visit::First(at, (head, path)) => {
+                let at = at as usize;
+                let result = head.await.map(|head| {
+                    let names = if at < subtree.top { 0 } else { head.1.num_children };
+                    let (data, bytes) = (client.get_data(&path, false), head.1.data_length);
+                    let list = ReadRequest { path: path.into(), watch: false };
+                    let children = (names > 0).then(|| client.request(OpCode::GetChildren, &list));
+                    walk.follow_up(Body { at, head, data, children }, bytes, names);
+                });
+                (at, result)
+            }
+            Visit::FollowUp(body) => {
+                znodes += 1;
+                if znodes.is_multiple_of(1000) {
+                    notify(Event::Status(format!("{verb} {top}: {}", count(znodes, "znode"))));
+                }
+                (body.at, body.receive(subtree, &mut found, &mut walk.todo).await)
+            }
+        };
+        match result {
+            Ok(()) | Err(Error::Refused(ErrorCode::NoNode)) => {}
+            Err(Error::Refused(ErrorCode::NoAuth)) => found.insert(at, Live::Unreadable),
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(found)
+}
+
+impl Body {
+    /// Adds the znode to `found`, and its children to `todo`.
+    async fn receive(
+        self,
+        subtree: &Subtree,
+        found: &mut LiveTree,
+        todo: &mut Vec<u32>,
+    ) -> Result<(), Error> {
+        let (data, stat) = self.data.await?;
+        if let Some(children) = self.children {
+            let children = children.await?;
+            let mut names = Reader::new(&children);
+            for _ in 0..names.count(4)?.unwrap_or(0) {
+                let name = names.string()?;
+                if self.at != ROOT || !is_system(&join("/", &name)) {
+                    todo.push(subtree.paths.borrow_mut().add(self.at, &name) as u32);
+                }
+            }
+        }
+        // Each version must come from the same reply as the value that it guards.
+        let (acl, Stat { aversion, .. }) = self.head;
+        found.add(subtree, self.at, data.as_deref(), &(acl, Stat { aversion, ..stat }));
+        Ok(())
+    }
+}
