@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use std::{fmt, io};
 
 use oxkeeper_client::{Access, HostPort, Target};
-use oxkeeper_http::{Response, StatusCode};
+use oxkeeper_host::http::{Response, StatusCode};
 use serde_json::{Map, Value};
 
 /// The port at which Apache ZooKeeper's AdminServer listens by default.
@@ -46,7 +46,7 @@ pub enum AdminError {
     Connection(#[from] io::Error),
     /// The HTTP exchange failed.
     #[error(transparent)]
-    Http(#[from] oxkeeper_http::Error),
+    Http(#[from] oxkeeper_host::http::Error),
     /// The status was not 200.
     #[error("the AdminServer answered with HTTP status {0}")]
     Status(StatusCode),
@@ -115,7 +115,7 @@ impl Admin {
             }
         }
         let path = format!("{}/{command}", self.path);
-        Ok(oxkeeper_http::get(stream?, &self.at.to_string(), &path, proof).await?)
+        Ok(oxkeeper_host::http::get(stream?, &self.at.to_string(), &path, proof).await?)
     }
 }
 

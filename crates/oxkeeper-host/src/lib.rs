@@ -1,16 +1,17 @@
-//! Asks the operating system about the host that a server runs on, and reports to it.
-//!
-//! The server and the tools that diagnose it both need these functions. They depend on no other
-//! crate of Oxkeeper.
+//! Small helpers that both the server and the tools need, most of them about the host that they run
+//! on. They depend on no other crate of Oxkeeper.
 //!
 //! | module | job |
 //! |---|---|
 //! | [`control_group`] | finds the memory limit of a container or a systemd unit |
 //! | [`heap`] | tunes the allocator |
+//! | `http` | sends one HTTP GET; needs the feature `http` |
 //! | [`port_owner`] | finds the process that listens on a TCP port |
 //! | [`termination`] | tells Kubernetes why the process ends |
 
 pub mod control_group;
 pub mod heap;
+#[cfg(feature = "http")]
+pub mod http;
 pub mod port_owner;
 pub mod termination;

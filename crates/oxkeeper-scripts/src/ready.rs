@@ -12,7 +12,7 @@ use clap::Args;
 use oxkeeper_admin::four_letter;
 use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, outln, output, time};
 use oxkeeper_client::{Access, HostPort};
-use oxkeeper_http::StatusCode;
+use oxkeeper_host::http::StatusCode;
 use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::runtime::Builder;
@@ -182,7 +182,7 @@ impl Probe {
 fn is_http_ok(server: SocketAddr, path: &str, limit: Duration) -> io::Result<bool> {
     let get = async {
         let stream = TcpStream::connect(server).await?;
-        let response = oxkeeper_http::get(stream, &server.to_string(), path, None).await;
+        let response = oxkeeper_host::http::get(stream, &server.to_string(), path, None).await;
         Ok(response.map_err(io::Error::other)?.status() == StatusCode::OK)
     };
     let runtime = Builder::new_current_thread().enable_all().build()?;

@@ -53,7 +53,7 @@ enum FetchError {
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error(transparent)]
-    Http(#[from] oxkeeper_http::Error),
+    Http(#[from] oxkeeper_host::http::Error),
     #[error("the server answered with HTTP status {0}")]
     Status(StatusCode),
     #[error("the download did not finish within {} s", LIMIT.as_secs())]
@@ -177,7 +177,7 @@ async fn get(url: &str, redirects: usize) -> Result<Vec<u8>, FetchError> {
     let host = HostPort { host, port: authority.port_u16().unwrap_or(80) };
     let socket = TcpStream::connect(&*names::resolve(&host).await?).await?;
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
-    let mut response = oxkeeper_http::get(socket, authority.as_str(), path, None).await?;
+    let mut response = oxkeeper_host::http::get(socket, authority.as_str(), path, None).await?;
     if let Some(location) = response.header("location")
         && response.status().is_redirection()
         && redirects > 0
