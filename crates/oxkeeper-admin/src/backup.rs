@@ -4,12 +4,13 @@ mod advice;
 
 use std::collections::BTreeMap;
 
+use oxkeeper_host::units::{duration, plain_count, size};
 use serde::Serialize;
 
 use self::advice::{BEHIND, NOT_RESTORABLE};
 use crate::ensemble::{Ensemble, Server};
 use crate::report::{BackupReport, HexZxid};
-use crate::text::{bytes, counted, join_names, name_list};
+use crate::text::{join_names, name_list};
 
 /// An upload is overdue after this many intervals. An idle ensemble writes a manifest every 12,
 /// and a member that stands by reads it as often.
@@ -159,14 +160,14 @@ impl Backup {
             };
         };
         let verified = match self.verification_age_ms {
-            Some(ms) => format!("verified {} ago", age(ms)),
+            Some(ms) => format!("verified {} ago", duration(ms)),
             None => "not verified".to_owned(),
         };
         let uploader = self.uploader.as_ref().map(|name| format!("; {name} uploads"));
         format!(
             "Backup: timeline {timeline}, {}, restorable up to {} ago, {verified}{}.",
-            bytes(self.stored_bytes),
-            age(upload_ms),
+            size(self.stored_bytes),
+            duration(upload_ms),
             uploader.unwrap_or_default()
         )
     }
@@ -204,26 +205,26 @@ impl Backup {
             Some(ms) => found.push(format!(
                 "the backup is stale: the writes of the last {} cannot be restored. Read the logs \
                  of the members",
-                age(ms)
+                duration(ms)
             )),
             None => found.push(format!(
                 "the backup has no restorable upload {} after the start. Read the logs of the \
                  members",
-                age(uptime_ms)
+                duration(uptime_ms)
             )),
         }
         if let Some(ms) = self.gap_age_ms.filter(|ms| *ms < GAP_REPORTED_MS) {
             found.push(format!(
                 "the backup restarted after a gap {} ago, so some time before that cannot be \
                  restored. Run `oxkeeper backup list` to see the ranges",
-                age(ms)
+                duration(ms)
             ));
         }
         if self.damaged_chains > 0 {
             found.push(format!(
                 "the backup has {}. Run `oxkeeper backup verify --all` to name the objects. \
                  {SEE_MANUAL}",
-                counted(self.damaged_chains as usize, "damaged chain")
+                plain_count(self.damaged_chains as usize, "damaged chain")
             ));
         }
         let unverified_ms = self.verification_age_ms.or(self.snapshot_age_ms);
@@ -234,7 +235,7 @@ impl Backup {
             found.push(format!(
                 "the backup has not been verified for {}. Read the log of the uploading member, \
                  or run `oxkeeper backup verify`",
-                age(ms)
+                duration(ms)
             ));
         }
         let failing = self.failing.iter().map(|name| {
@@ -242,15 +243,6 @@ impl Backup {
         });
         failing.chain(found.into_iter().map(|text| ("ensemble".to_owned(), text))).collect()
     }
-}
-
-/// Formats a time in its largest unit that gives at least 2.
-fn age(ms: u64) -> String {
-    let seconds = ms / 1000;
-    let units = [(86_400, "d"), (3600, "h"), (60, "m")];
-    let (length, unit) =
-        units.into_iter().find(|(length, _)| seconds >= 2 * length).unwrap_or((1, "s"));
-    format!("{}{unit}", seconds / length)
 }
 
 #[cfg(test)]

@@ -3,12 +3,12 @@
 //! A counter that only grows is reported only if each event is a fault in itself, such as a digest
 //! mismatch. Otherwise one slow minute would raise an alarm until the next restart.
 
+use oxkeeper_host::units::plain_count;
 use oxkeeper_proto::Zxid;
 
 use crate::ensemble::{Ensemble, Server, Unreachable};
 use crate::health::{State, voters_in};
 use crate::situation::{Situation, refuses_leader};
-use crate::text::counted;
 
 mod identity;
 
@@ -171,7 +171,7 @@ fn of_metrics(server: &Server) -> Vec<String> {
     if let Some(times) = count("unrecoverable_error_count") {
         found.push(format!(
             "has had {}. Read its log",
-            counted(times as usize, "unrecoverable error")
+            plain_count(times as usize, "unrecoverable error")
         ));
     }
     let open = metrics.number("open_file_descriptor_count");
@@ -186,7 +186,7 @@ fn of_metrics(server: &Server) -> Vec<String> {
     if let Some(files) = count("tls_files_refused") {
         found.push(format!(
             "could not load {}, and still uses the old certificates. Its log gives the reason",
-            counted(files as usize, "changed TLS file")
+            plain_count(files as usize, "changed TLS file")
         ));
     }
     if let Some(seconds) = metrics.number("tls_certificate_seconds_left") {

@@ -4,6 +4,7 @@
 //! apart from "it could not be asked". A timeout, a failed TLS handshake, a name that does not
 //! resolve and a missing address all leave the state of a server unknown.
 
+use oxkeeper_host::units::plain_count;
 use oxkeeper_proto::ServerId;
 use oxkeeper_proto::ensemble::EnsembleConfig;
 use serde::Serialize;
@@ -11,7 +12,7 @@ use serde::Serialize;
 use crate::diagnosis::{describe, why_unavailable};
 use crate::ensemble::{Server, Unreachable};
 use crate::situation::{Kind, Situation};
-use crate::text::{counted, server_list};
+use crate::text::server_list;
 
 /// What is known about one server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -195,7 +196,7 @@ fn of_named(servers: &[Server]) -> (Availability, String) {
     let parts: Vec<_> = parts.map(|(count, state)| format!("{count} {state}")).collect();
     let found = format!(
         "No serving server was found among the {} in --connect: {}.",
-        counted(servers.len(), "server"),
+        plain_count(servers.len(), "server"),
         parts.join(", ")
     );
     match (unknown, servers.len()) {

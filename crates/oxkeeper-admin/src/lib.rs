@@ -22,7 +22,7 @@
 //! | [`migrate`] | plans and verifies a migration from Apache ZooKeeper, or copies a tree |
 //! | [`recover`] | continues from one member after a majority has lost its data |
 //! | [`local_process`] | finds the process behind an address of this machine |
-//! | [`text`] | formats numbers and lists in messages |
+//! | [`text`] | formats lists and shell words in messages |
 
 // `println!` and its relatives panic on a closed pipe.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]

@@ -5,10 +5,10 @@ use std::time::SystemTime;
 pub use oxkeeper_backup::select::ACTIVE_MS;
 use oxkeeper_backup::select::Refusal;
 use oxkeeper_backup::{Catalog, Manifest, Until};
+use oxkeeper_cli::Failure;
 use oxkeeper_cli::backup::Backup;
 use oxkeeper_cli::time::iso;
-use oxkeeper_cli::{Failure, output};
-use oxkeeper_data::text::count;
+use oxkeeper_host::units::{count, duration};
 use serde::{Serialize, Serializer};
 
 /// A time in ms since 1970, which text and JSON show in RFC 3339.
@@ -29,7 +29,7 @@ impl Timestamp {
 
     /// The age as text, such as `12m ago`.
     pub fn ago(self) -> String {
-        format!("{} ago", output::time(self.age_ms()))
+        format!("{} ago", duration(self.age_ms()))
     }
 }
 
@@ -48,13 +48,6 @@ impl Serialize for Timestamp {
 /// Returns the retention that the last uploader of a timeline has recorded, in ms.
 pub fn recorded_retention_ms(manifest: &Manifest) -> Option<u64> {
     manifest.policy.as_ref()?.retention_ms
-}
-
-/// Formats a duration exactly, in a form that `--retention` accepts.
-pub fn exact_duration(ms: u64) -> String {
-    let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
-    let (unit, size) = units.into_iter().find(|it| ms.is_multiple_of(it.1)).unwrap_or(("ms", 1));
-    format!("{}{unit}", ms / size)
 }
 
 /// Explains why the backup has no readable timeline, or not the one of `--timeline`.

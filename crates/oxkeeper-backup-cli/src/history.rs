@@ -12,8 +12,8 @@ use oxkeeper_cli::source::parse_path;
 use oxkeeper_cli::time::iso;
 use oxkeeper_cli::{Activity, Failure, Out, OutputArgs, Verdict, errln};
 use oxkeeper_data::progress::{NoProgress, Progress};
-use oxkeeper_data::text::count;
 use oxkeeper_data::znode_history::{self, Event, Query};
+use oxkeeper_host::units::count;
 
 const AFTER_HELP: &str = "\
 Each change is shown with its time, zxid and session, and with the data, ACL and version before \

@@ -8,14 +8,12 @@ use oxkeeper_backup::{Manifest, Store, audit};
 use oxkeeper_cli::backup::StoreArgs;
 use oxkeeper_cli::{Activity, OutputArgs, Verdict, errln, out, outln, output};
 use oxkeeper_config::report::HexZxid;
-use oxkeeper_data::text::size;
 use oxkeeper_files::escape;
+use oxkeeper_host::units::{exact_duration, size};
 use serde::Serialize;
 
 use crate::Outcome;
-use crate::common::{
-    Timestamp, exact_duration, fields, indented, no_timeline, recorded_retention_ms,
-};
+use crate::common::{Timestamp, fields, indented, no_timeline, recorded_retention_ms};
 
 const AFTER_HELP: &str = "\
 For each timeline, the command shows the ranges in which any time or zxid can be restored. Each row \

@@ -26,7 +26,7 @@ use oxkeeper_cli::backup::{Backup, StoreArgs};
 use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, Verdict, out, outln, output};
 use oxkeeper_config::report::HexZxid;
 use oxkeeper_data::progress;
-use oxkeeper_data::text::size;
+use oxkeeper_host::units::{grouped, size};
 use oxkeeper_proto::Zxid;
 use serde::Serialize;
 
@@ -241,7 +241,7 @@ fn print(report: &Report) {
     let lines = [
         ("Source", report.source.clone()),
         ("Point", format!("zxid {}, current at {}", report.zxid.0, report.time)),
-        ("Znodes", oxkeeper_data::text::grouped(report.znodes)),
+        ("Znodes", grouped(report.znodes)),
         ("Digest", format!("{}, {check}", report.digest)),
         ("Size", format!("{}{}", size(report.bytes), stored.unwrap_or_default())),
     ];

@@ -12,10 +12,10 @@ use oxkeeper_backup::{Catalog, Manifest};
 use oxkeeper_cli::backup::{Backup, StoreArgs};
 use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, out, output};
 use oxkeeper_config::report::HexZxid;
-use oxkeeper_data::text::{count, size};
+use oxkeeper_host::units::{count, exact_duration, size};
 use serde::Serialize;
 
-use crate::common::{Timestamp, exact_duration, indented, recorded_retention_ms};
+use crate::common::{Timestamp, indented, recorded_retention_ms};
 use crate::{Outcome, timeline};
 
 /// A retention of up to this many ms is waited out if the counted ages do not cover it.

@@ -28,7 +28,7 @@ use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, out, output, s
 use oxkeeper_config::BackupSettings;
 use oxkeeper_config::report::HexZxid;
 use oxkeeper_data::progress;
-use oxkeeper_data::text::grouped;
+use oxkeeper_host::units::grouped;
 use oxkeeper_proto::{Epoch, Zxid};
 
 pub use self::new_directory::NewDirectory;

@@ -9,8 +9,9 @@ use std::io::{self, BufRead, Write};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, output, time};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, output};
 use oxkeeper_client::{Acl, Client, CreateMode, Error, ErrorCode, Event, Reply, Settings};
+use oxkeeper_host::units::parse_timeout;
 use serde_json::{Value, json};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -73,10 +74,10 @@ struct JournalTarget {
     #[arg(long, default_value = "/journal")]
     path: String,
     /// Session timeout to request
-    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = parse_timeout)]
     session_timeout: Duration,
     /// Timeout for the first connection of `write`, or for the whole `check`
-    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = parse_timeout)]
     limit: Duration,
     #[command(flatten)]
     output: OutputArgs,

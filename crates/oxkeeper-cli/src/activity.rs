@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget};
 use oxkeeper_data::progress::{PositionListener, Progress};
-use oxkeeper_data::text::size;
 use oxkeeper_files::escape;
+use oxkeeper_host::units::size;
 
 use crate::errln;
 

@@ -6,9 +6,10 @@ use std::time::Duration;
 use clap::Args;
 use oxkeeper_admin::admin_server::AdminAddress;
 use oxkeeper_admin::ensemble::Inspector;
+use oxkeeper_host::units::parse_timeout;
 use tokio::runtime::Runtime;
 
-use crate::{Failure, ServersArgs, time};
+use crate::{Failure, ServersArgs};
 
 /// The flags that select the servers to inspect, and the timeout of each request.
 #[derive(Args, Clone, Debug)]
@@ -21,7 +22,7 @@ pub struct AskArgs {
     #[arg(value_name = "ADDRESSES", value_delimiter = ',')]
     admin: Vec<AdminAddress>,
     /// Timeout of each request to a server
-    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = parse_timeout)]
     timeout: Duration,
 }
 

@@ -13,7 +13,7 @@
 //! | [`Activity`] | the progress of any work that takes more than two seconds |
 //! | [`Out`], [`Format`], [`Verdict`] | buffered output and exit codes of commands that read files |
 //! | [`ProgressBar`] | the progress of reading a long file |
-//! | [`time`] | durations in arguments, and dates in output |
+//! | [`time`] | dates in output |
 //! | [`point_in_time`] | times and zxids as users type them |
 //! | [`backup`] | `--store`, `--time` and `--zxid`, and the errors of reading a backup |
 //! | [`source`] | `--until` and `--path`, and the snapshot, directory or backup that they apply to |

@@ -1,10 +1,9 @@
-//! Formats tables, numbers and JSON, and prints them safely to standard output.
+//! Formats tables and JSON, and prints them safely to standard output.
 
 use std::io::{self, ErrorKind, Write};
 use std::sync::OnceLock;
 
 use comfy_table::{CellAlignment, Table, presets};
-pub use oxkeeper_admin::text::{bytes, counted};
 use oxkeeper_files::escape;
 
 /// The first error in writing to standard output, other than a closed pipe.
@@ -52,17 +51,6 @@ pub fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> St
         }
     }
     table.trim_fmt() + "\n"
-}
-
-/// A time as `40s`, `12m`, `5h`, `3d`.
-pub fn time(ms: i64) -> String {
-    let seconds = ms.max(0) / 1000;
-    match seconds {
-        0..120 => format!("{seconds}s"),
-        120..7200 => format!("{}m", seconds / 60),
-        7200..172_800 => format!("{}h", seconds / 3600),
-        _ => format!("{}d", seconds / 86400),
-    }
 }
 
 /// Writes to standard output, and escapes control characters other than tabs and line ends.
@@ -128,21 +116,6 @@ mod tests {
         assert_eq!(
             table(&["NAME", ">COUNT"], rows),
             "NAME     COUNT\na            5\nlonger?     70\n"
-        );
-    }
-
-    #[test]
-    fn one_thing_is_no_more() {
-        let all = [counted(1, "host"), counted(0, "host"), counted(2, "watch")];
-        assert_eq!(all, ["1 host", "0 hosts", "2 watches"]);
-    }
-
-    #[test]
-    fn large_numbers_are_short() {
-        assert_eq!([512, 61 << 10, (12 << 30) / 10].map(bytes), ["512", "61K", "1.2G"]);
-        assert_eq!(
-            [59_999, 600_000, 18_000_000, 400_000_000].map(time),
-            ["59s", "10m", "5h", "4d"]
         );
     }
 }

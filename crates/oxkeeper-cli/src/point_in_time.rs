@@ -4,13 +4,13 @@
 //! the message lists the readings in a form that is accepted.
 
 mod calendar;
-mod relative;
 #[cfg(test)]
 mod tests;
 mod zone;
 
 use chrono::{DateTime, Local, SecondsFormat, TimeZone, Utc};
 use oxkeeper_backup::Until;
+use oxkeeper_host::units::{self, NotADuration};
 use oxkeeper_proto::Zxid;
 
 use crate::errln;
@@ -129,10 +129,10 @@ fn parse_at<Z: TimeZone>(
         now.timestamp_millis()
     } else if let Some(seconds) = text.strip_prefix('@') {
         unix_time(seconds)?
-    } else if relative::scaled(&text, 1).is_some() {
+    } else if scaled(&text, 1).is_some() {
         return Err(bare_number(&text));
-    } else if let Some(ago_ms) = relative::parse(&text) {
-        now.timestamp_millis().saturating_sub(ago_ms?)
+    } else if let Some(ago_ms) = relative(&text) {
+        now.timestamp_millis().saturating_sub_unsigned(ago_ms?)
     } else {
         calendar::parse(&text, now, unknown_zone)?
     };
@@ -142,8 +142,30 @@ fn parse_at<Z: TimeZone>(
     }
 }
 
+/// Returns how many ms ago a time such as `1 hour ago` or `-90s` lies. Returns `None` if the text
+/// is not meant as a relative time.
+fn relative(text: &str) -> Option<Result<u64, String>> {
+    let Some(span) = text.strip_suffix("ago").or_else(|| text.strip_prefix('-')) else {
+        units::parse_ms(text).ok()?;
+        return Some(Err(format!("this is a duration, not a time. Write \"{text} ago\"")));
+    };
+    Some(units::parse_ms(span).map_err(|error| match error {
+        NotADuration::CalendarUnit => {
+            let advice = "Count in days, such as \"30 days ago\", or give a date and a time";
+            format!("months and years vary in length. {advice}")
+        }
+        _ => "expected a relative time such as \"1 hour ago\", \"1h30m ago\" or -90s".to_owned(),
+    }))
+}
+
+/// Like [`units::scaled`], but a point needs digits on both sides, because `14:30:.5` is a mistake.
+fn scaled(number: &str, factor: u64) -> Option<i64> {
+    let value = units::scaled(number, factor).filter(|_| number.trim_matches('.') == number)?;
+    Some(value.try_into().unwrap_or(i64::MAX))
+}
+
 fn unix_time(seconds: &str) -> Result<i64, String> {
-    match relative::scaled(seconds, 1000) {
+    match scaled(seconds, 1000) {
         Some(ms) if MAX_MS < ms && ms / 1000 <= MAX_MS => Err(format!(
             "@ takes seconds since 1970. If this number is in milliseconds, write {}",
             as_unix_time(ms / 1000)
@@ -158,7 +180,7 @@ fn as_unix_time(ms: i64) -> String {
 }
 
 fn bare_number(text: &str) -> String {
-    let as_time = match relative::scaled(text, 1) {
+    let as_time = match scaled(text, 1) {
         Some(ms) if MAX_MS / 1000 < ms => format!("{} for milliseconds", as_unix_time(ms)),
         _ => format!("@{text} for seconds"),
     };

@@ -12,7 +12,7 @@ use oxkeeper_data::point_in_time::{
     self, Files, Position, ReadError, ReadOptions, Source, TreeAt, Until,
 };
 use oxkeeper_data::snapshot::{Damage, Input};
-use oxkeeper_data::text::count;
+use oxkeeper_host::units::count;
 
 use crate::backup::{StoreArgs, describe, state_at};
 use crate::point_in_time::{TimeOrZxid, with_local_time};

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use oxkeeper_host::units::{DAY_MS, parse_duration};
 use oxkeeper_storage::Compression;
 
 use super::numbers::Reading;
@@ -102,14 +103,9 @@ pub(super) fn read(settings: &Settings) -> Result<StorageConfig, LoadError> {
 /// Hours, or a number with a unit as release 3.10 takes it (ZOOKEEPER-4829).
 fn read_purge_interval(settings: &Settings) -> Result<Duration, LoadError> {
     const KEY: &str = "autopurge.purgeInterval";
-    let units = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
-    if let Some(setting) = settings.get(KEY) {
-        for (unit, ms) in units {
-            let number = setting.text.strip_suffix(unit).and_then(|text| text.parse::<u32>().ok());
-            if let Some(number) = number {
-                return Ok(Duration::from_millis(u64::from(number) * ms));
-            }
-        }
+    const MAX_MS: u64 = u32::MAX as u64 * DAY_MS;
+    if let Some(Ok(interval)) = settings.get(KEY).map(|it| parse_duration(&it.text, MAX_MS)) {
+        return Ok(interval);
     }
     let hours = settings.number::<i32>(KEY)?.max(0).unsigned_abs();
     Ok(Duration::from_secs(u64::from(hours) * 3600))

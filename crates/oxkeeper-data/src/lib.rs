@@ -22,7 +22,7 @@
 //! | [`exactness`] | tells an exact snapshot from a fuzzy one |
 //! | [`progress`] | lets the caller follow how much of a file has been read |
 //! | [`java`] | reproduces the orders and names in the output of Apache ZooKeeper's tools |
-//! | [`text`] | formats sizes, counts, times and ACLs for reports |
+//! | [`text`] | formats times, paths and ACLs for reports |
 //!
 //! Loops over all records of a file belong here, because release builds optimize this crate fully
 //! and the crates of the command line less.

@@ -1,4 +1,4 @@
-//! Formats sizes, counts, times, paths and ACLs for reports.
+//! Formats times, paths and ACLs for reports.
 
 use std::path::Path;
 
@@ -22,34 +22,6 @@ pub fn shell_word(path: &Path) -> String {
     oxkeeper_storage::names::shell_word(&path.to_string_lossy())
 }
 
-/// A number of bytes for people: `712 B`, `3.4 MB`.
-pub fn size(bytes: u64) -> String {
-    const UNITS: [&str; 5] = ["B", "kB", "MB", "GB", "TB"];
-    let (mut value, mut unit) = (bytes as f64, 0);
-    while value >= 999.95 && unit + 1 < UNITS.len() {
-        (value, unit) = (value / 1000.0, unit + 1);
-    }
-    if unit == 0 { format!("{bytes} B") } else { format!("{value:.1} {}", UNITS[unit]) }
-}
-
-/// `1 znode`, `2 znodes`, `1,234,567 znodes`.
-pub fn count(number: u64, what: &str) -> String {
-    format!("{} {what}{}", grouped(number), if number == 1 { "" } else { "s" })
-}
-
-/// A number with commas.
-pub fn grouped(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::with_capacity(digits.len() * 4 / 3);
-    for (at, digit) in digits.chars().enumerate() {
-        if at > 0 && (digits.len() - at).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
 /// Formats `ms` since 1970 as `2026-11-23T16:37:05.250Z`. A time out of range is shown as 1970.
 pub fn iso_time(ms: i64) -> String {
     DateTime::from_timestamp_millis(ms).unwrap_or_default().format("%FT%T%.3fZ").to_string()
@@ -69,20 +41,4 @@ pub fn acls(acl: &[Acl]) -> Vec<String> {
         format!("{}:{}:{letters}", entry.id.scheme, entry.id.id)
     };
     acl.iter().map(entry).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_are_readable() {
-        assert_eq!(size(0), "0 B");
-        assert_eq!(size(999), "999 B");
-        assert_eq!(size(1000), "1.0 kB");
-        assert_eq!(size(999_960), "1.0 MB");
-        assert_eq!(size(30_000_000_000), "30.0 GB");
-        assert_eq!(count(1, "znode"), "1 znode");
-        assert_eq!(count(1_234_567, "znode"), "1,234,567 znodes");
-    }
 }

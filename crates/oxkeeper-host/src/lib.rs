@@ -8,6 +8,7 @@
 //! | `http` | sends one HTTP GET; needs the feature `http` |
 //! | [`port_owner`] | finds the process that listens on a TCP port |
 //! | [`termination`] | tells Kubernetes why the process ends |
+//! | [`units`] | parses and formats durations, sizes and counts |
 
 pub mod control_group;
 pub mod heap;
@@ -15,3 +16,4 @@ pub mod heap;
 pub mod http;
 pub mod port_owner;
 pub mod termination;
+pub mod units;

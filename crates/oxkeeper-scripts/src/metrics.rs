@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::four_letter;
-use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, outln, output, time};
+use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, outln, output};
 use oxkeeper_client::Access;
+use oxkeeper_host::units::parse_timeout;
 use serde_json::{Map, Number, Value, json};
 
 use crate::{environment, query};
@@ -35,7 +36,7 @@ pub struct MetricsArgs {
     /// Client port of the local server, instead of --connect
     port: Option<u16>,
     /// Maximum time to wait for a server's answer
-    #[arg(long, default_value = "3s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "3s", value_name = "TIME", value_parser = parse_timeout)]
     timeout: Duration,
     #[command(flatten)]
     output: OutputArgs,

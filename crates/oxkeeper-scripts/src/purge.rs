@@ -9,9 +9,10 @@ use std::process::ExitCode;
 use std::time::UNIX_EPOCH;
 
 use clap::Args;
-use oxkeeper_cli::output::{self, counted};
+use oxkeeper_cli::output;
 use oxkeeper_cli::{Activity, Failure, OutputArgs, errln, outln};
 use oxkeeper_config::properties;
+use oxkeeper_host::units::plain_count;
 use oxkeeper_storage::purge::MIN_RETAIN;
 use oxkeeper_storage::{Disk, Place, RealDisk, names};
 use serde_json::json;
@@ -126,9 +127,9 @@ fn purge_and_print(args: PurgeArgs) -> Result<(), Failure> {
         let (snapshots, logs) = (removed.snapshots.len(), removed.logs.len());
         outln!(
             "Removed {} from {} and {} from {}.",
-            counted(snapshots, "snapshot"),
+            plain_count(snapshots, "snapshot"),
             request.data_dir.display(),
-            counted(logs, "transaction log"),
+            plain_count(logs, "transaction log"),
             request.log_dir.display()
         );
     }

@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::four_letter;
-use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, outln, output, time};
+use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, outln, output};
 use oxkeeper_client::{Access, HostPort};
 use oxkeeper_host::http::StatusCode;
+use oxkeeper_host::units::parse_timeout;
 use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::runtime::Builder;
@@ -44,7 +45,7 @@ pub struct ReadyArgs {
     #[arg(long, requires = "port")]
     host: Option<String>,
     /// Maximum time to wait for a server's answer
-    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = parse_timeout)]
     timeout: Duration,
     #[command(flatten)]
     output: OutputArgs,

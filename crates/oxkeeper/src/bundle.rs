@@ -15,12 +15,11 @@ use oxkeeper_admin::ensemble::{Inspector, METRICS, Server};
 use oxkeeper_admin::four_letter::{self, Refusal};
 use oxkeeper_admin::status::Overview;
 use oxkeeper_admin::{join_all, local_process};
-use oxkeeper_cli::{
-    Activity, AskArgs, Failure, OutputArgs, block_on, errln, out, outln, output, time,
-};
+use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on, errln, out, outln, output};
 use oxkeeper_client::Target;
 use oxkeeper_config::properties::{self, Property};
 use oxkeeper_config::{Invocation, ServerConfig};
+use oxkeeper_host::units::parse_timeout;
 use oxkeeper_scripts::environment;
 
 use self::archive::Bundle;
@@ -76,7 +75,7 @@ struct BundleArgs {
     #[arg(long, value_name = "PATH")]
     logs: Vec<PathBuf>,
     /// The time between the two samples of the metrics
-    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = parse_timeout)]
     seconds: Duration,
     #[command(flatten)]
     output: OutputArgs,

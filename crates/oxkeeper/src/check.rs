@@ -8,8 +8,9 @@ use std::time::Duration;
 use clap::Args;
 use oxkeeper_admin::check::{data, disk, host, network, settings};
 use oxkeeper_admin::{Finding, Level};
-use oxkeeper_cli::{Activity, Failure, OutputArgs, block_on, out, output, time};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, block_on, out, output};
 use oxkeeper_config::ServerConfig;
+use oxkeeper_host::units::parse_timeout;
 use oxkeeper_scripts::{environment, migration};
 
 const AFTER_HELP: &str = "\
@@ -51,7 +52,7 @@ pub struct CheckArgs {
     #[command(flatten)]
     common: CommonArgs,
     /// How long to wait for a DNS lookup or a connection
-    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = parse_timeout)]
     timeout: Duration,
 }
 

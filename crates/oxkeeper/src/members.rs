@@ -5,7 +5,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use oxkeeper_admin::health::Availability;
 use oxkeeper_admin::membership::{self, Handover, Membership, Scaled, View};
-use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, out, outln, output, time};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, out, outln, output};
+use oxkeeper_host::units::parse_timeout;
 use oxkeeper_proto::ServerId;
 use oxkeeper_scripts::environment;
 
@@ -40,7 +41,7 @@ Examples:
 #[command(mut_arg("output", |arg| arg.global(true)), mut_arg("json", |arg| arg.global(true)))]
 pub struct MembersArgs {
     /// How long to wait for a new server to synchronize, and for a change to take effect
-    #[arg(long, global = true, default_value = "60s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, global = true, default_value = "60s", value_name = "TIME", value_parser = parse_timeout)]
     timeout: Duration,
     #[command(flatten)]
     output: OutputArgs,

@@ -12,8 +12,9 @@ use oxkeeper_admin::recover::{
     self, Asker, DataCopy, History, Members, Outcome, Verdict, read_history, voting_member,
 };
 use oxkeeper_cli::backup::StoreArgs;
-use oxkeeper_cli::{Activity, Failure, Format, OutputArgs, ServersArgs, block_on, output, time};
+use oxkeeper_cli::{Activity, Failure, Format, OutputArgs, ServersArgs, block_on, output};
 use oxkeeper_config::{Invocation, ServerConfig};
+use oxkeeper_host::units::parse_timeout;
 use oxkeeper_scripts::environment;
 
 use self::report::Recovery;
@@ -72,13 +73,13 @@ pub struct RecoverArgs {
     #[arg(long, conflicts_with = "copy_to")]
     no_copy: bool,
     /// How long to wait for a running server to serve again
-    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = parse_timeout)]
     wait: Duration,
     /// How long to wait for the answer of each server
-    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = parse_timeout)]
     timeout: Duration,
     /// How long to wait for the backup's store
-    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = parse_timeout)]
     backup_timeout: Duration,
     #[command(flatten)]
     output: OutputArgs,

@@ -13,6 +13,7 @@ use oxkeeper_admin::ensemble::{
     CONNECTIONS, DUMP, Ensemble, Inspector, QueryError, Server, WATCHES,
 };
 use oxkeeper_cli::{AskArgs, Failure, OutputArgs, block_on, out, output};
+use oxkeeper_host::units::{duration, plain_count, short_size};
 use serde::Serialize;
 
 use crate::status::require_serving;
@@ -337,13 +338,13 @@ fn session_table(clients: &Clients, sessions: &[&Session], filter: &Filter) -> S
             session.id.clone(),
             output::or_dash(session.from.as_ref()),
             output::or_dash(session.server.as_ref()),
-            output::or_dash(session.age_ms.map(output::time)),
-            output::or_dash(session.timeout_ms.map(output::time)),
+            output::or_dash(session.age_ms.map(duration)),
+            output::or_dash(session.timeout_ms.map(duration)),
             ephemerals,
             watches,
             output::or_dash(session.requests),
             output::or_dash(session.outstanding),
-            output::or_dash(session.bytes.map(output::bytes)),
+            output::or_dash(session.bytes.map(short_size)),
         ];
         let is_shown = |path: &&String| filter.long && filter.has_path(path);
         let below = session.ephemerals.iter().filter(is_shown);
@@ -370,14 +371,14 @@ fn totals(clients: &Clients, sessions: &[&Session]) -> String {
         sessions.iter().filter_map(|session| Some(host(session.from.as_ref()?))).collect();
     let sum =
         |count: fn(&Session) -> usize| sessions.iter().map(|session| count(session)).sum::<usize>();
-    let mut text = format!("\n{}", output::counted(sessions.len(), "session"));
+    let mut text = format!("\n{}", plain_count(sessions.len(), "session"));
     for (is_known, before, count, noun) in [
         (clients.has_connections, " from", hosts.len(), "host"),
         (clients.has_ephemerals, ",", sum(|session| session.ephemerals.len()), "ephemeral znode"),
         (clients.has_watches, ",", sum(|session| session.watches.len()), "watch"),
     ] {
         if is_known {
-            text += &format!("{before} {}", output::counted(count, noun));
+            text += &format!("{before} {}", plain_count(count, noun));
         }
     }
     text + ".\n"
@@ -439,9 +440,9 @@ pub fn watches(args: &WatchesArgs) -> Result<ExitCode, Failure> {
     let sessions: BTreeSet<_> = watched.iter().flat_map(|watched| &watched.by).collect();
     let totals = format!(
         "\n{} on {}, set by {}.\n",
-        output::counted(count, "watch"),
-        output::counted(watched.len(), "znode"),
-        output::counted(sessions.len(), "session")
+        plain_count(count, "watch"),
+        plain_count(watched.len(), "znode"),
+        plain_count(sessions.len(), "session")
     );
     Ok(clients.print(&(with_details(&table, &below) + &totals), args.output))
 }

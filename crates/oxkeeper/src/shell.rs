@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{ArgAction, Args, Command};
-use oxkeeper_cli::{OutputArgs, ServersArgs, context, time};
+use oxkeeper_cli::{OutputArgs, ServersArgs, context};
+use oxkeeper_host::units::parse_timeout;
 use oxkeeper_shell::{Settings, plain};
 
 const AFTER_HELP: &str = "\
@@ -37,7 +38,7 @@ Examples:
 #[command(after_help = AFTER_HELP)]
 pub struct ShellArgs {
     /// Session timeout; also the longest wait for a connection or a reply
-    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = parse_timeout)]
     timeout: Duration,
     /// Also connect to a read-only server, which has no quorum
     #[arg(long, short)]

@@ -9,7 +9,7 @@ use oxkeeper_cli::{Failure, Format, Out, OutputArgs, ProgressBar, Verdict, out, 
 use oxkeeper_data::compare::Change;
 use oxkeeper_data::files::{self, Kind};
 use oxkeeper_data::snapshot::{self, Difference};
-use oxkeeper_data::text::{count, grouped};
+use oxkeeper_host::units::{count, grouped};
 
 use crate::log::print_json_line;
 

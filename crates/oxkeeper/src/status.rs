@@ -10,8 +10,8 @@ use oxkeeper_admin::ensemble::{Ensemble, Inspector};
 use oxkeeper_admin::health::{self, Health};
 use oxkeeper_admin::report::SetAside;
 use oxkeeper_admin::status::{Overview, Row, Status};
-use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on, output, time};
-use oxkeeper_data::text::size;
+use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on, output};
+use oxkeeper_host::units::{parse_timeout, short_size, size};
 
 const AFTER_HELP: &str = "\
 Works with Oxkeeper, Apache ZooKeeper and mixed ensembles. One serving member in --connect is \
@@ -44,7 +44,7 @@ Examples:
 #[command(after_help = AFTER_HELP)]
 pub struct StatusArgs {
     /// Refresh the status at this interval, or every 2s if none is given
-    #[arg(long, value_name = "INTERVAL", num_args = 0..=1, default_missing_value = "2s", value_parser = time::parse)]
+    #[arg(long, value_name = "INTERVAL", num_args = 0..=1, default_missing_value = "2s", value_parser = parse_timeout)]
     watch: Option<Duration>,
     #[command(flatten)]
     output: OutputArgs,
@@ -173,7 +173,7 @@ fn cells(row: &Row) -> Vec<String> {
         output::or_dash(row.watches),
         output::or_dash(row.znodes),
         output::or_dash(fsync),
-        output::or_dash(row.memory_bytes.map(output::bytes)),
+        output::or_dash(row.memory_bytes.map(short_size)),
         output::or_dash(row.version.as_ref()),
     ]
 }

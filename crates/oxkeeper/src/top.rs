@@ -8,7 +8,8 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use oxkeeper_admin::activity::{ClientRate, Counts, Rates, Sample};
 use oxkeeper_admin::ensemble::Inspector;
-use oxkeeper_cli::{Activity, AskArgs, Failure, block_on, output, time};
+use oxkeeper_cli::{Activity, AskArgs, Failure, block_on, output};
+use oxkeeper_host::units::{parse_timeout, plain_count, short_size};
 
 use crate::status::{NOT_SERVING, require_serving};
 
@@ -42,7 +43,7 @@ Examples:
 #[command(after_help = AFTER_HELP)]
 pub struct TopArgs {
     /// The interval over which rates are measured
-    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = parse_timeout)]
     every: Duration,
     /// Print one sample and exit
     #[arg(long)]
@@ -233,7 +234,7 @@ const CLIENT_HEADER: [&str; 9] = [
 ];
 
 fn cells(counts: &Counts<f64>) -> [String; 5] {
-    let bytes = |rate: Option<f64>| output::or_dash(rate.map(|rate| output::bytes(rate as u64)));
+    let bytes = |rate: Option<f64>| output::or_dash(rate.map(|rate| short_size(rate as u64)));
     [
         number(counts.requests),
         output::or_dash(counts.reads.map(number)),
@@ -283,8 +284,7 @@ fn hosts(clients: &[ClientRate]) -> Vec<ClientRate> {
             }
         }
     }
-    let named =
-        |(count, client)| ClientRate { session: output::counted(count, "session"), ..client };
+    let named = |(count, client)| ClientRate { session: plain_count(count, "session"), ..client };
     hosts.into_values().map(named).collect()
 }
 

@@ -12,10 +12,11 @@ use oxkeeper_config::ServerConfig;
 use oxkeeper_data::files::{self, Kind};
 use oxkeeper_data::log;
 use oxkeeper_data::progress::NoProgress;
+use oxkeeper_host::units::plain_count;
 use oxkeeper_proto::Zxid;
 
 use crate::Finding;
-use crate::text::{counted, quote};
+use crate::text::quote;
 
 const OF: &str = "data";
 /// The pause before damage is confirmed by a second read. A running server may have been writing
@@ -36,7 +37,7 @@ pub fn check(config: &ServerConfig) -> Option<Finding> {
             format!(
                 "no damage in {} since the last snapshot; snapshots were not read (see `oxkeeper \
                  snapshot verify`)",
-                counted(count, "transaction log")
+                plain_count(count, "transaction log")
             ),
         )),
         Err(finding) => Some(finding),

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use oxkeeper_config::ServerConfig;
+use oxkeeper_host::units::short_size;
 use rustix::fs::{Access, access, statfs, statvfs};
 use rustix::io::Errno;
 
@@ -195,7 +196,7 @@ fn space(of: &'static str, dir: &Path, config: &ServerConfig) -> Option<Finding>
     let files = fs::read_dir(config.data.snapshot_dir()).into_iter().flatten().flatten();
     let files = files.filter(|file| file.file_name().to_string_lossy().starts_with("snapshot."));
     let largest = files.filter_map(|file| Some(file.metadata().ok()?.len())).max().unwrap_or(0);
-    let what = format!("{} of {} are free", text::bytes(free), text::bytes(all));
+    let what = format!("{} of {} are free", short_size(free), short_size(all));
     let remedy = purge_advice(config);
     Some(match free {
         _ if disk.f_files > 0 && disk.f_favail == 0 => {

@@ -1,11 +1,11 @@
 //! The plan of a migration: all commands in their order, as a value and as Markdown.
 
+use oxkeeper_host::units::plain_count;
 use serde::Serialize;
 
 use super::expectation::Expectation;
 use super::steps::{Member, Platform};
 use super::systemd::Service;
-use crate::text::counted;
 
 /// How the servers are run, and how they are reached.
 #[derive(Clone, Debug)]
@@ -107,7 +107,7 @@ impl Plan {
             "# Migrating from Apache ZooKeeper to Oxkeeper\n\nThis plan replaces {}, one at a \
              time. Each keeps its data directory, its configuration and its id.\n\n## Before you \
              start\n\n",
-            counted(self.steps.len(), "server"),
+            plain_count(self.steps.len(), "server"),
         );
         text += "- Take a backup. See \"Copying the data files\" in the manual.\n";
         text += "- Run `oxkeeper migrate check` on the configuration file of each member.\n";

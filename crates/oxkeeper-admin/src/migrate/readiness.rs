@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use oxkeeper_config::ServerConfig;
 use oxkeeper_config::properties::{self, Property};
+use oxkeeper_host::units::{plain_count, short_size};
 
 use super::versions;
 use crate::diagnosis::describe;
@@ -157,7 +158,7 @@ pub async fn examine_live(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Ve
     let bytes =
         ensemble.servers.iter().filter_map(|server| server.metrics.count("approximate_data_size"));
     if let Some(znodes) = znodes {
-        let bytes = bytes.max().map(|bytes| format!(", {} of data", text::bytes(bytes)));
+        let bytes = bytes.max().map(|bytes| format!(", {} of data", short_size(bytes)));
         found.push(Finding::ok("data", format!("{znodes} znodes{}", bytes.unwrap_or_default())));
     }
     found.push(clients(inspector, ensemble).await);
@@ -183,11 +184,11 @@ async fn clients(inspector: &Arc<Inspector>, ensemble: &Ensemble) -> Finding {
     let count: u64 = ensemble.servers.iter().filter_map(|server| server.summary.clients).sum();
     let from = match hosts.len() {
         0 => String::new(),
-        _ => format!(" from {}", text::counted(hosts.len(), "host")),
+        _ => format!(" from {}", plain_count(hosts.len(), "host")),
     };
     let what = format!(
         "{}{from}. Clients of ZooKeeper 3.4 and later work unchanged",
-        text::counted(count as usize, "connection")
+        plain_count(count as usize, "connection")
     );
     Finding::ok("clients", what)
 }

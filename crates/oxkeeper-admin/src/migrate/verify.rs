@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use oxkeeper_client::{Client, ConnectString, Settings};
+use oxkeeper_host::units::plain_count;
 use oxkeeper_proto::Zxid;
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +19,7 @@ use crate::diagnosis::describe;
 use crate::diagnosis::{diagnose, lag};
 use crate::ensemble::{DIGESTS, DUMP, Ensemble, Inspector, Server, Unreachable};
 use crate::tasks::join_all;
-use crate::{Error, Finding, text};
+use crate::{Error, Finding};
 
 /// Options of [`verify`].
 #[derive(Clone, Debug)]
@@ -134,7 +135,7 @@ fn behind(ensemble: &Ensemble) -> Option<Finding> {
         0 => format!("all serving members have reached {zxid}"),
         most => format!(
             "the leader was at {zxid}, and the slowest member {} behind",
-            text::counted(most as usize, "transaction")
+            plain_count(most as usize, "transaction")
         ),
     };
     Some(Finding::ok("zxid", what))
@@ -225,7 +226,7 @@ fn judge(compared: &Compared, names: &[String]) -> Finding {
     /// Paths that are named.
     const SHOWN: usize = 10;
     let mut what =
-        format!("{} read from each serving member", text::counted(compared.znodes, "znode"));
+        format!("{} read from each serving member", plain_count(compared.znodes, "znode"));
     if compared.hidden > 0 {
         what += &format!(
             " (the ACLs of {} hide their data and children; use --auth to compare those too)",
@@ -300,7 +301,7 @@ async fn sessions(
     let Some(before) = before else {
         let what = format!(
             "{} recorded in {} for the next run",
-            text::counted(now.len(), "session"),
+            plain_count(now.len(), "session"),
             file.display()
         );
         return Ok(Finding::ok(OF, what));
@@ -309,7 +310,7 @@ async fn sessions(
     let kept = before.sessions.len() - gone.len();
     let what = format!(
         "{kept} of {} from the last run still open",
-        text::counted(before.sessions.len(), "session")
+        plain_count(before.sessions.len(), "session")
     );
     if gone.is_empty() {
         return Ok(Finding::ok(OF, what));

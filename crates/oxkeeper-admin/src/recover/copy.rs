@@ -8,11 +8,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use oxkeeper_config::ServerConfig;
+use oxkeeper_host::units;
 use oxkeeper_storage::names;
 use rustix::fs::statvfs;
 
 use super::{History, history};
-use crate::{Error, text};
+use crate::Error;
 
 /// Files in `dataDir` itself that belong to the member's data.
 const MEMBER_FILES: [&str; 2] = ["myid", "voters"];
@@ -128,9 +129,9 @@ fn check_space(
         "{} has {} free, but the safety copy takes {}, and the server needs another {} for its \
          next snapshot and log",
         parent.display(),
-        text::bytes(free),
-        text::bytes(copy),
-        text::bytes(reserve)
+        units::size(free),
+        units::size(copy),
+        units::size(reserve)
     );
     Err(Error::failed(what).hint(
         "Nothing was changed. Use --copy-to DIR on another disk, or --no-copy if you have a backup.",

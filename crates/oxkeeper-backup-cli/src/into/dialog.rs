@@ -4,8 +4,8 @@ use std::fs::OpenOptions;
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 
 use oxkeeper_cli::{Failure, Format, output};
-use oxkeeper_data::text::count;
 use oxkeeper_files::escape::field;
+use oxkeeper_host::units::{count, plain_count};
 use signal_hook::low_level::signal_name;
 
 use super::apply::Applied;
@@ -145,7 +145,7 @@ impl Dialog<'_> {
 
     /// Records `problems`, and returns the error that lists them after `start`.
     fn failure(&mut self, start: &str, problems: Vec<Problem>) -> Failure {
-        let number = output::counted(problems.len(), "problem");
+        let number = plain_count(problems.len(), "problem");
         let mut hints = Vec::new();
         for hint in problems.iter().map(|problem| problem.cause.hint(&self.report.zxid)) {
             if !hints.contains(&hint) {

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use oxkeeper_admin::migrate::trees::next_sequence;
 use oxkeeper_cli::Activity;
 use oxkeeper_client::{Acl, Client, Error, ErrorCode, Reply, Stat};
-use oxkeeper_data::text::count;
+use oxkeeper_host::units::count;
 use oxkeeper_proto::client::ReadRequest;
 use oxkeeper_proto::{OpCode, Reader};
 

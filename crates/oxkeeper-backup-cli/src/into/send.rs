@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::time::Instant;
 
-use oxkeeper_cli::{Activity, output};
+use oxkeeper_cli::Activity;
 use oxkeeper_client::{ANY_VERSION, Acl, Client, CreateMode, Error, ErrorCode, Operation};
-use oxkeeper_data::text::grouped;
+use oxkeeper_host::units::{duration, grouped};
 
 use super::diff::Diff;
 use super::paths::child_path;
@@ -206,7 +206,7 @@ impl Progress {
         }
         let share_left = (self.total[1] - self.done[1]) as f64 / self.done[1] as f64;
         let left_ms = self.counting_since.elapsed().as_millis() as f64 * share_left;
-        format!("Raising sequence counters: {}, {} left", of(1), output::time(left_ms as i64))
+        format!("Raising sequence counters: {}, {} left", of(1), duration(left_ms as i64))
     }
 }
 

@@ -13,8 +13,8 @@ use oxkeeper_backup::{Error, Manifest, Point, abridge};
 use oxkeeper_cli::backup::Backup;
 use oxkeeper_cli::{Activity, Failure, errln, time};
 use oxkeeper_data::progress;
-use oxkeeper_data::text::size;
 use oxkeeper_files::escape::field;
+use oxkeeper_host::units::size;
 use oxkeeper_proto::Zxid;
 use oxkeeper_state::{NodeId, OwnerKind, Tree};
 

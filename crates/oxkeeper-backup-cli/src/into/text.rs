@@ -1,7 +1,7 @@
 //! The difference and the result of a restore, as text for people.
 
-use oxkeeper_data::text::{count, grouped, size};
 use oxkeeper_files::escape::field;
+use oxkeeper_host::units::{count, grouped, size};
 
 use super::diff::Reason;
 use super::list::List;

@@ -12,7 +12,7 @@ use oxkeeper_admin::ensemble::{Inspector, Server};
 use oxkeeper_backup::manifest::Ensemble;
 use oxkeeper_cli::{Activity, Failure, block_on};
 use oxkeeper_data::exactness::{self, Exact};
-use oxkeeper_data::text::size;
+use oxkeeper_host::units::size;
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::Compression;
 use oxkeeper_storage::container::{GZIP_MAGIC, SNAPPY_MAGIC, Unpacker};

@@ -15,7 +15,7 @@ use oxkeeper_client::HostPort;
 use oxkeeper_config::BackupSettings;
 use oxkeeper_data::Error;
 use oxkeeper_data::point_in_time::{self, Files, ReadError, ReadOptions, Source, TreeAt};
-use oxkeeper_data::text::grouped;
+use oxkeeper_host::units::grouped;
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::RealDisk;
 

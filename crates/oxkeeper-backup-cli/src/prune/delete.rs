@@ -6,7 +6,7 @@ use oxkeeper_backup::manifest::Range;
 use oxkeeper_backup::{Catalog, Manifest, retention, verify};
 use oxkeeper_cli::backup::Backup;
 use oxkeeper_cli::{Activity, Failure, Verdict, errln, out, outln, output};
-use oxkeeper_data::text::{count, size};
+use oxkeeper_host::units::{count, size};
 use serde_json::json;
 
 use super::PruneArgs;

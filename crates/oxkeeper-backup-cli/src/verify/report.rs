@@ -3,8 +3,8 @@
 use oxkeeper_backup::verify::{Chain, Checked, Method};
 use oxkeeper_backup::{Error, Manifest};
 use oxkeeper_config::report::HexZxid;
-use oxkeeper_data::text::count;
 use oxkeeper_files::escape;
+use oxkeeper_host::units::count;
 use serde::Serialize;
 
 use crate::common::compared;

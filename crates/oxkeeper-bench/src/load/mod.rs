@@ -27,8 +27,9 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use oxkeeper_admin::admin_server::{AdminAddress, DEFAULT_PORT};
-use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, out, outln, output, servers, time};
+use oxkeeper_cli::{Failure, OutputArgs, ServersArgs, errln, out, outln, output, servers};
 use oxkeeper_client::{Access, Hello, Target};
+use oxkeeper_host::units::{parse_size, parse_timeout};
 use serde_json::json;
 
 use self::dataset::Dataset;
@@ -157,7 +158,7 @@ pub struct BenchArgs {
     #[arg(long, value_name = "N", value_parser = positive, conflicts_with_all = ["record", "replay"])]
     rate: Option<usize>,
     /// Size of the data in each znode
-    #[arg(long, short, default_value_t = 100, value_name = "BYTES")]
+    #[arg(long, short, default_value_t = 100, value_name = "BYTES", value_parser = data_size)]
     size: usize,
     /// Number of znodes that reads and writes choose from
     #[arg(long, default_value_t = 1000, value_name = "N", value_parser = znodes)]
@@ -169,16 +170,16 @@ pub struct BenchArgs {
     #[arg(long, default_value_t = 0, value_name = "N")]
     idle_watches: u16,
     /// How long to measure, such as 500ms, 10s or 2m. With --keep, 0s only creates the znodes
-    #[arg(long, short, default_value = "10s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, short, default_value = "10s", value_name = "TIME", value_parser = parse_timeout)]
     duration: Duration,
     /// How long to run before measuring
-    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = parse_timeout)]
     warmup: Duration,
     /// Reconnect if a request or handshake gets no reply within this time
-    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = parse_timeout)]
     timeout: Duration,
     /// Session timeout to request
-    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = parse_timeout)]
     session_timeout: Duration,
     /// Number of client threads
     #[arg(long, default_value_t = 1, value_name = "N", value_parser = positive)]
@@ -656,6 +657,11 @@ fn speed(text: &str) -> Result<f64, String> {
         Ok(speed) if (0.001..=1000.0).contains(&speed) => Ok(speed),
         _ => Err("must be a number from 0.001 to 1000".to_owned()),
     }
+}
+
+fn data_size(text: &str) -> Result<usize, String> {
+    let bytes = i32::try_from(parse_size(text)?).map_err(|_| "must be less than 2GiB")?;
+    Ok(bytes as usize)
 }
 
 fn positive(text: &str) -> Result<usize, String> {

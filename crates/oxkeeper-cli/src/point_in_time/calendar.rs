@@ -4,9 +4,9 @@ use chrono::{
     DateTime, Datelike, FixedOffset, Month, NaiveDate, NaiveDateTime, NaiveTime, Offset, TimeDelta,
     TimeZone, Weekday,
 };
+use oxkeeper_host::units::split_while;
 
-use super::relative::{scaled, split_while};
-use super::{EXPECTED, candidate};
+use super::{EXPECTED, candidate, scaled};
 
 /// The words of a time, sorted by their meaning.
 #[derive(Default)]

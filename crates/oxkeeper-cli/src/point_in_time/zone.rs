@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use super::relative::split_while;
+use oxkeeper_host::units::split_while;
 
 /// The directories in which chrono looks for zone files.
 const DIRECTORIES: [&str; 4] =

@@ -3,7 +3,7 @@
 section! {
     BACKUP "Backup"
         "Give every member the same settings. [Backup and restore](backup.md) has examples. A \
-         duration is a whole number with one of the units `ms`, `s`, `m`, `h`, `d` and `w`. Apache \
+         [duration](commands.md#durations) needs a unit, as in `30s`, `1.5h` or `7d`. Apache \
          ZooKeeper does not have these settings.";
 
     "oxkeeper.backup.url" Process Word "" "" Used

@@ -100,7 +100,7 @@ fn urls_durations_and_sizes_are_parsed() {
     assert_eq!(check_endpoint("http://[::1]:9000/account"), Ok(()));
     assert_eq!(parse_duration("0"), Ok(Duration::ZERO));
     assert_eq!(parse_duration("2w"), Ok(Duration::from_secs(14 * 86_400)));
-    assert!(["", "s", "-1s", "1.5h", "1M"].iter().all(|text| parse_duration(text).is_err()));
+    assert!(["", "s", "-1s", "5", "1M"].iter().all(|text| parse_duration(text).is_err()));
     assert_eq!(
         ["7", "1KiB", "2Gi", "3 MB"].map(|it| parse_size(it).unwrap()),
         [7, 1024, 2 << 30, 3_000_000]

@@ -6,9 +6,10 @@
 use std::io::{self, BufRead, ErrorKind, Read};
 use std::path::PathBuf;
 
+use oxkeeper_host::units::count;
+
 use super::{ConvertError, compression};
 use crate::progress::{Progress, TrackedFile};
-use crate::text::count;
 
 /// The highest version of a record whose layout is known.
 const MAX_RECORD_VERSION: u8 = 2;

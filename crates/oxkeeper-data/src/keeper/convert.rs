@@ -4,6 +4,7 @@ use std::io::Read;
 
 use hashbrown::HashMap;
 use oxkeeper_backup::restore::EPOCH_MARGIN;
+use oxkeeper_host::units::{count, size};
 use oxkeeper_proto::client::perms;
 use oxkeeper_proto::jute::DEFAULT_MAX_BUFFER;
 use oxkeeper_proto::snapshot::{OPEN_ACL_ID, SnapshotSink, StatPersisted};
@@ -19,7 +20,6 @@ use super::compression::{self, Compression};
 use super::quoted;
 use super::snapshot::{Budget, Decoder, Znode};
 use super::tree::{ANY_CHILDREN, Entry, Unordered};
-use crate::text::{count, size};
 
 /// The znodes that every ZooKeeper has, and a Keeper only if it was converted from one.
 const BUILT_IN: [&str; 3] = ["/zookeeper", "/zookeeper/quota", CONFIG_NODE];

@@ -13,6 +13,8 @@ mod compression;
 mod convert;
 mod files;
 mod snapshot;
+use oxkeeper_host::units::size;
+
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -60,7 +62,7 @@ pub enum ConvertError {
     #[error("{0}")]
     DoesNotFit(String),
     /// The conversion would exceed its memory limit of this many bytes.
-    #[error("the conversion needs more than {} of memory", crate::text::size(*.0))]
+    #[error("the conversion needs more than {} of memory", size(*.0))]
     TooLarge(u64),
 }
 

@@ -6,6 +6,7 @@
 use std::io::{BufRead, Read};
 use std::ops::RangeInclusive;
 
+use oxkeeper_host::units::size;
 use oxkeeper_proto::Acl;
 use oxkeeper_proto::snapshot::StatPersisted;
 
@@ -13,7 +14,6 @@ use super::ConvertError::{self, Damaged, DoesNotFit};
 use super::compression::Content;
 use super::quoted;
 use crate::MAX_RECORD_BYTES;
-use crate::text::size;
 
 /// The versions of Keeper's snapshot format that can be read. Version 9 has the layout of
 /// version 8, and only signals that the snapshot may have containers.

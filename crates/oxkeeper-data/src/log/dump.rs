@@ -6,6 +6,7 @@ use std::path::Path;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use oxkeeper_files::escape;
+use oxkeeper_host::units::count;
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn};
 use oxkeeper_storage::error::LogProblem;
 use serde_json::{Map, Value, json};
@@ -14,7 +15,7 @@ use super::scan::{Ending, scan};
 use crate::Error;
 use crate::java::op_name;
 use crate::progress::Progress;
-use crate::text::{acls, count, iso_time};
+use crate::text::{acls, iso_time};
 
 /// Selects and formats the transactions of a [`dump()`].
 #[derive(Clone, Copy, Debug)]

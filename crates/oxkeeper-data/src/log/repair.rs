@@ -4,6 +4,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
+use oxkeeper_host::units::count;
 use oxkeeper_proto::Zxid;
 use oxkeeper_proto::txn::Payload;
 use oxkeeper_storage::StorageError;
@@ -16,7 +17,6 @@ use super::scan::{EndReason, Ending, consequence, scan};
 use crate::Error;
 use crate::files::Kind;
 use crate::progress::{Progress, TrackedFile};
-use crate::text::count;
 
 /// The steps for a log that has lost its end and has no other damage.
 const WITHOUT_END: &str = "\

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use oxkeeper_host::units::{count, size};
 use oxkeeper_proto::{DecodeError, OpCode, Zxid};
 use oxkeeper_storage::error::LogProblem;
 use serde::Serialize;
@@ -11,7 +12,7 @@ use super::scan::{EndReason, consequence, scan};
 use crate::Error;
 use crate::files::{self, Kind};
 use crate::progress::Progress;
-use crate::text::{count, opt_zxid_text, size};
+use crate::text::opt_zxid_text;
 
 /// Where a record's type stands in its payload.
 const TYPE_AT: usize = 28;

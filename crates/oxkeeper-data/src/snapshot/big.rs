@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 use std::path::Path;
 
+use oxkeeper_host::units::{count, grouped, size};
 use oxkeeper_proto::Acl;
 use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
 use serde::Serialize;
@@ -11,7 +12,6 @@ use serde::Serialize;
 use super::{Damage, Input, parent, shown};
 use crate::Error;
 use crate::progress::Progress;
-use crate::text::{count, grouped, size};
 
 /// The size of a znode or of a group of znodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::path::Path;
 
+use oxkeeper_host::units::{grouped, size};
 use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
 use oxkeeper_proto::{Acl, Zxid};
 use oxkeeper_state::{OwnerKind, OwnerReader};
@@ -11,7 +12,7 @@ use serde::Serialize;
 use super::{Damage, Input};
 use crate::Error;
 use crate::progress::Progress;
-use crate::text::{grouped, opt_zxid_text, size};
+use crate::text::opt_zxid_text;
 
 /// The totals of a snapshot.
 #[derive(Debug, Default, Serialize)]

@@ -5,6 +5,7 @@ use std::hash::BuildHasher;
 use std::path::Path;
 
 use hashbrown::DefaultHashBuilder;
+use oxkeeper_host::units::{count, size};
 use oxkeeper_proto::Acl;
 use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
 use oxkeeper_storage::Compression;
@@ -13,7 +14,6 @@ use serde::Serialize;
 use super::{parent, read};
 use crate::Error;
 use crate::progress::Progress;
-use crate::text::{count, size};
 
 /// How much smaller compression makes a snapshot, at most as a rule.
 const PACKED: u64 = 10;

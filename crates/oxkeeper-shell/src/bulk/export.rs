@@ -3,9 +3,9 @@
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::Path;
 
-use oxkeeper_cli::output::counted;
 use oxkeeper_client::{Acl, Stat};
 use oxkeeper_files::{Access, Output};
+use oxkeeper_host::units::plain_count;
 
 use super::file::{Writer, Znode};
 use super::look::known;
@@ -76,7 +76,7 @@ pub async fn run(run: &Run<'_>) -> Done {
     target.map_or(Ok(()), Output::commit).map_err(failed)?;
     run.show.note(&format!(
         "{} exported",
-        counted(usize::try_from(count).unwrap_or(usize::MAX), "znode")
+        plain_count(usize::try_from(count).unwrap_or(usize::MAX), "znode")
     ));
     note_ephemerals(run.show.as_ref(), ephemerals);
     if hidden > 0 {

@@ -6,8 +6,8 @@
 use std::fs::File;
 use std::io;
 
-use oxkeeper_cli::output::counted;
 use oxkeeper_client::{ANY_VERSION, Acl, Error, ErrorCode};
+use oxkeeper_host::units::plain_count;
 use serde_json::json;
 
 use super::file::{Contents, Znode, read};
@@ -102,7 +102,7 @@ pub async fn run(run: &Run<'_>) -> Done {
     let same = found.same;
     let text = format!(
         "{} created, {overwritten} overwritten, {skipped} skipped, {same} already existed",
-        counted(created, "znode")
+        plain_count(created, "znode")
     );
     let value = json!({"created": created, "overwritten": overwritten, "skipped": skipped,
         "same": same, "failed": failed.len()});

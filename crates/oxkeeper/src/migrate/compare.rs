@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use clap::Args;
 use oxkeeper_admin::migrate::trees::{self, Compared, Depth, Difference, Printer, Side};
-use oxkeeper_cli::output::{self, counted};
+use oxkeeper_cli::output;
 use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, block_on, errln, outln};
 use oxkeeper_client::{Client, Settings};
 use oxkeeper_data::directory;
 use oxkeeper_data::files::{self, Kind};
+use oxkeeper_host::units::plain_count;
 use serde_json::json;
 
 const AFTER_HELP: &str = "\
@@ -92,15 +93,19 @@ fn print_text(compared: &Compared, a: &str) {
             return;
         }
     }
-    outln!("{} in {a}, {} differ", counted(compared.znodes, "znode"), compared.differences.len());
+    outln!(
+        "{} in {a}, {} differ",
+        plain_count(compared.znodes, "znode"),
+        compared.differences.len()
+    );
     if !compared.busy.is_empty() {
-        outln!("{} changed too fast to be compared.", counted(compared.busy.len(), "znode"));
+        outln!("{} changed too fast to be compared.", plain_count(compared.busy.len(), "znode"));
     }
     if compared.hidden > 0 {
         outln!(
             "The data and children of {} were not compared, because ACLs forbid reading them. Use \
              --auth.",
-            counted(compared.hidden, "znode")
+            plain_count(compared.hidden, "znode")
         );
     }
 }

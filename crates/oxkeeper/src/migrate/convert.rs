@@ -9,8 +9,9 @@ use oxkeeper_backup_cli::NewDirectory;
 use oxkeeper_cli::{Activity, Failure, OutputArgs, errln, outln, output};
 use oxkeeper_data::keeper::{self, ConvertError, LaterWrites, SnapshotFile, Summary};
 use oxkeeper_data::progress::TrackedFile;
-use oxkeeper_data::text::{count, grouped, shell_word};
+use oxkeeper_data::text::shell_word;
 use oxkeeper_files::escape;
+use oxkeeper_host::units::{count, grouped, parse_size, scaled};
 use serde_json::json;
 
 const AFTER_HELP: &str = "\
@@ -52,10 +53,16 @@ pub struct ConvertArgs {
     #[arg(long)]
     allow_lost_writes: bool,
     /// Refuse a snapshot that may need more memory than this [default: the available memory]
-    #[arg(long, value_name = "MB")]
+    #[arg(long, value_name = "MB", value_parser = parse_memory)]
     max_memory: Option<u64>,
     #[command(flatten)]
     output: OutputArgs,
+}
+
+/// Parses a size into bytes. A number without a unit is in MB.
+fn parse_memory(text: &str) -> Result<u64, String> {
+    let number = text.trim().trim_start_matches('+');
+    scaled(number, 1_000_000).map_or_else(|| parse_size(text), Ok)
 }
 
 /// Runs the command.
@@ -66,8 +73,7 @@ pub fn run(args: &ConvertArgs) -> Result<ExitCode, Failure> {
     let (to, belongs_to_root) = (directory.path().to_owned(), directory.belongs_to_root());
 
     let activity = Activity::start("Converting the snapshot");
-    let max_memory =
-        args.max_memory.map_or_else(memory::available, |mb| mb.saturating_mul(1_000_000));
+    let max_memory = args.max_memory.unwrap_or_else(memory::available);
     let converted = keeper::convert(TrackedFile::open(&snapshot.path, &activity)?, max_memory);
     let mut converted = converted.map_err(|error| failure(&snapshot.path, error))?;
     let mut warnings = std::mem::take(&mut converted.warnings);

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use oxkeeper_admin::{Finding, Level};
 use oxkeeper_cli::{OutputArgs, outln, output};
+use oxkeeper_host::units::plain_count;
 use serde_json::{Value, json};
 
 /// Collects findings. As text, each is printed when it is added.
@@ -39,7 +40,7 @@ impl Findings {
             output::print(&output::json(&document));
         } else {
             let count = self.all.iter().filter(|finding| finding.level == worst).count();
-            let found = output::counted(count, name(worst));
+            let found = plain_count(count, name(worst));
             let them = if count == 1 { "it" } else { "them" };
             match worst {
                 Level::Ok => outln!("{fine}"),

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::migrate::import::{self, Options, Outcome, Progress, Survey};
-use oxkeeper_cli::output::{self, counted};
-use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, block_on, errln, outln, time};
+use oxkeeper_cli::output;
+use oxkeeper_cli::{Activity, Failure, OutputArgs, ServersArgs, block_on, errln, outln};
 use oxkeeper_client::{Acl, Client, Error};
+use oxkeeper_host::units::{parse_timeout, plain_count};
 use serde_json::json;
 
 use super::compare::connect;
@@ -45,7 +46,7 @@ pub struct ImportArgs {
     /// The target: a connect string or the name of a context
     to: String,
     /// Finish when the source has not changed for this long
-    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = parse_timeout)]
     quiet: Duration,
     /// Allow a target that is not empty, to resume an import. This overwrites the target's znodes,
     /// and deletes those that the source does not have
@@ -156,7 +157,7 @@ async fn survey(args: &ImportArgs, source: &Client, target: &Client) -> Result<S
 fn show_progress(progress: Progress, activity: &mut Option<Activity>, quiet: Duration) {
     match (progress, &activity) {
         (Progress::Copying { copied, pending }, Some(activity)) => {
-            let copied = counted(copied, "znode");
+            let copied = plain_count(copied, "znode");
             activity.set_message(format!("Copying: {copied} written, at least {pending} to check"));
         }
         (Progress::Copying { .. }, None) => {}
@@ -165,7 +166,7 @@ fn show_progress(progress: Progress, activity: &mut Option<Activity>, quiet: Dur
             *activity = None;
             errln!(
                 "caught up: {} copied. Stop the clients of the source now.",
-                counted(copied, "znode")
+                plain_count(copied, "znode")
             );
             *activity = Some(Activity::start(format!(
                 "Copying changes until there is none for {quiet:?}, then comparing"
@@ -194,7 +195,10 @@ fn print_text(outcome: &Outcome, args: &ImportArgs) {
     let target = &args.to;
     match outcome {
         Outcome::Equal { znodes } => {
-            outln!("equal: {}. Start the clients with {target} now.", counted(*znodes, "znode"));
+            outln!(
+                "equal: {}. Start the clients with {target} now.",
+                plain_count(*znodes, "znode")
+            );
             outln!("Ephemeral znodes, zxids and timestamps were not copied.");
             if let Some(max_version) = args.max_version {
                 outln!("Versions above {max_version} were not kept.");
@@ -207,7 +211,7 @@ fn print_text(outcome: &Outcome, args: &ImportArgs) {
             errln!(
                 "error: {} could not be copied\n  Do not switch the clients. If ACLs are the \
                  cause, run the command again with --over and the --auth of a super user.",
-                counted(refused.len(), "znode")
+                plain_count(refused.len(), "znode")
             );
         }
         Outcome::Unequal(paths) => {
@@ -218,7 +222,7 @@ fn print_text(outcome: &Outcome, args: &ImportArgs) {
                 "error: the target still differs in {} after several attempts\n  Do not switch \
                  the clients. Check that nothing else writes to the target, and run the command \
                  again with --over.",
-                counted(paths.len(), "znode")
+                plain_count(paths.len(), "znode")
             );
         }
     }

@@ -7,7 +7,8 @@ use std::time::Duration;
 use clap::Args;
 use oxkeeper_admin::migrate::expectation::Expectation;
 use oxkeeper_admin::migrate::verify::{Options, verify_with_progress};
-use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on, time};
+use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on};
+use oxkeeper_host::units::parse_timeout;
 
 use super::findings::Findings;
 
@@ -32,7 +33,7 @@ Examples:
 #[command(after_help = AFTER_HELP)]
 pub struct VerifyArgs {
     /// How long to wait for all members to serve
-    #[arg(long, default_value = "60s", value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, default_value = "60s", value_name = "TIME", value_parser = parse_timeout)]
     wait: Duration,
     /// Read and compare all znodes, even if the members report digests
     #[arg(long)]

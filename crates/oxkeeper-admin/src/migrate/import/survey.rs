@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use oxkeeper_client::{Client, Error};
-use oxkeeper_data::text::{count, grouped};
+use oxkeeper_host::units::{count, grouped};
 
 use crate::migrate::keeper::Quirks;
 use crate::migrate::trees::{self, Depth, Printer, Side};
