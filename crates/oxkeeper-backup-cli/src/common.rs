@@ -6,10 +6,11 @@ pub use oxkeeper_backup::select::ACTIVE_MS;
 use oxkeeper_backup::select::Refusal;
 use oxkeeper_backup::{Catalog, Manifest, Until};
 use oxkeeper_cli::Failure;
-use oxkeeper_cli::backup::Backup;
 use oxkeeper_cli::time::iso;
 use oxkeeper_host::units::{count, duration};
 use serde::{Serialize, Serializer};
+
+use crate::backup::Backup;
 
 /// A time in ms since 1970, which text and JSON show in RFC 3339.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,14 +6,15 @@ mod show;
 use clap::Args;
 use oxkeeper_backup::select::Refusal;
 use oxkeeper_backup::{Catalog, Manifest, Until};
-use oxkeeper_cli::backup::{Backup, StoreArgs};
 use oxkeeper_cli::point_in_time::TimeOrZxid;
-use oxkeeper_cli::source::parse_path;
 use oxkeeper_cli::time::iso;
 use oxkeeper_cli::{Activity, Failure, Out, OutputArgs, Verdict, errln};
 use oxkeeper_data::progress::{NoProgress, Progress};
 use oxkeeper_data::znode_history::{self, Event, Query};
 use oxkeeper_host::units::count;
+
+use crate::backup::{Backup, StoreArgs};
+use crate::source::parse_path;
 
 const AFTER_HELP: &str = "\
 Each change is shown with its time, zxid and session, and with the data, ACL and version before \

@@ -44,7 +44,6 @@ use std::io::{self, IsTerminal};
 
 use oxkeeper_backup::restore::restored_later;
 use oxkeeper_backup::{Catalog, Point};
-use oxkeeper_cli::backup::Backup;
 use oxkeeper_cli::{Activity, Failure, Format, block_on};
 use oxkeeper_client::{Access, Error, perms};
 use oxkeeper_proto::Zxid;
@@ -60,6 +59,7 @@ use self::saved::Subtree;
 use self::session::Session;
 use self::source::Source;
 use self::spool::Spool;
+use crate::backup::Backup;
 
 /// Shows how the servers differ from the backup at `point`, and restores the subtree.
 ///

@@ -1,6 +1,6 @@
 //! The subcommands of `oxkeeper backup`.
 //!
-//! Each module declares the flags and the help of one subcommand, calls [`oxkeeper_backup`], and
+//! Each command's module declares the flags and the help, calls [`oxkeeper_backup`], and
 //! prints the result. Its function `run` takes a reference to its flags and returns an [`Outcome`].
 //!
 //! | module | job |
@@ -13,6 +13,8 @@
 //! | `into` | puts a subtree back into a live ensemble (`restore --into`) |
 //! | `history` | shows every change of a znode |
 //! | `prune` | applies the retention, or deletes a timeline |
+//! | [`backup`] | `--store`, `--time` and `--zxid`, and the errors of reading a backup |
+//! | [`source`] | `--until` and `--path`, and the snapshot, directory or backup that they apply to |
 //! | `scratch` | temporary directories that a signal removes too |
 //! | `signals` | catches the signals after which a command cleans up |
 //! | `common` | times, the default timeline, and the layout of reports |
@@ -20,6 +22,7 @@
 // `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
 
+pub mod backup;
 mod common;
 mod history;
 mod into;
@@ -30,6 +33,7 @@ mod restore;
 mod run;
 mod scratch;
 mod signals;
+pub mod source;
 mod timeline;
 mod verify;
 

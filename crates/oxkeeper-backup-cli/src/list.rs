@@ -5,7 +5,6 @@ use oxkeeper_backup::manifest::Range;
 use oxkeeper_backup::object::Object;
 use oxkeeper_backup::verify::{self, Chain};
 use oxkeeper_backup::{Manifest, Store, audit};
-use oxkeeper_cli::backup::StoreArgs;
 use oxkeeper_cli::{Activity, OutputArgs, Verdict, errln, out, outln, output};
 use oxkeeper_config::report::HexZxid;
 use oxkeeper_files::escape;
@@ -13,6 +12,7 @@ use oxkeeper_host::units::{exact_duration, size};
 use serde::Serialize;
 
 use crate::Outcome;
+use crate::backup::StoreArgs;
 use crate::common::{Timestamp, fields, indented, no_timeline, recorded_retention_ms};
 
 const AFTER_HELP: &str = "\

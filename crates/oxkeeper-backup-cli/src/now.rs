@@ -22,7 +22,6 @@ use clap::Args;
 use oxkeeper_admin::ensemble::Server;
 use oxkeeper_backup::manifest::{Ensemble, Recorded};
 use oxkeeper_backup::upload::{SingleSnapshot, add_snapshot_to};
-use oxkeeper_cli::backup::{Backup, StoreArgs};
 use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, Verdict, out, outln, output};
 use oxkeeper_config::report::HexZxid;
 use oxkeeper_data::progress;
@@ -30,6 +29,7 @@ use oxkeeper_host::units::{grouped, size};
 use oxkeeper_proto::Zxid;
 use serde::Serialize;
 
+use crate::backup::{Backup, StoreArgs};
 use crate::common::{Timestamp, fields};
 use crate::scratch::Scratch;
 use crate::{Outcome, timeline};

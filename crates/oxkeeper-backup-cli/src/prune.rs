@@ -9,12 +9,12 @@ use oxkeeper_backup::age::{self, Ages};
 use oxkeeper_backup::retention::{self, Window};
 use oxkeeper_backup::verify::{self, Chain};
 use oxkeeper_backup::{Catalog, Manifest};
-use oxkeeper_cli::backup::{Backup, StoreArgs};
 use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, out, output};
 use oxkeeper_config::report::HexZxid;
 use oxkeeper_host::units::{count, exact_duration, size};
 use serde::Serialize;
 
+use crate::backup::{Backup, StoreArgs};
 use crate::common::{Timestamp, indented, recorded_retention_ms};
 use crate::{Outcome, timeline};
 

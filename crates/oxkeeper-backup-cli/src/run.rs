@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_backup_store::Service;
-use oxkeeper_cli::backup::StoreArgs;
 use oxkeeper_cli::{AccessArgs, Failure, OutputArgs, Verdict};
 use oxkeeper_config::{
     BackupConfig, BackupSettings, DataConfig, LogFormat, parse_backup_interval, parse_duration,
@@ -27,6 +26,7 @@ use oxkeeper_storage::ReadOnlyDisk;
 
 use self::source::LiveServer;
 use crate::Outcome;
+use crate::backup::StoreArgs;
 
 const AFTER_HELP: &str = "\
 Runs on the host of a live Apache ZooKeeper 3.6 to 3.9 or Oxkeeper server, and uploads its \

@@ -4,9 +4,9 @@ use oxkeeper_backup::origin::{self, Site};
 use oxkeeper_backup::select::{ACTIVE_MS, may_be_clone};
 use oxkeeper_backup::{Catalog, Manifest, upload};
 use oxkeeper_cli::Failure;
-use oxkeeper_cli::backup::Backup;
 use oxkeeper_storage::RealDisk;
 
+use crate::backup::Backup;
 use crate::common::no_timeline;
 
 /// Returns the timeline of `--timeline`, or that of the server of `--config`, or else the one that

@@ -9,11 +9,11 @@ use clap::Args;
 use oxkeeper_backup::read::Reader;
 use oxkeeper_backup::verify::{self, Chain, Checked, Method};
 use oxkeeper_backup::{Catalog, Error, Manifest, catalog};
-use oxkeeper_cli::backup::{Backup, StoreArgs};
 use oxkeeper_cli::{Activity, OutputArgs, Verdict, errln, out, output};
 use oxkeeper_data::progress;
 
 use self::report::{ChainResult, Report, Status};
+use crate::backup::{Backup, StoreArgs};
 use crate::common::{Timestamp, no_timeline};
 use crate::{Outcome, timeline};
 

@@ -77,3 +77,22 @@ impl From<oxkeeper_data::Error> for Failure {
         }
     }
 }
+
+impl From<oxkeeper_backup::Error> for Failure {
+    fn from(error: oxkeeper_backup::Error) -> Failure {
+        use oxkeeper_backup::Error;
+        let hint = match &error {
+            Error::Object { .. } => {
+                "`oxkeeper backup verify --all` checks every object. Points that do not need this \
+                 object can still be read."
+            }
+            Error::Mismatch { .. } => {
+                "Choose a point before that zxid. `oxkeeper backup restore --ignore-mismatches` \
+                 accepts the tree as it is."
+            }
+            Error::Conflict { .. } => "Run the command again.",
+            _ => return Failure::new(error.to_string()),
+        };
+        Failure::new(error.to_string()).hint(hint)
+    }
+}

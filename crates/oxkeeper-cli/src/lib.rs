@@ -15,8 +15,6 @@
 //! | [`ProgressBar`] | the progress of reading a long file |
 //! | [`time`] | dates in output |
 //! | [`point_in_time`] | times and zxids as users type them |
-//! | [`backup`] | `--store`, `--time` and `--zxid`, and the errors of reading a backup |
-//! | [`source`] | `--until` and `--path`, and the snapshot, directory or backup that they apply to |
 //! | [`error_codes`] | the explanations of client errors and of exit codes |
 //! | [`help`] | the structure of help texts, for man pages and the command reference |
 
@@ -25,7 +23,6 @@
 
 mod access;
 mod activity;
-pub mod backup;
 pub mod context;
 pub mod error_codes;
 mod failure;
@@ -36,7 +33,6 @@ pub mod output;
 pub mod point_in_time;
 mod progress;
 pub mod servers;
-pub mod source;
 mod stdout;
 pub mod time;
 

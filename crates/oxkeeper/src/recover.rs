@@ -11,7 +11,7 @@ use clap::Args;
 use oxkeeper_admin::recover::{
     self, Asker, DataCopy, History, Members, Outcome, Verdict, read_history, voting_member,
 };
-use oxkeeper_cli::backup::StoreArgs;
+use oxkeeper_backup_cli::backup::StoreArgs;
 use oxkeeper_cli::{Activity, Failure, Format, OutputArgs, ServersArgs, block_on, output};
 use oxkeeper_config::{Invocation, ServerConfig};
 use oxkeeper_host::units::parse_timeout;

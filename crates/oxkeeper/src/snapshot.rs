@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use oxkeeper_backup_cli::source::{Request, SourceArgs};
 use oxkeeper_cli::point_in_time::TimeOrZxid;
-use oxkeeper_cli::source::{Request, SourceArgs};
 use oxkeeper_cli::{Failure, Format, Out, OutputArgs, ProgressBar, Verdict, out, outln};
 use oxkeeper_data::compare::Change;
 use oxkeeper_data::files::{self, Kind};

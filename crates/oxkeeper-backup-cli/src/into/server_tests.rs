@@ -5,7 +5,6 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use oxkeeper_backup::{Catalog, Until};
-use oxkeeper_cli::backup::{Backup, StoreArgs};
 use oxkeeper_cli::{Failure, Format};
 use oxkeeper_client::{ANY_VERSION, Acl, Client, CreateMode, Operation, Settings, perms};
 use oxkeeper_proto::Zxid;
@@ -21,6 +20,7 @@ use super::interrupt::Interrupt;
 use super::report::Report;
 use super::source::Source;
 use super::{IntoArgs, Restore, temporary};
+use crate::backup::{Backup, StoreArgs};
 
 /// The digest of `super:test`.
 const SUPER_DIGEST: &str = "super:D/InIHSb7yEEbrWz8b9l71RjZJU=";

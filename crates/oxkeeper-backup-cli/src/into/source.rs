@@ -10,7 +10,6 @@ use oxkeeper_admin::text::quote;
 use oxkeeper_backup::replay::{ReplayOptions, abridged_tree_at};
 use oxkeeper_backup::restore::later_sequence_numbers;
 use oxkeeper_backup::{Error, Manifest, Point, abridge};
-use oxkeeper_cli::backup::Backup;
 use oxkeeper_cli::{Activity, Failure, errln, time};
 use oxkeeper_data::progress;
 use oxkeeper_files::escape::field;
@@ -22,6 +21,7 @@ use super::report::Report;
 use super::saved::Subtree;
 use super::spool::Spool;
 use super::value::summarize;
+use crate::backup::Backup;
 
 /// Maximum number of bytes of long data that each pass keeps in memory.
 pub const MEMORY_BYTES: usize = 8 << 20;

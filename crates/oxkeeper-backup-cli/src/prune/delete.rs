@@ -4,13 +4,13 @@ use std::io::{self, BufRead, IsTerminal, Read};
 
 use oxkeeper_backup::manifest::Range;
 use oxkeeper_backup::{Catalog, Manifest, retention, verify};
-use oxkeeper_cli::backup::Backup;
 use oxkeeper_cli::{Activity, Failure, Verdict, errln, out, outln, output};
 use oxkeeper_host::units::{count, size};
 use serde_json::json;
 
 use super::PruneArgs;
 use crate::Outcome;
+use crate::backup::Backup;
 use crate::common::{ACTIVE_MS, Timestamp, no_timeline};
 
 /// Deletes the timeline of `--timeline`, after the checks and the confirmation.

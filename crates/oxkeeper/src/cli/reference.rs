@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::{Arg, Args, Command};
-use oxkeeper_cli::backup::StoreArgs;
+use oxkeeper_backup_cli::backup::StoreArgs;
 use oxkeeper_cli::help::{self, markdown};
 use oxkeeper_cli::{AskArgs, Failure, OutputArgs, ServersArgs};
 

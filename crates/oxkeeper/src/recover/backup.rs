@@ -9,7 +9,7 @@ use oxkeeper_admin::report::HexZxid;
 use oxkeeper_admin::text::quote;
 use oxkeeper_backup::manifest::Range;
 use oxkeeper_backup::{Catalog, Manifest, origin};
-use oxkeeper_cli::backup::StoreArgs;
+use oxkeeper_backup_cli::backup::StoreArgs;
 use oxkeeper_cli::{Failure, time};
 use oxkeeper_config::{BackupSettings, BackupStoreConfig, ServerConfig};
 use oxkeeper_proto::{Epoch, Zxid};

@@ -2,31 +2,13 @@
 
 use oxkeeper_backup::select::{Bound, Refusal};
 use oxkeeper_backup::{Catalog, Error, Manifest, Until};
+use oxkeeper_cli::Failure;
+use oxkeeper_cli::time::iso;
 
 use super::Backup;
-use crate::Failure;
-use crate::time::iso;
 
 /// Maximum number of ranges that a hint lists for one timeline. The newest are listed.
 const MAX_LISTED_RANGES: usize = 5;
-
-impl From<Error> for Failure {
-    fn from(error: Error) -> Failure {
-        let hint = match &error {
-            Error::Object { .. } => {
-                "`oxkeeper backup verify --all` checks every object. Points that do not need this \
-                 object can still be read."
-            }
-            Error::Mismatch { .. } => {
-                "Choose a point before that zxid. `oxkeeper backup restore --ignore-mismatches` \
-                 accepts the tree as it is."
-            }
-            Error::Conflict { .. } => "Run the command again.",
-            _ => return Failure::new(error.to_string()),
-        };
-        Failure::new(error.to_string()).hint(hint)
-    }
-}
 
 impl Backup {
     /// Converts an error, and names this backup if the message names only one of its objects.

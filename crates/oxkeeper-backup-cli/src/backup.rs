@@ -8,14 +8,14 @@ mod store_args;
 
 use clap::Args;
 use oxkeeper_backup::{Catalog, Point, Store, Until};
+use oxkeeper_cli::point_in_time::{Time, TimeOrZxid, parse_zxid, with_local_time};
+use oxkeeper_cli::{Activity, Failure, errln};
 use oxkeeper_config::BackupSettings;
 use oxkeeper_data::point_in_time::{self, ReadOptions, Source, TreeAt};
 use oxkeeper_proto::Zxid;
 
 pub(crate) use self::errors::state_at;
 pub use self::store_args::StoreArgs;
-use crate::point_in_time::{Time, TimeOrZxid, parse_zxid, with_local_time};
-use crate::{Activity, Failure, errln};
 
 /// The flags `--time` and `--zxid`. Without either, a command uses the end of the backup.
 #[derive(Args, Clone, Debug, Default)]

@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use oxkeeper_backup::select::Refusal;
+use oxkeeper_cli::point_in_time::{TimeOrZxid, with_local_time};
+use oxkeeper_cli::time::iso;
+use oxkeeper_cli::{Activity, Failure, Verdict, errln};
 use oxkeeper_data::files::Kind;
 use oxkeeper_data::point_in_time::{
     self, Files, Position, ReadError, ReadOptions, Source, TreeAt, Until,
@@ -15,9 +18,6 @@ use oxkeeper_data::snapshot::{Damage, Input};
 use oxkeeper_host::units::count;
 
 use crate::backup::{StoreArgs, describe, state_at};
-use crate::point_in_time::{TimeOrZxid, with_local_time};
-use crate::time::iso;
-use crate::{Activity, Failure, Verdict, errln};
 
 /// The flags that select the point and the subtree to read.
 #[derive(Args, Clone, Debug)]

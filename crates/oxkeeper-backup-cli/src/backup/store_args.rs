@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::BoolishValueParser;
 use oxkeeper_backup_store::{OpenError, Remote};
+use oxkeeper_cli::{Failure, errln};
 use oxkeeper_config::{BackupSettings, BackupStoreConfig};
 
 use super::Backup;
-use crate::{Failure, errln};
 
 /// The flags that find a backup. Each overrides the setting of the same name in `--config`.
 #[derive(Args, Clone, Default)]
