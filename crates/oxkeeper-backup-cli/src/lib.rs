@@ -1,11 +1,11 @@
-//! The subcommands of `oxkeeper backup`.
+//! The subcommands of `oxkeeper backup` other than `run`, and the flags with which any command
+//! opens a backup.
 //!
 //! Each command's module declares the flags and the help, calls [`oxkeeper_backup`], and
 //! prints the result. Its function `run` takes a reference to its flags and returns an [`Outcome`].
 //!
 //! | module | job |
 //! |---|---|
-//! | `run` | uploads continuously from a server's data directory |
 //! | `now` | takes one exact snapshot of a live ensemble |
 //! | `list` | shows what can be restored |
 //! | `verify` | restores chains in memory, and records the results |
@@ -30,50 +30,22 @@ mod list;
 mod now;
 mod prune;
 mod restore;
-mod run;
 mod scratch;
 mod signals;
 pub mod source;
 mod timeline;
 mod verify;
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use oxkeeper_cli::{Failure, Verdict};
 pub use restore::NewDirectory;
 
 /// The result of a subcommand. [`Verdict::Wrong`] is a bad finding that it has already printed.
 pub type Outcome = Result<Verdict, Failure>;
 
-const AFTER_HELP: &str = "\
-A backup is a folder or a bucket that holds snapshots and the transactions between them, so that \
-any point in time can be restored. Servers upload to it continuously if their zoo.cfg sets \
-oxkeeper.backup.url. Name the backup with --store, or with --config and that zoo.cfg.
-
-A backup has one timeline for each history that was uploaded to it. A restored or newly formed \
-ensemble begins a new timeline, and never changes the others. A chain is one snapshot and the \
-transactions up to the next.
-
-Exit codes: 0 success; 1 a failure, or damage in the backup; 2 wrong arguments.
-
-Examples:
-  oxkeeper backup list --config zoo.cfg
-  oxkeeper backup verify --store /mnt/backup/zk
-  oxkeeper backup history /prod/config --config zoo.cfg
-  oxkeeper backup restore --config zoo.cfg --into zk1:2181 --path /prod --time \"1 hour ago\"
-  oxkeeper backup restore --config zoo.cfg --to /var/lib/oxkeeper";
-
-/// Back up an ensemble, and restore it to any point in time
-#[derive(Args, Debug)]
-#[command(after_help = AFTER_HELP)]
-pub struct BackupArgs {
-    #[command(subcommand)]
-    task: Task,
-}
-
-// The doc comment of each struct is the summary of its subcommand.
+#[allow(missing_docs, reason = "the doc comment of each struct is the summary of its subcommand")]
 #[derive(Subcommand, Debug)]
-enum Task {
-    Run(Box<run::RunArgs>),
+pub enum Task {
     Now(Box<now::NowArgs>),
     List(Box<list::ListArgs>),
     Verify(Box<verify::VerifyArgs>),
@@ -83,9 +55,8 @@ enum Task {
 }
 
 /// Runs the subcommand.
-pub fn run(args: &BackupArgs) -> Outcome {
-    match &args.task {
-        Task::Run(args) => run::run(args),
+pub fn run(task: &Task) -> Outcome {
+    match task {
         Task::Now(args) => now::run(args),
         Task::List(args) => list::run(args),
         Task::Verify(args) => verify::run(args),

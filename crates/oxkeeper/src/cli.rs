@@ -17,8 +17,8 @@ use oxkeeper_cli::{Failure, Verdict, errln, output};
 use oxkeeper_scripts::{control, gen_config, links, metrics, purge, ready, start, zkcli};
 
 use crate::{
-    bundle, certs, check, context, digest, ensemble, errors, log, members, migrate, recover,
-    server_cmd, sessions, settings, shell, snapshot, status, test_server, top, version,
+    backup, bundle, certs, check, context, digest, ensemble, errors, log, members, migrate,
+    recover, server_cmd, sessions, settings, shell, snapshot, status, test_server, top, version,
 };
 
 /// Help is wrapped to the terminal, but at no more than this many columns.
@@ -70,7 +70,7 @@ enum Command {
     Sessions(sessions::SessionsArgs),
     Watches(sessions::WatchesArgs),
     Recover(recover::RecoverArgs),
-    Backup(oxkeeper_backup_cli::BackupArgs),
+    Backup(backup::BackupArgs),
     Check(check::CheckArgs),
     CheckConfig(check::CheckConfigArgs),
     Migrate(Box<migrate::MigrateArgs>),
@@ -189,7 +189,7 @@ fn run(command: Command) -> ExitCode {
         Command::Sessions(args) => return exit(sessions::sessions(&args)),
         Command::Watches(args) => return exit(sessions::watches(&args)),
         Command::Recover(args) => return exit(recover::run(&args)),
-        Command::Backup(args) => return verdict(oxkeeper_backup_cli::run(&args)),
+        Command::Backup(args) => return verdict(backup::run(&args)),
         Command::Check(args) => return exit(check::run(&args)),
         Command::CheckConfig(args) => return exit(check::config_only(args)),
         Command::Migrate(args) => return exit(migrate::run(&args)),

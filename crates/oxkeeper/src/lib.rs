@@ -18,6 +18,7 @@
 // `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
 #![warn(clippy::print_stdout, clippy::print_stderr, clippy::dbg_macro)]
 
+mod backup;
 mod bundle;
 mod certs;
 mod check;

@@ -14,6 +14,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use oxkeeper_backup_cli::Outcome;
+use oxkeeper_backup_cli::backup::StoreArgs;
 use oxkeeper_backup_store::Service;
 use oxkeeper_cli::{AccessArgs, Failure, OutputArgs, Verdict};
 use oxkeeper_config::{
@@ -25,8 +27,6 @@ use oxkeeper_server::Sidecar;
 use oxkeeper_storage::ReadOnlyDisk;
 
 use self::source::LiveServer;
-use crate::Outcome;
-use crate::backup::StoreArgs;
 
 const AFTER_HELP: &str = "\
 Runs on the host of a live Apache ZooKeeper 3.6 to 3.9 or Oxkeeper server, and uploads its \
