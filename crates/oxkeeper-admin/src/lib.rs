@@ -34,7 +34,6 @@ pub mod backup;
 pub mod check;
 pub mod diagnosis;
 pub mod ensemble;
-mod error;
 mod finding;
 pub mod four_letter;
 pub mod health;
@@ -47,7 +46,7 @@ pub mod status;
 mod tasks;
 pub mod text;
 
-pub use error::{Error, ErrorKind};
 pub use finding::{Finding, Level};
 pub use oxkeeper_config::report;
+pub use oxkeeper_data::operation::{Error, ErrorKind};
 pub use tasks::join_all;

@@ -15,8 +15,6 @@
 //! | `prune` | applies the retention, or deletes a timeline |
 //! | [`backup`] | `--store`, `--time` and `--zxid`, and the errors of reading a backup |
 //! | [`source`] | `--until` and `--path`, and the snapshot, directory or backup that they apply to |
-//! | `scratch` | temporary directories that a signal removes too |
-//! | `signals` | catches the signals after which a command cleans up |
 //! | `common` | times, the default timeline, and the layout of reports |
 
 // `println!` and its relatives panic on a closed pipe. Use `outln!` and `errln!` instead.
@@ -30,15 +28,12 @@ mod list;
 mod now;
 mod prune;
 mod restore;
-mod scratch;
-mod signals;
 pub mod source;
 mod timeline;
 mod verify;
 
 use clap::Subcommand;
 use oxkeeper_cli::{Failure, Verdict};
-pub use restore::NewDirectory;
 
 /// The result of a subcommand. [`Verdict::Wrong`] is a bad finding that it has already printed.
 pub type Outcome = Result<Verdict, Failure>;

@@ -22,16 +22,16 @@ use clap::Args;
 use oxkeeper_admin::ensemble::Server;
 use oxkeeper_backup::manifest::{Ensemble, Recorded};
 use oxkeeper_backup::upload::{SingleSnapshot, add_snapshot_to};
-use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, Verdict, out, outln, output};
+use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, Verdict, out, outln, output, signals};
 use oxkeeper_config::report::HexZxid;
 use oxkeeper_data::progress;
+use oxkeeper_data::scratch::Scratch;
 use oxkeeper_host::units::{grouped, size};
 use oxkeeper_proto::Zxid;
 use serde::Serialize;
 
 use crate::backup::{Backup, StoreArgs};
 use crate::common::{Timestamp, fields};
-use crate::scratch::Scratch;
 use crate::{Outcome, timeline};
 
 /// How long an upload waits for the continuous backup to reach the snapshot's zxid.
@@ -126,6 +126,7 @@ pub fn run(args: &NowArgs) -> Outcome {
         Destination::File(file) => file.directory(),
         Destination::Store(_) => std::env::temp_dir(),
     };
+    signals::remove_scratch_first();
     let scratch = Scratch::create(parent.join(format!(".oxkeeper-snapshot-{token:016x}")));
     let scratch = scratch.map_err(|error| write_failure(&parent, &error))?;
     let taken = match member {

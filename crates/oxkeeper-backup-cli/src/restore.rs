@@ -2,17 +2,11 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `target` | decides whether the directory may be restored into |
-//! | `staging` | writes the files, and makes them visible in one step |
-//! | `new_directory` | offers those two to `oxkeeper migrate convert` |
 //! | `peers` | asks whether the ensemble is alive, for `--bootstrap` |
 //! | `report` | prints the result |
 
-mod new_directory;
 mod peers;
 mod report;
-mod staging;
-mod target;
 #[cfg(test)]
 mod tests;
 
@@ -23,18 +17,15 @@ use oxkeeper_backup::read::Reader;
 use oxkeeper_backup::replay::znode_count;
 use oxkeeper_backup::restore::{self, EPOCH_MARGIN};
 use oxkeeper_backup::{Catalog, Manifest, Point, Store};
-use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, out, output, servers};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, Verdict, errln, out, output, servers, signals};
 use oxkeeper_config::BackupSettings;
 use oxkeeper_config::report::HexZxid;
-use oxkeeper_data::progress;
+use oxkeeper_data::new_directory::{Obstacle, Staging, Target};
+use oxkeeper_data::{operation, progress};
 use oxkeeper_host::units::grouped;
 use oxkeeper_proto::{Epoch, Zxid};
 
-pub use self::new_directory::NewDirectory;
 use self::report::{Restored, Skipped};
-use self::staging::Staging;
-pub use self::target::server_directory;
-use self::target::{Obstacle, Target};
 use crate::backup::{Backup, PointArgs, StoreArgs};
 use crate::common::{ACTIVE_MS, Timestamp};
 use crate::into::IntoArgs;
@@ -157,6 +148,7 @@ fn restore(args: &RestoreArgs, target: &Target) -> Result<Result<Restored, Skipp
         false => restore::restored_later(&catalog.timelines, point),
     };
     refuse_late_member(args, target, &later)?;
+    signals::remove_scratch_first();
     let staging = Staging::begin(target)?;
     let mut tree = backup.read(&catalog, until, args.ignore_mismatches)?;
     let (zxid, znodes_at_point) = (tree.state.last_zxid(), znode_count(&tree.state));
@@ -257,7 +249,7 @@ fn check(args: &RestoreArgs, target: &Target) -> Result<Option<Skipped>, Failure
     if let Some(skipped) = has_data(&obstacle) {
         return Ok(Some(skipped));
     }
-    obstacle.map_or(Ok(None), |obstacle| Err(obstacle.into()))
+    obstacle.map_or(Ok(None), |obstacle| Err(operation::Error::from(obstacle).into()))
 }
 
 /// Refuses to restore a member while an ensemble from an earlier restore may be running. The member

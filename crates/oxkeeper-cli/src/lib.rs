@@ -15,6 +15,7 @@
 //! | [`ProgressBar`] | the progress of reading a long file |
 //! | [`time`] | dates in output |
 //! | [`point_in_time`] | times and zxids as users type them |
+//! | [`signals`] | the signals after which a command cleans up |
 //! | [`error_codes`] | the explanations of client errors and of exit codes |
 //! | [`help`] | the structure of help texts, for man pages and the command reference |
 
@@ -33,6 +34,7 @@ pub mod output;
 pub mod point_in_time;
 mod progress;
 pub mod servers;
+pub mod signals;
 mod stdout;
 pub mod time;
 

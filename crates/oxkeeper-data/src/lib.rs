@@ -3,7 +3,7 @@
 //! Oxkeeper and Apache ZooKeeper write the same transaction logs and snapshots, so everything here
 //! works on the files of both. They are read front to back by the readers of `oxkeeper-storage`,
 //! the same ones that a server starts with, and a server may be running on them. No function
-//! changes or removes an existing file.
+//! changes or removes a file of a server.
 //!
 //! The crate parses no command line and prints nothing. Results are returned as values, or passed
 //! to a callback where they may not fit into memory. Damage in a file is a result; an [`Error`]
@@ -15,6 +15,8 @@
 //! | [`log`] | scans, verifies, dumps and repairs one transaction log |
 //! | [`snapshot`] | reads, verifies, summarizes, exports and compares snapshots |
 //! | [`directory`] | loads a whole data directory as a server would |
+//! | [`new_directory`], [`scratch`] | write a new data directory, or a temporary one |
+//! | [`operation`] | defines the error of a refused or failed change, with a hint |
 //! | [`point_in_time`] | builds the exact tree at a zxid or a time, from files or from a backup |
 //! | [`znode_history`] | lists the changes of one znode in a backup |
 //! | [`keeper`] | converts a snapshot of ClickHouse Keeper |
@@ -38,8 +40,11 @@ pub mod files;
 pub mod java;
 pub mod keeper;
 pub mod log;
+pub mod new_directory;
+pub mod operation;
 pub mod point_in_time;
 pub mod progress;
+pub mod scratch;
 pub mod snapshot;
 pub mod text;
 pub mod znode_history;

@@ -3,10 +3,9 @@
 use std::time::{Duration, Instant};
 
 use oxkeeper_cli::errln;
+use oxkeeper_cli::signals;
 use signal_hook::consts::SIGINT;
 use tokio::sync::watch;
-
-use crate::signals;
 
 /// A signal that follows the first one sooner than this is a duplicate. Programs such as `timeout`
 /// and `sudo` can deliver one signal twice.

@@ -12,6 +12,7 @@ use oxkeeper_admin::ensemble::{Inspector, Server};
 use oxkeeper_backup::manifest::Ensemble;
 use oxkeeper_cli::{Activity, Failure, block_on};
 use oxkeeper_data::exactness::{self, Exact};
+use oxkeeper_data::scratch::Scratch;
 use oxkeeper_host::units::size;
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::Compression;
@@ -20,7 +21,6 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Taken, not_serving, write_failure};
 use crate::common::Timestamp;
-use crate::scratch::Scratch;
 
 /// Maximum number of snapshots that are requested, if they are fuzzy or rate-limited.
 const ATTEMPTS: u32 = 3;

@@ -14,15 +14,15 @@ use oxkeeper_cli::{Activity, Failure, block_on, errln};
 use oxkeeper_client::HostPort;
 use oxkeeper_config::BackupSettings;
 use oxkeeper_data::Error;
+use oxkeeper_data::new_directory::server_directory;
 use oxkeeper_data::point_in_time::{self, Files, ReadError, ReadOptions, Source, TreeAt};
+use oxkeeper_data::scratch::Scratch;
 use oxkeeper_host::units::grouped;
 use oxkeeper_proto::Zxid;
 use oxkeeper_storage::RealDisk;
 
 use super::{NowArgs, Taken, not_serving, write_failure};
 use crate::common::Timestamp;
-use crate::restore::server_directory;
-use crate::scratch::Scratch;
 
 /// Maximum number of times that the files are read. The member may purge one meanwhile, and a
 /// follower may apply a transaction before its own log has it.

@@ -5,6 +5,7 @@ use std::path::Path;
 use oxkeeper_backup::restore::Prepared;
 use oxkeeper_cli::point_in_time::with_local_time;
 use oxkeeper_config::report::HexZxid;
+use oxkeeper_data::new_directory::Target;
 use oxkeeper_data::text::shell_word;
 use oxkeeper_files::escape;
 use oxkeeper_host::units::{count, grouped};
@@ -13,7 +14,6 @@ use oxkeeper_state::State;
 use serde::Serialize;
 
 use super::peers::Living;
-use super::target::Target;
 use crate::common::{Timestamp, compared, fields};
 
 /// A finished restore. Znodes are counted as `srvr` counts them.

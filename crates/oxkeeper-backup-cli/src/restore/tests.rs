@@ -6,13 +6,14 @@ use clap::Parser;
 use oxkeeper_backup::manifest::Recorded;
 use oxkeeper_backup::store::MemoryStore;
 use oxkeeper_backup::upload::{SingleSnapshot, add_snapshot};
+use oxkeeper_data::new_directory::NewDirectory;
+use oxkeeper_data::scratch::Scratch;
 use oxkeeper_proto::txn::{CreateMode, CreateTxn, Payload, Txn, TxnHeader};
 use oxkeeper_proto::{Acl, OpCode};
 use oxkeeper_state::{Options, OwnerRules, State};
 use oxkeeper_storage::{MemDisk, Place};
 
 use super::*;
-use crate::scratch::Scratch;
 
 #[derive(Parser)]
 struct Command {

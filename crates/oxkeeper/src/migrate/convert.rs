@@ -5,9 +5,9 @@ use std::process::ExitCode;
 
 use clap::Args;
 use oxkeeper_admin::migrate::memory;
-use oxkeeper_backup_cli::NewDirectory;
-use oxkeeper_cli::{Activity, Failure, OutputArgs, errln, outln, output};
+use oxkeeper_cli::{Activity, Failure, OutputArgs, errln, outln, output, signals};
 use oxkeeper_data::keeper::{self, ConvertError, LaterWrites, SnapshotFile, Summary};
+use oxkeeper_data::new_directory::NewDirectory;
 use oxkeeper_data::progress::TrackedFile;
 use oxkeeper_data::text::shell_word;
 use oxkeeper_files::escape;
@@ -69,6 +69,7 @@ fn parse_memory(text: &str) -> Result<u64, String> {
 pub fn run(args: &ConvertArgs) -> Result<ExitCode, Failure> {
     let snapshot =
         keeper::find_snapshot(&args.snapshot).map_err(|error| failure(&args.snapshot, error))?;
+    signals::remove_scratch_first();
     let directory = NewDirectory::begin(&args.to, args.log_dir.as_deref())?;
     let (to, belongs_to_root) = (directory.path().to_owned(), directory.belongs_to_root());
 

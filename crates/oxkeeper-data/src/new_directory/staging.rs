@@ -9,7 +9,6 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
 use std::path::{Path, PathBuf};
 
-use oxkeeper_cli::Failure;
 use oxkeeper_files::sync_directory;
 use oxkeeper_state::State;
 use oxkeeper_storage::names;
@@ -17,6 +16,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
 use super::target::{STAGING, Target};
+use crate::operation::Error;
 use crate::scratch::{Scratch, missing_ancestors};
 
 /// A restore in progress. Dropping it removes everything that was not published.
@@ -37,12 +37,12 @@ pub struct Staging {
 
 impl Staging {
     /// Creates the temporary directory, in place of one that a killed restore has left.
-    pub fn begin(target: &Target) -> Result<Staging, Failure> {
+    pub fn begin(target: &Target) -> Result<Staging, Error> {
         let destination = target.files();
         let is_in_place = destination.exists();
         let parent = if is_in_place { &destination } else { &target.data_dir };
         let path = parent.join(STAGING);
-        let failed = |error| write_failure(&target.data_dir, error);
+        let failed = |error| write_error(&target.data_dir, error);
         let created: Vec<_> = missing_ancestors(&path).map(Path::to_owned).collect();
         let nearest = created.last().and_then(|outermost| outermost.parent()).unwrap_or(parent);
         let found = nearest.metadata().map_err(failed)?;
@@ -69,7 +69,7 @@ impl Staging {
     }
 
     /// Writes the snapshot and the epoch files durably. `progress` gets the number of znodes.
-    pub fn write(&self, state: &State, progress: &dyn Fn(u64)) -> Result<(), Failure> {
+    pub fn write(&self, state: &State, progress: &dyn Fn(u64)) -> Result<(), Error> {
         let write = || {
             let disk = self.scratch.disk()?;
             oxkeeper_backup::restore::write_directory(&disk, state, progress)
@@ -88,11 +88,11 @@ impl Staging {
             self.hand_over(&self.scratch.files())?;
             sync_directory(&self.scratch.files())
         };
-        write().map_err(|error| write_failure(&self.destination, error))
+        write().map_err(|error| write_error(&self.destination, error))
     }
 
     /// Makes the files visible to a server, durably.
-    pub fn publish(self) -> Result<(), Failure> {
+    pub fn publish(self) -> Result<(), Error> {
         let publish = || {
             for directory in &self.created {
                 self.hand_over(directory)?;
@@ -109,7 +109,7 @@ impl Staging {
             }
             Ok(())
         };
-        self.scratch.uninterrupted(publish).map_err(|error| write_failure(&self.destination, error))
+        self.scratch.uninterrupted(publish).map_err(|error| write_error(&self.destination, error))
     }
 
     /// The files in the order in which they may appear: the snapshot, acceptedEpoch, currentEpoch.
@@ -135,11 +135,11 @@ fn lock_directory(directory: &Path) -> io::Result<File> {
     }
 }
 
-fn write_failure(directory: &Path, error: io::Error) -> Failure {
+fn write_error(directory: &Path, error: io::Error) -> Error {
     if error.kind() == ErrorKind::ResourceBusy {
-        return Failure::new(format!("another restore is writing to {}", directory.display()))
+        return Error::failed(format!("another restore is writing to {}", directory.display()))
             .hint("Wait until it has ended.");
     }
-    Failure::new(format!("cannot write the restore to {}: {error}", directory.display()))
+    Error::failed(format!("cannot write the restore to {}: {error}", directory.display()))
         .hint("Check the free space and the permissions, then repeat the command.")
 }

@@ -1,17 +1,15 @@
-//! A temporary directory for files with znode data, which Ctrl-C, SIGTERM and SIGHUP remove too.
+//! A temporary directory for files with znode data, which a signal handler can remove too.
 
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use oxkeeper_storage::RealDisk;
 
-use crate::signals;
-
 /// The directory of all data files below dataDir and dataLogDir.
-pub const VERSION: &str = "version-2";
+pub(crate) const VERSION: &str = "version-2";
 
 /// The directories that exist now, each with the parents that were created for it, innermost first.
 static EXISTING: Mutex<Vec<(PathBuf, Vec<PathBuf>)>> = Mutex::new(Vec::new());
@@ -26,7 +24,6 @@ pub struct Scratch {
 impl Scratch {
     /// Creates the directory `path`, which must not exist, and its missing parents.
     pub fn create(path: PathBuf) -> io::Result<Scratch> {
-        remove_on_signals();
         let mut existing = existing();
         let parents: Vec<_> = missing_ancestors(&path).map(Path::to_owned).collect();
         // Others may need to pass through the outer parents, so only the innermost is private.
@@ -55,7 +52,7 @@ impl Scratch {
         RealDisk::open_unlocked(&self.path, &self.path).map_err(io::Error::other)
     }
 
-    /// Runs `action`, and delays the reaction to a signal until it has ended.
+    /// Runs `action`, and delays [`remove_all_before`] until it has ended.
     pub fn uninterrupted<T>(&self, action: impl FnOnce() -> T) -> T {
         let _existing = existing();
         action()
@@ -71,7 +68,7 @@ impl Drop for Scratch {
 }
 
 /// The ancestors of `path` that do not exist, innermost first.
-pub fn missing_ancestors(path: &Path) -> impl Iterator<Item = &Path> {
+pub(crate) fn missing_ancestors(path: &Path) -> impl Iterator<Item = &Path> {
     let is_missing = |it: &&Path| !it.as_os_str().is_empty() && it.symlink_metadata().is_err();
     path.ancestors().skip(1).take_while(is_missing)
 }
@@ -94,14 +91,10 @@ fn remove_if_empty(directories: &[PathBuf]) {
     directories.iter().for_each(|directory| drop(fs::remove_dir(directory)));
 }
 
-fn remove_on_signals() {
-    static INSTALLED: Once = Once::new();
-    INSTALLED.call_once(|| {
-        signals::handle(|signal| {
-            // The lock is held until the exit, so that the main thread publishes nothing more.
-            let existing = existing();
-            existing.iter().for_each(|(path, parents)| remove(path, parents));
-            std::process::exit(128 + signal);
-        });
-    });
+/// Removes every [`Scratch`], and calls `exit`, which ends the process. Other threads can neither
+/// create nor publish anything meanwhile.
+pub fn remove_all_before(exit: impl FnOnce()) {
+    let existing = existing();
+    existing.iter().for_each(|(path, parents)| remove(path, parents));
+    exit();
 }

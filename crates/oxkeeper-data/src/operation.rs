@@ -22,15 +22,18 @@ pub enum ErrorKind {
 }
 
 impl Error {
-    pub(crate) fn failed(what: impl Into<String>) -> Error {
+    /// An error of the kind [`ErrorKind::Failed`].
+    pub fn failed(what: impl Into<String>) -> Error {
         Error { kind: ErrorKind::Failed, what: what.into(), hint: None }
     }
 
-    pub(crate) fn invalid(what: impl Into<String>) -> Error {
+    /// An error of the kind [`ErrorKind::InvalidInput`].
+    pub fn invalid(what: impl Into<String>) -> Error {
         Error { kind: ErrorKind::InvalidInput, ..Error::failed(what) }
     }
 
-    pub(crate) fn hint(self, hint: impl Into<String>) -> Error {
+    /// Adds what the operator can do about it.
+    pub fn hint(self, hint: impl Into<String>) -> Error {
         Error { hint: Some(hint.into()), ..self }
     }
 }

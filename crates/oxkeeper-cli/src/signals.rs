@@ -1,5 +1,6 @@
 //! The signals after which a command cleans up before it ends.
 
+use oxkeeper_data::scratch;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
@@ -11,6 +12,11 @@ pub fn handle(handler: impl FnMut(i32) + Send + 'static) {
     if let Ok(mut signals) = Signals::new([SIGINT, SIGTERM].into_iter().chain(hangup)) {
         std::thread::spawn(move || signals.forever().for_each(handler));
     }
+}
+
+/// Makes Ctrl-C, SIGTERM and SIGHUP remove every [`scratch::Scratch`] before they end the process.
+pub fn remove_scratch_first() {
+    handle(|signal| scratch::remove_all_before(|| std::process::exit(128 + signal)));
 }
 
 /// Whether the process ignores SIGHUP, or `None` on a system without `/proc`.

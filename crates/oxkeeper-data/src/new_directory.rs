@@ -1,12 +1,17 @@
-//! Lets other commands write the data directory of a new ensemble, with the checks of a restore.
+//! Writes the data directory of a new ensemble, for a restore or a conversion.
+//!
+//! [`Target`] checks the directory, [`Staging`] writes it, and [`NewDirectory`] does both.
+
+mod staging;
+mod target;
 
 use std::path::Path;
 
-use oxkeeper_cli::Failure;
 use oxkeeper_state::State;
 
-use super::staging::Staging;
-use super::target::Target;
+pub use self::staging::Staging;
+pub use self::target::{Obstacle, Target, server_directory};
+use crate::operation::Error;
 
 /// A data directory that is being written. Dropping it removes everything that it has created.
 #[derive(Debug)]
@@ -21,7 +26,7 @@ impl NewDirectory {
     /// # Errors
     ///
     /// Fails if one of the directories holds data or is in use, or if `to` cannot be written.
-    pub fn begin(to: &Path, log_dir: Option<&Path>) -> Result<NewDirectory, Failure> {
+    pub fn begin(to: &Path, log_dir: Option<&Path>) -> Result<NewDirectory, Error> {
         let target = Target::new(to, log_dir, None)?;
         refuse_obstacle(&target)?;
         Ok(NewDirectory { staging: Staging::begin(&target)?, target })
@@ -43,13 +48,13 @@ impl NewDirectory {
     /// # Errors
     ///
     /// Fails if a write fails, or if the directory has received data since [`NewDirectory::begin`].
-    pub fn write(self, state: &State, progress: &dyn Fn(u64)) -> Result<(), Failure> {
+    pub fn write(self, state: &State, progress: &dyn Fn(u64)) -> Result<(), Error> {
         self.staging.write(state, progress)?;
         refuse_obstacle(&self.target)?;
         self.staging.publish()
     }
 }
 
-fn refuse_obstacle(target: &Target) -> Result<(), Failure> {
+fn refuse_obstacle(target: &Target) -> Result<(), Error> {
     target.obstacle()?.map_or(Ok(()), |obstacle| Err(obstacle.into()))
 }

@@ -4,12 +4,12 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Component, Path, PathBuf};
 
-use oxkeeper_cli::Failure;
-use oxkeeper_data::text::shell_word;
 use oxkeeper_storage::names;
 use oxkeeper_storage::real_disk::is_locked;
 
+use crate::operation::Error;
 use crate::scratch::VERSION;
+use crate::text::shell_word;
 
 /// The directory in which the files are built. A server ignores it.
 pub const STAGING: &str = ".oxkeeper-restore";
@@ -53,7 +53,7 @@ impl Target {
         to: &Path,
         log_dir: Option<&Path>,
         configured: Option<(PathBuf, PathBuf)>,
-    ) -> Result<Target, Failure> {
+    ) -> Result<Target, Error> {
         let data_dir = server_directory(to)?;
         let mut log_dir = log_dir.map(server_directory).transpose()?;
         let is_configured = configured.as_ref().is_some_and(|(data, _)| is_same(&data_dir, data));
@@ -62,7 +62,7 @@ impl Target {
                 log_dir = Some(logs);
             } else if is_same(&data_dir, &logs) {
                 let what = format!("{} is the dataLogDir of the server", data_dir.display());
-                return Err(Failure::usage(what).hint(format!(
+                return Err(Error::invalid(what).hint(format!(
                     "A server looks for snapshots in its dataDir. Use --to {}.",
                     shell_word(&data)
                 )));
@@ -83,7 +83,7 @@ impl Target {
     }
 
     /// Returns the first reason not to restore, in the order of [`Obstacle`].
-    pub fn obstacle(&self) -> Result<Option<Obstacle>, Failure> {
+    pub fn obstacle(&self) -> Result<Option<Obstacle>, Error> {
         let files = self.files();
         let logs = self.log_dir.as_ref().map(|logs| logs.join(VERSION));
         let locked = [&files, &self.data_dir].into_iter().chain(&logs).find(|it| is_locked(it));
@@ -146,8 +146,8 @@ impl Obstacle {
     }
 }
 
-impl From<Obstacle> for Failure {
-    fn from(obstacle: Obstacle) -> Failure {
+impl From<Obstacle> for Error {
+    fn from(obstacle: Obstacle) -> Error {
         let rename = |directory: &Path| {
             format!(
                 "Stop the server and rename the directory, then repeat the command:\n\
@@ -178,14 +178,14 @@ impl From<Obstacle> for Failure {
                     .into(),
             ),
         };
-        Failure::new(what).hint(hint)
+        Error::failed(what).hint(hint)
     }
 }
 
 /// The dataDir or dataLogDir that `named` means: itself, or its parent if it is a `version-2`.
-pub fn server_directory(named: &Path) -> Result<PathBuf, Failure> {
+pub fn server_directory(named: &Path) -> Result<PathBuf, Error> {
     let invalid = |why: &dyn std::fmt::Display| {
-        Failure::usage(format!("cannot use '{}' as a directory: {why}", named.display()))
+        Error::invalid(format!("cannot use '{}' as a directory: {why}", named.display()))
     };
     let path = std::path::absolute(named).map_err(|error| invalid(&error))?;
     let path: PathBuf = path.components().collect();
@@ -215,7 +215,7 @@ fn is_empty_layout(path: &Path) -> bool {
 }
 
 /// The sorted names in `directory`, except the [`IGNORED`] ones. A missing directory has none.
-fn entries(directory: &Path) -> Result<Vec<String>, Failure> {
+fn entries(directory: &Path) -> Result<Vec<String>, Error> {
     let read = fs::read_dir(directory).and_then(|entries| {
         let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
         names.collect::<io::Result<Vec<_>>>()
@@ -229,10 +229,11 @@ fn entries(directory: &Path) -> Result<Vec<String>, Failure> {
         Err(error) if error.kind() == ErrorKind::NotFound && !directory.is_symlink() => {
             Ok(Vec::new())
         }
-        Err(error) => {
-            Err(Failure::new(format!("cannot read the directory {}: {error}", directory.display()))
-                .hint("Check the path, and that its volume is mounted and readable by this user."))
-        }
+        Err(error) => Err(Error::failed(format!(
+            "cannot read the directory {}: {error}",
+            directory.display()
+        ))
+        .hint("Check the path, and that its volume is mounted and readable by this user.")),
     }
 }
 
