@@ -162,7 +162,7 @@ fn summary(args: &SummaryArgs) -> Result<Verdict, Failure> {
         let is_one_of_several = args.sources.len() > 1;
         let opened = args.read.open(Request { source, is_one_of_several, ..request })?;
         let input = opened.input();
-        let (summary, damage) = snapshot::summarize_input(&input, &ProgressBar)?;
+        let (summary, damage) = snapshot::summarize(&input, &ProgressBar)?;
         opened.check_path(&input, damage.as_ref())?;
         match args.output.format() {
             Format::Json => print_json_line(&summary),
@@ -210,7 +210,7 @@ fn compare(args: &CompareArgs) -> Result<Verdict, Failure> {
             }
         }
     };
-    let compared = snapshot::compare_inputs(inputs, !args.ignore_stat, &ProgressBar, &mut print)?;
+    let compared = snapshot::compare(inputs, !args.ignore_stat, &ProgressBar, &mut print)?;
     let [left_damage, right_damage] = compared.damage;
     if !inputs[1].has_subtree() {
         left.check_path(inputs[0], left_damage.as_ref().or(right_damage.as_ref()))?;
@@ -244,7 +244,7 @@ fn export(args: &ExportArgs) -> Result<Verdict, Failure> {
 fn big(args: &BigArgs) -> Result<Verdict, Failure> {
     let opened = args.read.open(args.read.request(args.source.as_deref()))?;
     let input = opened.input();
-    let (usage, damage) = snapshot::usage_of(&input, args.lines, args.depth, &ProgressBar)?;
+    let (usage, damage) = snapshot::usage(&input, args.lines, args.depth, &ProgressBar)?;
     opened.check_path(&input, damage.as_ref())?;
     match args.output.format() {
         Format::Json => print_json_line(&usage),

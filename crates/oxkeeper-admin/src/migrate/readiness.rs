@@ -16,11 +16,6 @@ use crate::ensemble::{CONNECTIONS, Ensemble, Inspector, Server, configured_addre
 use crate::recover::local_address;
 use crate::{Finding, Level, text};
 
-/// Returns a connect string for the plaintext ports of the members that a configuration names.
-pub fn client_addresses(config: &ServerConfig) -> Option<String> {
-    connect_string(config, false)
-}
-
 /// Returns a connect string for the members that a configuration names, for TLS or for plaintext.
 /// `None` if the server has no such port.
 pub fn connect_string(config: &ServerConfig, is_tls: bool) -> Option<String> {

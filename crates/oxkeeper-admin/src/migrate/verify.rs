@@ -32,17 +32,13 @@ pub struct Options {
     pub sessions: Option<PathBuf>,
 }
 
-/// Waits until all members serve, and compares their data.
+/// Waits until all members serve, and compares their data. `progress` gets a description of the
+/// current work whenever it changes.
 ///
 /// # Errors
 ///
 /// Fails only if the file of sessions cannot be read or written.
-pub async fn verify(inspector: &Arc<Inspector>, options: &Options) -> Result<Vec<Finding>, Error> {
-    verify_with_progress(inspector, options, &|_| ()).await
-}
-
-/// Like [`verify`], and passes a description of the current work to `progress` as it changes.
-pub async fn verify_with_progress(
+pub async fn verify(
     inspector: &Arc<Inspector>,
     options: &Options,
     progress: &(dyn Fn(&str) + Sync),

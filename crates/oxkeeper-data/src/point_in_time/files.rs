@@ -81,7 +81,8 @@ impl Files {
 
     /// Reads the newest snapshot, and returns whether it is damaged.
     pub fn is_newest_snapshot_damaged(&self) -> bool {
-        let summary = crate::snapshot::summarize(self.newest_snapshot(), &NoProgress);
+        let input = crate::snapshot::Input::file(self.newest_snapshot());
+        let summary = crate::snapshot::summarize(&input, &NoProgress);
         summary.is_ok_and(|(_, damage)| damage.is_some())
     }
 

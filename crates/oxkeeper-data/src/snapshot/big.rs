@@ -2,7 +2,6 @@
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
-use std::path::Path;
 
 use oxkeeper_host::units::{count, grouped, size};
 use oxkeeper_proto::Acl;
@@ -138,18 +137,9 @@ pub struct Usage {
     pub most_data: Vec<Entry>,
 }
 
-/// Makes lists of at most `lines` entries. Subtrees are the first `depth` names of each path.
+/// Makes lists of at most `lines` entries. Subtrees are the first `depth` names of each path,
+/// counted from the top of the input.
 pub fn usage(
-    path: &Path,
-    lines: usize,
-    depth: u16,
-    progress: &dyn Progress,
-) -> Result<(Usage, Option<Damage>), Error> {
-    usage_of(&Input::file(path), lines, depth, progress)
-}
-
-/// Like [`usage`], for any input. `depth` counts from the top of its subtree.
-pub fn usage_of(
     input: &Input<'_>,
     lines: usize,
     depth: u16,

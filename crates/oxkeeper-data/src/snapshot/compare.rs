@@ -4,7 +4,6 @@
 //! The paths that only it has are found by reading it a second time.
 
 use std::collections::HashMap;
-use std::path::Path;
 
 use oxkeeper_proto::snapshot::{NodeRecord, OPEN_ACL_ID, SnapshotSink};
 use oxkeeper_proto::{Acl, Encode};
@@ -88,16 +87,6 @@ impl SnapshotSink for Sink<'_> {
 
 /// Passes each znode that differs to `each`. Without `with_stat`, only data and ACLs count.
 pub fn compare(
-    [left, right]: [&Path; 2],
-    with_stat: bool,
-    progress: &dyn Progress,
-    each: &mut dyn FnMut(&Difference<'_>),
-) -> Result<Compared, Error> {
-    compare_inputs([&Input::file(left), &Input::file(right)], with_stat, progress, each)
-}
-
-/// Like [`compare`], for any inputs.
-pub fn compare_inputs(
     [left, right]: [&Input<'_>; 2],
     with_stat: bool,
     progress: &dyn Progress,

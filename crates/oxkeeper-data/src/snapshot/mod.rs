@@ -22,12 +22,12 @@ use oxkeeper_storage::error::SnapshotProblem;
 use oxkeeper_storage::snapshot_reader::read_stream;
 use oxkeeper_storage::{Compression, SnapshotInfo, StorageError};
 
-pub use self::big::{Entry, Usage, Weight, usage, usage_of};
-pub use self::compare::{Compared, Difference, compare, compare_inputs};
+pub use self::big::{Entry, Usage, Weight, usage};
+pub use self::compare::{Compared, Difference, compare};
 pub use self::export::{ExportedZnode, ZnodeKind, export, export_input};
 pub use self::input::Input;
 pub use self::ncdu::{export_ncdu, ncdu};
-pub use self::summary::{Summary, summarize, summarize_input};
+pub use self::summary::{Summary, summarize};
 pub use self::verify::{Report, verify};
 use crate::progress::{Progress, TrackedFile};
 use crate::{Error, MAX_RECORD_BYTES};

@@ -1,7 +1,6 @@
 //! Counts the contents of a snapshot.
 
 use std::collections::HashSet;
-use std::path::Path;
 
 use oxkeeper_host::units::{grouped, size};
 use oxkeeper_proto::snapshot::{NodeRecord, SnapshotSink};
@@ -105,12 +104,7 @@ impl SnapshotSink for Subtree<'_> {
 }
 
 /// Counts the contents of one snapshot.
-pub fn summarize(path: &Path, progress: &dyn Progress) -> Result<(Summary, Option<Damage>), Error> {
-    summarize_input(&Input::file(path), progress)
-}
-
-/// Like [`summarize`], for any input.
-pub fn summarize_input(
+pub fn summarize(
     input: &Input<'_>,
     progress: &dyn Progress,
 ) -> Result<(Summary, Option<Damage>), Error> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use oxkeeper_admin::migrate::expectation::Expectation;
-use oxkeeper_admin::migrate::verify::{Options, verify_with_progress};
+use oxkeeper_admin::migrate::verify::{Options, verify};
 use oxkeeper_cli::{Activity, AskArgs, Failure, OutputArgs, block_on};
 use oxkeeper_host::units::parse_timeout;
 
@@ -58,7 +58,7 @@ pub fn run(args: &VerifyArgs) -> Result<ExitCode, Failure> {
     let options = Options { wait: args.wait, walk: args.walk, sessions: args.sessions.clone() };
     let activity = Activity::start("Querying the members");
     let progress = |message: &str| activity.set_message(message);
-    let mut found = block_on(verify_with_progress(&inspector, &options, &progress))??;
+    let mut found = block_on(verify(&inspector, &options, &progress))??;
     if !args.expect.is_empty() {
         let ensemble = block_on(async { inspector.look(&inspector.find().await).await })?;
         found.extend(args.expect.iter().flat_map(|expectation| expectation.check(&ensemble)));
