@@ -1,6 +1,7 @@
 //! The text of `oxkeeper --help`: the commands in groups, first steps, and the script names.
 
 use clap::Command;
+use oxkeeper_scripts::links::SCRIPTS;
 
 /// The headings of the help, each with its commands in the order in which they are listed.
 pub const GROUPS: &[(&str, &[&str])] = &[
@@ -13,24 +14,6 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ("Test under load", &["bench", "journal"]),
     ("Replace ZooKeeper's scripts", &["control", "cli", "start", "gen-config", "ready", "metrics"]),
     ("Other commands", &["completions", "version"]),
-];
-
-/// The names under which the program replaces a script, each with a description in Markdown.
-pub const SCRIPTS: &[(&[&str], &str)] = &[
-    (&["zkServer.sh"], "Controls a server, like [`control`](#oxkeeper-control)."),
-    (&["zkCli.sh"], "Runs the client, like [`cli`](#oxkeeper-cli)."),
-    (&["zkCleanup.sh"], "Removes old snapshots and logs, like [`purge`](#oxkeeper-purge)."),
-    (&["zkServer-initialize.sh"], "Creates the data directories and `myid`."),
-    (&["zkTxnLogToolkit.sh"], "Prints or repairs a transaction log."),
-    (&["zkSnapShotToolkit.sh"], "Prints a snapshot."),
-    (&["zkSnapshotComparer.sh"], "Compares two snapshots."),
-    (&["zkSnapshotRecursiveSummaryToolkit.sh"], "Prints the sizes of a snapshot's subtrees."),
-    (&["zookeeper-server-start", "zookeeper-server-start.sh"], "Starts a server, as in Kafka."),
-    (&["start-zookeeper"], "Starts the server of a pod, like [`start`](#oxkeeper-start)."),
-    (&["zkGenConfig.sh"], "Writes a pod's files, like [`gen-config`](#oxkeeper-gen-config)."),
-    (&["zookeeper-ready", "zkOk.sh"], "Probes a server, like [`ready`](#oxkeeper-ready)."),
-    (&["zookeeper-metrics", "zkMetrics.sh"], "Prints [`metrics`](#oxkeeper-metrics)."),
-    (&["confluent/docker/run", "confluent/docker/launch"], "Starts a server in Confluent's image."),
 ];
 
 const AFTER_HELP: &str = "\
@@ -71,7 +54,7 @@ pub fn add_to(root: Command) -> Command {
         template += &format!("{styled}\n");
     }
     template += &format!("\n{style}Options:{style:#}\n{{options}}{{after-help}}");
-    let scripts: Vec<_> = SCRIPTS.iter().flat_map(|(names, _)| *names).copied().collect();
+    let scripts: Vec<_> = SCRIPTS.iter().flat_map(|(names, ..)| *names).copied().collect();
     root.help_template(template).after_help(format!(
         "{AFTER_HELP}\n\n\
          Called through a link with one of these names, the program replaces that script: {}.",

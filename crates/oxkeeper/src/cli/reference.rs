@@ -6,6 +6,7 @@ use clap::{Arg, Args, Command};
 use oxkeeper_backup_cli::backup::StoreArgs;
 use oxkeeper_cli::help::{self, markdown};
 use oxkeeper_cli::{AskArgs, Failure, OutputArgs, ServersArgs};
+use oxkeeper_scripts::links::SCRIPTS;
 
 use super::{generate, overview};
 
@@ -34,7 +35,7 @@ pub fn render(root: &Command) -> Result<String, Failure> {
             commands += &section(command, &shared)?;
         }
     }
-    let scripts = overview::SCRIPTS.iter().map(|(names, meaning)| {
+    let scripts = SCRIPTS.iter().map(|(names, meaning, _)| {
         let names: Vec<_> = names.iter().map(|name| format!("`{name}`")).collect();
         [names.join(", "), (*meaning).to_owned()]
     });

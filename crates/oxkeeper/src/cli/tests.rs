@@ -1,7 +1,5 @@
 //! Checks the conventions of the command line on every command and flag.
 
-use std::collections::BTreeSet;
-
 use oxkeeper_cli::help::{self, Block};
 
 use super::*;
@@ -71,18 +69,6 @@ fn every_command_is_listed_once_under_a_heading() {
     for (heading, names) in overview::GROUPS {
         assert!(text.contains(&format!("\n\n{heading}:\n  {} ", names[0])), "{text}");
     }
-}
-
-#[test]
-fn the_help_names_every_script_that_the_program_replaces() {
-    let source = include_str!("../../../oxkeeper-scripts/src/links.rs");
-    let literals = source.split("#[cfg(test)]").next().unwrap().split('"');
-    let is_script = |text: &&str| {
-        !text.contains([' ', '/']) && (text.ends_with(".sh") || text.contains("zookeeper"))
-    };
-    let known: BTreeSet<_> = literals.filter(is_script).collect();
-    let listed = overview::SCRIPTS.iter().flat_map(|it| it.0).copied().filter(is_script);
-    assert_eq!(known, listed.collect());
 }
 
 #[test]
